@@ -35,6 +35,7 @@ pub fn main() -> ExitCode {
     let text = |os: OsString| os.to_string_lossy().into_owned();
     let variables = std::env::vars_os().map(|(key, value)| (text(key), text(value))).collect();
     let arguments = std::env::args_os().map(text).collect();
+    allocator::release_in_background().expect("a thread can be started");
     let thread = thread::Builder::new().name("state".into()).stack_size(state::STACK_BYTES);
     let program = thread.spawn(|| run(arguments, variables)).expect("a thread can be started");
     program.join().unwrap_or_else(|panic| resume_unwind(panic))
@@ -134,7 +135,7 @@ fn start(mut config: Config) -> ExitCode {
         return ExitCode::from(EXIT_FAILURE);
     }
     if config.http.profiles {
-        profiles::remember_allocations();
+        allocator::start_sampling();
     }
     match host::descriptors::for_clients() {
         Some(connections_max) => server::run(config, connections_max),

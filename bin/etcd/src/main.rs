@@ -2,9 +2,8 @@
 
 use std::process::ExitCode;
 
-/// It gives freed memory back to the system within seconds, and knows who holds what is left.
 #[global_allocator]
-static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+static ALLOCATOR: allocator::Allocator = allocator::Allocator;
 
 fn main() -> ExitCode {
     etcd::main()

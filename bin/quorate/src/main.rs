@@ -3,9 +3,8 @@
 
 use std::{ffi::OsString, path::Path, process::ExitCode};
 
-/// As in `etcd`.
 #[global_allocator]
-static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+static ALLOCATOR: allocator::Allocator = allocator::Allocator;
 
 fn main() -> ExitCode {
     let called: OsString = std::env::args_os().next().unwrap_or_default();

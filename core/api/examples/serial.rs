@@ -35,7 +35,7 @@ const HEARTBEAT_MS: u64 = 100;
 
 /// The one that the server has.
 #[global_allocator]
-static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Nanoseconds this thread has run.
 fn cpu_ns() -> Result<u64, Box<dyn Error>> {

@@ -20,7 +20,8 @@ const fn layer(name: &'static str, dir: &'static str, imports: &'static [&'stati
 }
 
 /// Lowest first: nothing imports what comes after it, not even for its tests.
-const LAYERS: [Layer; 33] = [
+const LAYERS: [Layer; 34] = [
+    layer("allocator", "bin/allocator", &[]),
     layer("call", "core/call", &[]),
     layer("notation", "core/notation", &[]),
     layer("proto", "core/proto", &[]),
@@ -59,11 +60,30 @@ const LAYERS: [Layer; 33] = [
         "etcd",
         "bin/etcd",
         &[
-            "member", "state", "mvcc", "backend", "bolt", "wal", "disk", "proto", "notation", "call", "api",
-            "rpc", "gateway", "peer", "client", "link", "tls", "founders", "zap", "proxy",
+            "member",
+            "state",
+            "mvcc",
+            "backend",
+            "bolt",
+            "wal",
+            "disk",
+            "proto",
+            "notation",
+            "call",
+            "api",
+            "rpc",
+            "gateway",
+            "peer",
+            "client",
+            "link",
+            "tls",
+            "founders",
+            "zap",
+            "proxy",
+            "allocator",
         ],
     ),
-    layer("quorate", "bin/quorate", &["etcd", "etcdctl", "etcdutl"]),
+    layer("quorate", "bin/quorate", &["etcd", "etcdctl", "etcdutl", "allocator"]),
     layer("history", "tests/history", &[]),
     layer(
         "sim",

@@ -3,7 +3,7 @@
 //! CPU time is sampled by a signal, [`HERTZ`] times a second of it; system calls that it interrupts go on or are made again.
 //! Addresses become names afterwards, here: that takes seconds in a program that is not optimised.
 
-use super::{Wanted, heap, refusal, stacks::Stacks};
+use super::{Wanted, refusal, stacks::Stacks};
 use call::{
     HttpResponse,
     http::{NO_SNIFF, plain, with_headers},
@@ -54,12 +54,12 @@ fn cpu(time: Duration) -> Result<Vec<u8>, String> {
 fn memory() -> Result<Vec<u8>, String> {
     let mut profile = Stacks::new("inuse_space", "bytes");
     let mut known = HashMap::new();
-    for (stack, bytes) in heap::in_use()? {
+    for allocator::Sample { stack, bytes } in allocator::live_samples() {
         // Who asked the allocator is meant, not where within it the sample was taken.
         let allocates = |address: &usize| *known.entry(*address).or_insert_with(|| is_allocator(*address));
         let within = stack.iter().take(ALLOCATOR_DEPTH_MAX).map(allocates).collect::<Vec<_>>();
         let asked = within.iter().rposition(|allocates| *allocates).map_or(0, |at| at + 1);
-        profile.add(calls(stack.into_iter().skip(asked), 0), bytes);
+        profile.add(calls(stack.into_iter().skip(asked), 0), bytes as f64);
     }
     profile.finish().map_err(|e| e.to_string())
 }
@@ -70,7 +70,7 @@ fn calls(addresses: impl Iterator<Item = usize>, exact: usize) -> impl Iterator<
 }
 
 fn is_allocator(address: usize) -> bool {
-    const NAMES: [&str; 3] = ["_rjem_", "__rust_alloc", "__rust_realloc"];
+    const NAMES: [&str; 3] = ["allocator::", "__rust_alloc", "__rust_realloc"];
     let mut found = false;
     backtrace::resolve(ptr::without_provenance_mut(address - 1), |symbol| {
         let name = symbol.name().map(|name| name.to_string()).unwrap_or_default();

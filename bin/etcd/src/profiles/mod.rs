@@ -4,7 +4,6 @@
 //! What only a Go runtime has (goroutines, blocked channels, traces) is refused in words that `go tool pprof` shows. While
 //! nobody profiles, there is no timer and no signal handler.
 
-mod heap;
 mod made;
 mod stacks;
 mod threads;
@@ -16,7 +15,6 @@ use call::{
 use notation::path::query_values;
 use std::time::Duration;
 
-pub use heap::remember_allocations;
 pub use made::make;
 
 pub const PREFIX: &str = "/debug/pprof/";

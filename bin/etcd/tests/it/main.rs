@@ -109,7 +109,9 @@ impl Member {
 
     fn signal(&self, name: &str) {
         let id = self.process.id().to_string();
-        assert!(Command::new("kill").args([name, &id]).status().expect("kill runs").success());
+        // A minimal Debian has `kill` only as a command of the shell.
+        let kill = Command::new("sh").args(["-c", &format!("kill {name} {id}")]).status();
+        assert!(kill.expect("the shell runs").success());
     }
 
     /// Waits for its end: the remaining messages, and what it ended by.

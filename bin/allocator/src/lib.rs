@@ -1,0 +1,102 @@
+//! The server's global allocator: mimalloc, with allocations sampled for heap profiles on request.
+//!
+//! This is the only crate with `unsafe` code. It never reads or writes the memory that it hands out.
+
+mod samples;
+
+pub use samples::{Sample, live_samples, start_sampling};
+
+use mimalloc::MiMalloc;
+use std::{
+    alloc::{GlobalAlloc, Layout},
+    io, thread,
+    time::Duration,
+};
+
+/// How often free pages are returned to the system. More often would cost a busy member page faults.
+const RELEASE_INTERVAL: Duration = Duration::from_secs(3);
+
+/// To be declared `#[global_allocator]`.
+#[derive(Debug)]
+pub struct Allocator;
+
+// SAFETY: each call goes to mimalloc unchanged, and its result comes back unchanged. Sampling uses addresses only as numbers,
+// and does not unwind.
+unsafe impl GlobalAlloc for Allocator {
+    #[inline]
+    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        // SAFETY: the caller's contract is mimalloc's.
+        let block = unsafe { MiMalloc.alloc(layout) };
+        samples::allocated(block.addr(), layout.size());
+        block
+    }
+
+    #[inline]
+    unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
+        // SAFETY: the caller's contract is mimalloc's.
+        let block = unsafe { MiMalloc.alloc_zeroed(layout) };
+        samples::allocated(block.addr(), layout.size());
+        block
+    }
+
+    #[inline]
+    unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
+        // The sample goes first: once the block is free, another thread may get its address.
+        samples::freed(block.addr());
+        // SAFETY: the caller's contract is mimalloc's.
+        unsafe { MiMalloc.dealloc(block, layout) }
+    }
+
+    #[inline]
+    unsafe fn realloc(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
+        samples::freed(block.addr());
+        // SAFETY: the caller's contract is mimalloc's.
+        let block = unsafe { MiMalloc.realloc(block, layout, size) };
+        samples::allocated(block.addr(), size);
+        block
+    }
+}
+
+/// Starts the thread `release`, which returns free pages to the system. By itself mimalloc does so only in the course of other
+/// allocations, so an idle member would keep the memory of its last peak.
+pub fn release_in_background() -> io::Result<()> {
+    let release = || {
+        // SAFETY: any thread may call this at any time.
+        unsafe { libmimalloc_sys::mi_thread_init() };
+        loop {
+            thread::sleep(RELEASE_INTERVAL);
+            // SAFETY: any thread may call this at any time.
+            unsafe { libmimalloc_sys::mi_collect(true) };
+        }
+    };
+    thread::Builder::new().name("release".into()).spawn(release).map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::hint::black_box;
+
+    #[global_allocator]
+    static ALLOCATOR: Allocator = Allocator;
+
+    fn live_mib() -> usize {
+        live_samples().iter().map(|sample| sample.bytes).sum::<usize>() >> 20
+    }
+
+    #[test]
+    fn samples_estimate_the_memory_in_use() {
+        start_sampling();
+        let mut large = black_box(vec![0_u8; 50 << 20]);
+        assert_eq!(live_mib(), 50);
+        large.reserve_exact(50 << 20);
+        assert_eq!(live_mib(), 100);
+        drop(black_box(large));
+
+        let small: Vec<Vec<u8>> = black_box((0..100 << 10).map(|_| Vec::with_capacity(1 << 10)).collect());
+        assert!((70..135).contains(&live_mib()), "{} MiB", live_mib());
+        assert!(live_samples().iter().all(|sample| sample.stack.len() > 3));
+        thread::spawn(|| drop(small)).join().unwrap();
+        assert!(live_mib() < 2, "another thread has freed the blocks");
+    }
+}

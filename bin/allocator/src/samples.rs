@@ -1,0 +1,118 @@
+//! The sampled allocations that are still in use, with their call stacks.
+//!
+//! It never samples its own allocations, so a thread that holds the table's lock does not ask for it again. Until
+//! [`start_sampling`], an allocation costs one load of a flag.
+
+use std::{
+    cell::Cell,
+    collections::BTreeMap,
+    sync::{
+        Mutex, PoisonError,
+        atomic::{AtomicBool, AtomicU32, Ordering::Relaxed},
+    },
+};
+
+/// Mean number of allocated bytes between two samples, as in Go.
+const MEAN_DISTANCE_BYTES: f64 = 512.0 * 1024.0;
+/// Frames kept of one stack; deeper ones come only from nested transactions.
+const FRAMES_MAX: usize = 128;
+/// Bits of an address's hash. With 4 GB in use, one free in eight takes the lock.
+const HASH_BITS: u32 = 16;
+/// An odd number that spreads its multiples evenly: 2^64 divided by the golden ratio.
+const SPREAD: u64 = 0x9e37_79b9_7f4a_7c15;
+
+#[derive(Clone, Debug)]
+pub struct Sample {
+    /// Return addresses, innermost first. The first few lie in the allocator.
+    pub stack: Vec<usize>,
+    /// The estimated size of all allocations that this sample represents.
+    pub bytes: usize,
+}
+
+static SAMPLING: AtomicBool = AtomicBool::new(false);
+static BY_ADDRESS: Mutex<BTreeMap<usize, Sample>> = Mutex::new(BTreeMap::new());
+/// The number of samples for each hash of an address. Freeing a block whose count is zero needs no lock.
+static COUNTS: [AtomicU32; 1 << HASH_BITS] = [const { AtomicU32::new(0) }; 1 << HASH_BITS];
+
+thread_local! {
+    static BYTES_TO_NEXT_SAMPLE: Cell<usize> = const { Cell::new(MEAN_DISTANCE_BYTES as usize) };
+    static RANDOM: Cell<u64> = const { Cell::new(SPREAD) };
+    static HOLDS_TABLE: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Samples allocations from now until the process ends.
+pub fn start_sampling() {
+    SAMPLING.store(true, Relaxed);
+}
+
+pub fn live_samples() -> Vec<Sample> {
+    with_table(|table| table.values().cloned().collect()).unwrap_or_default()
+}
+
+#[inline]
+pub fn allocated(address: usize, size: usize) {
+    if !SAMPLING.load(Relaxed) || address == 0 {
+        return;
+    }
+    match BYTES_TO_NEXT_SAMPLE.get().checked_sub(size) {
+        Some(left) => BYTES_TO_NEXT_SAMPLE.set(left),
+        None => record(address, size),
+    }
+}
+
+#[inline]
+pub fn freed(address: usize) {
+    if SAMPLING.load(Relaxed) && count(address).load(Relaxed) != 0 {
+        remove(address);
+    }
+}
+
+#[cold]
+fn record(address: usize, size: usize) {
+    BYTES_TO_NEXT_SAMPLE.set(draw_distance());
+    let probability = 1.0 - (-(size as f64) / MEAN_DISTANCE_BYTES).exp();
+    with_table(|table| {
+        let mut stack = Vec::new();
+        let push = |frame: &backtrace::Frame| {
+            stack.extend(Some(frame.ip().addr()).filter(|address| *address != 0));
+            stack.len() < FRAMES_MAX
+        };
+        // SAFETY: the unwinder of Linux is thread-safe. `backtrace::trace` would wait for a thread that resolves symbols, which
+        // takes seconds.
+        unsafe { backtrace::trace_unsynchronized(push) };
+        if table.insert(address, Sample { stack, bytes: (size as f64 / probability) as usize }).is_none() {
+            count(address).fetch_add(1, Relaxed);
+        }
+    });
+}
+
+#[cold]
+fn remove(address: usize) {
+    with_table(|table| {
+        if table.remove(&address).is_some() {
+            count(address).fetch_sub(1, Relaxed);
+        }
+    });
+}
+
+/// Returns `None` without calling `action` if this thread already holds the table.
+fn with_table<R>(action: impl FnOnce(&mut BTreeMap<usize, Sample>) -> R) -> Option<R> {
+    if HOLDS_TABLE.replace(true) {
+        return None;
+    }
+    let result = action(&mut BY_ADDRESS.lock().unwrap_or_else(PoisonError::into_inner));
+    HOLDS_TABLE.set(false);
+    Some(result)
+}
+
+#[inline]
+fn count(address: usize) -> &'static AtomicU32 {
+    &COUNTS[((address as u64).wrapping_mul(SPREAD) >> (64 - HASH_BITS)) as usize]
+}
+
+/// Distances are distributed exponentially, so that no regular pattern of allocations escapes the samples.
+fn draw_distance() -> usize {
+    RANDOM.set(RANDOM.get().wrapping_mul(SPREAD).wrapping_add(1));
+    let uniform = ((RANDOM.get() >> 32) + 1) as f64 / (1_u64 << 32) as f64;
+    (-uniform.ln() * MEAN_DISTANCE_BYTES) as usize
+}
