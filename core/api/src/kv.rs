@@ -11,6 +11,7 @@ use call::{CallId, Status};
 use member::proposal::Payload;
 use proto::{etcdserverpb as pb, txn};
 use state::{
+    auth::Refusal,
     command::Put,
     kv::{check, is_read_only, is_serializable},
 };
@@ -108,6 +109,9 @@ impl Api {
         cx: &mut Context<'_>,
     ) -> Result<(), Status> {
         let caller = self.caller(who, cx).map_err(of_refusal)?;
+        if matches!(payload, Payload::Auth(request) if !cx.member.state().auth().may_propose(request)) {
+            return Err(of_refusal(Refusal::TooLarge));
+        }
         let request_id = cx.member.propose_for(&caller, payload).map_err(status::of_refused)?;
         self.after_proposal(request_id, Asker::Client(id), Then::Respond, by, cx);
         Ok(())

@@ -25,6 +25,7 @@ mod write;
 
 pub use check::PROBLEMS_MAX;
 pub use defragment::{Copied, Progress, Replaced, Rewrite};
+pub use page::KEY_MAX;
 pub use read::{Cursor, Image, ReadTx};
 pub use store::Store;
 pub use write::WriteTx;

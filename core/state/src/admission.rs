@@ -6,6 +6,7 @@
 use crate::{
     State, Version, command,
     command::{Command, Unreadable},
+    kv::check,
     member::{self, Change},
 };
 use bytes::Bytes;
@@ -47,6 +48,12 @@ impl State {
                 return Err(format!("attributes of member {member:x}, which is unknown"));
             }
             Command::Downgrade(request) if request.enabled => drop(Version::parse(&request.ver)?),
+            Command::Auth(request) if !self.auth.may_propose(&request) => {
+                return Err("a user or role that is too large for the database".into());
+            }
+            Command::Txn(request) if check::kept_keys(&request).is_err() => {
+                return Err("a transaction that keeps the value or lease of a key that it has deleted".into());
+            }
             // Not all of these are read to the end by `command`.
             Command::Nothing if !is_v2(data) => {
                 pb::InternalRaftRequest::decode(data.clone()).map_err(|error| error.to_string())?;

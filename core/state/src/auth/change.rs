@@ -36,6 +36,9 @@ impl Auth {
         if request.needs_root() {
             self.check_root(caller)?;
         }
+        if !self.can_store(&request) {
+            return Err(Refusal::TooLarge);
+        }
         match request {
             Request::Enable => self.enable(buffer),
             Request::Disable => self.disable(buffer),

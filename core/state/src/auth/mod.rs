@@ -8,6 +8,7 @@
 
 mod change;
 mod check;
+mod limits;
 mod ranges;
 mod refusal;
 pub(crate) mod request;

@@ -25,6 +25,8 @@ pub enum Refusal {
     OldRevision,
     InvalidManagement,
     InvalidToken,
+    /// The name or the record is too large for the database. Go etcd has no such error: it crashes.
+    TooLarge,
 }
 
 impl Refusal {
@@ -56,6 +58,10 @@ impl Refusal {
             Refusal::NotEnabled => (FailedPrecondition, "etcdserver: authentication is not enabled"),
             Refusal::OldRevision => (InvalidArgument, "etcdserver: revision of auth store is old"),
             Refusal::InvalidManagement => (InvalidArgument, "etcdserver: invalid auth management"),
+            Refusal::TooLarge => (
+                InvalidArgument,
+                "etcdserver: user or role is too large (at most 32768 bytes of name, 64 MiB with grants)",
+            ),
             Refusal::InvalidToken => (Unauthenticated, "etcdserver: invalid auth token"),
         }
     }

@@ -51,7 +51,40 @@ pub fn delete_range(request: &DeleteRangeRequest) -> Result<(), Invalid> {
 pub fn txn(request: &TxnRequest, ops_max: usize) -> Result<(), Invalid> {
     shape(request, ops_max)?;
     duplicates::check(&request.success)?;
-    duplicates::check(&request.failure)
+    duplicates::check(&request.failure)?;
+    kept_keys(request)
+}
+
+/// Refuses a put with `ignore_value` or `ignore_lease` after a delete "from a key on" that covers its key. There is nothing left
+/// to keep, and Go etcd crashes on the entry. The rule about duplicates covers every other kind of delete.
+pub(crate) fn kept_keys(request: &TxnRequest) -> Result<(), Invalid> {
+    deleted_from(request, None).map(drop)
+}
+
+/// The lowest key from which everything may be deleted after `txn`, given that key `before` it.
+fn deleted_from<'a>(txn: &'a TxnRequest, before: Option<&'a [u8]>) -> Result<Option<&'a [u8]>, Invalid> {
+    let lower = |a: Option<&'a [u8]>, b| a.into_iter().chain(b).min();
+    let mut after = before;
+    for branch in [&txn.success, &txn.failure] {
+        let mut from = before;
+        for op in branch {
+            match &op.request {
+                Some(Request::RequestDeleteRange(delete)) if delete.range_end[..] == [0] => {
+                    from = lower(from, Some(&delete.key[..]));
+                }
+                Some(Request::RequestPut(put))
+                    if (put.ignore_value || put.ignore_lease)
+                        && from.is_some_and(|from| *from <= put.key[..]) =>
+                {
+                    return Err(Invalid::DuplicateKey);
+                }
+                Some(Request::RequestTxn(nested)) => from = deleted_from(nested, from)?,
+                _ => {}
+            }
+        }
+        after = lower(after, from);
+    }
+    Ok(after)
 }
 
 fn shape(request: &TxnRequest, ops_max: usize) -> Result<(), Invalid> {

@@ -35,7 +35,15 @@ fn what_no_member_could_apply_is_refused() {
     let downgrade = membershippb::DowngradeInfoSetRequest { enabled: true, ver: "soon".into() };
     let put = pb::PutRequest::default();
     let nobody = pb::InternalRaftRequest { put: Some(put.clone()), ..Default::default() };
+    let long_name = pb::AuthRoleAddRequest { name: "n".repeat(32_769) };
+    let delete = pb::DeleteRangeRequest { key: "a".into(), range_end: "\0".into(), prev_kv: false };
+    let keep = pb::PutRequest { key: "a".into(), ignore_value: true, ..Default::default() };
+    let ops =
+        [pb::request_op::Request::RequestDeleteRange(delete), pb::request_op::Request::RequestPut(keep)];
+    let success = ops.map(|op| pb::RequestOp { request: Some(op) }).to_vec();
     let refused = [
+        (EntryNormal, request(|r| r.auth_role_add = Some(long_name))),
+        (EntryNormal, request(|r| r.txn = Some(pb::TxnRequest { success, ..Default::default() }))),
         (EntryNormal, b"\xff\xff\xff".to_vec()),
         (EntryNormal, request(|_| {})),
         (EntryNormal, nobody.encode_to_vec()),

@@ -322,3 +322,30 @@ fn a_deletion_is_checked_as_a_put_is() {
         assert_eq!(result.is_ok(), allowed, "{request:?}");
     }
 }
+
+/// A log may already hold such an entry.
+#[test]
+fn a_name_that_is_too_long_for_a_key_changes_nothing() {
+    let mut world = World::new(Options::default());
+    for (bytes, expected) in [(32_768, Ok(Answer::Done)), (32_769, Err(Refusal::TooLarge))] {
+        let name = "n".repeat(bytes);
+        for request in [user(&name), Request::RoleAdd(pb::AuthRoleAddRequest { name })] {
+            assert_eq!(world.state.auth().may_propose(&request), expected.is_ok());
+            assert_eq!(change(&mut world, ("", 0), &request), expected);
+        }
+        assert_eq!(world.state.auth().revision(), 3);
+        world.commit();
+    }
+}
+
+#[test]
+fn grants_do_not_grow_a_role_without_bound() {
+    let mut world = world();
+    let large = |letter| {
+        let perm = Some(Permission { key: vec![letter; 33 << 20].into(), ..Default::default() });
+        Request::RoleGrantPermission(pb::AuthRoleGrantPermissionRequest { name: "r".into(), perm })
+    };
+    assert!(world.state.auth().may_propose(&large(b'x')));
+    assert_eq!(change(&mut world, ("root", 8), &large(b'x')), Ok(Answer::Done));
+    assert!(!world.state.auth().may_propose(&large(b'y')));
+}

@@ -84,6 +84,8 @@ fn command(world: &mut World, line: &str) -> String {
             }
             request.delete_range = Some(delete);
         }
+        // As a member without the checks would have proposed it.
+        "logged-txn" => request.txn = Some(parse::txn(rest)),
         "txn" => {
             let txn = parse::txn(rest);
             if let Err(invalid) = check::txn(&txn, TXN_OPS_MAX) {

@@ -9,7 +9,7 @@ fn op(request: Request) -> RequestOp {
 }
 
 /// Reads lists like `p:a d:a-c d:b r:x t(p:a|p:b)`: put, delete of a range or a key, range, nested transaction with
-/// its two branches.
+/// its two branches. `v:a` and `l:a` are puts that keep the value or the lease.
 fn ops(text: &str) -> Vec<RequestOp> {
     let mut chars = text.chars().peekable();
     let list = list(&mut chars);
@@ -48,6 +48,8 @@ fn simple(word: &str) -> RequestOp {
     let key = Bytes::from(key.to_owned());
     let range_end = Bytes::from(end.replace('0', "\0"));
     op(match kind {
+        "v" => Request::RequestPut(PutRequest { key, ignore_value: true, ..Default::default() }),
+        "l" => Request::RequestPut(PutRequest { key, ignore_lease: true, ..Default::default() }),
         "p" => Request::RequestPut(PutRequest { key, ..PutRequest::default() }),
         "d" => Request::RequestDeleteRange(DeleteRangeRequest { key, range_end, prev_kv: false }),
         "r" => Request::RequestRange(RangeRequest { key, range_end, ..RangeRequest::default() }),
@@ -168,5 +170,23 @@ proptest! {
     #[test]
     fn agrees_with_the_rule_told_slowly(ops in any_ops()) {
         prop_assert_eq!(check(&ops).is_ok(), naive(&ops).is_some());
+    }
+}
+
+#[test]
+fn nothing_is_kept_of_a_deleted_key() {
+    let check = |text| crate::kv::check::txn(&TxnRequest { failure: ops(text), ..Default::default() }, 128);
+    for text in [
+        "d:a-0 v:a",
+        "d:a-0 d:x-0 l:b",
+        "d:a-0 t(|v:b)",
+        "t(d:a-0|) v:b",
+        "t(|d:a-0) t(l:a|)",
+        "t(d:a|) t(v:a|)",
+    ] {
+        assert_eq!(check(text), Err(Invalid::DuplicateKey), "{text}");
+    }
+    for text in ["d:a-0 p:a", "v:a d:a-0", "d:b-0 v:a", "t(d:a-0|v:a)"] {
+        assert_eq!(check(text), Ok(()), "{text}");
     }
 }
