@@ -3,7 +3,7 @@
 # time and a directory of its own, target/conformance/NAME (its output is `log`); a failed step does not keep the next
 # from running. Exit code 1 if one failed.
 #
-#   run.sh [GROUP...]   files, requests, tools, clients, common or e2e; all without a name
+#   run.sh [GROUP...]   files, requests, tools, clients, once, common or e2e; all without a name
 #
 #   QUORATE_ORACLE   where the Go programs are or go to (oracles.sh); target/oracle by default
 #   QUORATE_PORT     the first of a hundred ports
@@ -19,7 +19,7 @@ port=${QUORATE_PORT:-21600}
 logs=$target/conformance
 failed=() skipped=()
 groups=("$@")
-[ $# != 0 ] || groups=(files requests tools clients common e2e)
+[ $# != 0 ] || groups=(files requests tools clients once common e2e)
 child=
 
 # The last lines of a failed step that are shown.
@@ -249,6 +249,14 @@ clients() {
     else
         skip patroni "no Python with venv, no OpenSSL or no PostgreSQL"
     fi
+}
+
+# Writes happen at most once, whatever Go's client library repeats.
+once() {
+    if ! have go; then skip once "no Go"; return; fi
+    local run=(env CGO_ENABLED=0 go -C "$here" run -mod=mod ./once -server "$bin/etcd" -port "$port" -dir '{}')
+    step once 1200 "${run[@]}"
+    step once-proxy 600 "${run[@]}" -proxy -timeouts 20000
 }
 
 # etcd's own tests.

@@ -109,6 +109,8 @@ struct Running {
     needs_leader: bool,
     /// Counts the requests: an answer to an earlier one is too late.
     asked: u32,
+    /// One of its requests may have changed the state, so its client must not be made to repeat the call.
+    may_have_written: bool,
     phase: Phase,
 }
 
@@ -163,6 +165,7 @@ impl Api {
             who: Credentials::of_stream(metadata),
             needs_leader: is_stream && metadata::has_leader(metadata),
             asked: 0,
+            may_have_written: false,
             phase: Phase::Begun,
         };
         if is_stream {
@@ -232,6 +235,9 @@ impl Api {
             Step::Leave(status) => return self.leave(number, running, status, cx),
             Step::Reply(message) => cx.outbox.reply(call, |out| out.put(message)),
             Step::Finish => cx.outbox.finish(call),
+            Step::Fail(status) if running.may_have_written && status::invites_retry(&status) => {
+                cx.outbox.fail(call, &status::timeout());
+            }
             Step::Fail(status) => cx.outbox.fail(call, &status),
         }
         self.watches.gone(own_call(number, running.asked), cx);
@@ -242,6 +248,7 @@ impl Api {
 
     fn ask_own(&mut self, number: u64, mut running: Running, ask: Ask, cx: &mut Context<'_>) {
         self.watches.gone(own_call(number, running.asked), cx);
+        running.may_have_written |= !matches!(ask, Ask::Range(_) | Ask::Watch(_));
         running.asked = running.asked.wrapping_add(1);
         let (call, id) = (running.call, own_call(number, running.asked));
         let who = match running.phase {

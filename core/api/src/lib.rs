@@ -337,7 +337,8 @@ impl Api {
     }
 
     fn deadline(&self, metadata: &Metadata, now_ms: u64) -> Deadline {
-        let client_ms = metadata.timeout.map(|t| now_ms.saturating_add(t.as_millis() as u64));
+        // Both the clock and the timeout are rounded down, by less than a millisecond each. The call must not end early.
+        let client_ms = metadata.timeout.map(|t| (now_ms + 2).saturating_add(t.as_millis() as u64));
         Deadline { own_ms: now_ms + self.config.request_timeout_ms, client_ms }
     }
 

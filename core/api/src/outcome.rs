@@ -156,22 +156,22 @@ impl Api {
     }
 
     /// Ends the calls whose time is up.
+    ///
+    /// clientv3 sends any call again that ends with `DEADLINE_EXCEEDED` while its own clock still gives it time. So only reads,
+    /// proposals that are withdrawn here, and errands that have not written end with that code.
     pub fn end_expired(&mut self, cx: &mut Context<'_>) {
         let expired = self.waits.expired(cx.now_ms);
         if expired.is_empty() {
             return;
         }
         let unproposed: HashSet<u64> = cx.member.consensus().unproposed().collect();
+        cx.member.forget(|_| false, |id| !self.waits.has(id));
         for call in expired {
             self.time_failed(&call.waiting, cx);
             let Waiting { asker, what, then, since_ms, .. } = call.waiting;
             match what {
-                _ if call.by_client && what != For::Read => {
-                    let transfer = matches!(then, Then::Transfer { .. });
-                    let status =
-                        if transfer { status::transfer_timeout() } else { status::deadline_exceeded() };
-                    self.fail(asker, &then, &status, cx);
-                }
+                For::Transfer if call.by_client => self.fail(asker, &then, &status::transfer_timeout(), cx),
+                For::Errand => self.fail(asker, &then, &status::deadline_exceeded(), cx),
                 For::Proposal => {
                     // Without a leader it was never accepted; etcd then says no more than that time is up.
                     let status = match unproposed.contains(&call.ticket) {
@@ -192,7 +192,7 @@ impl Api {
                     let status = if known { status::timeout() } else { status::no_leader() };
                     self.fail(asker, &then, &status, cx);
                 }
-                For::Commit(_) | For::Reader | For::Secret | For::Transfer | For::Errand => {
+                For::Commit(_) | For::Reader | For::Secret | For::Transfer => {
                     self.fail(asker, &then, &status::timeout(), cx)
                 }
             }

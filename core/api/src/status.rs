@@ -18,6 +18,11 @@ pub fn new(code: u8, message: &str) -> Status {
     Status { code, message: message.to_owned() }
 }
 
+/// True for the codes after which clientv3 repeats even a write.
+pub fn invites_retry(status: &Status) -> bool {
+    matches!(status.code, CANCELED | DEADLINE_EXCEEDED)
+}
+
 pub fn of_reject(reject: &Reject) -> Status {
     let (code, message) = state::status(reject);
     new(code as u8, message)

@@ -22,6 +22,7 @@ const INVALID_ARGUMENT: u8 = 3;
 const NOT_FOUND: u8 = 5;
 const RESOURCE_EXHAUSTED: u8 = 8;
 const UNIMPLEMENTED: u8 = 12;
+const UNAVAILABLE: u8 = 14;
 
 /// A value may be this many times the bound of a message: JSON with base64 in it.
 const VALUE_FACTOR: usize = 2;
@@ -82,6 +83,8 @@ struct Call {
     metadata: Option<Metadata>,
     /// Its method, and when it began if it is timed; once it is announced.
     announced: Option<(usize, Option<Instant>)>,
+    /// When the `Grpc-Timeout` of the request runs out.
+    deadline: Option<Instant>,
     /// The answer has begun.
     opened: bool,
     /// The one message of a unary call that comes in pieces.
@@ -232,6 +235,7 @@ impl Gateway {
             client,
             input: Some(Input::new(&self.limits.budget)),
             admitted: false,
+            deadline: metadata.timeout.and_then(|timeout| Instant::now().checked_add(timeout)),
             metadata: Some(metadata),
             announced: None,
             opened: false,
@@ -399,6 +403,10 @@ impl Gateway {
     fn fail(&mut self, id: CallId, status: &Status) {
         let Some(call) = self.calls.get(&id) else { return };
         let (client, opened) = (call.client, call.opened);
+        // The gateway is the gRPC client here, and reports its own deadline as Go's does: with 504, not the 503 that invites
+        // HTTP clients to try again.
+        let expired = status.code == UNAVAILABLE && call.deadline.is_some_and(|at| at <= Instant::now());
+        let status = if expired { &headers::deadline_exceeded() } else { status };
         if !call.route.server_stream && !opened {
             return self.end(id, status.code, Word::Http(Box::new(answer::failure(status))));
         }

@@ -88,10 +88,14 @@ fn timeout(text: &str) -> Result<Option<Duration>, Status> {
         // Longer than anybody waits, or over before it began.
         return match number {
             0.. => Ok(None),
-            _ => Err(Status { code: DEADLINE_EXCEEDED, message: "context deadline exceeded".into() }),
+            _ => Err(deadline_exceeded()),
         };
     };
     Ok((number > 0).then(|| unit * number))
+}
+
+pub fn deadline_exceeded() -> Status {
+    Status { code: DEADLINE_EXCEEDED, message: "context deadline exceeded".into() }
 }
 
 #[cfg(test)]

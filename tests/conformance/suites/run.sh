@@ -10,6 +10,9 @@
 # SUITE     common, e2e, the same through a proxy (common-proxy, e2e-proxy) or robustness: test programs
 #           that ../oracles.sh puts into target/oracle
 # TURN      runs every TURNS-th test from the TURN-th on (0/1: all); TEST...: only these
+#
+# For robustness, QUORATE_ROUNDS is the number of exploratory rounds, and QUORATE_AT_ONCE how many run at a time. A round has no
+# second try: it is drawn by chance, so another one would only hide what it found.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 root=$(cd "$here/../../.." && pwd)
@@ -22,7 +25,7 @@ LIMIT=300
 [ "$suite" != robustness ] || LIMIT=1500
 
 # How often the scenarios that are drawn by chance run.
-ROUNDS=20
+ROUNDS=${QUORATE_ROUNDS:-20}
 
 "$here/../oracles.sh" "$suite"
 
@@ -53,20 +56,23 @@ alone() {
 }
 at_once=1 network=()
 # A search counts on the whole machine: with too few requests in its time it has seen nothing.
-if [ "$suite" != robustness ] && alone true 2>/dev/null; then at_once=$(nproc) network=(alone); fi
+if alone true 2>/dev/null; then
+    at_once=$(nproc) network=(alone)
+    [ "$suite" != robustness ] || at_once=${QUORATE_AT_ONCE:-1}
+fi
 
-# attempt TEST: prints how it ended: ok, skipped or failed. Its own line says so, not the exit code: that blames a test, too, for
+# attempt TEST[.ROUND]: prints how it ended: ok, skipped or failed. Its own line says so, not the exit code: that blames a test, too, for
 # a server that it has told to stop and does not wait for.
 attempt() {
-    local log=$out/$1.log
+    local log=$out/$1.log test=${1%.*}
     export TMPDIR=$scratch/$BASHPID
     export RESULTS_DIR=$TMPDIR/results
     mkdir "$TMPDIR"
-    "${network[@]}" timeout -k 10 $((LIMIT + 10)) "$oracle/$suite.test" -test.run "^$1\$" -test.timeout "${LIMIT}s" -test.v \
+    "${network[@]}" timeout -k 10 $((LIMIT + 10)) "$oracle/$suite.test" -test.run "^$test\$" -test.timeout "${LIMIT}s" -test.v \
         -bin-dir "$out/bin" >"$log" 2>&1 </dev/null || true
-    if grep -q "^--- PASS: $1 " "$log"; then
+    if grep -q "^--- PASS: $test " "$log"; then
         echo ok
-    elif grep -q "^--- SKIP: $1 " "$log"; then
+    elif grep -q "^--- SKIP: $test " "$log"; then
         echo skipped
     else
         # What a search has recorded is kept of those that failed.
@@ -81,7 +87,7 @@ attempt() {
 judge() {
     local begun=$SECONDS result
     result=$(attempt "$1")
-    if [ "$result" = failed ]; then
+    if [ "$result" = failed ] && [ "$suite" != robustness ]; then
         mv "$out/$1.log" "$out/$1.first.log"
         result=$(attempt "$1")
     fi
@@ -92,7 +98,7 @@ if [ $# = 0 ]; then
     mapfile -t names < <("$oracle/$suite.test" -bin-dir "$out/bin" -test.list '^Test' | grep '^Test')
     if [ "$suite" = robustness ]; then
         names=(TestRobustnessRegression)
-        for ((at = 0; at < ROUNDS; at++)); do names+=(TestRobustnessExploratory); done
+        for ((at = 0; at < ROUNDS; at++)); do names+=("TestRobustnessExploratory.$at"); done
     fi
     set --
     for at in "${!names[@]}"; do

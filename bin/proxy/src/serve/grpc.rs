@@ -23,6 +23,9 @@ const REQUEST_BYTES_MAX: usize = 4 << 20;
 const RESPONSES_MAX: usize = 1024;
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
+/// Added to a client's timeout, so that the client reaches its deadline first and reports it in its own words.
+const DEADLINE_GRACE: Duration = Duration::from_millis(100);
+
 /// On whose behalf a call is made, and until when.
 #[derive(Clone, Debug)]
 pub struct Caller {
@@ -33,7 +36,8 @@ pub struct Caller {
 impl Caller {
     fn of(metadata: &MetadataMap) -> Caller {
         let text = |name| metadata.get(name)?.to_str().ok();
-        let call = text("grpc-timeout").and_then(timeout).map_or_else(Call::default, Call::within);
+        let timeout = text("grpc-timeout").and_then(timeout);
+        let call = timeout.map_or_else(Call::default, |timeout| Call::within(timeout + DEADLINE_GRACE));
         Caller { token: metadata.get("token").cloned(), call }
     }
 }
@@ -184,7 +188,8 @@ fn reworded(response: Response) -> Response {
 pub fn passed_on(error: &Error) -> Status {
     match error {
         Error::Etcd { code, message } | Error::Status { code, message } => Status::new(*code, message),
-        Error::DeadlineExceeded => Status::deadline_exceeded("context deadline exceeded"),
+        // A member may have proposed the request, and clientv3 would repeat it after `DEADLINE_EXCEEDED`.
+        Error::DeadlineExceeded => Status::unavailable("etcdserver: request timed out"),
         other => Status::unknown(other.to_string()),
     }
 }
@@ -215,5 +220,10 @@ mod tests {
         ] {
             assert_eq!(timeout(text), expected, "{text}");
         }
+    }
+
+    #[test]
+    fn a_deadline_of_the_proxy_invites_no_retry() {
+        assert_eq!(retold(&Error::DeadlineExceeded).code(), Code::Unavailable);
     }
 }
