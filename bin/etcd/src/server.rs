@@ -120,6 +120,8 @@ impl Running {
         loop {
             let timeout = self.timeout();
             self.server.poll(Some(timeout), &mut events).map_err(|e| e.to_string())?;
+            // The clock is read last, so that the member notices a stall before it sees what arrived during it.
+            let from_peers = self.peers.events();
             let now_ms = self.clock.now_ms();
             self.member.set_time(now_ms);
             let calls = events.len();
@@ -132,7 +134,7 @@ impl Running {
             drop(left);
             self.laps.served(calls);
             self.take_done(now_ms).unwrap_or_else(|fault| crate::host::fault::die(&fault));
-            self.hear_peers(now_ms);
+            self.hear_peers(from_peers, now_ms);
             self.hear_http(now_ms);
             self.ticks(now_ms);
             self.turn(now_ms).unwrap_or_else(|fault| crate::host::fault::die(&fault));
@@ -413,8 +415,8 @@ impl Running {
     }
 
     /// What the other members sent.
-    fn hear_peers(&mut self, now_ms: u64) {
-        for event in self.peers.events() {
+    fn hear_peers(&mut self, events: Vec<peer::Event>, now_ms: u64) {
+        for event in events {
             match event {
                 peer::Event::Messages(batch) => {
                     for message in batch.take() {

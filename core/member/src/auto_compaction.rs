@@ -63,6 +63,10 @@ impl AutoCompaction {
                 let interval = retention_ms.min(HOUR_MS);
                 let step = (interval / SAMPLES_PER_INTERVAL).max(1);
                 self.next_sample_ms = now_ms + step;
+                if self.samples.is_empty() {
+                    // The retention counts from the first sample, however long the start took.
+                    self.last_success_ms = now_ms;
+                }
                 self.samples.push_back(current_revision);
                 let window = (retention_ms / step + 1) as usize;
                 while self.samples.len() > window {
@@ -150,5 +154,12 @@ mod tests {
             assert_eq!(auto.poll(minute * 60_000, 5, false), None);
         }
         assert_eq!(auto.poll(301 * 60_000, 5, true), Some(5));
+    }
+
+    #[test]
+    fn a_late_first_sample_is_kept_for_a_whole_retention() {
+        let mut auto = AutoCompaction::new(Policy::Periodic { retention_ms: HOUR_MS }, 0);
+        assert_eq!(auto.poll(5 * HOUR_MS, 7, true), None);
+        assert_eq!(auto.poll(6 * HOUR_MS, 9, true), Some(7));
     }
 }

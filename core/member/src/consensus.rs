@@ -3,6 +3,9 @@
 //! It never touches disk or the state machine. A proposal waits while no leader is known, while too much is not committed yet,
 //! and while it is told to (its caller's deadline ends the wait); those that other members have forwarded wait with this
 //! member's own. Reads are answered in rounds, one round in flight, each with a context never used before.
+//!
+//! A leader that has stalled may have been replaced, and entries that it appends in its old term would be overwritten. So it
+//! appends nothing until a read round confirms that it still leads. If it does not, the queued proposals go to its successor.
 
 use crate::{
     raft::{Node, Persist, ReadIndex, Refused, Role, Standing},
@@ -68,14 +71,16 @@ struct Round {
     /// Contexts asked in this round; any of them answers it.
     contexts: Vec<u64>,
     retry_at_ms: u64,
+    /// The round began after the last stall, so its answer confirms the leadership.
+    ends_stall: bool,
 }
 
 #[derive(Debug)]
 pub struct Consensus {
     node: Node,
     proposals: Vec<(u64, Bytes)>,
-    /// To this member as the leader.
-    forwarded: Vec<raftpb::Message>,
+    /// Proposals that other members sent to this one as their leader, with their times of arrival.
+    forwarded: Vec<(u64, raftpb::Message)>,
     /// Of both.
     queued_bytes: u64,
     /// What may be queued, what a leader may have in its log without it being committed, and a follower unapplied.
@@ -88,6 +93,11 @@ pub struct Consensus {
     contexts: RequestIds,
     standing: Standing,
     committed_in_term: bool,
+    /// The latest time that the stage was told, and the gap between two such times that counts as a stall.
+    now_ms: u64,
+    stall_ms: u64,
+    /// This member led when it stalled, and does not know yet whether it still does.
+    stalled: bool,
 }
 
 impl Consensus {
@@ -107,6 +117,9 @@ impl Consensus {
             contexts,
             standing,
             committed_in_term: false,
+            now_ms: 0,
+            stall_ms: u64::MAX,
+            stalled: false,
         }
     }
 
@@ -114,6 +127,22 @@ impl Consensus {
     /// a follower, not applied.
     pub fn limit_bytes(&mut self, bytes_max: u64) {
         self.bytes_max = bytes_max;
+    }
+
+    /// From now on, `stall_ms` without a turn count as a stall.
+    pub fn detect_stalls(&mut self, stall_ms: u64) {
+        self.stall_ms = stall_ms;
+    }
+
+    /// Call before stepping messages that may have arrived during a stall.
+    pub fn set_time(&mut self, now_ms: u64) {
+        if now_ms.saturating_sub(self.now_ms) >= self.stall_ms && self.is_leader() {
+            self.stalled = true;
+            if let Some(round) = &mut self.round {
+                round.ends_stall = false;
+            }
+        }
+        self.now_ms = self.now_ms.max(now_ms);
     }
 
     /// Whether proposals are to wait although they could go to raft.
@@ -147,13 +176,13 @@ impl Consensus {
         self.node.tick();
     }
 
-    /// A message from a peer. What it proposes to a leader that takes nothing now waits, or is dropped when the queue is full.
+    /// A message from a peer. A proposal that raft cannot take now is queued, or dropped when the queue is full.
     /// A follower that has too much to apply takes no entries, but hears what is committed: the leader sends them again.
     pub fn step(&mut self, message: &raftpb::Message) -> Result<(), Refused> {
         match message.r#type() {
-            raftpb::MessageType::MsgProp if self.is_leader() && !self.may_propose() => {
+            raftpb::MessageType::MsgProp if !self.may_propose() => {
                 if self.make_room(bytes(message)) {
-                    self.forwarded.push(message.clone());
+                    self.forwarded.push((self.now_ms, message.clone()));
                 }
                 Ok(())
             }
@@ -192,8 +221,16 @@ impl Consensus {
         !self.proposals.is_empty() || !self.forwarded.is_empty()
     }
 
+    fn knows_leader(&self) -> bool {
+        self.standing().leader != 0 && !self.stalled
+    }
+
+    fn needs_round(&self) -> bool {
+        !self.waiting_reads.is_empty() || self.stalled
+    }
+
     fn may_propose(&self) -> bool {
-        !self.held && self.standing().leader != 0 && self.node.uncommitted_bytes() < self.bytes_max
+        !self.held && self.knows_leader() && self.node.uncommitted_bytes() < self.bytes_max
     }
 
     /// Queues a configuration change; false when too many wait.
@@ -216,14 +253,15 @@ impl Consensus {
 
     /// True if raft has something to give, or is to be given something, since the last turn.
     pub fn has_queued(&self) -> bool {
-        let changes = !self.changes.is_empty() && self.standing().leader != 0;
-        let reads = self.round.is_none() && !self.waiting_reads.is_empty();
+        let changes = !self.changes.is_empty() && self.knows_leader();
+        let reads = self.round.is_none() && self.needs_round();
         reads || changes || self.has_proposals() && self.may_propose() || self.node.has_output()
     }
 
     /// Runs raft until it has nothing more to give.
     pub fn turn(&mut self, now_ms: u64) -> Turn {
         let mut turn = Turn::default();
+        self.set_time(now_ms);
         self.submit(&mut turn);
         let overdue = self.round.as_ref().filter(|round| now_ms >= round.retry_at_ms);
         turn.retried = overdue.and_then(|round| round.contexts.last().copied());
@@ -249,12 +287,12 @@ impl Consensus {
     }
 
     fn submit(&mut self, turn: &mut Turn) {
-        if self.standing().leader == 0 {
+        if !self.knows_leader() {
             return;
         }
         if self.has_proposals() && self.may_propose() {
             self.queued_bytes = 0;
-            for message in std::mem::take(&mut self.forwarded) {
+            for (_, message) in std::mem::take(&mut self.forwarded) {
                 // What is unsound is dropped without a word to its sender. If this member leads no more, the rest goes to who does.
                 let _ = self.node.step(&message);
             }
@@ -277,14 +315,16 @@ impl Consensus {
 
     /// Starts a round for the waiting reads, or asks again in one that is overdue. True if raft was asked.
     fn begin_round(&mut self, now_ms: u64) -> bool {
+        let needed = self.needs_round();
         match &mut self.round {
             Some(round) if now_ms < round.retry_at_ms => return false,
             Some(round) => round.retry_at_ms = now_ms + READ_RETRY_MS,
-            None if self.waiting_reads.is_empty() => return false,
+            None if !needed => return false,
             None => {
                 let tokens = std::mem::take(&mut self.waiting_reads);
                 let retry_at_ms = now_ms + READ_RETRY_MS;
-                self.round = Some(Round { tokens, contexts: Vec::new(), retry_at_ms });
+                self.round =
+                    Some(Round { tokens, contexts: Vec::new(), retry_at_ms, ends_stall: self.stalled });
             }
         }
         let context = self.contexts.draw();
@@ -298,6 +338,7 @@ impl Consensus {
         for read in reads {
             if self.round.as_ref().is_some_and(|r| r.contexts.contains(&read.context)) {
                 let round = self.round.take().expect("checked above");
+                self.stalled &= !round.ends_stall;
                 turn.rounds.push(ReadRound { index: read.index, tokens: round.tokens });
             }
         }
@@ -312,6 +353,7 @@ impl Consensus {
         }
         turn.changed.push((before, now));
         self.committed_in_term = false;
+        self.stalled = false;
         // A read that was asked of one leader must not be answered by another one's round.
         if now.leader != before.leader
             && before.leader != 0
@@ -326,7 +368,7 @@ impl Consensus {
         self.waiting_reads.retain(|token| !gone(*token));
         if let Some(round) = &mut self.round {
             round.tokens.retain(|token| !gone(*token));
-            if round.tokens.is_empty() {
+            if round.tokens.is_empty() && !round.ends_stall {
                 self.round = None;
             }
         }
@@ -341,6 +383,12 @@ impl Consensus {
             stays
         });
         self.changes.retain(|change| !gone(change.id()));
+    }
+
+    /// Drops forwarded proposals that have been queued for longer than their senders wait.
+    pub fn expire_forwarded(&mut self, timeout_ms: u64) {
+        let expired = self.forwarded.partition_point(|(since_ms, _)| self.now_ms - since_ms > timeout_ms);
+        self.queued_bytes -= self.forwarded.drain(..expired).map(|(_, message)| bytes(&message)).sum::<u64>();
     }
 
     /// Request IDs of what has not been handed to raft for want of a leader.
@@ -370,230 +418,4 @@ fn one_message(proposals: &[(u64, Bytes)]) -> usize {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::raft::{NodeConfig, NodeLog};
-
-    fn stage() -> Consensus {
-        let config = NodeConfig { id: 1, election_ticks: 10, pre_vote: true, seed: 5 };
-        let log = NodeLog { conf_state: raftpb::ConfState::simple(vec![1], vec![]), ..NodeLog::default() };
-        Consensus::new(Node::new(&config, log).unwrap(), RequestIds::new(1, 1))
-    }
-
-    /// Turns until quiet, persisting at once.
-    fn settle(stage: &mut Consensus) -> Turn {
-        let mut all = Turn::default();
-        loop {
-            let turn = stage.turn(0);
-            let quiet = turn.persist.is_empty() && turn.committed.is_empty() && turn.rounds.is_empty();
-            for job in &turn.persist {
-                stage.persisted(job.number);
-            }
-            if let Some(last) = turn.committed.last() {
-                stage.node_mut().applied(last.index());
-            }
-            all.committed.extend(turn.committed);
-            all.rounds.extend(turn.rounds);
-            all.dropped.extend(turn.dropped);
-            if quiet {
-                return all;
-            }
-        }
-    }
-
-    #[test]
-    fn proposals_and_reads_wait_for_a_leader() {
-        let mut stage = stage();
-        assert!(stage.propose(9, Bytes::from_static(b"x")));
-        stage.read(4);
-        let before = settle(&mut stage);
-        assert!(before.committed.is_empty() && before.rounds.is_empty() && before.dropped.is_empty());
-        for _ in 0..20 {
-            stage.tick();
-        }
-        let after = settle(&mut stage);
-        assert_eq!(after.committed.last().unwrap().data(), b"x");
-        assert_eq!(after.rounds.len(), 1);
-        assert_eq!(after.rounds[0].tokens, [4]);
-    }
-
-    #[test]
-    fn reads_that_arrive_together_share_a_round() {
-        let mut stage = stage();
-        for _ in 0..20 {
-            stage.tick();
-        }
-        settle(&mut stage);
-        for token in 1..=3 {
-            stage.read(token);
-        }
-        let turn = settle(&mut stage);
-        assert_eq!(turn.rounds, [ReadRound { index: stage.standing().commit, tokens: vec![1, 2, 3] }]);
-    }
-
-    #[test]
-    fn changes_that_wait_are_bounded() {
-        let mut stage = stage();
-        let change = |id: usize| raftpb::ConfChange { id: Some(id as u64), ..Default::default() };
-        assert!((0..CHANGES_QUEUED_MAX).all(|id| stage.propose_conf_change(change(id))));
-        assert!(!stage.propose_conf_change(change(1000)));
-        stage.forget_proposals(|id| id == 7);
-        assert!(stage.propose_conf_change(change(1000)));
-    }
-
-    fn leading() -> Consensus {
-        let mut stage = stage();
-        (0..20).for_each(|_| stage.tick());
-        settle(&mut stage);
-        assert!(stage.is_leader());
-        stage
-    }
-
-    #[test]
-    fn what_waits_and_what_is_not_committed_is_bounded_in_bytes() {
-        let mut stage = leading();
-        stage.limit_bytes(100);
-        let half = || Bytes::from(vec![b'x'; 50]);
-        assert!(stage.propose(1, Bytes::from(vec![b'x'; 500])), "one of any size has room");
-        assert!(!stage.propose(2, half()));
-        stage.forget_proposals(|id| id == 1);
-        assert!(stage.propose(3, half()) && stage.propose(4, half()) && !stage.propose(5, half()));
-
-        let jobs = stage.turn(0).persist;
-        assert_eq!(jobs.iter().map(|job| job.entries.len()).sum::<usize>(), 2);
-        // The disk is slow: these are not committed.
-        assert!(stage.propose(6, half()) && !stage.has_queued());
-        assert!(stage.turn(0).persist.is_empty());
-        assert_eq!(stage.unproposed().count(), 0, "there is a leader");
-        jobs.iter().for_each(|job| stage.persisted(job.number));
-        assert_eq!(settle(&mut stage).committed.len(), 3);
-    }
-
-    #[test]
-    fn a_follower_takes_no_more_than_it_can_apply() {
-        let config = NodeConfig { id: 1, election_ticks: 10, pre_vote: true, seed: 5 };
-        let log = NodeLog { conf_state: raftpb::ConfState::simple(vec![1, 2], vec![]), ..NodeLog::default() };
-        let mut stage = Consensus::new(Node::new(&config, log).unwrap(), RequestIds::new(1, 1));
-        stage.limit_bytes(100);
-        let from_leader = |kind: raftpb::MessageType, commit: u64| raftpb::Message {
-            r#type: Some(kind as i32),
-            from: Some(2),
-            to: Some(1),
-            term: Some(1),
-            commit: Some(commit),
-            ..Default::default()
-        };
-        let mut take = |index: u64, commit: u64| {
-            let data = Bytes::from(vec![b'x'; 60]);
-            let append = raftpb::Message {
-                index: Some(index - 1),
-                log_term: Some(u64::from(index > 1)),
-                entries: vec![raftpb::Entry::new(raftpb::EntryType::EntryNormal, 1, index, data)],
-                ..from_leader(raftpb::MessageType::MsgApp, commit)
-            };
-            stage.step(&from_leader(raftpb::MessageType::MsgHeartbeat, commit)).unwrap();
-            settle(&mut stage);
-            stage.step(&append).unwrap();
-            settle(&mut stage);
-            stage.node().last_index()
-        };
-        assert_eq!([take(1, 0), take(2, 0), take(3, 0)], [1, 2, 2]);
-        assert_eq!(take(3, 2), 3, "what it had is applied");
-    }
-
-    /// What another member has sent on waits like this one's own.
-    #[test]
-    fn a_state_machine_that_is_behind_holds_all_proposals() {
-        let mut stage = leading();
-        stage.hold(true);
-        let entry = raftpb::Entry::new(raftpb::EntryType::EntryNormal, 0, 0, Bytes::from_static(b"theirs"));
-        let message = raftpb::Message {
-            r#type: Some(raftpb::MessageType::MsgProp as i32),
-            from: Some(2),
-            to: Some(1),
-            entries: vec![entry],
-            ..Default::default()
-        };
-        stage.step(&message).unwrap();
-        assert!(stage.propose(1, Bytes::from_static(b"own")));
-        stage.read(4);
-        let held = settle(&mut stage);
-        assert!(held.committed.is_empty() && !stage.has_queued());
-        assert_eq!((held.rounds.len(), stage.held_back()), (1, 2));
-        stage.hold(false);
-        assert!(stage.has_queued());
-        let committed = settle(&mut stage).committed;
-        assert_eq!(committed.iter().map(|entry| entry.data()).collect::<Vec<_>>(), [&b"theirs"[..], b"own"]);
-    }
-
-    #[test]
-    fn a_loop_with_work_does_not_sleep() {
-        let mut stage = stage();
-        settle(&mut stage);
-        assert!(!stage.has_queued());
-        stage.propose(1, Bytes::from_static(b"a"));
-        assert!(!stage.has_queued(), "there is nobody to propose it to");
-        stage.forget_proposals(|_| true);
-        (0..20).for_each(|_| stage.tick());
-        settle(&mut stage);
-        assert!(!stage.has_queued());
-        stage.propose(1, Bytes::from_static(b"a"));
-        assert!(stage.has_queued());
-        settle(&mut stage);
-        stage.propose_conf_change(raftpb::ConfChange::default());
-        assert!(stage.has_queued());
-        settle(&mut stage);
-        stage.read(1);
-        assert!(stage.has_queued());
-        settle(&mut stage);
-        assert!(!stage.has_queued());
-    }
-
-    #[test]
-    fn forgotten_reads_are_not_asked_for() {
-        let mut stage = stage();
-        (0..20).for_each(|_| stage.tick());
-        // Before its first entry is committed a leader answers no reads.
-        let jobs = stage.turn(0).persist;
-        [1, 2].into_iter().for_each(|token| stage.read(token));
-        assert!(stage.turn(0).rounds.is_empty());
-        stage.read(3);
-        stage.forget_reads(|token| token != 2);
-        jobs.iter().for_each(|job| stage.persisted(job.number));
-        let rounds = settle(&mut stage).rounds;
-        assert_eq!(rounds.iter().map(|round| &round.tokens[..]).collect::<Vec<_>>(), [[2]]);
-
-        stage.read(4);
-        stage.forget_reads(|_| true);
-        assert!(settle(&mut stage).rounds.is_empty());
-    }
-
-    #[test]
-    fn forwarded_proposals_leave_in_messages_of_a_size() {
-        let proposals = |sizes: &[usize]| -> Vec<_> {
-            sizes.iter().map(|size| (1, Bytes::from(vec![0; *size]))).collect()
-        };
-        let half = FORWARD_BYTES_MAX / 2;
-        assert_eq!(one_message(&proposals(&[half, half, 1])), 2);
-        assert_eq!(one_message(&proposals(&[half, half + 1, 1])), 1);
-        assert_eq!(one_message(&proposals(&[3 * half, 1])), 1);
-    }
-
-    #[test]
-    fn forgotten_calls_are_not_proposed() {
-        let mut stage = stage();
-        stage.propose(1, Bytes::from_static(b"a"));
-        stage.propose(2, Bytes::from_static(b"b"));
-        stage.forget_proposals(|id| id == 1);
-        for _ in 0..20 {
-            stage.tick();
-        }
-        let data: Vec<_> = settle(&mut stage)
-            .committed
-            .iter()
-            .map(|e| e.data().to_vec())
-            .filter(|d| !d.is_empty())
-            .collect();
-        assert_eq!(data, [b"b".to_vec()]);
-    }
-}
+mod tests;

@@ -153,6 +153,8 @@ impl Member {
         start_unix_ms: u64,
     ) -> Self {
         consensus.limit_bytes(settings.log_bytes_max);
+        // The followers' election timers began at the last heartbeat before the stall.
+        consensus.detect_stalls(settings.election_ms / 2);
         Member {
             ids: RequestIds::new(settings.member_id, start_unix_ms),
             envelopes: SharedWriter::default(),
@@ -220,11 +222,13 @@ impl Member {
     /// What time it is, for the calls that follow. [`Member::turn`] is told on its own.
     pub fn set_time(&mut self, now_ms: u64) {
         self.now_ms = now_ms;
+        self.consensus.set_time(now_ms);
     }
 
     /// One heartbeat interval has passed.
     pub fn tick(&mut self) {
         self.consensus.tick();
+        self.consensus.expire_forwarded(self.settings.request_timeout_ms);
     }
 
     /// For a member without other voters, which need not wait for a leader that cannot be: it stands as soon as it has
@@ -235,9 +239,16 @@ impl Member {
 
     /// A message from a peer. What it proposes must be fit for the log.
     pub fn step(&mut self, message: &raftpb::Message) -> Result<(), crate::raft::Refused> {
-        if message.r#type() == raftpb::MessageType::MsgProp {
-            let fit = message.entries.iter().try_for_each(|entry| self.state.admits(entry));
-            fit.map_err(|reason| crate::raft::Refused::Proposal { from: message.from(), reason })?;
+        if message.r#type() == raftpb::MessageType::MsgProp
+            && let Err(reason) = message.entries.iter().try_for_each(|entry| self.state.admits(entry))
+        {
+            // The other proposals of the batch come from other clients.
+            let mut rest = message.clone();
+            rest.entries.retain(|entry| self.state.admits(entry).is_ok());
+            if !rest.entries.is_empty() {
+                self.consensus.step(&rest)?;
+            }
+            return Err(crate::raft::Refused::Proposal { from: message.from(), reason });
         }
         self.consensus.step(message)
     }

@@ -365,10 +365,11 @@ fn resume(
     if learners > state.options().learners_max {
         return Err(Error::TooManyLearners);
     }
+    let commit = replay.hard_state.commit().max(implied_commit(&replay.entries));
     let log = NodeLog {
         index: snapshot.index(),
         term: snapshot.term(),
-        hard_state: replay.hard_state,
+        hard_state: raftpb::HardState { commit: Some(commit), ..replay.hard_state },
         conf_state: state.members().conf_state(),
         entries: replay.entries,
     };
@@ -384,6 +385,19 @@ fn resume(
         forced: None,
         snapshot: indices,
     })
+}
+
+/// The index up to which `entries` must be committed, whatever commit index survived behind them.
+///
+/// A leader appends a membership change only after the previous one is committed. A member that forgot this could campaign among
+/// voters that are two changes old, whose majority need not overlap the current one (etcd-io/raft#558). The changes of term 1
+/// prove nothing: every initial member writes them all at once.
+fn implied_commit(entries: &[raftpb::Entry]) -> u64 {
+    let mut changes = entries.iter().rev().filter(|entry| entry.r#type() != raftpb::EntryType::EntryNormal);
+    match (changes.next(), changes.next()) {
+        (Some(last), Some(previous)) if last.term() > 1 => previous.index(),
+        _ => 0,
+    }
 }
 
 /// Refuses a log that lost its end. What was committed must be there; so must what was applied, if there are no `others`

@@ -87,7 +87,9 @@ impl Client {
     fn begin(&mut self, call: Call, way: Way, scene: &mut Scene<'_>) {
         let request = way::request(&call, way);
         let operation = scene.evidence.recorder.call(self.id, call, scene.now);
-        let patience = scene.draw.between(1, 5) * SECOND;
+        let hurries = !scene.closing && scene.draw.percent(10);
+        let patience =
+            if hurries { scene.draw.between(MS, 300 * MS) } else { scene.draw.between(SECOND, 5 * SECOND) };
         self.current = Some(Current { call: scene.call(self.slot, request, patience), operation, way });
     }
 

@@ -76,6 +76,8 @@ pub struct Plan {
     /// Members are killed right after they have given their vote.
     pub voters_die: bool,
     pub reconfigures: bool,
+    /// A member loses the commit index behind two membership changes (`world/torn_commit.rs`).
+    pub tears_commit: bool,
     pub compacts: bool,
     pub weather: Weather,
     /// Clocks of members run this much faster or slower at most, in millionths.
@@ -94,7 +96,7 @@ impl Plan {
         let share = [40, 40, 15, 8][draw.below(4) as usize];
         let troubles = Trouble::ALL.into_iter().filter(|_| draw.percent(share)).collect();
         let snapshot_entries = draw.between(10, 120);
-        Plan {
+        let mut plan = Plan {
             founders,
             clients: draw.between(2, 5),
             filled: if draw.percent(1) { 1100 } else { 0 },
@@ -113,11 +115,25 @@ impl Plan {
             catchup_entries: draw.between(1, snapshot_entries),
             trim_entries: draw.between(20, 200),
             log_bytes_max: draw.between(1000, 30_000),
+            tears_commit: false,
+        };
+        if draw.percent(2) {
+            plan.tear_commit();
         }
+        plan
+    }
+
+    /// The script needs three members that nothing else disturbs, and their whole log in memory.
+    fn tear_commit(&mut self) {
+        (self.tears_commit, self.founders, self.filled, self.duration) = (true, 3, 0, 15 * SECOND);
+        (self.troubles, self.weather) = (Vec::new(), Weather::CALM);
+        (self.voters_die, self.reconfigures) = (false, false);
+        (self.catchup_entries, self.log_bytes_max) = (100_000, 100 << 20);
     }
 
     /// The trouble in which a planted bug shows soonest. (Other plans find it too, but rarely.)
     pub fn provoke(&mut self, bug: Bug) {
+        self.tears_commit = false;
         match bug {
             Bug::ReusedReadContext => {
                 (self.founders, self.clients) = (3, 5);
@@ -129,6 +145,11 @@ impl Plan {
                 self.troubles = vec![Trouble::BrokenLink, Trouble::IsolateLeader];
                 (self.voters_die, self.pause_between_troubles) = (true, 1000 * MS);
             }
+            Bug::InvitedRetry => {
+                (self.founders, self.clients, self.drift_ppm_max) = (3, 5, 20_000);
+                self.troubles = vec![Trouble::Pause, Trouble::SlowLinks];
+            }
+            Bug::ForgottenCommit => self.tear_commit(),
             Bug::HastyProgress => self.watch_pause = 20 * MS,
             Bug::SkippedSync | Bug::AppliedTwice | Bug::StaleLeaseExpiry => {}
         }

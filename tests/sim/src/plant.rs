@@ -3,9 +3,10 @@
 //! They never touch the code under test: each sits between it and the simulated world, and does what a server with
 //! that bug would do there.
 
-use crate::rpc::Said;
+use crate::rpc::{DEADLINE_EXCEEDED, Said};
 use backend::{Batch, Bucket, Op, meta};
-use member::{Member, log_writer::LogJob};
+use call::Status;
+use member::{Member, log_writer::LogJob, restart::Opened};
 use proto::{Message, etcdserverpb::WatchResponse, raftpb};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,16 +23,22 @@ pub enum Bug {
     StaleLeaseExpiry,
     /// A progress notification does not wait for the events before it.
     HastyProgress,
+    /// A proposal that runs out of time is answered `DEADLINE_EXCEEDED`, which makes its client send it again.
+    InvitedRetry,
+    /// A restarted member does not infer from the membership changes in its log what is committed.
+    ForgottenCommit,
 }
 
 impl Bug {
-    pub const ALL: [Bug; 6] = [
+    pub const ALL: [Bug; 8] = [
         Bug::SkippedSync,
         Bug::ReusedReadContext,
         Bug::LostVote,
         Bug::AppliedTwice,
         Bug::StaleLeaseExpiry,
         Bug::HastyProgress,
+        Bug::InvitedRetry,
+        Bug::ForgottenCommit,
     ];
 }
 
@@ -48,6 +55,20 @@ pub struct Plant {
 impl Plant {
     pub fn new(bug: Option<Bug>) -> Plant {
         Plant { bug, ..Plant::default() }
+    }
+
+    pub fn opened(&self, opened: &mut Opened) {
+        if self.bug == Some(Bug::ForgottenCommit) && opened.restarted {
+            let logged = &mut opened.log.hard_state;
+            logged.commit = Some(logged.commit().min(opened.state.consistent_index()));
+        }
+    }
+
+    pub fn status(&self, status: Status) -> Status {
+        if self.bug == Some(Bug::InvitedRetry) && status.message.contains("request timed out") {
+            return Status { code: DEADLINE_EXCEEDED, message: "context deadline exceeded".into() };
+        }
+        status
     }
 
     pub fn log_job(&mut self, mut job: LogJob) -> LogJob {

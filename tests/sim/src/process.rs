@@ -239,7 +239,8 @@ impl Process {
         let layout = layout();
         let bolt = bolt::Options { cache_bytes: 1 << 20, piece_bytes: 4 << 10, ..bolt::Options::default() };
         let options = state::Options { txn_keys_max: TXN_KEYS_MAX, ..state::Options::default() };
-        let opened = restart::open(disk, &layout, bolt.clone(), options, || Ok(boot.beginning.clone()))?;
+        let mut opened = restart::open(disk, &layout, bolt.clone(), options, || Ok(boot.beginning.clone()))?;
+        cx.plant.opened(&mut opened);
         let clock = Clock { started: cx.now, fast_ppm: boot.fast_ppm, origin_ms: cx.now / MS + 1 };
         let now_ms = clock.ms(cx.now);
         let config = NodeConfig {
@@ -490,7 +491,7 @@ impl Process {
                     Word::Reply { .. } => Said::Reply(message),
                     Word::Message { .. } => Said::Message(message),
                     Word::Finish => Said::Finish,
-                    Word::Fail(status) => Said::Fail(*status),
+                    Word::Fail(status) => Said::Fail(cx.plant.status(*status)),
                     http => unreachable!("nobody asked for {http:?}"),
                 };
                 cx.effects.push(Effect::Say(call, said));

@@ -10,6 +10,10 @@ use std::fmt;
 
 pub use call::CallId;
 
+const CANCELED: u8 = 1;
+pub const DEADLINE_EXCEEDED: u8 = 4;
+pub const UNAVAILABLE: u8 = 14;
+
 /// A call's name from its number; every call has a connection of its own.
 pub fn call_id(number: u64) -> CallId {
     CallId { connection: number, stream: 1 }
@@ -54,6 +58,18 @@ requests! {
     Lock LockRequest, "/v3lockpb.Lock/Lock",
     Unlock UnlockRequest, "/v3lockpb.Lock/Unlock",
     Snapshot pb::SnapshotRequest, "/etcdserverpb.Maintenance/Snapshot",
+}
+
+impl Request {
+    /// Whether clientv3 sends this request of the KV service again after `status`, while its caller still waits.
+    pub fn is_retried_after(&self, status: &Status) -> bool {
+        let never_sent = status.message == "connection refused";
+        match status.code {
+            CANCELED | DEADLINE_EXCEEDED => true,
+            UNAVAILABLE => never_sent || matches!(self, Request::Range(_)),
+            _ => status.message.ends_with("not supported for learner"),
+        }
+    }
 }
 
 /// What a process says about a call.

@@ -8,6 +8,7 @@ mod asks;
 mod calls;
 mod closing;
 mod machines;
+mod torn_commit;
 mod trouble;
 
 use self::{asks::Ask, calls::OpenCall};
@@ -112,6 +113,8 @@ pub struct Report {
     pub steps: u64,
     pub operations: u64,
     pub answered: u64,
+    /// Requests that a client library sent again.
+    pub retries: u64,
     pub revisions: i64,
     pub leaders: u64,
     pub installs: u64,
@@ -119,6 +122,7 @@ pub struct Report {
     pub leases_ended: u64,
     /// Locks that were given to somebody who had waited.
     pub locks_passed_on: u64,
+    pub commits_torn: u64,
     pub troubles: BTreeMap<Trouble, u64>,
 }
 
@@ -159,6 +163,9 @@ pub fn run(seed: u64, bug: Option<Bug>, printed: bool) -> Report {
     }
     let mut world = World::new(plan, bug, draw, Trace::new(printed));
     world.found();
+    if world.plan.tears_commit {
+        world.tear_commit();
+    }
     world.live();
     world.close();
     world.finish()

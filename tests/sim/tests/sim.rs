@@ -39,6 +39,8 @@ fn no_seed_breaks_a_promise() {
     assert!(sum(|r| r.installs) > SEEDS / 20, "{} snapshots installed", sum(|r| r.installs));
     assert!(sum(|r| r.leases_ended) > SEEDS / 2, "leases end");
     assert!(sum(|r| r.changes) > 20 * SEEDS, "members come and go");
+    assert!(sum(|r| r.retries) > SEEDS / 2, "clients retry");
+    assert!(sum(|r| r.commits_torn) > 2, "commit indexes are lost");
     let troubles: BTreeSet<Trouble> = reports.iter().flat_map(|r| r.troubles.keys().copied()).collect();
     assert_eq!(troubles, BTreeSet::from(Trouble::ALL), "every kind of trouble came");
 }
@@ -53,10 +55,11 @@ fn the_same_seed_is_the_same_run() {
 }
 
 /// A planted bug must show within so many seeds. How it shows is left to it: seldom in the most direct way.
-fn finds(bug: Bug, seeds: u64) {
+fn finds(bug: Bug, seeds: u64) -> String {
     let violation = (0..seeds).find_map(|seed| report(seed, Some(bug)).violation.map(|text| (seed, text)));
     let Some((seed, text)) = violation else { panic!("{bug:?} was not found in {seeds} seeds") };
     println!("{bug:?} found by seed {seed}: {text}");
+    text
 }
 
 #[test]
@@ -87,4 +90,14 @@ fn a_stale_lease_expiry_is_found() {
 #[test]
 fn a_hasty_progress_notification_is_found() {
     finds(Bug::HastyProgress, 50);
+}
+
+#[test]
+fn a_write_that_its_client_repeats_is_found() {
+    assert!(finds(Bug::InvitedRetry, 200).starts_with("one write was done twice"));
+}
+
+#[test]
+fn a_forgotten_commit_index_is_found() {
+    finds(Bug::ForgottenCommit, 10);
 }

@@ -26,12 +26,13 @@ pub(super) enum Own {
 impl Member {
     pub(super) fn leader_duties(&mut self, out: &mut Outputs) {
         self.version_duties(out);
-        if !self.consensus.is_leader() {
-            return;
+        let leads = self.consensus.is_leader();
+        if leads {
+            self.expire_leases(out);
         }
-        self.expire_leases(out);
+        // Followers sample revisions too: a new leader must know which revision is one retention old.
         if let Some(auto) = &mut self.auto_compaction
-            && let Some(revision) = auto.poll(self.now_ms, self.state.revision(), true)
+            && let Some(revision) = auto.poll(self.now_ms, self.state.revision(), leads)
         {
             out.notices.push(Notice::AutoCompaction { revision });
             let request = pb::CompactionRequest { revision, physical: false };

@@ -223,6 +223,7 @@ impl Node {
         guard::check(&message, &self.place())?;
         let ignored = match message.msg_type {
             eraftpb::MessageType::MsgAppendResponse => self.leads_as_removed(),
+            eraftpb::MessageType::MsgReadIndex => self.mistakes_itself_for_sole_voter(),
             eraftpb::MessageType::MsgTimeoutNow => !self.may_campaign(),
             eraftpb::MessageType::MsgTransferLeader => {
                 // The crate can forward it to the present leader only without its term.
@@ -257,7 +258,9 @@ impl Node {
 
     /// Asks for a read index. The answer comes back with this context, unless the leader cannot give one yet.
     pub fn read_index(&mut self, context: u64) {
-        self.raw.read_index(context.to_be_bytes().to_vec());
+        if !self.mistakes_itself_for_sole_voter() {
+            self.raw.read_index(context.to_be_bytes().to_vec());
+        }
     }
 
     /// Tells raft of a configuration change that was applied; every type-1 entry must be reported, in order.
@@ -318,6 +321,11 @@ impl Node {
     fn leads_as_removed(&self) -> bool {
         let raft = &self.raw.raft;
         raft.state == StateRole::Leader && raft.prs().get(raft.id).is_none()
+    }
+
+    /// With one voter left the crate confirms reads without asking anybody, even if that voter is another member.
+    fn mistakes_itself_for_sole_voter(&self) -> bool {
+        self.leads_as_removed() && self.raw.raft.prs().is_singleton()
     }
 
     pub fn has_output(&self) -> bool {

@@ -374,3 +374,61 @@ fn what_nobody_waits_for_any_more_is_forgotten() {
     assert_eq!(cluster.worlds[apart].readable, [2]);
     assert_eq!(cluster.worlds[apart].member.state().mvcc().keys_live(), 1);
 }
+
+/// The leader stalls for some heartbeats, while a follower's proposal waits in its socket. Returns whether it still leads.
+fn put_during_stall(heartbeats: u64) -> bool {
+    let mut cluster = Cluster::start(|_, _| {});
+    let mut stalled = cluster.worlds.remove(cluster.leader());
+    let stalled_id = stalled.member.settings().member_id;
+    let put = pb::PutRequest { key: "k".into(), ..Default::default() };
+    let id = cluster.worlds[0].member.propose(Payload::Put(&put.encode_to_vec())).unwrap();
+    let mut socket = Vec::new();
+    for _ in 0..heartbeats {
+        for place in 0..2 {
+            cluster.worlds[place].turn();
+            for message in mem::take(&mut cluster.worlds[place].messages) {
+                match message.to() == stalled_id {
+                    true => socket.push(message),
+                    false => cluster.worlds[1 - place].member.step(&message).unwrap(),
+                }
+            }
+        }
+    }
+    stalled.now_ms = cluster.worlds[0].now_ms;
+    stalled.member.set_time(stalled.now_ms);
+    for message in socket {
+        stalled.member.step(&message).unwrap();
+        stalled.quiet_turn().unwrap();
+    }
+    cluster.worlds.push(stalled);
+    cluster.until(|c| c.worlds[0].replies.iter().any(|(done, result)| *done == id && result.is_ok()));
+    (0..10).for_each(|_| cluster.turn());
+    assert_eq!([0, 1, 2].map(|place| cluster.revision(place)), [2; 3], "the put is applied once");
+    cluster.leader() == 2
+}
+
+#[test]
+fn a_stalled_leader_loses_no_forwarded_proposal() {
+    assert!(put_during_stall(7));
+    assert!(!put_during_stall(60));
+}
+
+#[test]
+fn a_removed_leader_confirms_no_read_by_itself() {
+    let mut cluster = Cluster::start(|_, _| {});
+    let leader = cluster.leader();
+    for place in [(leader + 1) % NAMES.len(), leader] {
+        let id = cluster.worlds[place].member.settings().member_id;
+        let kind = Some(raftpb::ConfChangeType::ConfChangeRemoveNode as i32);
+        let remove = raftpb::ConfChange { r#type: kind, node_id: Some(id), ..Default::default() };
+        cluster.worlds[leader].member.propose_change(remove).unwrap();
+        cluster.until(|c| c.worlds[leader].member.state().members().is_removed(id));
+    }
+    cluster.apart = Some(leader);
+    cluster.worlds[leader].member.read(7);
+    cluster.until(|c| !c.worlds[leader].member.consensus().is_leader());
+    assert_eq!(
+        (&cluster.worlds[leader].readable[..], &cluster.worlds[leader].cut_off[..]),
+        (&[][..], &[7][..])
+    );
+}

@@ -6,7 +6,7 @@
 use super::{Event, World};
 use crate::{
     process::BACKLOG_BYTES_MAX,
-    rpc::{CallId, Request, Response, Said},
+    rpc::{CallId, Request, Response, Said, UNAVAILABLE, call_id},
     scene::Actor,
     schedule::{MS, Micros},
 };
@@ -16,6 +16,9 @@ use std::{collections::VecDeque, time::Duration};
 
 /// Bytes that a stream's client takes before the member hears of it.
 const TAKEN_BYTES: usize = BACKLOG_BYTES_MAX / 4;
+
+/// Attempts for one request, as in clientv3.
+const ATTEMPTS_MAX: u32 = 100;
 
 #[derive(Debug)]
 pub(super) struct OpenCall {
@@ -32,6 +35,18 @@ pub(super) struct OpenCall {
     unread: Option<VecDeque<Said>>,
     /// Bytes read that the member has not been told of.
     taken: usize,
+    /// Set for the clients of keys, which retry as clientv3 does.
+    attempt: Option<Attempt>,
+}
+
+/// One of the calls by which a client library tries to get a request answered.
+#[derive(Debug)]
+struct Attempt {
+    /// The ID of the first attempt, which is the only one that the actor knows.
+    first: CallId,
+    number: u32,
+    request: Request,
+    deadline: Micros,
 }
 
 impl World {
@@ -45,6 +60,7 @@ impl World {
             messages: Vec::new(),
             unread: None,
             taken: 0,
+            attempt: None,
         };
         self.calls.insert(call, open);
     }
@@ -66,7 +82,11 @@ impl World {
             format!("call {} to m{slot}: {request:?}", id.connection)
         });
         self.open_call(actor, id, slot);
-        self.schedule.at(self.now + patience, Event::GiveUp { call: id });
+        let deadline = self.now + patience;
+        if let (Actor::Client(_), Some(open)) = (actor, self.calls.get_mut(&id)) {
+            open.attempt = Some(Attempt { first: id, number: 1, request: request.clone(), deadline });
+        }
+        self.schedule.at(deadline, Event::GiveUp { call: id });
         let told = self.draw.percent(50);
         let metadata =
             Metadata { timeout: told.then(|| Duration::from_micros(patience)), ..Metadata::default() };
@@ -123,7 +143,7 @@ impl World {
         let begins = matches!(event, call::Event::Call { .. } | call::Event::Open { .. });
         if self.machines[slot].process.is_none() {
             if begins {
-                let refused = Status { code: 14, message: "connection refused".to_owned() };
+                let refused = Status { code: UNAVAILABLE, message: "connection refused".to_owned() };
                 self.schedule.at(self.now + MS, Event::Said { call, said: Said::Fail(refused) });
             }
             return;
@@ -190,18 +210,40 @@ impl World {
                 }
             }
             Said::Finish => self.end(call, None),
-            Said::Fail(status) => self.end(call, Some(Response::of_status(status))),
+            Said::Fail(status) => self.retry_or_end(call, status),
             Said::Broken => self.end(call, Some(Response::Lost)),
+        }
+    }
+
+    /// Sends a failed request to the next machine if clientv3 would.
+    fn retry_or_end(&mut self, call: CallId, status: Status) {
+        let Some(open) = self.calls.get_mut(&call) else { return };
+        let retries = |attempt: &mut Attempt| {
+            self.now < attempt.deadline
+                && attempt.number < ATTEMPTS_MAX
+                && attempt.request.is_retried_after(&status)
+        };
+        let Some(attempt) = open.attempt.take_if(retries) else {
+            return self.end(call, Some(Response::of_status(status)));
+        };
+        let (actor, slot) = (open.actor, (open.slot + 1) % self.machines.len());
+        self.calls.remove(&call);
+        self.calls_made += 1;
+        self.report.retries += 1;
+        let id = call_id(self.calls_made);
+        self.call(actor, id, slot, &attempt.request, attempt.deadline - self.now);
+        if let Some(open) = self.calls.get_mut(&id) {
+            open.attempt = Some(Attempt { number: attempt.number + 1, ..attempt });
         }
     }
 
     /// The call is over; without a response of its own, with the messages that have come.
     fn end(&mut self, call: CallId, response: Option<Response>) {
-        let Some(OpenCall { actor, messages, .. }) = self.calls.remove(&call) else { return };
+        let Some(OpenCall { actor, messages, attempt, .. }) = self.calls.remove(&call) else { return };
         let response = response.unwrap_or(Response::Done(messages));
         self.trace
             .step(self.now, &[30, call.connection], || format!("call {} -> {response}", call.connection));
-        self.answered(actor, call, &response);
+        self.answered(actor, attempt.map_or(call, |attempt| attempt.first), &response);
     }
 
     /// The client has waited long enough.

@@ -1,0 +1,82 @@
+//! A scripted fault that chance does not find: a torn write keeps two membership changes, but not the commit index after them.
+//!
+//! While m0 is down, three voters become five. The entries that m0 missed are put into its log without a hard state, and m0 and m1
+//! are cut off from the others. They are a majority of the old voters and a minority of the new ones. The script never judges:
+//! a leader of their own shows as a second history.
+
+use super::World;
+use crate::{process, schedule::SECOND};
+use disk::sim::Crash;
+use member::Member;
+use proto::raftpb;
+use wal::Wal;
+
+/// Simulated time that one step of the script may take.
+const PATIENCE: u64 = 30 * SECOND;
+
+impl World {
+    pub(super) fn tear_commit(&mut self) {
+        self.until(PATIENCE, "led", |world| world.leader().map(drop).ok_or_else(String::new));
+        self.run_for(SECOND);
+        self.stop(0, Crash::Killed, None);
+        for voters in [4, 5] {
+            self.add_voter(voters);
+        }
+        for (few, many) in (0..2).flat_map(|few| (2..5).map(move |many| (few, many))) {
+            self.network.cut((few, many));
+            self.network.cut((many, few));
+        }
+        self.run_for(3 * SECOND);
+        match self.copy_log_without_commit() {
+            Ok(()) => self.report.commits_torn += 1,
+            Err(error) => return self.evidence.blame(format!("the torn write: {error}")),
+        }
+        self.start(0);
+        self.run_for(6 * SECOND);
+    }
+
+    fn run_for(&mut self, time: u64) {
+        let end = self.now + time;
+        self.until(time + SECOND, "later", |world| if world.now < end { Err(String::new()) } else { Ok(()) });
+    }
+
+    fn survivor(&mut self) -> &mut Member {
+        &mut self.machines[1].process.as_mut().expect("nothing stops m1").member
+    }
+
+    /// Proposes past the API, which adds no voter while a member is down. The new member's ID is the number of `voters`.
+    fn add_voter(&mut self, voters: u64) {
+        let change = raftpb::ConfChange {
+            id: None,
+            r#type: Some(raftpb::ConfChangeType::ConfChangeAddNode as i32),
+            node_id: Some(voters),
+            context: Some(format!(r#"{{"id":{voters},"peerURLs":["http://v{voters}:2380"]}}"#).into()),
+        };
+        for _ in 0..PATIENCE / SECOND {
+            if self.survivor().state().members().get(voters).is_some() {
+                return;
+            }
+            if self.leader().is_some() {
+                self.survivor().propose_change(change.clone()).expect("few changes are queued");
+            }
+            self.run_for(2 * SECOND);
+        }
+        self.evidence.blame("no voter can be added");
+    }
+
+    fn copy_log_without_commit(&mut self) -> wal::Result<()> {
+        let (disk, layout) = (self.machines[0].seen_disk(), process::layout());
+        let snapshot = Wal::newest_snapshot(&*disk, &layout.wal_dir)?.unwrap_or_default();
+        let (mut log, replay) = Wal::open_sized(disk, &layout.wal_dir, &snapshot, layout.segment_bytes)?;
+        let node = self.survivor().consensus().node();
+        // A follower logs its leader's term before that leader's entries.
+        let standing = node.standing();
+        if standing.term > replay.hard_state.term() {
+            log.append_state(&raftpb::HardState::new(standing.term, 0, replay.hard_state.commit()));
+        }
+        for index in replay.hard_state.commit() + 1..=node.last_index() {
+            log.append_entry(&node.entry(index).expect("the plan keeps the log in memory"));
+        }
+        log.sync()
+    }
+}
