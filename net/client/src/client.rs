@@ -1,6 +1,7 @@
 //! The client: calls by method row, with failover, retries and authentication.
 //!
-//! It never sends a non-repeatable call twice over an established connection.
+//! It never repeats a write of which a connection has taken a byte, unless a member refused it. A request that no connection
+//! took always goes to the next one.
 //!
 //! A unary call makes up to [`MAX_ATTEMPTS`] attempts, each over the next connected endpoint. Attempts follow each
 //! other at once until a quorum of endpoints was tried, then after [`RETRY_PAUSE`]. Repeated are: repeatable calls
@@ -16,11 +17,12 @@ use proto::etcdserverpb as pb;
 use tls::Settings;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
+use tokio_stream::StreamExt as _;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::client::Grpc;
 use tonic::metadata::AsciiMetadataValue;
 use tonic::transport::Channel;
-use tonic::{Code, Request};
+use tonic::{Code, Request, Status};
 use tonic_prost::ProstCodec;
 
 use crate::balancer::{Balancer, lock};
@@ -31,6 +33,7 @@ use crate::error::Error;
 use crate::lane::Lane;
 use crate::method::{self, Bidirectional, ServerStreaming, Unary};
 use crate::stream::{Receiver, STREAM_QUEUE, Sender};
+use crate::unsent::Unsent;
 
 /// Attempts of one unary call.
 pub const MAX_ATTEMPTS: u32 = 100;
@@ -92,6 +95,10 @@ impl Client {
         &self.inner.config.endpoints
     }
 
+    pub(crate) fn config(&self) -> &Config {
+        &self.inner.config
+    }
+
     /// The configured login timeout.
     #[must_use]
     pub fn dial_timeout(&self) -> Duration {
@@ -146,18 +153,13 @@ impl Client {
         Resp: Message + Default + 'static,
     {
         self.log_in(call).await?;
-        let (queue, requests) = mpsc::channel(STREAM_QUEUE);
-        queue.try_send(first).unwrap_or_else(|_| unreachable!("an empty queue has room for one"));
-        let (lane, mut grpc) = self.ready(call).await?;
-        let request = self.request(call, ReceiverStream::new(requests));
-        let codec = ProstCodec::<Req, Resp>::default();
-        match call.bound(grpc.streaming(request, path(method.path), codec)).await? {
-            Ok(response) => {
-                let receiver = Receiver::new(lane, response.into_inner());
-                Ok((Sender::new(queue), receiver))
-            }
-            Err(status) => Err(lane.error(&status)),
-        }
+        let open = |mut grpc: Grpc<Channel>, first: Unsent<Req>| async move {
+            let (queue, requests) = mpsc::channel(STREAM_QUEUE);
+            let request = self.request(call, first.chain(ReceiverStream::new(requests)));
+            Ok((queue, grpc.streaming(request, path(method.path), ProstCodec::<Req, Resp>::default()).await?))
+        };
+        let (lane, (queue, response)) = self.send(call, first, open).await?;
+        Ok((Sender::new(queue), Receiver::new(lane, response.into_inner())))
     }
 
     /// Opens a stream of responses.
@@ -171,13 +173,12 @@ impl Client {
         Req: Message + Default + 'static,
         Resp: Message + Default + 'static,
     {
-        let (lane, mut grpc) = self.ready(call).await?;
-        let codec = ProstCodec::<Req, Resp>::default();
-        let request = self.request(call, request);
-        match call.bound(grpc.server_streaming(request, path(method.path), codec)).await? {
-            Ok(response) => Ok(Receiver::new(lane, response.into_inner())),
-            Err(status) => Err(lane.error(&status)),
-        }
+        let open = |mut grpc: Grpc<Channel>, request| async move {
+            grpc.streaming(self.request(call, request), path(method.path), ProstCodec::<Req, Resp>::default())
+                .await
+        };
+        let (lane, response) = self.send(call, request, open).await?;
+        Ok(Receiver::new(lane, response.into_inner()))
     }
 
     /// The pause before attempt number `attempt` (counted from 0): none within a round over a quorum.
@@ -195,12 +196,34 @@ impl Client {
         Resp: Message + Default + 'static,
     {
         self.check_size(&request)?;
-        let (lane, mut grpc) = self.ready(call).await?;
-        let codec = ProstCodec::<Req, Resp>::default();
-        match call.bound(grpc.unary(self.request(call, request), path(at), codec)).await? {
-            Ok(response) => Ok(response.into_inner()),
-            Err(status) => Err(lane.error(&status)),
+        let unary = |mut grpc: Grpc<Channel>, request| async move {
+            grpc.client_streaming(self.request(call, request), path(at), ProstCodec::<Req, Resp>::default())
+                .await
+        };
+        Ok(self.send(call, request, unary).await?.1.into_inner())
+    }
+
+    /// Starts a call on one connection after the other, until one of them takes the message.
+    async fn send<Req, T, F>(
+        &self,
+        call: Call,
+        mut message: Req,
+        start: impl Fn(Grpc<Channel>, Unsent<Req>) -> F,
+    ) -> Result<(Lane, T), Error>
+    where
+        F: Future<Output = Result<T, Status>>,
+    {
+        for attempt in 1..=MAX_ATTEMPTS {
+            let (lane, grpc) = self.ready(call).await?;
+            let unsent = Unsent::new(message);
+            let error = match call.bound(start(grpc, unsent.share())).await? {
+                Ok(started) => return Ok((lane, started)),
+                Err(status) => lane.error(&status),
+            };
+            message = unsent.withdraw().filter(|_| error == Error::connection_lost()).ok_or(error)?;
+            self.pause_before(attempt, call).await?;
         }
+        Err(Error::connection_lost())
     }
 
     /// A connection that accepts a request now. One that turns out dead before anything was sent is skipped.

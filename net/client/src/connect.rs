@@ -25,7 +25,13 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
 const STREAM_WINDOW: u32 = 4 << 20;
 const CONNECTION_WINDOW: u32 = 8 << 20;
 
-trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Protocol {
+    Http1,
+    Http2,
+}
+
+pub(crate) trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Transport for T {}
 
 /// Dials the address and waits for the server's HTTP/2 preface: until then it may still refuse, as those do who look at
@@ -38,8 +44,12 @@ pub(crate) async fn connect(endpoint: &Endpoint, config: &Config) -> Result<Chan
     let heard = Arc::new(Mutex::new(Some(heard)));
     let connector = tower::service_fn(move |_: Uri| {
         let heard = heard.lock().unwrap_or_else(PoisonError::into_inner).take();
-        let stream = open(address.clone(), host.clone(), tls.clone());
-        async move { Ok::<_, io::Error>(TokioIo::new(Greeted { stream: stream.await?, heard })) }
+        let stream = open(address.clone(), host.clone(), tls.clone(), Protocol::Http2);
+        async move {
+            // tonic dials again when the connection ends, and calls would wait for that though other endpoints are connected.
+            let heard = Some(heard.ok_or(io::ErrorKind::NotConnected)?);
+            Ok::<_, io::Error>(TokioIo::new(Greeted { stream: stream.await?, heard }))
+        }
     });
     let attempt = async {
         let channel = builder.connect_with_connector(connector).await;
@@ -121,7 +131,12 @@ impl AsyncWrite for Greeted {
     }
 }
 
-async fn open(address: Address, host: String, tls: Option<Tls>) -> io::Result<Box<dyn Transport>> {
+pub(crate) async fn open(
+    address: Address,
+    host: String,
+    tls: Option<Tls>,
+    protocol: Protocol,
+) -> io::Result<Box<dyn Transport>> {
     let stream: Box<dyn Transport> = match address {
         Address::Tcp(host) => {
             let stream = TcpStream::connect(host).await?;
@@ -132,7 +147,11 @@ async fn open(address: Address, host: String, tls: Option<Tls>) -> io::Result<Bo
     };
     let Some(tls) = tls else { return Ok(stream) };
     let name = tls.connector.name_of(&host).map_err(io::Error::other)?;
-    let connector = TlsConnector::from(tls.connector.config());
+    let mut config = tls.connector.config();
+    if protocol == Protocol::Http1 {
+        Arc::make_mut(&mut config).alpn_protocols.clear();
+    }
+    let connector = TlsConnector::from(config);
     Ok(Box::new(connector.connect(name, stream).await?))
 }
 

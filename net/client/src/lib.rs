@@ -23,11 +23,13 @@ mod error;
 mod lane;
 pub mod lease;
 pub mod method;
+pub mod metrics;
 pub mod queue;
 mod raw;
 mod server_stream;
 pub mod srv;
 mod stream;
+mod unsent;
 pub mod watch;
 
 pub use call::Call;

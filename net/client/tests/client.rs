@@ -106,6 +106,28 @@ async fn a_lost_connection_fails_a_write_and_repeats_a_read() {
 }
 
 #[tokio::test]
+async fn a_write_that_was_never_sent_goes_to_the_next_member() {
+    let answer = |_: &fake::Call| Reply::message(&pb::PutResponse::default());
+    let (leaving, staying) = (Fake::start(answer).await, Fake::start(answer).await);
+    let config = Config { passes_on: true, ..config(&[&leaving.address, &staying.address]) };
+    let client = Client::connect(config).await.unwrap();
+    while leaving.calls().is_empty() {
+        client.call(&method::PUT, within_reason(), put()).await.unwrap();
+    }
+    drop(leaving);
+    // Each round trip lets the one thread of this test run all that is ready, so the client has seen the connection end.
+    let other = self::client(&staying).await;
+    for _ in 0..10 {
+        other.call(&method::PUT, within_reason(), put()).await.unwrap();
+    }
+    let before = staying.calls().len();
+    for _ in 0..4 {
+        client.call(&method::PUT, within_reason(), put()).await.unwrap();
+    }
+    assert_eq!(staying.calls().len(), before + 4);
+}
+
+#[tokio::test]
 async fn an_expired_token_is_renewed() {
     let logins = AtomicU32::new(0);
     let server = Fake::start(move |request| {

@@ -20,8 +20,6 @@ use cobra::flag::Flags;
 const PAGE: i64 = 1000;
 /// How often the number of copied changes is printed.
 const REPORT_INTERVAL: Duration = Duration::from_secs(30);
-/// Any key: it is read only for the revision in the answer.
-const REVISION_KEY: &[u8] = b"foo";
 
 pub async fn run(run: &mut Invocation) -> Outcome {
     let [destination] = run.args.as_slice() else {
@@ -131,10 +129,11 @@ impl Mirror {
 
     /// Copies all keys of one revision and returns it.
     async fn copy_keys(&self) -> Result<i64, Error> {
-        let probe = pb::RangeRequest { key: REVISION_KEY.into(), ..pb::RangeRequest::default() };
+        let (mut key, end) = self.range();
+        // Only the revision in the answer matters, but the key must be one that the user may read.
+        let probe = pb::RangeRequest { key: key.clone().into(), ..pb::RangeRequest::default() };
         let response = self.from.call(&method::RANGE, Call::default(), probe).await?;
         let revision = response.header.unwrap_or_default().revision;
-        let (mut key, end) = self.range();
         loop {
             let request = pb::RangeRequest {
                 key: key.into(),

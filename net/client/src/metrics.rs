@@ -1,0 +1,41 @@
+//! Reads a member's `/metrics`, which tell things that the gRPC API does not.
+
+use std::io;
+
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+
+use crate::call::Call;
+use crate::client::Client;
+use crate::connect::{Protocol, open};
+use crate::endpoint::{Endpoint, Security};
+use crate::error::Error;
+
+/// Bytes read of one response; extensive metrics have about a megabyte.
+const RESPONSE_BYTES_MAX: u64 = 32 << 20;
+
+/// The metrics at `endpoint` in Prometheus's text format, fetched with the client's TLS settings.
+///
+/// # Errors
+/// The endpoint cannot be reached in time, or serves no metrics.
+pub async fn fetch(client: &Client, endpoint: &str, call: Call) -> Result<String, Error> {
+    let fetched = call.bound(get(client, Endpoint::parse(endpoint))).await?;
+    fetched.map_err(|error| Error::Plain(format!("metrics of {endpoint}: {}", notation::os_error(&error))))
+}
+
+async fn get(client: &Client, endpoint: Endpoint) -> io::Result<String> {
+    let tls = client.config().tls.clone().filter(|_| endpoint.security != Security::Dropped);
+    let mut stream = open(endpoint.address.clone(), endpoint.host().to_owned(), tls, Protocol::Http1).await?;
+    // A response of HTTP/1.0 has no chunks, and ends with its connection.
+    stream
+        .write_all(format!("GET /metrics HTTP/1.0\r\nHost: {}\r\n\r\n", endpoint.server_name).as_bytes())
+        .await?;
+    stream.flush().await?;
+    let mut response = String::new();
+    stream.take(RESPONSE_BYTES_MAX).read_to_string(&mut response).await?;
+    match response.split_once("\r\n\r\n") {
+        Some((head, body)) if head.split(' ').nth(1) == Some("200") => Ok(body.to_owned()),
+        _ => {
+            Err(io::Error::other(format!("the answer is {:?}", response.lines().next().unwrap_or_default())))
+        }
+    }
+}
