@@ -279,6 +279,10 @@ const MEMBER: Command = Command {
                 &[
                     PEER_URLS,
                     Flag::string("name", "", "name of the new member; by default that of the lost one"),
+                    Flag::bool(
+                        "force",
+                        "go on although the member is gone or its state unknown, or beside another learner",
+                    ),
                 ],
                 Action::MemberReplace,
             )

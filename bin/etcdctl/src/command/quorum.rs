@@ -29,8 +29,8 @@ pub async fn warn(session: &Session, client: &Client, change: Change) {
     let voters: Vec<pb::Member> = list.members.into_iter().filter(|member| !member.is_learner).collect();
     let mut probes = JoinSet::new();
     for member in &voters {
-        let (id, config) = (member.id, config(session, member));
-        probes.spawn(async move { (id, answers(config).await) });
+        let (id, status) = (member.id, status_of(session, member));
+        probes.spawn(async move { (id, status.await.is_some()) });
     }
     let mut alive = Vec::new();
     while let Some(Ok((id, answers))) = probes.join_next().await {
@@ -41,19 +41,20 @@ pub async fn warn(session: &Session, client: &Client, change: Change) {
     }
 }
 
-fn config(session: &Session, member: &pb::Member) -> Config {
-    Config {
-        endpoints: member.client_ur_ls.clone(),
-        dial_timeout: PROBE_TIMEOUT,
-        logger: lines::SILENT,
-        ..session.config.clone()
+/// Asks a member for its status at its own client URLs. `None` also if another member answers there, as with `localhost`.
+pub fn status_of(
+    session: &Session,
+    member: &pb::Member,
+) -> impl Future<Output = Option<pb::StatusResponse>> + use<> {
+    let (id, endpoints) = (member.id, member.client_ur_ls.clone());
+    let config =
+        Config { endpoints, dial_timeout: PROBE_TIMEOUT, logger: lines::SILENT, ..session.config.clone() };
+    async move {
+        let client = Client::connect(config).await.ok()?;
+        let status =
+            client.call(&method::STATUS, Call::within(PROBE_TIMEOUT), pb::StatusRequest {}).await.ok()?;
+        (status.header?.member_id == id).then_some(status)
     }
-}
-
-/// Whether a member answers, whatever it says.
-async fn answers(config: Config) -> bool {
-    let Ok(client) = Client::connect(config).await else { return false };
-    client.call(&method::STATUS, Call::within(PROBE_TIMEOUT), pb::StatusRequest {}).await.is_ok()
 }
 
 fn judge(mut voters: Vec<u64>, alive: &[u64], change: Change) -> Option<String> {

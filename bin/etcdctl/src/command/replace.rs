@@ -1,20 +1,28 @@
 //! `member replace`: a lost member's successor joins as a learner, catches up, and takes over its vote.
 //!
-//! One that does not answer is removed first: its vote is missing already, and nobody is added beside a dead member. One that
-//! still lives goes when the successor has caught up, but before that may vote, so that the successor's failure never costs the
-//! quorum. When it is interrupted, the same command goes on where it stopped.
+//! Nothing is changed before [`plan`] has accepted the whole replacement. While it is under way, the cluster holds a lease without
+//! keys whose ID derives from the command line. By that marker the same command, on any host, knows that a member it cannot find
+//! was removed by an interrupted run, and is not a typing error.
 
-use client::{Call, Client, Config, method};
+mod liveness;
+mod plan;
+
+use client::{Call, Client, method};
 use proto::etcdserverpb as pb;
+use sha2::{Digest, Sha256};
 use std::time::{Duration, Instant};
 
-use super::member::{check_urls, environment, member_id_of, peer_urls};
+use self::plan::{Roles, Step, Wish};
+use super::member::{check_urls, environment, peer_urls};
+use super::quorum::status_of;
 use super::{bad_args, text};
 use crate::cli::Invocation;
-use crate::lines;
 use crate::session::Session;
+use cobra::complain;
 use cobra::exit::{self, Failure, Outcome, write_line};
 
+/// Seconds for which the marker of an abandoned replacement stays: a week.
+const MARKER_TTL_S: i64 = 7 * 24 * 3600;
 /// Between two looks at the successor.
 const PAUSE: Duration = Duration::from_millis(500);
 /// Log entries that the successor may be behind when the lost member is removed.
@@ -31,47 +39,72 @@ const REFUSED_MAX: Duration = Duration::from_secs(60);
 
 pub async fn run(run: &mut Invocation) -> Outcome {
     let [who] = run.args.as_slice() else { return Err(bad_args("one member ID or name is needed")) };
-    let (who, urls) = (text(who), peer_urls(run)?);
+    let (who, mut urls) = (text(who), peer_urls(run)?);
     check_urls(&urls)?;
-    let name = run.flags.string("name").to_owned();
+    urls.sort();
+    let wish = Wish { who, urls, name: run.flags.string("name").to_owned(), forced: run.flags.bool("force") };
     let session = Session::open(run)?;
-    let replacement = Replacement { client: session.client().await?, session, urls };
-    let lost = replacement.find(&who).await?;
-    let name = match (name.as_str(), &lost) {
-        ("", Some(lost)) => lost.name.clone(),
-        ("", None) => who,
-        (name, _) => name.to_owned(),
-    };
-    replacement.run(lost, &name).await
+    Replacement { client: session.client().await?, session, wish }.run().await
 }
 
 struct Replacement {
     session: Session,
     client: Client,
-    /// The successor's.
-    urls: Vec<String>,
+    wish: Wish,
 }
 
 impl Replacement {
-    async fn run(&self, lost: Option<pb::Member>, name: &str) -> Outcome {
-        let lost = match lost {
-            Some(lost) if self.is_successor(&lost) => None,
-            // Two members cannot have one URL.
-            Some(lost)
-                if lost.peer_ur_ls.iter().any(|url| self.urls.contains(url)) || !self.lives(&lost).await =>
-            {
-                self.remove(&lost).await?;
-                None
-            }
-            lost => lost,
+    async fn run(&self) -> Outcome {
+        let refused = |cause: String| Failure::new(exit::ERROR, format!("nothing was changed: {cause}"));
+        let members = self.members().await?;
+        let resumed = self.is_marked().await?;
+        let roles = Roles::find(&self.wish, &members, resumed).map_err(refused)?;
+        let running = match roles.old {
+            Some(old) => liveness::is_running(&self.session, &self.client, old, &members).await,
+            None => None,
         };
-        let successor = self.add(name).await?;
-        write_line("Waiting for it to start and to catch up ...")?;
-        self.caught_up(successor).await?;
-        if let Some(lost) = &lost {
-            self.remove(lost).await?;
+        let steps = roles.steps(running).map_err(refused)?;
+        write_line(&roles.describe(&steps))?;
+        if !resumed {
+            self.mark().await;
         }
-        self.promote(successor).await
+        let mut successor = roles.successor.map_or(0, |member| member.id);
+        for step in steps {
+            match step {
+                Step::Remove(id) => self.remove(id).await?,
+                Step::Add => successor = self.add().await?,
+                Step::CatchUp => {
+                    self.print_start_command(successor, roles.name()).await?;
+                    write_line("Waiting for it to start and to catch up ...")?;
+                    self.caught_up(successor).await?;
+                }
+                Step::Promote => self.promote(successor).await?,
+            }
+        }
+        let marker = pb::LeaseRevokeRequest { id: self.marker() };
+        let _expires_anyway = self.client.call(&method::LEASE_REVOKE, self.session.call(), marker).await;
+        Ok(())
+    }
+
+    fn marker(&self) -> i64 {
+        let digest = Sha256::digest(format!("member replace {} {}", self.wish.who, self.wish.urls.join(",")));
+        i64::from_be_bytes(digest[..8].try_into().expect("a digest has 32 bytes")) & i64::MAX
+    }
+
+    async fn is_marked(&self) -> Result<bool, Failure> {
+        let request = pb::LeaseTimeToLiveRequest { id: self.marker(), keys: false };
+        let lease = self.client.call(&method::LEASE_TIME_TO_LIVE, self.session.call(), request).await;
+        Ok(lease.map_err(exit::with(exit::ERROR))?.ttl > 0)
+    }
+
+    /// A cluster under an alarm grants no lease, but its members must be replaceable.
+    async fn mark(&self) {
+        let request = pb::LeaseGrantRequest { id: self.marker(), ttl: MARKER_TTL_S };
+        if let Err(error) = self.client.call(&method::LEASE_GRANT, self.session.call(), request).await {
+            complain!(
+                "Warning: cannot record the replacement ({error}); if it is interrupted, repeat it with --force"
+            );
+        }
     }
 
     async fn members(&self) -> Result<Vec<pb::Member>, Failure> {
@@ -80,33 +113,16 @@ impl Replacement {
         Ok(list.map_err(exit::with(exit::ERROR))?.members)
     }
 
-    fn is_successor(&self, member: &pb::Member) -> bool {
-        member.is_learner && member.peer_ur_ls == self.urls
+    async fn add(&self) -> Result<u64, Failure> {
+        let request = pb::MemberAddRequest { peer_ur_ls: self.wish.urls.clone(), is_learner: true };
+        Ok(self.change(&method::MEMBER_ADD, request).await?.member.map_or(0, |member| member.id))
     }
 
-    /// The lost member by ID or name; `None` if it was removed before, and its successor is still a learner.
-    async fn find(&self, who: &str) -> Result<Option<pb::Member>, Failure> {
+    async fn print_start_command(&self, id: u64, name: &str) -> Outcome {
         let members = self.members().await?;
-        let id = member_id_of(who).ok();
-        let found =
-            members.iter().find(|member| Some(member.id) == id || member.name == who && !member.is_learner);
-        if found.is_none() && !members.iter().any(|member| self.is_successor(member)) {
-            return Err(Failure::new(exit::ERROR, format!("no member has the ID or name {who}")));
-        }
-        Ok(found.cloned())
-    }
-
-    /// Adds the successor, unless it is there, and says how to start it.
-    async fn add(&self, name: &str) -> Result<u64, Failure> {
-        if let Some(successor) = self.members().await?.iter().find(|member| self.is_successor(member)) {
-            write_line(&format!("Member {:x} is a learner already", successor.id))?;
-            return Ok(successor.id);
-        }
-        let request = pb::MemberAddRequest { peer_ur_ls: self.urls.clone(), is_learner: true };
-        let added = self.change(&method::MEMBER_ADD, request).await?;
-        let id = added.member.as_ref().map_or(0, |member| member.id);
-        let urls = self.urls.join(",");
-        let environment = environment(name, &urls, &added);
+        let member = members.iter().find(|member| member.id == id).cloned();
+        let urls = self.wish.urls.join(",");
+        let environment = environment(name, &urls, &pb::MemberAddResponse { header: None, member, members });
         write_line(&format!(
             "Member {id:x} added as learner. On the new host, with an empty data directory:\n{environment}"
         ))?;
@@ -119,8 +135,7 @@ impl Replacement {
              --initial-cluster '{}' --initial-cluster-state existing\n\
              (and the flags of its predecessor for clients, certificates and data)\n",
             value("ETCD_INITIAL_CLUSTER=")
-        ))?;
-        Ok(id)
+        ))
     }
 
     /// Waits until the successor has started and holds nearly everything.
@@ -141,28 +156,18 @@ impl Replacement {
         }
     }
 
-    async fn lives(&self, member: &pb::Member) -> bool {
-        !member.client_ur_ls.is_empty() && self.behind(member).await.is_some()
-    }
-
     /// Log entries between what the cluster has committed and what the member has applied.
     async fn behind(&self, member: &pb::Member) -> Option<u64> {
-        let config = Config {
-            endpoints: member.client_ur_ls.clone(),
-            logger: lines::SILENT,
-            ..self.session.config.clone()
-        };
-        let successor = Client::connect(config).await.ok()?;
-        let call = || Call::within(PAUSE * 4);
-        let theirs = successor.call(&method::STATUS, call(), pb::StatusRequest {}).await.ok()?;
-        let ours = self.client.call(&method::STATUS, call(), pb::StatusRequest {}).await.ok()?;
+        let theirs = status_of(&self.session, member).await?;
+        let ours =
+            self.client.call(&method::STATUS, Call::within(PAUSE * 4), pb::StatusRequest {}).await.ok()?;
         Some(ours.raft_index.saturating_sub(theirs.raft_applied_index))
     }
 
-    async fn remove(&self, lost: &pb::Member) -> Outcome {
-        let request = pb::MemberRemoveRequest { id: lost.id };
+    async fn remove(&self, id: u64) -> Outcome {
+        let request = pb::MemberRemoveRequest { id };
         self.change(&method::MEMBER_REMOVE, request).await?;
-        write_line(&format!("Member {:x} removed", lost.id))
+        write_line(&format!("Member {id:x} removed"))
     }
 
     async fn promote(&self, id: u64) -> Outcome {

@@ -1,0 +1,78 @@
+//! Finds out whether a member is running.
+//!
+//! Silence at its client URL proves nothing, since that URL may be unreachable from here. The other members know: their metrics
+//! name the peers that they are connected to.
+
+use client::{Call, Client, metrics};
+use proto::etcdserverpb as pb;
+use std::time::{Duration, Instant};
+use tokio::task::JoinSet;
+
+use crate::command::quorum::status_of;
+use crate::session::Session;
+
+/// How long members may go on reporting a connection to a host that has vanished: a read timeout of 5 s, and a margin.
+const STALE_MAX: Duration = Duration::from_secs(8);
+const SCRAPE_TIMEOUT: Duration = Duration::from_secs(2);
+const SCRAPE_INTERVAL: Duration = Duration::from_millis(500);
+
+/// `None` if neither the member nor the metrics of another one can be reached.
+pub async fn is_running(
+    session: &Session,
+    client: &Client,
+    member: &pb::Member,
+    members: &[pb::Member],
+) -> Option<bool> {
+    let begun = Instant::now();
+    if status_of(session, member).await.is_some() {
+        return Some(true);
+    }
+    let others = members.iter().filter(|other| other.id != member.id).flat_map(|other| &other.client_ur_ls);
+    let endpoints: Vec<String> = client.endpoints().iter().chain(others).cloned().collect();
+    loop {
+        let mut scrapes = JoinSet::new();
+        for endpoint in endpoints.clone() {
+            let client = client.clone();
+            scrapes
+                .spawn(async move { metrics::fetch(&client, &endpoint, Call::within(SCRAPE_TIMEOUT)).await });
+        }
+        let pages = scrapes.join_all().await.into_iter().flatten();
+        let connected = pages.filter_map(|page| is_connected(&page, member.id, members)).max();
+        if connected != Some(true) || begun.elapsed() >= STALE_MAX {
+            return connected;
+        }
+        tokio::time::sleep(SCRAPE_INTERVAL).await;
+    }
+}
+
+/// Whether the metrics show a connection from or to member `id`; `None` unless they come from a connected member of this cluster.
+fn is_connected(page: &str, id: u64, members: &[pb::Member]) -> Option<bool> {
+    let names = |family: &str, id: u64| {
+        let label = format!("\"{id:x}\"");
+        page.lines().any(|line| line.starts_with(family) && line.contains(&label) && !line.ends_with(" 0"))
+    };
+    let is_member = members.iter().any(|member| names("etcd_server_id{", member.id));
+    let has_leader = page.lines().any(|line| line == "etcd_server_has_leader 1");
+    (is_member && has_leader).then(|| names("etcd_server_id{", id) || names("etcd_network_active_peers{", id))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const PAGE: &str = r#"etcd_network_active_peers{Local="a",Remote="b"} 1
+etcd_network_active_peers{Local="a",Remote="c"} 0
+etcd_server_has_leader 1
+etcd_server_id{server_id="a"} 1"#;
+
+    #[test]
+    fn only_a_member_with_a_leader_is_a_witness() {
+        let members = [0xa, 0xb, 0xc, 0xd].map(|id| pb::Member { id, ..Default::default() });
+        assert_eq!(
+            [0xa, 0xb, 0xc, 0xd].map(|id| is_connected(PAGE, id, &members)),
+            [true, true, false, false].map(Some)
+        );
+        assert_eq!(is_connected(PAGE, 0xc, &members[1..]), None);
+        assert_eq!(is_connected(&PAGE.replace("leader 1", "leader 0"), 0xc, &members), None);
+    }
+}

@@ -1,0 +1,207 @@
+//! Decides from the member list which steps of a replacement remain, or why it must not begin.
+//!
+//! A member that is down is removed first: its vote is missing already, and the cluster adds nobody beside it. A running member
+//! stays until its successor has caught up, and goes before the successor votes, so that the successor's failure never costs the
+//! quorum. Only a sole voter has to stay until the end.
+
+use proto::etcdserverpb::Member;
+
+use crate::command::member::member_id_of;
+
+/// The command line.
+pub struct Wish {
+    /// Name or ID of the old member.
+    pub who: String,
+    /// The successor's peer URLs, sorted.
+    pub urls: Vec<String>,
+    /// The successor's name; empty for the old member's.
+    pub name: String,
+    pub forced: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Step {
+    Remove(u64),
+    Add,
+    CatchUp,
+    Promote,
+}
+
+/// The members that a replacement is about, as far as they exist.
+pub struct Roles<'a> {
+    pub old: Option<&'a Member>,
+    pub successor: Option<&'a Member>,
+    wish: &'a Wish,
+    members: &'a [Member],
+    /// An earlier run of the same command was interrupted.
+    resumed: bool,
+}
+
+impl Wish {
+    fn shares_url_with(&self, member: &Member) -> bool {
+        member.peer_ur_ls.iter().any(|url| self.urls.contains(url))
+    }
+}
+
+impl<'a> Roles<'a> {
+    pub fn find(wish: &'a Wish, members: &'a [Member], resumed: bool) -> Result<Roles<'a>, String> {
+        let Wish { who, urls, forced, .. } = wish;
+        let id = member_id_of(who).ok();
+        let is_named = |member: &&Member| Some(member.id) == id || member.name == *who && !member.is_learner;
+        let mut named: Vec<&Member> = members.iter().filter(is_named).collect();
+        // A voter at the new URLs is a promoted successor, unless it is the only member that can be meant.
+        let is_successor = |member: &&Member| member.is_learner || resumed && named != [*member];
+        let successor = members.iter().find(|member| member.peer_ur_ls == *urls).filter(is_successor);
+        named.retain(|member| Some(*member) != successor);
+        let old = match named[..] {
+            [] if successor.is_some() || resumed || *forced => None,
+            [] => return Err(format!("no member has the ID or name {who}")),
+            [old] => Some(old),
+            _ => return Err(format!("several members have the name {who}; give the ID")),
+        };
+        let roles = Roles { old, successor, wish, members, resumed };
+        if successor.is_none() {
+            members.iter().try_for_each(|member| roles.check_room_beside(member))?;
+        }
+        Ok(roles)
+    }
+
+    fn check_room_beside(&self, other: &Member) -> Result<(), String> {
+        let id = other.id;
+        if Some(other) == self.old {
+            Ok(())
+        } else if self.wish.shares_url_with(other) {
+            Err(format!("member {id:x} has the peer URLs {} already", other.peer_ur_ls.join(",")))
+        } else if other.is_learner && !self.wish.forced {
+            Err(format!(
+                "member {id:x} is a learner, and a cluster takes only one by default; run `etcdctl member remove {id:x}` or \
+                 `etcdctl member promote {id:x}` first, or add --force if --max-learners allows another"
+            ))
+        } else if other.name == self.name() {
+            Err(format!("member {id:x} has the name {} already; choose another with --name", other.name))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// The successor's name.
+    pub fn name(&self) -> &'a str {
+        let names = [&self.wish.name].into_iter().chain(self.old.map(|old| &old.name));
+        names.map(String::as_str).find(|name| !name.is_empty()).unwrap_or(&self.wish.who)
+    }
+
+    /// `running` tells whether the old member runs, if that is known.
+    pub fn steps(&self, running: Option<bool>) -> Result<Vec<Step>, String> {
+        let mut steps = match self.successor {
+            None => vec![Step::Add, Step::CatchUp, Step::Promote],
+            Some(successor) if successor.is_learner => vec![Step::CatchUp, Step::Promote],
+            Some(_) => Vec::new(),
+        };
+        let Some(old) = self.old else { return Ok(steps) };
+        let who = &self.wish.who;
+        // A sole voter has just answered for the cluster.
+        let is_sole_voter = self.members.iter().all(|member| member.is_learner || member == old);
+        let Some(running) = is_sole_voter.then_some(true).or(running).or(self.wish.forced.then_some(false))
+        else {
+            return Err(format!(
+                "member {who} does not answer, and no other member's /metrics can be read to confirm that it is down; if you \
+                 know that it is, add --force"
+            ));
+        };
+        let at = match running {
+            false => 0,
+            true if self.resumed && old.peer_ur_ls == self.wish.urls => return Ok(Vec::new()),
+            true if self.wish.shares_url_with(old) => {
+                return Err(format!(
+                    "member {who} is running at {}; stop it first, or give its successor other peer URLs",
+                    old.peer_ur_ls.join(",")
+                ));
+            }
+            // `--initial-cluster` reads two members of one name as one member with two URLs.
+            true if self.successor.is_none() && old.name == self.name() => {
+                return Err(format!(
+                    "member {who} is running; stop it first, or give its successor another --name"
+                ));
+            }
+            true if is_sole_voter => steps.len(),
+            true => steps.len().saturating_sub(1),
+        };
+        steps.insert(at, Step::Remove(old.id));
+        Ok(steps)
+    }
+
+    pub fn describe(&self, steps: &[Step]) -> String {
+        let (name, urls) = (self.name(), self.wish.urls.join(","));
+        if steps.is_empty() {
+            return format!("The member at {urls} votes: nothing is left to do");
+        }
+        let lines = (1..).zip(steps).map(|(number, step): (u32, _)| match step {
+            Step::Remove(id) => format!("\n  {number}. remove {} (ID {id:x})", self.wish.who),
+            Step::Add => format!("\n  {number}. add {name} at {urls}, without a vote"),
+            Step::CatchUp => format!("\n  {number}. wait until you have started {name} and it has caught up"),
+            Step::Promote => format!("\n  {number}. give {name} its vote"),
+        });
+        format!("Plan:{}", lines.collect::<String>())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Members are written `name@url`, learners with a `?`, and have IDs from 1. The line is `who url`, then options.
+    fn plan(members: &str, line: &str, running: Option<bool>) -> String {
+        let member = |(id, text): (u64, &str)| {
+            let (name, url) = text.trim_end_matches('?').split_once('@').unwrap();
+            Member {
+                id,
+                name: name.into(),
+                peer_ur_ls: vec![url.into()],
+                is_learner: text.ends_with('?'),
+                ..Member::default()
+            }
+        };
+        let members: Vec<Member> = (1..).zip(members.split(' ')).map(member).collect();
+        let words: Vec<&str> = line.split(' ').collect();
+        let name = words.iter().find_map(|word| word.strip_prefix("name=")).unwrap_or_default().into();
+        let wish = Wish {
+            who: words[0].into(),
+            urls: vec![words[1].into()],
+            name,
+            forced: words.contains(&"force"),
+        };
+        let steps =
+            Roles::find(&wish, &members, words.contains(&"resumed")).and_then(|roles| roles.steps(running));
+        steps.map_or_else(|cause| cause, |steps| format!("{steps:?}"))
+    }
+
+    #[test]
+    fn each_state_has_its_steps_or_its_refusal() {
+        let (up, down, three) = (Some(true), Some(false), "a@A b@B c@C");
+        for (members, line, running, expected) in [
+            (three, "b B", down, "[Remove(2), Add, CatchUp, Promote]"),
+            (three, "2 D force", None, "[Remove(2), Add, CatchUp, Promote]"),
+            (three, "b D name=d", up, "[Add, CatchUp, Remove(2), Promote]"),
+            ("a@A", "a D name=d", None, "[Add, CatchUp, Promote, Remove(1)]"),
+            (three, "b B force", up, "member b is running at B"),
+            (three, "b D", up, "member b is running;"),
+            (three, "b D", None, "member b does not answer"),
+            (three, "b C", down, "member 3 has the peer URLs"),
+            (three, "b D name=c", down, "member 3 has the name"),
+            (three, "x D", None, "no member has"),
+            ("a@A b@B b@C", "b D", down, "several members"),
+            ("a@A b@B c@C @L?", "b D", down, "member 4 is a learner"),
+            // Interrupted after each step.
+            (three, "b B resumed", down, "[Remove(2), Add, CatchUp, Promote]"),
+            ("a@A c@C", "b B resumed", None, "[Add, CatchUp, Promote]"),
+            ("a@A c@C b@B?", "b B resumed", None, "[CatchUp, Promote]"),
+            ("a@A c@C b@B", "b B resumed", up, "[]"),
+            ("a@A c@C d@D", "b D name=d resumed", None, "[]"),
+            ("a@A b@B c@C d@D?", "b D name=d resumed", up, "[CatchUp, Remove(2), Promote]"),
+            ("a@A d@D", "a D name=d resumed", up, "[Remove(1)]"),
+        ] {
+            let found = plan(members, line, running);
+            assert!(found.starts_with(expected), "{members}, {line}: {found}");
+        }
+    }
+}
