@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use backend::Bucket;
 use disk::{Disk, OpenMode};
 use notation::os_error;
 use sha2::{Digest, Sha256};
@@ -54,6 +55,21 @@ pub fn copy(disk: &dyn Disk, saved: &Path, target: &Path, checked: bool) -> Resu
         }
     }
     copy.sync_data().map_err(|error| error.to_string())
+}
+
+/// Refuses a file that no member has written. Opened for writing, zeros would pass for a database whose creation was
+/// interrupted, and missing buckets would be created: the result would be an empty cluster.
+pub fn check(disk: &dyn Disk, database: &Path) -> Result<(), String> {
+    let root = bolt::Store::read(disk, database, CHUNK_BYTES).map_err(|error| error.to_string())?;
+    let buckets = root.buckets().map_err(|error| error.to_string())?;
+    match [Bucket::Key, Bucket::Meta]
+        .map(Bucket::name)
+        .into_iter()
+        .find(|name| !buckets.iter().any(|bucket| bucket == name))
+    {
+        Some(name) => Err(format!("it has no bucket \"{}\"", name.escape_ascii())),
+        None => Ok(()),
+    }
 }
 
 /// Bytes as Go prints a slice of them.

@@ -144,6 +144,8 @@ impl Restore {
         let database = snap_dir.join("db");
         disk.create_dir_all(&snap_dir).map_err(|error| error.to_string())?;
         image::copy(&**disk, &self.saved, &database, self.checked)?;
+        image::check(&**disk, &database)
+            .map_err(|cause| format!("{} is no etcd database: {cause}", self.saved.display()))?;
         let members = self.cluster.members();
         records::write_database(disk, &database, &members, self.bump)?;
         let id = self.cluster.local_id().map_err(|error| error.to_string())?;

@@ -167,3 +167,20 @@ fn a_wrong_checksum_is_told() {
     assert_eq!(error, "snapshot missing hash but --skip-hash-check=false");
     Restore { checked: false, ..plan("log", 0) }.run(&shared).unwrap();
 }
+
+#[test]
+fn only_a_database_of_etcd_is_restored() {
+    // 0 stands for a sound bolt file without etcd's buckets.
+    for zeros in [0, 100, 4096, 16 << 10, (16 << 10) + 32, 1 << 20] {
+        let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
+        match zeros {
+            0 => drop(bolt::Store::open(disk.clone(), Path::new("saved"), bolt::Options::default()).unwrap()),
+            _ => {
+                disk.open(Path::new("saved"), OpenMode::Create).unwrap().write_at(&vec![0; zeros], 0).unwrap()
+            }
+        }
+        let error = Restore { checked: false, ..plan("data/member/wal", 0) }.run(&disk).unwrap_err();
+        assert!(error.starts_with("saved is no etcd database: "), "{error}");
+        assert!(disk.list(Path::new("data")).unwrap().is_empty());
+    }
+}
