@@ -43,6 +43,7 @@ debian() {
     install -D -m 644 LICENSE "$tree/usr/share/doc/quorate/copyright"
     "$here/pages.sh" "$out/bin" "$tree/usr/share"
     install -D -t "$tree/DEBIAN" packaging/debian/{postinst,prerm,postrm}
+    install packaging/debian/postinst "$tree/DEBIAN/preinst"
     local architecture
     architecture=$(dpkg --print-architecture)
     sed -e "s/@VERSION@/$version/" -e "s/@ARCHITECTURE@/$architecture/" \

@@ -51,6 +51,11 @@ eventually() {
     done
     "$@" || fail "never: $*"
 }
+# Downloads a package of Debian, and prints its file's name.
+download() {
+    (cd "$dir" && { apt-get -q download "$1" || { apt-get -q update && apt-get -q download "$1"; }; }) >&2
+    echo "$dir/$1"_*.deb
+}
 restarted() { [ "$(property "$1" NRestarts)" -gt 0 ]; }
 is() { [ "$1" = "$2" ] || fail "$3: $1 and not $2"; }
 
@@ -70,6 +75,9 @@ CONF
 podman load --quiet <"$(echo "$packages"/*-image.tar)"
 image=$(podman images --format '{{.Repository}}:{{.Tag}}')
 write /run/quorate.deb <"$(echo "$packages"/*.deb)"
+write /run/etcd-server.deb <"$(download etcd-server)"
+write /run/purge.sh <"$here/purge.sh"
+step inside bash /run/purge.sh /run/etcd-server.deb /run/quorate.deb
 inside dpkg --install /run/quorate.deb
 
 # The image alone, called in both ways. Process 1 of a container ends by itself when it is told to.
@@ -119,10 +127,7 @@ names_are_found() {
     inside systemctl start etcd.service
     eventually podman run --rm --network host --dns 192.0.2.53 "$image" etcdctl --endpoints http://here.localhost:2379 \
         endpoint health
-    cd "$dir"
-    apt-get -q download libnss-myhostname || { apt-get -q update && apt-get -q download libnss-myhostname; }
-    cd "$OLDPWD"
-    write /run/module.deb <"$(echo "$dir"/libnss-myhostname*.deb)"
+    write /run/module.deb <"$(download libnss-myhostname)"
     inside dpkg --install /run/module.deb
     write /etc/nsswitch.conf <<<'hosts: files myhostname dns'
     write /etc/resolv.conf <<<'nameserver 192.0.2.53'
