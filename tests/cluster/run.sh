@@ -3,11 +3,15 @@
 # Needs root; on Debian it installs what is missing of iproute2, nftables and util-linux. Exit 3: something was skipped.
 #
 #   run.sh [directory with Go's etcds, as tests/conformance/oracles.sh makes it]
+#   run.sh --roll [COMMIT]    instead: from an earlier build of ours to this one under load, and back
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 root=$(cd "$here/../.." && pwd)
 target=${CARGO_TARGET_DIR:-$root/target}
 go=${1:-${QUORATE_ORACLE:-$target/oracle}}
+
+# The earlier build by default. Move it up to the last commit of `main` before a change to formats or the peer protocol.
+PREVIOUS=ad6a5493aa738d59aae8dcdb72da9f9b9f2e72b2
 
 say() { echo "cluster: $*"; }
 
@@ -16,7 +20,7 @@ if [ "$(id -u)" != 0 ]; then
     exit 3
 fi
 missing=()
-for pair in ip:iproute2 tc:iproute2 nft:nftables unshare:util-linux setpriv:util-linux; do
+for pair in ip:iproute2 tc:iproute2 nft:nftables unshare:util-linux setpriv:util-linux make:make; do
     command -v "${pair%:*}" >/dev/null || missing+=("${pair#*:}")
 done
 if [ ${#missing[@]} -gt 0 ]; then
@@ -39,6 +43,20 @@ plan() {
     "$bin/cluster" "$@" || code=$?
     case $code in 0) ;; 3) status=3 ;; *) exit "$code" ;; esac
 }
+if [ "${1:-}" = --roll ]; then
+    if ! commit=$(git rev-parse --quiet --verify "${2:-$PREVIOUS}^{commit}"); then
+        say "SKIPPED the roll: this clone has no commit ${2:-$PREVIOUS}"
+        exit 3
+    fi
+    old=$(realpath "$target")/previous/$commit
+    if [ ! -x "$old/target/debug/etcd" ]; then
+        mkdir -p "$old"
+        git archive "$commit" | tar -x -C "$old"
+        (cd "$old" && CARGO_PROFILE_DEV_OPT_LEVEL=0 CARGO_PROFILE_DEV_DEBUG=0 cargo build --locked --target-dir target --package etcd)
+    fi
+    plan roll --from "$old/target/debug/etcd" --to "$bin/etcd"
+    exit $status
+fi
 plan runbook --server "$bin/etcd" --etcdctl "$bin/etcdctl"
 plan corruption --server "$bin/etcd"
 plan faults --server "$bin/etcd" --etcdctl "$bin/etcdctl" --rounds 50

@@ -157,7 +157,7 @@ fn servers(arguments: &Arguments) -> Result<Vec<PathBuf>, Failure> {
     }
 }
 
-fn with_flags(servers: Vec<PathBuf>) -> Result<Vec<(PathBuf, Vec<String>)>, Failure> {
+pub fn with_flags(servers: Vec<PathBuf>) -> Result<Vec<(PathBuf, Vec<String>)>, Failure> {
     let releases: Vec<Release> =
         servers.iter().map(|server| Release::of(server)).collect::<Result<_, Failure>>()?;
     let lowest = *releases.iter().min().expect("there are members");

@@ -5,6 +5,7 @@ mod failover;
 mod faults;
 mod lagging;
 mod mixed;
+mod roll;
 mod runbook;
 mod users;
 
@@ -20,6 +21,7 @@ pub fn check(plan: &str, arguments: &Arguments) -> Result<(), Failure> {
         "faults" => arguments.only(&["dir", "server", "etcdctl", "rounds", "seed", "fault"]),
         "corruption" => arguments.only(&["dir", "server"]),
         "mixed" => arguments.only(&["dir", "ours", "go", "release"]),
+        "roll" => arguments.only(&["dir", "from", "to"]),
         "failover" => arguments.only(&["dir", "server", "rounds"]),
         "lagging" => arguments.only(&["dir", "server", "writes"]),
         _ => Err(format!("there is no plan {plan}")),
@@ -35,6 +37,7 @@ pub async fn run(plan: &str, arguments: &Arguments) -> Result<String, Failure> {
         "faults" => faults::run(arguments, &directory).await,
         "corruption" => corruption::run(arguments, &directory).await,
         "mixed" => mixed::run(arguments, &directory).await,
+        "roll" => roll::run(arguments, &directory).await,
         "failover" => failover::run(arguments, &directory).await,
         "lagging" => lagging::run(arguments, &directory).await,
         _ => Err(format!("there is no plan {plan}")),

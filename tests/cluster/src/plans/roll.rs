@@ -1,0 +1,53 @@
+//! A cluster under load is upgraded member by member, and downgraded again.
+//!
+//! Each exchanged member leads for a while, so both builds lead and follow each other. The audit judges every step.
+
+use super::faults::with_flags;
+use crate::Failure;
+use crate::arguments::Arguments;
+use crate::audit::Audit;
+use crate::cluster::{Cluster, Setup};
+use crate::load::{Clock, Load, Random};
+use std::path::Path;
+
+const MEMBERS: usize = 3;
+/// Operations answered between two actions.
+const OPERATIONS: u64 = 1000;
+
+pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Failure> {
+    let (old, new) = (arguments.file("from")?, arguments.file("to")?);
+    let setup = Setup { servers: with_flags(vec![old.clone(); MEMBERS])?, ..Setup::default() };
+    let mut cluster = Cluster::new(directory, &setup)?;
+    cluster.start().await?;
+    let (clock, mut random) = (Clock::start(), Random::new(Clock::of_day()));
+    let mut audit = Audit::start(&cluster.numbers(), clock);
+    let steps = [&new, &old].into_iter().flat_map(|server| (1..=MEMBERS).map(move |number| (number, server)));
+    for (round, (number, server)) in (0..).zip(steps) {
+        let failed = |text| format!("member {number} to {}: {text}", server.display());
+        let load = Load::start(&cluster.numbers(), round, clock, &mut random);
+        exchange(&mut cluster, &load, number, server).await.map_err(failed)?;
+        audit.check(&mut cluster, load.stop().await?).await.map_err(failed)?;
+    }
+    audit.check_ends(&mut cluster).await?;
+    let revision = cluster.same_hash().await?;
+    cluster.remove_files();
+    Ok(format!(
+        "there and back: {} operations answered, none lost, equal hashes at revision {revision}",
+        audit.answered()
+    ))
+}
+
+async fn exchange(cluster: &mut Cluster, load: &Load, number: usize, server: &Path) -> Result<(), Failure> {
+    load.more(OPERATIONS).await?;
+    // One member leaves its data as a crash does.
+    match number {
+        MEMBERS => cluster.member(number).kill()?,
+        _ => cluster.member(number).stop().await?,
+    }
+    load.more(OPERATIONS).await?;
+    cluster.member(number).server = server.to_owned();
+    cluster.member(number).start()?;
+    cluster.all_serve().await?;
+    cluster.lead(number).await?;
+    load.more(OPERATIONS).await
+}
