@@ -88,10 +88,22 @@ func leader(ctx context.Context, client *clientv3.Client) *os.Process {
 	}
 }
 
+// slowClock announces a fifth less time than it has, as if the member's clock ran faster than the client's. With equal clocks an
+// early answer is a race of a millisecond, which a busy machine never shows.
+type slowClock struct{ context.Context }
+
+func (c slowClock) Deadline() (time.Time, bool) {
+	deadline, ok := c.Context.Deadline()
+	return deadline.Add(-time.Until(deadline) / 5), ok
+}
+
 func write(client *clientv3.Client, until time.Time) {
 	for time.Now().Before(until) {
 		key := fmt.Sprint("k", sent.Add(1))
 		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Millisecond+rand.N(100*time.Millisecond))
+		if rand.N(2) == 0 {
+			ctx = slowClock{ctx}
+		}
 		_, err := client.Put(ctx, key, "")
 		if err == nil {
 			acknowledged.Store(key, true)

@@ -33,7 +33,8 @@ rm -rf "$out"
 mkdir -p "$out/bin"
 out=$(cd "$out" && pwd)
 for program in etcd etcdctl etcdutl; do ln -s "$programs/$program" "$out/bin/$program"; done
-ln -s "$oracle/last-release/etcd" "$out/bin/etcd-last-release"
+# That build has no failpoints, so a round of robustness that drew it would skip all its scenarios with three members.
+[ "$suite" = robustness ] || ln -s "$oracle/last-release/etcd" "$out/bin/etcd-last-release"
 tests=$(cd "$here/.." && go list -mod=mod -m -f '{{.Dir}}' go.etcd.io/etcd/tests/v3)
 cd "$tests/${suite%-proxy}"
 export EXPECT_DEBUG=true
