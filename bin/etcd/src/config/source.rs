@@ -74,8 +74,7 @@ fn read(path: &str) -> Result<String, String> {
     if bytes.len() > file::BYTES_MAX {
         return Err(format!("read {path}: more than {} bytes", file::BYTES_MAX));
     }
-    String::from_utf8(bytes)
-        .map_err(|_| "error converting YAML to JSON: yaml: invalid leading UTF-8 octet".to_string())
+    file::decode(&bytes)
 }
 
 /// Variables fill what the command line left.

@@ -5,6 +5,7 @@
 //! structs that etcd reads the file into: a duration is a number of nanoseconds, most lists are lists, but lists of URLs
 //! are one text.
 
+mod wrapped;
 mod yaml;
 
 use super::{
@@ -44,6 +45,23 @@ const READ_LAST: [&str; 9] = [
     "host-whitelist",
 ];
 const PEER_SECURITY: &str = "peer-transport-security";
+
+/// The text of a file: UTF-8, or UTF-16 with a byte order mark, as PowerShell writes it.
+pub fn decode(bytes: &[u8]) -> Result<String, String> {
+    let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
+        let (pairs, []) = bytes.as_chunks::<2>() else { return Err("incomplete UTF-16 character") };
+        let text: Result<String, _> = char::decode_utf16(pairs.iter().copied().map(unit)).collect();
+        text.map_err(|_| "invalid low surrogate area")
+    };
+    let text = match bytes {
+        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
+        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
+        [0xef, 0xbb, 0xbf, rest @ ..] | rest => {
+            String::from_utf8(rest.to_vec()).map_err(|_| "invalid leading UTF-8 octet")
+        }
+    };
+    text.map_err(|reason| format!("error converting YAML to JSON: yaml: {reason}"))
+}
 
 /// The flags of a file with this text, the others with their defaults.
 pub fn parse(text: &str) -> Result<Flags, Invalid> {

@@ -103,3 +103,11 @@ fn texts_that_etcd_reads_last_fail_in_their_own_ways() {
         assert_eq!(error(text), expected, "{text}");
     }
 }
+
+#[test]
+fn a_byte_order_mark_tells_the_encoding() {
+    for bytes in [&b"\xff\xfea\0\xe9\0"[..], b"\xfe\xff\0a\0\xe9", b"\xef\xbb\xbfa\xc3\xa9"] {
+        assert_eq!(decode(bytes).as_deref(), Ok("aé"));
+        assert!(decode(&bytes[..5]).is_err());
+    }
+}

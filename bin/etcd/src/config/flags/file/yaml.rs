@@ -15,6 +15,10 @@ const WEIGHT_MAX: usize = 2 * super::BYTES_MAX;
 
 /// The first document of `text`; nothing is null. The errors are etcd's, the parser's own words behind the line.
 pub fn to_json(text: &str) -> Result<Value, String> {
+    read(text).or_else(|_| read(&super::wrapped::indented(text)))
+}
+
+fn read(text: &str) -> Result<Value, String> {
     let mut reader = Reader { events: Parser::new_from_str(text), anchors: HashMap::new(), weight: 0 };
     loop {
         match reader.next()? {
@@ -218,6 +222,9 @@ mod tests {
             ),
             ("x: &a {p: 1}\nz:\n  <<: *a\n  q: 2\n", r#"{"x":{"p":1},"z":{"p":1,"q":2}}"#),
             ("<<: [{a: 1}, {a: 2, b: 3}]", r#"{"a":1,"b":3}"#),
+            ("a: \"x\\\",\ny\"\nb: 'it''s\n\tso'", r#"{"a":"x\", y","b":"it's so"}"#),
+            ("a:\n  b: &x [ # it's\n\tc,\n']'\n]\nd: {\ne: 1\n}", r#"{"a":{"b":["c","]"]},"d":{"e":1}}"#),
+            ("a: it's [\nb: |\n  \"\n  x\nc: [\n1]", r#"{"a":"it's [","b":"\"\nx\n","c":[1]}"#),
             ("1: a\ntrue: b\n", r#"{"1":"a","true":"b"}"#),
             ("a: |\n  x\n  y\nb: >-\n  c\n  d", r#"{"a":"x\ny\n","b":"c d"}"#),
             (r#"{"name":"x","b":{"c":[1,{"d":null}]}}"#, r#"{"b":{"c":[1,{"d":null}]},"name":"x"}"#),

@@ -1,0 +1,68 @@
+//! Indents the lines that continue a quoted value, a `[list]` or a `{map}`.
+//!
+//! Go's YAML reader ignores the indentation of such lines, tabs included; ours follows YAML 1.2, which demands one. Leading
+//! spaces mean nothing there, so adding some changes no value, and no line number in an error.
+
+/// Spaces added to a line at most. No key of a configuration is nested that deep.
+const INDENT_MAX: usize = 64;
+
+#[derive(Default)]
+struct Scanner {
+    quote: Option<char>,
+    /// Open brackets and braces.
+    depth: usize,
+    /// Within an unquoted value, where quotes are ordinary characters.
+    in_plain: bool,
+    /// The column at which the outermost open value began.
+    column: usize,
+    /// The indentation of the line that began the current block scalar.
+    block: Option<usize>,
+}
+
+pub fn indented(text: &str) -> String {
+    let (mut scanner, mut out) = (Scanner::default(), String::new());
+    for line in text.split_inclusive('\n') {
+        let indent = line.len() - line.trim_start_matches(' ').len();
+        if scanner.quote.is_some() || scanner.depth > 0 {
+            out += &" ".repeat(INDENT_MAX.min(scanner.column + 1));
+            scanner.scan(line, indent);
+        } else if !line.trim().is_empty() && scanner.block.is_none_or(|outer| indent <= outer) {
+            scanner = Scanner::default();
+            scanner.scan(line, indent);
+        }
+        out += line;
+    }
+    out
+}
+
+impl Scanner {
+    fn scan(&mut self, line: &str, indent: usize) {
+        let mut letters = line.char_indices().peekable();
+        while let Some((at, letter)) = letters.next() {
+            if let Some(quote) = self.quote {
+                // Two single quotes for one end the value and begin it again.
+                self.quote.take_if(|_| letter == quote);
+                letters.next_if(|_| (quote, letter) == ('"', '\\'));
+                continue;
+            }
+            let before_space = letters.peek().is_none_or(|(_, next)| next.is_whitespace());
+            let in_flow = self.depth > 0;
+            if !in_flow {
+                self.column = at;
+            }
+            match letter {
+                '#' if at == 0 || line[..at].ends_with([' ', '\t']) => return,
+                ':' if before_space || in_flow && !self.in_plain => self.in_plain = false,
+                ',' if in_flow => self.in_plain = false,
+                ']' | '}' if in_flow => (self.depth, self.in_plain) = (self.depth - 1, false),
+                _ if self.in_plain || letter.is_whitespace() => {}
+                '-' | '?' if before_space => {}
+                '&' | '!' => while letters.next_if(|(_, next)| !next.is_whitespace()).is_some() {},
+                '[' | '{' => self.depth += 1,
+                '"' | '\'' => self.quote = Some(letter),
+                '|' | '>' if !in_flow => return self.block = Some(indent),
+                _ => self.in_plain = true,
+            }
+        }
+    }
+}
