@@ -54,6 +54,6 @@ pub enum Action {
     Completion,
     Options,
     Help,
-    /// Part of etcdctl, refused by this build.
-    NotBuilt,
+    CheckPerf,
+    CheckDatascale,
 }

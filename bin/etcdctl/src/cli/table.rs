@@ -450,7 +450,7 @@ const CHECK: Command = Command {
                 AUTO_COMPACT,
                 AUTO_DEFRAG,
             ],
-            Action::NotBuilt,
+            Action::CheckPerf,
         ),
         leaf(
             "datascale [options]",
@@ -461,7 +461,7 @@ const CHECK: Command = Command {
                 AUTO_COMPACT,
                 AUTO_DEFRAG,
             ],
-            Action::NotBuilt,
+            Action::CheckDatascale,
         ),
     ],
     ..Command::NONE

@@ -5,6 +5,7 @@
 
 mod alarm;
 mod auth;
+mod check;
 mod child;
 mod compaction;
 mod del;
@@ -103,10 +104,8 @@ async fn dispatch(mut run: Invocation, argv: &[Arg]) -> Outcome {
         Action::Completion => completion::script(&PROGRAM, &run.args[0]),
         Action::Options => options(),
         Action::Help => help::topic(&PROGRAM, &run.args),
-        Action::NotBuilt => {
-            let text = format!("{} is refused: this build of etcdctl does not have it yet", run.path.text());
-            Err(Failure::new(exit::BAD_FEATURE, text))
-        }
+        Action::CheckPerf => check::perf(run).await,
+        Action::CheckDatascale => check::datascale(run).await,
     }
 }
 

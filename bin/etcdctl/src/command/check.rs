@@ -1,0 +1,167 @@
+//! `check perf` and `check datascale`: write a standard load, and judge its latency or the memory that it takes.
+//!
+//! They never write under a prefix that has keys, and they delete their keys, also when interrupted.
+
+mod load;
+mod tally;
+
+use client::{Call, Client, method, metrics};
+use notation::quote;
+use proto::etcdserverpb as pb;
+use std::time::Duration;
+
+use self::load::Load;
+use self::tally::Tally;
+use super::range_of;
+use crate::cli::Invocation;
+use crate::session::Session;
+use cobra::exit::{self, Failure, Outcome, write_line};
+
+/// How long `check perf` writes.
+const PERF_DURATION: Duration = Duration::from_secs(60);
+/// Bounds each step of the clean-up.
+const CLEANUP_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// A value of `--load`.
+struct Size {
+    names: [&'static str; 2],
+    clients: usize,
+    /// For `check perf`.
+    puts_per_second: u32,
+    /// For `check datascale`.
+    pairs: u32,
+}
+
+const SIZES: [Size; 4] = [
+    Size { names: ["s", "small"], clients: 50, puts_per_second: 150, pairs: 10_000 },
+    Size { names: ["m", "medium"], clients: 200, puts_per_second: 1000, pairs: 100_000 },
+    Size { names: ["l", "large"], clients: 500, puts_per_second: 8000, pairs: 1_000_000 },
+    Size { names: ["xl", "xLarge"], clients: 1000, puts_per_second: 15_000, pairs: 3_000_000 },
+];
+
+pub async fn perf(run: &mut Invocation) -> Outcome {
+    let check = Check::begin(run, "'").await?;
+    let rate = check.size.puts_per_second;
+    let puts = rate * PERF_DURATION.as_secs() as u32;
+    let tally = check
+        .write(Load { puts, key_bytes: 256, value_bytes: 1024, spread_over: Some(PERF_DURATION) })
+        .await?;
+    match check.delete_keys().await {
+        Ok(revision) => check.reclaim_space(run, revision).await?,
+        Err(error) => write_line(&format!("FAIL: Cleanup failed during key deletion: ERROR({error})"))?,
+    }
+    let (text, passed) = tally.verdict(rate);
+    if passed { write_line(&text) } else { Err(fail(&text)) }
+}
+
+pub async fn datascale(run: &mut Invocation) -> Outcome {
+    let check = Check::begin(run, "").await?;
+    let Size { clients, pairs, .. } = *check.size;
+    let before = check.resident_bytes("before").await?;
+    write_line(&format!(
+        "Start data scale check for work load [{pairs} key-value pairs, 1024 bytes per key-value, {clients} concurrent clients]."
+    ))?;
+    let tally =
+        check.write(Load { puts: pairs, key_bytes: 512, value_bytes: 512, spread_over: None }).await?;
+    let after = check.resident_bytes("after").await;
+    check.reclaim_space(run, check.delete_keys().await.map_err(exit::with(exit::ERROR))?).await?;
+    let megabytes = (after? - before) / f64::from(1 << 20);
+    match tally.error_lines() {
+        Some(text) => Err(fail(&text)),
+        None => write_line(&format!("PASS: Approximate system memory used : {megabytes:.2} MB.")),
+    }
+}
+
+/// A failed check says why on standard output.
+fn fail(text: &str) -> Failure {
+    write_line(text).err().unwrap_or(Failure::silent(exit::ERROR))
+}
+
+struct Check {
+    session: Session,
+    client: Client,
+    size: &'static Size,
+    prefix: String,
+}
+
+impl Check {
+    /// `mark` surrounds the command that an error suggests; Go's two checks differ in it.
+    async fn begin(run: &mut Invocation, mark: &str) -> Result<Check, Failure> {
+        let (load, prefix) = (run.flags.string("load"), run.flags.string("prefix").to_owned());
+        let size = SIZES.iter().find(|size| size.names.contains(&load));
+        let size =
+            size.ok_or_else(|| Failure::new(exit::BAD_FEATURE, format!("unknown load option {load}")))?;
+        let session = Session::open(run)?;
+        let client = session.client().await?;
+        let (key, end) = range_of(prefix.as_bytes(), true, false);
+        let request =
+            pb::RangeRequest { key: key.into(), range_end: end.into(), limit: 1, ..Default::default() };
+        let found =
+            client.call(&method::RANGE, session.call(), request).await.map_err(exit::with(exit::ERROR))?;
+        if !found.kvs.is_empty() {
+            let command = format!("{mark}etcdctl del --prefix {prefix}{mark}");
+            return Err(Failure::new(
+                exit::INVALID_INPUT,
+                format!("prefix {} has keys. Delete with {command} first", quote(&prefix)),
+            ));
+        }
+        Ok(Check { session, client, size, prefix })
+    }
+
+    async fn write(&self, load: Load) -> Result<Tally, Failure> {
+        let mut clients = Vec::new();
+        for _ in 0..self.size.clients {
+            clients.push(self.session.client().await?);
+        }
+        let Some(tally) = load.run(clients, &self.prefix).await.map_err(exit::with(exit::ERROR))? else {
+            self.delete_keys().await.map_err(exit::with(exit::ERROR))?;
+            return Err(Failure::new(
+                exit::INTERRUPTED,
+                "interrupted; the keys that were written are deleted",
+            ));
+        };
+        Ok(tally)
+    }
+
+    /// Returns the revision of the deletion.
+    async fn delete_keys(&self) -> Result<i64, client::Error> {
+        let (key, end) = range_of(self.prefix.as_bytes(), true, false);
+        let request = pb::DeleteRangeRequest { key: key.into(), range_end: end.into(), prev_kv: false };
+        let deleted = self.client.call(&method::DELETE_RANGE, Call::within(CLEANUP_TIMEOUT), request).await?;
+        Ok(deleted.header.unwrap_or_default().revision)
+    }
+
+    async fn reclaim_space(&self, run: &Invocation, revision: i64) -> Outcome {
+        let call = || Call::within(CLEANUP_TIMEOUT);
+        if run.flags.bool("auto-compact") {
+            write_line(&format!("Compacting with revision {revision}"))?;
+            let request = pb::CompactionRequest { revision, physical: true };
+            self.client.call(&method::COMPACT, call(), request).await.map_err(exit::with(exit::ERROR))?;
+            write_line(&format!("Compacted with revision {revision}"))?;
+        }
+        for endpoint in self.client.endpoints().iter().filter(|_| run.flags.bool("auto-defrag")) {
+            write_line(&format!("Defragmenting {}", quote(endpoint)))?;
+            let member =
+                Client::connect(self.session.config_for(endpoint)).await.map_err(exit::with(exit::ERROR))?;
+            member
+                .call(&method::DEFRAGMENT, call(), pb::DefragmentRequest {})
+                .await
+                .map_err(exit::with(exit::ERROR))?;
+            write_line(&format!("Defragmented {}", quote(endpoint)))?;
+        }
+        Ok(())
+    }
+
+    /// The memory of the member at the first endpoint.
+    async fn resident_bytes(&self, when: &str) -> Result<f64, Failure> {
+        const NAME: &str = "process_resident_memory_bytes";
+        let page = metrics::fetch(&self.client, &self.client.endpoints()[0], self.session.call()).await;
+        let bytes = page.map_err(|error| format!("fetch error: {error}")).and_then(|page| {
+            let value = page.lines().find_map(|line| line.strip_prefix(NAME)?.trim().parse().ok());
+            value.ok_or_else(|| format!("could not find: {NAME}"))
+        });
+        bytes.map_err(|cause| {
+            fail(&format!("{cause}\nFAIL: Could not read {NAME} {when} the put operations."))
+        })
+    }
+}

@@ -1,0 +1,106 @@
+//! Puts with random keys from many connections at once, with a progress bar on standard error.
+
+use bytes::Bytes;
+use client::{Call, Client, method};
+use proto::etcdserverpb::PutRequest;
+use std::hash::{BuildHasher, RandomState};
+use std::io::{self, IsTerminal, Write};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
+use std::time::Duration;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, interval, sleep_until};
+
+use super::tally::Tally;
+use crate::command::seat::Signals;
+
+/// Bounds one put, so that a check of a cluster that has gone away ends.
+const PUT_TIMEOUT: Duration = Duration::from_secs(30);
+const BAR_WIDTH: u32 = 50;
+const BAR_INTERVAL: Duration = Duration::from_millis(200);
+
+#[derive(Clone, Copy)]
+pub struct Load {
+    pub puts: u32,
+    /// Without the prefix.
+    pub key_bytes: usize,
+    pub value_bytes: usize,
+    /// The puts are due at even intervals over this time, and none begins after it. `None`: as fast as possible.
+    pub spread_over: Option<Duration>,
+}
+
+/// The state that all writers share.
+struct Run {
+    load: Load,
+    prefix: String,
+    begun: Instant,
+    next_put: AtomicU32,
+    interrupted: AtomicBool,
+}
+
+impl Load {
+    /// `None` if a signal has interrupted the load. No put is in flight on return.
+    pub async fn run(self, clients: Vec<Client>, prefix: &str) -> io::Result<Option<Tally>> {
+        let mut signals = Signals::catch()?;
+        let (next_put, interrupted) = Default::default();
+        let run = Arc::new(Run {
+            load: self,
+            prefix: prefix.to_owned(),
+            begun: Instant::now(),
+            next_put,
+            interrupted,
+        });
+        let mut writers: JoinSet<Tally> =
+            clients.into_iter().map(|client| Arc::clone(&run).write(client)).collect();
+        let (mut tally, mut redraw) = (Tally::default(), interval(BAR_INTERVAL));
+        let on_terminal = io::stderr().is_terminal();
+        while !writers.is_empty() {
+            tokio::select! {
+                Some(part) = writers.join_next() => tally.merge(part?),
+                () = signals.next() => run.interrupted.store(true, Relaxed),
+                _ = redraw.tick(), if on_terminal => run.draw_bar('\r'),
+            }
+        }
+        run.draw_bar('\n');
+        tally.elapsed = run.begun.elapsed();
+        Ok((!run.interrupted.load(Relaxed)).then_some(tally))
+    }
+}
+
+impl Run {
+    async fn write(self: Arc<Self>, client: Client) -> Tally {
+        let Load { puts, key_bytes, value_bytes, spread_over } = self.load;
+        let (mut tally, random, value) =
+            (Tally::default(), RandomState::new(), Bytes::from(vec![0; value_bytes]));
+        loop {
+            let number = self.next_put.fetch_add(1, Relaxed);
+            let late = spread_over.is_some_and(|time| self.begun.elapsed() >= time);
+            if number >= puts || late || self.interrupted.load(Relaxed) {
+                return tally;
+            }
+            if let Some(time) = spread_over {
+                sleep_until(self.begun + time * (number + 1) / puts).await;
+            }
+            let mut key = [self.prefix.as_bytes(), &random.hash_one(number).to_be_bytes()].concat();
+            key.resize(self.prefix.len() + key_bytes, 0);
+            let request = PutRequest { key: key.into(), value: value.clone(), ..Default::default() };
+            let sent = Instant::now();
+            let result = client.call(&method::PUT, Call::within(PUT_TIMEOUT), request).await;
+            let unreachable = result == Err(client::Error::DeadlineExceeded);
+            tally.record(result.map(|_| sent.elapsed()).map_err(|error| error.to_string()));
+            if unreachable {
+                return tally;
+            }
+        }
+    }
+
+    fn draw_bar(&self, end: char) {
+        let (done, total) = match self.load.spread_over {
+            Some(time) => (self.begun.elapsed().min(time).as_secs() as u32, time.as_secs() as u32),
+            None => (self.next_put.load(Relaxed).min(self.load.puts), self.load.puts),
+        };
+        let (bar, width) = ("-".repeat((done * BAR_WIDTH / total) as usize), BAR_WIDTH as usize);
+        let percent = 100.0 * f64::from(done) / f64::from(total);
+        let _nobody_looks = write!(io::stderr(), "{done} / {total} [{bar:_<width$}] {percent:.2}%{end}");
+    }
+}
