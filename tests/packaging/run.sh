@@ -107,6 +107,7 @@ a_unit_serves() {
     local unit=$1
     shift
     inside systemctl start "$unit"
+    is "$(ask member list | cut -d , -f 3)" " here" "the name, which stands in quotes in the settings"
     ask put before kill
     "$@"
     eventually restarted "$unit"
@@ -238,7 +239,7 @@ write /etc/systemd/system/etcd-container.service.d/image.conf <<CONF
 [Service]
 Environment=IMAGE=$image
 CONF
-write /etc/default/etcd <<<'ETCD_NAME=here'
+write /etc/default/etcd <<<'ETCD_NAME="here"'
 # One that stands still is ended by systemd, here sooner than usual.
 write /etc/systemd/system/etcd.service.d/watchdog.conf <<CONF
 [Service]

@@ -9,7 +9,11 @@ use nix::{
         resource::{RLIM_INFINITY, Resource, getrlimit},
     },
 };
-use std::{fs::read_to_string, process::ExitCode};
+use std::{
+    fs::read_to_string,
+    path::{Path, PathBuf},
+    process::ExitCode,
+};
 
 /// The part of the machine's memory: the page cache, the index and the log want theirs.
 const SHARE: usize = 16;
@@ -22,9 +26,31 @@ pub fn for_clients(given: u64) -> usize {
     if given != 0 {
         return usize::try_from(given).unwrap_or(usize::MAX);
     }
-    let text = |path| read_to_string(path).unwrap_or_default();
-    let found = [machine(&text("/proc/meminfo")), text("/sys/fs/cgroup/memory.max").trim().parse().ok()];
-    found.into_iter().flatten().min().unwrap_or(UNKNOWN_BYTES).div_euclid(SHARE).min(BYTES_MAX)
+    let text = |path: &Path| read_to_string(path).unwrap_or_default();
+    let limits = limit_files(&text(Path::new("/proc/self/cgroup")));
+    let limits = limits.iter().filter_map(|file| text(file).trim().parse().ok());
+    let least = limits.chain(machine(&text(Path::new("/proc/meminfo")))).min();
+    (least.unwrap_or(UNKNOWN_BYTES) / SHARE).min(BYTES_MAX)
+}
+
+/// The files that may limit the process's memory: those of its control group and of every group above it, for versions 1 and 2.
+/// In a container only the topmost may exist, which is then the container's own.
+fn limit_files(groups: &str) -> Vec<PathBuf> {
+    let mut files = Vec::new();
+    for line in groups.lines() {
+        let [_, controllers, group] = line.splitn(3, ':').collect::<Vec<_>>()[..] else { continue };
+        let (root, names): (&str, &[&str]) = match controllers {
+            "" => ("/sys/fs/cgroup", &["memory.max", "memory.high"]),
+            _ if controllers.split(',').any(|name| name == "memory") => {
+                ("/sys/fs/cgroup/memory", &["memory.limit_in_bytes"])
+            }
+            _ => continue,
+        };
+        for group in Path::new(group.trim_start_matches('/')).ancestors() {
+            files.extend(names.iter().map(|name| Path::new(root).join(group).join(name)));
+        }
+    }
+    files
 }
 
 /// Keeps every page that the process has or will have out of the swap area, each from its first use on. On error the
@@ -69,5 +95,21 @@ mod tests {
         let meminfo = "MemTotal:       24601232 kB\nMemFree:        22035384 kB\n";
         assert_eq!(machine(meminfo), Some(24_601_232 << 10));
         assert_eq!(machine(""), None);
+    }
+
+    #[test]
+    fn the_own_control_group_and_those_above_it_count() {
+        let expected = [
+            "memory/a/memory.limit_in_bytes",
+            "memory/memory.limit_in_bytes",
+            "b:c/memory.max",
+            "b:c/memory.high",
+            "memory.max",
+            "memory.high",
+        ];
+        assert_eq!(
+            limit_files("5:pids:/x\n4:memory:/a\n0::/b:c\n"),
+            expected.map(|file| Path::new("/sys/fs/cgroup").join(file))
+        );
     }
 }
