@@ -106,4 +106,17 @@ mod tests {
             assert_eq!(clean(Path::new(path)), Path::new(short), "{path}");
         }
     }
+
+    #[test]
+    fn readers_share_a_database_with_each_other_but_not_with_a_writer() {
+        let path = std::env::temp_dir().join(format!("etcdutl-lock-{}", std::process::id()));
+        let write = || Store::open(std::sync::Arc::new(RealDisk), &path, bolt::Options::default());
+        let read = || read(&path, Some(Duration::ZERO));
+        let writer = write().unwrap();
+        assert!(read().is_err());
+        drop(writer);
+        let _readers = [read().unwrap(), read().unwrap()];
+        assert!(matches!(write(), Err(bolt::Error::Locked(_))));
+        std::fs::remove_file(&path).unwrap();
+    }
 }

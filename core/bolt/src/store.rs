@@ -102,10 +102,10 @@ impl Store {
     }
 
     /// The last committed state of a file that is not to be changed; what follows its last page does not matter. `Err(Locked)`
-    /// when another process holds it. The lock is held as long as there is a reader.
+    /// while a process has it open for writing. A shared lock is held as long as there is a reader.
     pub fn read(disk: &dyn Disk, path: &Path, cache_bytes: usize) -> Result<ReadTx> {
         let file = disk.open(path, OpenMode::Read)?;
-        if !file.try_lock(LockKind::Flock)? {
+        if !file.try_lock(LockKind::SharedFlock)? {
             return Err(Error::Locked(path.display().to_string()));
         }
         let (meta, _) = checked_meta(&*file)?;
@@ -130,7 +130,7 @@ impl Store {
     }
 
     /// The transactions of all roots that can still be read, ascending; the last is the current one.
-    pub(crate) fn open_txids(&mut self) -> Vec<u64> {
+    pub fn open_txids(&mut self) -> Vec<u64> {
         self.former.retain(|root| root.strong_count() > 0);
         // What the last reader of a root did happened before its pages are written.
         fence(Ordering::Acquire);

@@ -25,13 +25,15 @@ pub enum OpenMode {
     Truncate,
 }
 
-/// The two kinds of advisory lock etcd takes. Go and Rust members exclude each other only with the same kind.
+/// The kinds of advisory lock etcd takes. Go and Rust members exclude each other only with the same kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LockKind {
     /// `F_OFD_SETLK` write lock over the whole file: WAL segments.
     OpenFileDescription,
     /// `flock(LOCK_EX)`: the backend's `db`.
     Flock,
+    /// `flock(LOCK_SH)`: a database that is only read. NFS refuses an exclusive lock on a file that is not open for writing.
+    SharedFlock,
 }
 
 /// A directory tree. Paths are absolute or relative to the process's working directory, and taken as they are

@@ -155,7 +155,8 @@ impl File for RealFile {
     fn try_lock(&self, kind: LockKind) -> io::Result<bool> {
         match kind {
             LockKind::OpenFileDescription => self.try_lock_description(),
-            LockKind::Flock => self.try_flock(),
+            LockKind::Flock => self.try_flock(FlockArg::LockExclusiveNonblock),
+            LockKind::SharedFlock => self.try_flock(FlockArg::LockSharedNonblock),
         }
     }
 }
@@ -184,12 +185,12 @@ impl RealFile {
         }
     }
 
-    fn try_flock(&self) -> io::Result<bool> {
+    fn try_flock(&self, how: FlockArg) -> io::Result<bool> {
         let mut held = self.flock.lock().expect("no panic while held");
         if held.is_some() {
             return Ok(true);
         }
-        match Flock::lock(self.file.try_clone()?, FlockArg::LockExclusiveNonblock) {
+        match Flock::lock(self.file.try_clone()?, how) {
             Ok(lock) => {
                 *held = Some(lock);
                 Ok(true)

@@ -361,8 +361,7 @@ impl File for SimFile {
         if kind == LockKind::OpenFileDescription && !self.writable {
             return Err(io::ErrorKind::PermissionDenied.into());
         }
-        let holder = file.lock_mut(kind);
-        Ok(*holder.get_or_insert(self.handle) == self.handle)
+        Ok(file.try_lock(self.handle, kind))
     }
 }
 

@@ -35,8 +35,8 @@ pub(super) struct FileNode {
     pub(super) durable: Content,
     pub(super) unsynced: VecDeque<Change>,
     pub(super) handles: u32,
-    flock: Option<u64>,
-    description_lock: Option<u64>,
+    /// The locks that are held, by handle.
+    locks: Vec<(u64, LockKind)>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -76,11 +76,19 @@ impl FileNode {
         }
     }
 
-    pub(super) fn lock_mut(&mut self, kind: LockKind) -> &mut Option<u64> {
-        match kind {
-            LockKind::OpenFileDescription => &mut self.description_lock,
-            LockKind::Flock => &mut self.flock,
-        }
+    pub(super) fn try_lock(&mut self, handle: u64, kind: LockKind) -> bool {
+        use LockKind::{Flock, OpenFileDescription, SharedFlock};
+        let conflicts = |held| {
+            matches!(
+                (held, kind),
+                (OpenFileDescription, OpenFileDescription)
+                    | (Flock, Flock | SharedFlock)
+                    | (SharedFlock, Flock)
+            )
+        };
+        let free = !self.locks.iter().any(|(holder, held)| *holder != handle && conflicts(*held));
+        self.locks.extend(free.then_some((handle, kind)));
+        free
     }
 }
 
@@ -231,11 +239,7 @@ impl Tree {
     pub(super) fn close(&mut self, inode: u64, handle: u64) {
         let file = self.file(inode);
         file.handles -= 1;
-        for lock in [&mut file.flock, &mut file.description_lock] {
-            if *lock == Some(handle) {
-                *lock = None;
-            }
-        }
+        file.locks.retain(|(holder, _)| *holder != handle);
         if file.handles == 0 {
             self.sweep();
         }
@@ -243,7 +247,7 @@ impl Tree {
 
     pub(super) fn release_handles(&mut self) {
         for file in self.files_mut() {
-            (file.handles, file.flock, file.description_lock) = (0, None, None);
+            (file.handles, file.locks) = (0, Vec::new());
         }
         self.sweep();
     }
