@@ -45,6 +45,7 @@ fn cpu(time: Duration) -> Result<Vec<u8>, String> {
     let report = profiler.report().build_unresolved().map_err(|e| e.to_string())?;
     drop(profiler);
     let mut profile = Stacks::new("cpu", "nanoseconds");
+    profile.sampled(time, SAMPLE_NS);
     for (stack, count) in &report.data {
         profile.add(calls(stack.frames.iter().map(|frame| frame.ip), 1), *count as f64 * SAMPLE_NS);
     }

@@ -7,7 +7,7 @@ use std::{
     collections::HashMap,
     io::{self, Write},
     ptr,
-    time::SystemTime,
+    time::{Duration, SystemTime},
 };
 
 #[derive(Clone, PartialEq, Message)]
@@ -24,8 +24,12 @@ struct Profile {
     strings: Vec<String>,
     #[prost(int64, tag = "9")]
     unix_ns: i64,
+    #[prost(int64, tag = "10")]
+    duration_ns: i64,
     #[prost(message, optional, tag = "11")]
     period_type: Option<ValueType>,
+    #[prost(int64, tag = "12")]
+    period: i64,
 }
 
 /// Its texts are numbers of [`Profile::strings`], as everywhere.
@@ -98,6 +102,11 @@ impl Stacks {
         stacks
     }
 
+    /// Records for how long samples were taken, and the weight of each.
+    pub fn sampled(&mut self, duration: Duration, period: f64) {
+        (self.profile.duration_ns, self.profile.period) = (duration.as_nanos() as i64, period as i64);
+    }
+
     /// Addresses within calls, the innermost first.
     pub fn add(&mut self, addresses: impl IntoIterator<Item = usize>, weight: f64) {
         let location_ids = addresses.into_iter().map(|address| self.location(address)).collect();
@@ -106,7 +115,7 @@ impl Stacks {
 
     pub fn finish(mut self) -> io::Result<Vec<u8>> {
         let since = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-        self.profile.unix_ns = since.as_nanos() as i64;
+        self.profile.unix_ns = since.as_nanos() as i64 - self.profile.duration_ns;
         let mut packed = GzEncoder::new(Vec::new(), Compression::default());
         packed.write_all(&self.profile.encode_to_vec())?;
         packed.finish()

@@ -59,6 +59,16 @@ fn whoever_works_is_seen() {
     std::io::Read::read_to_end(&mut flate2::read::GzDecoder::new(&response.body[..]), &mut unpacked)
         .expect("gzip");
     assert!(String::from_utf8_lossy(&unpacked).contains("profiles::tests::busy"));
+    let timing = <Timing as prost::Message>::decode(&unpacked[..]).expect("a profile");
+    assert_eq!((timing.duration_ns, timing.period), (1_000_000_000, 10_000_000));
+}
+
+#[derive(prost::Message)]
+struct Timing {
+    #[prost(int64, tag = "10")]
+    duration_ns: i64,
+    #[prost(int64, tag = "12")]
+    period: i64,
 }
 
 #[inline(never)]
