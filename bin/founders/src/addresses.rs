@@ -15,7 +15,7 @@ const RESOLVE_INTERVAL: Duration = Duration::from_secs(1);
 pub fn same_addresses(
     ours: &[Url],
     theirs: &[Url],
-    resolve: impl Fn(&Url) -> Result<SocketAddr, String>,
+    resolve: impl Fn(&Url) -> Result<Vec<SocketAddr>, String>,
 ) -> Result<(), String> {
     if ours.len() != theirs.len() {
         let list = |urls: &[Url]| quote_list(&urls.iter().map(Url::as_str).collect::<Vec<_>>());
@@ -24,6 +24,21 @@ pub fn same_addresses(
     if ours.iter().zip(theirs).all(|(a, b)| is_same(a, b)) {
         return Ok(());
     }
+    // A name with addresses of both families may stand for either.
+    let of_family = |ipv6: bool| {
+        same_when_resolved(ours, theirs, |url| {
+            let preferred = resolve(url)?.into_iter().min_by_key(|address| address.is_ipv6() != ipv6);
+            preferred.ok_or_else(|| "no such host".to_owned())
+        })
+    };
+    of_family(false).or_else(|error| of_family(true).map_err(|_| error))
+}
+
+fn same_when_resolved(
+    ours: &[Url],
+    theirs: &[Url],
+    resolve: impl Fn(&Url) -> Result<SocketAddr, String>,
+) -> Result<(), String> {
     let resolved = |urls: &[Url]| -> Result<Vec<Url>, String> {
         let mut urls =
             urls.iter().map(|url| with_address(url, &resolve)).collect::<Result<Vec<Url>, String>>()?;
@@ -58,22 +73,23 @@ fn with_address(url: &Url, resolve: impl Fn(&Url) -> Result<SocketAddr, String>)
 }
 
 /// The system's resolver. What it is asked, it is asked again until it answers or the time is up.
-pub fn resolver() -> impl Fn(&Url) -> Result<SocketAddr, String> {
+pub fn resolver() -> impl Fn(&Url) -> Result<Vec<SocketAddr>, String> {
     let until = Instant::now() + RESOLVE_TIMEOUT;
     move |url| resolve(url, until)
 }
 
-fn resolve(url: &Url, until: Instant) -> Result<SocketAddr, String> {
+fn resolve(url: &Url, until: Instant) -> Result<Vec<SocketAddr>, String> {
     let (shown, host) = (url.as_str(), url.authority());
     let interval = GoDuration::from(RESOLVE_INTERVAL);
     let mut last = "context deadline exceeded".to_owned();
     while Instant::now() < until {
-        match host.to_socket_addrs().map(|mut addresses| addresses.next()) {
-            Ok(Some(address)) => {
-                log::info!(url = shown, host, "resolved-addr":% = address; "resolved URL Host");
-                return Ok(address);
+        let port = url.port().parse::<u16>().map_err(|_| std::io::Error::other("invalid port value"));
+        match port.and_then(|port| (url.host(), port).to_socket_addrs()).map(Vec::from_iter) {
+            Ok(addresses) if !addresses.is_empty() => {
+                log::info!(url = shown, host, "resolved-addr":% = addresses[0]; "resolved URL Host");
+                return Ok(addresses);
             }
-            Ok(None) => last = format!("lookup {host}: no such host"),
+            Ok(_) => last = format!("lookup {host}: no such host"),
             Err(error) => last = error.to_string(),
         }
         log::warn!(url = shown, host, "retry-interval":% = interval, error:% = last; "failed to resolve URL Host");

@@ -17,7 +17,7 @@ pub fn check(
     members: &InitialMembers,
     name: &str,
     advertised: &[Url],
-    resolve: impl Fn(&Url) -> Result<SocketAddr, String>,
+    resolve: impl Fn(&Url) -> Result<Vec<SocketAddr>, String>,
 ) -> Result<(), String> {
     compare(name, advertised, members.urls_of(name)?, resolve)?;
     members.check_duplicates()
@@ -28,7 +28,7 @@ fn compare(
     name: &str,
     advertised: &[Url],
     initial: &[Url],
-    resolve: impl Fn(&Url) -> Result<SocketAddr, String>,
+    resolve: impl Fn(&Url) -> Result<Vec<SocketAddr>, String>,
 ) -> Result<(), String> {
     let Err(reason) = same_addresses(advertised, initial, resolve) else { return Ok(()) };
     let missing_in = |from: &[Url], to: &[Url]| -> BTreeSet<String> {
@@ -64,10 +64,15 @@ mod tests {
     use std::net::IpAddr;
 
     /// `here` is 10.0.0.1; other names are unknown.
-    fn known(url: &Url) -> Result<SocketAddr, String> {
+    fn known(url: &Url) -> Result<Vec<SocketAddr>, String> {
         let host = if url.host() == "here" { "10.0.0.1" } else { url.host() };
         let ip: IpAddr = host.parse().map_err(|_| "no such host".to_string())?;
-        Ok(SocketAddr::new(ip, url.port().parse().expect("a port")))
+        let ipv6 = (url.host() == "here").then_some(std::net::Ipv6Addr::LOCALHOST.into());
+        Ok(ipv6
+            .into_iter()
+            .chain([ip])
+            .map(|ip| SocketAddr::new(ip, url.port().parse().expect("a port")))
+            .collect())
     }
 
     fn outcome(advertised: &str, initial: &str) -> Result<(), String> {
@@ -130,6 +135,7 @@ mod tests {
         for (advertised, initial) in [
             ("http://127.0.0.1:1", "m=http://127.0.0.1:1,n=http://127.0.0.1:2"),
             ("http://here:1", "m=http://10.0.0.1:1"),
+            ("http://here:1", "m=http://[::1]:1"),
             ("http://[::1]:1", "m=http://[0:0:0:0:0:0:0:1]:1"),
             ("http://b:1,http://a:1", "m=http://a:1,m=http://b:1"),
         ] {

@@ -9,7 +9,7 @@ use client::{
 };
 use std::{path::PathBuf, time::Duration};
 use tls::{Connector, Settings};
-use tokio::{net::TcpStream, time::timeout};
+use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -83,7 +83,7 @@ impl Discovery {
 
 async fn dial(connector: &Connector, url: &str) -> Result<(), String> {
     let address = Endpoint::parse(url).address.to_string();
-    let stream = TcpStream::connect(&address)
+    let stream = client::dial::tcp(&address)
         .await
         .map_err(|error| format!("dial tcp {address}: connect: {}", notation::os_error(&error)))?;
     // The settings name whom the certificate must be for.

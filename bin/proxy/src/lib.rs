@@ -13,6 +13,8 @@ mod lot;
 mod metrics;
 mod serve;
 
+pub use metrics::include_metrics;
+
 use failure::Failure;
 use flags::Chosen;
 use std::{

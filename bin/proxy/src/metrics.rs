@@ -6,7 +6,7 @@ use std::{
     collections::BTreeMap,
     fmt::Write,
     sync::{
-        Mutex, PoisonError,
+        Mutex, OnceLock, PoisonError,
         atomic::{AtomicBool, AtomicI64, Ordering::Relaxed},
     },
 };
@@ -34,6 +34,7 @@ pub static CACHE_KEYS: Number = Number(AtomicI64::new(0));
 pub static CACHE_HITS: Number = Number(AtomicI64::new(0));
 pub static CACHE_MISSES: Number = Number(AtomicI64::new(0));
 
+static PROCESS_FAMILIES: OnceLock<fn() -> String> = OnceLock::new();
 static CALLS: Mutex<BTreeMap<Method, Calls>> = Mutex::new(BTreeMap::new());
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -96,9 +97,14 @@ impl Drop for Call {
     }
 }
 
+/// Adds the families that `render` writes to every answer of `/proxy/metrics`. Only the first call counts.
+pub fn include_metrics(render: fn() -> String) {
+    PROCESS_FAMILIES.get_or_init(|| render);
+}
+
 /// Everything, in the text format.
 pub fn text() -> String {
-    let mut text = String::new();
+    let mut text = PROCESS_FAMILIES.get().map_or_else(String::new, |render| render());
     let own = [
         ("cache_hits_total", "gauge", "Total number of cache hits", &CACHE_HITS),
         ("cache_keys_total", "gauge", "Total number of keys/ranges cached", &CACHE_KEYS),

@@ -11,13 +11,15 @@ use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::{TcpStream, UnixStream};
+use tokio::net::UnixStream;
 use tokio::sync::oneshot;
 use tokio_rustls::TlsConnector;
 use tonic::transport::{Channel, Uri};
 
 use crate::config::{Config, Tls};
+use crate::dial;
 use crate::endpoint::{Address, Endpoint};
+use crate::http_proxy::HttpProxy;
 
 /// Bounds one attempt to connect, as gRPC's minimum connect timeout does.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
@@ -138,11 +140,12 @@ pub(crate) async fn open(
     protocol: Protocol,
 ) -> io::Result<Box<dyn Transport>> {
     let stream: Box<dyn Transport> = match address {
-        Address::Tcp(host) => {
-            let stream = TcpStream::connect(host).await?;
-            stream.set_nodelay(true)?;
-            Box::new(stream)
-        }
+        Address::Tcp(target) => match HttpProxy::from_environment("HTTPS_PROXY", &target) {
+            Some(proxy) if protocol == Protocol::Http2 || tls.is_some() => {
+                Box::new(proxy.tunnel(&target).await?)
+            }
+            _ => Box::new(dial::tcp(&target).await?),
+        },
         Address::Unix(path) => Box::new(UnixStream::connect(path).await?),
     };
     let Some(tls) = tls else { return Ok(stream) };

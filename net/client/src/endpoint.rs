@@ -5,7 +5,7 @@
 //! Forms: `host:port`, `http://host:port`, `https://host:port`, `unix:path`, `unix://path` (relative, an old
 //! form), `unix:///absolute`, and the same three with `unixs`. Anything else is taken whole as `host:port`.
 
-use notation::UrlParts;
+use notation::{UrlParts, split_host_port};
 
 /// Where to connect to, and how it must be secured.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -61,7 +61,15 @@ impl Endpoint {
             },
             None => (text, text, Security::IfConfigured),
         };
-        Endpoint { address: Address::Tcp(host.to_owned()), server_name: name.to_owned(), security }
+        let server_name = match split_host_port(name) {
+            Some(("", port)) => format!("localhost:{port}"),
+            // A zone means something only on this machine.
+            Some((host, port)) => {
+                host.split_once('%').map_or_else(|| name.to_owned(), |(ip, _)| format!("[{ip}]:{port}"))
+            }
+            None => name.to_owned(),
+        };
+        Endpoint { address: Address::Tcp(host.to_owned()), server_name, security }
     }
 
     /// The server name without its port, and an IPv6 address without brackets.
@@ -102,6 +110,7 @@ mod tests {
         check("http://h:1/x", tcp("h:1"), "h:1", Security::Dropped);
         check("https://u:p@h:1?a=b", tcp("h:1"), "h:1", Security::Required);
         check("http://[::1]:2379", tcp("[::1]:2379"), "[::1]:2379", Security::Dropped);
+        check("http://[fe80::1%25lo]:1", tcp("[fe80::1%lo]:1"), "[fe80::1]:1", Security::Dropped);
         check("HTTPS://h:1", tcp("h:1"), "h:1", Security::Required);
         check("http://h:x", tcp("http://h:x"), "http://h:x", Security::IfConfigured);
         check("dns://h:1/x", tcp("dns://h:1/x"), "h:1", Security::IfConfigured);

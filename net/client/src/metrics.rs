@@ -7,8 +7,9 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use crate::call::Call;
 use crate::client::Client;
 use crate::connect::{Protocol, open};
-use crate::endpoint::{Endpoint, Security};
+use crate::endpoint::{Address, Endpoint, Security};
 use crate::error::Error;
+use crate::http_proxy::HttpProxy;
 
 /// Bytes read of one response; extensive metrics have about a megabyte.
 const RESPONSE_BYTES_MAX: u64 = 32 << 20;
@@ -24,11 +25,19 @@ pub async fn fetch(client: &Client, endpoint: &str, call: Call) -> Result<String
 
 async fn get(client: &Client, endpoint: Endpoint) -> io::Result<String> {
     let tls = client.config().tls.clone().filter(|_| endpoint.security != Security::Dropped);
-    let mut stream = open(endpoint.address.clone(), endpoint.host().to_owned(), tls, Protocol::Http1).await?;
+    let proxy = match (&endpoint.address, &tls) {
+        (Address::Tcp(target), None) => HttpProxy::from_environment("HTTP_PROXY", target),
+        _ => None,
+    };
+    let host = &endpoint.server_name;
+    let (address, origin, authorization) = match proxy {
+        Some(proxy) => (Address::Tcp(proxy.address), format!("http://{host}"), proxy.authorization),
+        None => (endpoint.address.clone(), String::new(), String::new()),
+    };
+    let mut stream = open(address, endpoint.host().to_owned(), tls, Protocol::Http1).await?;
     // A response of HTTP/1.0 has no chunks, and ends with its connection.
-    stream
-        .write_all(format!("GET /metrics HTTP/1.0\r\nHost: {}\r\n\r\n", endpoint.server_name).as_bytes())
-        .await?;
+    let request = format!("GET {origin}/metrics HTTP/1.0\r\nHost: {host}\r\n{authorization}\r\n");
+    stream.write_all(request.as_bytes()).await?;
     stream.flush().await?;
     let mut response = String::new();
     stream.take(RESPONSE_BYTES_MAX).read_to_string(&mut response).await?;

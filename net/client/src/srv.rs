@@ -59,9 +59,42 @@ pub fn client_endpoints(domain: &str, name: &str) -> Result<Vec<(String, Target)
 /// # Errors
 /// In Go's words: there is no such name, or nobody answers.
 pub fn look_up(service: &str, domain: &str) -> Result<Vec<Target>, String> {
-    let name = format!("_{service}._tcp.{}", domain.trim_end_matches('.'));
-    let servers = servers(&fs::read_to_string(CONFIGURATION).unwrap_or_default());
-    ask(&name, &servers, TIMEOUT)
+    let configuration = fs::read_to_string(CONFIGURATION).unwrap_or_default();
+    let (name, servers) = (format!("_{service}._tcp.{domain}"), servers(&configuration));
+    let mut failure = String::new();
+    for candidate in candidates(&name, &configuration) {
+        match ask(&candidate, &servers, TIMEOUT) {
+            Ok(targets) => return Ok(targets),
+            Err(error) if candidate == name.trim_end_matches('.') => failure = error,
+            Err(_) => {}
+        }
+    }
+    Err(failure)
+}
+
+/// The names to ask for, in the order of resolv.conf(5). A name that ends in a dot is complete. Any other is also tried in each
+/// search domain, and there first if it has fewer than `ndots` dots.
+fn candidates(name: &str, configuration: &str) -> Vec<String> {
+    if let Some(complete) = name.strip_suffix('.') {
+        return vec![complete.to_owned()];
+    }
+    let (mut names, mut ndots) = (Vec::new(), 1);
+    for mut words in configuration.lines().map(str::split_whitespace) {
+        match words.next() {
+            Some("search" | "domain") => {
+                let domains =
+                    words.map(|domain| domain.trim_end_matches('.')).filter(|domain| !domain.is_empty());
+                names = domains.map(|domain| format!("{name}.{domain}")).collect();
+            }
+            Some("options") => {
+                ndots = words.find_map(|word| word.strip_prefix("ndots:")?.parse().ok()).unwrap_or(ndots)
+            }
+            _ => {}
+        }
+    }
+    let at = if name.matches('.').count() >= ndots { 0 } else { names.len() };
+    names.insert(at, name.to_owned());
+    names
 }
 
 fn ask(name: &str, servers: &[SocketAddr], timeout: Duration) -> Result<Vec<Target>, String> {
@@ -224,5 +257,12 @@ mod tests {
         let server = serve(0);
         let missing = ask("_x._tcp.example", &[server], TIMEOUT).unwrap_err();
         assert_eq!(missing, format!("lookup _x._tcp.example on {server}: no such host"));
+    }
+
+    #[test]
+    fn search_domains_complete_a_name() {
+        assert_eq!(candidates("a.b", "domain old\nsearch x y. .\n"), ["a.b", "a.b.x", "a.b.y"]);
+        assert_eq!(candidates("a.b", "search x\noptions rotate ndots:5\n"), ["a.b.x", "a.b"]);
+        assert_eq!(candidates("a.b.", "search x\n"), ["a.b"]);
     }
 }

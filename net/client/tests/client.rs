@@ -325,3 +325,12 @@ async fn a_ticket_waits_until_every_older_key_is_deleted() {
     let names: Vec<&str> = paths.iter().map(|path| path.rsplit('/').next().unwrap()).collect();
     assert_eq!(names, ["Txn", "Range", "Watch", "Range"]);
 }
+
+#[tokio::test]
+async fn an_endpoint_without_a_host_is_this_machine() {
+    let server = Fake::start(|_| Reply::message(&pb::PutResponse::default())).await;
+    for host in ["", "http://", "[::]", "0.0.0.0"] {
+        let client = Client::connect(config(&[&server.address.replace("127.0.0.1", host)])).await.unwrap();
+        client.call(&method::PUT, within_reason(), put()).await.unwrap();
+    }
+}

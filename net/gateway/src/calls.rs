@@ -77,6 +77,8 @@ struct Call {
     route: Arc<Route>,
     /// What is still to come of the request.
     input: Option<Input>,
+    /// The HTTP request has not ended yet.
+    body_open: bool,
     /// It does not wait for others to end.
     admitted: bool,
     /// Of a call that is not announced.
@@ -154,8 +156,8 @@ impl Gateway {
                 self.upgrade(id, &request);
             }
             Event::Http { id, request, open, .. } => self.begin(id, &request, open),
+            Event::HttpBody { id, .. } if id.stream == 0 && !self.expects_body(id) => self.cancel(id),
             Event::HttpBody { id, bytes, end } => match self.sockets.get_mut(&id) {
-                None if id.stream == 0 => self.cancel(id),
                 None => self.feed(id, &bytes, end),
                 Some(socket) => {
                     let received = socket.receive(&bytes);
@@ -172,6 +174,19 @@ impl Gateway {
     /// Takes what the API says about the gateway's calls.
     pub fn answer(&mut self, batch: &mut Batch) {
         batch.drain(|id, word, message| self.word(id, word, message));
+    }
+
+    /// Ends every call because the server stops, with the words of Go's gateway, which then loses its gRPC connection.
+    pub fn stop(&mut self) {
+        let status = Status { code: UNAVAILABLE, message: "error reading from server: EOF".into() };
+        for id in Vec::from_iter(self.calls.keys().copied()) {
+            self.fail(id, &status);
+        }
+    }
+
+    fn expects_body(&self, client: CallId) -> bool {
+        let call = self.clients.get(&client).and_then(|id| self.calls.get(id));
+        self.sockets.contains_key(&client) || call.is_some_and(|call| call.body_open)
     }
 
     fn upgrade(&mut self, client: CallId, request: &HttpRequest) {
@@ -234,6 +249,7 @@ impl Gateway {
         let call = Call {
             client,
             input: Some(Input::new(&self.limits.budget)),
+            body_open: open,
             admitted: false,
             deadline: metadata.timeout.and_then(|timeout| Instant::now().checked_add(timeout)),
             metadata: Some(metadata),
@@ -275,6 +291,7 @@ impl Gateway {
     fn feed(&mut self, client: CallId, bytes: &[u8], end: bool) {
         let Some(&id) = self.clients.get(&client) else { return };
         let Some(mut call) = self.calls.remove(&id) else { return };
+        call.body_open &= !end;
         let fed = match call.input.take() {
             None => Ok(()),
             Some(mut input) => {

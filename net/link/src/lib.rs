@@ -15,7 +15,7 @@ mod stream;
 
 pub use blocking::Blocking;
 pub use handshakes::{Done, Failure, Handshake, Handshakes, Side};
-pub use listener::{Address, Listener, remote_text};
+pub use listener::{Address, Listener, bind_port, remote_text};
 pub use mailbox::Mailbox;
 pub use priority::give_way;
 pub use stream::Stream;

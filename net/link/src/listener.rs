@@ -5,7 +5,7 @@ use mio::{Interest, Registry, Token, event::Source};
 use socket2::{Domain, SockRef, Socket, TcpKeepalive, Type};
 use std::{
     fmt, fs, io,
-    net::SocketAddr,
+    net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener},
     os::unix::fs::FileTypeExt,
     path::{Path, PathBuf},
     time::Duration,
@@ -74,7 +74,7 @@ impl Listener {
     pub fn bind(address: &Address, reuse_port: bool) -> io::Result<Listener> {
         let (socket, address) = match address {
             Address::Tcp(address) => {
-                let socket = bind_port(*address, reuse_port)?;
+                let socket = mio::net::TcpListener::from_std(bind_port(*address, reuse_port)?);
                 let bound = socket.local_addr()?;
                 (Listening::Tcp(socket), Address::Tcp(bound))
             }
@@ -101,7 +101,9 @@ impl Listener {
     pub fn accept(&self) -> io::Result<(Stream, Option<SocketAddr>)> {
         match &self.socket {
             Listening::Tcp(socket) => {
-                let (stream, remote) = socket.accept()?;
+                let (stream, mut remote) = socket.accept()?;
+                // A socket for both families shows an IPv4 client as `::ffff:a.b.c.d`, which no certificate names.
+                remote.set_ip(remote.ip().to_canonical());
                 if let Err(error) = configure(&stream) {
                     log::debug!(error:% = error; "failed to set options of a connection");
                 }
@@ -122,19 +124,29 @@ impl Drop for Listener {
     }
 }
 
-fn bind_port(address: SocketAddr, reuse_port: bool) -> io::Result<mio::net::TcpListener> {
-    let socket = Socket::new(Domain::for_address(address), Type::STREAM, None)?;
+/// A listening socket that does not block. As in Go, `0.0.0.0` and `::` both mean every address of both families, or of IPv4 alone
+/// where IPv6 is switched off.
+pub fn bind_port(address: SocketAddr, reuse_port: bool) -> io::Result<TcpListener> {
+    let open =
+        |address: SocketAddr| Ok((Socket::new(Domain::for_address(address), Type::STREAM, None)?, address));
+    let wildcard = address.ip().is_unspecified();
+    let opened: io::Result<_> = match wildcard {
+        true => open((Ipv6Addr::UNSPECIFIED, address.port()).into())
+            .or_else(|_| open((Ipv4Addr::UNSPECIFIED, address.port()).into())),
+        false => open(address),
+    };
+    let (socket, address) = opened?;
     socket.set_reuse_address(true)?;
     if reuse_port {
         socket.set_reuse_port(true)?;
     }
-    if address.is_ipv6() && !address.ip().is_unspecified() {
-        socket.set_only_v6(true)?;
+    if address.is_ipv6() {
+        socket.set_only_v6(!wildcard)?;
     }
     socket.set_nonblocking(true)?;
     socket.bind(&address.into())?;
     socket.listen(BACKLOG)?;
-    Ok(mio::net::TcpListener::from_std(socket.into()))
+    Ok(socket.into())
 }
 
 fn bind_file(path: &Path) -> io::Result<mio::net::UnixListener> {
@@ -148,4 +160,24 @@ fn configure(stream: &mio::net::TcpStream) -> io::Result<()> {
     let socket = SockRef::from(stream);
     socket.set_tcp_nodelay(true)?;
     socket.set_tcp_keepalive(&TcpKeepalive::new().with_time(TCP_KEEPALIVE).with_interval(TCP_KEEPALIVE))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::net::{IpAddr, TcpStream};
+
+    #[test]
+    fn a_wildcard_serves_both_families() {
+        for wildcard in ["0.0.0.0:0", "[::]:0"] {
+            let listener = Listener::bind(&Address::Tcp(wildcard.parse().unwrap()), false).unwrap();
+            let port = listener.address().tcp().unwrap().port();
+            let loopbacks: [IpAddr; 2] = [Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()];
+            for ip in loopbacks.into_iter().filter(|ip| TcpListener::bind((*ip, 0)).is_ok()) {
+                let _client = TcpStream::connect((ip, port)).unwrap();
+                let (_, remote) = (0..1_000_000).find_map(|_| listener.accept().ok()).unwrap();
+                assert_eq!(remote.unwrap().ip(), ip);
+            }
+        }
+    }
 }

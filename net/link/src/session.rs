@@ -32,6 +32,10 @@ impl Session {
         tls::Subject::of(leaf).map(|subject| subject.common_name)
     }
 
+    pub(crate) fn protocol(&self) -> Option<&[u8]> {
+        self.connection.alpn_protocol()
+    }
+
     /// No readiness of the socket will tell of what there is to read.
     pub(crate) fn has_more(&self) -> bool {
         self.more

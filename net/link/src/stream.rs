@@ -119,6 +119,11 @@ impl Stream {
         self.session.as_ref()?.common_name()
     }
 
+    /// True if the TLS handshake has chosen HTTP/2.
+    pub fn agreed_on_http2(&self) -> bool {
+        self.session.as_ref().is_some_and(|session| session.protocol() == Some(b"h2"))
+    }
+
     /// The first byte that waits, left where it is. `None`: the end.
     pub(crate) fn peek(&self) -> io::Result<Option<u8>> {
         let mut first = [0];

@@ -27,8 +27,9 @@ pub(crate) fn connect(endpoint: &Endpoint, dialer: &Dialer, timeout: Duration) -
         }
     };
     let mut last = format!("dial tcp: lookup {}: no such host", endpoint.host);
-    for address in addresses {
-        let left = deadline.saturating_duration_since(Instant::now());
+    for (untried, address) in (1..=addresses.len() as u32).rev().zip(addresses) {
+        // A silent address must leave time for the others.
+        let left = deadline.saturating_duration_since(Instant::now()) / untried;
         if left.is_zero() {
             return Err(dial_error(&address, &io::ErrorKind::TimedOut.into()));
         }

@@ -8,6 +8,7 @@ use std::{
     collections::BTreeMap,
     net::SocketAddr,
     sync::{Mutex, MutexGuard, PoisonError},
+    time::Duration,
 };
 
 /// Senders whose broken requests are counted apart. Later ones are not counted.
@@ -41,6 +42,8 @@ pub struct PeerTotals {
     pub snapshots_received: u64,
     pub snapshot_receive_failures: u64,
     pub snapshots_receiving: Option<u64>,
+    /// How long it took to make the last database from this member durable.
+    pub snapshot_sync: Duration,
 }
 
 #[derive(Debug, Default)]

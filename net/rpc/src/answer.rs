@@ -3,6 +3,7 @@
 use crate::{CallId, Event, connection::Protocol, front::Front, grpc::Session, http1::Exchange};
 use bytes::BytesMut;
 use call::{Batch, Word};
+use std::time::SystemTime;
 
 impl Front {
     /// Takes the words in order; those about unknown or gone calls are ignored.
@@ -10,7 +11,10 @@ impl Front {
         batch.drain(|id, word, message| self.say(id, word, message));
     }
 
-    fn say(&mut self, id: CallId, word: Word, message: &[u8]) {
+    fn say(&mut self, id: CallId, mut word: Word, message: &[u8]) {
+        if let Word::Http(response) | Word::HttpOpen(response) = &mut word {
+            response.headers.push(("Date", httpdate::fmt_http_date(SystemTime::now())));
+        }
         match word {
             Word::Reply { .. } => {
                 self.with_session(id, |session, out| session.reply(id.stream, message, out))

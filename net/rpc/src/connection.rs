@@ -204,11 +204,14 @@ impl Connection {
             self.protocol = Protocol::Grpc(Box::new(session));
             return self.grpc(Input::new(input), cx);
         }
-        if self.protocols == Protocols::Grpc {
+        if self.protocols == Protocols::Grpc || self.stream.agreed_on_http2() {
             self.flags.dead = true;
             return;
         }
-        self.protocol = Protocol::Http(Exchange::new(cx.limits.message_bytes_max * HTTP_BODY_FACTOR));
+        self.protocol = Protocol::Http(Exchange::new(
+            cx.limits.message_bytes_max * HTTP_BODY_FACTOR,
+            cx.limits.streaming_paths,
+        ));
         self.http(cx);
     }
 
@@ -234,19 +237,24 @@ impl Connection {
     fn http(&mut self, cx: &mut Context) {
         let Protocol::Http(exchange) = &mut self.protocol else { return };
         let id = CallId { connection: self.id, stream: 0 };
+        let asked = exchange.asked();
         let mut turn = exchange.receive(&mut self.tail, &mut self.out);
         if exchange.held() > ACCOUNTED_BYTES && cx.limits.budget.left() == 0 {
             turn = exchange.refuse(503, &mut self.out);
         }
         match turn {
             Turn::Wait => {}
-            Turn::Close => self.close_soon(cx.now),
+            Turn::Close => {
+                cx.events.extend(asked.then_some(Event::Gone { id }));
+                self.close_soon(cx.now);
+            }
             Turn::Request(request) => {
                 self.since = cx.now;
+                let open = exchange.has_open_body();
                 let origin = self.origin(cx.limits);
-                cx.events.push(Event::Http { id, origin, request, open: false });
+                cx.events.push(Event::Http { id, origin, request, open });
             }
-            Turn::Bytes(bytes) => cx.events.push(Event::HttpBody { id, bytes, end: false }),
+            Turn::Bytes { bytes, end } => cx.events.push(Event::HttpBody { id, bytes, end }),
         }
     }
 
@@ -266,7 +274,9 @@ impl Connection {
     pub(crate) fn end_of_input(&mut self, events: &mut Vec<Event>) -> Fate {
         self.flags.readable = false;
         match &mut self.protocol {
-            Protocol::Http(exchange) if exchange.asked() && !exchange.streaming() => {
+            Protocol::Http(exchange)
+                if exchange.asked() && !exchange.streaming() && !exchange.has_open_body() =>
+            {
                 exchange.close_after();
                 self.flags.hangup = false;
                 let id = CallId { connection: self.id, stream: 0 };

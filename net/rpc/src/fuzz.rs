@@ -152,7 +152,7 @@ fn echo(body: bytes::Bytes) -> HttpResponse {
 /// One HTTP/1.1 connection over the given pieces, every request answered with its own body: all requests as text, and
 /// the output.
 pub fn http1(pieces: &[&[u8]]) -> (String, Vec<u8>) {
-    let mut exchange = Exchange::new(BODY_BYTES_MAX);
+    let mut exchange = Exchange::new(BODY_BYTES_MAX, &[]);
     let (mut input, mut out, mut log) = (BytesMut::new(), BytesMut::new(), String::new());
     for piece in pieces {
         input.extend_from_slice(piece);
@@ -164,7 +164,7 @@ pub fn http1(pieces: &[&[u8]]) -> (String, Vec<u8>) {
                     let _ = writeln!(log, "{request:?}");
                     exchange.reply(&echo(request.body), &mut out);
                 }
-                Turn::Bytes(bytes) => unreachable!("nobody has left HTTP: {bytes:?}"),
+                Turn::Bytes { bytes, .. } => unreachable!("nobody has left HTTP: {bytes:?}"),
             }
         }
     }

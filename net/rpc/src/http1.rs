@@ -1,6 +1,7 @@
 //! HTTP/1.1 without I/O, for the endpoints beside gRPC: one request at a time, pipelined ones wait their turn.
 //!
-//! Bodies are whole, below a bound. A connection may leave HTTP when a request has asked for that.
+//! Bodies are whole, below a bound, except those of streams in both directions.
+//! A connection may leave HTTP when a request has asked for that.
 
 use crate::{HttpRequest, HttpResponse, untold::Untold};
 use bytes::{Bytes, BytesMut};
@@ -14,8 +15,11 @@ pub(crate) enum Turn {
     /// More bytes are needed, or the answer to the request at hand.
     Wait,
     Request(HttpRequest),
-    /// What came on a connection that has left HTTP.
-    Bytes(Bytes),
+    /// More of an open request's body, or bytes on a connection that has left HTTP.
+    Bytes {
+        bytes: Bytes,
+        end: bool,
+    },
     /// The connection is to be closed once the output is written; an error may be in it.
     Close,
 }
@@ -41,13 +45,22 @@ enum State {
 pub(crate) struct Exchange {
     state: State,
     body_bytes_max: usize,
+    streaming_paths: &'static [&'static str],
+    /// The rest of the body of a request that was handed over before it was whole.
+    open_body: Option<Body>,
     /// Of an answer in parts.
     untold: Untold,
 }
 
 impl Exchange {
-    pub(crate) fn new(body_bytes_max: usize) -> Exchange {
-        Exchange { state: State::Idle, body_bytes_max, untold: Untold::default() }
+    pub(crate) fn new(body_bytes_max: usize, streaming_paths: &'static [&'static str]) -> Exchange {
+        Exchange {
+            state: State::Idle,
+            body_bytes_max,
+            streaming_paths,
+            open_body: None,
+            untold: Untold::default(),
+        }
     }
 
     /// A request waits for its answer.
@@ -62,6 +75,10 @@ impl Exchange {
     /// So much output is not written yet. Gives what has left of an answer in parts, if it is to be told.
     pub(crate) fn taken(&mut self, waiting: usize) -> Option<usize> {
         self.untold.left(waiting)
+    }
+
+    pub(crate) fn has_open_body(&self) -> bool {
+        self.open_body.is_some()
     }
 
     /// Part of a request has come.
@@ -97,14 +114,29 @@ impl Exchange {
             State::Closed => Ok(Turn::Close),
             State::Tunnel => {
                 self.state = State::Tunnel;
-                Ok(if buffer.is_empty() { Turn::Wait } else { Turn::Bytes(buffer.split().freeze()) })
+                Ok(if buffer.is_empty() {
+                    Turn::Wait
+                } else {
+                    Turn::Bytes { bytes: buffer.split().freeze(), end: false }
+                })
             }
             state @ (State::Asked(_) | State::Streaming(_)) => {
                 self.state = state;
-                Ok(Turn::Wait)
+                Ok(self.continue_body(buffer))
             }
         };
         turn.unwrap_or_else(|status| self.refuse(status, out))
+    }
+
+    fn continue_body(&mut self, buffer: &mut BytesMut) -> Turn {
+        let Some(body) = &mut self.open_body else { return Turn::Wait };
+        let mut bytes = BytesMut::new();
+        if body.advance(buffer, &mut bytes).is_err() {
+            self.state = State::Closed;
+            return Turn::Close;
+        }
+        let end = self.open_body.take_if(|body| body.is_done()).is_some();
+        if bytes.is_empty() && !end { Turn::Wait } else { Turn::Bytes { bytes: bytes.freeze(), end } }
     }
 
     /// Ends the connection with a status instead of going on with what it sends.
@@ -120,6 +152,9 @@ impl Exchange {
             self.state = State::Idle;
             return Ok(Turn::Wait);
         };
+        if !head.has_valid_host() {
+            return Err(400);
+        }
         if matches!(head.framing, Framing::Length(length) if length > self.body_bytes_max as u64) {
             return Err(413);
         }
@@ -143,8 +178,13 @@ impl Exchange {
         }
         result.map_err(|_| 400u16)?;
         if !body.is_done() {
-            self.state = State::Body { head, body, bytes };
-            return Ok(Turn::Wait);
+            // Any other body is just slow to arrive, and its client expects to use the connection again.
+            let may_be_endless = head.framing == Framing::Chunked || head.manner.close;
+            if !may_be_endless || !self.streaming_paths.contains(&head.path.as_str()) {
+                self.state = State::Body { head, body, bytes };
+                return Ok(Turn::Wait);
+            }
+            self.open_body = Some(body);
         }
         self.state = State::Asked(head.manner);
         Ok(Turn::Request(head.into_request(bytes.freeze())))
@@ -153,6 +193,7 @@ impl Exchange {
     /// Answers the request at hand; without one, nothing happens.
     pub(crate) fn reply(&mut self, response: &HttpResponse, out: &mut BytesMut) {
         if let State::Asked(manner) = self.state {
+            let manner = if self.has_open_body() { manner.last() } else { manner };
             put_response(out, response, manner);
             self.state = if manner.close { State::Closed } else { State::Idle };
         }
@@ -204,6 +245,7 @@ impl Exchange {
         if !manner.old && !manner.head_only {
             out.extend_from_slice(b"0\r\n\r\n");
         }
-        self.state = if manner.close || manner.old { State::Closed } else { State::Idle };
+        self.state =
+            if manner.close || manner.old || self.has_open_body() { State::Closed } else { State::Idle };
     }
 }

@@ -45,7 +45,8 @@ pub struct Limits {
     /// While memory for clients is short ([`Budget::is_short`]), a connection that leaves what is held for it standing for
     /// this long is closed.
     pub stall_timeout: Duration,
-    /// Client pings closer together than this are strikes; three: GOAWAY too_many_pings.
+    /// Client pings closer together than this are strikes; three: GOAWAY too_many_pings. As in Go, a TLS connection that also
+    /// carries plain HTTP has no such rule.
     pub ping_interval_min: Duration,
     /// Threads that do the connections; 0: the caller's does. On one or two cores more threads cost more than they give.
     pub front_threads: usize,
@@ -57,6 +58,6 @@ pub struct Limits {
     pub certificates_name_clients: bool,
     /// Whether calls are timed ([`MethodTotals::times`]).
     pub timed: bool,
-    /// Paths beside gRPC whose requests are handed over before their bodies are whole. Only HTTP/2 can answer meanwhile.
+    /// Paths beside gRPC whose requests are handed over before their bodies are whole.
     pub streaming_paths: &'static [&'static str],
 }

@@ -28,6 +28,8 @@ pub async fn enter(line: &[String]) -> ExitCode {
     }
     let program = std::env::current_exe().expect("the program's path");
     let mut command = Command::new("setpriv");
+    // No proxy of the machine can be reached from the room.
+    command.env("NO_PROXY", "*");
     command.args([
         "--pdeathsig",
         "KILL",

@@ -55,7 +55,7 @@ const LAYERS: [Layer; 34] = [
         ],
     ),
     layer("etcdctl", "bin/etcdctl", &["client", "tls", "proto", "notation", "cobra", "zap"]),
-    layer("proxy", "bin/proxy", &["cobra", "client", "tls", "proto", "notation"]),
+    layer("proxy", "bin/proxy", &["cobra", "client", "link", "tls", "proto", "notation"]),
     layer(
         "etcd",
         "bin/etcd",

@@ -67,7 +67,7 @@ pub(super) fn join(
 fn find_all<'a>(
     cluster: &Cluster,
     members: &'a InitialMembers,
-    resolve: impl Fn(&Url) -> Result<SocketAddr, String>,
+    resolve: impl Fn(&Url) -> Result<Vec<SocketAddr>, String>,
 ) -> Result<Vec<Known<'a>>, String> {
     if cluster.members.len() != members.0.len() {
         return Err("member count is unequal".to_owned());
@@ -100,7 +100,7 @@ fn find_all<'a>(
 fn same(
     running: &[String],
     given: &[Url],
-    resolve: impl Fn(&Url) -> Result<SocketAddr, String>,
+    resolve: impl Fn(&Url) -> Result<Vec<SocketAddr>, String>,
 ) -> Result<(), String> {
     let parse = |text: &String| {
         Url::parse(text).map_err(|_| format!("failed to parse string to URL: {}", quote(text)))
@@ -229,7 +229,7 @@ mod tests {
         Cluster { id: 0xc, members: members.collect() }
     }
 
-    fn nobody(_: &Url) -> Result<SocketAddr, String> {
+    fn nobody(_: &Url) -> Result<Vec<SocketAddr>, String> {
         Err("no such host".to_owned())
     }
 

@@ -5,10 +5,9 @@ mod remotes;
 
 use crate::{discovery::Discovery, failure::Failure};
 use client::srv::Target;
-use notation::{GoDuration, UrlParts, os_error, quote, split_host_port};
+use notation::{GoDuration, UrlParts, quote, split_host_port};
 use remotes::{Remote, Remotes};
 use std::{collections::HashSet, net::IpAddr, net::ToSocketAddrs, sync::Arc};
-use tokio::net::TcpListener;
 
 /// Between two looks after remotes that could not be reached, if the flag says 0.
 const RETRY_DELAY: GoDuration = GoDuration(5 * 60 * 1_000_000_000);
@@ -36,9 +35,7 @@ pub async fn run(settings: Settings, ready: fn()) -> Result<(), Failure> {
     if targets.is_empty() {
         return Err(Failure::line("no endpoints found"));
     }
-    let listener = TcpListener::bind(&settings.listen).await.map_err(|error| {
-        Failure::error(format!("listen tcp {}: bind: {}", settings.listen, os_error(&error)))
-    })?;
+    let listener = crate::serve::listen(&settings.listen)?;
     ready();
     let retry_delay = if settings.retry_delay.0 == 0 { RETRY_DELAY } else { settings.retry_delay };
     let remotes = Arc::new(Remotes::new(targets.into_iter().map(Remote::new).collect(), retry_delay));

@@ -38,7 +38,7 @@ impl Remote {
     /// # Errors
     /// In Go's words.
     async fn connect(&self) -> Result<TcpStream, String> {
-        let connected = match timeout(CONNECT_TIMEOUT, TcpStream::connect(&self.address)).await {
+        let connected = match timeout(CONNECT_TIMEOUT, client::dial::tcp(&self.address)).await {
             Ok(connected) => connected.map_err(|error: io::Error| format!("connect: {}", os_error(&error))),
             Err(_) => Err("i/o timeout".to_owned()),
         };

@@ -28,7 +28,7 @@ use cluster::{Cluster, Registry};
 use kv::Kv;
 use lease::Leases;
 use leasing::Leasing;
-use notation::{UrlParts, os_error};
+use notation::UrlParts;
 use proto::etcdserverpb::RangeRequest;
 use route::Services;
 use std::{
@@ -36,8 +36,7 @@ use std::{
     time::Duration,
 };
 use store::Store;
-use tls::{Acceptor, Connector};
-use tokio::net::TcpListener;
+use tls::Acceptor;
 use upstream::Upstream;
 use watch::Watches;
 use web::Web;
@@ -53,7 +52,7 @@ pub async fn run(settings: Settings, ready: fn()) -> Result<(), Failure> {
         log::error!(error = error; "failed to create TLS listener");
         Failure::Logged
     })?;
-    let listener = listen(&settings.listen_addr).await?;
+    let listener = serve::listen(&settings.listen_addr)?;
     log::info!(address = settings.listen_addr.as_str(); "listening for gRPC proxy client requests");
     let terms = Terms {
         tls: tls.map(Arc::new),
@@ -67,13 +66,8 @@ pub async fn run(settings: Settings, ready: fn()) -> Result<(), Failure> {
     }
     log::info!(address = settings.listen_addr.as_str(); "started gRPC proxy");
     ready();
-    serve::serve(listener, terms, move |request, secure| Arc::clone(&services).answer(request, secure)).await;
+    serve::serve(listener, terms, move |request| Arc::clone(&services).answer(request)).await;
     Ok(())
-}
-
-async fn listen(address: &str) -> Result<TcpListener, Failure> {
-    let failed = |error| Failure::error(format!("listen tcp {address}: bind: {}", os_error(&error)));
-    TcpListener::bind(address).await.map_err(failed)
 }
 
 async fn services(settings: &Settings, client_tls: Option<tls::Settings>) -> Result<Arc<Services>, Failure> {
@@ -107,7 +101,6 @@ async fn services(settings: &Settings, client_tls: Option<tls::Settings>) -> Res
         upstream: Arc::clone(&upstream),
         own: own_client(settings, client_tls).await?,
         member: endpoints[lot(endpoints.len())].clone(),
-        connector: Connector::new(settings.members_tls()?, &[]).map_err(Failure::error)?,
     };
     Ok(Arc::new(Services {
         kv: Kv::new(Arc::clone(&store), leasing),
@@ -175,12 +168,12 @@ async fn serve_metrics(url: &str, terms: Terms, services: Arc<Services>) -> Resu
         let text = "KeyFile and CertFile are not presented";
         return Err(Failure::error(format!("cannot listen on TLS for {}: {text}", parts.host)));
     }
-    let listener = listen(&parts.host).await?;
+    let listener = serve::listen(&parts.host)?;
     log::info!(address = url; "gRPC proxy listening for metrics");
     log::info!("gRPC proxy server metrics URL serving");
-    let answer = move |request: serve::Request, secure| {
+    let answer = move |request: serve::Request| {
         let services = Arc::clone(&services);
-        async move { services.web.answer(request.method(), request.uri().path(), secure).await }
+        async move { services.web.answer(request.method(), request.uri().path()).await }
     };
     tokio::spawn(serve::serve(listener, Terms { tls, ..terms }, answer));
     Ok(())

@@ -24,10 +24,9 @@ pub struct Services {
 }
 
 impl Services {
-    /// `secure`: the request came through TLS.
-    pub async fn answer(self: Arc<Self>, request: Request, secure: bool) -> Response {
+    pub async fn answer(self: Arc<Self>, request: Request) -> Response {
         if request.version() != Version::HTTP_2 {
-            return self.web.answer(request.method(), request.uri().path(), secure).await;
+            return self.web.answer(request.method(), request.uri().path()).await;
         }
         let content_type = request.headers().get(CONTENT_TYPE);
         let content_type = content_type.and_then(|value| value.to_str().ok()).unwrap_or_default();

@@ -10,6 +10,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio_stream::{StreamExt, wrappers::ReceiverStream};
 use tonic::{
     Code, Status, Streaming,
+    codec::CompressionEncoding::Gzip,
     metadata::{AsciiMetadataValue, MetadataMap},
     server::Grpc,
 };
@@ -57,6 +58,18 @@ fn timeout(text: &str) -> Option<Duration> {
     }
 }
 
+/// As in Go, responses are compressed only if the request was.
+fn framing<Req, Resp>(request: &Request) -> Grpc<ProstCodec<Resp, Req>>
+where
+    Req: Message + Default + 'static,
+    Resp: Message + 'static,
+{
+    let grpc =
+        Grpc::new(ProstCodec::default()).max_decoding_message_size(REQUEST_BYTES_MAX).accept_compressed(Gzip);
+    let compressed = request.headers().get("grpc-encoding").is_some_and(|encoding| encoding == "gzip");
+    if compressed { grpc.send_compressed(Gzip) } else { grpc }
+}
+
 /// One request, one response.
 pub async fn unary<Req, Resp, F>(request: Request, answer: impl Fn(Caller, Req) -> F) -> Response
 where
@@ -82,7 +95,7 @@ where
             answered.map(tonic::Response::new)
         }
     });
-    let mut grpc = Grpc::new(ProstCodec::<Resp, Req>::default()).max_decoding_message_size(REQUEST_BYTES_MAX);
+    let mut grpc = framing::<Req, Resp>(&request);
     reworded(grpc.unary(service, request).await)
 }
 
@@ -108,7 +121,7 @@ where
         let responses = ReceiverStream::new(responses).map(|(response, _)| response);
         async move { Ok::<_, Status>(tonic::Response::new(responses)) }
     });
-    let mut grpc = Grpc::new(ProstCodec::<Resp, Req>::default()).max_decoding_message_size(REQUEST_BYTES_MAX);
+    let mut grpc = framing::<Req, Resp>(&request);
     reworded(grpc.streaming(service, request).await)
 }
 

@@ -3,13 +3,20 @@
 pub mod grpc;
 pub mod http;
 
+use crate::failure::Failure;
 use hyper::{body::Incoming, service::service_fn};
 use hyper_util::{
     rt::{TokioExecutor, TokioIo, TokioTimer},
     server::conn::auto::Builder,
 };
-use notation::os_error;
-use std::{convert::Infallible, sync::Arc, time::Duration};
+use notation::{os_error, split_host_port};
+use std::{
+    convert::Infallible,
+    io,
+    net::{SocketAddr, ToSocketAddrs},
+    sync::Arc,
+    time::Duration,
+};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::{TcpListener, TcpStream},
@@ -39,6 +46,19 @@ pub struct Terms {
     pub ping_timeout: Duration,
 }
 
+/// Binds `host:port` as Go does: no host means every address, and of a name's addresses the IPv4 one is preferred.
+pub fn listen(address: &str) -> Result<TcpListener, Failure> {
+    let bind = || {
+        let (host, port) =
+            split_host_port(address).ok_or_else(|| io::Error::other("missing port in address"))?;
+        let port: u16 = port.parse().map_err(|_| io::Error::other("invalid port"))?;
+        let found = (if host.is_empty() { "::" } else { host }, port).to_socket_addrs()?;
+        let chosen = found.min_by_key(SocketAddr::is_ipv6).ok_or(io::ErrorKind::AddrNotAvailable)?;
+        TcpListener::from_std(link::bind_port(chosen, false)?)
+    };
+    bind().map_err(|error| Failure::error(format!("listen tcp {address}: bind: {}", os_error(&error))))
+}
+
 /// The next connection, however long that takes.
 pub async fn accept(listener: &TcpListener) -> TcpStream {
     loop {
@@ -52,10 +72,10 @@ pub async fn accept(listener: &TcpListener) -> TcpStream {
     }
 }
 
-/// Serves for ever. `answer` gets each request, and whether it came through TLS.
+/// Serves for ever. `answer` gets each request.
 pub async fn serve<A, F>(listener: TcpListener, terms: Terms, answer: A)
 where
-    A: Fn(Request, bool) -> F + Clone + Send + Sync + 'static,
+    A: Fn(Request) -> F + Clone + Send + Sync + 'static,
     F: Future<Output = Response> + Send + 'static,
 {
     let terms = Arc::new(terms);
@@ -65,9 +85,9 @@ where
         tokio::spawn(async move {
             let _ = stream.set_nodelay(true);
             match &terms.tls {
-                None => speak(stream, &terms, answer, false).await,
+                None => speak(stream, &terms, answer).await,
                 Some(tls) => match timeout(HANDSHAKE_TIMEOUT, secure(stream, tls)).await {
-                    Ok(Ok(stream)) => speak(stream, &terms, answer, true).await,
+                    Ok(Ok(stream)) => speak(stream, &terms, answer).await,
                     Ok(Err(error)) => log::debug!(error:% = error; "rejected connection"),
                     Err(_) => log::debug!("rejected connection: the handshake took too long"),
                 },
@@ -79,16 +99,16 @@ where
 async fn secure(
     stream: TcpStream,
     tls: &tls::Acceptor,
-) -> std::io::Result<tokio_rustls::server::TlsStream<TcpStream>> {
+) -> io::Result<tokio_rustls::server::TlsStream<TcpStream>> {
     let start = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), stream).await?;
     let config = tls.config(&start.client_hello());
     start.into_stream(config).await
 }
 
-async fn speak<S, A, F>(stream: S, terms: &Terms, answer: A, secure: bool)
+async fn speak<S, A, F>(stream: S, terms: &Terms, answer: A)
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-    A: Fn(Request, bool) -> F + Clone + Send + 'static,
+    A: Fn(Request) -> F + Clone + Send + 'static,
     F: Future<Output = Response> + Send + 'static,
 {
     let mut builder = Builder::new(TokioExecutor::new());
@@ -102,10 +122,20 @@ where
         .keep_alive_interval(terms.ping_every)
         .keep_alive_timeout(terms.ping_timeout);
     let service = service_fn(move |request| {
-        let answer = answer(request, secure);
+        let answer = answer(request);
         async move { Ok::<_, Infallible>(answer.await) }
     });
     if let Err(error) = builder.serve_connection(TokioIo::new(stream), service).await {
         log::debug!(error:% = error; "a client's connection ended");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[tokio::test]
+    async fn an_address_without_a_host_is_every_address() {
+        let ip = |address| super::listen(address).ok().map(|listener| listener.local_addr().unwrap().ip());
+        assert!(ip(":0").unwrap().is_unspecified());
+        assert_eq!((ip("127.0.0.1:0"), ip("127.0.0.1")), (Some([127, 0, 0, 1].into()), None));
     }
 }

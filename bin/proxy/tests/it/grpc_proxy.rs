@@ -178,3 +178,19 @@ async fn plain_http_is_answered_on_the_same_address() {
     assert!(get("/proxy/metrics").await.unwrap().contains("\netcd_grpc_proxy_cache_hits_total "));
     assert!(get("/version").await.unwrap().ends_with("404 page not found\n"));
 }
+
+#[tokio::test]
+async fn a_compressed_request_has_a_compressed_response() {
+    use tonic::{client::Grpc, codec::CompressionEncoding::Gzip, transport::Endpoint};
+    let (_member, proxy) = proxy(&["--namespace=ns/"]).await;
+    let channel = Endpoint::from_shared(format!("http://{proxy}")).unwrap().connect().await.unwrap();
+    let plain = Grpc::new(channel).accept_compressed(Gzip);
+    for (mut grpc, compressed) in [(plain.clone().send_compressed(Gzip), true), (plain, false)] {
+        grpc.ready().await.unwrap();
+        let codec = tonic_prost::ProstCodec::<_, pb::RangeResponse>::default();
+        let response =
+            grpc.unary(tonic::Request::new(range(false)), RANGE.parse().unwrap(), codec).await.unwrap();
+        assert_eq!(response.metadata().contains_key("grpc-encoding"), compressed);
+        assert_eq!(response.get_ref().kvs.len(), 1);
+    }
+}

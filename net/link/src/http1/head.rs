@@ -45,6 +45,12 @@ impl RequestHead {
         find(&self.headers, name)
     }
 
+    /// HTTP/1.1 demands exactly one `Host` header, HTTP/1.0 at most one.
+    pub fn has_valid_host(&self) -> bool {
+        let hosts = self.headers.iter().filter(|(name, _)| name.eq_ignore_ascii_case("host")).count();
+        hosts == 1 || hosts == 0 && self.manner.old
+    }
+
     pub fn into_request(self, body: Bytes) -> HttpRequest {
         let headers = self.headers.into_iter().map(|(name, value)| (name, Bytes::from(value))).collect();
         HttpRequest { method: self.method, path: self.path, query: self.query, headers, body }
@@ -72,12 +78,13 @@ pub fn request_head(input: &mut BytesMut) -> Result<Option<RequestHead>, Broken>
     let mut parsed = httparse::Request::new(&mut space);
     let Some(length) = whole(parsed.parse(input), input)? else { return Ok(None) };
     let old = parsed.version == Some(0);
-    let fields = Fields::read(parsed.headers)?;
+    let mut fields = Fields::read(parsed.headers)?;
     if old && fields.chunked {
         return Err(Broken::Unsupported);
     }
     let target = parsed.path.unwrap_or_default();
     let (path, query) = target.split_once('?').unwrap_or((target, ""));
+    let path = fields.take_authority(path);
     let method = parsed.method.unwrap_or_default();
     let head = RequestHead {
         method: method.to_owned(),
@@ -140,6 +147,18 @@ struct Fields {
 }
 
 impl Fields {
+    /// Returns the path of a target. If the target is a whole URL, its host overrides the header (RFC 9112, section 3.2.2).
+    fn take_authority<'a>(&mut self, target: &'a str) -> &'a str {
+        let Some((_, rest)) = target.split_once("://").filter(|_| !target.starts_with('/')) else {
+            return target;
+        };
+        let (authority, path) = rest.find('/').map_or((rest, "/"), |at| rest.split_at(at));
+        for (_, value) in self.headers.iter_mut().filter(|(name, _)| name.eq_ignore_ascii_case("host")) {
+            authority.rsplit('@').next().unwrap_or_default().clone_into(value);
+        }
+        path
+    }
+
     fn read(headers: &[httparse::Header<'_>]) -> Result<Fields, Broken> {
         let mut fields = Fields::default();
         for header in headers {
@@ -382,5 +401,15 @@ mod tests {
         put_response(&mut out, &response, Manner::default().last());
         let expected = "HTTP/1.1 412 Precondition Failed\r\nX-A: bc\r\nConnection: close\r\nContent-Length: 3\r\n\r\nno\n";
         assert_eq!(out, expected.as_bytes());
+    }
+
+    #[test]
+    fn a_whole_url_names_the_host() {
+        for (target, host, path) in
+            [("http://u@b:1/x?y", "b:1", "/x"), ("https://b?/", "b", "/"), ("/x://b", "a", "/x://b")]
+        {
+            let head = request(&format!("GET {target} HTTP/1.1\r\nHost: a\r\n\r\n")).unwrap().unwrap();
+            assert_eq!((head.header("host"), head.path.as_str()), (Some(host), path));
+        }
     }
 }

@@ -58,8 +58,12 @@ impl Node {
             match &result {
                 Ok(addresses) => {
                     let port = attempt.endpoint.port;
-                    let with_port = |address: &SocketAddr| Address::Tcp(SocketAddr::new(address.ip(), port));
-                    self.connect(attempt, addresses.iter().map(with_port).collect());
+                    let with_port = |mut address: SocketAddr| {
+                        // The zone of an IPv6 address stays.
+                        address.set_port(port);
+                        Address::Tcp(address)
+                    };
+                    self.connect(attempt, addresses.iter().copied().map(with_port).collect());
                 }
                 Err(error) => self.dial_failed(attempt, Failure::Error(error.clone())),
             }

@@ -219,8 +219,8 @@ impl Receiver {
             "incoming-snapshot-message-size" = size_text(message_bytes); "receiving database snapshot"
         );
         let check = |path: &Path| (self.check)(path, message);
-        let bytes = match save(incoming, &self.directory, index, check) {
-            Ok(bytes) => bytes,
+        let (bytes, sync) = match save(incoming, &self.directory, index, check) {
+            Ok(saved) => saved,
             Err(error) => {
                 log::warn!(
                     "local-member-id" = local, "remote-snapshot-sender-id":% = hex(from),
@@ -229,7 +229,10 @@ impl Receiver {
                 return Err(text_error(500, &format!("failed to save KV snapshot ({error})")));
             }
         };
-        self.counts.peer(from, |totals| totals.received_bytes += bytes);
+        self.counts.peer(from, |totals| {
+            totals.received_bytes += bytes;
+            totals.snapshot_sync = sync;
+        });
         log::info!(
             "local-member-id" = local, "remote-snapshot-sender-id":% = hex(from),
             "incoming-snapshot-index" = index, "incoming-snapshot-size-bytes" = bytes,
@@ -260,19 +263,20 @@ fn step(message: Message, saved: impl FnOnce(Saved)) -> HttpResponse {
     answered.unwrap_or_else(|error| text_error(500, &format!("failed to process raft message ({error})")))
 }
 
-/// Saves the rest of the body; how many bytes it had.
+/// Saves the rest of the body; how many bytes it had, and how long it took to sync them.
 fn save(
     incoming: &mut Incoming,
     directory: &Path,
     index: u64,
     check: impl FnOnce(&Path) -> Result<(), String>,
-) -> Result<u64, String> {
+) -> Result<(u64, Duration), String> {
     let (mut file, temporary) = create(directory).map_err(|error| words(&error))?;
     let saved = copy(incoming, &mut file).and_then(|bytes| {
         check(&temporary)?;
         let name = directory.join(format!("{index:016x}.snap.db"));
+        let begun = Instant::now();
         publish(&file, &temporary, &name, directory, bytes).map_err(|error| words(&error))?;
-        Ok(bytes)
+        Ok((bytes, begun.elapsed()))
     });
     if saved.is_err()
         && let Err(error) = fs::remove_file(&temporary)

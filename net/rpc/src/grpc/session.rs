@@ -145,7 +145,7 @@ impl Session {
         let timers = http2::Timers {
             interval: limits.keepalive_interval,
             timeout: limits.keepalive_timeout,
-            peer_interval_min: limits.ping_interval_min,
+            peer_interval_min: (beside == Beside::Nothing).then_some(limits.ping_interval_min),
         };
         let settings = http2::Settings {
             streams_max: limits.streams_max,

@@ -16,7 +16,8 @@ const IDLE_INTERVAL_MIN: Duration = Duration::from_secs(2 * 3600);
 pub(crate) struct Timers {
     pub(crate) interval: Duration,
     pub(crate) timeout: Duration,
-    pub(crate) peer_interval_min: Duration,
+    /// `None`: only the budget for control frames limits the peer's pings.
+    pub(crate) peer_interval_min: Option<Duration>,
 }
 
 /// What to do about an idle connection.
@@ -51,12 +52,13 @@ impl Pings {
     /// The peer sent a ping. False: one too many.
     #[must_use]
     pub(super) fn peer_ping(&mut self, now: Instant, streams_open: bool) -> bool {
+        let Some(interval_min) = self.timers.peer_interval_min else { return true };
         let last = self.peer_last.replace(now);
         if std::mem::take(&mut self.forgiven) {
             self.strikes = 0;
             return true;
         }
-        let least = if streams_open { self.timers.peer_interval_min } else { IDLE_INTERVAL_MIN };
+        let least = if streams_open { interval_min } else { IDLE_INTERVAL_MIN };
         if last.is_some_and(|last| now.saturating_duration_since(last) < least) {
             self.strikes += 1;
         }
@@ -89,7 +91,7 @@ mod tests {
         let timers = Timers {
             interval: Duration::from_secs(7200),
             timeout: Duration::from_secs(20),
-            peer_interval_min: Duration::from_secs(5),
+            peer_interval_min: Some(Duration::from_secs(5)),
         };
         Pings::new(timers, start)
     }

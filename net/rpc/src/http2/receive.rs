@@ -74,6 +74,9 @@ impl<T> Connection<T> {
         let Some(range) = frame::unpadded(header, payload) else {
             return Err(Fatal::new(Code::Protocol, "padding longer than the frame"));
         };
+        if header.has(flag::PRIORITY) && depends_on_itself(header, &payload[range.start - 5..]) {
+            return Err(Fatal::new(Code::Protocol, "a stream that depends on itself"));
+        }
         let block = &payload[range];
         let end = header.has(flag::END_STREAM);
         if header.has(flag::END_HEADERS) {
@@ -206,7 +209,11 @@ impl<T> Connection<T> {
         };
         let end = header.has(flag::END_STREAM);
         let Some(key) = self.streams.find(header.stream) else {
-            // Sent before the peer knew that the stream is over.
+            // After our reset or goodbye, the peer may not have known yet that the stream is over.
+            if !self.was_reset(header.stream) && !matches!(self.draining, Draining::Final(_)) {
+                frame::put_reset(out, header.stream, Code::StreamClosed);
+                self.remember_reset(header.stream);
+            }
             return self.spend_control(now).map(|()| None);
         };
         if range.is_empty() && !end {
@@ -411,6 +418,14 @@ impl<T> Connection<T> {
         if payload.len() != 5 {
             return self.stream_error(header.stream, Code::FrameSize, now, out);
         }
+        if depends_on_itself(header, payload) {
+            return self.stream_error(header.stream, Code::Protocol, now, out);
+        }
         Ok(None)
     }
+}
+
+/// `priority` begins with the five bytes of a stream's dependency and weight.
+fn depends_on_itself(header: &Header, mut priority: &[u8]) -> bool {
+    priority.get_u32() & frame::STREAM_MAX == header.stream
 }

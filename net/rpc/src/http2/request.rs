@@ -16,7 +16,7 @@ pub(super) fn check(fields: &Fields) -> Option<Body> {
     let mut regular = false;
     let mut announced = None;
     for (name, value) in fields.iter() {
-        if !is_value(value) {
+        if !is_value(value) || name == b":path" && value.is_empty() {
             return None;
         }
         if name.first() == Some(&b':') {

@@ -28,7 +28,7 @@ impl Peer {
         let timers = Timers {
             interval: Duration::from_secs(7200),
             timeout: Duration::from_secs(20),
-            peer_interval_min: Duration::from_secs(5),
+            peer_interval_min: Some(Duration::from_secs(5)),
         };
         let settings = Settings {
             streams_max: u32::MAX,

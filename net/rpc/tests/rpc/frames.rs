@@ -578,3 +578,18 @@ fn our_windows_are_refilled_and_enforced() {
     assert!(connection > 600 * 16_384 - (8 << 20), "{connection}");
     assert_eq!(updates.len(), 5, "not more often than needed: {updates:?}");
 }
+
+#[test]
+fn closed_streams_empty_paths_and_streams_that_depend_on_themselves() {
+    let echo = Echo::start();
+    let itself = [0, 0, 0, 1, 7];
+    for (input, expected) in [
+        ([request(1, NEVER), frame(3, 0, 1, &[0, 0, 0, 8]), body(1, b"x")].concat(), "RST"),
+        (request(1, ""), "RST"),
+        (frame(2, 0, 1, &itself), "RST"),
+        (frame(HEADERS, END_HEADERS | PRIORITY, 1, &[&itself[..], &fields(UNARY, &[])].concat()), "GOAWAY"),
+    ] {
+        let answer = run(&echo, &input);
+        assert!(answer.starts_with(expected), "{input:?}: {answer}");
+    }
+}

@@ -21,7 +21,35 @@ fn exchange(mut stream: impl Read + Write, request: &[u8]) -> String {
     stream.write_all(request).unwrap();
     let mut answer = Vec::new();
     stream.read_to_end(&mut answer).unwrap();
-    String::from_utf8(answer).unwrap()
+    undated(&String::from_utf8(answer).unwrap())
+}
+
+pub fn undated(answer: &str) -> String {
+    answer.split_inclusive('\n').filter(|line| !line.starts_with("Date: ")).collect()
+}
+
+#[test]
+fn a_stream_is_answered_while_its_body_is_coming() {
+    let echo = Echo::start();
+    for (last, end, gone) in [("0\r\n\r\n", "\r\n0\r\n\r\n", 0), ("no chunk\r\n", "\r\n", 1)] {
+        let mut stream = connect(&echo);
+        let mut say_and_hear = |said: &str, heard: &str| {
+            stream.write_all(said.as_bytes()).unwrap();
+            let (mut text, mut byte) = (String::new(), [0]);
+            while !text.ends_with(heard) {
+                stream.read_exact(&mut byte).unwrap();
+                text.push(byte[0].into());
+            }
+        };
+        say_and_hear(
+            "POST /stream HTTP/1.1\r\nHost: x\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n",
+            " GMT\r\n",
+        );
+        say_and_hear("3\r\none\r\n", "one");
+        say_and_hear("3\r\ntwo\r\n", "two");
+        assert_eq!(exchange(stream, last.as_bytes()), end);
+        echo.wait("its end", |seen| seen.gone.len() == gone && seen.connections == 0);
+    }
 }
 
 fn ok(text: &str, close: bool) -> String {
@@ -33,8 +61,8 @@ fn ok(text: &str, close: bool) -> String {
 #[test]
 fn requests_and_their_answers() {
     let echo = Echo::start();
-    let long_head = format!("GET / HTTP/1.1\r\nX: {}\r\n\r\n", "x".repeat(70_000));
-    let many_headers = format!("GET / HTTP/1.1\r\n{}\r\n", "X: y\r\n".repeat(101));
+    let long_head = format!("GET / HTTP/1.1\r\nHost: x\r\nX: {}\r\n\r\n", "x".repeat(70_000));
+    let many_headers = format!("GET / HTTP/1.1\r\nHost: x\r\n{}\r\n", "X: y\r\n".repeat(101));
     let plain = |status: &str| {
         format!(
             "HTTP/1.1 {status}\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{status}\n",
@@ -43,22 +71,22 @@ fn requests_and_their_answers() {
     };
     for (request, expected) in [
         ("GET /a?b=c&d HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n", ok("GET /a b=c&d 0", true)),
-        ("PUT /a HTTP/1.1\r\nConnection: close\r\nContent-Length: 3\r\n\r\nabc", ok("PUT /a  3", true)),
+        ("PUT /a HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: 3\r\n\r\nabc", ok("PUT /a  3", true)),
         (
-            "POST /a HTTP/1.1\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nab\r\n1;x\r\nc\r\n0\r\n\r\n",
+            "POST /a HTTP/1.1\r\nHost: x\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nab\r\n1;x\r\nc\r\n0\r\n\r\n",
             ok("POST /a  3", true),
         ),
         (
-            "HEAD /a HTTP/1.1\r\nConnection: close\r\n\r\n",
+            "HEAD /a HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n",
             "HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nConnection: close\r\nContent-Length: 10\r\n\r\n".into(),
         ),
         ("GET /a HTTP/1.0\r\n\r\n", ok("GET /a  0", true)),
         (
-            "GET /a HTTP/1.1\r\n\r\nGET /b HTTP/1.1\r\n\r\nGET /c HTTP/1.1\r\nConnection: close\r\n\r\nGET /d HTTP/1.1\r\n\r\n",
+            "GET /a HTTP/1.1\r\nHost: x\r\n\r\nGET /b HTTP/1.1\r\nHost: x\r\n\r\nGET /c HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\nGET /d HTTP/1.1\r\nHost: x\r\n\r\n",
             [ok("GET /a  0", false), ok("GET /b  0", false), ok("GET /c  0", true)].concat(),
         ),
         (
-            "GET /parts HTTP/1.1\r\nConnection: close\r\n\r\n",
+            "GET /parts HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n",
             "HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n4\r\none,\r\n4\r\ntwo,\r\n5\r\nthree\r\n0\r\n\r\n".into(),
         ),
         (
@@ -66,20 +94,22 @@ fn requests_and_their_answers() {
             "HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\none,two,three".into(),
         ),
         (
-            "POST /a HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: 0\r\nConnection: close\r\n\r\n",
+            "POST /a HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: 0\r\nConnection: close\r\n\r\n",
             ok("POST /a  0", true),
         ),
+        ("GET /a HTTP/1.1\r\n\r\n", plain("400 Bad Request")),
+        ("GET /a HTTP/1.1\r\nHost: x\r\nhost: y\r\n\r\n", plain("400 Bad Request")),
         ("GET\r\n\r\n", plain("400 Bad Request")),
         ("\x16\x03\x01\x02", plain("400 Bad Request")),
-        ("GET / HTTP/1.1\r\nContent-Length: x\r\n\r\n", plain("400 Bad Request")),
-        ("GET / HTTP/1.1\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\n", plain("400 Bad Request")),
+        ("GET / HTTP/1.1\r\nHost: x\r\nContent-Length: x\r\n\r\n", plain("400 Bad Request")),
+        ("GET / HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\n", plain("400 Bad Request")),
         (
-            "POST / HTTP/1.1\r\nContent-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\n",
+            "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\n",
             plain("400 Bad Request"),
         ),
-        ("POST / HTTP/1.1\r\nTransfer-Encoding: gzip\r\n\r\n", plain("501 Not Implemented")),
-        ("POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\nx\r\n", plain("400 Bad Request")),
-        ("POST / HTTP/1.1\r\nContent-Length: 4194305\r\n\r\n", plain("413 Request Entity Too Large")),
+        ("POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: gzip\r\n\r\n", plain("501 Not Implemented")),
+        ("POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\nx\r\n", plain("400 Bad Request")),
+        ("POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 4194305\r\n\r\n", plain("413 Request Entity Too Large")),
         (&long_head, plain("431 Request Header Fields Too Large")),
         (&many_headers, plain("431 Request Header Fields Too Large")),
     ] {
@@ -94,14 +124,14 @@ fn a_request_may_come_byte_by_byte() {
     let mut stream = connect(&echo);
     stream.set_nodelay(true).unwrap();
     for byte in
-        b"POST /a HTTP/1.1\r\nTransfer-Encoding: chunked\r\nConnection: close\r\n\r\n2\r\nab\r\n0\r\n\r\n"
+        b"POST /a HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\nConnection: close\r\n\r\n2\r\nab\r\n0\r\n\r\n"
     {
         stream.write_all(&[*byte]).unwrap();
         echo.turn();
     }
     assert_eq!(exchange(stream, b""), ok("POST /a  2", true));
     let seen = echo.seen.lock().unwrap();
-    assert_eq!(seen.http[0].headers[0], ("Transfer-Encoding".to_owned(), "chunked".into()));
+    assert_eq!(seen.http[0].headers[1], ("Transfer-Encoding".to_owned(), "chunked".into()));
 }
 
 #[test]
@@ -110,7 +140,7 @@ fn one_that_expects_to_be_told_goes_on_when_told() {
     let mut stream = connect(&echo);
     stream
         .write_all(
-            b"PUT /a HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: 2\r\nConnection: close\r\n\r\n",
+            b"PUT /a HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: 2\r\nConnection: close\r\n\r\n",
         )
         .unwrap();
     let mut told = [0; 25];
@@ -125,7 +155,7 @@ fn an_unfinished_body_counts_as_held_for_its_client() {
     let budget = Budget::new(4 << 20);
     let echo = Echo::with(Limits { budget: budget.clone(), ..limits() }, |_| {});
     let mut stream = connect(&echo);
-    stream.write_all(b"PUT /a HTTP/1.1\r\nContent-Length: 2000000\r\n\r\n").unwrap();
+    stream.write_all(b"PUT /a HTTP/1.1\r\nHost: x\r\nContent-Length: 2000000\r\n\r\n").unwrap();
     stream.write_all(&[b'~'; 1 << 20]).unwrap();
     echo.wait("the body held", |_| budget.used() == 1 << 20);
     let others = budget.charge(3 << 20);
@@ -143,7 +173,7 @@ fn an_unfinished_body_counts_as_held_for_its_client() {
 fn a_half_closed_client_is_answered() {
     let echo = Echo::start();
     let mut stream = connect(&echo);
-    stream.write_all(b"GET /a HTTP/1.1\r\n\r\n").unwrap();
+    stream.write_all(b"GET /a HTTP/1.1\r\nHost: x\r\n\r\n").unwrap();
     stream.shutdown(Shutdown::Write).unwrap();
     let answer = exchange(stream, b"");
     assert!(answer.ends_with("GET /a  0"), "{answer}");
@@ -154,7 +184,7 @@ fn a_half_closed_client_is_answered() {
 fn a_client_that_leaves_is_reported_when_the_answer_fails() {
     let echo = Echo::start();
     let mut stream = connect(&echo);
-    stream.write_all(b"GET /endless HTTP/1.1\r\n\r\n").unwrap();
+    stream.write_all(b"GET /endless HTTP/1.1\r\nHost: x\r\n\r\n").unwrap();
     let mut first = [0; 1000];
     assert_ne!(stream.read(&mut first).unwrap(), 0);
     drop(stream);
@@ -176,7 +206,7 @@ fn listeners_may_speak_one_protocol_alone() {
         drop(std::os::unix::net::UnixListener::bind(&path).unwrap());
         server.listen(&Address::Unix(path.clone()), ListenOptions::default()).unwrap();
     });
-    let get = b"GET /a HTTP/1.1\r\nConnection: close\r\n\r\n";
+    let get = b"GET /a HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n";
     assert_eq!(exchange(TcpStream::connect(addresses[0]).unwrap(), get), "", "gRPC alone");
     assert_eq!(exchange(TcpStream::connect(addresses[1]).unwrap(), get), ok("GET /a  0", true));
     let refused = exchange(TcpStream::connect(addresses[1]).unwrap(), PREFACE);
@@ -215,7 +245,7 @@ fn a_listener_may_accept_before_the_others_and_is_told_apart() {
     let mut server = Server::new(methods(), limits()).unwrap();
     let patient = listen(&mut server, ListenOptions::default());
     let early = listen(&mut server, ListenOptions { at_once: true, door: 7, ..ListenOptions::default() });
-    let get = b"GET /a HTTP/1.1\r\n\r\n";
+    let get = b"GET /a HTTP/1.1\r\nHost: x\r\n\r\n";
     let [mut first, mut second] = [patient, early].map(|address| {
         let mut stream = TcpStream::connect(address).unwrap();
         stream.write_all(get).unwrap();
@@ -237,7 +267,11 @@ fn a_listener_may_accept_before_the_others_and_is_told_apart() {
 fn an_answer_in_parts_can_outgrow_the_socket() {
     let echo = Echo::with(Limits { output_bytes_max: 1 << 16, ..limits() }, |_| {});
     let mut stream = connect(&echo);
-    stream.write_all(b"GET /large HTTP/1.1\r\n\r\nGET /a HTTP/1.1\r\nConnection: close\r\n\r\n").unwrap();
+    stream
+        .write_all(
+            b"GET /large HTTP/1.1\r\nHost: x\r\n\r\nGET /a HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n",
+        )
+        .unwrap();
     // Not read until the server has more than any socket takes.
     echo.turn();
     let answer = exchange(stream, b"");
@@ -249,7 +283,7 @@ fn an_answer_in_parts_can_outgrow_the_socket() {
 fn what_has_left_of_an_answer_in_parts_is_told() {
     let echo = Echo::start();
     let mut stream = connect(&echo);
-    stream.write_all(b"GET /flood HTTP/1.1\r\n\r\n").unwrap();
+    stream.write_all(b"GET /flood HTTP/1.1\r\nHost: x\r\n\r\n").unwrap();
     echo.wait("a beginning taken", |seen| seen.taken > 0);
     assert!(echo.seen.lock().unwrap().taken < 32 << 20, "the client has read nothing");
     let mut rest = 32 << 20;
@@ -265,17 +299,17 @@ fn what_has_left_of_an_answer_in_parts_is_told() {
 #[test]
 fn a_connection_may_leave_http() {
     let echo = Echo::start();
-    let answer = exchange(connect(&echo), b"GET /upgrade HTTP/1.1\r\n\r\n\x00early\r\n\r\nbye");
+    let answer = exchange(connect(&echo), b"GET /upgrade HTTP/1.1\r\nHost: x\r\n\r\n\x00early\r\n\r\nbye");
     let head = "HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\n\r\n";
     assert_eq!(answer, format!("{head}\0early\r\n\r\nbye"));
     let mut stream = connect(&echo);
-    stream.write_all(b"GET /upgrade HTTP/1.1\r\n\r\n").unwrap();
+    stream.write_all(b"GET /upgrade HTTP/1.1\r\nHost: x\r\n\r\n").unwrap();
     stream.read_exact(&mut vec![0; head.len()]).unwrap();
     drop(stream);
     echo.wait("the exchange gone", |seen| seen.gone.len() == 1 && seen.connections == 0);
     // One who leaves before he is answered is told of as gone, or by the end of his request; he never stays.
     let mut hasty = connect(&echo);
-    hasty.write_all(b"GET /upgrade HTTP/1.1\r\n\r\n").unwrap();
+    hasty.write_all(b"GET /upgrade HTTP/1.1\r\nHost: x\r\n\r\n").unwrap();
     drop(hasty);
     echo.wait("nobody left", |seen| seen.http.len() == 3 && seen.connections == 0);
 }
@@ -284,12 +318,14 @@ fn a_connection_may_leave_http() {
 fn a_drained_server_answers_and_closes() {
     let echo = Echo::start();
     let mut idle = connect(&echo);
-    idle.write_all(b"GET /a HTTP/1.1\r\n\r\n").unwrap();
-    let mut answer = vec![0; ok("GET /a  0", false).len()];
+    idle.write_all(b"GET /a HTTP/1.1\r\nHost: x\r\n\r\n").unwrap();
+    let mut answer = vec![0; ok("GET /a  0", false).len() + "Date: Thu, 01 Jan 1970 00:00:00 GMT\r\n".len()];
     idle.read_exact(&mut answer).unwrap();
     let silent = connect(&echo);
     let mut asking = connect(&echo);
-    asking.write_all(b"POST /b HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n").unwrap();
+    asking
+        .write_all(b"POST /b HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n")
+        .unwrap();
     asking.read_exact(&mut [0; 25]).unwrap();
     echo.wait("three connections", |seen| seen.connections == 3);
     echo.drain();

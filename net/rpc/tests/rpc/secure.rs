@@ -124,10 +124,10 @@ async fn bodies_that_are_answered_as_they_come() {
 async fn one_address_for_both_schemes() {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     async fn exchange(mut stream: impl AsyncReadExt + AsyncWriteExt + Unpin) -> String {
-        stream.write_all(b"GET /a HTTP/1.1\r\nConnection: close\r\n\r\n").await.unwrap();
+        stream.write_all(b"GET /a HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").await.unwrap();
         let mut answer = String::new();
         stream.read_to_string(&mut answer).await.unwrap();
-        answer
+        crate::http::undated(&answer)
     }
     let (_echo, address) = start();
     let plain = exchange(TcpStream::connect(address).await.unwrap()).await;
@@ -139,4 +139,18 @@ async fn one_address_for_both_schemes() {
     let strange = TlsConnector::from(Connector::new(settings, &["strange"]).unwrap().config());
     let stream = TcpStream::connect(address).await.unwrap();
     assert!(strange.connect(tls::server_name("127.0.0.1").unwrap(), stream).await.is_err());
+}
+
+#[tokio::test]
+async fn an_idle_secure_connection_may_be_pinged() {
+    use crate::wire::{PREFACE, frame, settings};
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    let (_echo, address) = start();
+    let mut stream = connect(address, &["h2"]).await;
+    let pings = [frame(6, 0, 0, b"one more").repeat(20), frame(6, 0, 0, b"the last")].concat();
+    stream.write_all(&[PREFACE, &settings(&[]), &pings].concat()).await.unwrap();
+    let mut heard = Vec::new();
+    while !heard.ends_with(b"the last") {
+        heard.push(stream.read_u8().await.expect("every ping is answered"));
+    }
 }

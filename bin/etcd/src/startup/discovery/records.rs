@@ -2,7 +2,7 @@
 
 use crate::config::Config;
 use client::srv;
-use notation::Url;
+use notation::{Url, split_host_port};
 use std::{
     collections::BTreeMap,
     net::{SocketAddr, ToSocketAddrs},
@@ -43,9 +43,12 @@ pub(super) fn founders(config: &Config, domain: &str, suffix: &str) -> Result<St
     Ok(found.join(","))
 }
 
-fn resolve(host: &str) -> Result<SocketAddr, String> {
-    let mut found = host.to_socket_addrs().map_err(|_| format!("lookup {host}: no such host"))?;
-    found.next().ok_or_else(|| format!("lookup {host}: no such host"))
+/// The IPv4 address is preferred, as by Go's `ResolveTCPAddr`.
+fn resolve(address: &str) -> Result<SocketAddr, String> {
+    let found = split_host_port(address)
+        .and_then(|(host, port)| (host, port.parse::<u16>().ok()?).to_socket_addrs().ok());
+    let chosen = found.and_then(|found| found.min_by_key(SocketAddr::is_ipv6));
+    chosen.ok_or_else(|| format!("lookup {address}: no such host"))
 }
 
 /// One service's part of the founders.

@@ -1,0 +1,96 @@
+//! Opens a TCP connection to `host:port`, racing the host's addresses (RFC 8305).
+//!
+//! An address that does not answer never delays the next one by more than [`HEAD_START`].
+
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::time::Duration;
+
+use tokio::net::{TcpStream, lookup_host};
+use tokio::task::JoinSet;
+
+/// How long an attempt runs alone before the next address is tried beside it, as in Go.
+const HEAD_START: Duration = Duration::from_millis(300);
+
+/// An empty host, `0.0.0.0` and `::` mean this machine. An IPv6 address may have a zone: `[fe80::1%eth0]:2379`.
+///
+/// # Errors
+/// That of the lookup, or the first one of an attempt when all have failed.
+pub async fn tcp(address: &str) -> io::Result<TcpStream> {
+    let stream = race(resolve(address).await?, TcpStream::connect).await?;
+    stream.set_nodelay(true)?;
+    Ok(stream)
+}
+
+pub(crate) fn means_this_machine(host: &str) -> bool {
+    host.is_empty() || host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified())
+}
+
+/// The addresses in the system's order, with the two families taking turns.
+async fn resolve(address: &str) -> io::Result<Vec<SocketAddr>> {
+    let invalid = |text| io::Error::new(io::ErrorKind::InvalidInput, text);
+    let (host, port) = notation::split_host_port(address).ok_or_else(|| invalid("invalid socket address"))?;
+    let port: u16 = port.parse().map_err(|_| invalid("invalid port value"))?;
+    if means_this_machine(host) {
+        return Ok(vec![(Ipv4Addr::LOCALHOST, port).into(), (Ipv6Addr::LOCALHOST, port).into()]);
+    }
+    let found: Vec<SocketAddr> = lookup_host((host, port)).await?.collect();
+    let mut ordered = found.clone();
+    ordered.sort_by_key(|this| {
+        found
+            .iter()
+            .take_while(|other| *other != this)
+            .filter(|other| other.is_ipv6() == this.is_ipv6())
+            .count()
+    });
+    Ok(ordered)
+}
+
+async fn race<T, F>(addresses: Vec<SocketAddr>, connect: impl Fn(SocketAddr) -> F) -> io::Result<T>
+where
+    T: Send + 'static,
+    F: Future<Output = io::Result<T>> + Send + 'static,
+{
+    let (mut untried, mut attempts, mut failure) = (addresses.into_iter(), JoinSet::new(), None);
+    loop {
+        if let Some(address) = untried.next() {
+            attempts.spawn(connect(address));
+        }
+        match tokio::time::timeout(HEAD_START, attempts.join_next()).await {
+            Ok(Some(attempt)) => match attempt? {
+                Ok(connection) => return Ok(connection),
+                Err(error) => failure = failure.or(Some(error)),
+            },
+            Ok(None) => return Err(failure.unwrap_or_else(|| io::Error::other("no such host"))),
+            Err(_still_running) => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn silent_and_refusing_addresses_are_passed_over() {
+        let connect = |address: SocketAddr| async move {
+            match address.port() {
+                1 => std::future::pending().await,
+                2 => Err(io::ErrorKind::ConnectionRefused.into()),
+                port => Ok(port),
+            }
+        };
+        let addresses =
+            |ports: &[u16]| ports.iter().map(|port| (Ipv4Addr::LOCALHOST, *port).into()).collect();
+        assert_eq!(race(addresses(&[1, 2, 3]), connect).await.unwrap(), 3);
+        assert_eq!(
+            race(addresses(&[2, 2]), connect).await.unwrap_err().kind(),
+            io::ErrorKind::ConnectionRefused
+        );
+    }
+
+    #[tokio::test]
+    async fn a_zone_names_an_interface() {
+        assert_eq!(resolve("[fe80::1%lo]:9").await.unwrap(), ["[fe80::1%1]:9".parse().unwrap()]);
+    }
+}

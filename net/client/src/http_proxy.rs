@@ -1,0 +1,155 @@
+//! The HTTP proxy that the environment names, chosen by the rules of Go's `net/http`.
+//!
+//! gRPC goes through `HTTPS_PROXY` with or without TLS, as in grpc-go; `HTTP_PROXY` is for plain HTTP requests. This machine's own
+//! addresses are never reached through a proxy.
+
+use std::io;
+use std::net::IpAddr;
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use notation::{UrlParts, split_host_port};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+
+use crate::dial;
+
+/// Bytes read of a proxy's answer to CONNECT; usual ones have a few hundred.
+const HEAD_BYTES_MAX: usize = 16 << 10;
+
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct HttpProxy {
+    pub(crate) address: String,
+    /// A whole `Proxy-Authorization` line, or nothing.
+    pub(crate) authorization: String,
+}
+
+impl HttpProxy {
+    /// The proxy that `variable` names, in upper or lower case, unless `NO_PROXY` excepts the `target` (`host:port`).
+    pub(crate) fn from_environment(variable: &str, target: &str) -> Option<HttpProxy> {
+        let read = |name: &str| {
+            let values = [name, &name.to_lowercase()].map(std::env::var);
+            values.into_iter().flatten().find(|value| !value.is_empty())
+        };
+        HttpProxy::parse(&read(variable)?)
+            .filter(|_| !is_excepted(target, &read("NO_PROXY").unwrap_or_default()))
+    }
+
+    fn parse(text: &str) -> Option<HttpProxy> {
+        let (scheme, rest) = text.split_once("://").unwrap_or(("http", text));
+        let mut address = UrlParts::parse(&format!("{scheme}://{rest}")).ok()?.host;
+        if split_host_port(&address).is_none() {
+            address += if scheme == "https" { ":443" } else { ":80" };
+        }
+        let authorization = rest.rsplit_once('@').map_or_else(String::new, |(user, _)| {
+            let user = if user.contains(':') { user.to_owned() } else { format!("{user}:") };
+            let user: Vec<u8> = percent_encoding::percent_decode_str(&user).collect();
+            format!("Proxy-Authorization: Basic {}\r\n", STANDARD.encode(user))
+        });
+        Some(HttpProxy { address, authorization })
+    }
+
+    /// A connection to `target` through the proxy, which also resolves the name.
+    pub(crate) async fn tunnel(&self, target: &str) -> io::Result<TcpStream> {
+        let named =
+            |error| io::Error::other(format!("proxy {}: {}", self.address, notation::os_error(&error)));
+        self.connect(target).await.map_err(named)
+    }
+
+    async fn connect(&self, target: &str) -> io::Result<TcpStream> {
+        let mut stream = dial::tcp(&self.address).await?;
+        let request = format!("CONNECT {target} HTTP/1.1\r\nHost: {target}\r\n{}\r\n", self.authorization);
+        stream.write_all(request.as_bytes()).await?;
+        // Byte by byte, since the server's first bytes may follow at once.
+        let mut head = String::new();
+        while !head.ends_with("\n\r\n") && !head.ends_with("\n\n") {
+            if head.len() >= HEAD_BYTES_MAX {
+                return Err(io::Error::other("the answer to CONNECT does not end"));
+            }
+            head.push(stream.read_u8().await?.into());
+        }
+        let line = head.lines().next().unwrap_or_default();
+        match line.split(' ').nth(1) {
+            Some("200") => Ok(stream),
+            _ => Err(io::Error::other(format!("failed to do connect handshake, response: {line:?}"))),
+        }
+    }
+}
+
+fn is_excepted(target: &str, no_proxy: &str) -> bool {
+    let target = target.to_lowercase();
+    let Some((host, port)) = split_host_port(&target) else { return true };
+    let ip = host.split('%').next().and_then(|host| host.parse::<IpAddr>().ok());
+    let matches = |rule: &str| {
+        if let Some((network, bits)) = rule.split_once('/') {
+            return ip.and_then(|ip| is_in_network(ip, network.parse().ok()?, bits.parse().ok()?))
+                == Some(true);
+        }
+        let (name, only_port) = split_host_port(rule).unwrap_or((rule, ""));
+        let same_host = match (ip, name.strip_prefix("*.").or_else(|| name.strip_prefix('.'))) {
+            (Some(ip), _) => name.parse() == Ok(ip),
+            (None, Some(domain)) => host.ends_with(&format!(".{domain}")),
+            (None, None) => !name.is_empty() && format!(".{host}").ends_with(&format!(".{name}")),
+        };
+        rule == "*" || same_host && (only_port.is_empty() || only_port == port)
+    };
+    let is_local =
+        host == "localhost" || dial::means_this_machine(host) || ip.is_some_and(|ip| ip.is_loopback());
+    is_local || no_proxy.to_lowercase().split(',').map(str::trim).any(matches)
+}
+
+/// `None` for addresses of different families.
+fn is_in_network(ip: IpAddr, network: IpAddr, prefix_bits: u32) -> Option<bool> {
+    let common_bits = match (ip, network) {
+        (IpAddr::V4(ip), IpAddr::V4(network)) => (ip.to_bits() ^ network.to_bits()).leading_zeros(),
+        (IpAddr::V6(ip), IpAddr::V6(network)) => (ip.to_bits() ^ network.to_bits()).leading_zeros(),
+        _ => return None,
+    };
+    Some(common_bits >= prefix_bits)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn exceptions() {
+        let rules = "A.test, .b.test,*.c.test,d.test:1,192.0.2.0/25,2001:db8::1,,";
+        for target in [
+            "localhost:1",
+            "[::1]:1",
+            ":1",
+            "a.test:1",
+            "x.a.test:1",
+            "x.b.test:1",
+            "x.c.test:1",
+            "d.test:1",
+            "192.0.2.127:1",
+            "[2001:db8::1]:1",
+        ] {
+            assert!(is_excepted(target, rules), "{target}");
+        }
+        for target in
+            ["xa.test:1", "b.test:1", "c.test:1", "d.test:2", "e.test.:1", "192.0.2.128:1", "[2001:db8::2]:1"]
+        {
+            assert!(!is_excepted(target, rules) && is_excepted(target, "*"), "{target}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_tunnel_is_asked_for_with_credentials() {
+        const REQUEST: &str =
+            "CONNECT m.test:1 HTTP/1.1\r\nHost: m.test:1\r\nProxy-Authorization: Basic dTpwQA==\r\n\r\n";
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let proxy = HttpProxy::parse(&format!("u:p%40@{}", listener.local_addr().unwrap())).unwrap();
+        let answer = async |text: &str| {
+            let (mut stream, mut request) = (listener.accept().await.unwrap().0, [0; REQUEST.len()]);
+            stream.read_exact(&mut request).await.unwrap();
+            assert_eq!(request, REQUEST.as_bytes());
+            stream.write_all(text.as_bytes()).await.unwrap();
+        };
+        let (tunnel, ()) = tokio::join!(proxy.tunnel("m.test:1"), answer("HTTP/1.1 200 OK\r\n\r\nx"));
+        assert_eq!(tunnel.unwrap().read_u8().await.unwrap(), b'x');
+        let (refused, ()) = tokio::join!(proxy.tunnel("m.test:1"), answer("HTTP/1.1 407 No\r\n\r\n"));
+        assert!(refused.unwrap_err().to_string().contains("407"));
+    }
+}
