@@ -54,6 +54,7 @@ pub fn run(arguments: Vec<String>, mut variables: Vec<(String, String)>) -> Exit
     let command = arguments.get(1).map(String::as_str).unwrap_or_default();
     if proxy::COMMANDS.contains(&command) {
         let ready = || host::init::Init::of_environment().serving();
+        proxy::include_metrics(metrics::render_for_proxy);
         return proxy::run(&arguments, proxy::Process { ready, debug: || logging::set_level(Level::Debug) });
     }
     match configure(&arguments, &variables) {

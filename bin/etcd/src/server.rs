@@ -91,6 +91,8 @@ struct Running {
     /// Those that came while only the log's counted.
     done_kept: VecDeque<Done>,
     clock: Clock,
+    /// The latest time that the API was told. A failpoint serves clients within a turn, after which the turn's own time is past.
+    api_now_ms: u64,
     out: Outputs,
     outbox: Outbox,
     /// Unless it is switched off.
@@ -209,8 +211,8 @@ impl Running {
                     }
                 }
                 Done::Purged(names) => notices::purged(&names),
-                Done::Committed { root, took } => {
-                    observe::committed(&self.metrics, took);
+                Done::Committed { root, took, open_roots } => {
+                    observe::committed(&self.metrics, &took, open_roots);
                     self.member.committed(root, &mut self.out);
                 }
                 Done::Defragmented { root, took } => {
@@ -260,6 +262,8 @@ impl Running {
     }
 
     fn with_api<R>(&mut self, now_ms: u64, act: impl FnOnce(&mut Api, &mut Context<'_>) -> R) -> R {
+        self.api_now_ms = self.api_now_ms.max(now_ms);
+        let now_ms = self.api_now_ms;
         let mut cx =
             Context { member: &mut self.member, out: &mut self.out, outbox: &mut self.outbox, now_ms };
         act(&mut self.api, &mut cx)
@@ -387,7 +391,7 @@ impl Running {
         if self.http.is_empty() {
             return;
         }
-        observe::peers(&self.metrics, &self.member, &self.peers.totals());
+        observe::peers(&self.metrics, &self.member, &self.peers.totals(), self.peers.heartbeats.late);
         observe::gauges(&self.metrics, &self.member, &self.server, &self.config);
         observe::calls(&self.metrics, &self.api, self.laps.slow_applies);
         let mut cx =
@@ -437,7 +441,7 @@ impl Running {
                     self.peers.snapshot_taken(answer, refused);
                 }
                 peer::Event::SnapshotTaken { from, took } => {
-                    observe::snapshot_taken(&self.metrics, from, took);
+                    observe::snapshot_taken(&self.metrics, from, took, &self.peers.totals());
                 }
                 peer::Event::RoundTrip { id, smoothed } => {
                     self.metrics.peer_round_trip.with([&hex(id)]).observe_time(smoothed);
@@ -514,6 +518,10 @@ impl Running {
 
     /// Makes the backend durable and ends the stages.
     fn stop(mut self) -> Result<Signals, String> {
+        if let Some(gateway) = self.gateway.take() {
+            gateway.stop(self.done_kept.drain(..).chain(self.done.try_iter()), &mut self.outbox);
+            self.deliver();
+        }
         self.member.force_commit(&mut self.out);
         self.dispatch();
         notices::leaving_peers(&self.config, || self.peers.stop());

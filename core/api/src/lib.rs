@@ -39,6 +39,7 @@ mod watch;
 
 pub use clients::ClientCalls;
 pub use methods::table;
+pub use promotion::Promotions;
 pub use waits::ProposalFigures;
 
 use self::{
@@ -142,6 +143,7 @@ pub struct Api {
     forwards: forward::Forwards,
     errands: errands::Errands,
     moves: Vec<Ticket>,
+    promotions: Promotions,
     connected: Connected,
     probes: Vec<Probe>,
     last_tick_ms: u64,
@@ -176,6 +178,7 @@ impl Api {
             forwards: forward::Forwards::default(),
             errands: errands::Errands::default(),
             moves: Vec::new(),
+            promotions: Promotions::default(),
             connected: Connected::default(),
             probes: Vec::new(),
             last_tick_ms: 0,

@@ -31,7 +31,10 @@ impl Api {
             // Whether or not its checkpoint is cleared, the lease is tried again.
             (Asker::Client(id), Then::Renew { .. }, _) => self.resume_keep_alives(id, cx),
             (Asker::Peer(call), Then::Renew { lease }, _) => self.renew_for(call, lease, cx),
-            (asker, Then::Promote { .. }, Ok(Reply::Members(members))) => self.promoted(asker, members, cx),
+            (asker, Then::Promote { .. }, Ok(Reply::Members(members))) => {
+                self.promotions.succeeded += 1;
+                self.promoted(asker, members, cx);
+            }
             (Asker::Client(id), then, Ok(Reply::Members(members))) => send_members(id, &then, members, cx),
             (Asker::Client(id), Then::Downgrade(..), Ok(_)) => self.send_cluster_version(id, cx),
             (asker, then, Ok(_)) => unreachable!("{asker:?} proposes nothing for {then:?}"),

@@ -14,11 +14,24 @@ use call::{CallId, Metadata, Status};
 use notation::hex;
 use proto::{etcdserverpb as pb, raftpb::ConfChangeType};
 use state::Reject;
+use std::collections::BTreeMap;
 
 /// The part of the leader's log that a learner must have, in percent.
 const READY_PERCENT: u64 = 90;
 
+/// The promotions that this member has decided as the leader.
+#[derive(Debug, Default)]
+pub struct Promotions {
+    pub succeeded: u64,
+    /// Counts by error text, of which there is a fixed set.
+    pub failed: BTreeMap<String, u64>,
+}
+
 impl Api {
+    pub fn promotions(&self) -> &Promotions {
+        &self.promotions
+    }
+
     pub(super) fn member_promote(
         &mut self,
         id: CallId,
@@ -117,6 +130,9 @@ impl Api {
     }
 
     pub(super) fn fail_promotion(&mut self, asker: Asker, status: &Status, cx: &mut Context<'_>) {
+        if cx.member.consensus().is_leader() {
+            *self.promotions.failed.entry(status.message.clone()).or_default() += 1;
+        }
         match asker {
             Asker::Client(call) => cx.outbox.fail(call, status),
             Asker::Peer(call) => {

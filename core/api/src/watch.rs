@@ -38,6 +38,8 @@ struct Stream {
     tick_ms: u64,
     period_ms: u64,
     blocked: bool,
+    /// Events queued since the client fell behind by half of the allowed backlog.
+    pending_events: usize,
     notifies: bool,
 }
 
@@ -85,6 +87,7 @@ impl Watches {
             tick_ms: cx.now_ms + period_ms,
             period_ms,
             blocked: false,
+            pending_events: 0,
             notifies: false,
         };
         self.by_call.insert(id, self.next_stream);
@@ -186,8 +189,11 @@ impl Watches {
     pub fn taken(&mut self, id: CallId, pace: &Pace, cx: &mut Context<'_>) {
         let Some(stream_id) = self.by_call.get(&id) else { return };
         let Some(stream) = self.streams.get_mut(stream_id) else { return };
-        if stream.blocked && pace.behind(id) < self.backlog_bytes_max / 2 {
-            stream.blocked = false;
+        if pace.behind(id) >= self.backlog_bytes_max / 2 {
+            return;
+        }
+        stream.pending_events = 0;
+        if std::mem::take(&mut stream.blocked) {
             cx.member.hub_mut().set_blocked(*stream_id, false);
         }
     }
@@ -231,7 +237,11 @@ impl Watches {
                 let limit = if fragment { fragment_bytes } else { usize::MAX };
                 cx.member.times_mut().watched(events.len());
                 pace.sent(call, send_events(cx.outbox, call, &header, watch_id, &events, limit));
-                if !stream_state.blocked && pace.behind(call) > self.backlog_bytes_max {
+                let behind = pace.behind(call);
+                if behind >= self.backlog_bytes_max / 2 {
+                    stream_state.pending_events += events.len();
+                }
+                if !stream_state.blocked && behind > self.backlog_bytes_max {
                     stream_state.blocked = true;
                     cx.member.hub_mut().set_blocked(stream, true);
                 }
@@ -267,6 +277,11 @@ impl Watches {
 }
 
 impl Api {
+    /// Events that wait for clients which read too slowly.
+    pub fn pending_events(&self) -> usize {
+        self.watches.streams.values().map(|stream| stream.pending_events).sum()
+    }
+
     pub(super) fn watch_request(&mut self, id: CallId, body: Bytes, cx: &mut Context<'_>) {
         self.watches.request(id, body, &mut self.tokens, cx);
         if !self.watches.has(id) {

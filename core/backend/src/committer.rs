@@ -52,9 +52,19 @@ impl Committer {
 
     /// One bolt transaction; the new committed state on success. An error is fatal.
     pub fn commit(&mut self, batch: &Batch) -> Result<ReadTx> {
+        self.commit_observed(batch, &mut |_| {})
+    }
+
+    /// Versions of the database that readers hold, the newest included.
+    pub fn open_roots(&mut self) -> usize {
+        self.store.open_txids().len()
+    }
+
+    /// As [`Committer::commit`]; `begins` is called before each phase, for a caller that has a clock.
+    pub fn commit_observed(&mut self, batch: &Batch, begins: &mut dyn FnMut(bolt::Phase)) -> Result<ReadTx> {
         let mut tx = self.store.begin();
         write(batch, &mut tx, |_, _| true)?;
-        tx.commit()?;
+        tx.commit_observed(begins)?;
         if let Some(rewrite) = &mut self.rewrite {
             rewrite.follow(|tx, copied| write(batch, tx, |bucket, key| copied.covers(bucket, key)));
         }

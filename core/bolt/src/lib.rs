@@ -28,7 +28,7 @@ pub use defragment::{Copied, Progress, Replaced, Rewrite};
 pub use page::KEY_MAX;
 pub use read::{Cursor, Image, ReadTx};
 pub use store::Store;
-pub use write::WriteTx;
+pub use write::{Phase, WriteTx};
 
 /// Why a store could not be opened or used. Every variant is a fault: the process must not go on writing.
 #[derive(Debug, thiserror::Error)]

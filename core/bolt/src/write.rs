@@ -105,8 +105,13 @@ impl<'a> WriteTx<'a> {
     /// Dirty pages, fdatasync, meta, fdatasync; then the new root is what [`Store::reader`] gives. A transaction that
     /// changed nothing does nothing.
     pub fn commit(self) -> Result<()> {
+        self.commit_observed(&mut |_| {})
+    }
+
+    /// As [`WriteTx::commit`]; `begins` is called before each phase.
+    pub fn commit_observed(self, begins: &mut dyn FnMut(Phase)) -> Result<()> {
         let WriteTx { store, edit, root, trees, .. } = self;
-        store.attempt(|store| write_out(store, edit, root, trees))
+        store.attempt(|store| write_out(store, edit, root, trees, begins))
     }
 
     /// The index of a bucket in `trees`; `None` if there is no such bucket.
@@ -129,16 +134,35 @@ impl<'a> WriteTx<'a> {
     }
 }
 
+/// The parts of a commit, in their order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Phase {
+    /// Nodes that have become too small are merged.
+    Rebalance,
+    /// Nodes are encoded as pages.
+    Spill,
+    Write,
+}
+
 fn no_bucket(name: &[u8]) -> Error {
     Error::NoBucket(String::from_utf8_lossy(name).into_owned())
 }
 
 /// Makes pages of the changed trees, and commits them.
-fn write_out(store: &mut Store, mut edit: Edit, mut root: Node, trees: Vec<Tree>) -> Result<()> {
+fn write_out(
+    store: &mut Store,
+    mut edit: Edit,
+    mut root: Node,
+    mut trees: Vec<Tree>,
+    begins: &mut dyn FnMut(Phase),
+) -> Result<()> {
+    begins(Phase::Rebalance);
+    trees.retain(|tree| tree.changed);
+    trees.iter_mut().try_for_each(|tree| edit.rebalance(&mut tree.root))?;
+    begins(Phase::Spill);
     let open = store.open_txids();
     let mut placement = store.placement(&open);
-    for mut tree in trees.into_iter().filter(|tree| tree.changed) {
-        edit.rebalance(&mut tree.root)?;
+    for tree in trees {
         let value = match edit.inline_value(&tree.root, tree.sequence) {
             Some(value) => value,
             None => {
@@ -153,6 +177,7 @@ fn write_out(store: &mut Store, mut edit: Edit, mut root: Node, trees: Vec<Tree>
     let unchanged = matches!(root, Node::Page(_));
     let root = edit.spill_root(root, false, &mut placement)?;
     let (pages, high_water) = (placement.pages, placement.high_water);
+    begins(Phase::Write);
     if unchanged {
         return Ok(());
     }

@@ -75,6 +75,15 @@ impl LogWriter {
 
     /// The first half of [`LogWriter::handle`].
     pub fn write(&mut self, jobs: Vec<LogJob>) -> wal::Result<Pending> {
+        self.write_with(jobs, &mut wal::snap::encode)
+    }
+
+    /// As [`LogWriter::write`], for a caller that times [`wal::snap::encode`].
+    pub fn write_with(
+        &mut self,
+        jobs: Vec<LogJob>,
+        encode: &mut dyn FnMut(&raftpb::Snapshot) -> Vec<u8>,
+    ) -> wal::Result<Pending> {
         let mut persisted = None;
         let mut sync = false;
         let mut saved = None;
@@ -86,7 +95,7 @@ impl LogWriter {
                     self.append(job)?;
                 }
                 LogJob::Snapshot(snapshot) => {
-                    let index = self.append_snapshot(&snapshot)?;
+                    let index = self.append_snapshot(&snapshot, &encode(&snapshot))?;
                     saved = Some(index);
                     sync = true;
                 }
@@ -112,7 +121,7 @@ impl LogWriter {
 
     fn append(&mut self, job: Persist) -> wal::Result<()> {
         if let Some(snapshot) = &job.snapshot {
-            self.append_snapshot(snapshot)?;
+            self.append_snapshot(snapshot, &wal::snap::encode(snapshot))?;
         }
         for entry in &job.entries {
             self.wal.append_entry(entry);
@@ -124,8 +133,8 @@ impl LogWriter {
     }
 
     /// The `.snap` file first, then its marker: a marker without a file could not be opened by etcd 3.4 to 3.6.
-    fn append_snapshot(&mut self, snapshot: &raftpb::Snapshot) -> wal::Result<u64> {
-        wal::snap::save(&*self.disk, &self.snap_dir, snapshot)?;
+    fn append_snapshot(&mut self, snapshot: &raftpb::Snapshot, file: &[u8]) -> wal::Result<u64> {
+        wal::snap::save_encoded(&*self.disk, &self.snap_dir, snapshot, file)?;
         let metadata = snapshot.metadata.clone().unwrap_or_default();
         self.wal.append_snapshot(&walpb::Snapshot {
             index: metadata.index,

@@ -18,14 +18,23 @@ const SUFFIX: &str = ".snap";
 /// # Errors
 /// Those of the disk; the incomplete file is removed.
 pub fn save(disk: &dyn Disk, dir: &Path, snapshot: &raftpb::Snapshot) -> Result<()> {
+    save_encoded(disk, dir, snapshot, &encode(snapshot))
+}
+
+/// The content of a snapshot's file.
+pub fn encode(snapshot: &raftpb::Snapshot) -> Vec<u8> {
+    let data = bytes::Bytes::from(snapshot.encode_to_vec());
+    snappb::Snapshot { crc: Some(crc32c::crc32c(&data)), data: Some(data) }.encode_to_vec()
+}
+
+/// As [`save`], with the `content` that [`encode`] has made.
+pub fn save_encoded(disk: &dyn Disk, dir: &Path, snapshot: &raftpb::Snapshot, content: &[u8]) -> Result<()> {
     let (term, index) = position(snapshot);
     if index == 0 {
         return Ok(());
     }
-    let data = bytes::Bytes::from(snapshot.encode_to_vec());
-    let guarded = snappb::Snapshot { crc: Some(crc32c::crc32c(&data)), data: Some(data) };
     let path = dir.join(format!("{term:016x}-{index:016x}{SUFFIX}"));
-    if let Err(error) = write(disk, &path, &guarded.encode_to_vec()) {
+    if let Err(error) = write(disk, &path, content) {
         log::warn!(path:% = path.display(), error:% = error; "failed to write a snap file");
         if let Err(error) = disk.remove_file(&path) {
             log::warn!(path:% = path.display(), error:% = error; "failed to remove a broken snap file");

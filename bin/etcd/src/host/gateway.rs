@@ -24,6 +24,8 @@ use std::{io, mem, sync::mpsc, thread};
 enum Job {
     Event(Event, Charge),
     Answers(Batch, Charge),
+    /// Ends all calls; the last words go to this channel.
+    Stop(mpsc::Sender<Turn>),
 }
 
 /// An exchange that the thread has.
@@ -123,7 +125,7 @@ impl Gateway {
     }
 
     fn send(&self, job: Job) {
-        // The thread ends only when this sender is dropped.
+        // The thread ends only with the server.
         let _ = self.jobs.send(job);
     }
 
@@ -133,6 +135,18 @@ impl Gateway {
         if !batch.is_empty() {
             let charge = self.budget.charge(batch.bytes());
             self.send(Job::Answers(mem::take(batch), charge));
+        }
+    }
+
+    /// Ends the open calls with an error, after the answers that are still among the `results`.
+    pub fn stop(mut self, results: impl Iterator<Item = Done>, outbox: &mut Outbox) {
+        let (sender, last_words) = mpsc::channel();
+        self.send(Job::Stop(sender));
+        let last = last_words.recv().map(Done::Gateway);
+        for done in results.chain(last) {
+            if let Done::Gateway(turn) = done {
+                self.take(turn, outbox);
+            }
         }
     }
 
@@ -158,6 +172,10 @@ fn work(mut gateway: ::gateway::Gateway, queue: &mpsc::Receiver<Job>, signal: &S
     while let Ok(job) = queue.recv() {
         match job {
             Job::Event(event, _held) => gateway.event(event),
+            Job::Stop(last_words) => {
+                gateway.stop();
+                return drop(last_words.send(gateway.take()));
+            }
             Job::Answers(mut batch, _held) => gateway.answer(&mut batch),
         }
         let turn = gateway.take();

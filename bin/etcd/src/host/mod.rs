@@ -7,6 +7,7 @@ pub mod defragment;
 pub mod descriptors;
 pub mod fault;
 pub mod gateway;
+pub mod heartbeats;
 pub mod init;
 pub mod jwt;
 pub mod memory;

@@ -101,7 +101,7 @@ fn recovered(opened: &Opened, root: &ReadTx) {
 /// The member runs, and other members are served; clients are not yet.
 pub fn started(config: &Config, member_id: u64, alone: bool) {
     let ticks = config.timing.election_ticks;
-    if config.timing.initial_election_tick_advance && alone {
+    if alone {
         log::info!(
             "local-member-id":% = hex(member_id), "forward-ticks" = ticks - 1,
             "forward-duration":% = GoDuration::from(config.timing.heartbeat * (ticks - 1)),

@@ -1,6 +1,6 @@
 //! What the metrics show of the member: gauges read when somebody looks, counters raised by notices.
 
-use super::stages::LogTook;
+use super::stages::{CommitTook, LogTook};
 use crate::{
     config::Config,
     metrics::{Counter, Histogram, Metrics},
@@ -12,6 +12,9 @@ use notation::hex;
 use proto::etcdserverpb::AlarmType;
 use state::Op;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+/// The gRPC codes that end a stream whose client has sent a message that is too large, or cannot be decoded.
+const UNREADABLE_MESSAGE_CODES: [usize; 2] = [8, 13];
 
 /// Sets every gauge that mirrors state.
 pub fn gauges(metrics: &Metrics, member: &Member, server: &Server, config: &Config) {
@@ -35,8 +38,6 @@ pub fn gauges(metrics: &Metrics, member: &Member, server: &Server, config: &Conf
     metrics.watch_streams.set(member.hub().stream_count() as i64);
     metrics.watchers.set(member.hub().watcher_count() as i64);
     metrics.slow_watchers.set(member.hub().slow_count() as i64);
-    // The root that the state reads by.
-    metrics.db_open_reads.set(1);
     if let Some(version) = state.members().version() {
         metrics.set_cluster_version(&format!("{}.{}", version.major, version.minor));
     }
@@ -57,6 +58,11 @@ pub fn calls(metrics: &Metrics, api: &Api, slow_applies: u64) {
             }
         }
     }
+    metrics.pending_events.set(api.pending_events() as i64);
+    raise(&metrics.learner_promote_successes, api.promotions().succeeded);
+    for (reason, count) in &api.promotions().failed {
+        raise(&metrics.learner_promote_failures.with([reason]), *count);
+    }
     let figures = api.proposal_figures();
     metrics.proposals_pending.set(figures.pending as i64);
     raise(&metrics.proposals_failed, figures.failed);
@@ -69,18 +75,23 @@ pub fn logged(metrics: &Metrics, took: &LogTook) {
         metrics.wal_fsync.observe_time(sync);
     }
     if took.saved {
-        // A few hundred bytes: the time is that of the sync.
+        metrics.snap_marshal.observe_time(took.encode);
         metrics.snap_save.observe_time(took.write);
-        metrics.snap_fsync.observe_time(took.write);
+        metrics.snap_fsync.observe_time(took.write - took.encode);
     } else if took.records > 0 {
         metrics.wal_write.observe_times(took.write.as_secs_f64() / took.records as f64, took.records);
     }
 }
 
 /// A batch of changes has become durable.
-pub fn committed(metrics: &Metrics, took: Duration) {
-    metrics.backend_commit.observe_time(took);
-    metrics.backend_write.observe_time(took);
+pub fn committed(metrics: &Metrics, took: &CommitTook, open_roots: usize) {
+    let [rebalance, spill, write] = took.until_phase;
+    metrics.backend_commit.observe_time(took.whole);
+    metrics.backend_rebalance.observe_time(spill - rebalance);
+    metrics.backend_spill.observe_time(write - spill);
+    metrics.backend_write.observe_time(took.whole - write);
+    // The state still holds the previous root, and exchanges it for the new one now.
+    metrics.db_open_reads.set((open_roots as i64 - 1).max(1));
 }
 
 pub fn snapshot_sent(metrics: &Metrics, to: u64, took: Duration) {
@@ -88,7 +99,10 @@ pub fn snapshot_sent(metrics: &Metrics, to: u64, took: Duration) {
     metrics.snapshot_send.with([&hex(to)]).observe_time(took);
 }
 
-pub fn snapshot_taken(metrics: &Metrics, from: u64, took: Duration) {
+pub fn snapshot_taken(metrics: &Metrics, from: u64, took: Duration, totals: &peer::Totals) {
+    if let Some(sender) = totals.peers.get(&from) {
+        metrics.snap_db_fsync.observe_time(sender.snapshot_sync);
+    }
     metrics.snap_db_save.observe_time(took);
     metrics.snapshot_receive.with([&hex(from)]).observe_time(took);
 }
@@ -123,7 +137,8 @@ pub fn notice(metrics: &Metrics, notice: &Notice, applying: Duration) {
 }
 
 /// What the transport has counted, and who the members are.
-pub fn peers(metrics: &Metrics, member: &Member, totals: &peer::Totals) {
+pub fn peers(metrics: &Metrics, member: &Member, totals: &peer::Totals, late_heartbeats: u64) {
+    raise(&metrics.heartbeat_send_failures, late_heartbeats);
     let own = hex(member.settings().member_id);
     metrics.known_peers.each(|gauge| gauge.set(0));
     for member in member.state().members().iter() {
@@ -208,6 +223,7 @@ fn times(metrics: &Metrics, times: &member::times::Times) {
         raise_times(&metrics.range_duration.with([text(good)]), took);
     }
     let watches = times.watches();
+    raise(&metrics.events, watches.events.counts.iter().sum());
     raise_times(&metrics.watch_send_stream, &watches.responses);
     raise_times(&metrics.watch_send_event, &watches.events);
     raise_times(&metrics.watch_send_control, &watches.controls);
@@ -228,6 +244,11 @@ fn rpcs(metrics: &Metrics, server: &Server) {
         raise(&figures.received, totals.received);
         raise(&figures.sent, totals.sent);
         figures.raise_handled(&totals);
+        let unreadable = UNREADABLE_MESSAGE_CODES.iter().map(|code| totals.handled[*code]).sum();
+        if method.client_stream && unreadable > 0 {
+            let api = if method.path.ends_with("/Watch") { "watch" } else { "lease-keepalive" };
+            raise(&metrics.stream_failures.with([api, "receive"]), unreadable);
+        }
         sent += totals.sent_bytes;
         received += totals.received_bytes;
     }

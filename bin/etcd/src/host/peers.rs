@@ -3,6 +3,7 @@
 //!
 //! It decides nothing: what arrives is handed to the loop, which hands it to the member and the API.
 
+use super::heartbeats::Heartbeats;
 use crate::{
     config::Config,
     host::descriptors,
@@ -43,6 +44,7 @@ enum Purpose {
 
 pub struct Peers {
     transport: Transport,
+    pub heartbeats: Heartbeats,
     inbox: mpsc::Receiver<Vec<Event>>,
     /// What came while only messages for raft were asked for.
     kept: Vec<Event>,
@@ -168,6 +170,7 @@ impl Peers {
             next_token: 0,
             versions: Inquiry::new(0),
             hashes: Inquiry::new(0),
+            heartbeats: Heartbeats::new(config.timing.heartbeat),
             tick_advance_until_ms: advance.then_some(now_ms + TICK_ADVANCE_WITHIN_MS),
         };
         peers.follow(member.state().members());
@@ -214,8 +217,9 @@ impl Peers {
         }
     }
 
-    pub fn send(&self, messages: Vec<Message>) {
+    pub fn send(&mut self, messages: Vec<Message>) {
         if !messages.is_empty() {
+            self.heartbeats.observe(&messages);
             self.transport.send(messages);
         }
     }

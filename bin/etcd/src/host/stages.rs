@@ -37,7 +37,9 @@ pub enum Done {
     Purged(Vec<String>),
     Committed {
         root: ReadTx,
-        took: Duration,
+        took: CommitTook,
+        /// Versions of the database that readers hold, the new one included.
+        open_roots: usize,
     },
     /// Or why not: then nothing has changed.
     Defragmented {
@@ -72,6 +74,15 @@ pub struct LogTook {
     pub sync: Option<Duration>,
     /// A snapshot file was written and made durable, which is most of `write` then.
     pub saved: bool,
+    /// The part of `write` in which that file was encoded.
+    pub encode: Duration,
+}
+
+/// The time from the beginning of a commit to the beginning of each [`bolt::Phase`], and to its end.
+#[derive(Debug, Default)]
+pub struct CommitTook {
+    pub until_phase: [Duration; 3],
+    pub whole: Duration,
 }
 
 /// The way back to the loop.
@@ -252,12 +263,21 @@ fn write_log(
 
 fn handle(writer: &mut LogWriter, jobs: Vec<LogJob>) -> wal::Result<(Vec<LogDone>, LogTook)> {
     let (begun, before) = (Instant::now(), writer.written());
-    let pending = writer.write(jobs)?;
+    let mut encode = Duration::ZERO;
+    let pending = writer.write_with(jobs, &mut |snapshot| {
+        let begun = Instant::now();
+        let file = wal::snap::encode(snapshot);
+        encode += begun.elapsed();
+        file
+    })?;
     let (write, saved, syncs) = (begun.elapsed(), pending.saved.is_some(), pending.sync);
     let done = writer.finish(pending)?;
     let sync = syncs.then(|| begun.elapsed() - write);
     let now = writer.written();
-    Ok((done, LogTook { records: now.records - before.records, bytes: now.bytes, write, sync, saved }))
+    Ok((
+        done,
+        LogTook { records: now.records - before.records, bytes: now.bytes, write, sync, saved, encode },
+    ))
 }
 
 /// A segment that is just being prepared is waited for, so that closing can remove it.

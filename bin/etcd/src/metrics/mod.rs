@@ -21,6 +21,7 @@ use crate::{
     version,
 };
 use family::{Render, counter, gauge, histogram, labelled, labelled_histogram};
+use std::sync::LazyLock;
 use value::exponential;
 
 /// The content type of [`Metrics::render`].
@@ -175,20 +176,27 @@ families! {
 }
 
 impl Metrics {
-    /// All families. `extensive` adds a histogram for every method.
-    pub fn new(member_id: u64, gates: &Gates, extensive: bool) -> Metrics {
+    /// The families as they are in any process, member or not.
+    fn of_process(extensive: bool) -> Metrics {
         let metrics = Metrics::empty(extensive);
-        metrics.id.with([&format!("{member_id:x}")]).set(1);
         metrics.version.with([version::ETCD]).set(1);
         metrics.go_version.with([&version::toolchain()]).set(1);
+        for code in ["200", "500", "503"] {
+            metrics.scrapes.with([code]);
+        }
+        metrics
+    }
+
+    /// All families. `extensive` adds a histogram for every method.
+    pub fn new(member_id: u64, gates: &Gates, extensive: bool) -> Metrics {
+        let metrics = Metrics::of_process(extensive);
+        metrics.id.with([&format!("{member_id:x}")]).set(1);
         for gate in GATES {
             let on = gates.is_on(gate.name);
             metrics.feature_enabled.with([gate.name, &gate.stage.to_string()]).set(i64::from(on));
         }
-        for code in ["200", "500", "503"] {
-            metrics.scrapes.with([code]);
-        }
         metrics.compact_revision.set(-1);
+        metrics.db_open_reads.set(1);
         metrics
     }
 
@@ -206,6 +214,10 @@ impl Metrics {
 
     /// One scrape's text. `process` is what was just read of the process.
     pub fn render(&self, process: &Process) -> String {
+        self.render_only(process, |_| true)
+    }
+
+    fn render_only(&self, process: &Process, wanted: fn(&str) -> bool) -> String {
         self.scrapes_in_flight.add(1);
         let mut texts: Vec<(&'static str, String)> = self.families().into_iter().map(family::text).collect();
         texts.extend(self.grpc.texts());
@@ -214,8 +226,16 @@ impl Metrics {
         texts.sort_unstable_by_key(|(name, _)| *name);
         self.scrapes_in_flight.add(-1);
         self.scrapes.with(["200"]).increment();
-        texts.into_iter().map(|(_, text)| text).collect()
+        texts.into_iter().filter(|(name, _)| wanted(name)).map(|(_, text)| text).collect()
     }
+}
+
+/// The families that Go's proxy shows beside its own: those of the process, and those of a member at zero.
+pub fn render_for_proxy() -> String {
+    static METRICS: LazyLock<Metrics> = LazyLock::new(|| Metrics::of_process(false));
+    METRICS.render_only(&Process::read(), |name| {
+        !name.starts_with("grpc_") && !name.starts_with("etcd_grpc_proxy_")
+    })
 }
 
 #[cfg(test)]

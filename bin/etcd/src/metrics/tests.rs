@@ -54,3 +54,14 @@ fn samples_have_etcds_labels_and_form() {
     assert!(again.contains("\npromhttp_metric_handler_requests_total{code=\"200\"} 1\n"));
     assert_eq!(metrics.scrapes_in_flight.value(), 0);
 }
+
+#[test]
+fn a_proxy_shows_the_process_but_none_of_its_own_families_twice() {
+    let text = render_for_proxy();
+    assert!(
+        ["process_open_fds", "go_info", "etcd_server_version"]
+            .iter()
+            .all(|name| text.contains(&format!("\n{name}")))
+    );
+    assert!(!["grpc_server_", "etcd_grpc_proxy_", "etcd_server_id"].iter().any(|name| text.contains(name)));
+}

@@ -84,7 +84,7 @@ pub(super) fn make(mut config: Config, connections_max: usize, signals: Signals)
     let (id, alone) = (opened.member_id, opened.log.conf_state.voters == [opened.member_id]);
     let settings = settings::of_member(&config, id, opened.cluster_id, budget.limit());
     let mut member = member(&config, &clock, settings, opened.log, opened.state)?;
-    if config.timing.initial_election_tick_advance && alone {
+    if alone {
         member.stand_once_applied();
     }
     let peers = Peers::start(&config, &member, &remotes, peer_sockets, members.dialer, waker, clock.now_ms())
@@ -123,6 +123,7 @@ pub(super) fn make(mut config: Config, connections_max: usize, signals: Signals)
         signals,
         removed_at_ms: None,
         stop: None,
+        api_now_ms: 0,
         clock,
         config,
     })

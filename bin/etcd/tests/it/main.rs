@@ -2,8 +2,11 @@
 
 mod descriptors;
 mod edges;
+mod endings;
 mod host;
 mod look;
+mod metrics;
+mod node;
 mod scrape;
 
 use serde_json::Value;

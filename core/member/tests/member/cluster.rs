@@ -432,3 +432,18 @@ fn a_removed_leader_confirms_no_read_by_itself() {
         (&[][..], &[7][..])
     );
 }
+
+#[test]
+fn a_new_leader_compacts_by_the_samples_that_it_took_as_a_follower() {
+    let mut cluster = Cluster::start(|_, _| {});
+    let old = cluster.leader();
+    let new = (old + 1) % NAMES.len();
+    (0..5).for_each(|n| cluster.put(old, &format!("k{n}")));
+    let id = cluster.worlds[new].member.settings().member_id;
+    cluster.worlds[old].member.transfer_leader(id);
+    cluster.until(|c| c.worlds[new].member.consensus().is_leader());
+    cluster.worlds.iter_mut().for_each(|world| world.now_ms += super::RETENTION_MS);
+    let compacted = |c: &Cluster| c.worlds[new].member.state().mvcc().compact_revision();
+    cluster.until(|c| compacted(c) > 0);
+    assert_eq!(compacted(&cluster), 1);
+}

@@ -7,6 +7,7 @@ use disk::{
 };
 use member::{
     InstallJob, Member, Notice, Outputs, Settings, SnapshotJob,
+    auto_compaction::{AutoCompaction, Policy},
     consensus::Consensus,
     log_writer::{LogJob, LogWriter},
     proposal::Payload,
@@ -42,6 +43,9 @@ const SEGMENT_BYTES: u64 = 16 << 10;
 
 /// Turns without time that are enough to apply what a log holds and to be elected.
 const QUIET_TURNS: usize = 10;
+
+/// The history that members keep: a month, which only a test that wants a compaction reaches.
+const RETENTION_MS: u64 = 30 * 24 * 3_600_000;
 
 /// What ends a process.
 type Fault = Box<dyn std::error::Error>;
@@ -154,7 +158,14 @@ impl World {
         };
         change(&mut settings);
         Ok(World {
-            member: Member::new(settings, consensus, opened.state, None, index, now_ms),
+            member: Member::new(
+                settings,
+                consensus,
+                opened.state,
+                Some(AutoCompaction::new(Policy::Periodic { retention_ms: RETENTION_MS }, now_ms)),
+                index,
+                now_ms,
+            ),
             writer: LogWriter::new(disk.clone(), opened.wal, layout.snap_dir),
             committer: opened.committer,
             disk,

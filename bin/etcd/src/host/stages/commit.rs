@@ -3,7 +3,7 @@
 //!
 //! It never lets a batch wait for more than a piece of that rewriting.
 
-use super::{Done, Signal};
+use super::{CommitTook, Done, Signal};
 use crate::{failpoints::pass, host::fault};
 use backend::{Batch, Committer};
 use disk::Disk;
@@ -88,9 +88,13 @@ fn commit(committer: &mut Committer, batch: &Batch, signal: &Signal) {
         "beforeCommit",
     ];
     before.into_iter().for_each(pass);
-    let root = committer.commit(batch).unwrap_or_else(|error| fault::die(&error));
+    let mut took = CommitTook::default();
+    let root = committer
+        .commit_observed(batch, &mut |phase| took.until_phase[phase as usize] = begun.elapsed())
+        .unwrap_or_else(|error| fault::die(&error));
     pass("afterCommit");
-    signal.send(Done::Committed { root, took: begun.elapsed() });
+    took.whole = begun.elapsed();
+    signal.send(Done::Committed { root, took, open_roots: committer.open_roots() });
 }
 
 fn install(backend: Backend, job: InstallJob, signal: &Signal) -> Backend {

@@ -1,0 +1,42 @@
+//! Notices when a leader sends its heartbeats late, which warns of elections to come.
+
+use notation::{GoDuration, hex};
+use proto::raftpb::{Message, MessageType};
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
+
+#[derive(Debug)]
+pub struct Heartbeats {
+    interval: Duration,
+    term: u64,
+    /// When each member was last sent a heartbeat of this term.
+    sent: BTreeMap<u64, Instant>,
+    /// Heartbeats that followed the previous one by more than two intervals.
+    pub late: u64,
+}
+
+impl Heartbeats {
+    pub fn new(interval: Duration) -> Heartbeats {
+        Heartbeats { interval, term: 0, sent: BTreeMap::new(), late: 0 }
+    }
+
+    pub fn observe(&mut self, outgoing: &[Message]) {
+        for message in outgoing.iter().filter(|message| message.r#type() == MessageType::MsgHeartbeat) {
+            if std::mem::replace(&mut self.term, message.term()) != message.term() {
+                self.sent.clear();
+            }
+            let (now, expected) = (Instant::now(), 2 * self.interval);
+            let previous = self.sent.insert(message.to(), now);
+            if let Some(exceeded) = previous.and_then(|previous| (now - previous).checked_sub(expected)) {
+                self.late += 1;
+                log::warn!(
+                    to:% = hex(message.to()), "heartbeat-interval":% = GoDuration::from(self.interval),
+                    "expected-duration":% = GoDuration::from(expected), "exceeded-duration":% = GoDuration::from(exceeded);
+                    "leader failed to send out heartbeat on time; took too long, leader is overloaded likely from slow disk"
+                );
+            }
+        }
+    }
+}

@@ -1,0 +1,186 @@
+//! Every metric of `contract/metrics.tsv` has an event that moves it.
+//!
+//! Names are written by a part that is unique enough; a part stands for all families that contain it.
+
+use crate::{
+    free_ports,
+    node::{Node, eventually, response, send},
+    url,
+};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs, thread,
+    time::Duration,
+};
+
+const CONTRACT: &str = include_str!("../../../../contract/metrics.tsv");
+
+/// Go's runtime and the v2 store do not exist here, and the proxy's families move in the proxy.
+const CONSTANT: [&str; 3] = ["go_", "etcd_debugging_store_", "etcd_grpc_proxy_"];
+/// These are 1 for a few milliseconds, which no scrape is sure to hit.
+const MOMENTARY: [&str; 2] = ["etcd_disk_defrag_inflight", "etcd_server_snapshot_apply_in_progress_total"];
+
+const FLAGS: &str = " --metrics=extensive --snapshot-count=10 --snapshot-catchup-entries=1 --warning-apply-duration=1ns \
+                     --watch-progress-notify-interval=100ms --strict-reconfig-check=false";
+
+/// The series of each family, as text.
+type Scrape = BTreeMap<String, String>;
+
+fn scrape(node: &Node) -> Scrape {
+    let page = response(send(node.ports[0], "GET /metrics", ""));
+    let family = |text: &str| {
+        let series = text.lines().skip(1).filter(|line| !line.starts_with('#'));
+        Some((text.split_once(' ')?.0.to_owned(), series.map(|line| format!("{line}\n")).collect()))
+    };
+    page.split("# TYPE ").skip(1).filter_map(family).collect()
+}
+
+/// The families that no event has moved yet.
+struct Unmoved(BTreeSet<&'static str>);
+
+impl Unmoved {
+    #[track_caller]
+    fn expect(&mut self, node: &Node, parts: &str, moved: impl Fn(&str, &String) -> bool) {
+        let mut waiting = self.0.clone();
+        waiting.retain(|name| parts.split_whitespace().any(|part| name.contains(part)));
+        self.0.retain(|name| !waiting.contains(name));
+        eventually(|| {
+            let now = scrape(node);
+            waiting.retain(|name| !now.get(*name).is_some_and(|series| moved(name, series)));
+            waiting.is_empty().then_some(()).ok_or(format!("{waiting:?} move"))
+        });
+    }
+
+    /// The families have left zero since the member started.
+    #[track_caller]
+    fn since_start(&mut self, node: &Node, parts: &str) {
+        self.expect(node, parts, |_, series| series.lines().any(|line| !line.ends_with(" 0")));
+    }
+
+    #[track_caller]
+    fn by<T>(&mut self, node: &Node, parts: &str, event: impl FnOnce() -> T) -> T {
+        let before = scrape(node);
+        let result = event();
+        self.expect(node, parts, |name, series| before.get(name) != Some(series));
+        result
+    }
+}
+
+fn put(node: &Node, times: usize, base64_bytes: usize) {
+    let body = format!(r#"{{"key":"YQ==","value":"{}"}}"#, "A".repeat(base64_bytes));
+    (0..times).for_each(|_| drop(node.post("kv/put", &body)));
+}
+
+#[test]
+fn every_metric_has_an_event_that_moves_it() {
+    let rows = CONTRACT.lines().filter(|line| !line.starts_with('#')).skip(1);
+    let names = rows
+        .filter_map(|row| row.split('\t').next())
+        .filter(|name| *name != "up" && !MOMENTARY.contains(name));
+    let mut left =
+        Unmoved(names.filter(|name| !CONSTANT.iter().any(|prefix| name.starts_with(prefix))).collect());
+    let a = Node::start("metrics-a", free_ports(), FLAGS);
+    left.since_start(&a, "_leader _version server_id feature_enabled quota_backend os_fd process_ promhttp");
+    keys(&mut left, &a);
+    watches(&mut left, &a);
+    maintenance(&mut left, &a);
+    let b = learner(&mut left, &a);
+    silence(&mut left, &a, &b);
+    assert_eq!(left.0, BTreeSet::new());
+}
+
+fn keys(left: &mut Unmoved, a: &Node) {
+    let written = "proposals_committed proposals_applied request_duration apply_duration slow_apply client_ grpc_server_ wal_ \
+                   backend_commit _put_ mvcc_keys current_revision db_total_size snap_save etcd_snap_fsync";
+    left.by(a, written, || put(a, 30, 4000));
+    left.by(a, "_range_", || a.post("kv/range", r#"{"key":"YQ=="}"#));
+    let txn = r#"{"success":[{"request_put":{"key":"Yg=="}},{"request_delete_range":{"key":"YQ=="}}]}"#;
+    left.by(a, "mvcc_txn mvcc_delete", || a.post("kv/txn", txn));
+    left.by(a, "compact", || a.post("kv/compaction", r#"{"revision":30}"#));
+    left.by(a, "lease_granted lease_ttl", || a.post("lease/grant", r#"{"ID":1,"TTL":600}"#));
+    left.by(a, "lease_renewed", || a.post("lease/keepalive", r#"{"ID":1}"#));
+    left.by(a, "lease_expired lease_revoked", || a.post("lease/grant", r#"{"TTL":1}"#));
+    left.by(a, "auth_revision", || a.post("auth/role/add", r#"{"name":"r"}"#));
+}
+
+fn watches(left: &mut Unmoved, a: &Node) {
+    let watch = |key: &str| {
+        send(
+            a.ports[0],
+            "POST /v3/watch",
+            &format!(r#"{{"create_request":{{"key":"{key}","progress_notify":true}}}}"#),
+        )
+    };
+    let _unread = left.by(a, "mvcc_watch control_stream loop_progress", || watch("YQ=="));
+    left.by(a, "mvcc_events loop_watch_stream", || put(a, 1, 4));
+    // More than the sockets hold.
+    left.by(a, "pending_events slow_watcher", || put(a, 40, 1 << 20));
+    left.by(a, "stream_failures", || watch(&"A".repeat(3 << 20)));
+}
+
+fn maintenance(left: &mut Unmoved, a: &Node) {
+    let get = |path: &str| response(send(a.ports[0], &format!("GET {path}"), ""));
+    let alarm =
+        |action: &str| a.post("maintenance/alarm", &format!(r#"{{"action":"{action}","alarm":"NOSPACE"}}"#));
+    left.by(a, "mvcc_hash", || ["maintenance/hash", "maintenance/hashkv"].map(|path| a.post(path, "")));
+    left.by(a, "backend_defrag", || a.post("maintenance/defragment", ""));
+    left.by(a, "health_success healthcheck", || ["/health", "/livez"].map(get));
+    left.by(a, "alarms health_failures", || (alarm("ACTIVATE"), get("/health")));
+    alarm("DEACTIVATE");
+    let _unread_backup = send(a.ports[0], "POST /v3/maintenance/snapshot", "");
+    left.expect(a, "open_read", |_, series| {
+        put(a, 1, 4);
+        !series.ends_with(" 1\n")
+    });
+}
+
+/// A second member joins by snapshot, falls behind, cannot save the next snapshot at first, and is promoted.
+fn learner(left: &mut Unmoved, a: &Node) -> Node {
+    let ports = free_ports();
+    let add = format!(r#"{{"peerURLs":["{}"],"isLearner":true}}"#, url(ports[1]));
+    let added = left.by(a, "known_peers peer_sent_failures", || a.post("cluster/member/add", &add));
+    let promote = || a.try_post("cluster/member/promote", &format!(r#"{{"ID":{}}}"#, added["member"]["ID"]));
+    assert!(left.by(a, "promote_failures", promote).is_err());
+    put(a, 200, 4);
+    let joined = "active_peers peer_sent_bytes peer_received_bytes round_trip send_success send_inflights send_total backend_snapshot";
+    let others = format!(",metrics-a={} --initial-cluster-state=existing", url(a.ports[1]));
+    let mut b = left.by(a, joined, || Node::start("metrics-b", ports, &others));
+    left.since_start(&b, "is_learner receive_success receive_total snap_db");
+    // The series exists from the first snapshot on.
+    left.expect(&b, "receive_inflights", |_, series| !series.is_empty());
+    left.by(a, "disconnected", || (b.member.signal("-KILL"), b.member.process.wait())).1.expect("it ends");
+    put(a, 200, 4);
+    let (snap, aside) = (b.call.dir.join("d/member/snap"), b.call.dir.join("aside"));
+    left.by(a, "snapshot_send_failures heartbeat_send", || {
+        a.member.signal("-STOP");
+        b.member = b.call.start();
+        b.await_log("starting etcd server", 2);
+        fs::rename(&snap, &aside).expect("it exists");
+        thread::sleep(Duration::from_millis(300));
+        a.member.signal("-CONT");
+    });
+    fs::rename(&aside, &snap).expect("it exists");
+    left.since_start(&b, "snapshot_receive_failures");
+    left.by(a, "promote_successes", || eventually(promote));
+    let hex = |id: &serde_json::Value| {
+        format!("{:x}", id.as_str().and_then(|id| id.parse::<u64>().ok()).expect("an ID"))
+    };
+    let head = format!(
+        "POST /raft\r\nX-Etcd-Cluster-ID: {}\r\nX-Server-From: {}\r\nX-Server-Version: 3.7.0\r\n",
+        hex(&added["header"]["cluster_id"]),
+        hex(&added["member"]["ID"])
+    );
+    left.by(a, "peer_received_failures", || response(send(a.ports[1], &head, "no message")));
+    b
+}
+
+/// The other voter falls silent under a write and two reads: the first is cut off, the second finds no leader.
+fn silence(left: &mut Unmoved, a: &Node, b: &Node) {
+    let ask = |path: &str| send(a.ports[0], &format!("POST /v3/kv/{path}"), r#"{"key":"YQ=="}"#);
+    let _open = left.by(a, "proposals_pending proposals_failed read_indexes_failed", || {
+        b.member.signal("-STOP");
+        thread::sleep(Duration::from_millis(100));
+        (ask("put"), ask("range"))
+    });
+    left.by(a, "slow_read_indexes", || ask("range"));
+}

@@ -1,0 +1,75 @@
+//! A member that is driven by JSON, and whose log goes to a file, so that a long test need not read it.
+
+use crate::{Call, Member, flags};
+use serde_json::Value;
+use std::{
+    fs,
+    io::{Read, Write},
+    net::TcpStream,
+    thread,
+    time::Duration,
+};
+
+/// Looks at a condition, 50 ms apart, after which a test has failed.
+const LOOKS_MAX: usize = 2400;
+
+/// Waits until `attempt` succeeds; its error says what is missing.
+#[track_caller]
+pub fn eventually<T>(mut attempt: impl FnMut() -> Result<T, String>) -> T {
+    for _ in 0..LOOKS_MAX {
+        if let Ok(value) = attempt() {
+            return value;
+        }
+        thread::sleep(Duration::from_millis(50));
+    }
+    attempt().expect("it comes true in the end")
+}
+
+/// Sends a request whose response ends with the connection. `head` is method and path, perhaps followed by header lines.
+pub fn send(port: u16, head: &str, body: &str) -> TcpStream {
+    let mut socket = TcpStream::connect(("127.0.0.1", port)).expect("it listens");
+    let (line, headers) = head.split_once("\r\n").unwrap_or((head, ""));
+    let request = format!("{line} HTTP/1.0\r\n{headers}Content-Length: {}\r\n\r\n{body}", body.len());
+    socket.write_all(request.as_bytes()).expect("it reads");
+    socket
+}
+
+pub fn response(mut socket: impl Read) -> String {
+    let mut text = String::new();
+    socket.read_to_string(&mut text).expect("it answers");
+    text
+}
+
+pub struct Node {
+    pub member: Member,
+    pub call: Call,
+    pub ports: [u16; 2],
+}
+
+impl Node {
+    /// `others` are further initial members (`,b=URL`), then further flags.
+    pub fn start(name: &str, ports: [u16; 2], others: &str) -> Node {
+        let mut call = Call::new(name, &(flags(name, ports, others) + " --log-outputs=log"));
+        let node = Node { member: call.start(), call, ports };
+        node.await_log("starting etcd server", 1);
+        node
+    }
+
+    pub fn await_log(&self, text: &str, times: usize) {
+        eventually(|| {
+            let log = fs::read_to_string(self.call.dir.join("log")).unwrap_or_default();
+            (log.matches(text).count() >= times).then_some(()).ok_or(format!("{text:?} in {log}"))
+        });
+    }
+
+    pub fn try_post(&self, path: &str, body: &str) -> Result<Value, String> {
+        let text = response(send(self.ports[0], &format!("POST /v3/{path}"), body));
+        let body = text.strip_prefix("HTTP/1.1 200").and_then(|rest| rest.split_once("\r\n\r\n"));
+        body.and_then(|(_, body)| serde_json::from_str(body).ok()).ok_or(text)
+    }
+
+    #[track_caller]
+    pub fn post(&self, path: &str, body: &str) -> Value {
+        self.try_post(path, body).expect(path)
+    }
+}
