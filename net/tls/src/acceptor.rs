@@ -63,7 +63,7 @@ impl Configs {
             .with_protocol_versions(&settings.versions.supported())
             .map_err(|error| crate::words(&error))?;
         let builder = if settings.authorities.is_some() || settings.client_cert_auth {
-            builder.with_client_cert_verifier(Arc::new(ClientVerifier::load(settings, &provider)?))
+            builder.with_client_cert_verifier(Arc::new(ClientVerifier::load(settings)?))
         } else {
             builder.with_no_client_auth()
         };

@@ -1,133 +1,131 @@
-//! Certificates, keys and lists of revoked ones, read from files and looked into. It never judges them.
+//! Loads key pairs, authorities and revocation lists from files. Every error names the file and the cause.
 
-use crate::Pair;
-use rustls::{
-    RootCertStore,
-    crypto::CryptoProvider,
-    pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
-    sign::CertifiedKey,
+use crate::{
+    Pair, keys, pem_blocks,
+    x509::{
+        Certificate,
+        der::Reader,
+        revocation::{self, Serials},
+        signature::PublicKey,
+    },
 };
-use std::{
-    collections::BTreeSet,
-    fs,
-    net::{IpAddr, Ipv4Addr, Ipv6Addr},
-    path::Path,
-};
-use x509_parser::prelude::{
-    CertificateRevocationList, FromDer, GeneralName, ParsedExtension, X509Certificate,
-};
+use rustls::{crypto::CryptoProvider, pki_types::CertificateDer, sign::CertifiedKey};
+use std::{fs, mem::discriminant, net::IpAddr, path::Path};
 
-/// Serial numbers, big-endian, without leading zeros.
-pub(crate) type Serials = BTreeSet<Vec<u8>>;
+const NO_PEM: &str = "tls: failed to find any PEM data in certificate input";
 
-/// # Errors
-/// In words: a file cannot be read or holds something else, or the two do not belong together.
 pub(crate) fn key_pair(pair: &Pair, provider: &CryptoProvider) -> Result<CertifiedKey, String> {
-    let Pair { certificate, key } = pair;
-    if certificate.as_os_str().is_empty() || key.as_os_str().is_empty() {
-        let (key, certificate) = (key.display(), certificate.display());
-        return Err(format!("KeyFile and CertFile must both be present[key: {key}, cert: {certificate}]"));
+    let (certificate_file, key_file) = (pair.certificate.display(), pair.key.display());
+    if pair.certificate.as_os_str().is_empty() || pair.key.as_os_str().is_empty() {
+        return Err(format!(
+            "KeyFile and CertFile must both be present[key: {key_file}, cert: {certificate_file}]"
+        ));
     }
-    let chain = certificates(certificate)?;
-    let key = read(key)?;
-    let key = PrivateKeyDer::from_pem_slice(&key)
-        .map_err(|_| "tls: failed to find any PEM data in key input".to_owned())?;
-    let matched = CertifiedKey::from_der(chain, key, provider);
-    matched.map_err(|error| match error {
-        rustls::Error::InconsistentKeys(_) => "tls: private key does not match public key".to_owned(),
-        error => crate::words(&error),
+    let (leaf, chain) = load(&pair.certificate, parse_chain)?;
+    let key = load(&pair.key, |file| keys::signing_key(file, provider))?;
+    leaf.key.kind.check_supported().map_err(|cause| format!("{certificate_file}: tls: {cause}"))?;
+    // rustls would compare the keys too, but its parser refuses certificates that Go accepts.
+    let cause = match key.public_key().and_then(|public| PublicKey::read(&mut Reader(&public)).ok()) {
+        Some(public) if public == leaf.key => None,
+        Some(public) if discriminant(&public.kind) == discriminant(&leaf.key.kind) => {
+            Some("private key does not match public key")
+        }
+        _ => Some("private key type does not match public key type"),
+    };
+    match cause {
+        Some(cause) => Err(format!("{key_file} and {certificate_file}: tls: {cause}")),
+        None => Ok(CertifiedKey::new(chain, key)),
+    }
+}
+
+/// Returns the parsed leaf and all blocks labelled `CERTIFICATE`.
+fn parse_chain(file: &[u8]) -> Result<(Certificate, Vec<CertificateDer<'static>>), String> {
+    let (chain, others): (Vec<_>, Vec<_>) =
+        pem_blocks::parse(file).into_iter().partition(|block| block.label == "CERTIFICATE");
+    if let Some(leaf) = chain.first() {
+        return Ok((
+            Certificate::parse(&leaf.der)?,
+            chain.into_iter().map(|block| block.der.into()).collect(),
+        ));
+    }
+    let labels: Vec<&str> = others.iter().map(|block| block.label.as_str()).collect();
+    Err(match labels[..] {
+        [] => NO_PEM.into(),
+        [label] if label.ends_with("PRIVATE KEY") => {
+            "tls: failed to find certificate PEM data in certificate input, but did find a private key; \
+             PEM inputs may have been switched"
+                .into()
+        }
+        _ => format!(
+            "tls: failed to find \"CERTIFICATE\" PEM block in certificate input \
+             after skipping PEM blocks of the following types: [{}]",
+            labels.join(" ")
+        ),
     })
 }
 
-/// # Errors
-/// In words: the file cannot be read, or holds no certificate.
-pub(crate) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
-    let text = read(path)?;
-    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&text).collect();
-    match found {
-        Ok(found) if !found.is_empty() => Ok(found),
-        _ => Err("tls: failed to find any PEM data in certificate input".to_owned()),
-    }
-}
-
-/// Whom a file names, or, without one, whom the system trusts.
-///
-/// # Errors
-/// In words: as for [`certificates`].
-pub(crate) fn authorities(path: Option<&Path>) -> Result<RootCertStore, String> {
-    let found = match path {
-        Some(path) => certificates(path)?,
-        None => rustls_native_certs::load_native_certs().certs,
+/// Loads the roots of a CA file, or without one those of the system. As in etcd, every block of the file must be a
+/// certificate, whatever its label.
+pub(crate) fn authorities(path: Option<&Path>) -> Result<Vec<Certificate>, String> {
+    let Some(path) = path else {
+        let system = rustls_native_certs::load_native_certs().certs;
+        return Ok(system.iter().filter_map(|der| Certificate::parse(der).ok()).collect());
     };
-    let mut roots = RootCertStore::empty();
-    let (_, unusable) = roots.add_parsable_certificates(found);
-    if unusable > 0 {
-        log::warn!(count = unusable; "some certificates of authorities cannot be used");
-    }
-    Ok(roots)
+    load(path, |file| {
+        let mut roots = Vec::new();
+        for (number, block) in (1..).zip(pem_blocks::parse(file)) {
+            let root = Certificate::parse(&block.der)
+                .map_err(|cause| format!("{cause} (PEM block {number}, {:?})", block.label))?;
+            if !roots.contains(&root) {
+                roots.push(root);
+            }
+        }
+        // A file that is being rewritten is empty for a moment, and must not replace the roots in use.
+        if roots.is_empty() { Err(NO_PEM.into()) } else { Ok(roots) }
+    })
 }
 
-/// # Errors
-/// In words: the file cannot be read, or is no list in DER.
 pub(crate) fn revoked(path: &Path) -> Result<Serials, String> {
-    let text = read(path)?;
-    let (_, list) =
-        CertificateRevocationList::from_der(&text).map_err(|_| "x509: malformed crl".to_owned())?;
-    Ok(list.iter_revoked_certificates().map(|entry| serial(entry.raw_serial())).collect())
+    load(path, |file| {
+        revocation::parse(file).map_err(|cause| match pem_blocks::parse(file).is_empty() {
+            true => cause,
+            false => format!("{cause} (the list is PEM and must be DER)"),
+        })
+    })
 }
 
-fn read(path: &Path) -> Result<Vec<u8>, String> {
-    fs::read(path).map_err(|error| format!("open {}: {}", path.display(), notation::os_error(&error)))
+fn load<T>(path: &Path, parse: impl FnOnce(&[u8]) -> Result<T, String>) -> Result<T, String> {
+    let file =
+        fs::read(path).map_err(|error| format!("open {}: {}", path.display(), notation::os_error(&error)))?;
+    parse(&file).map_err(|cause| format!("{}: {cause}", path.display()))
 }
 
-fn serial(bytes: &[u8]) -> Vec<u8> {
-    bytes.iter().copied().skip_while(|byte| *byte == 0).collect()
-}
-
-/// What a certificate says about whom it is for.
+/// The names that a certificate is issued for.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Subject {
-    /// Empty: it has none.
+    /// Empty if the certificate has none.
     pub common_name: String,
     pub addresses: Vec<IpAddr>,
     pub hosts: Vec<String>,
-    pub(crate) serial: Vec<u8>,
 }
 
 impl Subject {
-    /// It names no host and no address.
-    pub(crate) fn is_empty(&self) -> bool {
-        self.addresses.is_empty() && self.hosts.is_empty()
-    }
-
-    /// `None`: that is no certificate.
+    /// Returns `None` for a malformed certificate.
     pub fn of(certificate: &CertificateDer) -> Option<Subject> {
-        let (_, parsed) = X509Certificate::from_der(certificate).ok()?;
-        let mut subject = Subject { serial: serial(parsed.raw_serial()), ..Subject::default() };
-        // The last one counts, as in Go.
-        if let Some(name) = parsed.subject().iter_common_name().last() {
-            subject.common_name = name.as_str().unwrap_or_default().to_owned();
-        }
-        for extension in parsed.extensions() {
-            let ParsedExtension::SubjectAlternativeName(names) = extension.parsed_extension() else {
-                continue;
-            };
-            for name in &names.general_names {
-                match name {
-                    GeneralName::DNSName(host) => subject.hosts.push((*host).to_owned()),
-                    GeneralName::IPAddress(bytes) => subject.addresses.extend(address(bytes)),
-                    _ => {}
-                }
-            }
-        }
-        Some(subject)
+        Certificate::parse(certificate).ok().as_ref().map(Subject::new)
     }
-}
 
-fn address(bytes: &[u8]) -> Option<IpAddr> {
-    match bytes.len() {
-        4 => Some(Ipv4Addr::from(<[u8; 4]>::try_from(bytes).ok()?).into()),
-        16 => Some(Ipv6Addr::from(<[u8; 16]>::try_from(bytes).ok()?).to_canonical()),
-        _ => None,
+    /// Returns the subject of the leaf in a certificate file, or `None` if the file cannot be used.
+    pub fn of_file(path: &Path) -> Option<Subject> {
+        load(path, parse_chain).ok().map(|(leaf, _)| Subject::new(&leaf))
+    }
+
+    pub(crate) fn new(certificate: &Certificate) -> Subject {
+        let names = &certificate.extensions.names;
+        Subject {
+            common_name: certificate.subject.common_name.clone(),
+            addresses: names.addresses.iter().map(IpAddr::to_canonical).collect(),
+            hosts: names.hosts.clone(),
+        }
     }
 }

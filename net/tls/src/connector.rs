@@ -48,7 +48,7 @@ pub fn server_name(host: &str) -> Result<ServerName<'static>, String> {
 
 fn load(settings: &Settings, protocols: &[Vec<u8>]) -> Result<Arc<ClientConfig>, String> {
     let provider = settings.provider();
-    let verifier = ServerVerifier::load(settings, &provider)?;
+    let verifier = ServerVerifier::load(settings)?;
     let builder = ClientConfig::builder_with_provider(provider.clone())
         .with_protocol_versions(&settings.versions.supported())
         .map_err(|error| crate::words(&error))?

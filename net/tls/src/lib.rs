@@ -1,24 +1,29 @@
 //! TLS as etcd configures it: certificates, keys and authorities from files, read anew when they change; who may connect;
 //! certificates made at start.
 //!
-//! It never touches a socket: it gives `rustls` its configurations. Start at [`Settings`]; [`Acceptor`] is for those who
-//! connect to us, [`Connector`] for those we connect to.
+//! It never touches a TLS connection's socket: it gives `rustls` its configurations. Start at [`Settings`]; [`Acceptor`] is
+//! for incoming connections, [`Connector`] for outgoing ones. The module `x509` lists the rules for certificates.
 
 mod acceptor;
 mod automatic;
 mod certificates;
 mod connector;
 mod files;
+mod keys;
 mod origin;
+mod pem_blocks;
+mod reverse;
 mod settings;
 mod verify;
 mod words;
+mod x509;
 
 pub use acceptor::Acceptor;
 pub use automatic::self_signed;
 pub use certificates::Subject;
 pub use connector::{Connector, server_name};
+pub use keys::{private_key_der, public_key_bytes};
 pub use origin::Origin;
 pub use settings::{Pair, Settings, Versions, check_cipher_suites};
 pub use verify::Refused;
-pub use words::words;
+pub use words::{reword, words};

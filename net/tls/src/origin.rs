@@ -1,6 +1,9 @@
 //! Whether a certificate comes from where it says: etcd asks that of other members.
 
-use crate::Subject;
+use crate::{
+    Subject, reverse,
+    x509::{Certificate, hostname},
+};
 use rustls::pki_types::CertificateDer;
 use std::net::{IpAddr, ToSocketAddrs};
 
@@ -16,17 +19,18 @@ pub enum Origin {
 
 impl Origin {
     pub fn of(certificate: &CertificateDer, address: IpAddr) -> Origin {
-        let subject = Subject::of(certificate).unwrap_or_default();
-        let address = address.to_canonical();
-        if subject.addresses.contains(&address) || subject.is_empty() {
-            return Origin::Right;
+        let certificate = match Certificate::parse(certificate) {
+            Ok(certificate) => certificate,
+            Err(error) => return Origin::Wrong(Subject::default(), error),
+        };
+        let subject = Subject::new(&certificate);
+        match hostname::verify(&certificate, &address.to_canonical().to_string()) {
+            Ok(()) => Origin::Right,
+            Err(_) if !subject.hosts.is_empty() => Origin::Unknown(subject),
+            Err(error) if !subject.addresses.is_empty() => Origin::Wrong(subject, error),
+            // A certificate without hosts and addresses may come from anywhere.
+            Err(_) => Origin::Right,
         }
-        if subject.hosts.is_empty() {
-            let addresses: Vec<String> = subject.addresses.iter().map(IpAddr::to_string).collect();
-            let error = format!("x509: certificate is valid for {}, not {address}", addresses.join(", "));
-            return Origin::Wrong(subject, error);
-        }
-        Origin::Unknown(subject)
     }
 }
 
@@ -38,16 +42,18 @@ impl Subject {
     pub fn resolves_to(&self, address: IpAddr) -> Result<(), String> {
         let address = address.to_canonical();
         let has = |host: &String| {
-            let found = (host.as_str(), 0).to_socket_addrs();
             !host.starts_with("*.")
-                && found.is_ok_and(|mut all| all.any(|one| one.ip().to_canonical() == address))
+                && (host.as_str(), 0)
+                    .to_socket_addrs()
+                    .is_ok_and(|mut all| all.any(|one| one.ip().to_canonical() == address))
         };
-        if dns_lookup::lookup_addr(&address).is_ok_and(|name| self.names(&name)) || self.hosts.iter().any(has)
-        {
+        if reverse::names_of(address).iter().any(|name| self.names(name)) || self.hosts.iter().any(has) {
             return Ok(());
         }
-        let hosts: Vec<String> = self.hosts.iter().map(|host| format!("{host:?}")).collect();
-        Err(format!("tls: \"{address}\" does not match any of DNSNames [{}]", hosts.join(" ")))
+        Err(format!(
+            "tls: \"{address}\" does not match any of DNSNames {}",
+            notation::quote_list(&self.hosts)
+        ))
     }
 
     fn names(&self, name: &str) -> bool {

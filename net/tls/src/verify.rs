@@ -1,37 +1,42 @@
-//! Whether the other side is who it must be: signed by an authority, then by etcd's own rules. It never asks the network.
+//! The verifiers that rustls calls during a handshake: Go's rules for the chain, etcd's for allowed names and
+//! revocations, and the proof that the other side has the leaf's key. They never use the network.
 
 use crate::{
     Settings,
-    certificates::{self, Serials, Subject},
+    certificates::{self, Subject},
+    words::{bad_certificate, unverified},
+    x509::{
+        self, Certificate, ChainError, Purpose, Timestamp,
+        der::hex,
+        hostname,
+        revocation::Serials,
+        signature::{Algorithm, Curve, Hash, KeyKind, RSA_BITS_MAX},
+    },
 };
 use rustls::{
-    CertificateError, DigitallySignedStruct, DistinguishedName, Error, OtherError, RootCertStore,
+    CertificateError, DigitallySignedStruct, DistinguishedName, Error, OtherError, PeerMisbehaved,
     SignatureScheme,
-    client::{
-        WebPkiServerVerifier,
-        danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
-        verify_server_name,
-    },
-    crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature},
+    client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
     pki_types::{CertificateDer, ServerName, UnixTime},
-    server::{
-        ParsedCertificate, WebPkiClientVerifier,
-        danger::{ClientCertVerified, ClientCertVerifier},
-    },
+    server::danger::{ClientCertVerified, ClientCertVerifier},
 };
-use std::{fmt, sync::Arc};
-use x509_parser::prelude::{FromDer, X509Certificate};
+use std::{collections::BTreeSet, fmt, sync::Arc, time::Duration};
 
-/// What etcd asks of a certificate beyond its signature.
-#[derive(Debug)]
-struct Rules {
-    names: Vec<String>,
-    hosts: Vec<ServerName<'static>>,
-    /// Serial numbers; whose, does not count. Without them, as long as there is no list that can be read, nobody comes in.
-    revoked: Option<Result<Serials, String>>,
-}
+/// The accepted handshake signatures, in order of preference.
+const SCHEMES: [(SignatureScheme, Algorithm); 10] = [
+    (SignatureScheme::RSA_PSS_SHA256, Algorithm::RsaPss(Hash::Sha256)),
+    (SignatureScheme::ECDSA_NISTP256_SHA256, Algorithm::Ecdsa(Hash::Sha256)),
+    (SignatureScheme::ED25519, Algorithm::Ed25519),
+    (SignatureScheme::RSA_PSS_SHA384, Algorithm::RsaPss(Hash::Sha384)),
+    (SignatureScheme::RSA_PSS_SHA512, Algorithm::RsaPss(Hash::Sha512)),
+    (SignatureScheme::RSA_PKCS1_SHA256, Algorithm::RsaPkcs1(Hash::Sha256)),
+    (SignatureScheme::RSA_PKCS1_SHA384, Algorithm::RsaPkcs1(Hash::Sha384)),
+    (SignatureScheme::RSA_PKCS1_SHA512, Algorithm::RsaPkcs1(Hash::Sha512)),
+    (SignatureScheme::ECDSA_NISTP384_SHA384, Algorithm::Ecdsa(Hash::Sha384)),
+    (SignatureScheme::ECDSA_NISTP521_SHA512, Algorithm::Ecdsa(Hash::Sha512)),
+];
 
-/// Who is kept out since his certificate was revoked, or nobody can tell.
+/// A client that is refused because a certificate of its chain is revoked, or the revocation list cannot be read.
 #[derive(Debug)]
 pub struct Refused {
     pub subject: Subject,
@@ -47,115 +52,159 @@ impl fmt::Display for Refused {
 impl std::error::Error for Refused {}
 
 impl Refused {
-    /// If that is why there is no connection.
+    /// Returns `None` if the handshake failed for another reason.
     pub fn of(error: &Error) -> Option<&Refused> {
         let Error::Other(OtherError(error)) = error else { return None };
         error.downcast_ref()
     }
 }
 
-impl Rules {
-    fn new(settings: &Settings) -> Rules {
-        Rules {
-            names: settings.allowed_names.clone(),
-            hosts: settings
-                .allowed_hosts
-                .iter()
-                .filter_map(|host| ServerName::try_from(host.clone()).ok())
-                .collect(),
-            revoked: settings.revoked.as_deref().map(certificates::revoked),
+/// The side that sent a certificate.
+#[derive(Clone, Copy)]
+enum Sender {
+    Client,
+    Server,
+}
+
+impl Sender {
+    fn parse(self, der: &[u8]) -> Result<Certificate, Error> {
+        let (sender, what) = match self {
+            Sender::Client => ("client", "client certificate"),
+            Sender::Server => ("server", "certificate from server"),
+        };
+        let certificate = Certificate::parse(der)
+            .map_err(|cause| bad_certificate(format!("tls: failed to parse {what}: {cause}")))?;
+        match certificate.key.kind {
+            KeyKind::Rsa { bits } if bits > RSA_BITS_MAX => Err(bad_certificate(format!(
+                "tls: {sender} sent certificate containing RSA key larger than {RSA_BITS_MAX} bits"
+            ))),
+            _ => Ok(certificate),
         }
     }
 
-    fn check(&self, leaf: &CertificateDer, others: &[CertificateDer]) -> Result<(), Error> {
-        if self.names.is_empty() && self.hosts.is_empty() && self.revoked.is_none() {
-            return Ok(());
-        }
-        let bad = || Error::InvalidCertificate(CertificateError::BadEncoding);
-        let subject = Subject::of(leaf).ok_or_else(bad)?;
-        let named = self.names.is_empty() && self.hosts.is_empty()
-            || self.names.contains(&subject.common_name)
-            || self.hosts.iter().any(|host| {
-                ParsedCertificate::try_from(leaf).is_ok_and(|leaf| verify_server_name(&leaf, host).is_ok())
-            });
-        if !named {
-            return Err(Error::InvalidCertificate(CertificateError::NotValidForName));
-        }
-        let refuse = |subject, reason| Err(Error::Other(OtherError(Arc::new(Refused { subject, reason }))));
-        let revoked = match &self.revoked {
-            None => return Ok(()),
-            Some(Ok(revoked)) => revoked,
-            Some(Err(error)) => return refuse(subject, error.clone()),
-        };
-        for certificate in std::iter::once(leaf).chain(others) {
-            let serial = Subject::of(certificate).ok_or_else(bad)?.serial;
-            if revoked.contains(&serial) {
-                let serial: String = serial.iter().map(|byte| format!("{byte:02x}")).collect();
-                let serial = serial.trim_start_matches('0');
-                return refuse(subject, format!("transport: certificate serial {serial} revoked"));
-            }
-        }
-        Ok(())
+    /// Returns the leaf, and the other certificates without duplicates.
+    fn parse_chain(
+        self,
+        leaf: &[u8],
+        others: &[CertificateDer],
+    ) -> Result<(Certificate, Vec<Certificate>), Error> {
+        let leaf = self.parse(leaf)?;
+        leaf.key.kind.check_supported().map_err(|cause| bad_certificate(unverified(&cause)))?;
+        let mut seen = BTreeSet::<&[u8]>::new();
+        let others = others.iter().filter(|der| seen.insert(der)).map(|der| self.parse(der));
+        Ok((leaf, others.collect::<Result<_, _>>()?))
+    }
+
+    fn verify_handshake(
+        self,
+        is_allowed: fn(KeyKind, Algorithm) -> bool,
+        message: &[u8],
+        leaf: &[u8],
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        let key = self.parse(leaf)?.key;
+        let (_, algorithm) = SCHEMES
+            .into_iter()
+            .find(|(scheme, algorithm)| *scheme == signed.scheme && is_allowed(key.kind, *algorithm))
+            .ok_or(PeerMisbehaved::SignedHandshakeWithUnadvertisedSigScheme)?;
+        key.verify(algorithm, message, signed.signature()).map_err(|_| CertificateError::BadSignature)?;
+        Ok(HandshakeSignatureValid::assertion())
     }
 }
 
-/// Whom we trust, as certificates: one of them may show itself, which only a comparison can allow.
+/// TLS 1.3 has no PKCS #1 signatures, and one hash for each curve (RFC 8446, section 4.2.3).
+fn is_allowed_in_tls13(key: KeyKind, algorithm: Algorithm) -> bool {
+    matches!(
+        (key, algorithm),
+        (_, Algorithm::RsaPss(_) | Algorithm::Ed25519)
+            | (KeyKind::Ecdsa(Curve::P256), Algorithm::Ecdsa(Hash::Sha256))
+            | (KeyKind::Ecdsa(Curve::P384), Algorithm::Ecdsa(Hash::Sha384))
+            | (KeyKind::Ecdsa(Curve::P521), Algorithm::Ecdsa(Hash::Sha512))
+    )
+}
+
+/// The trusted roots, and the names of which a leaf must have one, if any are configured.
 #[derive(Debug)]
-struct Authorities {
-    roots: Arc<RootCertStore>,
-    itself: Vec<CertificateDer<'static>>,
+struct Trust {
+    roots: Vec<Certificate>,
+    common_names: Vec<String>,
+    hosts: Vec<String>,
 }
 
-impl Authorities {
-    fn load(settings: &Settings) -> Result<Authorities, String> {
-        let path = settings.authorities.as_deref();
-        let itself = path.map_or(Ok(Vec::new()), certificates::certificates)?;
-        Ok(Authorities { roots: Arc::new(certificates::authorities(path)?), itself })
+impl Trust {
+    fn load(settings: &Settings) -> Result<Trust, String> {
+        Ok(Trust {
+            roots: certificates::authorities(settings.authorities.as_deref())?,
+            common_names: settings.allowed_names.clone(),
+            hosts: settings.allowed_hosts.clone(),
+        })
     }
 
-    /// Whether the certificate is one of the trusted ones themselves, valid, and may be used by this side. Home-made
-    /// certificates often are their own authority; Go takes them, `webpki` does not.
-    fn is_one(&self, leaf: &CertificateDer, now: UnixTime, server: bool) -> bool {
-        let valid = |parsed: &X509Certificate| {
-            let seconds = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
-            let validity = parsed.validity();
-            let usage = parsed.extended_key_usage().ok().flatten();
-            (validity.not_before.timestamp()..=validity.not_after.timestamp()).contains(&seconds)
-                && usage.is_none_or(|usage| {
-                    usage.value.any || if server { usage.value.server_auth } else { usage.value.client_auth }
-                })
-        };
-        self.itself.iter().any(|authority| authority == leaf)
-            && X509Certificate::from_der(leaf).is_ok_and(|(_, parsed)| valid(&parsed))
+    fn check(
+        &self,
+        leaf: &Certificate,
+        others: &[Certificate],
+        purpose: Purpose,
+        now: UnixTime,
+    ) -> Result<(), Error> {
+        x509::verify(leaf, others, &self.roots, purpose, now.into()).map_err(|error| match purpose {
+            Purpose::Client => with_alert_for_client(&error, now),
+            Purpose::Server { .. } => bad_certificate(unverified(&error)),
+        })?;
+        let allowed = self.common_names.is_empty() && self.hosts.is_empty()
+            || self.common_names.contains(&leaf.subject.common_name)
+            || self.hosts.iter().any(|host| hostname::verify(leaf, host).is_ok());
+        if allowed { Ok(()) } else { Err(bad_certificate("client certificate authentication failed".into())) }
     }
 }
 
-/// Of those who connect to us.
+/// Go's servers have alerts of their own for an unknown authority and for wrong dates.
+fn with_alert_for_client(error: &ChainError, time: UnixTime) -> Error {
+    let unix = |seconds: i64| UnixTime::since_unix_epoch(Duration::from_secs(seconds.unsigned_abs()));
+    match *error {
+        ChainError::UnknownAuthority => CertificateError::UnknownIssuer.into(),
+        ChainError::Expired { not_after: Timestamp(seconds @ 0..), .. } => {
+            CertificateError::ExpiredContext { time, not_after: unix(seconds) }.into()
+        }
+        ChainError::NotYetValid { not_before: Timestamp(seconds), .. } => {
+            CertificateError::NotValidYetContext { time, not_before: unix(seconds) }.into()
+        }
+        _ => bad_certificate(unverified(error)),
+    }
+}
+
+/// Verifies the clients and members that connect to us.
 #[derive(Debug)]
 pub(crate) struct ClientVerifier {
-    signatures: Arc<dyn ClientCertVerifier>,
-    authorities: Authorities,
-    rules: Rules,
+    trust: Trust,
+    /// The subjects of the CA file, by which a client selects its certificate. The system's roots are not announced.
+    hints: Vec<DistinguishedName>,
+    /// While the list cannot be read, every client is refused.
+    revoked: Result<Serials, String>,
 }
 
 impl ClientVerifier {
-    /// # Errors
-    /// In words: a file cannot be read or used.
-    pub(crate) fn load(
-        settings: &Settings,
-        provider: &Arc<CryptoProvider>,
-    ) -> Result<ClientVerifier, String> {
-        let authorities = Authorities::load(settings)?;
-        let builder =
-            WebPkiClientVerifier::builder_with_provider(authorities.roots.clone(), provider.clone());
-        let signatures = builder.build().map_err(|error| error.to_string())?;
-        Ok(ClientVerifier { signatures, authorities, rules: Rules::new(settings) })
+    pub(crate) fn load(settings: &Settings) -> Result<ClientVerifier, String> {
+        let trust = Trust::load(settings)?;
+        let announced = if settings.authorities.is_some() { &trust.roots[..] } else { &[] };
+        let hints = announced.iter().map(|root| root.subject.der.clone().into()).collect();
+        let revoked = settings.revoked.as_deref().map_or(Ok(Serials::new()), certificates::revoked);
+        Ok(ClientVerifier { trust, hints, revoked })
+    }
+
+    /// As in etcd, a listed serial number is revoked for every issuer.
+    fn check_revocation(&self, leaf: &Certificate, others: &[Certificate]) -> Result<(), String> {
+        let revoked = self.revoked.as_ref()?;
+        match std::iter::once(leaf).chain(others).find(|sent| revoked.contains(&sent.serial)) {
+            Some(sent) => Err(format!("transport: certificate serial {} revoked", hex(&sent.serial))),
+            None => Ok(()),
+        }
     }
 }
 
 impl ClientCertVerifier for ClientVerifier {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        self.signatures.root_hint_subjects()
+        &self.hints
     }
 
     fn verify_client_cert(
@@ -164,10 +213,10 @@ impl ClientCertVerifier for ClientVerifier {
         others: &[CertificateDer],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        if !self.authorities.is_one(leaf, now, false) {
-            self.signatures.verify_client_cert(leaf, others, now)?;
-        }
-        self.rules.check(leaf, others)?;
+        let (leaf, others) = Sender::Client.parse_chain(leaf, others)?;
+        self.trust.check(&leaf, &others, Purpose::Client, now)?;
+        self.check_revocation(&leaf, &others)
+            .map_err(|reason| OtherError(Arc::new(Refused { subject: Subject::new(&leaf), reason })))?;
         Ok(ClientCertVerified::assertion())
     }
 
@@ -175,69 +224,35 @@ impl ClientCertVerifier for ClientVerifier {
         &self,
         message: &[u8],
         leaf: &CertificateDer,
-        signature: &DigitallySignedStruct,
+        signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.signatures.verify_tls12_signature(message, leaf, signature)
+        Sender::Client.verify_handshake(|_, _| true, message, leaf, signed)
     }
 
     fn verify_tls13_signature(
         &self,
         message: &[u8],
         leaf: &CertificateDer,
-        signature: &DigitallySignedStruct,
+        signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.signatures.verify_tls13_signature(message, leaf, signature)
+        Sender::Client.verify_handshake(is_allowed_in_tls13, message, leaf, signed)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.signatures.supported_verify_schemes()
+        SCHEMES.map(|(scheme, _)| scheme).into()
     }
 }
 
-#[derive(Debug)]
-enum Trusted {
-    Anybody,
-    /// There is no authority: a system without any, and no file that names one.
-    Nobody,
-    Signed(Arc<WebPkiServerVerifier>, Authorities),
-}
-
-/// Of those we connect to.
+/// Verifies the servers that we connect to. As in etcd, the revocation list does not apply to them.
 #[derive(Debug)]
 pub(crate) struct ServerVerifier {
-    trusted: Trusted,
-    provider: Arc<CryptoProvider>,
-    rules: Rules,
-}
-
-impl Trusted {
-    fn load(settings: &Settings, provider: &Arc<CryptoProvider>) -> Result<Trusted, String> {
-        if settings.trust_anybody {
-            return Ok(Trusted::Anybody);
-        }
-        let authorities = Authorities::load(settings)?;
-        if authorities.roots.is_empty() {
-            return Ok(Trusted::Nobody);
-        }
-        let builder =
-            WebPkiServerVerifier::builder_with_provider(authorities.roots.clone(), provider.clone());
-        Ok(Trusted::Signed(builder.build().map_err(|error| error.to_string())?, authorities))
-    }
+    /// `None` if every well-formed certificate is accepted.
+    trust: Option<Trust>,
 }
 
 impl ServerVerifier {
-    /// # Errors
-    /// In words: a file cannot be read or used.
-    pub(crate) fn load(
-        settings: &Settings,
-        provider: &Arc<CryptoProvider>,
-    ) -> Result<ServerVerifier, String> {
-        Ok(ServerVerifier {
-            trusted: Trusted::load(settings, provider)?,
-            provider: provider.clone(),
-            // What was revoked is asked of those who connect only, as in etcd.
-            rules: Rules::new(&Settings { revoked: None, ..settings.clone() }),
-        })
+    pub(crate) fn load(settings: &Settings) -> Result<ServerVerifier, String> {
+        Ok(ServerVerifier { trust: (!settings.trust_anybody).then(|| Trust::load(settings)).transpose()? })
     }
 }
 
@@ -247,20 +262,13 @@ impl ServerCertVerifier for ServerVerifier {
         leaf: &CertificateDer,
         others: &[CertificateDer],
         name: &ServerName,
-        ocsp: &[u8],
+        _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        match &self.trusted {
-            Trusted::Anybody => return Ok(ServerCertVerified::assertion()),
-            Trusted::Nobody => return Err(Error::InvalidCertificate(CertificateError::UnknownIssuer)),
-            Trusted::Signed(_, authorities) if authorities.is_one(leaf, now, true) => {
-                verify_server_name(&ParsedCertificate::try_from(leaf)?, name)?;
-            }
-            Trusted::Signed(signatures, _) => {
-                signatures.verify_server_cert(leaf, others, name, ocsp, now)?;
-            }
+        let (leaf, others) = Sender::Server.parse_chain(leaf, others)?;
+        if let Some(trust) = &self.trust {
+            trust.check(&leaf, &others, Purpose::Server { host: &name.to_str() }, now)?;
         }
-        self.rules.check(leaf, others)?;
         Ok(ServerCertVerified::assertion())
     }
 
@@ -268,51 +276,89 @@ impl ServerCertVerifier for ServerVerifier {
         &self,
         message: &[u8],
         leaf: &CertificateDer,
-        signature: &DigitallySignedStruct,
+        signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let algorithms = &self.provider.signature_verification_algorithms;
-        verify_tls12_signature(message, leaf, signature, algorithms)
+        Sender::Server.verify_handshake(|_, _| true, message, leaf, signed)
     }
 
     fn verify_tls13_signature(
         &self,
         message: &[u8],
         leaf: &CertificateDer,
-        signature: &DigitallySignedStruct,
+        signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let algorithms = &self.provider.signature_verification_algorithms;
-        verify_tls13_signature(message, leaf, signature, algorithms)
+        Sender::Server.verify_handshake(is_allowed_in_tls13, message, leaf, signed)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.provider.signature_verification_algorithms.supported_schemes()
+        SCHEMES.map(|(scheme, _)| scheme).into()
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use rcgen::{CertificateParams, KeyPair, date_time_ymd};
     use rustls::AlertDescription;
 
-    #[test]
-    fn rules_keep_people_out() {
-        let directory = std::env::temp_dir().join(format!("tls-rules-{}", std::process::id()));
-        let made = crate::self_signed(&directory, &["a".into()], 1).unwrap();
-        let leaf = certificates::certificates(&made.certificate.unwrap().certificate).unwrap().remove(0);
-        std::fs::remove_dir_all(&directory).unwrap();
-        let strict = Rules::new(&Settings { allowed_names: vec!["b".into()], ..Settings::default() });
-        let Err(Error::InvalidCertificate(reason)) = strict.check(&leaf, &[]) else { panic!() };
-        assert_eq!(
-            AlertDescription::from(reason),
-            AlertDescription::BadCertificate,
-            "as etcd's members hear it"
-        );
+    /// 2020-01-01 and 2021-01-01.
+    const VALID: [u64; 2] = [1_577_836_800, 1_609_459_200];
 
-        let rules = |revoked| Rules::new(&Settings { revoked, ..Settings::default() });
-        assert!(rules(None).check(&leaf, &[]).is_ok());
-        let error =
-            rules(Some("missing.crl".into())).check(&leaf, &[]).expect_err("nobody knows who is revoked");
+    /// A verifier, and the self-signed certificate that it trusts.
+    fn trusted() -> (ClientVerifier, CertificateDer<'static>) {
+        let mut params = CertificateParams::new(["a".to_owned()]).unwrap();
+        (params.not_before, params.not_after) = (date_time_ymd(2020, 1, 1), date_time_ymd(2021, 1, 1));
+        let leaf = params.self_signed(&KeyPair::generate().unwrap()).unwrap().der().clone();
+        let trust =
+            Trust { roots: vec![Certificate::parse(&leaf).unwrap()], common_names: vec![], hosts: vec![] };
+        (ClientVerifier { trust, hints: vec![], revoked: Ok(Serials::new()) }, leaf)
+    }
+
+    fn refusal(verifier: &ClientVerifier, leaf: &[u8], seconds: u64) -> Option<Error> {
+        verifier
+            .verify_client_cert(&leaf.into(), &[], UnixTime::since_unix_epoch(Duration::from_secs(seconds)))
+            .err()
+    }
+
+    fn alert(error: Error) -> AlertDescription {
+        let Error::InvalidCertificate(cause) = error else { panic!("{error}") };
+        cause.into()
+    }
+
+    #[test]
+    fn validity_includes_both_ends() {
+        let (verifier, leaf) = trusted();
+        let alerts = [VALID[0] - 1, VALID[0], VALID[1], VALID[1] + 1]
+            .map(|now| refusal(&verifier, &leaf, now).map(alert));
+        let expired = Some(AlertDescription::CertificateExpired);
+        assert_eq!(alerts, [expired, None, None, expired]);
+    }
+
+    #[test]
+    fn clients_receive_gos_alerts() {
+        let (mut verifier, leaf) = trusted();
+        verifier.trust.common_names.push("b".into());
+        assert_eq!(refusal(&verifier, &leaf, VALID[0]).map(alert), Some(AlertDescription::BadCertificate));
+        verifier.trust.roots.clear();
+        assert_eq!(refusal(&verifier, &leaf, VALID[0]).map(alert), Some(AlertDescription::UnknownCA));
+    }
+
+    #[test]
+    fn a_missing_revocation_list_refuses_every_client() {
+        let (mut verifier, leaf) = trusted();
+        verifier.revoked = certificates::revoked("missing.crl".as_ref());
+        let error = refusal(&verifier, &leaf, VALID[0]).unwrap();
         assert_eq!(crate::words(&error), "open missing.crl: no such file or directory");
         assert_eq!(Refused::of(&error).unwrap().subject.hosts, ["a"]);
+    }
+
+    #[test]
+    fn every_flipped_bit_is_refused() {
+        let (verifier, leaf) = trusted();
+        for bit in 0..leaf.len() * 8 {
+            let mut changed = leaf.to_vec();
+            changed[bit / 8] ^= 1 << (bit % 8);
+            assert!(refusal(&verifier, &changed, VALID[0]).is_some(), "bit {bit}");
+        }
     }
 }

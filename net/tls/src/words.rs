@@ -1,10 +1,8 @@
 //! Why a connection was not secured, in the words of Go's TLS, which operators search for. It never decides anything.
 
-use rustls::{
-    AlertDescription, CertificateError, Error, InvalidMessage, OtherError, PeerIncompatible,
-    pki_types::{ServerName, UnixTime},
-};
-use time::OffsetDateTime;
+use crate::x509::ChainError;
+use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, OtherError, PeerIncompatible};
+use std::{fmt::Display, io, net::Ipv4Addr};
 
 pub fn words(error: &Error) -> String {
     match error {
@@ -22,59 +20,38 @@ pub fn words(error: &Error) -> String {
     }
 }
 
+/// Replaces the text of an I/O error that wraps a TLS error by its [`words`].
+pub fn reword(error: io::Error) -> io::Error {
+    match error.get_ref().and_then(|inner| inner.downcast_ref()) {
+        Some(inner) => io::Error::new(error.kind(), words(inner)),
+        None => error,
+    }
+}
+
+/// Returns an error for which rustls sends the alert "bad certificate" and [`words`] returns `text`.
+///
+/// rustls derives the alert from the variant, and this is the only variant with that alert that can hold a text.
+pub(crate) fn bad_certificate(text: String) -> Error {
+    CertificateError::NotValidForNameContext { expected: Ipv4Addr::UNSPECIFIED.into(), presented: vec![text] }
+        .into()
+}
+
+pub(crate) fn unverified(cause: &dyn Display) -> String {
+    format!("tls: failed to verify certificate: {cause}")
+}
+
 fn certificate(error: &CertificateError) -> String {
-    let reason = match error {
-        // Ours alone: what etcd asks beyond Go's checks.
-        CertificateError::NotValidForName => return "client certificate authentication failed".into(),
-        CertificateError::UnknownIssuer => "x509: certificate signed by unknown authority".into(),
+    match *error {
+        CertificateError::NotValidForNameContext { ref presented, .. } => presented.concat(),
+        CertificateError::UnknownIssuer => unverified(&ChainError::UnknownAuthority),
         CertificateError::ExpiredContext { time, not_after } => {
-            format!("{EXPIRED}: current time {} is after {}", rfc3339(time), rfc3339(not_after))
+            unverified(&ChainError::Expired { now: time.into(), not_after: not_after.into() })
         }
         CertificateError::NotValidYetContext { time, not_before } => {
-            format!("{EXPIRED}: current time {} is before {}", rfc3339(time), rfc3339(not_before))
+            unverified(&ChainError::NotYetValid { now: time.into(), not_before: not_before.into() })
         }
-        CertificateError::Expired | CertificateError::NotValidYet => EXPIRED.into(),
-        CertificateError::NotValidForNameContext { expected, presented } => wrong_name(expected, presented),
-        CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
-            "x509: certificate specifies an incompatible key usage".into()
-        }
-        // `webpki` does not take an authority for anybody else's certificate; Go would not find who signed it.
-        other if format!("{other:?}").contains("CaUsedAsEndEntity") => {
-            "x509: certificate signed by unknown authority".into()
-        }
-        other => format!("x509: {other}"),
-    };
-    format!("tls: failed to verify certificate: {reason}")
-}
-
-const EXPIRED: &str = "x509: certificate has expired or is not yet valid";
-
-fn rfc3339(time: &UnixTime) -> String {
-    let seconds = i64::try_from(time.as_secs()).unwrap_or(i64::MAX);
-    let Ok(time) = OffsetDateTime::from_unix_timestamp(seconds) else { return seconds.to_string() };
-    let (date, clock) = (time.date(), time.time());
-    format!("{date}T{:02}:{:02}:{:02}Z", clock.hour(), clock.minute(), clock.second())
-}
-
-/// `presented` is what `webpki` calls them: `DnsName("a")`, `IpAddress(127.0.0.1)`.
-fn wrong_name(expected: &ServerName, presented: &[String]) -> String {
-    let of = |kind: &str| -> Vec<&str> {
-        let names = presented.iter().filter_map(|name| name.strip_prefix(kind)?.strip_suffix(')'));
-        names.map(|name| name.trim_matches('"')).collect()
-    };
-    let (hosts, addresses) = (of("DnsName("), of("IpAddress("));
-    let expected = expected.to_str();
-    if expected.parse::<std::net::IpAddr>().is_ok() {
-        return match addresses.is_empty() {
-            true => format!(
-                "x509: cannot validate certificate for {expected} because it doesn't contain any IP SANs"
-            ),
-            false => format!("x509: certificate is valid for {}, not {expected}", addresses.join(", ")),
-        };
-    }
-    match hosts.is_empty() {
-        true => format!("x509: certificate is not valid for any names, but wanted to match {expected}"),
-        false => format!("x509: certificate is valid for {}, not {expected}", hosts.join(", ")),
+        CertificateError::BadSignature => "tls: invalid signature by the certificate's key".into(),
+        _ => unverified(error),
     }
 }
 

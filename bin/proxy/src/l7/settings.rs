@@ -9,7 +9,6 @@ use std::{
     time::Duration,
 };
 use tls::{Pair, Subject, Versions};
-use tokio_rustls::rustls::pki_types::{CertificateDer, pem::PemObject};
 
 /// Flags by their names, with etcd's meaning.
 #[derive(Clone, Debug)]
@@ -189,10 +188,7 @@ impl Settings {
 
 /// Empty if there is none, or no certificate; the latter is noticed where it is used.
 fn common_name(path: &Path) -> String {
-    let certificate = CertificateDer::from_pem_file(path).ok();
-    certificate
-        .and_then(|certificate| Subject::of(&certificate))
-        .map_or_else(String::new, |subject| subject.common_name)
+    Subject::of_file(path).map_or_else(String::new, |subject| subject.common_name)
 }
 
 /// As etcd logs it.

@@ -1,0 +1,96 @@
+//! Finds keys in PEM files, for TLS and for signed tokens, and explains why one cannot be used.
+//!
+//! As in Go, the content of a block decides its format, whatever its label says.
+
+use crate::{
+    pem_blocks::{self, Block},
+    x509::{
+        Certificate,
+        der::{INTEGER, OCTET_STRING, Reader, SEQUENCE},
+        signature::{KeyKind, PublicKey},
+    },
+};
+use rustls::{crypto::CryptoProvider, pki_types::PrivateKeyDer, sign::SigningKey};
+use std::sync::Arc;
+
+const CERTIFICATE_AS_KEY: &str = "found a certificate rather than a key in the PEM for the private key";
+const NO_PEM: &str = "failed to find any PEM data in key input";
+
+/// Loads the first private key of a file, which may hold other blocks too.
+pub(crate) fn signing_key(file: &[u8], provider: &CryptoProvider) -> Result<Arc<dyn SigningKey>, String> {
+    let blocks = pem_blocks::parse(file);
+    let is_key = |block: &&Block| block.label == "PRIVATE KEY" || block.label.ends_with(" PRIVATE KEY");
+    let Some(block) = blocks.iter().find(is_key) else {
+        let labels: Vec<&str> = blocks.iter().map(|block| block.label.as_str()).collect();
+        return Err(match labels[..] {
+            [] => format!("tls: {NO_PEM}"),
+            ["CERTIFICATE"] => format!("tls: {CERTIFICATE_AS_KEY}"),
+            _ => format!(
+                "tls: failed to find PEM block with type ending in \"PRIVATE KEY\" in key input \
+                 after skipping PEM blocks of the following types: [{}]",
+                labels.join(" ")
+            ),
+        });
+    };
+    let failed = |cause: &str| format!("tls: failed to parse private key: {cause}");
+    check_private(block).map_err(|cause| failed(&cause))?;
+    let der = || block.der.clone();
+    [
+        PrivateKeyDer::Pkcs8(der().into()),
+        PrivateKeyDer::Pkcs1(der().into()),
+        PrivateKeyDer::Sec1(der().into()),
+    ]
+    .into_iter()
+    .find_map(|key| provider.key_provider.load_private_key(key).ok())
+    .ok_or_else(|| {
+        failed("expected RSA, ECDSA (P-256, P-384, P-521) or Ed25519 in PKCS #1, PKCS #8 or SEC 1")
+    })
+}
+
+/// Returns the DER of a file's first PEM block, which is to be a private key.
+///
+/// # Errors
+/// There is no block, or it holds a certificate, an encrypted key, or an RSA key of an unsupported size.
+pub fn private_key_der(file: &[u8]) -> Result<Vec<u8>, String> {
+    let block = pem_blocks::parse(file).into_iter().next().ok_or(NO_PEM)?;
+    check_private(&block)?;
+    Ok(block.der)
+}
+
+/// Returns the public key in a file's first PEM block: PKCS #1 for RSA, otherwise the encoded point.
+///
+/// # Errors
+/// There is no block, or it holds neither a public key nor a certificate, or the key is not supported.
+pub fn public_key_bytes(file: &[u8]) -> Result<Vec<u8>, String> {
+    let Block { label, der, .. } = pem_blocks::parse(file).into_iter().next().ok_or(NO_PEM)?;
+    let key = PublicKey::read(&mut Reader(&der))
+        .or_else(|_| Certificate::parse(&der).map(|certificate| certificate.key))
+        .or_else(|_| KeyKind::parse_rsa(&der).map(|kind| PublicKey { kind, bytes: der.clone() }))
+        .map_err(|_| format!("the PEM block {label:?} holds neither a public key nor a certificate"))?;
+    key.kind.check_supported()?;
+    Ok(key.bytes)
+}
+
+fn check_private(block: &Block) -> Result<(), String> {
+    if block.is_encrypted {
+        return Err("the key is encrypted; remove its pass phrase, for example with `openssl pkey`".into());
+    }
+    if Certificate::parse(&block.der).is_ok() {
+        return Err(CERTIFICATE_AS_KEY.into());
+    }
+    rsa_bits(&block.der).map_or(Ok(()), |bits| KeyKind::Rsa { bits }.check_supported())
+}
+
+/// Returns the size of a private RSA key in PKCS #1 or PKCS #8.
+fn rsa_bits(der: &[u8]) -> Option<usize> {
+    let after_version = |der| {
+        let mut fields = Reader(der).sequence()?;
+        fields.integer(INTEGER).map(|_| fields)
+    };
+    let mut fields = after_version(der)?;
+    if fields.next_is(SEQUENCE) {
+        fields.algorithm()?;
+        fields = after_version(fields.read(OCTET_STRING)?.0)?;
+    }
+    Some(fields.integer(INTEGER)?.bit_length())
+}

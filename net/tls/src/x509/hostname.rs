@@ -1,0 +1,65 @@
+//! Checks that a certificate is valid for a host name or an address.
+//!
+//! A wildcard is the whole first label and stands for exactly one label, however short the rest is.
+
+use super::certificate::Certificate;
+use std::net::IpAddr;
+
+/// From this many names on, an error counts them instead of listing them, as in Go.
+const NAMES_COUNTED_MIN: usize = 100;
+
+pub(crate) fn verify(certificate: &Certificate, host: &str) -> Result<(), String> {
+    let names = &certificate.extensions.names;
+    let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
+    let address = bare.parse::<IpAddr>().ok();
+    let addresses = || names.addresses.iter().map(IpAddr::to_canonical);
+    let valid = match address {
+        Some(address) => addresses().any(|listed| listed == address.to_canonical()),
+        None => names.hosts.iter().any(|pattern| matches(pattern, host)),
+    };
+    if valid {
+        return Ok(());
+    }
+    if names.der.is_empty() && matches(&certificate.subject.common_name, host) {
+        return Err("x509: certificate relies on legacy Common Name field, use SANs instead".into());
+    }
+    Err(match address {
+        Some(_) if names.addresses.is_empty() => {
+            format!("x509: cannot validate certificate for {bare} because it doesn't contain any IP SANs")
+        }
+        Some(_) => {
+            mismatch(&addresses().map(|listed| listed.to_string()).collect::<Vec<_>>(), "IP SANs", bare)
+        }
+        None => mismatch(&names.hosts, "names", host),
+    })
+}
+
+fn mismatch(names: &[String], kind: &str, host: &str) -> String {
+    if names.len() >= NAMES_COUNTED_MIN {
+        return format!("x509: certificate is valid for {} {kind}, but none matched {host}", names.len());
+    }
+    match names.join(", ").as_str() {
+        "" => format!("x509: certificate is not valid for any names, but wanted to match {host}"),
+        list => format!("x509: certificate is valid for {list}, not {host}"),
+    }
+}
+
+fn matches(pattern: &str, host: &str) -> bool {
+    // Equal texts match even if they are no host names.
+    if pattern.eq_ignore_ascii_case(host) {
+        return !matches!(host, "" | ".");
+    }
+    let host = host.strip_suffix('.').unwrap_or(host);
+    host.split('.').all(is_label)
+        && match pattern.strip_prefix("*.") {
+            Some(domain) => {
+                host.split_once('.').is_some_and(|(_, parent)| parent.eq_ignore_ascii_case(domain))
+            }
+            None => pattern.eq_ignore_ascii_case(host),
+        }
+}
+
+fn is_label(text: &str) -> bool {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
+    !text.is_empty() && !text.starts_with('-') && text.bytes().all(is_allowed)
+}

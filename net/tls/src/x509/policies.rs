@@ -1,0 +1,105 @@
+//! Certificate policies (RFC 5280, section 6.1) for a verifier that accepts any policy.
+//!
+//! Such a verifier only asks whether the RFC's policy tree is empty at the end. That depends on the tree's lowest level
+//! alone, so one set replaces the tree, and mappings cannot make the work grow exponentially.
+
+use super::der::{INTEGER, OID, Reader, primitive};
+use std::collections::BTreeSet;
+
+/// The encoded identifier 2.5.29.32.0.
+const ANY_POLICY: &[u8] = &[0x55, 0x1d, 0x20, 0];
+
+/// The policy extensions of one certificate. Each number counts the certificates that may follow before its rule applies.
+#[derive(Debug, Default)]
+pub(super) struct Policies {
+    asserted: BTreeSet<Vec<u8>>,
+    /// The issuer's policy, and the subject's equivalent.
+    mappings: Vec<(Vec<u8>, Vec<u8>)>,
+    require_explicit: Option<usize>,
+    inhibit_mapping: Option<usize>,
+    inhibit_any: Option<usize>,
+}
+
+impl Policies {
+    pub(super) fn read_asserted(&mut self, mut value: Reader) -> Option<()> {
+        let ids = value.sequence()?.list(|list| list.sequence()?.encoded_oid())?;
+        ids.into_iter().all(|id| self.asserted.insert(id.to_vec())).then_some(())
+    }
+
+    pub(super) fn read_mappings(&mut self, mut value: Reader) -> Option<()> {
+        for mut pair in value.sequence()?.list(Reader::sequence)? {
+            self.mappings.push((pair.read(OID)?.0.to_vec(), pair.read(OID)?.0.to_vec()));
+        }
+        Some(())
+    }
+
+    pub(super) fn read_constraints(&mut self, mut value: Reader) -> Option<()> {
+        let mut fields = value.sequence()?;
+        for (tag, count) in
+            [(primitive(0), &mut self.require_explicit), (primitive(1), &mut self.inhibit_mapping)]
+        {
+            if fields.next_is(tag) {
+                *count = fields.i64(tag)?.try_into().ok();
+            }
+        }
+        Some(())
+    }
+
+    pub(super) fn read_inhibit_any(&mut self, mut value: Reader) -> Option<()> {
+        self.inhibit_any = value.i64(INTEGER)?.try_into().ok();
+        Some(())
+    }
+
+    /// Returns the policies that remain valid at this certificate.
+    fn narrow<'a>(&'a self, expected: BTreeSet<&'a [u8]>, any_counts: bool) -> BTreeSet<&'a [u8]> {
+        let named = self.asserted.iter().map(Vec::as_slice).filter(|policy| *policy != ANY_POLICY);
+        let mut valid: BTreeSet<_> = named.filter(|policy| covers(&expected, policy)).collect();
+        if any_counts && self.asserted.contains(ANY_POLICY) {
+            valid.extend(expected);
+        }
+        valid
+    }
+
+    /// Returns the policies that the next certificate may assert.
+    fn map<'a>(&'a self, mut valid: BTreeSet<&'a [u8]>, may_map: bool) -> BTreeSet<&'a [u8]> {
+        let applied: Vec<_> = self.mappings.iter().filter(|(from, _)| covers(&valid, from)).collect();
+        for (from, _) in &applied {
+            valid.remove(from.as_slice());
+        }
+        if may_map {
+            valid.extend(applied.into_iter().map(|(_, to)| to.as_slice()));
+        }
+        valid
+    }
+}
+
+fn covers(policies: &BTreeSet<&[u8]>, policy: &[u8]) -> bool {
+    policies.contains(policy) || policies.contains(ANY_POLICY)
+}
+
+/// `intermediates` are ordered from the root downwards, each with whether it is self-issued.
+pub(super) fn are_valid<'a>(
+    intermediates: impl Iterator<Item = (&'a Policies, bool)>,
+    leaf: &'a Policies,
+) -> bool {
+    let mut expected = BTreeSet::from([ANY_POLICY]);
+    let [mut until_explicit, mut until_no_mapping, mut until_no_any] = [usize::MAX; 3];
+    let mut all_assert = true;
+    for (policies, self_issued) in intermediates {
+        all_assert &= !policies.asserted.is_empty();
+        let maps_any = policies.mappings.iter().any(|(from, to)| from == ANY_POLICY || to == ANY_POLICY);
+        if maps_any && all_assert && until_no_mapping > 0 {
+            return false;
+        }
+        expected =
+            policies.map(policies.narrow(expected, until_no_any > 0 || self_issued), until_no_mapping > 0);
+        let count_down = |left: usize, limit: Option<usize>| {
+            left.saturating_sub(usize::from(!self_issued)).min(limit.unwrap_or(usize::MAX))
+        };
+        until_explicit = count_down(until_explicit, policies.require_explicit);
+        until_no_mapping = count_down(until_no_mapping, policies.inhibit_mapping);
+        until_no_any = count_down(until_no_any, policies.inhibit_any);
+    }
+    let required = until_explicit <= 1 || leaf.require_explicit == Some(0);
+    !required || !leaf.narrow(expected, until_no_any > 0).is_empty()
+}

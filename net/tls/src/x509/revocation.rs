@@ -1,0 +1,53 @@
+//! Reads the serial numbers of a certificate revocation list.
+//!
+//! As in etcd, the list's issuer, dates and signature are not verified: the operator vouches for the file.
+
+use super::{
+    der::{INTEGER, Reader, SEQUENCE, constructed},
+    extensions::Extension,
+    name::DistinguishedName,
+    signature::Algorithm,
+    timestamp::Timestamp,
+};
+use std::collections::BTreeSet;
+
+const MALFORMED: &str = "x509: malformed crl";
+
+/// Serial numbers, big-endian, without sign and leading zeros.
+pub(crate) type Serials = BTreeSet<Vec<u8>>;
+
+pub(crate) fn parse(der: &[u8]) -> Result<Serials, String> {
+    let mut outer = Reader(der).sequence().ok_or(MALFORMED)?;
+    let mut fields = outer.sequence().ok_or("x509: malformed tbs crl")?;
+    match fields.i64(INTEGER) {
+        // Version 2.
+        Some(1) => {}
+        Some(other) => return Err(format!("x509: unsupported crl version: {other}")),
+        None => return Err("x509: unsupported crl version".into()),
+    }
+    Algorithm::read_both(&mut fields, &mut outer)?;
+    outer.bits().ok_or("x509: malformed signature")?;
+    DistinguishedName::read(&mut fields)?;
+    Timestamp::read(&mut fields)?;
+    if Timestamp::is_next(&fields) {
+        Timestamp::read(&mut fields)?;
+    }
+    let mut serials = Serials::new();
+    for mut entry in
+        fields.optional(SEQUENCE).and_then(|list| list.list(Reader::sequence)).ok_or(MALFORMED)?
+    {
+        serials.insert(entry.integer(INTEGER).ok_or("x509: malformed serial number")?.magnitude());
+        Timestamp::read(&mut entry)?;
+        skip_extensions(entry)?;
+    }
+    skip_extensions(fields.optional(constructed(0)).ok_or(MALFORMED)?)?;
+    Ok(serials)
+}
+
+fn skip_extensions(mut input: Reader) -> Result<(), &'static str> {
+    let mut list = input.optional(SEQUENCE).ok_or("x509: malformed extensions")?;
+    while !list.is_empty() {
+        Extension::read(&mut list)?;
+    }
+    Ok(())
+}
