@@ -179,8 +179,8 @@ impl Keys {
         let ttl = option("ttl").map(notation::parse_duration).transpose();
         let ttl = ttl.map_err(|error| invalid(error.to_string()))?.map_or(TTL_DEFAULT, |ttl| ttl.to_std());
         let file = |name| {
-            let read = |path: &str| fs::read(path).map_err(|error| invalid(format!("open {path}: {error}")));
-            option(name).map(read).transpose().map(|bytes| bytes.filter(|bytes| !bytes.is_empty()))
+            let file = option(name).map(KeyFile::read).transpose().map_err(invalid);
+            file.map(|file| file.filter(|file| !file.bytes.is_empty()))
         };
         let (public, private) = (file("pub-key")?, file("priv-key")?);
         let name = option("sign-method").unwrap_or_default();
@@ -233,18 +233,17 @@ impl Verify for Keys {
 }
 
 impl Key {
-    fn new(method: Method, public: Option<Vec<u8>>, private: Option<Vec<u8>>) -> Result<Key, String> {
+    fn new(method: Method, public: Option<KeyFile>, private: Option<KeyFile>) -> Result<Key, String> {
         if let Method::Hmac(algorithm) = method {
             let private = private.ok_or(MISSING_KEY)?;
-            return Ok(Key::Shared(hmac::Key::new(algorithm, &private)));
+            return Ok(Key::Shared(hmac::Key::new(algorithm, &private.bytes)));
         }
-        let invalid = || "invalid key: Key must be a PEM encoded PKCS1 or PKCS8 key".to_owned();
-        let read = |text: Vec<u8>| {
-            let der = pem::parse(&text).map_err(|_| invalid())?;
-            Private::read(method, der.contents()).ok_or_else(invalid)
+        let parse_private = |text: &[u8]| {
+            let key = Private::read(method, &tls::private_key_der(text)?);
+            key.ok_or_else(|| "Key must be a PEM encoded PKCS1 or PKCS8 key that fits sign-method".to_owned())
         };
-        let private = private.map(read).transpose()?;
-        let public = public.map(|text| public_key(&text).ok_or_else(invalid)).transpose()?;
+        let private = private.map(|file| file.parse(parse_private)).transpose()?;
+        let public = public.map(|file| file.parse(tls::public_key_bytes)).transpose()?;
         let bytes = match (public, &private) {
             (Some(public), _) => public,
             (None, Some(private)) => private.public(),
@@ -253,21 +252,28 @@ impl Key {
         let public = UnparsedPublicKey::new(method.verification(), bytes);
         if let Some(private) = &private {
             // They belong together if what one signs the other takes.
-            let signature = private.sign(b"etcd").map_err(|_| invalid())?;
+            let signature = private.sign(b"etcd").map_err(|_| "failed to sign a JWT token")?;
             public.verify(b"etcd", &signature).map_err(|_| KEY_MISMATCH)?;
         }
         Ok(Key::Pair { private, public })
     }
 }
 
-/// From a public key or a certificate in PEM.
-fn public_key(text: &[u8]) -> Option<Vec<u8>> {
-    let block = pem::parse(text).ok()?;
-    if block.tag() != "CERTIFICATE" {
-        return Some(block.into_contents());
+struct KeyFile {
+    path: String,
+    bytes: Vec<u8>,
+}
+
+impl KeyFile {
+    fn read(path: &str) -> Result<KeyFile, String> {
+        let bytes = fs::read(path).map_err(|error| format!("open {path}: {}", notation::os_error(&error)))?;
+        Ok(KeyFile { path: path.to_owned(), bytes })
     }
-    let (_, certificate) = x509_parser::parse_x509_certificate(block.contents()).ok()?;
-    Some(certificate.public_key().raw.to_vec())
+
+    /// Adds the file's name to the error of `parse`.
+    fn parse<T>(&self, parse: impl FnOnce(&[u8]) -> Result<T, String>) -> Result<T, String> {
+        parse(&self.bytes).map_err(|cause| format!("{}: invalid key: {cause}", self.path))
+    }
 }
 
 fn encode(part: &impl Serialize) -> String {
