@@ -39,6 +39,13 @@ pub fn of_members(config: &Config) -> Result<Members, String> {
         );
         log::debug!(path:% = pair.certificate.display(); "certificate for other members");
     }
+    if settings.client_cert_auth {
+        log_ignored(
+            urls.iter().filter(|url| url.scheme() == Scheme::Http),
+            "peer-url",
+            "scheme is HTTP while --peer-client-cert-auth is enabled; ignoring client cert auth for this URL",
+        );
+    }
     // As in etcd, a unix socket is then open to all who may open its file.
     if let Some(url) = urls.iter().find(|url| settings.certificate.is_none() && url.scheme() == Scheme::Https)
     {
@@ -63,6 +70,13 @@ pub fn of_clients(config: &Config) -> Result<Clients, String> {
             urls().filter(|url| !url.scheme().is_tls()),
             "client-url",
             "scheme is http or unix while key and cert files are present; ignoring key and cert files",
+        );
+    }
+    if settings.client_cert_auth {
+        log_ignored(
+            urls().filter(|url| !url.scheme().is_tls()),
+            "client-url",
+            "scheme is http or unix while --client-cert-auth is enabled; ignoring client cert auth for this URL",
         );
     }
     if let Some(url) = urls().find(|url| settings.certificate.is_none() && url.scheme().is_tls()) {
