@@ -150,6 +150,11 @@ requests() {
     else
         skip secure "no Go etcd"
     fi
+    if have go; then
+        step certificates 900 go run -C "$here/certificates" . -programs "$bin" -port "$port"
+    else
+        skip certificates "no Go"
+    fi
 
     # Founders that find each other.
     if [ -x "$oracle/etcd" ] && [ "$(id -u)" = 0 ] && install dnsmasq dnsmasq-base; then

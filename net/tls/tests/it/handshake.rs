@@ -1,0 +1,64 @@
+//! Handshakes in memory, between this crate and a side that presents whatever chain it is given.
+
+use rustls::{
+    ClientConfig, ClientConnection, Connection, ServerConfig, ServerConnection, pki_types::CertificateDer,
+    sign::SingleCertAndKey,
+};
+use std::sync::Arc;
+use tls::{Acceptor, Connector, Settings};
+
+/// Returns the leaf of an accepted client.
+pub fn accept(
+    settings: Settings,
+    presented: Arc<SingleCertAndKey>,
+) -> Result<CertificateDer<'static>, String> {
+    let acceptor = Acceptor::new(settings)?;
+    let trusting = Connector::new(Settings { trust_anybody: true, ..Settings::default() }, &[]).unwrap();
+    let mut config = ClientConfig::clone(&trusting.config());
+    config.client_auth_cert_resolver = presented;
+    let mut client = ClientConnection::new(config.into(), tls::server_name("a").unwrap()).unwrap().into();
+    let mut start = rustls::server::Acceptor::default();
+    start.read_tls(&mut &output(&mut client)[..]).unwrap();
+    let accepted = start.accept().unwrap().unwrap();
+    let config = acceptor.config(&accepted.client_hello());
+    let mut server = accepted.into_connection(config).unwrap().into();
+    complete(&mut server, &mut client)?;
+    Ok(server.peer_certificates().unwrap()[0].clone())
+}
+
+pub fn connect(settings: Settings, presented: Arc<SingleCertAndKey>) -> Result<(), String> {
+    let connector = Connector::new(settings, &[])?;
+    let client = ClientConnection::new(connector.config(), connector.name_of("127.0.0.1")?).unwrap();
+    let config = ServerConfig::builder_with_provider(connector.config().crypto_provider().clone())
+        .with_protocol_versions(rustls::ALL_VERSIONS)
+        .unwrap()
+        .with_no_client_auth()
+        .with_cert_resolver(presented);
+    complete(&mut client.into(), &mut ServerConnection::new(config.into()).unwrap().into())
+}
+
+/// Two round trips complete a handshake of either version.
+fn complete(judge: &mut Connection, judged: &mut Connection) -> Result<(), String> {
+    for _ in 0..2 {
+        deliver(&output(judge), judged).unwrap();
+        deliver(&output(judged), judge)?;
+    }
+    assert!(!judge.is_handshaking());
+    Ok(())
+}
+
+fn output(connection: &mut Connection) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    while connection.wants_write() {
+        connection.write_tls(&mut bytes).unwrap();
+    }
+    bytes
+}
+
+fn deliver(mut bytes: &[u8], connection: &mut Connection) -> Result<(), String> {
+    while !bytes.is_empty() {
+        connection.read_tls(&mut bytes).unwrap();
+        connection.process_new_packets().map_err(|error| tls::words(&error))?;
+    }
+    Ok(())
+}

@@ -1,0 +1,139 @@
+//! Compares verdicts on certificates, and their error texts, with the recorded ones of Go etcd.
+
+mod golden;
+mod handshake;
+
+use golden::Case;
+use rustls::{
+    crypto::aws_lc_rs::sign::any_supported_type,
+    pki_types::PrivateKeyDer,
+    sign::{CertifiedKey, SingleCertAndKey},
+};
+use std::{collections::BTreeSet, fs, net::Ipv4Addr, path::Path, sync::Arc};
+use tls::{Acceptor, Origin, Settings, Subject, Versions};
+
+/// Cases that Go accepts, by a part of their name, with a part of our error. Each is in `docs/differences.md`.
+const STRICTER: [(&str, &str); 4] = [
+    ("\"dns:a.test.\" for a.test.", "valid for a.test., not a.test"),
+    ("rsa1024", "RSA key of 1024 bits is not supported"),
+    ("root with p224", "curve P-224 is not supported"),
+    ("too many comparisons", "comparisons with name constraints"),
+];
+
+/// Cases that Go refuses too, but with another text.
+const REWORDED: [(&str, &str); 3] = [
+    ("handshake signed by another key", "tls: invalid signature by the"),
+    ("PEM: empty", "failed to find any PEM data"),
+    ("PEM: byte order mark", "failed to find any PEM data"),
+];
+
+/// A key that cannot be loaded is replaced by that of `spare`; its certificate is refused before the signature matters.
+fn presented(case: &Case, spare: &Case) -> Arc<SingleCertAndKey> {
+    let load = |case: &Case| any_supported_type(&PrivateKeyDer::Pkcs8(case.ders["key"][0].clone().into()));
+    let chain = case.ders["cert"].iter().map(|der| der.clone().into()).collect();
+    Arc::new(CertifiedKey::new(chain, load(case).or_else(|_| load(spare)).unwrap()).into())
+}
+
+fn judge(role: &str, settings: Settings, presented: Arc<SingleCertAndKey>) -> Result<String, String> {
+    let leaf = match role {
+        "pair" => return Acceptor::new(Settings { authorities: None, ..settings }).map(|_| "ok".into()),
+        "server" => return handshake::connect(settings, presented).map(|()| "ok".into()),
+        _ => handshake::accept(settings, presented)?,
+    };
+    match (role, Origin::of(&leaf, Ipv4Addr::LOCALHOST.into())) {
+        ("member", Origin::Wrong(_, error)) => Err(error),
+        // Go's verdicts were recorded without name servers, so they show only that a lookup is needed.
+        ("member", Origin::Unknown(subject)) => Err(format!(
+            "tls: \"127.0.0.1\" does not match any of DNSNames {}",
+            notation::quote_list(&subject.hosts)
+        )),
+        _ => Ok(match Subject::of(&leaf).unwrap().common_name.as_str() {
+            "leaf" => "ok".into(),
+            name => format!("ok {}", notation::quote(name)),
+        }),
+    }
+}
+
+/// Normalizes an error as the recorder does.
+fn normalize(error: &str) -> String {
+    match error.split_once("current time ") {
+        Some((before, after)) => format!("{before}{}", after.split_once(' ').unwrap().1),
+        None => error.replace('\0', "\\x00"),
+    }
+}
+
+fn compare(name: &str, versions: Versions) {
+    let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}-{}", std::process::id()));
+    let cases = golden::cases();
+    let own = cases[0].write(&directory.join("own")).certificate;
+    let (mut wrong, mut exceptions_seen) = (Vec::new(), BTreeSet::new());
+    for (index, case) in cases.iter().enumerate() {
+        let files = case.write(&directory.join(index.to_string()));
+        for role in ["pair", "client", "member", "server"] {
+            let (name, go) = (case.fields["case"], case.fields[role]);
+            let certificate = if role == "pair" { &files.certificate } else { &own }.clone();
+            let found =
+                judge(role, Settings { certificate, versions, ..files.clone() }, presented(case, &cases[0]));
+            let go_accepts = go.starts_with("ok");
+            let agrees = match &found {
+                Ok(verdict) => verdict == go,
+                Err(error) if role == "pair" && !error.starts_with(directory.to_str().unwrap()) => false,
+                Err(error) if !go_accepts && normalize(error).contains(go) => true,
+                Err(error) => {
+                    let mut listed = if go_accepts { STRICTER.iter() } else { REWORDED.iter() };
+                    let exception = listed.find(|(case, text)| name.contains(case) && error.contains(text));
+                    exceptions_seen.extend(exception);
+                    exception.is_some()
+                }
+            };
+            if !agrees {
+                wrong.push(format!("{name}, as {role}\n  Go:   {go}\n  here: {found:?}"));
+            }
+        }
+    }
+    fs::remove_dir_all(directory).unwrap();
+    assert!(wrong.is_empty(), "{} verdicts differ:\n{}", wrong.len(), wrong.join("\n"));
+    assert_eq!(exceptions_seen, STRICTER.iter().chain(&REWORDED).collect::<BTreeSet<_>>());
+}
+
+#[test]
+fn verdicts_are_gos_in_tls_1_3() {
+    compare("tls13", Versions { tls13_only: true, ..Versions::default() });
+}
+
+#[test]
+fn verdicts_are_gos_in_tls_1_2() {
+    compare("tls12", Versions { tls12_only: true, ..Versions::default() });
+}
+
+#[test]
+fn unusable_keys_are_explained() {
+    let cases = golden::cases();
+    let file =
+        |name, file| cases.iter().find(|case| case.fields["case"] == name).unwrap().file(file).unwrap();
+    for (result, cause) in [
+        (tls::private_key_der(&file("key: p256 encrypted with headers", "key")), "is encrypted"),
+        (tls::private_key_der(&file("key: p256 encrypted in PKCS #8", "key")), "is encrypted"),
+        (tls::private_key_der(&file("valid", "cert")), "found a certificate"),
+        (tls::private_key_der(&file("leaf with rsa1024", "key")), "1024 bits"),
+        (tls::public_key_bytes(&file("leaf with rsa1024", "cert")), "1024 bits"),
+        (tls::public_key_bytes(&file("valid", "key")), "neither a public key"),
+    ] {
+        assert!(result.as_ref().is_err_and(|error| error.contains(cause)), "{cause}: {result:?}");
+    }
+}
+
+#[test]
+fn damaged_certificates_cause_no_panic() {
+    let cases = golden::cases();
+    let all: BTreeSet<_> =
+        cases.iter().flat_map(|case| case.ders["cert"].iter().chain(&case.ders["ca"])).collect();
+    for der in all.into_iter().filter(|der| der.len() < 400) {
+        for (index, mask) in (0..der.len()).flat_map(|index| [(index, 1), (index, 0x80), (index, der[index])])
+        {
+            let mut damaged = der.clone();
+            damaged[index] ^= mask;
+            Origin::of(&damaged.into(), Ipv4Addr::LOCALHOST.into());
+        }
+    }
+}
