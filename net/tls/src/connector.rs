@@ -43,7 +43,9 @@ impl Connector {
 /// # Errors
 /// In words: that is neither a name nor an address.
 pub fn server_name(host: &str) -> Result<ServerName<'static>, String> {
-    ServerName::try_from(host.to_owned()).map_err(|_| format!("tls: invalid server name {host:?}"))
+    // Certificates name IPv6 addresses without their zone.
+    let name = host.split_once('%').map_or(host, |(address, _zone)| address);
+    ServerName::try_from(name.to_owned()).map_err(|_| format!("tls: invalid server name {host:?}"))
 }
 
 fn load(settings: &Settings, protocols: &[Vec<u8>]) -> Result<Arc<ClientConfig>, String> {
