@@ -77,9 +77,9 @@ func (t *testCase) askServer(client *tls.Config, asMember bool) map[string]bool 
 		if t.allowedHost != "" {
 			arguments = append(arguments, side+"-cert-allowed-hostname="+t.allowedHost)
 		}
-		if t.allowedCN != "" {
-			arguments = append(arguments, side+"-cert-allowed-cn="+t.allowedCN)
-		}
+	}
+	if t.allowedCN != "" {
+		arguments = append(arguments, "--peer-cert-allowed-cn="+t.allowedCN)
 	}
 	server := exec.Command(*programs+"/etcd", arguments...)
 	log := must(server.StderrPipe())
@@ -91,7 +91,10 @@ func (t *testCase) askServer(client *tls.Config, asMember bool) map[string]bool 
 		ready = strings.Contains(lines.Text(), "ready to serve")
 	}
 	go io.Copy(io.Discard, log)
-	found := map[string]bool{"client": ready && answers(clientURL, client)}
+	found := map[string]bool{}
+	if t.allowedCN == "" { // Only the peer port has a flag for common names.
+		found["client"] = ready && answers(clientURL, client)
+	}
 	if asMember {
 		found["member"] = ready && answers(peerURL, client)
 	}
