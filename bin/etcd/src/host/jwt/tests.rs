@@ -90,3 +90,18 @@ fn options_that_give_no_keys() {
         assert_eq!(read(&[("sign-method", method)]), MISSING_KEY, "{method}");
     }
 }
+
+#[test]
+fn errors_name_the_file_and_the_cause() {
+    // PKCS #1: a modulus of 1024 bits, and the exponent 3.
+    let short = [&[0x30, 0x81, 135, 2, 0x81, 129, 0][..], &[0xff; 128], &[2, 1, 3]].concat();
+    for (option, label, cause) in [
+        ("pub-key", "RSA PUBLIC KEY", "RSA key of 1024 bits is not supported"),
+        ("priv-key", "ENCRYPTED PRIVATE KEY", "the key is encrypted"),
+    ] {
+        let path = file(option, pem::encode(&pem::Pem::new(label, &short[..])).as_bytes());
+        let error = keys("RS256", &[(option, &path)]).unwrap_err();
+        assert!(error.starts_with(&format!("{}: invalid key: {cause}", path.display())), "{error}");
+        fs::remove_file(path).unwrap();
+    }
+}
