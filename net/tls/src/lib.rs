@@ -12,7 +12,6 @@ mod files;
 mod keys;
 mod origin;
 mod pem_blocks;
-mod reverse;
 mod settings;
 mod verify;
 mod words;

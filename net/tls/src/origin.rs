@@ -1,7 +1,7 @@
 //! Whether a certificate comes from where it says: etcd asks that of other members.
 
 use crate::{
-    Subject, reverse,
+    Subject,
     x509::{Certificate, hostname},
 };
 use rustls::pki_types::CertificateDer;
@@ -47,7 +47,7 @@ impl Subject {
                     .to_socket_addrs()
                     .is_ok_and(|mut all| all.any(|one| one.ip().to_canonical() == address))
         };
-        if reverse::names_of(address).iter().any(|name| self.names(name)) || self.hosts.iter().any(has) {
+        if dns::reverse::names_of(address).iter().any(|name| self.names(name)) || self.hosts.iter().any(has) {
             return Ok(());
         }
         Err(format!(

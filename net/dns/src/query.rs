@@ -1,0 +1,169 @@
+//! Sends one question to the servers of `/etc/resolv.conf`: by UDP, and by TCP if the answer does not fit.
+
+use simple_dns::{CLASS, Name, Packet, PacketFlag, Question, RCODE, TYPE, rdata::RData};
+use std::{
+    fs,
+    hash::{BuildHasher, Hasher, RandomState},
+    io::{self, Read, Write},
+    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, UdpSocket},
+    time::Duration,
+};
+
+const PORT: u16 = 53;
+// The defaults of resolv.conf(5): name servers that are used, the wait for each, and the rounds over all of them.
+const SERVERS_MAX: usize = 3;
+const TIMEOUT: Duration = Duration::from_secs(5);
+const ATTEMPTS: usize = 2;
+/// The receive buffer in bytes. Servers should truncate at 512, but some send more.
+const DATAGRAM_BYTES_MAX: usize = 4096;
+
+/// The text of `/etc/resolv.conf`; empty if it cannot be read.
+pub(crate) fn configuration() -> String {
+    String::from_utf8_lossy(&fs::read("/etc/resolv.conf").unwrap_or_default()).into_owned()
+}
+
+pub(crate) fn name_servers(configuration: &str) -> Vec<SocketAddr> {
+    let listed = configuration.lines().filter_map(|line| {
+        let address = line.trim_start().strip_prefix("nameserver")?.split_whitespace().next()?;
+        Some(SocketAddr::new(address.parse().ok()?, PORT))
+    });
+    let servers: Vec<_> = listed.take(SERVERS_MAX).collect();
+    if servers.is_empty() { vec![(Ipv4Addr::LOCALHOST, PORT).into()] } else { servers }
+}
+
+/// Returns at least one record of type `kind`, or an error in Go's words.
+pub(crate) fn records(name: &str, kind: TYPE, servers: &[SocketAddr]) -> Result<Vec<RData<'static>>, String> {
+    let mut last = "no servers".to_owned();
+    for server in (0..ATTEMPTS).flat_map(|_| servers) {
+        let failed = |reason: &str| format!("lookup {name} on {server}: {reason}");
+        match exchange(name, kind, *server) {
+            Ok(Some(records)) if !records.is_empty() => return Ok(records),
+            Ok(Some(_)) => return Err(failed("no such host")),
+            Ok(None) => last = failed("server misbehaving"),
+            Err(error) if matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut) => {
+                last = failed("i/o timeout");
+            }
+            Err(error) => last = failed(&notation::os_error(&error)),
+        }
+    }
+    Err(last)
+}
+
+/// Returns `None` if the server's answer is unusable.
+fn exchange(name: &str, kind: TYPE, server: SocketAddr) -> io::Result<Option<Vec<RData<'static>>>> {
+    // A random ID makes an answer hard to forge.
+    let mut request = Packet::new_query(RandomState::new().build_hasher().finish() as u16);
+    request.set_flags(PacketFlag::RECURSION_DESIRED);
+    let owner = Name::new(name).map_err(io::Error::other)?;
+    request.questions.push(Question::new(owner, kind.into(), CLASS::IN.into(), false));
+    let encoded = request.build_bytes_vec().map_err(io::Error::other)?;
+    let mut response = exchange_udp(server, &encoded)?;
+    if !Packet::parse(&response).is_ok_and(|packet| !packet.has_flags(PacketFlag::TRUNCATION)) {
+        response = exchange_tcp(server, &encoded)?;
+    }
+    let Ok(response) = Packet::parse(&response) else { return Ok(None) };
+    let is_answer = response.id() == request.id()
+        && response.has_flags(PacketFlag::RESPONSE)
+        && response.questions.first().is_some_and(|asked| asked.qname.to_string().eq_ignore_ascii_case(name))
+        && matches!(response.rcode(), RCODE::NoError | RCODE::NameError);
+    let records = response.answers.into_iter().map(|record| record.rdata.into_owned());
+    Ok(is_answer.then(|| records.filter(|data| data.type_code() == kind).collect()))
+}
+
+fn exchange_udp(server: SocketAddr, request: &[u8]) -> io::Result<Vec<u8>> {
+    let local: IpAddr =
+        if server.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+    let socket = UdpSocket::bind((local, 0))?;
+    socket.connect(server)?;
+    socket.set_read_timeout(Some(TIMEOUT))?;
+    socket.send(request)?;
+    let mut response = [0; DATAGRAM_BYTES_MAX];
+    let length = socket.recv(&mut response)?;
+    Ok(response[..length].to_vec())
+}
+
+fn exchange_tcp(server: SocketAddr, request: &[u8]) -> io::Result<Vec<u8>> {
+    let mut stream = TcpStream::connect_timeout(&server, TIMEOUT)?;
+    stream.set_read_timeout(Some(TIMEOUT))?;
+    write_message(&mut stream, request)?;
+    read_message(&mut stream)
+}
+
+fn write_message(stream: &mut TcpStream, message: &[u8]) -> io::Result<()> {
+    stream.write_all(
+        &[&u16::try_from(message.len()).map_err(io::Error::other)?.to_be_bytes(), message].concat(),
+    )
+}
+
+fn read_message(stream: &mut TcpStream) -> io::Result<Vec<u8>> {
+    let mut length = [0; 2];
+    stream.read_exact(&mut length)?;
+    let mut message = vec![0; usize::from(u16::from_be_bytes(length))];
+    stream.read_exact(&mut message)?;
+    Ok(message)
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::*;
+    use simple_dns::{ResourceRecord, rdata::A};
+    use std::{net::TcpListener, thread};
+
+    fn response(request: &[u8], records: &[RData<'static>]) -> Vec<u8> {
+        let mut packet = Packet::parse(request).unwrap().into_reply();
+        *packet.rcode_mut() = if records.is_empty() { RCODE::NameError } else { RCODE::NoError };
+        for data in records {
+            packet.answers.push(ResourceRecord::new(
+                packet.questions[0].qname.clone(),
+                CLASS::IN,
+                60,
+                data.clone(),
+            ));
+        }
+        packet.build_bytes_vec().unwrap()
+    }
+
+    /// Starts a server for one question. It applies `change` to its datagram, and sends a long answer by TCP.
+    pub(crate) fn serve(records: Vec<RData<'static>>, change: fn(&mut [u8])) -> SocketAddr {
+        let same_port = (0..100).find_map(|_| {
+            let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+            Some((TcpListener::bind(socket.local_addr().unwrap()).ok()?, socket))
+        });
+        let (listener, socket) = same_port.unwrap();
+        let server = socket.local_addr().unwrap();
+        thread::spawn(move || {
+            let mut request = [0; 512];
+            let (length, client) = socket.recv_from(&mut request).unwrap();
+            let mut datagram = response(&request[..length], &records);
+            let truncated = datagram.len() > 512;
+            if truncated {
+                datagram = response(&request[..length], &records[..1]);
+                datagram[2] |= 2;
+            }
+            change(&mut datagram);
+            socket.send_to(&datagram, client).unwrap();
+            if truncated {
+                let (mut stream, _) = listener.accept().unwrap();
+                let request = read_message(&mut stream).unwrap();
+                write_message(&mut stream, &response(&request, &records)).unwrap();
+            }
+        });
+        server
+    }
+
+    #[test]
+    fn servers_come_from_the_configuration() {
+        let text = "# nameserver 1.1.1.1\nsearch x\nnameserver 10.0.0.1\nnameserver ::1\nnameserver x\n";
+        assert_eq!(name_servers(text), ["10.0.0.1:53".parse().unwrap(), "[::1]:53".parse().unwrap()]);
+        assert_eq!(name_servers(""), ["127.0.0.1:53".parse().unwrap()]);
+    }
+
+    #[test]
+    fn an_answer_must_match_the_question() {
+        let data = vec![RData::A(A { address: 7 })];
+        let ask = |change| exchange("a.example", TYPE::A, serve(data.clone(), change)).unwrap();
+        assert_eq!(ask(|_| {}), Some(data.clone()));
+        assert_eq!(ask(|datagram| datagram[0] ^= 1), None, "another ID");
+        assert_eq!(ask(|datagram| datagram[13] = b'b'), None, "another name");
+    }
+}

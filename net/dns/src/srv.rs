@@ -1,0 +1,130 @@
+//! SRV records: which hosts and ports offer a service of a domain. The system's own resolver gives addresses only.
+
+use crate::query;
+use simple_dns::{TYPE, rdata::RData};
+use std::net::SocketAddr;
+
+/// Where a service is offered.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Target {
+    /// The lowest is to be tried first.
+    pub priority: u16,
+    pub weight: u16,
+    /// As in the record, with a dot at its end.
+    pub host: String,
+    pub port: u16,
+}
+
+/// Members' client endpoints as a domain offers them, each with its record; secure ones come first. `name` tells clusters
+/// of one domain apart.
+///
+/// # Errors
+/// In Go's words: there are none.
+pub fn client_endpoints(domain: &str, name: &str) -> Result<Vec<(String, Target)>, String> {
+    let suffix = if name.is_empty() { String::new() } else { format!("-{name}") };
+    let (mut endpoints, mut errors) = (Vec::new(), Vec::new());
+    for (scheme, service) in [("https", "etcd-client-ssl"), ("http", "etcd-client")] {
+        let url =
+            |target: &Target| format!("{scheme}://{}:{}", target.host.trim_end_matches('.'), target.port);
+        match look_up(&format!("{service}{suffix}"), domain) {
+            Ok(targets) => endpoints.extend(targets.into_iter().map(|target| (url(&target), target))),
+            Err(error) => errors.push(error),
+        }
+    }
+    match endpoints.is_empty() {
+        true => Err(format!("dns lookup errors: {}", errors.join(" and "))),
+        false => Ok(endpoints),
+    }
+}
+
+/// The targets of `_service._tcp.domain`, by priority; at least one.
+///
+/// # Errors
+/// In Go's words: there is no such name, or nobody answers.
+pub fn look_up(service: &str, domain: &str) -> Result<Vec<Target>, String> {
+    let configuration = query::configuration();
+    let (name, servers) = (format!("_{service}._tcp.{domain}"), query::name_servers(&configuration));
+    let mut failure = String::new();
+    for candidate in candidates(&name, &configuration) {
+        match ask(&candidate, &servers) {
+            Ok(targets) => return Ok(targets),
+            Err(error) if candidate == name.trim_end_matches('.') => failure = error,
+            Err(_) => {}
+        }
+    }
+    Err(failure)
+}
+
+/// The names to ask for, in the order of resolv.conf(5). A name that ends in a dot is complete. Any other is also tried in each
+/// search domain, and there first if it has fewer than `ndots` dots.
+fn candidates(name: &str, configuration: &str) -> Vec<String> {
+    if let Some(complete) = name.strip_suffix('.') {
+        return vec![complete.to_owned()];
+    }
+    let (mut names, mut ndots) = (Vec::new(), 1);
+    for mut words in configuration.lines().map(str::split_whitespace) {
+        match words.next() {
+            Some("search" | "domain") => {
+                let domains =
+                    words.map(|domain| domain.trim_end_matches('.')).filter(|domain| !domain.is_empty());
+                names = domains.map(|domain| format!("{name}.{domain}")).collect();
+            }
+            Some("options") => {
+                ndots = words.find_map(|word| word.strip_prefix("ndots:")?.parse().ok()).unwrap_or(ndots);
+            }
+            _ => {}
+        }
+    }
+    let at = if name.matches('.').count() >= ndots { 0 } else { names.len() };
+    names.insert(at, name.to_owned());
+    names
+}
+
+fn ask(name: &str, servers: &[SocketAddr]) -> Result<Vec<Target>, String> {
+    let mut targets: Vec<Target> = query::records(name, TYPE::SRV, servers)?
+        .iter()
+        .filter_map(|data| match data {
+            RData::SRV(srv) => Some(Target {
+                priority: srv.priority,
+                weight: srv.weight,
+                host: format!("{}.", srv.target),
+                port: srv.port,
+            }),
+            _ => None,
+        })
+        .collect();
+    targets.sort();
+    Ok(targets)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use simple_dns::{Name, rdata::SRV};
+
+    fn serve(records: u16) -> SocketAddr {
+        let target = Name::new_unchecked("member.example");
+        let record = |port| RData::SRV(SRV { priority: port, weight: 0, port, target: target.clone() });
+        query::tests::serve((1..=records).rev().map(record).collect(), |_| {})
+    }
+
+    #[test]
+    fn short_long_and_missing_answers() {
+        for records in [1, 3, 100] {
+            let targets = ask("_etcd-server._tcp.example", &[serve(records)]).unwrap();
+            let ports: Vec<u16> = targets.iter().map(|target| target.port).collect();
+            assert_eq!(ports, Vec::from_iter(1..=records));
+            assert_eq!(targets[0].host, "member.example.");
+        }
+        let server = serve(0);
+        let missing = ask("_x._tcp.example", &[server]).unwrap_err();
+        assert_eq!(missing, format!("lookup _x._tcp.example on {server}: no such host"));
+    }
+
+    #[test]
+    fn search_domains_complete_a_name() {
+        assert_eq!(candidates("a.b", "domain old\nsearch x y. .\n"), ["a.b", "a.b.x", "a.b.y"]);
+        assert_eq!(candidates("a.b", "search x\noptions rotate ndots:5\n"), ["a.b.x", "a.b"]);
+        assert_eq!(candidates("a.b.", "search x\n"), ["a.b"]);
+    }
+}
