@@ -287,7 +287,9 @@ impl Consensus {
     }
 
     fn submit(&mut self, turn: &mut Turn) {
-        if !self.knows_leader() {
+        // A turn reports the lost leadership first, so that the caller can withdraw what it decided as the leader.
+        let just_deposed = self.standing.role == Role::Leader && !self.is_leader();
+        if just_deposed || !self.knows_leader() {
             return;
         }
         if self.has_proposals() && self.may_propose() {

@@ -66,12 +66,15 @@ impl Member {
         }
     }
 
-    /// No longer the leader: what was proposed as one may be lost, so nothing waits for it any more.
+    /// No longer the leader: what was proposed as one may be lost, so nothing waits for it any more. What is still queued must not
+    /// reach the successor, which may have renewed a lease that expired here.
     pub(super) fn forget_leader_proposals(&mut self) {
+        let needs_leader = |(own, _): &(Own, u64)| {
+            matches!(own, Own::Revoke | Own::Checkpoint | Own::ClusterVersion | Own::DowngradeEnd)
+        };
         self.expiry.demote();
-        self.own.retain(|_, (own, _)| {
-            !matches!(own, Own::Revoke | Own::Checkpoint | Own::ClusterVersion | Own::DowngradeEnd)
-        });
+        self.consensus.forget_proposals(|id| self.own.get(&id).is_some_and(needs_leader));
+        self.own.retain(|_, own| !needs_leader(own));
     }
 
     /// Proposes the NOSPACE alarm for this member, once at a time.

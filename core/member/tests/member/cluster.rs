@@ -414,6 +414,26 @@ fn a_stalled_leader_loses_no_forwarded_proposal() {
 }
 
 #[test]
+fn a_replaced_leader_does_not_forward_its_expiries() {
+    let mut cluster = Cluster::start(|_, _| {});
+    let old = cluster.leader();
+    let grant = pb::LeaseGrantRequest { id: 7, ttl: 600 };
+    cluster.worlds[old].member.propose(Payload::LeaseGrant(&grant)).unwrap();
+    cluster.put(old, "after the grant");
+    cluster.apart = Some(old);
+    cluster.worlds[old].now_ms += 700_000;
+    cluster
+        .until(|c| c.worlds[old].notices.iter().any(|notice| matches!(notice, Notice::LeasesExpired { .. })));
+    cluster.until(|c| {
+        (0..NAMES.len()).any(|place| place != old && c.worlds[place].member.consensus().is_leader())
+    });
+    cluster.apart = None;
+    cluster.until(|c| !c.worlds[old].member.consensus().is_leader());
+    cluster.put(old, "after the change of leader");
+    assert!(cluster.worlds[cluster.leader()].member.remaining(7).is_some());
+}
+
+#[test]
 fn a_removed_leader_confirms_no_read_by_itself() {
     let mut cluster = Cluster::start(|_, _| {});
     let leader = cluster.leader();
