@@ -35,7 +35,7 @@ const HTTP_BODY_FACTOR: usize = 2;
 pub(crate) enum Protocol {
     Unknown,
     Grpc(Box<Session>),
-    Http(Exchange),
+    Http(Box<Exchange>),
     /// Over: what comes is thrown away.
     Lingering,
 }
@@ -208,10 +208,10 @@ impl Connection {
             self.flags.dead = true;
             return;
         }
-        self.protocol = Protocol::Http(Exchange::new(
+        self.protocol = Protocol::Http(Box::new(Exchange::new(
             cx.limits.message_bytes_max * HTTP_BODY_FACTOR,
             cx.limits.streaming_paths,
-        ));
+        )));
         self.http(cx);
     }
 

@@ -20,7 +20,7 @@ const fn layer(name: &'static str, dir: &'static str, imports: &'static [&'stati
 }
 
 /// Lowest first: nothing imports what comes after it, not even for its tests.
-const LAYERS: [Layer; 34] = [
+const LAYERS: [Layer; 35] = [
     layer("allocator", "bin/allocator", &[]),
     layer("call", "core/call", &[]),
     layer("notation", "core/notation", &[]),
