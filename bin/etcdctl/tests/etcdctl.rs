@@ -125,11 +125,9 @@ fn an_unreachable_server() {
 }
 
 #[test]
-fn what_is_not_built_is_refused() {
-    for args in [["check", "datascale"], ["check", "perf"]] {
-        let outcome = run(&args, &[], "");
-        assert!(outcome.err.contains(" is refused: this build of etcdctl "), "{args:?}: {}", outcome.err);
-        assert_eq!((outcome.out.as_str(), outcome.code), ("", Some(4)), "{args:?}");
+fn checks_refuse_an_unknown_load() {
+    for command in ["datascale", "perf"] {
+        check(&["check", command, "--load=huge"], "Error: unknown load option huge", 4);
     }
 }
 

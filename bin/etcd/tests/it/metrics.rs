@@ -9,7 +9,7 @@ use crate::{
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs, thread,
+    thread,
     time::Duration,
 };
 
@@ -134,7 +134,7 @@ fn maintenance(left: &mut Unmoved, a: &Node) {
     });
 }
 
-/// A second member joins by snapshot, falls behind, cannot save the next snapshot at first, and is promoted.
+/// A second member listens on a wrong port at first, then joins by snapshot, and is promoted.
 fn learner(left: &mut Unmoved, a: &Node) -> Node {
     let ports = free_ports();
     let add = format!(r#"{{"peerURLs":["{}"],"isLearner":true}}"#, url(ports[1]));
@@ -142,35 +142,35 @@ fn learner(left: &mut Unmoved, a: &Node) -> Node {
     let promote = || a.try_post("cluster/member/promote", &format!(r#"{{"ID":{}}}"#, added["member"]["ID"]));
     assert!(left.by(a, "promote_failures", promote).is_err());
     put(a, 200, 4);
-    let joined = "active_peers peer_sent_bytes peer_received_bytes round_trip send_success send_inflights send_total backend_snapshot";
-    let others = format!(",metrics-a={} --initial-cluster-state=existing", url(a.ports[1]));
-    let mut b = left.by(a, joined, || Node::start("metrics-b", ports, &others));
+    let listen = |port| format!("--listen-peer-urls={}", url(port));
+    let others = format!(",metrics-a={} --initial-cluster-state=existing {}", url(a.ports[1]), listen(0));
+    let contact = "peer_sent_bytes peer_received_bytes snapshot_send_failures send_inflights disconnected";
+    let mut b = left.by(a, contact, || Node::start("metrics-b", ports, &others));
+    b.member.signal("-KILL");
+    b.member.process.wait().expect("it ends");
+    b.call.command.arg(listen(ports[1]));
+    b.member = left.by(a, "send_success send_total backend_snapshot", || b.call.start());
+    left.since_start(a, "active_peers round_trip");
     left.since_start(&b, "is_learner receive_success receive_total snap_db");
     // The series exists from the first snapshot on.
     left.expect(&b, "receive_inflights", |_, series| !series.is_empty());
-    left.by(a, "disconnected", || (b.member.signal("-KILL"), b.member.process.wait())).1.expect("it ends");
-    put(a, 200, 4);
-    let (snap, aside) = (b.call.dir.join("d/member/snap"), b.call.dir.join("aside"));
-    left.by(a, "snapshot_send_failures heartbeat_send", || {
+    left.by(a, "heartbeat_send", || {
         a.member.signal("-STOP");
-        b.member = b.call.start();
-        b.await_log("starting etcd server", 2);
-        fs::rename(&snap, &aside).expect("it exists");
         thread::sleep(Duration::from_millis(300));
         a.member.signal("-CONT");
     });
-    fs::rename(&aside, &snap).expect("it exists");
-    left.since_start(&b, "snapshot_receive_failures");
     left.by(a, "promote_successes", || eventually(promote));
     let hex = |id: &serde_json::Value| {
         format!("{:x}", id.as_str().and_then(|id| id.parse::<u64>().ok()).expect("an ID"))
     };
-    let head = format!(
-        "POST /raft\r\nX-Etcd-Cluster-ID: {}\r\nX-Server-From: {}\r\nX-Server-Version: 3.7.0\r\n",
+    let headers = format!(
+        "X-Etcd-Cluster-ID: {}\r\nX-Server-From: {}\r\nX-Server-Version: 3.7.0\r\n",
         hex(&added["header"]["cluster_id"]),
         hex(&added["member"]["ID"])
     );
-    left.by(a, "peer_received_failures", || response(send(a.ports[1], &head, "no message")));
+    let post = |path: &str| response(send(a.ports[1], &format!("POST {path}\r\n{headers}"), "no message"));
+    left.by(a, "peer_received_failures", || post("/raft"));
+    left.by(a, "snapshot_receive_failures", || post("/raft/snapshot"));
     b
 }
 

@@ -110,7 +110,7 @@ mod tests {
         entries.filter(|e| e.r#type() == raftpb::EntryType::EntryConfChange).filter_map(change).collect()
     }
 
-    /// Three founders, a member added and one removed, a write, and behind the commit index a learner.
+    /// Three founders, a member added and one removed, a write, and behind the commit index a learner and a write.
     #[test]
     fn the_others_are_removed_where_the_uncommitted_began() {
         use raftpb::ConfChangeType::ConfChangeRemoveNode as Remove;
@@ -138,7 +138,12 @@ mod tests {
         ));
         first.wal.append_state(&raftpb::HardState::new(2, own, 6));
         first.wal.append_entry(&change_entry(2, 7, &learner));
-        first.wal.append_entry(&change_entry(2, 8, &remove_change(own)));
+        first.wal.append_entry(&raftpb::Entry::new(
+            raftpb::EntryType::EntryNormal,
+            2,
+            8,
+            bytes::Bytes::new(),
+        ));
         first.wal.sync().unwrap();
         drop(first);
 

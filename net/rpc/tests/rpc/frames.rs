@@ -320,7 +320,7 @@ fn stream_errors() {
         ),
         ("priority of odd length", frame(PRIORITY_FRAME, 0, 1, &[0; 4]), "RST_STREAM 1 FRAME_SIZE"),
         (
-            "the peer's reset, and frames that crossed ours",
+            "frames after the peer's own reset (RFC 9113, section 6.1)",
             [
                 request(1, NEVER),
                 frame(RST_STREAM, 0, 1, &8u32.to_be_bytes()),
@@ -329,7 +329,7 @@ fn stream_errors() {
                 frame(RST_STREAM, 0, 1, &8u32.to_be_bytes()),
             ]
             .concat(),
-            "",
+            "RST_STREAM 1 STREAM_CLOSED",
         ),
         (
             "trailers for a stream that we reset",
