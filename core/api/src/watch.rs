@@ -295,6 +295,7 @@ impl Api {
     /// Sends what the hub has queued.
     pub(super) fn deliver(&mut self, cx: &mut Context<'_>) {
         let fragment_bytes = cx.member.settings().request_bytes_max + FRAGMENT_OVERHEAD_BYTES;
+        cx.member.hub_mut().set_paused(self.budget.is_overdrawn());
         for delivery in cx.member.hub_mut().take() {
             self.watches.send_one(delivery, fragment_bytes, &mut self.pace, cx);
         }

@@ -9,6 +9,9 @@ use std::sync::{
     atomic::{AtomicUsize, Ordering::Relaxed},
 };
 
+/// Even a small account may be exceeded by this much: two turns of watch events.
+const OVERDRAFT_BYTES_MIN: usize = 32 << 20;
+
 #[derive(Debug)]
 struct Account {
     limit: usize,
@@ -40,6 +43,21 @@ impl Budget {
     /// Less than half is left: large answers wait, and those who do not take theirs make room.
     pub fn is_short(&self) -> bool {
         self.left() < self.limit() / 2
+    }
+
+    /// Short answers and events are charged whether they fit or not; this is how far beyond the limit they may go.
+    fn overdraft(&self) -> usize {
+        self.limit().max(OVERDRAFT_BYTES_MIN)
+    }
+
+    /// The overdraft is used up: watch events wait, and clients that do not read get little time.
+    pub fn is_overdrawn(&self) -> bool {
+        self.used().saturating_sub(self.limit()) > self.overdraft()
+    }
+
+    /// What is held beyond twice the overdraft, and must be freed at once.
+    pub fn excess(&self) -> usize {
+        self.used().saturating_sub(self.limit()).saturating_sub(self.overdraft().saturating_mul(2))
     }
 
     /// Counts memory that is held already, whether it fits or not.

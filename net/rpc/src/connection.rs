@@ -24,6 +24,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 const LINGER: Duration = Duration::from_secs(1);
 /// How long they may take to leave.
 const LAST_WORDS: Duration = Duration::from_secs(5);
+/// How long a client may leave its output unread while the budget is overdrawn.
+const OVERDRAWN_STALL_TIMEOUT: Duration = Duration::from_secs(1);
 /// Bytes of pipelined HTTP/1.1 requests taken from the socket while one is being answered.
 const PIPELINE_BYTES_MAX: usize = 64 << 10;
 /// What a connection holds is accounted for in whole steps of this many bytes.
@@ -308,12 +310,27 @@ impl Connection {
         }
     }
 
+    fn unsent_bytes(&self) -> usize {
+        self.out.len() + if let Protocol::Grpc(session) = &self.protocol { session.queued() } else { 0 }
+    }
+
+    /// Since when the peer has not read, and how much output its full socket or window holds up, if that is worth freeing.
+    pub(crate) fn held_up(&self) -> Option<(Instant, usize)> {
+        let (bytes, waits_for_peer) = (self.unsent_bytes(), self.flags.blocked || self.out.is_empty());
+        (waits_for_peer && bytes >= ACCOUNTED_BYTES).then(|| (self.uptake.since(), bytes))
+    }
+
+    pub(crate) fn log_eviction(&self) {
+        let bytes = self.unsent_bytes();
+        log::warn!(peer:? = self.peer, bytes; "memory for clients is short; closed one that does not read");
+    }
+
     /// The periodic look at the clock.
     pub(crate) fn tick(&mut self, limits: &Limits, now: Instant) -> Fate {
-        let queued = if let Protocol::Grpc(session) = &self.protocol { session.queued() } else { 0 };
-        let bytes = self.out.len() + queued;
-        if self.uptake.is_stalled(bytes > 0, limits.stall_timeout, now) && limits.budget.is_short() {
-            log::warn!(peer:? = self.peer, bytes; "memory for clients is short; closed one that does not read");
+        let urgent = limits.budget.is_overdrawn() && self.held_up().is_some();
+        let timeout = if urgent { OVERDRAWN_STALL_TIMEOUT } else { limits.stall_timeout };
+        if self.uptake.is_stalled(self.unsent_bytes() > 0, timeout, now) && limits.budget.is_short() {
+            self.log_eviction();
             return Fate::Ends;
         }
         let age = now.saturating_duration_since(self.since);

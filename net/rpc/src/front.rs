@@ -117,6 +117,7 @@ impl Front {
         }
         let now = Instant::now();
         self.take_readiness(&mut other);
+        self.evict();
         self.read_bytes = 0;
         for _ in 0..self.ready.len() {
             if !reads || self.events.len() >= EVENTS_PER_TURN || self.read_bytes >= BYTES_PER_TURN {
@@ -281,6 +282,26 @@ impl Front {
         if self.spare.len() < SPARE_BUFFERS && (1..=SPARE_BUFFER_BYTES_MAX).contains(&buffer.capacity()) {
             buffer.clear();
             self.spare.push(buffer);
+        }
+    }
+
+    /// Frees the budget's excess by closing the connections that have not read for longest.
+    fn evict(&mut self) {
+        if self.service.limits.budget.excess() == 0 {
+            return;
+        }
+        let held_up =
+            self.connections.iter().filter_map(|(slot, connection)| Some((connection.held_up()?, slot)));
+        let mut held_up: Vec<_> = held_up.collect();
+        held_up.sort_unstable();
+        // One answer may be of any size.
+        let largest = held_up.iter().map(|((_, bytes), _)| *bytes).max().unwrap_or(0);
+        for (_, slot) in held_up {
+            if self.service.limits.budget.excess() <= largest {
+                break;
+            }
+            self.connections[slot].log_eviction();
+            self.close_slot(slot);
         }
     }
 

@@ -21,6 +21,10 @@ impl Uptake {
         self.taken += bytes as u64;
     }
 
+    pub(crate) fn since(&self) -> Instant {
+        self.since
+    }
+
     /// Call periodically: true if something is held (`waits`) and has been for `timeout` without being taken.
     pub(crate) fn is_stalled(&mut self, waits: bool, timeout: Duration, now: Instant) -> bool {
         if !waits || self.taken >= BYTES_MIN {

@@ -225,6 +225,7 @@ pub struct Hub {
     /// Bytes of events in it.
     queued: usize,
     matched: Vec<(usize, usize)>,
+    paused: bool,
 }
 
 impl Hub {
@@ -237,6 +238,11 @@ impl Hub {
         for key in closed.watchers.into_values() {
             self.drop_watcher(key, closed.blocked);
         }
+    }
+
+    /// While the hub is paused it queues no new events; its watchers read them from history afterwards.
+    pub fn set_paused(&mut self, paused: bool) {
+        self.paused = paused;
     }
 
     /// Marks a stream that cannot take more for now (or again can). A blocked stream's watchers fall behind.
@@ -403,7 +409,11 @@ impl Hub {
         let key = group[0].0;
         let Some(watcher) = self.watchers.get_mut(&key) else { return Ok(()) };
         let Some(stream) = self.streams.get_mut(&watcher.stream) else { return Ok(()) };
-        if stream.blocked || stream.has_enough(self.taken) || self.queued >= ALL_QUEUED_BYTES_MAX {
+        if self.paused
+            || stream.blocked
+            || stream.has_enough(self.taken)
+            || self.queued >= ALL_QUEUED_BYTES_MAX
+        {
             watcher.state = WatcherState::Behind;
             watcher.next = watcher.next.max(revision);
             self.behind.add(watcher.next, key, stream.blocked);
@@ -450,6 +460,9 @@ impl Hub {
 
     /// Begins a pass over history for those behind, cancelling first whose history is gone. `None`: nothing to do.
     pub fn catch_up(&mut self, revision: i64, compact_revision: i64) -> Option<CatchUp> {
+        if self.paused {
+            return None;
+        }
         let mut chosen = Vec::new();
         let mut from = i64::MAX;
         let mut promoted = Vec::new();

@@ -147,6 +147,24 @@ fn who_leaves_his_answers_standing_makes_room_when_memory_is_short() {
     while !healthy.frame().expect("who reads stays").contains(" end grpc-status=0") {}
 }
 
+#[test]
+fn an_overdrawn_budget_does_not_wait_for_the_stall_timeout() {
+    for charged in [50 << 20, 100 << 20] {
+        let budget = Budget::new(4 << 20);
+        let echo =
+            Echo::with(Limits { budget: budget.clone(), stall_timeout: Duration::MAX, ..limits() }, |_| {});
+        let call = |id| [request(id, UNARY), frame(DATA, END_STREAM, id, &message(&[0; 16_000]))].concat();
+        let mut deaf = Wire::greet(echo.address, &[(4, 0)]);
+        let mut healthy = Wire::greet(echo.address, &[]);
+        (0..10).for_each(|n| deaf.write(&call(2 * n + 1)));
+        echo.wait("the answers held", |_| budget.used() > 0);
+        let _others = budget.charge(charged);
+        echo.wait("the room back", |_| budget.used() == charged);
+        healthy.write(&call(1));
+        while !healthy.frame().expect("who reads stays").contains(" end grpc-status=0") {}
+    }
+}
+
 /// A path that the table holds and every answer names: 40 bytes that ask for 3,000.
 #[test]
 fn refused_calls_are_answered_as_their_answers_are_read() {
