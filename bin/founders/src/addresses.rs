@@ -2,6 +2,7 @@
 
 use notation::{GoDuration, Url, quote, quote_list};
 use std::{
+    cell::Cell,
     net::{IpAddr, SocketAddr, ToSocketAddrs},
     thread,
     time::{Duration, Instant},
@@ -25,13 +26,19 @@ pub fn same_addresses(
         return Ok(());
     }
     // A name with addresses of both families may stand for either.
+    let has_choice = Cell::new(false);
     let of_family = |ipv6: bool| {
         same_when_resolved(ours, theirs, |url| {
-            let preferred = resolve(url)?.into_iter().min_by_key(|address| address.is_ipv6() != ipv6);
+            let addresses = resolve(url)?;
+            has_choice.set(has_choice.get() || addresses.len() > 1);
+            let preferred = addresses.into_iter().min_by_key(|address| address.is_ipv6() != ipv6);
             preferred.ok_or_else(|| "no such host".to_owned())
         })
     };
-    of_family(false).or_else(|error| of_family(true).map_err(|_| error))
+    match of_family(false) {
+        Err(_) if has_choice.get() && of_family(true).is_ok() => Ok(()),
+        verdict => verdict,
+    }
 }
 
 fn same_when_resolved(
