@@ -220,3 +220,16 @@ fn forgotten_calls_are_not_proposed() {
         settle(&mut stage).committed.iter().map(|e| e.data().to_vec()).filter(|d| !d.is_empty()).collect();
     assert_eq!(data, [b"b".to_vec()]);
 }
+
+#[test]
+fn a_sole_voter_sends_nothing_to_its_learner_until_its_term_is_durable() {
+    let config = NodeConfig { id: 1, election_ticks: 10, pre_vote: true, seed: 5 };
+    let log = NodeLog { conf_state: raftpb::ConfState::simple(vec![1], vec![2]), ..NodeLog::default() };
+    let mut stage = Consensus::new(Node::new(&config, log).unwrap(), RequestIds::new(1, 1));
+    (0..20).for_each(|_| stage.tick());
+    let elected = stage.turn(0);
+    stage.tick();
+    assert!(stage.is_leader() && elected.messages.is_empty() && stage.turn(0).messages.is_empty());
+    elected.persist.iter().for_each(|job| stage.persisted(job.number));
+    assert!(stage.turn(0).messages.iter().any(|message| message.to() == 2));
+}

@@ -103,6 +103,9 @@ pub struct Node {
     held: VecDeque<(u64, Vec<raftpb::Message>)>,
     /// Jobs handed out and not yet confirmed.
     outstanding: VecDeque<u64>,
+    /// The latest term handed to the log, and the number of the job that records it.
+    logged_term: u64,
+    term_job: u64,
     /// Ticks since a job was confirmed, while there are any.
     disk_ticks: usize,
     /// A commit index not worth a job of its own; it rides with the next one.
@@ -142,6 +145,8 @@ impl Node {
             jitter_for: None,
             held: VecDeque::new(),
             outstanding: VecDeque::new(),
+            logged_term: log.hard_state.term(),
+            term_job: 0,
             disk_ticks: 0,
             lazy_state: None,
             released: Vec::new(),
@@ -344,10 +349,18 @@ impl Node {
         Some(output)
     }
 
+    /// `job` is the one being prepared, which records the term if it is new.
+    fn is_term_durable(&mut self, job: u64) -> bool {
+        if self.raw.raft.term != self.logged_term {
+            (self.logged_term, self.term_job) = (self.raw.raft.term, job);
+        }
+        self.outstanding.front().copied().unwrap_or(job) > self.term_job
+    }
+
     fn take_ready(&mut self, output: &mut Output) {
         let mut ready = self.raw.ready();
         let number = ready.number();
-        output.messages.extend(ready.take_messages().into_iter().map(convert::message_out));
+        let as_leader = ready.take_messages().into_iter().map(convert::message_out);
         output.committed = ready.take_committed_entries().into_iter().map(convert::entry_out).collect();
         output.reads = ready
             .take_read_states()
@@ -357,8 +370,14 @@ impl Node {
                 Some(ReadIndex { context, index: state.index })
             })
             .collect();
-        let (promises, others): (Vec<_>, Vec<_>) =
+        let (mut promises, others): (Vec<_>, Vec<_>) =
             ready.take_persisted_messages().into_iter().map(convert::message_out).partition(is_promise);
+        // A sole voter leads before its term is durable. After a crash it would use that term again for other entries, and
+        // a learner that had received the first ones would keep them.
+        match self.is_term_durable(number) {
+            true => output.messages.extend(as_leader),
+            false => promises.extend(as_leader),
+        }
         output.messages.extend(others);
         let hard_state = ready.hs().map(convert::hard_state_out);
         let sync = ready.must_sync();
