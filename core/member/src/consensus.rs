@@ -186,13 +186,18 @@ impl Consensus {
                 }
                 Ok(())
             }
-            raftpb::MessageType::MsgApp
-                if !message.entries.is_empty() && self.node.unapplied_bytes() >= self.bytes_max =>
-            {
+            raftpb::MessageType::MsgApp if !message.entries.is_empty() && self.must_apply_before(message) => {
                 self.node.step(&raftpb::Message { entries: Vec::new(), ..message.clone() })
             }
             _ => self.node.step(message),
         }
+    }
+
+    /// Too much is unapplied, and that can change without `append`'s entries. Uncommitted entries of earlier terms are committed,
+    /// or overwritten, only by entries of the present one, so to refuse those would stop the member for good.
+    fn must_apply_before(&self, append: &raftpb::Message) -> bool {
+        let can_apply = append.commit().min(append.index()) > self.node.applied_index();
+        self.node.unapplied_bytes() >= self.bytes_max && (can_apply || append.log_term() == append.term())
     }
 
     /// Queues a proposal; false when the queue is full.

@@ -44,11 +44,19 @@ pub struct Network {
     slow: BTreeMap<Link, Slow>,
     /// When the last message in order arrives.
     last: BTreeMap<Link, Micros>,
+    /// When the last message that a slow link has delayed arrives.
+    pub delayed_until: Micros,
 }
 
 impl Network {
     pub fn new(weather: Weather) -> Network {
-        Network { weather, cut: BTreeSet::new(), slow: BTreeMap::new(), last: BTreeMap::new() }
+        Network {
+            weather,
+            cut: BTreeSet::new(),
+            slow: BTreeMap::new(),
+            last: BTreeMap::new(),
+            delayed_until: 0,
+        }
     }
 
     pub fn set_weather(&mut self, weather: Weather) {
@@ -88,6 +96,9 @@ impl Network {
             let last = self.last.entry(link).or_default();
             *last = arrivals[0].max(*last + 1);
             arrivals[0] = *last;
+        }
+        if slow > 0 {
+            self.delayed_until = self.delayed_until.max(arrivals[0]);
         }
         if repeatable && draw.permille(self.weather.repeated_permille) {
             arrivals.push(arrivals[0] + draw.between(1, 500 * MS));

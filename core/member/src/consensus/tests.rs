@@ -128,6 +128,17 @@ fn a_follower_takes_no_more_than_it_can_apply() {
     };
     assert_eq!([take(1, 0), take(2, 0), take(3, 0)], [1, 2, 2]);
     assert_eq!(take(3, 2), 3, "what it had is applied");
+    assert_eq!([take(4, 2), take(5, 2)], [4, 4]);
+
+    let first_of_new_term = raftpb::Message {
+        term: Some(2),
+        index: Some(4),
+        log_term: Some(1),
+        entries: vec![raftpb::Entry::new(raftpb::EntryType::EntryNormal, 2, 5, Bytes::new())],
+        ..from_leader(raftpb::MessageType::MsgApp, 2)
+    };
+    stage.step(&first_of_new_term).unwrap();
+    assert_eq!(stage.node().last_index(), 5, "nothing is committed without this entry");
 }
 
 /// What another member has sent on waits like this one's own.

@@ -282,6 +282,10 @@ impl Node {
         self.raw.advance_apply_to(index);
     }
 
+    pub fn applied_index(&self) -> u64 {
+        self.raw.raft.raft_log.applied
+    }
+
     /// The job with this number, and all before it, are durable.
     pub fn persisted(&mut self, number: u64) {
         while self.outstanding.front().is_some_and(|n| *n <= number) {

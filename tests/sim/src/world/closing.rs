@@ -57,6 +57,9 @@ impl World {
         if self.machines.iter().any(|machine| machine.paused_until + SECOND > self.now) {
             return Err("a process stands still, or has just gone on".into());
         }
+        if self.network.delayed_until + SECOND > self.now {
+            return Err("a delayed message, perhaps a write, is on its way".into());
+        }
         let leader = self.leader().ok_or("there is no leader")?;
         let Some(process) = &self.machines[leader].process else { return Err("no process".into()) };
         let last = process.member.consensus().node().last_index();
