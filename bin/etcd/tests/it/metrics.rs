@@ -7,6 +7,7 @@ use crate::{
     node::{Node, eventually, response, send},
     url,
 };
+use proto::{Message as _, raftpb};
 use std::{
     collections::{BTreeMap, BTreeSet},
     thread,
@@ -134,7 +135,7 @@ fn maintenance(left: &mut Unmoved, a: &Node) {
     });
 }
 
-/// A second member listens on a wrong port at first, then joins by snapshot, and is promoted.
+/// A second member joins by snapshot, and is promoted.
 fn learner(left: &mut Unmoved, a: &Node) -> Node {
     let ports = free_ports();
     let add = format!(r#"{{"peerURLs":["{}"],"isLearner":true}}"#, url(ports[1]));
@@ -142,15 +143,10 @@ fn learner(left: &mut Unmoved, a: &Node) -> Node {
     let promote = || a.try_post("cluster/member/promote", &format!(r#"{{"ID":{}}}"#, added["member"]["ID"]));
     assert!(left.by(a, "promote_failures", promote).is_err());
     put(a, 200, 4);
-    let listen = |port| format!("--listen-peer-urls={}", url(port));
-    let others = format!(",metrics-a={} --initial-cluster-state=existing {}", url(a.ports[1]), listen(0));
-    let contact = "peer_sent_bytes peer_received_bytes snapshot_send_failures send_inflights disconnected";
-    let mut b = left.by(a, contact, || Node::start("metrics-b", ports, &others));
-    b.member.signal("-KILL");
-    b.member.process.wait().expect("it ends");
-    b.call.command.arg(listen(ports[1]));
-    b.member = left.by(a, "send_success send_total backend_snapshot", || b.call.start());
-    left.since_start(a, "active_peers round_trip");
+    transport_failures(left, a, &added);
+    let others = format!(",metrics-a={} --initial-cluster-state=existing", url(a.ports[1]));
+    let joined = "active_peers peer_sent_bytes peer_received_bytes round_trip send_success send_total backend_snapshot";
+    let b = left.by(a, joined, || Node::start("metrics-b", ports, &others));
     left.since_start(&b, "is_learner receive_success receive_total snap_db");
     // The series exists from the first snapshot on.
     left.expect(&b, "receive_inflights", |_, series| !series.is_empty());
@@ -160,18 +156,31 @@ fn learner(left: &mut Unmoved, a: &Node) -> Node {
         a.member.signal("-CONT");
     });
     left.by(a, "promote_successes", || eventually(promote));
-    let hex = |id: &serde_json::Value| {
-        format!("{:x}", id.as_str().and_then(|id| id.parse::<u64>().ok()).expect("an ID"))
-    };
-    let headers = format!(
-        "X-Etcd-Cluster-ID: {}\r\nX-Server-From: {}\r\nX-Server-Version: 3.7.0\r\n",
-        hex(&added["header"]["cluster_id"]),
-        hex(&added["member"]["ID"])
-    );
-    let post = |path: &str| response(send(a.ports[1], &format!("POST {path}\r\n{headers}"), "no message"));
-    left.by(a, "peer_received_failures", || post("/raft"));
-    left.by(a, "snapshot_receive_failures", || post("/raft/snapshot"));
     b
+}
+
+/// Posts in the name of the member that was `added` and does not listen yet.
+fn transport_failures(left: &mut Unmoved, a: &Node, added: &serde_json::Value) {
+    let number = |path: &str| -> Option<u64> { added.pointer(path)?.as_str()?.parse().ok() };
+    let [cluster, to, term, from] =
+        ["/header/cluster_id", "/header/member_id", "/header/raft_term", "/member/ID"]
+            .map(|path| number(path).expect(path));
+    let headers =
+        format!("X-Etcd-Cluster-ID: {cluster:x}\r\nX-Server-From: {from:x}\r\nX-Server-Version: 3.7.0\r\n");
+    let post =
+        |path: &str, body: &[u8]| response(send(a.ports[1], &format!("POST {path}\r\n{headers}"), body));
+    left.by(a, "peer_received_failures", || post("/raft", b"no message"));
+    left.by(a, "snapshot_receive_failures", || post("/raft/snapshot", b"no message"));
+    // A sign of life makes the leader send a snapshot.
+    let kind = Some(raftpb::MessageType::MsgHeartbeatResp as i32);
+    let alive = raftpb::Message {
+        r#type: kind,
+        to: Some(to),
+        from: Some(from),
+        term: Some(term),
+        ..Default::default()
+    };
+    left.by(a, "snapshot_send_failures send_inflights", || post("/raft", &alive.encode_to_vec()));
 }
 
 /// The other voter falls silent under a write and two reads: the first is cut off, the second finds no leader.
@@ -183,4 +192,6 @@ fn silence(left: &mut Unmoved, a: &Node, b: &Node) {
         (ask("put"), ask("range"))
     });
     left.by(a, "slow_read_indexes", || ask("range"));
+    b.member.signal("-KILL");
+    left.since_start(a, "disconnected");
 }

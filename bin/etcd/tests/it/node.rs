@@ -26,11 +26,12 @@ pub fn eventually<T>(mut attempt: impl FnMut() -> Result<T, String>) -> T {
 }
 
 /// Sends a request whose response ends with the connection. `head` is method and path, perhaps followed by header lines.
-pub fn send(port: u16, head: &str, body: &str) -> TcpStream {
+pub fn send(port: u16, head: &str, body: &(impl AsRef<[u8]> + ?Sized)) -> TcpStream {
+    let body = body.as_ref();
     let mut socket = TcpStream::connect(("127.0.0.1", port)).expect("it listens");
     let (line, headers) = head.split_once("\r\n").unwrap_or((head, ""));
-    let request = format!("{line} HTTP/1.0\r\n{headers}Content-Length: {}\r\n\r\n{body}", body.len());
-    socket.write_all(request.as_bytes()).expect("it reads");
+    let request = format!("{line} HTTP/1.0\r\n{headers}Content-Length: {}\r\n\r\n", body.len());
+    socket.write_all(&[request.as_bytes(), body].concat()).expect("it reads");
     socket
 }
 
