@@ -2,7 +2,10 @@
 //!
 //! The checks and their texts are etcd's, in its order: versions first, then the cluster's ID.
 
-use crate::Config;
+use crate::{
+    Config,
+    throttle::{Throttle, throttled},
+};
 use link::http1::find;
 use std::fmt;
 
@@ -56,7 +59,7 @@ impl fmt::Display for Foreign {
     }
 }
 
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(crate) struct Identity {
     pub(crate) member_id: u64,
     /// [`hex`]: string equality is what etcd tests.
@@ -65,6 +68,7 @@ pub(crate) struct Identity {
     own: MajorMinor,
     /// Header lines of every request that raft makes.
     pub(crate) headers: String,
+    pub(crate) throttle: Throttle,
 }
 
 impl Identity {
@@ -80,35 +84,51 @@ impl Identity {
              X-Etcd-Cluster-ID: {cluster_id}\r\nX-PeerURLs: {urls}\r\n",
             config.member_id
         );
-        Identity { member_id: config.member_id, cluster_id, version, own, headers }
+        Identity {
+            member_id: config.member_id,
+            cluster_id,
+            version,
+            own,
+            headers,
+            throttle: Throttle::default(),
+        }
     }
 
     /// Tests a request's headers, and logs what does not fit.
     pub(crate) fn check(&self, headers: &[(String, String)]) -> Result<(), Foreign> {
         let header = |name| find(headers, name);
         let name = header("X-Server-From").unwrap_or_default();
+        let sender = parse_id(name).unwrap_or_default();
         let version = header("X-Server-Version").unwrap_or(VERSION_WITHOUT_HEADER);
         let minimum = header("X-Min-Cluster-Version").unwrap_or(VERSION_WITHOUT_HEADER);
         if let Err(error) = self.check_versions(name, version, minimum) {
-            log::warn!(
-                "local-member-id":% = hex(self.member_id), "local-member-cluster-id" = self.cluster_id,
-                "local-member-server-version" = self.version,
-                "local-member-server-minimum-cluster-version" = CLUSTER_VERSION_MIN,
-                "remote-peer-server-name" = name, "remote-peer-server-version" = version,
-                "remote-peer-server-minimum-cluster-version" = minimum, error:% = error;
-                "failed version compatibility check"
+            throttled!(
+                self.throttle,
+                sender,
+                warn!(
+                    "local-member-id":% = hex(self.member_id), "local-member-cluster-id" = self.cluster_id,
+                    "local-member-server-version" = self.version,
+                    "local-member-server-minimum-cluster-version" = CLUSTER_VERSION_MIN,
+                    "remote-peer-server-name" = name, "remote-peer-server-version" = version,
+                    "remote-peer-server-minimum-cluster-version" = minimum, error:% = error;
+                    "failed version compatibility check"
+                )
             );
             return Err(Foreign::Version);
         }
         let cluster_id = header("X-Etcd-Cluster-ID").unwrap_or_default();
         if cluster_id != self.cluster_id {
-            log::warn!(
-                "local-member-id":% = hex(self.member_id), "local-member-cluster-id" = self.cluster_id,
-                "local-member-server-version" = self.version,
-                "local-member-server-minimum-cluster-version" = CLUSTER_VERSION_MIN,
-                "remote-peer-server-name" = name, "remote-peer-server-version" = version,
-                "remote-peer-server-minimum-cluster-version" = minimum, "remote-peer-cluster-id" = cluster_id;
-                "request cluster ID mismatch"
+            throttled!(
+                self.throttle,
+                sender,
+                warn!(
+                    "local-member-id":% = hex(self.member_id), "local-member-cluster-id" = self.cluster_id,
+                    "local-member-server-version" = self.version,
+                    "local-member-server-minimum-cluster-version" = CLUSTER_VERSION_MIN,
+                    "remote-peer-server-name" = name, "remote-peer-server-version" = version,
+                    "remote-peer-server-minimum-cluster-version" = minimum, "remote-peer-cluster-id" = cluster_id;
+                    "request cluster ID mismatch"
+                )
             );
             return Err(Foreign::ClusterId);
         }

@@ -19,6 +19,7 @@ mod identity;
 mod mailbox;
 mod node;
 mod snapshot;
+mod throttle;
 mod totals;
 mod transport;
 mod verdict;

@@ -4,6 +4,7 @@ use crate::{
     Answer,
     endpoint::Endpoint,
     identity::{Foreign, Identity, hex},
+    throttle::throttled,
 };
 use link::http1::reason;
 use std::fmt;
@@ -59,15 +60,23 @@ impl Verdict {
 fn precondition(text: &str, answer: &Answer, to: u64, identity: &Identity) -> Verdict {
     let line = text.strip_suffix('\n').unwrap_or(text);
     if line == Foreign::Version.to_string() {
-        log::error!("remote-peer-id":% = hex(to); "request sent was ignored by peer");
+        throttled!(
+            identity.throttle,
+            to,
+            error!("remote-peer-id":% = hex(to); "request sent was ignored by peer")
+        );
         return Verdict::Foreign(Foreign::Version);
     }
     if line == Foreign::ClusterId.to_string() {
-        log::error!(
-            "remote-peer-id":% = hex(to),
-            "remote-peer-cluster-id" = answer.header("X-Etcd-Cluster-ID").unwrap_or_default(),
-            "local-member-cluster-id" = identity.cluster_id;
-            "request sent was ignored due to cluster ID mismatch"
+        throttled!(
+            identity.throttle,
+            to,
+            error!(
+                "remote-peer-id":% = hex(to),
+                "remote-peer-cluster-id" = answer.header("X-Etcd-Cluster-ID").unwrap_or_default(),
+                "local-member-cluster-id" = identity.cluster_id;
+                "request sent was ignored due to cluster ID mismatch"
+            )
         );
         return Verdict::Foreign(Foreign::ClusterId);
     }

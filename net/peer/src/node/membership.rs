@@ -4,7 +4,7 @@ use super::{
     Node, Role,
     peer::{Peer, Pipeline},
 };
-use crate::{Event, batch::Batch, endpoint::Picker, identity::hex};
+use crate::{Event, batch::Batch, endpoint::Picker, identity::hex, throttle::throttled};
 use proto::raftpb::{Message, MessageType};
 use std::{sync::atomic::Ordering, time::Duration};
 
@@ -62,6 +62,7 @@ impl Node {
         let Some(peer) = self.peers.get_mut(&id).filter(|peer| peer.streams.is_some()) else { return };
         let Some(picker) = parse_urls(id, urls) else { return };
         peer.urls = picker;
+        peer.mismatch = None;
         peer.forget_health(self.now);
         log::info!(
             "local-member-id":% = hex(self.identity.member_id), "updated-remote-peer-id":% = hex(id),
@@ -164,16 +165,24 @@ impl Node {
     pub(super) fn examine_ends(&mut self, message: &Message) -> Result<(), Rejected> {
         let local = self.identity.member_id;
         if self.removed.contains(&message.from()) {
-            log::warn!(
-                "local-member-id":% = hex(local), "removed-member-id":% = hex(message.from());
-                "rejected Raft message from removed member"
+            throttled!(
+                self.identity.throttle,
+                message.from(),
+                warn!(
+                    "local-member-id":% = hex(local), "removed-member-id":% = hex(message.from());
+                    "rejected Raft message from removed member"
+                )
             );
             return Err(Rejected::Removed);
         }
         if message.to() != local {
-            log::warn!(
-                "local-member-id":% = hex(local), "mismatch-member-id":% = hex(message.to());
-                "rejected Raft message to mismatch member"
+            throttled!(
+                self.identity.throttle,
+                message.from(),
+                warn!(
+                    "local-member-id":% = hex(local), "mismatch-member-id":% = hex(message.to());
+                    "rejected Raft message to mismatch member"
+                )
             );
             return Err(Rejected::Mismatch);
         }
@@ -182,9 +191,13 @@ impl Node {
         if self.peers.contains_key(&message.from()) || forwarded && message.from() == local {
             return Ok(());
         }
-        log::warn!(
-            "local-member-id":% = hex(local), "remote-peer-id":% = hex(message.from());
-            "rejected Raft message from unknown member"
+        throttled!(
+            self.identity.throttle,
+            message.from(),
+            warn!(
+                "local-member-id":% = hex(local), "remote-peer-id":% = hex(message.from());
+                "rejected Raft message from unknown member"
+            )
         );
         self.enquire();
         Err(Rejected::Unknown)
@@ -198,6 +211,7 @@ impl Node {
 
     pub(super) fn activate(&mut self, id: u64) {
         let Some(peer) = self.peers.get_mut(&id) else { return };
+        peer.mismatch = None;
         if !std::mem::replace(&mut peer.active, true) {
             log::info!("peer-id":% = hex(id); "peer became active");
             self.counts.peer(id, |totals| totals.active = Some(true));

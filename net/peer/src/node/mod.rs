@@ -9,6 +9,7 @@ mod dial;
 mod enquiry;
 mod exchange;
 mod membership;
+mod mismatch;
 mod peer;
 mod pipeline;
 mod places;

@@ -2,7 +2,7 @@
 //!
 //! A remote (a member that the local state does not list) has a pipeline alone.
 
-use super::probe::Prober;
+use super::{mismatch::Mismatch, probe::Prober};
 use crate::{
     batch::Untaken,
     endpoint::Picker,
@@ -22,6 +22,7 @@ pub(super) const POSTS_MAX: usize = 4;
 pub(super) struct Peer {
     pub(super) urls: Picker,
     pub(super) active: bool,
+    pub(super) mismatch: Option<Mismatch>,
     pub(super) pipeline: Pipeline,
     /// `None` for a remote.
     pub(super) streams: Option<Streams>,
@@ -76,6 +77,7 @@ impl Peer {
         Peer {
             urls,
             active: false,
+            mismatch: None,
             pipeline: Pipeline::default(),
             streams: None,
             untaken: Arc::new(Untaken::default()),

@@ -4,7 +4,8 @@ use super::{Lost, Node, Role, Target};
 use crate::{
     batch::Batch,
     endpoint::Endpoint,
-    identity::{Foreign, hex},
+    identity::{Foreign, hex, parse_id},
+    throttle::throttled,
     verdict::REMOVED,
     wire::{Decoder, Frame, Kind},
 };
@@ -165,22 +166,31 @@ impl Node {
         }
     }
 
-    fn explain_refusal(&self, id: u64, head: &ResponseHead, text: &[u8]) -> String {
+    fn explain_refusal(&mut self, id: u64, head: &ResponseHead, text: &[u8]) -> String {
         let text = String::from_utf8_lossy(text);
         let line = text.strip_suffix('\n').unwrap_or(&text);
         if line == Foreign::Version.to_string() {
-            log::warn!(
-                "local-member-id":% = hex(self.identity.member_id), "remote-peer-id":% = hex(id), error = line;
-                "request sent was ignored by remote peer due to server version incompatibility"
+            throttled!(
+                self.identity.throttle,
+                id,
+                warn!(
+                    "local-member-id":% = hex(self.identity.member_id), "remote-peer-id":% = hex(id), error = line;
+                    "request sent was ignored by remote peer due to server version incompatibility"
+                )
             );
         } else if line == Foreign::ClusterId.to_string() {
             let theirs = link::http1::find(&head.headers, "X-Etcd-Cluster-ID").unwrap_or_default();
-            log::warn!(
-                "remote-peer-id":% = hex(id), "remote-peer-cluster-id" = theirs,
-                "local-member-id":% = hex(self.identity.member_id),
-                "local-member-cluster-id" = self.identity.cluster_id, error = line;
-                "request sent was ignored by remote peer due to cluster ID mismatch"
+            throttled!(
+                self.identity.throttle,
+                id,
+                warn!(
+                    "remote-peer-id":% = hex(id), "remote-peer-cluster-id" = theirs,
+                    "local-member-id":% = hex(self.identity.member_id),
+                    "local-member-cluster-id" = self.identity.cluster_id, error = line;
+                    "request sent was ignored by remote peer due to cluster ID mismatch"
+                )
             );
+            self.refused_by_other_cluster(id, parse_id(theirs).unwrap_or_default());
         } else {
             return format!("unhandled error {text:?} when precondition failed");
         }

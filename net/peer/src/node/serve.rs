@@ -6,7 +6,8 @@ use super::{ANSWER_TIMEOUT, Lost, Node, Role, Waiting, membership::Rejected, pla
 use crate::{
     BODY_BYTES_MAX, Event,
     batch::Batch,
-    identity::{hex, parse_id},
+    identity::{Foreign, hex, parse_id},
+    throttle::throttled,
     wire::{FRAME_BYTES_MAX, Kind},
 };
 use bytes::{Bytes, BytesMut};
@@ -157,9 +158,13 @@ impl Node {
             self.enquire();
             Rejected::Unknown
         };
-        log::warn!(
-            "local-member-id":% = hex(self.identity.member_id), "remote-peer-id":% = hex(sender),
-            path = head.path; "rejected request of a removed or unknown member"
+        throttled!(
+            self.identity.throttle,
+            sender,
+            warn!(
+                "local-member-id":% = hex(self.identity.member_id), "remote-peer-id":% = hex(sender),
+                path = head.path; "rejected request of a removed or unknown member"
+            )
         );
         Err(with_headers(rejection(rejected), self.cluster_header()))
     }
@@ -167,6 +172,11 @@ impl Node {
     /// The answer to a request of another cluster, or of a release that does not fit.
     fn foreign(&self, head: &RequestHead, headers: Vec<(&'static str, String)>) -> Option<HttpResponse> {
         let foreign = self.identity.check(&head.headers).err()?;
+        if foreign == Foreign::ClusterId
+            && let Some(cluster_id) = head.header(CLUSTER_ID).and_then(parse_id)
+        {
+            self.called_by_other_cluster(cluster_id);
+        }
         Some(with_headers(text_error(412, &foreign.to_string()), [headers, self.cluster_header()].concat()))
     }
 
@@ -219,28 +229,40 @@ impl Node {
             return Err((404, "invalid from"));
         };
         if self.removed.contains(&from) {
-            log::warn!(
-                "local-member-id" = local, "remote-peer-id-stream-handler" = local,
-                "remote-peer-id-from":% = hex(from);
-                "rejected stream from remote peer because it was removed"
+            throttled!(
+                self.identity.throttle,
+                from,
+                warn!(
+                    "local-member-id" = local, "remote-peer-id-stream-handler" = local,
+                    "remote-peer-id-from":% = hex(from);
+                    "rejected stream from remote peer because it was removed"
+                )
             );
             return Err((410, "removed member"));
         }
         if self.peers.get(&from).is_none_or(|peer| peer.streams.is_none()) {
             self.enquire();
-            log::warn!(
-                "local-member-id" = local, "remote-peer-id-stream-handler" = local,
-                "remote-peer-id-from":% = hex(from), "cluster-id" = self.identity.cluster_id;
-                "failed to find remote peer in cluster"
+            throttled!(
+                self.identity.throttle,
+                from,
+                warn!(
+                    "local-member-id" = local, "remote-peer-id-stream-handler" = local,
+                    "remote-peer-id-from":% = hex(from), "cluster-id" = self.identity.cluster_id;
+                    "failed to find remote peer in cluster"
+                )
             );
             return Err((404, "error sender not found"));
         }
         let to = head.header("X-Raft-To").unwrap_or_default();
         if to != local {
-            log::warn!(
-                "local-member-id" = local, "remote-peer-id-stream-handler" = local,
-                "remote-peer-id-header" = to, "remote-peer-id-from":% = hex(from),
-                "cluster-id" = self.identity.cluster_id; "ignored streaming request; ID mismatch"
+            throttled!(
+                self.identity.throttle,
+                from,
+                warn!(
+                    "local-member-id" = local, "remote-peer-id-stream-handler" = local,
+                    "remote-peer-id-header" = to, "remote-peer-id-from":% = hex(from),
+                    "cluster-id" = self.identity.cluster_id; "ignored streaming request; ID mismatch"
+                )
             );
             return Err((412, "to field mismatch"));
         }

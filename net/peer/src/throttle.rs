@@ -1,0 +1,60 @@
+//! Limits how often a refusal is logged: a misconfigured member retries twenty times a second until an operator acts.
+
+use std::{
+    collections::HashMap,
+    sync::{Mutex, PoisonError},
+    time::{Duration, Instant},
+};
+
+/// A lasting refusal is logged again after this time, so that the end of a long log still shows it.
+const INTERVAL: Duration = Duration::from_secs(300);
+/// Members that one message is logged for in an interval. Anybody who reaches the peer port can invent member IDs.
+const MEMBERS_MAX: usize = 32;
+
+/// When each message was last logged for each remote member.
+#[derive(Debug, Default)]
+pub(crate) struct Throttle(Mutex<HashMap<&'static str, Vec<(u64, Instant)>>>);
+
+impl Throttle {
+    /// Returns true if `message` is to be logged for `member` now.
+    pub(crate) fn allows(&self, message: &'static str, member: u64, now: Instant) -> bool {
+        let mut messages = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let recent = messages.entry(message).or_default();
+        recent.retain(|(_, logged_at)| now < *logged_at + INTERVAL);
+        let allowed = recent.len() < MEMBERS_MAX && recent.iter().all(|(id, _)| *id != member);
+        if allowed {
+            recent.push((member, now));
+        }
+        allowed
+    }
+}
+
+/// Logs a line unless it was logged for the same member recently: `throttled!(throttle, member, warn!(fields; "text"))`.
+macro_rules! throttled {
+    ($throttle:expr, $member:expr, $level:ident!($($key:tt $(:$capture:tt)? = $value:expr),+; $message:literal)) => {
+        if $throttle.allows($message, $member, std::time::Instant::now()) {
+            log::$level!($($key $(:$capture)? = $value),+; $message);
+        }
+    };
+}
+pub(crate) use throttled;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_message_is_logged_once_per_member_and_interval() {
+        let (throttle, now) = (Throttle::default(), Instant::now());
+        assert!(throttle.allows("a", 1, now) && throttle.allows("a", 2, now));
+        assert!(!throttle.allows("a", 1, now + INTERVAL / 2));
+        assert!(throttle.allows("a", 1, now + INTERVAL));
+    }
+
+    #[test]
+    fn invented_members_neither_flood_the_log_nor_hide_other_messages() {
+        let (throttle, now) = (Throttle::default(), Instant::now());
+        assert_eq!((0..1000).filter(|id| throttle.allows("a", *id, now)).count(), MEMBERS_MAX);
+        assert!(throttle.allows("b", 1, now));
+    }
+}
