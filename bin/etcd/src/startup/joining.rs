@@ -11,7 +11,7 @@ use peer::{
     bootstrap::{self, Cluster, Versions},
 };
 use state::{Version, version::UNDECIDED};
-use std::{net::SocketAddr, time::Duration};
+use std::{collections::BTreeSet, net::SocketAddr, time::Duration};
 
 /// How long each of the others may take to list the members.
 const MEMBERS_TIMEOUT: Duration = Duration::from_secs(10);
@@ -44,6 +44,7 @@ pub(super) fn join(
         .map_err(|error| format!("cannot fetch cluster info from peer urls: {error}"))?;
     cluster.members.sort_by_key(|member| member.id);
     let known = find_all(&cluster, members, resolver())
+        .inspect_err(|_| advise_on_members(config, &cluster))
         .map_err(|error| format!("error validating peerURLs {}: {error}", show(&cluster)))?;
     let member_id = known.iter().find(|member| member.name == name).map_or(0, |member| member.id);
     if lost::was_at_work(&cluster, member_id) {
@@ -60,6 +61,45 @@ pub(super) fn join(
     let remotes = cluster.members.into_iter().filter(|member| member.id != member_id);
     let remotes = remotes.map(|member| Remote { id: member.id, peer_urls: member.peer_urls });
     Ok((Beginning::Join { member_id, cluster_id: cluster.id }, remotes.collect()))
+}
+
+/// Logs the `--initial-cluster` that matches the running cluster, or the command that adds this member to it.
+fn advise_on_members(config: &Config, cluster: &Cluster) {
+    let (name, advertised) = (&config.member.name, &config.advertise.peer_urls);
+    let resolve = resolver();
+    let Some(own) = cluster.members.iter().find(|m| same(&m.peer_urls, advertised, &resolve).is_ok()) else {
+        let endpoints: Vec<&str> =
+            cluster.members.iter().flat_map(|m| &m.client_urls).map(String::as_str).collect();
+        let urls: Vec<&str> = advertised.iter().map(Url::as_str).collect();
+        log::warn!(
+            members = initial_cluster(cluster, None),
+            run = format!("etcdctl --endpoints={} member add {name} --peer-urls={}", endpoints.join(","), urls.join(",")),
+            see = "docs/errors.md";
+            "the running cluster has no member at --initial-advertise-peer-urls; correct that flag, or add the member first"
+        );
+        return;
+    };
+    log::warn!(
+        action = format!("start with --initial-cluster={}", initial_cluster(cluster, Some((own.id, name)))),
+        see = "docs/errors.md"; "--initial-cluster does not match the running cluster"
+    );
+}
+
+/// Formats the members as `--initial-cluster`; `own` is the local member's ID and name. The flag needs distinct names, so a
+/// member that has none yet, or shares it, is named by its ID.
+fn initial_cluster(cluster: &Cluster, own: Option<(u64, &str)>) -> String {
+    let mut taken = BTreeSet::from(["", own.map_or("", |(_, name)| name)]);
+    let mut pairs = Vec::new();
+    for member in &cluster.members {
+        let name = match own {
+            Some((id, name)) if id == member.id => name.to_owned(),
+            _ if taken.insert(&member.name) => member.name.clone(),
+            _ => notation::hex(member.id),
+        };
+        pairs.extend(member.peer_urls.iter().map(|url| format!("{name}={url}")));
+    }
+    pairs.sort();
+    pairs.join(",")
 }
 
 /// Gives each member of the flags its ID: both lists are as long, and every running member is in the flags by its
@@ -260,6 +300,16 @@ mod tests {
             "PeerURLs: no match found for existing member (1f, [http://127.0.0.1:3]), last resolver error (failed to \
              resolve \"http://127.0.0.1:3\" (no such host))"
         );
+    }
+
+    #[test]
+    fn the_advised_flag_is_accepted_although_names_are_missing_or_shared() {
+        let mut running =
+            cluster(&[(1, &["http://a:1", "http://a:2"]), (2, &["http://b:1"]), (3, &["http://c:1"])]);
+        running.members[1].name.clear();
+        let flag = initial_cluster(&running, Some((3, "m1")));
+        assert_eq!(flag, "1=http://a:1,1=http://a:2,2=http://b:1,m1=http://c:1");
+        assert!(find_all(&running, &InitialMembers::parse(&flag).expect("valid"), nobody).is_ok());
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! The `etcd` program as a process: how it is called and ends, what it writes where, whom it tells of itself.
 
+mod advice;
 mod descriptors;
 mod edges;
 mod endings;

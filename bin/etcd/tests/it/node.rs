@@ -56,9 +56,13 @@ impl Node {
         node
     }
 
+    pub fn log(&self) -> String {
+        fs::read_to_string(self.call.dir.join("log")).unwrap_or_default()
+    }
+
     pub fn await_log(&self, text: &str, times: usize) {
         eventually(|| {
-            let log = fs::read_to_string(self.call.dir.join("log")).unwrap_or_default();
+            let log = self.log();
             (log.matches(text).count() >= times).then_some(()).ok_or(format!("{text:?} in {log}"))
         });
     }
