@@ -19,7 +19,7 @@ use notation::os_error;
 const LOCK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Pages kept in memory of a database that is only read, bytes. Most pages are read once or twice, in order.
-const CACHE_BYTES: usize = 16 << 20;
+pub const CACHE_BYTES: usize = 16 << 20;
 
 /// The database in a data directory.
 pub fn backend(data_dir: &Path) -> PathBuf {

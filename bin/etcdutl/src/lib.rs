@@ -6,6 +6,7 @@
 //!
 //! Adding a flag or command: its row in [`table`], its action in [`run`].
 
+mod checksum;
 mod console;
 mod defrag;
 mod dump_db;

@@ -1,14 +1,20 @@
 //! `snapshot status`: checks a database file, saved or a member's own, and sums it up. The file is only read.
+//!
+//! A copy of `member/snap/db` has no checksum: its pages and rows are checked, but a changed byte within a value goes unnoticed.
 
 use std::collections::HashSet;
+use std::io;
+use std::path::Path;
 
 use backend::{Bucket, HashScope, meta, row_key::RowKey};
-use bolt::ReadTx;
+use bolt::{ReadTx, Store};
 use cobra::exit::{self, Failure, Outcome};
 use cobra::format::Format;
+use disk::{Disk as _, OpenMode, RealDisk};
 use mvcc::KeyValueRef;
 use notation::si_size;
 
+use crate::checksum;
 use crate::files;
 use crate::print::{Item, Value, show};
 use crate::table::Invocation;
@@ -22,14 +28,49 @@ pub fn run(run: &Invocation) -> Outcome {
     files::must_exist(&path)?;
     let format = Format::of(&run.flags)?;
     // However long it takes, as Go's does.
-    let root = files::read(&path, None)?;
-    let problems = root.check().map_err(exit::with(exit::ERROR))?;
+    let opened = files::open(None, || match Store::read(&RealDisk, &path, files::CACHE_BYTES) {
+        Err(locked @ bolt::Error::Locked(_)) => Err(locked),
+        opened => Ok(opened),
+    })?;
+    let root = opened.map_err(unreadable)?;
+    let problems = root.check().map_err(unreadable)?;
+    let wrong_checksum = check_trailer(&path).map_err(exit::with(exit::ERROR))?;
     if !problems.is_empty() {
         let (count, list) = (problems.len(), problems.join("\n"));
-        let text = format!("snapshot file integrity check failed. {count} errors found.\n{list}");
+        let verdict = damaged(wrong_checksum.as_deref().unwrap_or("its pages are inconsistent"));
+        let text = format!("snapshot file integrity check failed. {count} errors found.\n{list}\n{verdict}");
         return Err(Failure::new(exit::ERROR, text));
     }
-    show(format, &summary(&root).map_err(exit::with(exit::ERROR))?)
+    if let Some(reason) = wrong_checksum {
+        return Err(Failure::new(exit::ERROR, damaged(&reason)));
+    }
+    show(format, &summary(&root).map_err(unreadable)?)
+}
+
+/// Returns what is wrong with the checksum, if the file has one or a part of one.
+fn check_trailer(path: &Path) -> io::Result<Option<String>> {
+    let file = RealDisk.open(path, OpenMode::Read)?;
+    let len = file.len()?;
+    Ok(match checksum::trailer_bytes(len) {
+        0 => None,
+        checksum::BYTES => checksum::verify(&*file, len - checksum::BYTES, |_, _| Ok(()))?
+            .map(|_| "checksum does not match".into()),
+        bytes => Some(format!("the file ends with {bytes} bytes where a checksum has {}", checksum::BYTES)),
+    })
+}
+
+fn damaged(reason: &str) -> String {
+    format!("DAMAGED: {reason}. Use another backup, or save a new one; see docs/recovery.md")
+}
+
+/// An I/O error, such as a missing permission, says nothing about the file's content.
+fn unreadable(error: bolt::Error) -> Failure {
+    match error {
+        bolt::Error::Io(error) => Failure::new(exit::ERROR, error),
+        error => {
+            Failure::new(exit::ERROR, format!("{error}\n{}", damaged("this is not a complete etcd database")))
+        }
+    }
 }
 
 fn summary(root: &ReadTx) -> backend::Result<[Item; 5]> {

@@ -100,3 +100,33 @@ fn a_log_is_shown_by_the_names_of_its_fields() {
         raw.starts_with("CRC: 0\nMetadata: NodeID:") && raw.ends_with("EOF: All entries were processed.\n")
     );
 }
+
+#[test]
+fn status_reports_damage() {
+    use sha2::{Digest as _, Sha256};
+    const PAGE: usize = 4096;
+    let dir = scratch("damaged");
+    let status = |bytes: &[u8]| {
+        fs::write(dir.join("db"), bytes).unwrap();
+        run(&dir, "snapshot status db")
+    };
+    let plain = fs::read(DATABASE).unwrap();
+    let saved = [&plain[..], &Sha256::digest(&plain)[..]].concat();
+    assert_eq!(status(&saved), (status(&plain).0, String::new(), 0));
+    let (mut flipped, mut zeroed) = (saved.clone(), plain.clone());
+    // The end of a meta page is unused, so only the checksum covers it.
+    flipped[PAGE - 1] ^= 1;
+    zeroed[2 * PAGE..].fill(0);
+    for (bytes, reason) in [
+        (&flipped[..], "Error: DAMAGED: checksum does not match"),
+        (&saved[..saved.len() - 1], "ends with 31 bytes"),
+        (&saved[..3 * PAGE], "the file has 3 of "),
+        (&zeroed[..], "page "),
+        (&[][..], "Error: invalid database"),
+    ] {
+        let (out, err, code) = status(bytes);
+        assert!(err.contains(reason) && err.contains("DAMAGED: "), "{reason}: {err}");
+        assert_eq!((out.as_str(), code), ("", 1));
+    }
+    assert_eq!(run(&dir, "snapshot status .").1, "Error: open .: is a directory\n");
+}

@@ -263,7 +263,7 @@ fn checked_meta(file: &dyn File) -> Result<(Meta, u64)> {
     let meta = read_meta(file, file_bytes)?;
     let pages = file_bytes / meta.page_size as u64;
     if meta.high_water > pages {
-        return Err(Error::Invalid(format!("the file has {pages} pages of {}", meta.high_water)));
+        return Err(Error::Invalid(format!("the file has {pages} of {} pages", meta.high_water)));
     }
     if meta.txid > TXID_MAX {
         return Err(Error::Invalid(format!("transaction number {}", meta.txid)));

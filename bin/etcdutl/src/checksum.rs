@@ -1,0 +1,58 @@
+//! The checksum of a saved snapshot: the file of `snapshot save` ends with the SHA-256 of all bytes before it.
+
+use std::io;
+
+use disk::File;
+use sha2::{Digest, Sha256};
+
+pub const BYTES: u64 = 32;
+/// A database is a whole number of sectors, so the remainder of a file's length shows whether it has a checksum.
+const SECTOR_BYTES: u64 = 512;
+/// Bytes read at once.
+const CHUNK_BYTES: usize = 1 << 20;
+
+pub struct Mismatch {
+    pub stored: [u8; BYTES as usize],
+    pub computed: [u8; BYTES as usize],
+}
+
+/// The bytes that follow the database in a file of this length: [`BYTES`] or 0, unless the file is damaged.
+pub fn trailer_bytes(file_bytes: u64) -> u64 {
+    file_bytes % SECTOR_BYTES
+}
+
+/// Passes the first `end` bytes to `consume`, in chunks with their offsets.
+pub fn read(
+    file: &dyn File,
+    end: u64,
+    mut consume: impl FnMut(&[u8], u64) -> io::Result<()>,
+) -> io::Result<()> {
+    let mut buffer = vec![0; CHUNK_BYTES];
+    for offset in (0..end).step_by(CHUNK_BYTES) {
+        let chunk = &mut buffer[..(end - offset).min(CHUNK_BYTES as u64) as usize];
+        if file.read_at(chunk, offset)? < chunk.len() {
+            return Err(io::Error::new(
+                io::ErrorKind::UnexpectedEof,
+                "the snapshot shrank while it was read",
+            ));
+        }
+        consume(chunk, offset)?;
+    }
+    Ok(())
+}
+
+/// Like [`read`], and compares the bytes with the checksum at `end`.
+pub fn verify(
+    file: &dyn File,
+    end: u64,
+    mut consume: impl FnMut(&[u8], u64) -> io::Result<()>,
+) -> io::Result<Option<Mismatch>> {
+    let mut hash = Sha256::new();
+    read(file, end, |chunk, offset| {
+        hash.update(chunk);
+        consume(chunk, offset)
+    })?;
+    let (mut stored, computed) = ([0; BYTES as usize], hash.finalize().into());
+    file.read_at(&mut stored, end)?;
+    Ok(Some(Mismatch { stored, computed }).filter(|sums| sums.stored != sums.computed))
+}
