@@ -1,7 +1,8 @@
 //! The operating system's files.
 //!
 //! It never retries a failed sync and never changes a name it is given. Reads and writes that the kernel cuts short or
-//! interrupts are continued, so a caller sees a whole transfer or an error.
+//! interrupts are continued, so a caller sees a whole transfer or an error. Every error keeps its kind and names the
+//! operation and the path, as Go does: `write /var/lib/etcd/member/snap/db: no space left on device`.
 
 use super::*;
 use nix::{
@@ -12,10 +13,12 @@ use nix::{
 };
 use std::{
     fs,
+    os::fd::AsRawFd,
     os::unix::{
         ffi::OsStrExt,
         fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt},
     },
+    path::PathBuf,
     sync::Mutex,
 };
 
@@ -41,22 +44,22 @@ impl Disk for RealDisk {
             OpenMode::Create => options.write(true).create(true).mode(FILE_MODE),
             OpenMode::Truncate => options.write(true).create(true).truncate(true).mode(FILE_MODE),
         };
-        let file = options.open(path)?;
+        let file = options.open(path).map_err(failed("open", path))?;
         // A directory opens for reading without complaint, and only its reads fail.
-        if file.metadata()?.is_dir() {
-            return Err(io::ErrorKind::IsADirectory.into());
+        if file.metadata().map_err(failed("stat", path))?.is_dir() {
+            return Err(failed("open", path)(Errno::EISDIR.into()));
         }
-        Ok(Arc::new(RealFile { file, flock: Mutex::new(None) }))
+        Ok(Arc::new(RealFile { file, opened_as: path.to_owned(), flock: Mutex::new(None) }))
     }
 
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
-        fs::DirBuilder::new().recursive(true).mode(DIR_MODE).create(path)
+        fs::DirBuilder::new().recursive(true).mode(DIR_MODE).create(path).map_err(failed("mkdir", path))
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
-        for entry in fs::read_dir(dir)? {
-            names.push(entry?.file_name());
+        for entry in fs::read_dir(dir).map_err(failed("open", dir))? {
+            names.push(entry.map_err(failed("readdirent", dir))?.file_name());
         }
         names.sort_by(|a, b| a.as_bytes().cmp(b.as_bytes()));
         // A name that is not UTF-8 is none of etcd's: callers only report it.
@@ -64,29 +67,39 @@ impl Disk for RealDisk {
     }
 
     fn exists(&self, path: &Path) -> io::Result<bool> {
-        path.try_exists()
+        path.try_exists().map_err(failed("stat", path))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        fs::rename(from, to)
+        fs::rename(from, to).map_err(failed(&format!("rename {}", from.display()), to))
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
-        fs::remove_file(path)
+        fs::remove_file(path).map_err(failed("remove", path))
     }
 
     fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
-        fs::remove_dir_all(path)
+        fs::remove_dir_all(path).map_err(failed("remove", path))
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        fs::File::open(dir)?.sync_all()
+        fs::File::open(dir).map_err(failed("open", dir))?.sync_all().map_err(failed("sync", dir))
+    }
+}
+
+fn failed(operation: &str, path: &Path) -> impl FnOnce(io::Error) -> io::Error {
+    move |error| {
+        io::Error::new(
+            error.kind(),
+            format!("{operation} {}: {}", path.display(), notation::os_error(&error)),
+        )
     }
 }
 
 #[derive(Debug)]
 struct RealFile {
     file: fs::File,
+    opened_as: PathBuf,
     /// The held `flock`, on a duplicate descriptor of the same open file description; released when dropped.
     flock: Mutex<Option<Flock<fs::File>>>,
 }
@@ -99,45 +112,45 @@ impl File for RealFile {
                 Ok(0) => break,
                 Ok(n) => done += n,
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Err(error) => return Err(error),
+                Err(error) => return Err(self.error("read", error)),
             }
         }
         Ok(done)
     }
 
     fn write_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
-        self.file.write_all_at(buf, offset)
+        self.file.write_all_at(buf, offset).map_err(|error| self.error("write", error))
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.file.sync_data()
+        self.file.sync_data().map_err(|error| self.error("fdatasync", error))
     }
 
     fn len(&self) -> io::Result<u64> {
-        Ok(self.file.metadata()?.len())
+        Ok(self.metadata()?.len())
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.file.set_len(len)
+        self.file.set_len(len).map_err(|error| self.error("truncate", error))
     }
 
     fn allocate(&self, len: u64) -> io::Result<()> {
         if len == 0 {
             return Ok(());
         }
-        let bytes = i64::try_from(len).map_err(|_| io::ErrorKind::FileTooLarge)?;
+        let bytes = i64::try_from(len).map_err(|_| self.error("fallocate", Errno::EFBIG))?;
         // What is reserved is not needed yet; other writers may need the room now. The kernel would even take all there is
         // before it finds that it is not enough.
-        let present = self.file.metadata()?.blocks() * STAT_BLOCK_BYTES;
+        let present = self.metadata()?.blocks() * STAT_BLOCK_BYTES;
         if len.saturating_sub(present) > self.free_bytes()? / 2 {
-            return Err(io::ErrorKind::StorageFull.into());
+            return Err(self.error("fallocate", Errno::ENOSPC));
         }
         loop {
             match fallocate(&self.file, FallocateFlags::empty(), 0, bytes) {
                 Ok(()) => return Ok(()),
                 Err(Errno::EINTR) => {}
                 Err(Errno::EOPNOTSUPP | Errno::ENOSYS) => break,
-                Err(errno) => return Err(errno.into()),
+                Err(errno) => return Err(self.error("fallocate", errno)),
             }
         }
         if self.len()? < len { self.set_len(len) } else { Ok(()) }
@@ -149,7 +162,8 @@ impl File for RealFile {
     }
 
     fn uncache(&self) -> io::Result<()> {
-        posix_fadvise(&self.file, 0, 0, PosixFadviseAdvice::POSIX_FADV_DONTNEED).map_err(Into::into)
+        posix_fadvise(&self.file, 0, 0, PosixFadviseAdvice::POSIX_FADV_DONTNEED)
+            .map_err(|errno| self.error("fadvise", errno))
     }
 
     fn try_lock(&self, kind: LockKind) -> io::Result<bool> {
@@ -162,9 +176,20 @@ impl File for RealFile {
 }
 
 impl RealFile {
+    /// Segments and defragmented databases are renamed while they are open, so the kernel is asked for the current path.
+    #[cold]
+    fn error(&self, operation: &str, cause: impl Into<io::Error>) -> io::Error {
+        let current = fs::read_link(format!("/proc/self/fd/{}", self.file.as_raw_fd()));
+        failed(operation, current.as_ref().unwrap_or(&self.opened_as))(cause.into())
+    }
+
+    fn metadata(&self) -> io::Result<fs::Metadata> {
+        self.file.metadata().map_err(|error| self.error("stat", error))
+    }
+
     /// Bytes the file system has left.
     fn free_bytes(&self) -> io::Result<u64> {
-        let file_system = fstatvfs(&self.file)?;
+        let file_system = fstatvfs(&self.file).map_err(|errno| self.error("statfs", errno))?;
         // One that does not count has no limit.
         let counts = file_system.blocks() > 0;
         Ok(if counts { file_system.blocks_available() * file_system.fragment_size() } else { u64::MAX })
@@ -181,7 +206,7 @@ impl RealFile {
         match fcntl(&self.file, FcntlArg::F_OFD_SETLK(&whole_file)) {
             Ok(_) => Ok(true),
             Err(Errno::EAGAIN | Errno::EACCES) => Ok(false),
-            Err(errno) => Err(errno.into()),
+            Err(errno) => Err(self.error("fcntl", errno)),
         }
     }
 
@@ -190,13 +215,13 @@ impl RealFile {
         if held.is_some() {
             return Ok(true);
         }
-        match Flock::lock(self.file.try_clone()?, how) {
+        match Flock::lock(self.file.try_clone().map_err(|error| self.error("dup", error))?, how) {
             Ok(lock) => {
                 *held = Some(lock);
                 Ok(true)
             }
             Err((_, Errno::EWOULDBLOCK)) => Ok(false),
-            Err((_, errno)) => Err(errno.into()),
+            Err((_, errno)) => Err(self.error("flock", errno)),
         }
     }
 }

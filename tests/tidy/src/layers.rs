@@ -25,7 +25,7 @@ const LAYERS: [Layer; 35] = [
     layer("call", "core/call", &[]),
     layer("notation", "core/notation", &[]),
     layer("proto", "core/proto", &[]),
-    layer("disk", "core/disk", &[]),
+    layer("disk", "core/disk", &["notation"]),
     layer("bolt", "core/bolt", &["disk"]),
     layer("wal", "core/wal", &["disk", "proto"]),
     layer("backend", "core/backend", &["bolt", "disk", "proto"]),

@@ -107,3 +107,19 @@ fn locks_exclude_other_descriptions_until_dropped() {
         assert!(second.try_lock(kind).unwrap());
     }
 }
+
+#[test]
+fn errors_keep_their_kind_and_name_the_current_path() {
+    let scratch = Scratch::new("errors");
+    let [old, new] = ["0.tmp", "0.wal"].map(|name| scratch.0.canonicalize().unwrap().join(name));
+    let missing = RealDisk.open(&old, OpenMode::Read).unwrap_err();
+    assert_eq!(missing.to_string(), format!("open {}: no such file or directory", old.display()));
+    let [writable, read_only] =
+        [OpenMode::Create, OpenMode::Read].map(|mode| RealDisk.open(&old, mode).unwrap());
+    RealDisk.rename(&old, &new).unwrap();
+    let refused = read_only.write_at(b"x", 0).unwrap_err();
+    assert_eq!(refused.to_string(), format!("write {}: bad file descriptor", new.display()));
+    let too_large = writable.allocate(u64::MAX).unwrap_err();
+    assert_eq!(too_large.kind(), io::ErrorKind::FileTooLarge);
+    assert_eq!(too_large.to_string(), format!("fallocate {}: file too large", new.display()));
+}
