@@ -42,6 +42,10 @@ impl Acceptor {
         if other { configs.other.clone() } else { configs.http2.clone() }
     }
 
+    pub fn settings(&self) -> &Settings {
+        &self.settings
+    }
+
     /// Whether certificates must come from where they say: see [`crate::Origin`].
     pub fn checks_origin(&self) -> bool {
         self.settings.check_origin

@@ -5,7 +5,7 @@ use crate::{
     x509::{
         Certificate,
         der::Reader,
-        revocation::{self, Serials},
+        revocation::{self, RevocationList},
         signature::PublicKey,
     },
 };
@@ -85,13 +85,31 @@ pub(crate) fn authorities(path: Option<&Path>) -> Result<Vec<Certificate>, Strin
     })
 }
 
-pub(crate) fn revoked(path: &Path) -> Result<Serials, String> {
-    load(path, |file| {
-        revocation::parse(file).map_err(|cause| match pem_blocks::parse(file).is_empty() {
-            true => cause,
-            false => format!("{cause} (the list is PEM and must be DER)"),
-        })
+/// Loads one list in DER, or merges all lists of a PEM file.
+pub(crate) fn revoked(path: &Path) -> Result<RevocationList, String> {
+    load(path, |file| match revocation::parse(file) {
+        Err(_) if String::from_utf8_lossy(file).contains("-----BEGIN ") => parse_pem_lists(file),
+        der => der,
     })
+}
+
+fn parse_pem_lists(file: &[u8]) -> Result<RevocationList, String> {
+    let blocks: Vec<_> =
+        pem_blocks::parse(file).into_iter().filter(|block| block.label == "X509 CRL").collect();
+    // Skipping a damaged list would admit the certificates that it revokes. Each block has its label twice.
+    if String::from_utf8_lossy(file).matches(" X509 CRL-").count() != 2 * blocks.len() {
+        return Err("a PEM block \"X509 CRL\" is damaged or incomplete".into());
+    }
+    if blocks.is_empty() {
+        return Err("the file is PEM, but has no block \"X509 CRL\"".into());
+    }
+    let mut merged = RevocationList::default();
+    for (number, block) in (1..).zip(blocks) {
+        let list = revocation::parse(&block.der).map_err(|cause| format!("{cause} (list {number})"))?;
+        merged.serials.extend(list.serials);
+        merged.next_update = merged.next_update.into_iter().chain(list.next_update).min();
+    }
+    Ok(merged)
 }
 
 fn load<T>(path: &Path, parse: impl FnOnce(&[u8]) -> Result<T, String>) -> Result<T, String> {

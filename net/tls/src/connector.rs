@@ -24,6 +24,10 @@ impl Connector {
         Ok(Connector { settings, protocols, files })
     }
 
+    pub fn settings(&self) -> &Settings {
+        &self.settings
+    }
+
     /// By the files as they are now.
     pub fn config(&self) -> Arc<ClientConfig> {
         Arc::clone(&self.files.current(|| load(&self.settings, &self.protocols)))

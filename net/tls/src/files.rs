@@ -9,7 +9,7 @@ use std::{
 };
 
 /// What tells whether a file is still the same: inode, length, and the times of change in nanoseconds.
-type Stamp = Option<(u64, u64, i128, i128)>;
+pub(crate) type Stamp = Option<(u64, u64, i128, i128)>;
 
 #[derive(Debug)]
 pub(crate) struct Files<T> {
@@ -57,7 +57,7 @@ impl<T> Files<T> {
     }
 }
 
-fn stamps(paths: &[PathBuf]) -> Vec<Stamp> {
+pub(crate) fn stamps(paths: &[PathBuf]) -> Vec<Stamp> {
     let nanos = |seconds: i64, nanos: i64| i128::from(seconds) * 1_000_000_000 + i128::from(nanos);
     let stamp = |path: &PathBuf| {
         let file = fs::metadata(path).ok()?;

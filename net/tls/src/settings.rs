@@ -27,7 +27,7 @@ pub struct Settings {
     pub authorities: Option<PathBuf>,
     /// Who connects must show a certificate, even if `authorities` is not set.
     pub client_cert_auth: bool,
-    /// A list of revoked certificates, DER.
+    /// A list of revoked certificates in DER, or any number of lists in PEM.
     pub revoked: Option<PathBuf>,
     /// Common names that a connecting certificate may have; empty: any.
     pub allowed_names: Vec<String>,

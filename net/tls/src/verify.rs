@@ -9,7 +9,7 @@ use crate::{
         self, Certificate, ChainError, Purpose, Timestamp,
         der::hex,
         hostname,
-        revocation::Serials,
+        revocation::RevocationList,
         signature::{Algorithm, Curve, Hash, KeyKind, RSA_BITS_MAX},
     },
 };
@@ -180,7 +180,7 @@ pub(crate) struct ClientVerifier {
     /// The subjects of the CA file, by which a client selects its certificate. The system's roots are not announced.
     hints: Vec<DistinguishedName>,
     /// While the list cannot be read, every client is refused.
-    revoked: Result<Serials, String>,
+    revoked: Result<RevocationList, String>,
 }
 
 impl ClientVerifier {
@@ -188,14 +188,15 @@ impl ClientVerifier {
         let trust = Trust::load(settings)?;
         let announced = if settings.authorities.is_some() { &trust.roots[..] } else { &[] };
         let hints = announced.iter().map(|root| root.subject.der.clone().into()).collect();
-        let revoked = settings.revoked.as_deref().map_or(Ok(Serials::new()), certificates::revoked);
+        let revoked =
+            settings.revoked.as_deref().map_or(Ok(RevocationList::default()), certificates::revoked);
         Ok(ClientVerifier { trust, hints, revoked })
     }
 
     /// As in etcd, a listed serial number is revoked for every issuer.
     fn check_revocation(&self, leaf: &Certificate, others: &[Certificate]) -> Result<(), String> {
         let revoked = self.revoked.as_ref()?;
-        match std::iter::once(leaf).chain(others).find(|sent| revoked.contains(&sent.serial)) {
+        match std::iter::once(leaf).chain(others).find(|sent| revoked.serials.contains(&sent.serial)) {
             Some(sent) => Err(format!("transport: certificate serial {} revoked", hex(&sent.serial))),
             None => Ok(()),
         }
@@ -311,7 +312,7 @@ mod tests {
         let leaf = params.self_signed(&KeyPair::generate().unwrap()).unwrap().der().clone();
         let trust =
             Trust { roots: vec![Certificate::parse(&leaf).unwrap()], common_names: vec![], hosts: vec![] };
-        (ClientVerifier { trust, hints: vec![], revoked: Ok(Serials::new()) }, leaf)
+        (ClientVerifier { trust, hints: vec![], revoked: Ok(RevocationList::default()) }, leaf)
     }
 
     fn refusal(verifier: &ClientVerifier, leaf: &[u8], seconds: u64) -> Option<Error> {

@@ -20,6 +20,9 @@ const patience = time.Minute
 // stricter matches the cases that docs/differences.md lists as refused.
 var stricter = regexp.MustCompile("rsa1024|p224|too many comparisons")
 
+// moreLenient is the case that docs/differences.md lists as accepted.
+const moreLenient = "CRL: PEM"
+
 func compare() bool {
 	var same, listed, wrong int
 	for _, t := range cases {
@@ -37,7 +40,7 @@ func compare() bool {
 		for role, accepted := range sorted(found) {
 			if accepted == strings.HasPrefix(expected[role], "ok") {
 				same++
-			} else if !accepted && stricter.MatchString(t.name) {
+			} else if !accepted && stricter.MatchString(t.name) || accepted && t.name == moreLenient {
 				listed++
 			} else {
 				wrong++

@@ -16,7 +16,14 @@ const MALFORMED: &str = "x509: malformed crl";
 /// Serial numbers, big-endian, without sign and leading zeros.
 pub(crate) type Serials = BTreeSet<Vec<u8>>;
 
-pub(crate) fn parse(der: &[u8]) -> Result<Serials, String> {
+#[derive(Debug, Default)]
+pub(crate) struct RevocationList {
+    pub serials: Serials,
+    /// The date by which the issuer has promised a newer list.
+    pub next_update: Option<Timestamp>,
+}
+
+pub(crate) fn parse(der: &[u8]) -> Result<RevocationList, String> {
     let mut outer = Reader(der).sequence().ok_or(MALFORMED)?;
     let mut fields = outer.sequence().ok_or("x509: malformed tbs crl")?;
     match fields.i64(INTEGER) {
@@ -29,9 +36,7 @@ pub(crate) fn parse(der: &[u8]) -> Result<Serials, String> {
     outer.bits().ok_or("x509: malformed signature")?;
     DistinguishedName::read(&mut fields)?;
     Timestamp::read(&mut fields)?;
-    if Timestamp::is_next(&fields) {
-        Timestamp::read(&mut fields)?;
-    }
+    let next_update = Timestamp::is_next(&fields).then(|| Timestamp::read(&mut fields)).transpose()?;
     let mut serials = Serials::new();
     for mut entry in
         fields.optional(SEQUENCE).and_then(|list| list.list(Reader::sequence)).ok_or(MALFORMED)?
@@ -41,7 +46,7 @@ pub(crate) fn parse(der: &[u8]) -> Result<Serials, String> {
         skip_extensions(entry)?;
     }
     skip_extensions(fields.optional(constructed(0)).ok_or(MALFORMED)?)?;
-    Ok(serials)
+    Ok(RevocationList { serials, next_update })
 }
 
 fn skip_extensions(mut input: Reader) -> Result<(), &'static str> {

@@ -1,5 +1,6 @@
 //! Compares verdicts on certificates, and their error texts, with the recorded ones of Go etcd.
 
+mod expiry;
 mod golden;
 mod handshake;
 
@@ -19,6 +20,9 @@ const STRICTER: [(&str, &str); 4] = [
     ("root with p224", "curve P-224 is not supported"),
     ("too many comparisons", "comparisons with name constraints"),
 ];
+
+/// The case that only Go refuses. It is in `docs/differences.md`.
+const MORE_LENIENT: &str = "CRL: PEM";
 
 /// Cases that Go refuses too, but with another text.
 const REWORDED: [(&str, &str); 3] = [
@@ -71,6 +75,7 @@ fn compare(name: &str, versions: Versions) {
         let files = case.write(&directory.join(index.to_string()));
         for role in ["pair", "client", "member", "server"] {
             let (name, go) = (case.fields["case"], case.fields[role]);
+            let go = if name == MORE_LENIENT { "ok" } else { go };
             let certificate = if role == "pair" { &files.certificate } else { &own }.clone();
             let found =
                 judge(role, Settings { certificate, versions, ..files.clone() }, presented(case, &cases[0]));
@@ -104,6 +109,29 @@ fn verdicts_are_gos_in_tls_1_3() {
 #[test]
 fn verdicts_are_gos_in_tls_1_2() {
     compare("tls12", Versions { tls12_only: true, ..Versions::default() });
+}
+
+#[test]
+fn every_list_of_a_pem_file_applies_and_none_is_skipped() {
+    let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("pem-{}", std::process::id()));
+    let cases = golden::cases();
+    let case = |name| cases.iter().find(|case| case.fields["case"] == name).unwrap();
+    let [others, leaf] = ["CRL: others", "CRL: leaf"]
+        .map(|name| pem::encode(&pem::Pem::new("X509 CRL", case(name).file("crl").unwrap())));
+    let settings = case("CRL: leaf").write(&directory);
+    for (file, expected) in [
+        (format!("a comment\n{others}"), "ok"),
+        (format!("{others}{leaf}"), " revoked"),
+        (format!("{others}{}", &leaf[..60]), "damaged or incomplete"),
+        (format!("{others}{}", &leaf[60..]), "damaged or incomplete"),
+        (leaf.replace("X509 CRL", "CERTIFICATE"), "has no block \"X509 CRL\""),
+    ] {
+        fs::write(directory.join("crl"), file).unwrap();
+        let (Ok(verdict) | Err(verdict)) =
+            judge("client", settings.clone(), presented(case("CRL: leaf"), &cases[0]));
+        assert!(verdict.ends_with(expected), "{expected}: {verdict}");
+    }
+    fs::remove_dir_all(directory).unwrap();
 }
 
 #[test]

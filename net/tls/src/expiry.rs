@@ -1,0 +1,170 @@
+//! Watches the dates in certificate files and revocation lists, and decides when to warn.
+//!
+//! A file counts by the certificate in it that expires first. As for connections, a certificate file that cannot be used
+//! does not replace the one before it: a renewal with the wrong key does not end the warnings.
+
+use crate::{
+    Pair, Settings, certificates,
+    files::{Stamp, stamps},
+    x509::{Certificate, Timestamp},
+};
+use std::path::{Path, PathBuf};
+
+const DAY_SECONDS: i64 = 86_400;
+/// A certificate is warned of when fewer days than each of these are left.
+const WARNING_DAYS: [i64; 4] = [0, 1, 7, 30];
+
+/// A reason for an operator to replace a file. Dates are in RFC 3339.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Warning {
+    Expiring {
+        within_days: i64,
+        common_name: String,
+        not_after: String,
+    },
+    Expired {
+        common_name: String,
+        not_after: String,
+    },
+    /// The list still applies, but newer revocations may be missing from it.
+    ListOutOfDate {
+        next_update: String,
+    },
+    /// Every certificate is refused meanwhile.
+    ListUnusable {
+        error: String,
+    },
+}
+
+#[derive(Debug)]
+pub struct ExpiryMonitor {
+    files: Vec<WatchedFile>,
+}
+
+#[derive(Debug)]
+struct WatchedFile {
+    source: Source,
+    stamps: Vec<Stamp>,
+    content: Option<Content>,
+    warned: Option<Warning>,
+}
+
+#[derive(Debug)]
+enum Source {
+    Pair(Pair),
+    Authorities(PathBuf),
+    Revocations(PathBuf),
+}
+
+#[derive(Debug)]
+enum Content {
+    Certificate { common_name: String, not_after: Timestamp },
+    List { next_update: Result<Option<Timestamp>, String> },
+}
+
+impl ExpiryMonitor {
+    /// Watches each file once, however many settings name it.
+    pub fn new<'a>(all: impl IntoIterator<Item = &'a Settings>) -> ExpiryMonitor {
+        let mut sources = Vec::new();
+        for settings in all {
+            sources.extend(
+                settings.certificate.iter().chain(&settings.client_certificate).cloned().map(Source::Pair),
+            );
+            sources.extend(settings.authorities.clone().map(Source::Authorities));
+            if settings.authorities.is_some() || settings.client_cert_auth {
+                sources.extend(settings.revoked.clone().map(Source::Revocations));
+            }
+        }
+        let key = |source: &Source| (source.path().to_owned(), matches!(source, Source::Revocations(_)));
+        sources.sort_by_key(key);
+        sources.dedup_by_key(|source| key(source));
+        let watch = |source| WatchedFile { source, stamps: Vec::new(), content: None, warned: None };
+        ExpiryMonitor { files: sources.into_iter().map(watch).collect() }
+    }
+
+    /// Reads the files that have changed, and returns the warnings that are new since the last call.
+    pub fn check(&mut self, unix_seconds: i64) -> Vec<(&Path, Warning)> {
+        let mut warnings = Vec::new();
+        for file in &mut self.files {
+            let stamps = file.source.stamps();
+            if file.stamps != stamps {
+                file.stamps = stamps;
+                file.content = file.source.read().or(file.content.take());
+            }
+            let warning = file.content.as_ref().and_then(|content| content.warning(unix_seconds));
+            if warning != file.warned {
+                file.warned.clone_from(&warning);
+                warnings.extend(Some(file.source.path()).zip(warning));
+            }
+        }
+        warnings
+    }
+
+    /// Whole days left for each certificate file as the last check read it; negative once it has expired.
+    pub fn days_left(&self, unix_seconds: i64) -> impl Iterator<Item = (&Path, i64)> {
+        self.files.iter().filter_map(move |file| match file.content {
+            Some(Content::Certificate { not_after, .. }) => {
+                Some((file.source.path(), days_until(not_after, unix_seconds)))
+            }
+            _ => None,
+        })
+    }
+}
+
+fn days_until(date: Timestamp, unix_seconds: i64) -> i64 {
+    (date.0 - unix_seconds).div_euclid(DAY_SECONDS)
+}
+
+impl Source {
+    fn path(&self) -> &Path {
+        match self {
+            Source::Pair(Pair { certificate: path, .. })
+            | Source::Authorities(path)
+            | Source::Revocations(path) => path,
+        }
+    }
+
+    fn stamps(&self) -> Vec<Stamp> {
+        match self {
+            Source::Pair(pair) => stamps(&[pair.certificate.clone(), pair.key.clone()]),
+            _ => stamps(&[self.path().to_owned()]),
+        }
+    }
+
+    fn read(&self) -> Option<Content> {
+        let all: Vec<Certificate> = match self {
+            Source::Pair(pair) => {
+                let chain = certificates::key_pair(pair, &Settings::default().provider()).ok()?.cert;
+                chain.iter().filter_map(|der| Certificate::parse(der).ok()).collect()
+            }
+            Source::Authorities(path) => certificates::authorities(Some(path)).ok()?,
+            Source::Revocations(path) => {
+                return Some(Content::List {
+                    next_update: certificates::revoked(path).map(|list| list.next_update),
+                });
+            }
+        };
+        let first = all.into_iter().min_by_key(|certificate| certificate.not_after)?;
+        Some(Content::Certificate { common_name: first.subject.common_name, not_after: first.not_after })
+    }
+}
+
+impl Content {
+    fn warning(&self, unix_seconds: i64) -> Option<Warning> {
+        match self {
+            Content::Certificate { common_name, not_after } => {
+                let within_days =
+                    WARNING_DAYS.into_iter().find(|days| days_until(*not_after, unix_seconds) < *days)?;
+                let (common_name, not_after) = (common_name.clone(), not_after.to_string());
+                Some(match within_days {
+                    0 => Warning::Expired { common_name, not_after },
+                    _ => Warning::Expiring { within_days, common_name, not_after },
+                })
+            }
+            Content::List { next_update: Ok(date) } => date
+                .filter(|date| date.0 < unix_seconds)
+                .map(|date| Warning::ListOutOfDate { next_update: date.to_string() }),
+            Content::List { next_update: Err(error) } => Some(Warning::ListUnusable { error: error.clone() }),
+        }
+    }
+}

@@ -1,0 +1,61 @@
+//! Warnings about certificates that expire and revocation lists that are out of date.
+
+use rcgen::{CertificateParams, KeyPair, date_time_ymd};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
+use tls::{ExpiryMonitor, Pair, Settings, Warning};
+
+const DAY: i64 = 86_400;
+const START_OF_2020: i64 = 1_577_836_800;
+
+fn directory(name: &str) -> PathBuf {
+    let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}-{}", std::process::id()));
+    fs::create_dir_all(&directory).unwrap();
+    directory
+}
+
+/// Returns a certificate that expires at the start of `year`, and its key.
+fn certificate(year: i32) -> [String; 2] {
+    let (mut params, key) = (CertificateParams::default(), KeyPair::generate().unwrap());
+    params.not_after = date_time_ymd(year, 1, 1);
+    [params.self_signed(&key).unwrap().pem(), key.serialize_pem()]
+}
+
+#[test]
+fn each_threshold_warns_once_until_the_pair_is_renewed() {
+    let directory = directory("expiry");
+    let pair = Pair { certificate: directory.join("cert"), key: directory.join("key") };
+    let ([leaf, key], [issuer, _]) = (certificate(2030), certificate(2020));
+    fs::write(&pair.certificate, leaf + &issuer).unwrap();
+    fs::write(&pair.key, key).unwrap();
+    let settings = Settings { certificate: Some(pair.clone()), ..Settings::default() };
+    let mut monitor = ExpiryMonitor::new([&settings, &settings]);
+    let mut warned = Vec::new();
+    for days in (-3..40).rev() {
+        let warnings = monitor.check(START_OF_2020 - days * DAY + 1);
+        warned.extend(warnings.iter().map(|(_, warning)| (days, matches!(warning, Warning::Expired { .. }))));
+    }
+    assert_eq!(warned, [(30, false), (7, false), (1, false), (0, true)]);
+    let [renewed, key] = certificate(2021);
+    for (path, content, days) in [(&pair.certificate, renewed, -1), (&pair.key, key + "\n", 365)] {
+        fs::write(path, content).unwrap();
+        assert_eq!(monitor.check(START_OF_2020 + 1), []);
+        assert_eq!(Vec::from_iter(monitor.days_left(START_OF_2020 + 1)), [(&*pair.certificate, days)]);
+    }
+    fs::remove_dir_all(directory).unwrap();
+}
+
+#[test]
+fn a_list_that_is_out_of_date_or_unusable_is_warned_of() {
+    let directory = directory("old-list");
+    let case = crate::golden::cases().into_iter().find(|case| case.fields["case"] == "CRL: PEM").unwrap();
+    let (mut monitor, path) = (ExpiryMonitor::new([&case.write(&directory)]), directory.join("crl"));
+    assert_eq!(monitor.check(START_OF_2020), []);
+    let out_of_date = Warning::ListOutOfDate { next_update: "2020-01-01T00:00:00Z".into() };
+    assert_eq!(monitor.check(START_OF_2020 + 1), [(&*path, out_of_date)]);
+    assert_eq!(monitor.check(START_OF_2020 + DAY), []);
+    fs::remove_dir_all(directory).unwrap();
+    assert!(matches!(monitor.check(START_OF_2020)[..], [(_, Warning::ListUnusable { .. })]));
+}
