@@ -117,6 +117,27 @@ a_unit_serves() {
     is "$(property "$unit" Result)" success "the end of $unit"
 }
 
+# a_removed_member_stays_stopped UNIT: the unit's member joins a second one, which then removes it.
+a_removed_member_stays_stopped() {
+    local unit=$1 endpoint=http://127.0.0.1:3379 peer=http://127.0.0.1:3380 id
+    inside systemd-run --quiet --unit="beside-$unit" --service-type=notify etcd --name other --data-dir "/srv/beside-$unit" \
+        --listen-client-urls $endpoint --advertise-client-urls $endpoint --listen-peer-urls $peer \
+        --initial-advertise-peer-urls $peer --initial-cluster other=$peer
+    id=$(ask member add here --learner --peer-urls http://localhost:2380 | awk '/^Member/ { print $2 }')
+    write /etc/default/etcd <<CONF
+ETCD_NAME=here
+ETCD_DATA_DIR=/var/lib/etcd/removed-$unit
+ETCD_INITIAL_CLUSTER=here=http://localhost:2380,other=$peer
+ETCD_INITIAL_CLUSTER_STATE=existing
+CONF
+    inside systemctl start "$unit"
+    ask member remove "$id"
+    # A unit that waits for its restart is "activating".
+    is_inactive() { [ "$(property "$unit" ActiveState)" = inactive ]; }
+    eventually is_inactive
+    inside systemctl stop "beside-$unit"
+}
+
 kill_in_container() { inside kill -KILL "$(podman inspect --format '{{.State.Pid}}' "$1")"; }
 
 # The programs are static, and still find hosts by name: in the image, and on a machine that has further ways to find
@@ -252,6 +273,8 @@ for signal in KILL STOP; do
 done
 step names_are_found
 step the_journal_is_written_to
+step a_removed_member_stays_stopped etcd.service
+step a_removed_member_stays_stopped etcd-container.service
 three_hosts
 certificates
 step the_run_book automatic --auto-tls --peer-auto-tls
