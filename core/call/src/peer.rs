@@ -77,6 +77,39 @@ pub struct Member {
     pub client_urls: Vec<String>,
 }
 
+/// The body of `GET /version`. A field that the member omits is empty.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Versions {
+    #[serde(default, rename = "etcdserver")]
+    pub server: String,
+    /// `not_decided` until the cluster has one.
+    #[serde(default, rename = "etcdcluster")]
+    pub cluster: String,
+    /// Since 3.6.
+    #[serde(default)]
+    pub storage: String,
+}
+
+/// The body of `GET /members/hashkv`. Members omit the fields that are zero.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+pub struct HashKvResponse {
+    #[serde(default)]
+    pub header: HashHeader,
+    #[serde(default)]
+    pub hash: u32,
+    #[serde(default)]
+    pub compact_revision: i64,
+    #[serde(default)]
+    pub hash_revision: i64,
+}
+
+/// The member's revision when it answered.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+pub struct HashHeader {
+    #[serde(default)]
+    pub revision: i64,
+}
+
 fn null_is_empty<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Error> {
     Ok(Option::deserialize(deserializer)?.unwrap_or_default())
 }

@@ -96,16 +96,17 @@ impl Corruption {
             }
             due
         };
-        let periodic = due(self.intervals.periodic_ms, &mut self.next_periodic_ms);
-        let compaction = due(self.intervals.compaction_ms, &mut self.next_compaction_ms);
-        if self.round.is_some() || !leads_others {
+        // A check that becomes due during another round stays due. Otherwise equal intervals would starve one kind.
+        if self.round.is_some() {
             return None;
         }
-        if periodic {
+        let periodic_is_first =
+            self.intervals.compaction_ms.is_none() || self.next_periodic_ms <= self.next_compaction_ms;
+        if periodic_is_first && due(self.intervals.periodic_ms, &mut self.next_periodic_ms) && leads_others {
             self.round = Some(Round::First);
             return Some(Ask::OwnHash);
         }
-        if !compaction {
+        if !due(self.intervals.compaction_ms, &mut self.next_compaction_ms) || !leads_others {
             return None;
         }
         let mut left: Vec<_> =
@@ -304,6 +305,18 @@ mod tests {
         }
         assert_eq!(begun, [100, 200, 300, 400]);
         assert_eq!(checks.own_hash(hash(1, 2, 3)), None, "nobody asked");
+    }
+
+    #[test]
+    fn equal_intervals_starve_neither_kind() {
+        let mut checks =
+            Corruption::new(1, Intervals { periodic_ms: Some(100), compaction_ms: Some(100) }, 0);
+        let asked = [100, 200, 300, 400].map(|now_ms| {
+            checks.give_up();
+            checks.poll(now_ms, true, &[compaction(7, 20)])
+        });
+        let (periodic, compaction) = (Some(Ask::OwnHash), Some(Ask::PeerHashes { revision: 20 }));
+        assert_eq!(asked, [periodic, compaction, periodic, compaction]);
     }
 
     #[test]

@@ -20,5 +20,5 @@ pub mod restart;
 pub mod timeline;
 pub mod times;
 
-pub use member::{BroadApplied, BroadEntry, Meanwhile, Member, Settings};
+pub use member::{LongEntry, LongEntryApplied, Member, RaftHalf, Settings};
 pub use outputs::{InstallJob, Notice, Outputs, SnapshotJob, Totals};

@@ -5,16 +5,16 @@
 //! a batch has been committed.
 
 mod batches;
-mod broad;
 mod compaction;
 mod expiry;
+mod long_entry;
 mod markers;
 mod observed;
 mod own;
 mod snapshots;
 mod versions;
 
-pub use broad::{BroadApplied, BroadEntry, Meanwhile};
+pub use long_entry::{LongEntry, LongEntryApplied, RaftHalf};
 
 use batches::Batches;
 use compaction::Compaction;
@@ -74,7 +74,7 @@ pub struct Settings {
     /// `None`: no quota.
     pub quota_bytes: Option<u64>,
     pub request_bytes_max: usize,
-    /// An entry that looks at so many keys is given to the shell: [`Member::broad_entry`].
+    /// An entry that looks at so many keys is given to the shell: [`Member::take_long_entry`].
     pub entry_keys_max: usize,
     pub compaction_pause_ms: u64,
     /// Changes stay uncommitted at most this long, and at most as many.
@@ -120,7 +120,7 @@ pub struct Member {
     /// The next entry needs rows that were not in memory.
     rows: Rows,
     /// The next entry looks at many keys.
-    broad: bool,
+    long_entry_next: bool,
     /// What raft gave while such an entry was being applied.
     later: Turn,
     applied_index: u64,
@@ -172,7 +172,7 @@ impl Member {
             alarm_in_flight: false,
             to_apply: VecDeque::new(),
             rows: Rows::default(),
-            broad: false,
+            long_entry_next: false,
             later: Turn::default(),
             applied_index: snapshot_index,
             rounds: VecDeque::new(),
@@ -423,7 +423,7 @@ impl Member {
     /// There are entries to apply, and nothing has to come first.
     fn may_apply(&self) -> bool {
         let free = !self.snapshots.installing() && self.batches.have_room();
-        free && self.rows != Rows::Asked && !self.broad && !self.to_apply.is_empty()
+        free && self.rows != Rows::Asked && !self.long_entry_next && !self.to_apply.is_empty()
     }
 
     fn apply(&mut self, out: &mut Outputs) -> Result<(), state::Error> {
@@ -440,9 +440,9 @@ impl Member {
                 _ => match self.state.apply_soon(&entry, &context, self.settings.entry_keys_max) {
                     Ok(applied) => applied,
                     Err(Stop::Fault(fault)) => return Err(fault),
-                    Err(Stop::Broad) => {
+                    Err(Stop::LongEntry) => {
                         self.to_apply.push_front(entry);
-                        self.broad = true;
+                        self.long_entry_next = true;
                         break;
                     }
                     Err(Stop::Cold(rows)) => {

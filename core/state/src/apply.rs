@@ -54,7 +54,7 @@ impl State {
     pub fn apply(&mut self, entry: &raftpb::Entry, context: &Context) -> Result<Applied, Error> {
         self.attempt(entry, context, None).map_err(|stop| match stop {
             Stop::Fault(fault) => fault,
-            Stop::Cold(_) | Stop::Broad => unreachable!("it may take its time"),
+            Stop::Cold(_) | Stop::LongEntry => unreachable!("it may take its time"),
         })
     }
 
@@ -128,7 +128,7 @@ impl State {
             command => {
                 if let Some(keys_max) = keys_max {
                     if self.breadth(&command, keys_max) >= keys_max {
-                        return Err(Stop::Broad);
+                        return Err(Stop::LongEntry);
                     }
                     if let Some(rows) = self.cold_rows(&command)? {
                         return Err(Stop::Cold(rows));

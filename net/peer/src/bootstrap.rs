@@ -8,9 +8,8 @@ use crate::{
     endpoint::Endpoint,
 };
 use bytes::BytesMut;
-pub use call::peer::Member;
+pub use call::peer::{HashKvResponse, Member, Versions};
 use link::http1::{Framing, put_request};
-use serde::Deserialize;
 use std::{
     io::Write,
     time::{Duration, Instant},
@@ -25,19 +24,6 @@ pub struct Cluster {
     pub id: u64,
     /// In the order in which they came; at least one.
     pub members: Vec<Member>,
-}
-
-/// `/version`. Empty where the member does not say.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-pub struct Versions {
-    #[serde(default, rename = "etcdserver")]
-    pub server: String,
-    /// `not_decided` until the cluster has one.
-    #[serde(default, rename = "etcdcluster")]
-    pub cluster: String,
-    /// Since 3.6.
-    #[serde(default)]
-    pub storage: String,
 }
 
 /// Asks each URL in turn for the members; the first usable answer counts. Failures are logged if `loud`.
@@ -115,26 +101,6 @@ pub fn downgrade_enabled(url: &str, dialer: &Dialer, timeout: Duration) -> Resul
     }
 }
 
-/// What a member's keys hash to; fields that are zero are left out of the answer.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
-pub struct HashKv {
-    #[serde(default)]
-    pub header: HashHeader,
-    #[serde(default)]
-    pub hash: u32,
-    #[serde(default)]
-    pub compact_revision: i64,
-    #[serde(default)]
-    pub hash_revision: i64,
-}
-
-/// The member's revision when it answered.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
-pub struct HashHeader {
-    #[serde(default)]
-    pub revision: i64,
-}
-
 /// A member's hash at a revision, by one of its peer URLs.
 ///
 /// # Errors
@@ -145,7 +111,7 @@ pub fn hash_kv(
     cluster_id: u64,
     revision: i64,
     timeout: Duration,
-) -> Result<HashKv, String> {
+) -> Result<HashKvResponse, String> {
     let header = format!("X-Etcd-Cluster-ID: {cluster_id:x}\r\n");
     let body = format!("{{\"revision\":{revision}}}");
     let answer = ask(url, "/members/hashkv", dialer, &[&header], body.as_bytes(), timeout)?;

@@ -32,6 +32,7 @@ pub struct Client {
     current: Option<Current>,
     /// Keys of its own still to be put, all at once: a range of them is long.
     fills: u64,
+    fill_bytes: usize,
     filling: BTreeMap<CallId, OperationId>,
     /// Mod revisions last seen, for transactions.
     known: BTreeMap<Bytes, i64>,
@@ -40,7 +41,7 @@ pub struct Client {
 }
 
 impl Client {
-    pub fn new(id: u64, fills: u64, draw: &mut Draw) -> Client {
+    pub fn new(id: u64, fills: u64, fill_bytes: usize, draw: &mut Draw) -> Client {
         Client {
             id,
             slot: 0,
@@ -48,6 +49,7 @@ impl Client {
             think_max: [2, 20, 100, 300][draw.below(4) as usize] * MS,
             current: None,
             fills,
+            fill_bytes,
             filling: BTreeMap::new(),
             known: BTreeMap::new(),
             revision: 0,
@@ -68,7 +70,9 @@ impl Client {
             self.slot = slot;
         }
         for n in 0..std::mem::take(&mut self.fills) {
-            let call = Call::Put { key: format!("f{n:04}").into(), value: self.next_value(), lease: 0 };
+            let mut value = self.next_value().to_vec();
+            value.resize(value.len().max(self.fill_bytes), b' ');
+            let call = Call::Put { key: format!("f{n:04}").into(), value: value.into(), lease: 0 };
             let request = way::request(&call, Way::Plain);
             let operation = scene.evidence.recorder.call(self.id, call, scene.now);
             self.filling.insert(scene.call(self.slot, request, 5 * SECOND), operation);

@@ -2,14 +2,14 @@
 //! `history` on what its clients saw.
 //!
 //! It never runs a thread or reads a clock. One seed decides everything that happens, so a seed that fails can be
-//! replayed and read: `cargo run --profile test -p sim -- --seed N --trace`. What is real: the client API, the member
-//! with raft, its log writer, committer, readers, the way it starts. What is simulated: disk, network, time, the
-//! server's shell and its clients.
+//! replayed and read: `cargo run --profile test -p sim -- --seed N --trace`. Each member is the production server (`core/server`)
+//! with its real log writer, committer and readers. Disks, the network, clocks and clients are simulated.
 //!
 //! [`world`] moves everything; [`process`] is one life of a member; [`plan`] what a seed decides beforehand;
 //! [`client`], [`watcher`], [`keeper`] and [`operator`] are the actors; [`plant`] holds bugs to be found.
 
 mod backup;
+mod boot;
 mod client;
 mod draw;
 mod evidence;
@@ -31,4 +31,5 @@ mod watcher;
 mod way;
 mod world;
 
+pub use trace::Print;
 pub use world::{Report, run};

@@ -1,8 +1,9 @@
 //! A machine: a disk that outlives processes, and the process that runs on it, if one does.
 
 use crate::{
+    boot::Boot,
     plant::{Bug, Plant},
-    process::{Boot, Process},
+    process::Process,
     schedule::Micros,
     unsynced::Unsynced,
 };
@@ -30,6 +31,9 @@ pub struct Machine {
     pub life: u64,
     /// Its member was removed from the cluster: it never starts again.
     pub removed: bool,
+    /// Since when the running process has known of its removal, and since when it has had no leader.
+    pub removed_since: Option<Micros>,
+    pub leaderless_since: Option<Micros>,
     pub paused_until: Micros,
     /// Its disk is made to fail: then a process may stop.
     pub disk_trouble: Option<DiskTrouble>,
@@ -48,6 +52,8 @@ impl Machine {
             noted: 0,
             life: 0,
             removed: false,
+            removed_since: None,
+            leaderless_since: None,
             paused_until: 0,
             disk_trouble: None,
             plant: Plant::new(bug),

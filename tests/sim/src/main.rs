@@ -1,8 +1,8 @@
 //! Runs seeds: a range of them on several threads, or one with its trace.
 //!
-//! `sim --seeds FROM..TO [--jobs N]`, `sim --seed N [--trace] [--bug NAME]`. Ends with status 1 when a seed fails.
+//! `sim --seeds FROM..TO [--jobs N]`, `sim --seed N [--story | --trace] [--bug NAME]`. Ends with status 1 when a seed fails.
 
-use sim::{Report, plan::Trouble, plant::Bug};
+use sim::{Print, Report, plan::Trouble, plant::Bug};
 use std::{
     collections::BTreeMap,
     process::ExitCode,
@@ -20,17 +20,18 @@ struct Arguments {
     from: u64,
     to: u64,
     jobs: usize,
-    trace: bool,
+    print: Print,
     bug: Option<Bug>,
 }
 
 fn arguments() -> Result<Arguments, String> {
-    let mut parsed = Arguments { from: 0, to: 100, jobs: 2, trace: false, bug: None };
+    let mut parsed = Arguments { from: 0, to: 100, jobs: 2, print: Print::Nothing, bug: None };
     let mut words = std::env::args().skip(1);
     while let Some(flag) = words.next() {
         let mut value = || words.next().ok_or(format!("{flag} needs a value"));
         match flag.as_str() {
-            "--trace" => parsed.trace = true,
+            "--trace" => parsed.print = Print::Trace,
+            "--story" => parsed.print = Print::Story,
             "--jobs" => parsed.jobs = number(&value()?)? as usize,
             "--seed" => {
                 parsed.from = number(&value()?)?;
@@ -64,7 +65,7 @@ thread_local! {
 /// A seed's report; a panic inside is a violation too.
 fn run(seed: u64, arguments: &Arguments) -> Report {
     SEED.set(seed);
-    let run = || sim::run(seed, arguments.bug, arguments.trace);
+    let run = || sim::run(seed, arguments.bug, arguments.print);
     std::panic::catch_unwind(run).unwrap_or_else(|_| Report {
         violation: Some("a panic, printed above".to_owned()),
         ..Report::default()
@@ -84,6 +85,11 @@ struct Totals {
     changes: u64,
     leases_ended: u64,
     locks_passed_on: u64,
+    hash_requests: u64,
+    chunked_responses: u64,
+    streams_cut: u64,
+    removals: u64,
+    shutdowns: u64,
     troubles: BTreeMap<Trouble, u64>,
 }
 
@@ -102,6 +108,11 @@ impl Totals {
         self.changes += report.changes;
         self.leases_ended += report.leases_ended;
         self.locks_passed_on += report.locks_passed_on;
+        self.hash_requests += report.hash_requests;
+        self.chunked_responses += report.chunked_responses;
+        self.streams_cut += report.streams_cut;
+        self.removals += report.removals;
+        self.shutdowns += report.shutdowns;
         for (trouble, count) in &report.troubles {
             *self.troubles.entry(*trouble).or_default() += count;
         }
@@ -138,6 +149,8 @@ fn main() -> ExitCode {
         }
     });
     let totals = totals.into_inner().expect("no panic while held");
-    println!("{totals:?}");
+    if arguments.print == Print::Nothing {
+        println!("{totals:?}");
+    }
     if totals.failed.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

@@ -7,6 +7,7 @@ use crate::{
     schedule::{MS, Micros, SECOND},
     watcher,
 };
+use member::corruption::Intervals;
 
 /// Kinds of trouble.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,10 +39,14 @@ pub enum Trouble {
     HangingDisk,
     /// Loss, repetition and reordering begin or end.
     Weather,
+    /// A process gets SIGTERM.
+    Shutdown,
+    /// One machine is cut off until its streams that require a leader must have ended. No other fault starts meanwhile.
+    LongIsolation,
 }
 
 impl Trouble {
-    pub const ALL: [Trouble; 14] = [
+    pub const ALL: [Trouble; 16] = [
         Trouble::Kill,
         Trouble::PowerLoss,
         Trouble::PowerLossEverywhere,
@@ -56,6 +61,8 @@ impl Trouble {
         Trouble::FullDisk,
         Trouble::HangingDisk,
         Trouble::Weather,
+        Trouble::Shutdown,
+        Trouble::LongIsolation,
     ];
 }
 
@@ -65,6 +72,9 @@ pub struct Plan {
     pub clients: u64,
     /// Keys one of them puts at first, so that ranges are long.
     pub filled: u64,
+    /// The minimum size of their values.
+    pub filled_bytes: usize,
+    pub corruption_checks: Intervals,
     pub watchers: u64,
     pub keepers: u64,
     /// Longest time between two looks of a watcher at its stream, at which it may ask for progress.
@@ -100,6 +110,11 @@ impl Plan {
             founders,
             clients: draw.between(2, 5),
             filled: if draw.percent(1) { 1100 } else { 0 },
+            filled_bytes: 0,
+            corruption_checks: Intervals {
+                periodic_ms: draw.percent(40).then(|| draw.between(500, 4000)),
+                compaction_ms: draw.percent(50).then(|| draw.between(300, 3000)),
+            },
             watchers: draw.between(1, 3),
             keepers: draw.below(4),
             watch_pause: watcher::PAUSE_MAX,
@@ -118,9 +133,17 @@ impl Plan {
             tears_commit: false,
         };
         if draw.percent(2) {
+            plan.use_large_values();
+        }
+        if draw.percent(2) {
             plan.tear_commit();
         }
         plan
+    }
+
+    /// A range over all keys then takes three chunks.
+    fn use_large_values(&mut self) {
+        (self.filled, self.filled_bytes, self.log_bytes_max) = (7, 90 << 10, 1 << 20);
     }
 
     /// The script needs three members that nothing else disturbs, and their whole log in memory.
@@ -150,6 +173,12 @@ impl Plan {
                 self.troubles = vec![Trouble::Pause, Trouble::SlowLinks];
             }
             Bug::ForgottenCommit => self.tear_commit(),
+            Bug::HashOfWrongRevision => self.corruption_checks.periodic_ms = Some(500),
+            Bug::TruncatedResponse => self.use_large_values(),
+            Bug::UncutStream => {
+                (self.founders, self.watchers, self.troubles) = (3, 8, vec![Trouble::LongIsolation])
+            }
+            Bug::IgnoredRemoval => (self.founders, self.reconfigures) = (5, true),
             Bug::HastyProgress => self.watch_pause = 20 * MS,
             Bug::SkippedSync | Bug::AppliedTwice | Bug::StaleLeaseExpiry => {}
         }

@@ -5,9 +5,10 @@
 
 use crate::rpc::{DEADLINE_EXCEEDED, Said};
 use backend::{Batch, Bucket, Op, meta};
-use call::Status;
+use call::{Status, peer::Request};
 use member::{Member, log_writer::LogJob, restart::Opened};
 use proto::{Message, etcdserverpb::WatchResponse, raftpb};
+use server::Exit;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bug {
@@ -27,10 +28,18 @@ pub enum Bug {
     InvitedRetry,
     /// A restarted member does not infer from the membership changes in its log what is committed.
     ForgottenCommit,
+    /// A corruption check compares the peers' newest hashes instead of those at the leader's revision.
+    HashOfWrongRevision,
+    /// A long response ends after its first chunk.
+    TruncatedResponse,
+    /// A stream that requires a leader stays open without one.
+    UncutStream,
+    /// A member keeps running after the cluster has removed it.
+    IgnoredRemoval,
 }
 
 impl Bug {
-    pub const ALL: [Bug; 8] = [
+    pub const ALL: [Bug; 12] = [
         Bug::SkippedSync,
         Bug::ReusedReadContext,
         Bug::LostVote,
@@ -39,6 +48,10 @@ impl Bug {
         Bug::HastyProgress,
         Bug::InvitedRetry,
         Bug::ForgottenCommit,
+        Bug::HashOfWrongRevision,
+        Bug::TruncatedResponse,
+        Bug::UncutStream,
+        Bug::IgnoredRemoval,
     ];
 }
 
@@ -64,11 +77,32 @@ impl Plant {
         }
     }
 
-    pub fn status(&self, status: Status) -> Status {
-        if self.bug == Some(Bug::InvitedRetry) && status.message.contains("request timed out") {
-            return Status { code: DEADLINE_EXCEEDED, message: "context deadline exceeded".into() };
+    /// Returns what a client receives in place of `said`.
+    pub fn said(&self, said: Said) -> Option<Said> {
+        match (self.bug, said) {
+            (Some(Bug::InvitedRetry), Said::Fail(status)) if status.message.contains("request timed out") => {
+                Some(Said::Fail(Status {
+                    code: DEADLINE_EXCEEDED,
+                    message: "context deadline exceeded".into(),
+                }))
+            }
+            (Some(Bug::UncutStream), Said::Fail(status)) if status.message.ends_with("no leader") => None,
+            (Some(Bug::TruncatedResponse), Said::Chunk { bytes, .. }) => {
+                Some(Said::Chunk { bytes, remaining: 0 })
+            }
+            (_, said) => Some(said),
         }
-        status
+    }
+
+    pub fn request(&self, mut request: Request) -> Request {
+        if self.bug == Some(Bug::HashOfWrongRevision) && request.path == "/members/hashkv" {
+            request.body = "{}".into();
+        }
+        request
+    }
+
+    pub fn exit(&self, exit: Option<Exit>) -> Option<Exit> {
+        exit.filter(|exit| self.bug != Some(Bug::IgnoredRemoval) || *exit != Exit::Removed)
     }
 
     pub fn log_job(&mut self, mut job: LogJob) -> LogJob {

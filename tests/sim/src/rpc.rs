@@ -77,6 +77,11 @@ impl Request {
 pub enum Said {
     /// The one message of an answer that is no stream.
     Reply(Bytes),
+    /// A part of a long unary response, and the number of bytes that follow it.
+    Chunk {
+        bytes: Bytes,
+        remaining: usize,
+    },
     /// One message of a stream.
     Message(Bytes),
     Finish,

@@ -7,7 +7,7 @@ use crate::{
     draw::Draw,
     schedule::{MS, Micros},
 };
-use backend::{Batch, Committer, ReadTx};
+use backend::{Batch, Committer};
 use disk::Disk;
 use member::{
     InstallJob,
@@ -15,7 +15,7 @@ use member::{
     reader::{self, ReadDone, ReadJob},
     restart::{self, Layout},
 };
-use state::State;
+use server::JobResult;
 use std::{
     collections::{BTreeMap, VecDeque},
     path::PathBuf,
@@ -81,6 +81,15 @@ impl LogStage {
         }
     }
 
+    /// Completes all queued jobs at once, as a process does before it exits.
+    pub fn finish(&mut self, draw: &mut Draw) -> Result<(), Fault> {
+        while self.running.is_some() || !self.queue.is_empty() {
+            self.begin(draw)?;
+            self.end()?;
+        }
+        Ok(())
+    }
+
     fn write(&mut self, jobs: Vec<LogJob>) -> Result<Vec<LogDone>, Fault> {
         self.writer.handle(jobs).map_err(|e| format!("log writer: {e}"))
     }
@@ -112,18 +121,9 @@ enum Work {
 }
 
 #[derive(Debug)]
-pub enum Committed {
-    Batch(ReadTx),
-    Installed(Box<State>),
-    /// A piece of the file is rewritten, and there is more to do.
-    Piece,
-    Defragmented(Result<ReadTx, String>),
-}
-
-#[derive(Debug)]
 enum Commit {
     ToDo(Work),
-    Done(Committed),
+    Done(Option<JobResult>),
 }
 
 #[derive(Debug)]
@@ -178,34 +178,40 @@ impl CommitStage {
         Ok(Some(disk_time(draw)))
     }
 
-    pub fn end(&mut self) -> Result<Committed, Fault> {
+    pub fn end(&mut self) -> Result<Option<JobResult>, Fault> {
         match self.running.take().expect("the committer was at work") {
             Commit::ToDo(work) => self.work(work),
             Commit::Done(done) => Ok(done),
         }
     }
 
-    fn work(&mut self, work: Work) -> Result<Committed, Fault> {
+    /// Completes all queued jobs at once, as a process does before it exits.
+    pub fn finish(&mut self, draw: &mut Draw) -> Result<(), Fault> {
+        while self.running.is_some() || !self.queue.is_empty() {
+            self.begin(draw)?;
+            self.end()?;
+        }
+        Ok(())
+    }
+
+    fn work(&mut self, work: Work) -> Result<Option<JobResult>, Fault> {
         let mut committer = self.committer.take().expect("a committer");
         match work {
             Work::Batch(batch) => {
                 let root = committer.commit(&batch).map_err(|e| format!("commit: {e}"))?;
                 self.committer = Some(committer);
-                Ok(Committed::Batch(root))
+                Ok(Some(JobResult::Committed(root)))
             }
             Work::Defragment => {
                 committer.begin_defragmentation(false);
                 self.committer = Some(committer);
-                Ok(Committed::Piece)
+                Ok(None)
             }
             Work::GoOn => {
                 committer.release();
                 let end = committer.go_on().map_err(|e| format!("defragment: {e}"))?;
                 self.committer = Some(committer);
-                Ok(match end {
-                    None => Committed::Piece,
-                    Some(root) => Committed::Defragmented(root.map_err(|reason| reason.to_string())),
-                })
+                Ok(end.map(|root| JobResult::Defragmented(root.map_err(|reason| reason.to_string()))))
             }
             Work::Install(job) => {
                 let defragments = committer.is_defragmenting();
@@ -216,7 +222,7 @@ impl CommitStage {
                     committer.begin_defragmentation(false);
                 }
                 self.committer = Some(committer);
-                Ok(Committed::Installed(Box::new(state)))
+                Ok(Some(JobResult::Installed(Box::new(state))))
             }
         }
     }

@@ -1,29 +1,46 @@
-//! What happened, as a hash that two runs of one seed must share, and as text when a person wants to read it.
+//! The record of a run: a hash that two runs of one seed must share, and optionally text for a reader.
 //!
-//! It never formats a line nobody reads: a step is hashed as a few numbers.
+//! Steps are hashed as a few numbers. Text is formatted only if it is printed.
 
 use crate::schedule::Micros;
+
+/// The amount of text that a run prints.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Print {
+    Nothing,
+    /// Faults, elections and membership changes, in sentences.
+    Story,
+    /// The story, and every message, call and job.
+    Trace,
+}
 
 #[derive(Debug)]
 pub struct Trace {
     hash: u64,
     steps: u64,
-    printed: bool,
+    print: Print,
 }
 
 impl Trace {
-    pub fn new(printed: bool) -> Trace {
-        Trace { hash: 0xcbf2_9ce4_8422_2325, steps: 0, printed }
+    pub fn new(print: Print) -> Trace {
+        Trace { hash: 0xcbf2_9ce4_8422_2325, steps: 0, print }
     }
 
-    /// One step: numbers that tell it from others, and its text.
+    /// Records a step. `numbers` distinguish it from other steps.
     pub fn step(&mut self, now: Micros, numbers: &[u64], text: impl FnOnce() -> String) {
         self.steps += 1;
         for number in std::iter::once(&now).chain(numbers) {
             self.hash = (self.hash ^ number).wrapping_mul(0x0000_0100_0000_01b3).rotate_left(29);
         }
-        if self.printed {
+        if self.print == Print::Trace {
             println!("{:>4}.{:06} {}", now / 1_000_000, now % 1_000_000, text());
+        }
+    }
+
+    /// Adds a sentence to the story.
+    pub fn tell(&self, now: Micros, sentence: std::fmt::Arguments<'_>) {
+        if self.print != Print::Nothing {
+            println!("{:>4}.{:03} s  {sentence}", now / 1_000_000, now / 1000 % 1000);
         }
     }
 

@@ -7,6 +7,7 @@ mod actors;
 mod asks;
 mod calls;
 mod closing;
+mod duties;
 mod machines;
 mod torn_commit;
 mod trouble;
@@ -26,7 +27,7 @@ use crate::{
     rpc::{CallId, Said},
     scene::Actor,
     schedule::{MS, Micros, SECOND, Schedule},
-    trace::Trace,
+    trace::{Print, Trace},
     transfer::Transfer,
     watcher::Watcher,
 };
@@ -88,7 +89,6 @@ enum Event {
         crash: Crash,
         down: Micros,
     },
-    Removed(usize),
     SpaceFreed(usize),
     /// A machine can hear, but not be heard.
     Mute(usize),
@@ -123,6 +123,12 @@ pub struct Report {
     /// Locks that were given to somebody who had waited.
     pub locks_passed_on: u64,
     pub commits_torn: u64,
+    pub hash_requests: u64,
+    pub chunked_responses: u64,
+    /// Streams that ended because their member had no leader.
+    pub streams_cut: u64,
+    pub removals: u64,
+    pub shutdowns: u64,
     pub troubles: BTreeMap<Trouble, u64>,
 }
 
@@ -155,13 +161,13 @@ pub struct World {
 }
 
 /// Runs one seed to its end.
-pub fn run(seed: u64, bug: Option<Bug>, printed: bool) -> Report {
+pub fn run(seed: u64, bug: Option<Bug>, print: Print) -> Report {
     let mut draw = Draw::new(seed);
     let mut plan = Plan::draw(&mut draw.fork());
     if let Some(bug) = bug {
         plan.provoke(bug);
     }
-    let mut world = World::new(plan, bug, draw, Trace::new(printed));
+    let mut world = World::new(plan, bug, draw, Trace::new(print));
     world.found();
     if world.plan.tears_commit {
         world.tear_commit();
@@ -175,7 +181,9 @@ impl World {
     fn new(plan: Plan, bug: Option<Bug>, mut draw: Draw, mut trace: Trace) -> World {
         trace.step(0, &[], || format!("{plan:?} {bug:?}"));
         let fills = |id| if id == 0 { plan.filled } else { 0 };
-        let clients = (0..plan.clients).map(|id| Client::new(id + 1, fills(id), &mut draw)).collect();
+        let clients = (0..plan.clients)
+            .map(|id| Client::new(id + 1, fills(id), plan.filled_bytes, &mut draw))
+            .collect();
         let watched = [Keys::all(), Keys::one("k1"), Keys::Between("k1".into(), "k4".into())];
         let watchers = (0..plan.watchers)
             .map(|n| {
@@ -212,6 +220,13 @@ impl World {
 
     /// The first hours: processes start, clients come, trouble is on its way.
     fn found(&mut self) {
+        let Plan { founders, clients, watchers, keepers, .. } = self.plan;
+        self.trace.tell(
+            0,
+            format_args!(
+                "Members: {founders}. Clients: {clients} use keys, {watchers} watch, {keepers} hold leases."
+            ),
+        );
         self.make_founders();
         for slot in 0..self.machines.len() {
             self.start(slot);
@@ -302,10 +317,12 @@ impl World {
                     self.stop(slot, crash, Some(down));
                 }
             }
-            Event::Removed(slot) => self.removed(slot),
             Event::SpaceFreed(slot) => self.free_space(slot),
             Event::Mute(slot) => self.cut_off(slot, false, true),
-            Event::Mend => self.network.mend(),
+            Event::Mend => {
+                self.trace.tell(self.now, format_args!("All links work again."));
+                self.network.mend();
+            }
             Event::Trouble => self.trouble(),
             Event::Close => self.closing = true,
         }
@@ -325,6 +342,12 @@ impl World {
         self.report.trace = self.trace.hash();
         self.report.steps = self.trace.steps();
         self.report.violation = self.evidence.violation().cloned();
+        let Report { answered, operations, .. } = self.report;
+        let verdict = self.report.violation.as_deref().unwrap_or("none");
+        self.trace.tell(
+            self.now,
+            format_args!("{answered} of {operations} operations were answered. Violation: {verdict}."),
+        );
         self.report
     }
 }

@@ -1,6 +1,6 @@
 //! A few hundred seeds, some of them twice, and the proof that the simulation finds what it looks for.
 
-use sim::{Report, plan::Trouble, plant::Bug, run};
+use sim::{Print, Report, plan::Trouble, plant::Bug, run};
 use std::{collections::BTreeSet, panic, thread};
 
 /// Seeds of every run of the tests; `tests/sim/run.sh` runs many more.
@@ -8,7 +8,7 @@ const SEEDS: u64 = 400;
 
 /// Runs a seed; a panic is a violation too.
 fn report(seed: u64, bug: Option<Bug>) -> Report {
-    panic::catch_unwind(|| run(seed, bug, false)).unwrap_or_else(|_| Report {
+    panic::catch_unwind(|| run(seed, bug, Print::Nothing)).unwrap_or_else(|_| Report {
         violation: Some("a panic, printed above".to_owned()),
         ..Report::default()
     })
@@ -41,6 +41,11 @@ fn no_seed_breaks_a_promise() {
     assert!(sum(|r| r.changes) > 20 * SEEDS, "members come and go");
     assert!(sum(|r| r.retries) > SEEDS / 2, "clients retry");
     assert!(sum(|r| r.commits_torn) > 2, "commit indexes are lost");
+    assert!(sum(|r| r.hash_requests) > SEEDS, "corruption checks run");
+    assert!(sum(|r| r.chunked_responses) > 10, "responses come in chunks");
+    assert!(sum(|r| r.streams_cut) > 2, "streams end without a leader");
+    assert!(sum(|r| r.removals) > 5, "removed members exit");
+    assert!(sum(|r| r.shutdowns) > 10, "members shut down");
     let troubles: BTreeSet<Trouble> = reports.iter().flat_map(|r| r.troubles.keys().copied()).collect();
     assert_eq!(troubles, BTreeSet::from(Trouble::ALL), "every kind of trouble came");
 }
@@ -100,4 +105,33 @@ fn a_write_that_its_client_repeats_is_found() {
 #[test]
 fn a_forgotten_commit_index_is_found() {
     finds(Bug::ForgottenCommit, 10);
+}
+
+#[test]
+fn a_false_corruption_alarm_is_found() {
+    assert!(finds(Bug::HashOfWrongRevision, 50).contains("CORRUPT"));
+}
+
+#[test]
+fn a_truncated_response_is_found() {
+    finds(Bug::TruncatedResponse, 20);
+}
+
+#[test]
+fn a_stream_that_outlives_the_leader_is_found() {
+    assert!(finds(Bug::UncutStream, 100).contains("keeps a stream"));
+}
+
+#[test]
+fn an_ignored_removal_is_found() {
+    finds(Bug::IgnoredRemoval, 100);
+}
+
+#[test]
+fn a_seed_tells_its_story() {
+    let output =
+        std::process::Command::new(env!("CARGO_BIN_EXE_sim")).args(["--seed", "1", "--story"]).output();
+    let story = String::from_utf8(output.unwrap().stdout).unwrap();
+    assert!(story.contains("becomes the leader of term") && story.ends_with("Violation: none.\n"), "{story}");
+    assert!(story.lines().count() < 200 && story.lines().all(|line| line.ends_with('.')), "{story}");
 }

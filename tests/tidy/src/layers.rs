@@ -20,7 +20,7 @@ const fn layer(name: &'static str, dir: &'static str, imports: &'static [&'stati
 }
 
 /// Lowest first: nothing imports what comes after it, not even for its tests.
-const LAYERS: [Layer; 35] = [
+const LAYERS: [Layer; 36] = [
     layer("allocator", "bin/allocator", &[]),
     layer("call", "core/call", &[]),
     layer("notation", "core/notation", &[]),
@@ -36,6 +36,11 @@ const LAYERS: [Layer; 35] = [
         "api",
         "core/api",
         &["member", "state", "mvcc", "backend", "bolt", "wal", "disk", "proto", "notation", "call"],
+    ),
+    layer(
+        "server",
+        "core/server",
+        &["api", "member", "state", "mvcc", "backend", "proto", "notation", "call"],
     ),
     layer("dns", "net/dns", &["notation"]),
     layer("tls", "net/tls", &["dns", "notation"]),
@@ -72,6 +77,7 @@ const LAYERS: [Layer; 35] = [
             "notation",
             "call",
             "api",
+            "server",
             "rpc",
             "gateway",
             "peer",
@@ -89,14 +95,17 @@ const LAYERS: [Layer; 35] = [
     layer(
         "sim",
         "tests/sim",
-        &["api", "call", "member", "state", "mvcc", "backend", "bolt", "wal", "disk", "proto", "history"],
+        &[
+            "server", "api", "call", "member", "state", "mvcc", "backend", "bolt", "wal", "disk", "proto",
+            "history",
+        ],
     ),
     layer(
         "fuzz",
         "tests/fuzz",
         &[
-            "api", "backend", "bolt", "call", "disk", "gateway", "link", "member", "peer", "proto", "rpc",
-            "state", "tls",
+            "server", "api", "backend", "bolt", "call", "disk", "gateway", "link", "member", "peer", "proto",
+            "rpc", "state", "tls",
         ],
     ),
     layer("e2e", "tests/e2e", &["client", "tls", "proto", "history"]),

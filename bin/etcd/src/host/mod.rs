@@ -1,7 +1,6 @@
 //! What the loop stands on: threads of the stages, clock, signals, the other members' transport, and what is told of
 //! them in log and metrics. It carries between the member and the world, and decides nothing.
 
-pub mod checks;
 pub mod clock;
 pub mod defragment;
 pub mod descriptors;
@@ -22,4 +21,3 @@ pub mod secrets;
 pub mod signals;
 pub mod slow;
 pub mod stages;
-pub mod stop;

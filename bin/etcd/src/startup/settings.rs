@@ -3,7 +3,7 @@
 //! It starts nothing and keeps nothing.
 
 use crate::{
-    config::{AutoCompaction as Chosen, Config},
+    config::{AutoCompaction, Config},
     startup::{self, Remote},
 };
 use ::rpc::Limits;
@@ -12,7 +12,8 @@ use call::Budget;
 use disk::Disk;
 use member::{
     Settings,
-    auto_compaction::{AutoCompaction, Policy},
+    auto_compaction::Policy,
+    corruption::Intervals,
     raft::NodeConfig,
     restart::{self, Layout, Opened},
 };
@@ -46,6 +47,9 @@ const FRONT_THREADS_MAX: usize = 8;
 
 /// Output buffered for one connection before reading from it pauses.
 const OUTPUT_BYTES_MAX: usize = 1 << 20;
+
+/// Time between two purges of old log segments and snapshot files. The value is etcd's.
+const PURGE_INTERVAL_MS: u64 = 30_000;
 
 pub fn layout(config: &Config) -> Layout {
     Layout {
@@ -89,22 +93,39 @@ pub fn open(
     Ok((opened, remotes))
 }
 
-pub fn of_node(config: &Config, id: u64, unix_ms: u64) -> NodeConfig {
-    NodeConfig {
-        id,
-        election_ticks: config.timing.election_ticks as usize,
-        pre_vote: config.timing.pre_vote,
-        seed: unix_ms ^ id.rotate_left(17),
-    }
-}
-
-pub fn auto_compaction(config: &Config, now_ms: u64) -> Result<Option<AutoCompaction>, String> {
-    let policy = match config.compaction.auto()? {
-        Chosen::Off => return Ok(None),
-        Chosen::Periodic(retention) => Policy::Periodic { retention_ms: retention.as_millis() as u64 },
-        Chosen::Revision(retention) => Policy::Revision { retention },
-    };
-    Ok(Some(AutoCompaction::new(policy, now_ms)))
+pub fn of_server(
+    config: &Config,
+    (member_id, cluster_id): (u64, u64),
+    api: api::Config,
+    budget: Budget,
+    outbox_batches: usize,
+) -> Result<::server::Config, String> {
+    let positive_ms = |interval: Duration| Some(interval.as_millis() as u64).filter(|ms| *ms > 0);
+    Ok(::server::Config {
+        member: of_member(config, member_id, cluster_id, budget.limit()),
+        raft: NodeConfig {
+            id: member_id,
+            election_ticks: config.timing.election_ticks as usize,
+            pre_vote: config.timing.pre_vote,
+            seed: api.unix_origin_ms ^ member_id.rotate_left(17),
+        },
+        api,
+        auto_compaction: match config.compaction.auto()? {
+            AutoCompaction::Off => None,
+            AutoCompaction::Periodic(retention) => {
+                Some(Policy::Periodic { retention_ms: retention.as_millis() as u64 })
+            }
+            AutoCompaction::Revision(retention) => Some(Policy::Revision { retention }),
+        },
+        corruption_checks: Intervals {
+            periodic_ms: positive_ms(config.corruption.periodic),
+            compaction_ms: config.corruption.compaction.and_then(positive_ms),
+        },
+        advance_first_election: config.timing.initial_election_tick_advance,
+        purge_interval_ms: PURGE_INTERVAL_MS,
+        budget,
+        outbox_batches,
+    })
 }
 
 pub fn limits(config: &Config, connections_max: usize, budget: &Budget) -> Limits {
@@ -137,7 +158,7 @@ fn front_threads(given: u64) -> usize {
 }
 
 /// `log_bytes_max`: what the log and its proposals may take of the memory; as much as all that waits for clients.
-pub fn of_member(config: &Config, member_id: u64, cluster_id: u64, log_bytes_max: usize) -> Settings {
+fn of_member(config: &Config, member_id: u64, cluster_id: u64, log_bytes_max: usize) -> Settings {
     Settings {
         member_id,
         cluster_id,

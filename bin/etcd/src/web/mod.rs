@@ -12,7 +12,7 @@ use crate::{
 };
 use ::rpc::{ListenOptions, Server};
 use api::{Api, Context, Probe};
-use call::{CallId, HttpRequest, Origin, peer::RequestId};
+use call::{CallId, HttpRequest, Origin};
 use member::{Member, raft::Role};
 use proto::etcdserverpb::AlarmType;
 use std::{collections::HashMap, sync::Arc};
@@ -79,29 +79,8 @@ impl Web {
                 self.plans.insert(call, plan);
             }
             Handled::Later(what, headers) => return Some((what, headers)),
-            Handled::Api => unreachable!("members ask on the peer port"),
         }
         None
-    }
-
-    /// A request on the peer port; the response is in the outbox, now or later.
-    pub fn peer(
-        &self,
-        id: RequestId,
-        request: &HttpRequest,
-        config: &Config,
-        metrics: &Metrics,
-        api: &mut Api,
-        cx: &mut Context<'_>,
-    ) {
-        let handled = with_facts(cx.member, &self.arguments, |facts| {
-            http::handle(Port::Peer, &Origin::default(), request, facts, &config.http, metrics)
-        });
-        match handled {
-            Handled::Response(response) => cx.outbox.respond(id, response),
-            Handled::Api => api.peer_request(id, request, cx),
-            Handled::Plan(_) | Handled::Later(..) => unreachable!("clients ask on their own port"),
-        }
     }
 
     /// Answers the health checks whose reads are through.
@@ -118,15 +97,9 @@ impl Web {
 
 fn with_facts<R>(member: &Member, arguments: &[String], act: impl FnOnce(&Facts<'_>) -> R) -> R {
     let (state, standing) = (member.state(), member.consensus().standing());
-    let cluster_version = state.members().version().map(|v| v.to_string());
-    let storage_version = state.storage_version().map(|v| v.to_string());
     let progress = member.consensus().node().progress();
-    let release = member.settings().release.to_string();
     act(&Facts {
-        server_version: &release,
-        cluster_id: member.settings().cluster_id,
-        cluster_version: cluster_version.as_deref(),
-        storage_version: storage_version.as_deref(),
+        versions: ::server::versions(member),
         alarms: &state.alarms().list(AlarmType::None as i32),
         has_leader: standing.leader != 0,
         is_learner: state.members().get(member.settings().member_id).is_some_and(|m| m.is_learner),

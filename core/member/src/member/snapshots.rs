@@ -104,7 +104,7 @@ impl Member {
         let index = snapshot.metadata.as_ref().map_or(0, |m| m.index());
         let options = restart::of_snapshot(self.state.options(), snapshot);
         self.to_apply.clear();
-        self.broad = false;
+        self.long_entry_next = false;
         self.markers.received();
         self.snapshots.received.push_back(Received { job, index, options, opening: false });
     }

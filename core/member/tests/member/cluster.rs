@@ -2,7 +2,7 @@
 
 use super::{Fault, Settings, SimDisk, TURNS_MAX, World, events, from_the_first, layout};
 use disk::OpenMode;
-use member::{Meanwhile, Notice, Outputs, SnapshotJob, proposal::Payload, raft::Role, restart::install};
+use member::{Notice, Outputs, RaftHalf, SnapshotJob, proposal::Payload, raft::Role, restart::install};
 use proto::{Message, etcdserverpb as pb, raftpb};
 use state::{Reply, Version, lease::Renewal, version::V3_5};
 use std::{mem, sync::Arc};
@@ -213,12 +213,12 @@ fn who_is_long_applying_an_entry_leads_on() {
     cluster.worlds[leader].holds_broad = true;
     let all = pb::DeleteRangeRequest { key: "k".into(), range_end: "l".into(), ..Default::default() };
     let id = cluster.worlds[leader].member.propose(Payload::DeleteRange(&all.encode_to_vec())).unwrap();
-    cluster.until(|c| c.worlds[leader].member.has_broad_entry());
+    cluster.until(|c| c.worlds[leader].member.has_long_entry());
 
     let mut others = mem::take(&mut cluster.worlds);
     let mut world = others.remove(leader);
     let (standing, own) = (world.member.consensus().standing(), world.member.settings().member_id);
-    let (entry, mut meanwhile) = world.member.broad_entry().unwrap();
+    let (entry, mut meanwhile) = world.member.take_long_entry().unwrap();
     let mut out = Outputs::default();
     let mut heard = 0;
     for _ in 0..50 {
@@ -235,14 +235,14 @@ fn who_is_long_applying_an_entry_leads_on() {
             other.turn();
             for message in mem::take(&mut other.messages).iter().filter(|message| message.to() == own) {
                 heard += 1;
-                assert!(Meanwhile::takes(message.r#type()), "{message:?}");
+                assert!(RaftHalf::takes(message.r#type()), "{message:?}");
                 meanwhile.step(message).unwrap();
             }
         }
     }
     assert!(heard >= 50, "{heard} answers to heartbeats");
     let applied = entry.apply().unwrap();
-    world.member.broad_applied(applied, &mut out);
+    world.member.long_entry_applied(applied, &mut out);
     assert_eq!(world.member.consensus().standing(), standing);
     let answer = out.replies.iter().find(|(done, _)| *done == id);
     assert!(matches!(answer, Some((_, Ok(Reply::DeleteRange(_))))), "{answer:?}");
@@ -261,7 +261,7 @@ fn a_snapshot_takes_the_place_of_an_entry_that_takes_long() {
     cluster.worlds[behind].holds_broad = true;
     let all = pb::DeleteRangeRequest { key: "k".into(), range_end: "l".into(), ..Default::default() };
     cluster.worlds[leader].member.propose(Payload::DeleteRange(&all.encode_to_vec())).unwrap();
-    cluster.until(|c| c.worlds[behind].member.has_broad_entry());
+    cluster.until(|c| c.worlds[behind].member.has_long_entry());
     cluster.apart = Some(behind);
     (0..100).for_each(|n| cluster.put(leader, &format!("other{n}")));
     cluster.apart = None;

@@ -241,10 +241,10 @@ impl World {
     fn member_turn(&mut self, out: &mut Outputs) -> Result<(), Fault> {
         self.member.turn(self.now_ms, out)?;
         if !self.holds_broad
-            && let Some((entry, _)) = self.member.broad_entry()
+            && let Some((entry, _)) = self.member.take_long_entry()
         {
             let applied = entry.apply()?;
-            self.member.broad_applied(applied, out);
+            self.member.long_entry_applied(applied, out);
         }
         Ok(())
     }

@@ -17,7 +17,7 @@ use proto::etcdserverpb::{TxnRequest, request_op::Request};
 #[derive(Debug, thiserror::Error)]
 pub enum Stop {
     #[error("it looks at many keys")]
-    Broad,
+    LongEntry,
     #[error("it needs rows that are not in memory")]
     Cold(ColdRows),
     #[error(transparent)]

@@ -103,7 +103,7 @@ fn an_entry_that_needs_cold_rows_is_not_applied_in_memory() {
                 assert!(applied.result.is_ok(), "{text}");
                 0
             }
-            Err(Stop::Broad) => panic!("{text}: nothing is too many"),
+            Err(Stop::LongEntry) => panic!("{text}: nothing is too many"),
             Err(Stop::Fault(fault)) => panic!("{text}: {fault}"),
             Err(Stop::Cold(cold)) => {
                 assert_eq!(
@@ -140,7 +140,7 @@ fn an_entry_that_looks_at_many_keys_is_not_applied_soon() {
         let (entry, revision) = (world.entry(request(text)), world.state.revision());
         if keys > 0 {
             let stopped = world.state.apply_soon(&entry, &world.context, keys);
-            assert!(matches!(stopped, Err(Stop::Broad)), "{text}");
+            assert!(matches!(stopped, Err(Stop::LongEntry)), "{text}");
             assert_eq!((world.state.revision(), world.state.consistent_index()), (revision, 200), "{text}");
         }
         let applied = world.state.apply_soon(&entry, &world.context, keys + 1);

@@ -13,7 +13,7 @@ impl World {
     /// The machines as a client sees them.
     fn seen(&self) -> Vec<Seen> {
         let seen = self.machines.iter().map(|machine| {
-            let member = machine.process.as_ref().map(|process| &process.member);
+            let member = machine.process.as_ref().map(|process| process.member());
             let standing = member.map(|member| member.consensus().standing());
             let own = member.and_then(|member| member.state().members().get(machine.member_id));
             Seen {
@@ -34,7 +34,7 @@ impl World {
     pub(super) fn with_scene(&mut self, actor: Actor, act: impl FnOnce(&mut World, &mut Scene<'_>)) {
         let slots = self.seen();
         let leader = self.leader().and_then(|slot| self.machines[slot].process.as_ref());
-        let voters = leader.map_or(0, |process| process.member.state().members().voters().count());
+        let voters = leader.map_or(0, |process| process.member().state().members().voters().count());
         let (mut draw, mut evidence) = (self.draw.fork(), std::mem::take(&mut self.evidence));
         let mut calls_made = self.calls_made;
         let mut scene = Scene {

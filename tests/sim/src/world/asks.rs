@@ -9,6 +9,7 @@ use call::{
     HttpRequest, HttpResponse,
     peer::{Answer, Request, RequestError, RequestId},
 };
+use server::PeerEvent;
 
 /// Who asked.
 #[derive(Debug)]
@@ -21,6 +22,7 @@ pub(super) struct Ask {
 impl World {
     pub(super) fn ask(&mut self, from: usize, request: Request) {
         self.asks_made += 1;
+        self.report.hash_requests += u64::from(request.path == "/members/hashkv");
         let id = RequestId(self.asks_made);
         self.trace.step(self.now, &[15, from as u64, id.0], || {
             format!("m{from} asks {:?} for {}: {}", request.urls, request.path, id.0)
@@ -59,7 +61,7 @@ impl World {
             headers: headers.map(|(name, value)| (name.to_owned(), value.into())).collect(),
             body: request.body,
         };
-        self.with_process(to, |process, cx| process.peer_request(id, &request, cx));
+        self.peer_event(to, PeerEvent::Request { id, request });
     }
 
     /// The member on `slot` responds.
@@ -76,6 +78,9 @@ impl World {
     pub(super) fn ask_ended(&mut self, id: RequestId, result: Result<Answer, RequestError>) {
         let Some(Ask { from, life, token }) = self.asks.remove(&id) else { return };
         self.trace.step(self.now, &[16, from as u64, id.0], || format!("m{from} {} -> {result:?}", id.0));
-        self.schedule.at(self.now, Event::Due { slot: from, life, due: Due::Answered { token, result } });
+        self.schedule.at(
+            self.now,
+            Event::Due { slot: from, life, due: Due::Peer(PeerEvent::Response { token, result }) },
+        );
     }
 }

@@ -5,7 +5,7 @@
 
 use super::{Event, World};
 use crate::{
-    process::BACKLOG_BYTES_MAX,
+    boot::BACKLOG_BYTES_MAX,
     rpc::{CallId, Request, Response, Said, UNAVAILABLE, call_id},
     scene::Actor,
     schedule::{MS, Micros},
@@ -37,6 +37,16 @@ pub(super) struct OpenCall {
     taken: usize,
     /// Set for the clients of keys, which retry as clientv3 does.
     attempt: Option<Attempt>,
+    /// When a stream that requires a leader was opened. `None` for other calls, and once the member has ended the stream.
+    requires_leader_since: Option<Micros>,
+    /// The bytes that the last chunk of a long response has announced.
+    announced: Option<usize>,
+}
+
+impl OpenCall {
+    pub fn required_leader_before(&self, slot: usize, time: Micros) -> bool {
+        self.slot == slot && self.requires_leader_since.is_some_and(|since| since < time)
+    }
 }
 
 /// One of the calls by which a client library tries to get a request answered.
@@ -61,6 +71,8 @@ impl World {
             unread: None,
             taken: 0,
             attempt: None,
+            requires_leader_since: None,
+            announced: None,
         };
         self.calls.insert(call, open);
     }
@@ -110,6 +122,9 @@ impl World {
         needs_leader: bool,
     ) {
         self.open_call(actor, id, slot);
+        if let Some(open) = self.calls.get_mut(&id) {
+            open.requires_leader_since = needs_leader.then_some(self.now);
+        }
         let headers = if needs_leader { vec![("hasleader".into(), "true".into())] } else { Vec::new() };
         let method = self.method(request.path());
         self.say(
@@ -144,19 +159,25 @@ impl World {
         if self.machines[slot].process.is_none() {
             if begins {
                 let refused = Status { code: UNAVAILABLE, message: "connection refused".to_owned() };
-                self.schedule.at(self.now + MS, Event::Said { call, said: Said::Fail(refused) });
+                self.answer(slot, call, Said::Fail(refused));
             }
             return;
         }
         if let Some(open) = self.calls.get_mut(&call).filter(|_| begins) {
             open.reached = true;
         }
-        self.with_process(slot, |process, cx| process.hear(event, cx));
+        self.with_process(slot, |process, cx| process.on_client_event(event, cx));
     }
 
     /// The process on `slot` says something.
     pub(super) fn answer(&mut self, slot: usize, call: CallId, said: Said) {
         let Some(open) = self.calls.get_mut(&call) else { return };
+        if matches!(said, Said::Fail(_))
+            && let Some(since) = open.requires_leader_since.take()
+        {
+            // A stream that ends sooner was refused at its start.
+            self.report.streams_cut += u64::from(self.now - since > 2000 * MS);
+        }
         let longest = if matches!(open.actor, Actor::Watcher(_)) { 20 * MS } else { 2 * MS };
         let mut at = self.now + self.draw.between(50, longest);
         if !self.machines[slot].plant.overtakes(&said) {
@@ -208,6 +229,17 @@ impl World {
                     open.taken = 0;
                     self.say(call, call::Event::Taken { id: call, bytes });
                 }
+            }
+            Said::Chunk { bytes, remaining } => {
+                if open
+                    .announced
+                    .replace(remaining)
+                    .is_some_and(|announced| announced != bytes.len() + remaining)
+                {
+                    self.evidence.blame("the chunks of a response do not have the announced length");
+                }
+                self.report.chunked_responses += u64::from(remaining == 0);
+                self.read(call, if remaining == 0 { Said::Reply(bytes) } else { Said::Message(bytes) });
             }
             Said::Finish => self.end(call, None),
             Said::Fail(status) => self.retry_or_end(call, status),

@@ -1,7 +1,7 @@
 //! The end of a simulation: everything is mended, the cluster must come to rest, and all that is known is judged.
 
 use super::World;
-use crate::{network::Weather, process, scene::Actor, schedule::SECOND};
+use crate::{network::Weather, scene::Actor, schedule::SECOND};
 use disk::sim::Crash;
 use history::{lease, linear, lock, order, watch};
 use mvcc::HashJob;
@@ -18,6 +18,10 @@ impl World {
         self.until(REST, "at rest", World::at_rest);
         self.compare_states();
         self.read_everywhere();
+        self.trace.tell(
+            self.now,
+            format_args!("The members were compared. All data must now survive a power loss."),
+        );
         let revision = self.evidence.revisions.last();
         for slot in 0..self.machines.len() {
             if self.machines[slot].process.is_some() {
@@ -34,7 +38,7 @@ impl World {
     }
 
     fn mend_everything(&mut self) {
-        self.trace.step(self.now, &[50], || "everything is mended".to_owned());
+        self.trace.tell(self.now, format_args!("All faults end. The cluster must recover."));
         self.network.mend();
         self.network.set_weather(Weather::CALM);
         for slot in 0..self.machines.len() {
@@ -46,7 +50,7 @@ impl World {
     /// Machines of members, as the leader knows them: a removed one may not know it yet.
     fn members(&self) -> Vec<usize> {
         let leader = self.leader().and_then(|leader| self.machines[leader].process.as_ref());
-        let members = leader.map(|process| process.member.state().members());
+        let members = leader.map(|process| process.member().state().members());
         let ids = members.into_iter().flat_map(|members| members.iter().map(|member| member.id));
         ids.filter_map(|id| self.slot_of(id)).collect()
     }
@@ -60,10 +64,18 @@ impl World {
         if self.network.delayed_until + SECOND > self.now {
             return Err("a delayed message, perhaps a write, is on its way".into());
         }
+        if self
+            .machines
+            .iter()
+            .flat_map(|machine| &machine.process)
+            .any(|process| process.server.is_shutting_down())
+        {
+            return Err("a process is shutting down".into());
+        }
         let leader = self.leader().ok_or("there is no leader")?;
         let Some(process) = &self.machines[leader].process else { return Err("no process".into()) };
-        let last = process.member.consensus().node().last_index();
-        for member in process.member.state().members().iter() {
+        let last = process.member().consensus().node().last_index();
+        for member in process.member().state().members().iter() {
             let Some(slot) = self.slot_of(member.id) else { continue };
             let Some(process) = &self.machines[slot].process else {
                 return Err(format!("m{slot} is down"));
@@ -71,22 +83,22 @@ impl World {
             if member.attributes.client_urls.is_empty() {
                 return Err(format!("m{slot} has not published its name"));
             }
-            let applied = process.member.applied_index();
-            if applied != last || process.member.state().buffer_pending() != 0 {
+            let applied = process.member().applied_index();
+            if applied != last || process.member().state().buffer_pending() != 0 {
                 return Err(format!("m{slot} has applied {applied} of {last}"));
             }
         }
-        let version = process.member.state().members().version();
-        if version != Some(process::release()) {
+        let version = process.member().state().members().version();
+        if version != Some(process.member().settings().release.minor_only()) {
             return Err(format!("the cluster version is {version:?}"));
         }
-        if !process.member.state().leases().is_empty() {
+        if !process.member().state().leases().is_empty() {
             return Err("there are leases".into());
         }
         if self.calls.values().any(|call| !matches!(call.actor, Actor::Watcher(_))) {
             return Err("there are open calls".into());
         }
-        let revision = process.member.state().revision();
+        let revision = process.member().state().revision();
         let slow = self.watchers.iter().find(|watcher| watcher.next() <= revision);
         slow.map_or(Ok(()), |watcher| {
             Err(format!("{} waits for {} of {revision}", watcher.watched.name, watcher.next()))
@@ -100,7 +112,7 @@ impl World {
         }
         for slot in self.members() {
             let Some(process) = &self.machines[slot].process else { continue };
-            let own = process.member.state().members().get(self.machines[slot].member_id);
+            let own = process.member().state().members().get(self.machines[slot].member_id);
             if own.is_none_or(|own| own.is_learner) {
                 continue;
             }
@@ -117,12 +129,12 @@ impl World {
         for slot in self.members() {
             let name = self.machines[slot].name.clone();
             let Some(process) = &mut self.machines[slot].process else { continue };
-            let hash = match process.member.state_mut().hash_kv(0) {
+            let hash = match process.server.member_mut().state_mut().hash_kv(0) {
                 Ok(HashJob::Done(hash)) => Ok(hash),
                 Ok(HashJob::Work(work)) => work.run().map_err(|error| error.to_string()),
                 Err(reject) => Err(format!("{reject:?}")),
             };
-            let state = process.member.state();
+            let state = process.member().state();
             match state.root().check() {
                 Ok(problems) if problems.is_empty() => {}
                 found => return self.evidence.blame(format!("{name}: the file is damaged: {found:?}")),

@@ -2,12 +2,14 @@
 
 use super::{Event, Led, World};
 use crate::{
+    boot::{self, Boot},
     evidence,
     machine::{DiskTrouble, Machine},
-    process::{self, Boot, Cx, Due, Effect, Process},
-    schedule::{MS, Micros, SECOND},
+    process::{Cx, Due, Effect, Process},
+    schedule::{MS, Micros},
     transfer::{self, Transfer},
 };
+use call::peer::RequestId;
 use disk::sim::Crash;
 use member::{
     Notice, SnapshotJob,
@@ -15,15 +17,13 @@ use member::{
     restart::{Beginning, InitialMember, NewCluster},
 };
 use proto::raftpb::{self, MessageType};
-
-/// A member that has applied its own removal goes on for a while, so that others hear of it.
-const LEAVING: Micros = SECOND;
+use server::{Exit, PeerEvent};
 
 impl World {
     pub(super) fn make_founders(&mut self) {
         let initial =
             |n: usize| InitialMember { name: format!("m{n}"), peer_urls: vec![format!("http://m{n}:2380")] };
-        let members: Vec<InitialMember> = (1..=self.plan.founders).map(initial).collect();
+        let members: Vec<InitialMember> = (0..self.plan.founders).map(initial).collect();
         for InitialMember { name, peer_urls } in members.clone() {
             let cluster = NewCluster { token: "sim".into(), name: name.clone(), members: members.clone() };
             self.make_machine(name, peer_urls[0].clone(), Beginning::Found(cluster));
@@ -39,6 +39,7 @@ impl World {
             catchup_entries: self.plan.catchup_entries,
             trim_entries: self.plan.trim_entries,
             log_bytes_max: self.plan.log_bytes_max,
+            corruption_checks: self.plan.corruption_checks,
         };
         self.machines.push(Machine::new(name, peer_url, boot, self.bug));
     }
@@ -46,14 +47,15 @@ impl World {
     /// The member on `slot` has applied that this one was added: a machine begins to run it, if it is new.
     fn join(&mut self, slot: usize, member_id: u64) {
         let Some(process) = &self.machines[slot].process else { return };
-        let Some(member) = process.member.state().members().get(member_id) else { return };
+        let Some(member) = process.member().state().members().get(member_id) else { return };
         if self.slot_of(member_id).is_some() {
             return;
         }
         let url = member.peer_urls[0].clone();
         let beginning = Beginning::Join { member_id, cluster_id: self.cluster_id };
-        self.make_machine(url.clone(), url, beginning);
+        self.make_machine(format!("m{}", self.machines.len()), url, beginning);
         let joiner = self.machines.len() - 1;
+        self.trace.tell(self.now, format_args!("The operator has added the member m{joiner}."));
         self.machines[joiner].member_id = member_id;
         let at = self.now + self.draw.between(1, 1000) * MS;
         self.schedule.at(at, Event::Start(joiner));
@@ -74,13 +76,14 @@ impl World {
         match Process::start(&disk, &machine.boot, &mut cx) {
             Ok(process) => {
                 let effects = cx.effects;
-                machine.member_id = process.member.settings().member_id;
-                self.cluster_id = process.member.settings().cluster_id;
-                let revision = process.member.state().revision();
+                machine.member_id = process.member().settings().member_id;
+                self.cluster_id = process.member().settings().cluster_id;
+                let revision = process.member().state().revision();
                 (machine.process, machine.noted) = (Some(process), 0);
                 self.trace.step(self.now, &[1, slot as u64, revision as u64], || {
                     format!("m{slot} starts at {revision}")
                 });
+                self.trace.tell(self.now, format_args!("m{slot} starts at revision {revision}."));
                 self.observe(slot);
                 self.effects(slot, effects);
             }
@@ -96,9 +99,16 @@ impl World {
         if crash != Crash::Killed {
             machine.disk_trouble = None;
         }
-        machine.paused_until = 0;
+        (machine.paused_until, machine.removed_since, machine.leaderless_since) = (0, None, None);
         machine.life += 1;
         self.trace.step(self.now, &[2, slot as u64], || format!("m{slot} stops: {crash:?}"));
+        let how = match crash {
+            Crash::Killed => "stops; its disk keeps all writes",
+            Crash::KeepUnsynced => "loses power; its disk happens to keep all writes",
+            Crash::DropUnsynced => "loses power, and with it all writes that were not synced",
+            Crash::Torn { .. } => "loses power; the writes that were not synced are torn",
+        };
+        self.trace.tell(self.now, format_args!("m{slot} {how}."));
         if let Some(down) = down {
             self.schedule.at(self.now + down, Event::Start(slot));
         }
@@ -114,21 +124,22 @@ impl World {
             Some(DiskTrouble::Full) if self.draw.percent(70) => Crash::Killed,
             Some(_) => self.power_loss(),
         };
-        self.trace.step(self.now, &[3, slot as u64], || format!("m{slot} fails: {why}"));
+        self.trace.tell(self.now, format_args!("m{slot} cannot use its disk ({why})."));
         let down = self.draw.between(10, 2000) * MS;
         self.stop(slot, crash, Some(down));
     }
 
-    /// The member is no longer one: it stops and never starts again.
-    pub(super) fn removed(&mut self, slot: usize) {
-        if self.machines[slot].removed {
-            return;
+    /// The server has ended by itself. A removed member is never started again.
+    fn exited(&mut self, slot: usize, exit: Exit) {
+        if exit == Exit::Removed {
+            self.trace.tell(self.now, format_args!("m{slot} exits because it was removed from the cluster."));
+            self.report.removals += 1;
+            self.machines[slot].removed = true;
+        } else {
+            self.report.shutdowns += 1;
         }
-        self.trace.step(self.now, &[4, slot as u64], || format!("m{slot} is removed"));
-        self.machines[slot].removed = true;
-        if self.machines[slot].process.is_some() {
-            self.stop(slot, Crash::Killed, None);
-        }
+        let down = self.draw.between(1, 2000) * MS;
+        self.stop(slot, Crash::Killed, Some(down));
     }
 
     /// Lets a process handle something, and sees to what comes out of it.
@@ -148,17 +159,20 @@ impl World {
     }
 
     pub(super) fn due(&mut self, slot: usize, life: u64, due: Due) {
-        if self.machines[slot].life != life {
+        let machine = &self.machines[slot];
+        if machine.life != life || machine.process.as_ref().is_none_or(|process| process.is_obsolete(&due)) {
             return;
         }
-        if !matches!(due, Due::Wake(_)) {
-            let (name, first) = (due.name(), u64::from(due.name().as_bytes()[0]));
-            self.trace.step(self.now, &[10, slot as u64, first], || format!("m{slot} {name}"));
-        }
+        let (name, is_turn) = (due.name(), matches!(due, Due::Turn(_)));
+        self.trace
+            .step(self.now, &[10, slot as u64, name.as_bytes()[0].into()], || format!("m{slot} {name}"));
         match self.with_process(slot, |process, cx| process.due(due, cx)) {
             Some(Err(fault)) => self.failed(slot, fault),
-            Some(Ok(())) => self.observe(slot),
-            None => {}
+            Some(Ok(())) if is_turn => {
+                self.observe(slot);
+                self.check_duties(slot);
+            }
+            Some(Ok(())) | None => {}
         }
     }
 
@@ -168,31 +182,55 @@ impl World {
         self.trace.step(self.now, &numbers, || format!("m{to} <- {}", brief(&message)));
         let Some(process) = &self.machines[to].process else {
             if let Some(from) = self.slot_of(message.from()) {
-                self.with_process(from, |process, _| process.unreachable(message.to()));
+                self.unreachable(from, message.to(), true);
             }
             return;
         };
-        if process.member.state().members().is_removed(message.from()) {
+        if process.member().state().members().is_removed(message.from()) {
             // The server answers such a peer "410 Gone", and the peer then stops.
             if let Some(slot) = self.slot_of(message.from()) {
-                self.removed(slot);
+                self.peer_event(slot, PeerEvent::Removed);
             }
             return;
         }
         self.machines[to].plant.received(&mut message);
-        self.with_process(to, |process, cx| process.message(&message, cx));
+        self.peer_event(to, PeerEvent::Connected(message.from()));
+        let event = match message.r#type() {
+            // No request has the ID 0, so the response is dropped.
+            MessageType::MsgSnap => {
+                PeerEvent::SnapshotReceived { id: RequestId(0), message: Box::new(message) }
+            }
+            _ => PeerEvent::Messages(vec![message]),
+        };
+        self.peer_event(to, event);
+    }
+
+    pub(super) fn peer_event(&mut self, slot: usize, event: PeerEvent) {
+        self.with_process(slot, |process, cx| process.on_peer_event(event, cx));
+    }
+
+    /// Tells the process on `slot` that a message to `peer` was lost.
+    fn unreachable(&mut self, slot: usize, peer: u64, disconnected: bool) {
+        if disconnected {
+            self.peer_event(slot, PeerEvent::Disconnected(peer));
+        }
+        self.peer_event(slot, PeerEvent::Unreachable(peer));
     }
 
     fn effects(&mut self, slot: usize, effects: Vec<Effect>) {
         let life = self.machines[slot].life;
         for effect in effects {
+            // A disk error while a snapshot is read ends the process.
+            if self.machines[slot].life != life {
+                return;
+            }
             match effect {
                 Effect::After(delay, due) => {
                     self.schedule.at(self.now + delay, Event::Due { slot, life, due })
                 }
                 Effect::Send(message) => self.send(slot, message),
                 Effect::SendSnapshot(job) => self.send_snapshot(slot, job),
-                Effect::AskVersions => self.ask_versions(slot),
+                Effect::Exit(exit) => self.exited(slot, exit),
                 Effect::Say(call, said) => self.answer(slot, call, said),
                 Effect::Ask(request) => self.ask(slot, request),
                 Effect::Respond(id, response) => self.respond(slot, id, response),
@@ -219,12 +257,7 @@ impl World {
         let repeatable = message.r#type() != MessageType::MsgProp;
         let arrivals = self.network.send((from, to), self.now, repeatable, &mut self.draw);
         if arrivals.is_empty() && self.draw.percent(50) {
-            let (peer, cut) = (message.to(), self.network.is_cut((from, to)));
-            self.with_process(from, |process, _| match cut {
-                true => process.unreachable(peer),
-                // The connection is soon there again.
-                false => process.member.report_unreachable(peer),
-            });
+            self.unreachable(from, message.to(), self.network.is_cut((from, to)));
         }
         for at in arrivals {
             self.schedule.at(at, Event::Message { to, message: Box::new(message.clone()) });
@@ -247,7 +280,7 @@ impl World {
     }
 
     fn snapshot_sent(&mut self, from: usize, life: u64, peer: u64, delivered: bool) {
-        let due = Due::SnapshotSent { peer, delivered };
+        let due = Due::Peer(PeerEvent::SnapshotSent { to: peer, delivered });
         self.schedule.at(self.now + MS, Event::Due { slot: from, life, due });
     }
 
@@ -265,36 +298,21 @@ impl World {
         self.snapshot_sent(from, life, peer, arrived.is_some());
         let Some((message, image)) = arrived else { return };
         let disk = self.machines[to].disk.clone();
-        match transfer::save(&disk, &process::layout(), &message, &image) {
+        match transfer::save(&disk, &boot::layout(), &message, &image) {
             Ok(()) => self.message(to, message),
             Err(error) => self.failed(to, format!("received snapshot: {error}")),
         }
-    }
-
-    fn ask_versions(&mut self, slot: usize) {
-        let Some(process) = &self.machines[slot].process else { return };
-        let own = self.machines[slot].member_id;
-        let ids = process.member.state().members().iter().map(|member| member.id).filter(|id| *id != own);
-        let reached = |id: &u64| {
-            let to = self.slot_of(*id)?;
-            let up = self.machines[to].process.is_some();
-            let linked = !self.network.is_cut((slot, to)) && !self.network.is_cut((to, slot));
-            (up && linked).then(process::release)
-        };
-        let others = ids.map(|id| (id, reached(&id))).collect();
-        let (at, life) = (self.now + self.draw.between(1, 50) * MS, self.machines[slot].life);
-        self.schedule.at(at, Event::Due { slot, life, due: Due::Versions(others) });
     }
 
     /// Notes what a member's store says of the revisions it has got.
     fn observe(&mut self, slot: usize) {
         let machine = &mut self.machines[slot];
         let Some(process) = &mut machine.process else { return };
-        let revision = process.member.state().revision();
+        let revision = process.member().state().revision();
         if revision == machine.noted {
             return;
         }
-        match evidence::history(process.member.state_mut(), machine.noted + 1) {
+        match evidence::history(process.server.member_mut().state_mut(), machine.noted + 1) {
             Ok(changes) => {
                 machine.noted = revision;
                 self.evidence.note_all(&machine.name, changes, self.now);
@@ -306,7 +324,7 @@ impl World {
     /// Who leads, as the members themselves believe.
     fn note_leaders(&mut self) {
         let leaders = self.machines.iter().enumerate().filter_map(|(slot, machine)| {
-            let standing = machine.process.as_ref()?.member.consensus().standing();
+            let standing = machine.process.as_ref()?.member().consensus().standing();
             (standing.role == Role::Leader).then_some((slot, standing.term))
         });
         let leaders: Vec<(usize, u64)> = leaders.collect();
@@ -323,6 +341,10 @@ impl World {
         match notice {
             Notice::Standing { now: standing, .. } => {
                 if standing.role == Role::Leader {
+                    self.trace.tell(
+                        self.now,
+                        format_args!("m{slot} becomes the leader of term {}.", standing.term),
+                    );
                     self.report.leaders += 1;
                     self.last_leader_term = self.last_leader_term.max(standing.term);
                 }
@@ -333,7 +355,8 @@ impl World {
             }
             Notice::SnapshotInstalled { index } => {
                 self.report.installs += 1;
-                self.trace.step(self.now, &[21, slot as u64, *index], || format!("m{slot} installs {index}"));
+                self.trace
+                    .tell(self.now, format_args!("m{slot} installs the leader's snapshot at index {index}."));
                 // All of it is new.
                 self.machines[slot].noted = 0;
             }
@@ -342,12 +365,7 @@ impl World {
                 self.trace.step(self.now, &[22, slot as u64, change.node_id()], || {
                     format!("m{slot} {:?} {:x}", change.r#type(), change.node_id())
                 });
-                let removes = change.r#type() == raftpb::ConfChangeType::ConfChangeRemoveNode;
-                if removes && change.node_id() == self.machines[slot].member_id {
-                    self.schedule.at(self.now + LEAVING, Event::Removed(slot));
-                } else {
-                    self.join(slot, change.node_id());
-                }
+                self.join(slot, change.node_id());
             }
             other => self.trace.step(self.now, &[23, slot as u64], || format!("m{slot} {other:?}")),
         }

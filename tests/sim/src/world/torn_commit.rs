@@ -5,7 +5,7 @@
 //! a leader of their own shows as a second history.
 
 use super::World;
-use crate::{process, schedule::SECOND};
+use crate::{boot, schedule::SECOND};
 use disk::sim::Crash;
 use member::Member;
 use proto::raftpb;
@@ -31,6 +31,10 @@ impl World {
             Ok(()) => self.report.commits_torn += 1,
             Err(error) => return self.evidence.blame(format!("the torn write: {error}")),
         }
+        self.trace.tell(
+            self.now,
+            format_args!("m0 and m1 are cut off, and m0 has lost its commit index in a torn write."),
+        );
         self.start(0);
         self.run_for(6 * SECOND);
     }
@@ -41,7 +45,7 @@ impl World {
     }
 
     fn survivor(&mut self) -> &mut Member {
-        &mut self.machines[1].process.as_mut().expect("nothing stops m1").member
+        self.machines[1].process.as_mut().expect("nothing stops m1").server.member_mut()
     }
 
     /// Proposes past the API, which adds no voter while a member is down. The new member's ID is the number of `voters`.
@@ -65,7 +69,7 @@ impl World {
     }
 
     fn copy_log_without_commit(&mut self) -> wal::Result<()> {
-        let (disk, layout) = (self.machines[0].seen_disk(), process::layout());
+        let (disk, layout) = (self.machines[0].seen_disk(), boot::layout());
         let snapshot = Wal::newest_snapshot(&*disk, &layout.wal_dir)?.unwrap_or_default();
         let (mut log, replay) = Wal::open_sized(disk, &layout.wal_dir, &snapshot, layout.segment_bytes)?;
         let node = self.survivor().consensus().node();

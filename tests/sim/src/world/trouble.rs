@@ -11,22 +11,33 @@ use disk::sim::{Crash, Fault, FaultOn};
 use member::raft::Role;
 use std::io::ErrorKind;
 
+/// Long enough to lose the leader and then to pass three election timeouts without one.
+const LONG_ISOLATION: u64 = 7 * SECOND;
+
 impl World {
-    /// The next piece of trouble, and when the one after it comes.
+    /// Injects a fault and schedules the next one.
     pub(super) fn trouble(&mut self) {
-        if self.closing {
+        let Some(trouble) = self.draw.pick(&self.plan.troubles).copied().filter(|_| !self.closing) else {
             return;
-        }
-        let pause = self.draw.between(self.plan.pause_between_troubles / 4, self.plan.pause_between_troubles);
+        };
+        let pause = match trouble {
+            Trouble::LongIsolation => LONG_ISOLATION,
+            _ => self.draw.between(self.plan.pause_between_troubles / 4, self.plan.pause_between_troubles),
+        };
         self.schedule.at(self.now + pause, Event::Trouble);
-        let Some(trouble) = self.draw.pick(&self.plan.troubles).copied() else { return };
         let slot = self.draw.below(self.machines.len() as u64) as usize;
         *self.report.troubles.entry(trouble).or_default() += 1;
         self.trace
             .step(self.now, &[40, trouble as u64, slot as u64], || format!("trouble: {trouble:?} m{slot}"));
-        let down = self.draw.between(1, 3000) * MS;
+        self.inject(trouble, slot);
+    }
+
+    fn inject(&mut self, trouble: Trouble, slot: usize) {
+        let (down, leader) = (self.draw.between(1, 3000) * MS, self.leader().unwrap_or(slot));
+        let inwards = self.draw.percent(50);
         match trouble {
             Trouble::Kill => self.stop_if_up(slot, Crash::Killed, down),
+            Trouble::Shutdown => self.shut_down(slot),
             Trouble::PowerLoss => {
                 let crash = self.power_loss();
                 self.stop_if_up(slot, crash, down);
@@ -39,57 +50,77 @@ impl World {
             }
             Trouble::PowerLossWhileWriting => {
                 self.machines[slot].disk_trouble = Some(DiskTrouble::PowerLoss);
-                let after = self.draw.below(30);
-                self.machines[slot].disk.halt_after(after);
+                self.machines[slot].disk.halt_after(self.draw.below(30));
             }
             Trouble::Partition => self.partition(),
-            Trouble::BrokenLink => {
-                let other = self.draw.below(self.machines.len() as u64) as usize;
-                self.network.cut((slot, other));
-                self.network.cut((other, slot));
-                self.mend_later();
-            }
-            Trouble::OneWay => {
-                let inwards = self.draw.percent(50);
-                self.cut_off(slot, inwards, !inwards);
-            }
+            Trouble::BrokenLink => self.break_link(slot),
+            Trouble::OneWay => self.cut_off(slot, inwards, !inwards),
             Trouble::IsolateLeader => {
-                let leader = self.leader().unwrap_or(slot);
                 let ways = self.draw.below(3);
                 self.cut_off(leader, ways != 1, ways != 2);
             }
-            Trouble::SlowLinks => {
-                let slow = Slow::By(self.draw.between(100, 3000) * MS);
-                let inwards = self.draw.percent(50);
-                for other in 0..self.machines.len() {
-                    self.network.slow_down(if inwards { (other, slot) } else { (slot, other) }, slow);
-                }
-                self.mend_later();
+            Trouble::LongIsolation => {
+                self.cut_links(slot, true, true);
+                self.schedule.at(self.now + LONG_ISOLATION - MS, Event::Mend);
             }
+            Trouble::SlowLinks => self.slow_links(slot, inwards),
             Trouble::LateAndMute => {
-                let leader = self.leader().unwrap_or(slot);
+                self.trace.tell(self.now, format_args!("Messages to m{leader} arrive later and later."));
                 for other in 0..self.machines.len() {
                     self.network.slow_down((other, leader), Slow::More { since: self.now });
                 }
-                let mute = self.now + self.draw.between(4, 7) * SECOND;
-                self.schedule.at(mute, Event::Mute(leader));
+                self.schedule.at(self.now + self.draw.between(4, 7) * SECOND, Event::Mute(leader));
             }
             Trouble::Pause => {
-                let pause = self.draw.between(50, 4000) * MS;
-                self.machines[slot].paused_until = self.now + pause;
+                let pause_ms = self.draw.between(50, 4000);
+                self.trace.tell(self.now, format_args!("m{slot} is paused for {pause_ms} ms."));
+                let until = &mut self.machines[slot].paused_until;
+                *until = (self.now + pause_ms * MS).max(*until);
             }
             Trouble::FullDisk => self.fill_disk(slot),
-            Trouble::HangingDisk => {
-                let (leader, hang) = (self.leader().unwrap_or(slot), self.draw.between(500, 5000) * MS);
-                if let Some(process) = &mut self.machines[leader].process {
-                    process.hang_log(hang);
-                }
-            }
+            Trouble::HangingDisk => self.hang_disk(leader),
             Trouble::Weather => {
                 let weather = Plan::weather(&mut self.draw);
+                let lost = weather.lost_permille / 10;
+                self.trace.tell(self.now, format_args!("The network now loses {lost} % of all messages."));
                 self.network.set_weather(weather);
             }
         }
+    }
+
+    fn shut_down(&mut self, slot: usize) {
+        if let Some(process) = &mut self.machines[slot].process {
+            self.trace.tell(self.now, format_args!("m{slot} gets SIGTERM."));
+            process.server.shut_down();
+        }
+    }
+
+    fn hang_disk(&mut self, slot: usize) {
+        if let Some(process) = &mut self.machines[slot].process {
+            let hang_ms = self.draw.between(500, 5000);
+            self.trace.tell(self.now, format_args!("The disk of m{slot} hangs for {hang_ms} ms."));
+            process.hang_log(hang_ms * MS);
+        }
+    }
+
+    fn break_link(&mut self, slot: usize) {
+        let other = self.draw.below(self.machines.len() as u64) as usize;
+        if other != slot {
+            self.trace.tell(self.now, format_args!("The link between m{slot} and m{other} breaks."));
+        }
+        self.network.cut((slot, other));
+        self.network.cut((other, slot));
+        self.mend_later();
+    }
+
+    fn slow_links(&mut self, slot: usize, inwards: bool) {
+        let (delay_ms, direction) = (self.draw.between(100, 3000), if inwards { "to" } else { "from" });
+        self.trace.tell(self.now, format_args!("Messages {direction} m{slot} are delayed by {delay_ms} ms."));
+        for other in 0..self.machines.len() {
+            self.network
+                .slow_down(if inwards { (other, slot) } else { (slot, other) }, Slow::By(delay_ms * MS));
+        }
+        self.mend_later();
     }
 
     fn stop_if_up(&mut self, slot: usize, crash: Crash, down: u64) {
@@ -110,7 +141,7 @@ impl World {
     pub(super) fn leader(&self) -> Option<usize> {
         let leads = |machine: &crate::machine::Machine| {
             let process = machine.process.as_ref();
-            process.map(|process| process.member.consensus().standing())
+            process.map(|process| process.member().consensus().standing())
         };
         let leaders = self.machines.iter().enumerate().filter_map(|(slot, machine)| {
             leads(machine)
@@ -127,6 +158,12 @@ impl World {
 
     fn partition(&mut self) {
         let sides: Vec<bool> = (0..self.machines.len()).map(|_| self.draw.percent(50)).collect();
+        let names: Vec<String> =
+            (0..sides.len()).filter(|n| sides[*n] != sides[0]).map(|n| format!("m{n}")).collect();
+        if !names.is_empty() {
+            self.trace
+                .tell(self.now, format_args!("A partition separates {} from the others.", names.join(", ")));
+        }
         for from in 0..sides.len() {
             for to in 0..sides.len() {
                 if sides[from] != sides[to] {
@@ -138,6 +175,17 @@ impl World {
     }
 
     pub(super) fn cut_off(&mut self, slot: usize, inwards: bool, outwards: bool) {
+        self.cut_links(slot, inwards, outwards);
+        self.mend_later();
+    }
+
+    fn cut_links(&mut self, slot: usize, inwards: bool, outwards: bool) {
+        let lost = match (inwards, outwards) {
+            (true, true) => "send or receive",
+            (true, false) => "receive",
+            (false, _) => "send",
+        };
+        self.trace.tell(self.now, format_args!("m{slot} cannot {lost} messages."));
         for other in (0..self.machines.len()).filter(|other| *other != slot) {
             if inwards {
                 self.network.cut((other, slot));
@@ -146,10 +194,10 @@ impl World {
                 self.network.cut((slot, other));
             }
         }
-        self.mend_later();
     }
 
     fn fill_disk(&mut self, slot: usize) {
+        self.trace.tell(self.now, format_args!("The disk of m{slot} fills up."));
         self.machines[slot].disk_trouble = Some(DiskTrouble::Full);
         let after = self.draw.below(20);
         let full = Fault { on: FaultOn::Write, after, error: ErrorKind::StorageFull, lasting: true };

@@ -23,15 +23,14 @@ use crate::{
 use call::{
     HttpRequest, HttpResponse, Origin,
     http::{json, method_not_allowed, plain, redirect, with_headers},
+    peer::Versions,
 };
 use proto::etcdserverpb::AlarmMember;
-use serde::Serialize;
 
 /// Which port a request came in by.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Port {
     Client,
-    Peer,
     /// `--listen-metrics-urls`.
     Metrics,
 }
@@ -39,13 +38,7 @@ pub enum Port {
 /// What a response may tell of the server. Borrowed from whoever owns it, for one request.
 #[derive(Clone, Debug)]
 pub struct Facts<'a> {
-    pub cluster_id: u64,
-    /// The release this member says it is.
-    pub server_version: &'a str,
-    /// `3.7.0`; `None` until the cluster has decided.
-    pub cluster_version: Option<&'a str>,
-    /// `3.7.0`; `None` for data of etcd 3.5 or before.
-    pub storage_version: Option<&'a str>,
+    pub versions: Versions,
     pub alarms: &'a [AlarmMember],
     pub has_leader: bool,
     pub is_learner: bool,
@@ -60,8 +53,6 @@ pub enum Handled {
     Response(HttpResponse),
     /// A response depends on reads: make them, then call [`Plan::answer`].
     Plan(Plan),
-    /// A request of another member: the API's to answer.
-    Api,
     /// Somebody else answers, and adds the headers.
     Later(Later, Headers),
 }
@@ -100,7 +91,6 @@ pub fn handle(
     match route(port, request, facts, rules, metrics) {
         Handled::Response(response) => Handled::Response(with_headers(response, added)),
         Handled::Plan(plan) => Handled::Plan(plan.with_headers(added)),
-        Handled::Api => Handled::Api,
         Handled::Later(what, _) => Handled::Later(what, added),
     }
 }
@@ -116,11 +106,11 @@ fn route(
     if clean != request.path {
         return Handled::Response(redirect(request, &clean));
     }
-    let (client, peer) = (port == Port::Client, port == Port::Peer);
+    let client = port == Port::Client;
     Handled::Response(match clean.as_str() {
-        "/health" if !peer => return health::health(request, facts, metrics),
-        "/metrics" if !peer => return later(Later::Scrape),
-        "/version" if client || peer => get(request, || versions(facts)),
+        "/health" => return health::health(request, facts, metrics),
+        "/metrics" => return later(Later::Scrape),
+        "/version" if client => get(request, || json(&facts.versions)),
         "/debug/vars" if client => get(request, || vars::variables(facts)),
         "/debug/requests" if client && rules.requests => return later(Later::Requests),
         "/debug/events" if client && rules.requests => return later(Later::Events),
@@ -131,8 +121,7 @@ fn route(
                 Found::Profile(wanted) => return later(Later::Profile(wanted)),
             }
         }
-        _ if !peer => return health::checks(request, facts, metrics),
-        _ => return Handled::Api,
+        _ => return health::checks(request, facts, metrics),
     })
 }
 
@@ -148,21 +137,6 @@ fn get(request: &HttpRequest, respond: impl FnOnce() -> HttpResponse) -> HttpRes
 /// `/metrics`.
 pub fn scrape(metrics: &Metrics) -> HttpResponse {
     plain(200, metrics::CONTENT_TYPE, metrics.render(&Process::read()))
-}
-
-#[derive(Serialize)]
-struct Versions<'a> {
-    etcdserver: &'a str,
-    etcdcluster: &'a str,
-    storage: &'a str,
-}
-
-fn versions(facts: &Facts<'_>) -> HttpResponse {
-    json(&Versions {
-        etcdserver: facts.server_version,
-        etcdcluster: facts.cluster_version.unwrap_or("not_decided"),
-        storage: facts.storage_version.unwrap_or("unknown"),
-    })
 }
 
 #[cfg(test)]

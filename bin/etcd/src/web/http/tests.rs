@@ -12,7 +12,6 @@ struct World {
     arguments: Vec<String>,
     has_leader: bool,
     is_learner: bool,
-    decided: bool,
     outcomes: Outcomes,
     metrics: Metrics,
 }
@@ -31,7 +30,6 @@ impl World {
             arguments: vec!["etcd".to_string(), "--name=<a>".to_string()],
             has_leader: true,
             is_learner: false,
-            decided: true,
             outcomes: Outcomes { serializable: Ok(()), linearizable: Ok(()) },
             metrics: Metrics::new(1, &Gates::default(), false),
         }
@@ -39,10 +37,7 @@ impl World {
 
     fn facts(&self) -> Facts<'_> {
         Facts {
-            server_version: "3.7.1",
-            cluster_id: 0xff7f546aa0e362ae,
-            cluster_version: self.decided.then_some("3.7.0"),
-            storage_version: self.decided.then_some("3.7.0"),
+            versions: Versions { server: "3.7.1".into(), cluster: "3.7.0".into(), storage: "3.7.0".into() },
             alarms: &self.alarms,
             has_leader: self.has_leader,
             is_learner: self.is_learner,
@@ -72,7 +67,6 @@ impl World {
             match handle(port, &Origin::default(), request, &self.facts(), &self.rules, &self.metrics) {
                 Handled::Response(response) => response,
                 Handled::Plan(plan) => plan.answer(&self.outcomes, &self.facts(), &self.metrics),
-                Handled::Api => return "for the API".to_owned(),
                 Handled::Later(Later::Scrape, _) => scrape(&self.metrics),
                 Handled::Later(what, headers) => return format!("{what:?} {headers:?}"),
             };
@@ -157,14 +151,6 @@ fn the_client_port_answers_as_etcds_does() {
         let refused = format!("405\n{CORS}Allow: GET\n{TEXT}\nMethod Not Allowed\n");
         assert_eq!(world.ask(Port::Client, &request(method, target, &[])), refused, "{method} {target}");
     }
-}
-
-#[test]
-fn versions_may_be_undecided() {
-    let world = World { decided: false, ..World::new() };
-    let body = "{\"etcdserver\":\"3.7.1\",\"etcdcluster\":\"not_decided\",\"storage\":\"unknown\"}";
-    let answer = world.ask(Port::Peer, &request("GET", "/version", &[]));
-    assert_eq!(answer, format!("200\nContent-Type: application/json\n\n{body}"));
 }
 
 #[test]
@@ -263,14 +249,6 @@ fn plans_say_which_read_they_need() {
             _ => None,
         };
         assert_eq!(found, linearizable, "{target}");
-    }
-}
-
-#[test]
-fn the_peer_port_leaves_the_rest_to_the_api() {
-    let world = World::new();
-    for target in ["/members", "/health", "/metrics", "/livez", "/debug/vars"] {
-        assert_eq!(world.ask(Port::Peer, &request("GET", target, &[])), "for the API", "{target}");
     }
 }
 

@@ -14,49 +14,53 @@ use state::{Applied, Context, State};
 
 /// The entry, and all that applying it may touch.
 #[derive(Debug)]
-pub struct BroadEntry<'a> {
+pub struct LongEntry<'a> {
     state: &'a mut State,
     hub: &'a mut Hub,
     entry: raftpb::Entry,
     context: Context,
 }
 
-/// What came of it, for [`Member::broad_applied`].
+/// What came of it, for [`Member::long_entry_applied`].
 #[derive(Debug)]
-pub struct BroadApplied {
+pub struct LongEntryApplied {
     entry: raftpb::Entry,
     applied: Applied,
     changes: usize,
 }
 
-impl BroadEntry<'_> {
+impl LongEntry<'_> {
     /// An error is a fault: the process must stop.
-    pub fn apply(self) -> Result<BroadApplied, state::Error> {
-        let BroadEntry { state, hub, entry, context } = self;
+    pub fn apply(self) -> Result<LongEntryApplied, state::Error> {
+        let LongEntry { state, hub, entry, context } = self;
         let applied = state.apply(&entry, &context)?;
         super::notify(hub, state)?;
         let changes = state.changes().len();
         // To free them takes long, too.
         state.forget_changes();
-        Ok(BroadApplied { entry, applied, changes })
+        Ok(LongEntryApplied { entry, applied, changes })
     }
 }
 
 /// The member without its state: it keeps its place in the cluster.
 #[derive(Debug)]
-pub struct Meanwhile<'a> {
+pub struct RaftHalf<'a> {
     consensus: &'a mut Consensus,
     timeline: &'a mut Timeline,
     later: &'a mut Turn,
 }
 
-impl Meanwhile<'_> {
+impl RaftHalf<'_> {
+    pub fn set_time(&mut self, now_ms: u64) {
+        self.consensus.set_time(now_ms);
+    }
+
     /// One heartbeat interval has passed.
     pub fn tick(&mut self) {
         self.consensus.tick();
     }
 
-    /// A message from a peer. What must be compared with the state waits: see [`Meanwhile::takes`].
+    /// A message from a peer. What must be compared with the state waits: see [`RaftHalf::takes`].
     pub fn step(&mut self, message: &raftpb::Message) -> Result<(), crate::raft::Refused> {
         self.consensus.step(message)
     }
@@ -92,25 +96,25 @@ impl Meanwhile<'_> {
 }
 
 impl Member {
-    pub fn has_broad_entry(&self) -> bool {
-        self.broad
+    pub fn has_long_entry(&self) -> bool {
+        self.long_entry_next
     }
 
-    /// The next entry, if it takes long: nothing is applied before [`Member::broad_applied`] has been told of it.
-    pub fn broad_entry(&mut self) -> Option<(BroadEntry<'_>, Meanwhile<'_>)> {
-        if !self.broad {
+    /// The next entry, if it takes long: nothing is applied before [`Member::long_entry_applied`] has been told of it.
+    pub fn take_long_entry(&mut self) -> Option<(LongEntry<'_>, RaftHalf<'_>)> {
+        if !self.long_entry_next {
             return None;
         }
         let entry = self.to_apply.pop_front()?;
         let context = self.context();
         let Member { state, hub, consensus, timeline, later, .. } = self;
-        Some((BroadEntry { state, hub, entry, context }, Meanwhile { consensus, timeline, later }))
+        Some((LongEntry { state, hub, entry, context }, RaftHalf { consensus, timeline, later }))
     }
 
     /// The entry is applied.
-    pub fn broad_applied(&mut self, done: BroadApplied, out: &mut Outputs) {
-        let BroadApplied { entry, applied, changes } = done;
-        self.broad = false;
+    pub fn long_entry_applied(&mut self, done: LongEntryApplied, out: &mut Outputs) {
+        let LongEntryApplied { entry, applied, changes } = done;
+        self.long_entry_next = false;
         self.entry_applied(&entry, applied, changes, out);
         let later = std::mem::take(&mut self.later);
         self.take_turn(later, out);

@@ -1,13 +1,12 @@
-//! Makes all parts of a member, in etcd's order: addresses first, then what lies on disk, then threads.
+//! Builds a server and its shell in etcd's order: binds the addresses, opens the data directory, starts the threads.
 //!
-//! It never serves anybody: clients' connections wait until the loop accepts them.
+//! Client connections wait in the listen queue until the member has joined its cluster.
 
-use super::{PURGE_INTERVAL_MS, Running};
+use super::shell::{self, Shell, Workers};
 use crate::{
     config::Config,
     failpoints,
     host::{
-        checks::Checks,
         clock::Clock,
         defragment,
         gateway::{self, Gateway},
@@ -31,26 +30,22 @@ use crate::{
     traces::Follower,
     web::{self, Web},
 };
-use ::rpc::{Limits, ListenOptions, Server};
-use api::Api;
-use call::{Budget, Outbox};
+use ::rpc::{Limits, ListenOptions};
+use ::server::Server;
+use call::Budget;
 use disk::Disk;
-use member::{
-    Member, Outputs, Settings,
-    consensus::Consensus,
-    log_writer::LogWriter,
-    raft::{Node, NodeLog},
-    request_id::RequestIds,
-    restart::Opened,
-};
+use member::{log_writer::LogWriter, restart::Opened};
 use peer::Dialer;
-use state::State;
 use std::{
     collections::VecDeque,
     sync::{Arc, mpsc},
 };
 
-pub(super) fn make(mut config: Config, connections_max: usize, signals: Signals) -> Result<Running, String> {
+pub(super) fn assemble(
+    mut config: Config,
+    connections_max: usize,
+    signals: Signals,
+) -> Result<(Server, Shell), String> {
     let text = |error: std::io::Error| error.to_string();
     let clock = Clock::start();
     discovery::prepare(&mut config)?;
@@ -59,17 +54,17 @@ pub(super) fn make(mut config: Config, connections_max: usize, signals: Signals)
     let budget = Budget::new(memory::for_clients(config.flags.uint("quorate-client-memory-bytes")));
     let limits = settings::limits(&config, connections_max, &budget);
     let gateway_limits = gateway::limits(&limits);
-    let (mut server, clients) = listen(&config, limits)?;
+    let (mut rpc, clients) = listen(&config, limits)?;
     let disk = failpoints::disk();
     let (opened, remotes) = open(&config, &members.dialer, &disk)?;
 
-    let (done_in, done) = mpsc::channel();
-    let waker = server.waker().map_err(text)?;
-    let signal = Signal::new(done_in, waker.clone());
+    let (sender, results) = mpsc::channel();
+    let waker = rpc.waker().map_err(text)?;
+    let signal = Signal::new(sender, waker.clone());
     let readers = Readers::start(&signal).map_err(text)?;
     let (tokens, means) = startup::tokens(&config)?;
     let secrets = Secrets::start(&means, &signal).map_err(text)?;
-    let gateway = config.http.gateway.then(|| Gateway::start(&mut server, gateway_limits, &signal));
+    let gateway = config.http.gateway.then(|| Gateway::start(&mut rpc, gateway_limits, &signal));
     let gateway = gateway.transpose().map_err(text)?;
     let traces = Follower::start(&config, &budget, &signal).map_err(text)?;
     let log_writer = LogWriter::new(disk.clone(), opened.wal, config.member.snap_dir());
@@ -82,56 +77,42 @@ pub(super) fn make(mut config: Config, connections_max: usize, signals: Signals)
     let stages = Stages::start(disk, log_writer, backend, &signal).map_err(text)?;
 
     let (id, alone) = (opened.member_id, opened.log.conf_state.voters == [opened.member_id]);
-    let settings = settings::of_member(&config, id, opened.cluster_id, budget.limit());
-    let mut member = member(&config, &clock, settings, opened.log, opened.state)?;
-    if alone {
-        member.stand_once_applied();
-    }
-    let peers = Peers::start(&config, &member, &remotes, peer_sockets, members.dialer, waker, clock.now_ms())
+    let api = settings::of_api(&config, tokens, clock.unix_ms().saturating_sub(clock.now_ms()));
+    let settings = settings::of_server(&config, (id, opened.cluster_id), api, budget, rpc.fronts())?;
+    let server =
+        Server::new(settings, opened.log, opened.state, clock.now_ms()).map_err(|e| e.to_string())?;
+    let peers = Peers::start(&config, server.member(), &remotes, peer_sockets, members.dialer, waker)
         .map_err(text)?;
     notices::started(&config, id, alone);
-    web::listen_for_scrapes(&mut server, &config.listen, clients.scrapes.as_ref())?;
-    let origin_ms = clock.unix_ms().saturating_sub(clock.now_ms());
+    web::listen_for_scrapes(&mut rpc, &config.listen, clients.scrapes.as_ref())?;
     let extensive = config.observe.extensive_metrics;
     let metrics = Arc::new(Metrics::new(id, config.flags.gates(), extensive));
-    Ok(Running {
+    let scraper = Scraper::start(metrics.clone(), signal.clone()).map_err(text)?;
+    let profiler = Profiler::new(signal);
+    let shell = Shell {
+        clients: shell::Clients {
+            rpc,
+            events: Vec::new(),
+            http: Vec::new(),
+            web: Web::new(),
+            gateway,
+            traces,
+        },
         peers,
-        checks: Checks::new(&config, id, clock.now_ms()),
-        api: Api::new(settings::of_api(&config, tokens, origin_ms), budget, clock.unix_ms() ^ id),
-        member,
-        readers,
-        secrets,
-        stages,
-        done,
-        done_left: false,
-        done_kept: VecDeque::new(),
-        out: Outputs::default(),
-        outbox: Outbox::new(server.fronts()),
-        server,
-        gateway,
-        next_tick_ms: clock.now_ms(),
-        next_purge_ms: clock.now_ms() + PURGE_INTERVAL_MS,
-        no_leader_since_ms: None,
-        http: Vec::new(),
-        web: Web::new(),
-        traces,
-        scraper: Scraper::start(metrics.clone(), signal.clone()).map_err(text)?,
-        profiler: Profiler::new(signal),
+        workers: Workers { stages, readers, secrets, scraper, profiler, results, deferred: VecDeque::new() },
         laps: Laps::new(extensive.then(|| metrics.rounds.with(["state"]))),
         metrics,
         init: Init::of_environment(),
         signals,
-        removed_at_ms: None,
-        stop: None,
-        api_now_ms: 0,
         clock,
         config,
-    })
+    };
+    Ok((server, shell))
 }
 
 /// Binds the addresses for clients, and says how they are met.
-fn listen(config: &Config, limits: Limits) -> Result<(Server, Clients), String> {
-    let mut server = Server::new(api::table(), limits).map_err(|error| error.to_string())?;
+fn listen(config: &Config, limits: Limits) -> Result<(rpc::Server, Clients), String> {
+    let mut server = rpc::Server::new(api::table(), limits).map_err(|error| error.to_string())?;
     notices::listening(config);
     let clients = security::of_clients(config)?;
     for listener in startup::client_listeners(&config.listen)? {
@@ -164,20 +145,4 @@ fn open(config: &Config, dialer: &Dialer, disk: &Arc<dyn Disk>) -> Result<(Opene
         startup::compare_with_others(&mut opened, dialer, config.timing.request_timeout())?;
     }
     Ok((opened, remotes))
-}
-
-fn member(
-    config: &Config,
-    clock: &Clock,
-    settings: Settings,
-    log: NodeLog,
-    state: State,
-) -> Result<Member, String> {
-    let snapshot_index = log.index;
-    let member_id = settings.member_id;
-    let node = Node::new(&settings::of_node(config, member_id, clock.unix_ms()), log)
-        .map_err(|error| error.to_string())?;
-    let consensus = Consensus::new(node, RequestIds::new(member_id, clock.unix_ms()));
-    let auto = settings::auto_compaction(config, clock.now_ms())?;
-    Ok(Member::new(settings, consensus, state, auto, snapshot_index, clock.unix_ms()))
 }

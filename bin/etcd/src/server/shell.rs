@@ -1,0 +1,279 @@
+//! The production driver of a [`Server`]: client connections, the peer transport, the worker threads, logs and metrics.
+
+mod failpoints;
+mod long_entry;
+mod results;
+
+use crate::{
+    config::Config,
+    failpoints::ON as FAILPOINTS,
+    host::{
+        clock::Clock,
+        fault,
+        gateway::Gateway,
+        init::Init,
+        notices, observe,
+        peers::Peers,
+        profiler::Profiler,
+        readers::Readers,
+        scraper::Scraper,
+        secrets::Secrets,
+        signals::Signals,
+        slow::{self, Laps},
+        stages::{Done, Stages},
+    },
+    metrics::Metrics,
+    traces::Follower,
+    web::{Web, http::Later},
+};
+use ::server::{Driver, Exit, JobResult, Output, PeerEvent, Phase, RaftOnly, Server};
+use call::{CallId, Event, HttpRequest, Origin, Outbox};
+use member::{LongEntry, LongEntryApplied, Member, Notice};
+use prefetch_index::prefetch_index;
+use std::{
+    collections::VecDeque,
+    io,
+    sync::{Arc, mpsc},
+    time::Duration,
+};
+
+/// Client events are prefetched this many places ahead, because another core may have written them.
+const PREFETCH_DISTANCE: usize = 4;
+
+pub struct Shell {
+    pub config: Config,
+    pub clock: Clock,
+    pub clients: Clients,
+    pub peers: Peers,
+    pub workers: Workers,
+    pub metrics: Arc<Metrics>,
+    pub laps: Laps,
+    pub init: Init,
+    pub signals: Signals,
+}
+
+/// The client ports and the services on them that are not gRPC.
+pub struct Clients {
+    pub rpc: rpc::Server,
+    /// Events that the server has not yet taken.
+    pub events: Vec<Event>,
+    /// Plain HTTP requests that are not yet served.
+    pub http: Vec<(CallId, Origin, HttpRequest)>,
+    pub web: Web,
+    /// `None` if the JSON gateway is disabled.
+    pub gateway: Option<Gateway>,
+    /// `None` if calls are not traced.
+    pub traces: Option<Follower>,
+}
+
+/// The threads that run blocking jobs, and their results.
+pub struct Workers {
+    pub stages: Stages,
+    pub readers: Readers,
+    pub secrets: Secrets,
+    pub scraper: Scraper,
+    pub profiler: Profiler,
+    pub results: mpsc::Receiver<Done>,
+    /// Results that arrived while a long entry was applied. They are older than those in the channel.
+    pub deferred: VecDeque<Done>,
+}
+
+impl Shell {
+    /// Sleeps until an input arrives, or until the clock shows `wake_ms`.
+    pub fn wait_until(&mut self, wake_ms: u64) -> io::Result<()> {
+        let wake_ms = self.init.wake_ms().unwrap_or(u64::MAX).min(wake_ms);
+        let timeout = Duration::from_millis(wake_ms.saturating_sub(self.clock.now_ms()));
+        self.clients.rpc.poll(Some(timeout), &mut self.clients.events)
+    }
+
+    /// If SIGINT or SIGTERM has arrived, logs it, tells the init system and returns true.
+    pub fn announce_stop_signal(&mut self) -> bool {
+        let Some(signal) = self.signals.received() else { return false };
+        notices::stopping(signal, &self.config);
+        self.init.stopping();
+        true
+    }
+
+    pub fn end_turn(&mut self) {
+        self.init.turn(self.clock.now_ms());
+        self.laps.round();
+    }
+
+    /// Waits for the queued disk jobs and stops the threads. If a signal caused the exit, raises it again, as etcd does.
+    pub fn close(mut self, exit: Exit, outbox: &mut Outbox) {
+        if exit == Exit::Removed {
+            notices::removed();
+        }
+        if let Some(gateway) = self.clients.gateway.take() {
+            gateway.stop(self.workers.deferred.drain(..).chain(self.workers.results.try_iter()), outbox);
+            self.deliver(outbox);
+        }
+        notices::leaving_peers(&self.config, || self.peers.stop());
+        self.workers.stages.stop();
+        if let Some(traces) = self.clients.traces {
+            traces.stop();
+        }
+        if exit == Exit::ShutDown {
+            notices::stopped(&self.config);
+        }
+        // Closing the listeners removes their Unix socket files.
+        drop(self.clients.rpc);
+        self.signals.raise_again();
+    }
+
+    fn client_event(&mut self, event: Event, server: &mut Server) {
+        if let Some(traces) = &mut self.clients.traces {
+            traces.heard(&event);
+        }
+        let auth = server.member().state().auth().is_enabled();
+        let event = match &mut self.clients.gateway {
+            Some(gateway) => gateway.event(event, &self.config.http, auth, server.outbox()),
+            None => Some(event),
+        };
+        self.clients.http.extend(event.and_then(|event| server.on_client_event(event)));
+    }
+
+    /// Starts to accept clients, once the cluster knows this member's name and URLs.
+    fn accept_clients(&mut self) {
+        let waker = self.clients.rpc.waker();
+        let ready = self.clients.rpc.accept().and_then(|()| self.signals.take_over(waker?));
+        ready.unwrap_or_else(|error| fault::die(&error));
+        notices::serving(&self.config);
+        self.init.serving();
+    }
+}
+
+impl Driver for Shell {
+    fn now_ms(&self) -> u64 {
+        self.clock.now_ms()
+    }
+
+    fn peer_events(&mut self) -> Vec<PeerEvent> {
+        self.peers.events(&self.metrics)
+    }
+
+    fn client_events(&mut self, server: &mut Server) {
+        let mut events = std::mem::take(&mut self.clients.events);
+        let count = events.len();
+        self.laps.begin();
+        let mut remaining = events.drain(..);
+        while let Some(event) = remaining.next() {
+            prefetch_index(remaining.as_slice(), PREFETCH_DISTANCE);
+            self.client_event(event, server);
+        }
+        drop(remaining);
+        self.laps.served(count);
+        self.clients.events = events;
+    }
+
+    fn job_result(&mut self, server: &mut Server) -> Option<JobResult> {
+        let done = self.workers.deferred.pop_front().or_else(|| self.workers.results.try_recv().ok())?;
+        Some(self.record_result(done, server))
+    }
+
+    fn http_requests(&mut self, server: &mut Server) {
+        let Shell { clients, workers, peers, metrics, config, .. } = self;
+        if clients.http.is_empty() {
+            return;
+        }
+        observe::peers(metrics, server.member(), &peers.totals(), peers.heartbeats.late);
+        observe::gauges(metrics, server.member(), &clients.rpc, config);
+        observe::calls(metrics, server.api(), self.laps.slow_applies);
+        for (call, origin, request) in clients.http.drain(..) {
+            let web = &mut clients.web;
+            let later =
+                server.with_api(|api, cx| web.request((call, &origin), &request, config, metrics, api, cx));
+            match (later, &mut clients.traces) {
+                (Some((Later::Scrape, headers)), _) => workers.scraper.scrape(call, headers),
+                (Some((Later::Profile(wanted), headers)), _) => workers.profiler.begin(call, wanted, headers),
+                (Some((page, headers)), Some(traces)) => traces.page(call, page, headers, request),
+                _ => {}
+            }
+        }
+    }
+
+    fn execute(&mut self, output: Output) {
+        let Workers { stages, readers, secrets, .. } = &self.workers;
+        match output {
+            Output::Log(job) => stages.log(job),
+            Output::Commit(batch) => stages.commit(batch),
+            Output::Install(job) => {
+                self.metrics.snapshot_apply_in_progress.set(1);
+                stages.install(job);
+            }
+            Output::Defragment { requested, root } => {
+                if requested {
+                    notices::defragmenting(&self.config, &root);
+                }
+                self.metrics.defrag_inflight.set(1);
+                stages.defragment(requested);
+            }
+            Output::Read(job) => readers.submit(job),
+            Output::Secret(job) => secrets.submit(job),
+            Output::Purge => {
+                let limit = |files: u64| if files == 0 { usize::MAX } else { files as usize };
+                stages.purge(limit(self.config.storage.wals_max), limit(self.config.storage.snapshots_max));
+            }
+            Output::Messages(messages) => self.peers.send(messages),
+            Output::Snapshot(job) => self.peers.send_snapshot(job),
+            Output::Request(request) => self.peers.request(request),
+            Output::Response(id, response) => self.peers.respond(id, response),
+            Output::MessageRefused(error) => log::warn!(error:% = error; "failed to process Raft message"),
+        }
+    }
+
+    fn notify(&mut self, notice: Notice, member: &Member) {
+        match notice {
+            Notice::Published => self.accept_clients(),
+            Notice::MembersChanged(_) | Notice::SnapshotInstalled { .. } => {
+                self.peers.set_members(member.state().members());
+            }
+            _ => {}
+        }
+        observe::notice(&self.metrics, &notice, self.laps.applying);
+        notices::write(&notice, member, &self.config);
+    }
+
+    fn deliver(&mut self, outbox: &mut Outbox) {
+        if FAILPOINTS {
+            failpoints::before_delivery(outbox);
+        }
+        if let Some(traces) = &mut self.clients.traces {
+            traces.said(outbox);
+        }
+        if let Some(gateway) = &self.clients.gateway {
+            gateway.deliver(outbox);
+        }
+        self.clients.rpc.deliver(outbox);
+        self.clients.rpc.flush();
+    }
+
+    fn apply_long_entry(
+        &mut self,
+        entry: LongEntry<'_>,
+        raft: RaftOnly<'_>,
+    ) -> Result<LongEntryApplied, state::Error> {
+        self.apply_on_thread(entry, raft)
+    }
+
+    fn drain_connections(&mut self) -> bool {
+        self.clients.rpc.drain()
+    }
+
+    fn observe(&mut self, phase: Phase, server: &mut Server) {
+        match phase {
+            Phase::Ticked => server.with_api(|api, _| slow::calls(api, &self.clock, &self.config)),
+            Phase::BeforeApply => self.laps.begin(),
+            Phase::AfterApply { applied_entries, changed_keys } => {
+                self.laps.applied(server.member_mut(), &self.config, &self.metrics);
+                if FAILPOINTS {
+                    self.failpoints_after_apply(applied_entries, changed_keys, server);
+                }
+            }
+            Phase::Answered { calls } => {
+                self.laps.end(calls, server.member_mut());
+                server.with_api(|api, cx| self.clients.web.probed(api.take_probes(), &self.metrics, cx));
+            }
+        }
+    }
+}

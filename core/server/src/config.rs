@@ -1,0 +1,79 @@
+//! The settings of a server.
+
+use call::Budget;
+use member::{Settings, auto_compaction::Policy, corruption::Intervals, raft::NodeConfig};
+
+#[derive(Debug)]
+pub struct Config {
+    pub member: Settings,
+    pub api: api::Config,
+    pub raft: NodeConfig,
+    pub auto_compaction: Option<Policy>,
+    pub corruption_checks: Intervals,
+    /// `--initial-election-tick-advance`.
+    pub advance_first_election: bool,
+    /// Time between two [`crate::Output::Purge`] jobs.
+    pub purge_interval_ms: u64,
+    /// The memory that clients may occupy.
+    pub budget: Budget,
+    /// The number of batches in the outbox: one for each owner of client connections.
+    pub outbox_batches: usize,
+}
+
+impl Config {
+    /// Settings close to etcd's defaults, for tests and benchmarks, which have no flags.
+    pub fn for_tests(member_id: u64, cluster_id: u64) -> Config {
+        let member = Settings {
+            member_id,
+            cluster_id,
+            name: "default".into(),
+            client_urls: vec!["http://127.0.0.1:2379".into()],
+            election_ms: 1000,
+            request_timeout_ms: 7000,
+            snapshot_entries: 10_000,
+            catchup_entries: 5000,
+            trim_entries: 1000,
+            log_bytes_max: 64 << 20,
+            quota_bytes: Some(8 << 30),
+            request_bytes_max: 2 << 20,
+            compaction_pause_ms: 10,
+            batch_interval_ms: 100,
+            batch_changes_max: backend::BATCH_CHANGES_MAX,
+            downgrade_check_ms: Some(5000),
+            entry_keys_max: 5000,
+            revokes_go_first: false,
+            release: state::Options::default().release,
+            lease_timing: state::lease::Timing::default(),
+            free_bytes_max: u64::MAX,
+        };
+        let api = api::Config {
+            txn_ops_max: 128,
+            request_bytes_max: member.request_bytes_max,
+            request_timeout_ms: member.request_timeout_ms,
+            heartbeat_ms: 100,
+            slow_read_ms: 100,
+            slow_request_ms: 300,
+            strict_reconfig_check: true,
+            healthy_after_ms: 5000,
+            backlog_bytes_max: 8 << 20,
+            progress_interval_ms: 600_000,
+            renews_at_once: true,
+            serves_while_defragmenting: true,
+            tokens: api::auth::tokens::Kind::None,
+            quota_shown: 0,
+            version: member.release.to_string(),
+            unix_origin_ms: 0,
+        };
+        Config {
+            member,
+            api,
+            raft: NodeConfig { id: member_id, election_ticks: 10, pre_vote: true, seed: member_id },
+            auto_compaction: None,
+            corruption_checks: Intervals::default(),
+            advance_first_election: true,
+            purge_interval_ms: 30_000,
+            budget: Budget::new(1 << 30),
+            outbox_batches: 1,
+        }
+    }
+}

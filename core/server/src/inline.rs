@@ -1,0 +1,102 @@
+//! A driver without threads, for tests, fuzzers and benchmarks. The caller queues inputs, sets the clock and decides when jobs run.
+//!
+//! The log is not written, so the server cannot be restarted.
+
+use crate::{
+    io::{Fault, JobResult, Output, PeerEvent},
+    server::{Driver, Server},
+};
+use backend::Committer;
+use call::{Batch, Event, Outbox};
+use member::{
+    log_writer::{LogDone, LogJob},
+    reader,
+};
+use std::{collections::VecDeque, mem};
+
+#[derive(Debug)]
+pub struct InlineDriver {
+    pub now_ms: u64,
+    pub client_events: Vec<Event>,
+    pub peer_events: Vec<PeerEvent>,
+    pub job_results: VecDeque<JobResult>,
+    /// The responses of the last turn. The next turn discards them.
+    pub responses: Batch,
+    outputs: Vec<Output>,
+    committer: Committer,
+}
+
+impl InlineDriver {
+    pub fn new(committer: Committer, now_ms: u64) -> InlineDriver {
+        InlineDriver {
+            now_ms,
+            client_events: Vec::new(),
+            peer_events: Vec::new(),
+            job_results: VecDeque::new(),
+            responses: Batch::default(),
+            outputs: Vec::new(),
+            committer,
+        }
+    }
+
+    /// Runs the queued log, commit, defragmentation and read jobs. Returns all other outputs, such as messages for peers.
+    pub fn run_jobs(&mut self) -> Result<Vec<Output>, Fault> {
+        let mut others = Vec::new();
+        for output in mem::take(&mut self.outputs) {
+            let result = match output {
+                Output::Log(LogJob::Persist(job)) => JobResult::Logged(vec![LogDone::Persisted(job.number)]),
+                Output::Log(LogJob::Snapshot(snapshot)) => {
+                    let index = snapshot.metadata.unwrap_or_default().index();
+                    JobResult::Logged(vec![LogDone::SnapshotSaved { index }])
+                }
+                Output::Commit(batch) => JobResult::Committed(self.committer.commit(&batch)?),
+                Output::Defragment { .. } => self.defragment()?,
+                Output::Read(job) => JobResult::Read(reader::run(job)?),
+                other => {
+                    others.push(other);
+                    continue;
+                }
+            };
+            self.job_results.push_back(result);
+        }
+        Ok(others)
+    }
+
+    fn defragment(&mut self) -> Result<JobResult, Fault> {
+        self.committer.begin_defragmentation(false);
+        loop {
+            if let Some(root) = self.committer.go_on()? {
+                return Ok(JobResult::Defragmented(root.map_err(|error| error.to_string())));
+            }
+        }
+    }
+}
+
+impl Driver for InlineDriver {
+    fn now_ms(&self) -> u64 {
+        self.now_ms
+    }
+
+    fn peer_events(&mut self) -> Vec<PeerEvent> {
+        mem::take(&mut self.peer_events)
+    }
+
+    fn client_events(&mut self, server: &mut Server) {
+        for event in self.client_events.drain(..) {
+            assert!(server.on_client_event(event).is_none(), "this driver serves only gRPC");
+        }
+    }
+
+    fn job_result(&mut self, _: &mut Server) -> Option<JobResult> {
+        self.job_results.pop_front()
+    }
+
+    fn execute(&mut self, output: Output) {
+        self.outputs.push(output);
+    }
+
+    fn deliver(&mut self, outbox: &mut Outbox) {
+        self.responses.drain(|_, _, _| {});
+        mem::swap(&mut self.responses, &mut outbox.batches_mut()[0]);
+    }
+}

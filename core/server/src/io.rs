@@ -1,0 +1,120 @@
+//! The values that pass between a server and its driver.
+
+use api::auth::secret::{Revealed, SecretJob};
+use backend::{Batch, ReadTx};
+use call::{
+    HttpRequest, HttpResponse,
+    peer::{Answer, Request, RequestError, RequestId},
+};
+use member::{
+    InstallJob, SnapshotJob,
+    log_writer::{LogDone, LogJob},
+    raft::Refused,
+    reader::{ReadDone, ReadJob},
+};
+use proto::raftpb::Message;
+use state::State;
+
+/// An error after which the member's state cannot be trusted.
+pub type Fault = Box<dyn std::error::Error>;
+
+/// Work that the server hands to its driver.
+#[derive(Debug)]
+pub enum Output {
+    /// Reported with [`JobResult::Logged`].
+    Log(LogJob),
+    /// Reported with [`JobResult::Committed`].
+    Commit(Batch),
+    /// Reported with [`JobResult::Installed`].
+    Install(InstallJob),
+    /// Reported with [`JobResult::Defragmented`]. `requested` is true if a client waits for it; `root` is the database now.
+    Defragment { requested: bool, root: ReadTx },
+    /// Reported with [`JobResult::Read`].
+    Read(ReadJob),
+    /// Reported with [`JobResult::Secret`].
+    Secret(SecretJob),
+    /// Delete the log segments and snapshot files that exceed their limits. Not reported.
+    Purge,
+    /// Raft messages for other members. The list is not empty.
+    Messages(Vec<Message>),
+    /// Reported with [`PeerEvent::SnapshotSent`].
+    Snapshot(SnapshotJob),
+    /// Reported with [`PeerEvent::Response`], also if it fails or times out.
+    Request(Request),
+    /// The response to a [`PeerEvent::Request`] or a [`PeerEvent::SnapshotReceived`].
+    Response(RequestId, HttpResponse),
+    /// A raft message was dropped because a correct member would not send it.
+    MessageRefused(Refused),
+}
+
+/// The result of a job.
+#[derive(Debug)]
+pub enum JobResult {
+    Logged(Vec<LogDone>),
+    Committed(ReadTx),
+    Installed(Box<State>),
+    /// After an error the database is unchanged.
+    Defragmented(Result<ReadTx, String>),
+    Read(ReadDone),
+    Secret {
+        ticket: u64,
+        revealed: Revealed,
+    },
+    /// The driver has handled the result of one of its own jobs. It counts towards the limits of the turn.
+    HandledByDriver,
+}
+
+/// Input from the transport between members.
+#[derive(Debug)]
+pub enum PeerEvent {
+    /// Raft messages other than snapshots.
+    Messages(Vec<Message>),
+    /// A snapshot message whose database is already durable here.
+    SnapshotReceived {
+        id: RequestId,
+        message: Box<Message>,
+    },
+    SnapshotSent {
+        to: u64,
+        delivered: bool,
+    },
+    /// Messages to this member were dropped.
+    Unreachable(u64),
+    Connected(u64),
+    Disconnected(u64),
+    /// A peer reports that the cluster has removed the local member.
+    Removed,
+    /// An HTTP request on the peer port that is not part of raft.
+    Request {
+        id: RequestId,
+        request: HttpRequest,
+    },
+    Response {
+        token: u64,
+        result: Result<Answer, RequestError>,
+    },
+}
+
+/// The points of a turn at which a driver can take measurements or inject faults.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Phase {
+    /// A heartbeat interval has passed. Most turns skip this phase.
+    Ticked,
+    BeforeApply,
+    /// Raft has run and entries are applied. The resulting outputs have not been handed over.
+    AfterApply {
+        applied_entries: bool,
+        changed_keys: bool,
+    },
+    /// The responses to this many proposals and reads are in the outbox.
+    Answered {
+        calls: usize,
+    },
+}
+
+/// The reason why a server has stopped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Exit {
+    ShutDown,
+    Removed,
+}

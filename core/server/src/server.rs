@@ -1,0 +1,226 @@
+//! The server and the order of its turn.
+
+mod driver;
+mod inputs;
+mod outputs;
+
+pub use driver::{Driver, RaftOnly};
+pub use inputs::versions;
+
+use crate::{
+    config::Config,
+    corruption_checks::CorruptionChecks,
+    io::{Exit, Fault, Output, Phase},
+    peer_requests::PeerRequests,
+    shutdown::Shutdown,
+    timers::Timers,
+};
+use api::{Api, Context};
+use call::Outbox;
+use member::{
+    Member, Outputs,
+    auto_compaction::AutoCompaction,
+    consensus::Consensus,
+    corruption::Corruption,
+    raft::{Node, NodeLog},
+    request_id::RequestIds,
+};
+use state::State;
+
+#[derive(Debug)]
+pub struct Server {
+    member: Member,
+    api: Api,
+    out: Outputs,
+    outbox: Outbox,
+    timers: Timers,
+    requests: PeerRequests,
+    corruption: Corruption,
+    now_ms: u64,
+    /// True if the last turn reached its limit of job results.
+    has_more_results: bool,
+    /// When the server exits because the cluster has removed it.
+    removal_exit_ms: Option<u64>,
+    shutdown: Option<Shutdown>,
+}
+
+impl Server {
+    /// Builds a server from the log and the state that [`member::restart`] has opened.
+    pub fn new(config: Config, log: NodeLog, state: State, now_ms: u64) -> Result<Server, Fault> {
+        let (id, unix_ms) = (config.member.member_id, config.api.unix_origin_ms + now_ms);
+        let (snapshot_index, is_only_voter) = (log.index, log.conf_state.voters == [id]);
+        let timers = Timers::new(&config, now_ms);
+        let consensus = Consensus::new(Node::new(&config.raft, log)?, RequestIds::new(id, unix_ms));
+        let compaction = config.auto_compaction.map(|policy| AutoCompaction::new(policy, now_ms));
+        let mut member = Member::new(config.member, consensus, state, compaction, snapshot_index, unix_ms);
+        if is_only_voter {
+            member.stand_once_applied();
+        }
+        Ok(Server {
+            member,
+            api: Api::new(config.api, config.budget, unix_ms ^ id),
+            out: Outputs::default(),
+            outbox: Outbox::new(config.outbox_batches),
+            timers,
+            requests: PeerRequests::default(),
+            corruption: Corruption::new(id, config.corruption_checks, now_ms),
+            now_ms,
+            has_more_results: false,
+            removal_exit_ms: None,
+            shutdown: None,
+        })
+    }
+
+    /// Takes the driver's inputs, does a bounded amount of work, and hands over the outputs.
+    pub fn turn(&mut self, driver: &mut impl Driver) -> Result<Option<Exit>, Fault> {
+        // The clock is read after the messages are collected, so that raft notices a stall before it sees what arrived during it.
+        let peer_events = driver.peer_events();
+        self.read_clock(driver);
+
+        driver.client_events(self);
+        self.take_job_results(driver)?;
+        peer_events.into_iter().for_each(|event| self.on_peer_event(event, driver));
+        driver.http_requests(self);
+        self.run_timers(driver);
+
+        self.apply(driver)?;
+        // The disk and the peers start their work while the responses are encoded.
+        self.dispatch(driver);
+        self.answer(driver)?;
+        self.dispatch(driver);
+        driver.deliver(&mut self.outbox);
+
+        let exit = self.exit(driver);
+        if exit.is_some() {
+            self.member.force_commit(&mut self.out);
+            self.dispatch(driver);
+        }
+        Ok(exit)
+    }
+
+    /// Serves clients from the applied state while raft and the jobs stand still. Failpoints call this from within a turn.
+    pub fn turn_for_clients_only(&mut self, driver: &mut impl Driver) -> Result<(), Fault> {
+        self.now_ms = driver.now_ms();
+        driver.client_events(self);
+        driver.http_requests(self);
+        self.answer(driver)?;
+        self.with_api(Api::end_expired);
+        driver.deliver(&mut self.outbox);
+        Ok(())
+    }
+
+    /// Returns the time of the next turn if no input arrives. It may lie in the past.
+    pub fn wake_ms(&self) -> u64 {
+        if self.api.has_work() || self.has_more_results {
+            return self.now_ms;
+        }
+        self.member.wake_ms().unwrap_or(u64::MAX).min(self.timers.next_tick_ms())
+    }
+
+    /// Starts a graceful shutdown. A later turn returns [`Exit::ShutDown`].
+    pub fn shut_down(&mut self) {
+        self.shutdown.get_or_insert(Shutdown::begin(self.now_ms));
+    }
+
+    pub fn is_shutting_down(&self) -> bool {
+        self.shutdown.is_some()
+    }
+
+    pub fn member(&self) -> &Member {
+        &self.member
+    }
+
+    /// Gives a driver access for its measurements and checks. Only the server runs the member's turn.
+    pub fn member_mut(&mut self) -> &mut Member {
+        &mut self.member
+    }
+
+    pub fn api(&self) -> &Api {
+        &self.api
+    }
+
+    /// The member's outputs that the turn has not yet handed over.
+    pub fn pending_outputs(&self) -> &Outputs {
+        &self.out
+    }
+
+    /// The responses of this turn. A driver adds those to the HTTP requests that it serves itself.
+    pub fn outbox(&mut self) -> &mut Outbox {
+        &mut self.outbox
+    }
+
+    /// Calls into the API, for example to start the read of a health check.
+    pub fn with_api<R>(&mut self, act: impl FnOnce(&mut Api, &mut Context<'_>) -> R) -> R {
+        let Server { api, member, out, outbox, now_ms, .. } = self;
+        act(api, &mut Context { member, out, outbox, now_ms: *now_ms })
+    }
+
+    fn corruption_checks(&mut self) -> CorruptionChecks<'_> {
+        let Server { corruption, member, requests, out, .. } = self;
+        CorruptionChecks { rounds: corruption, member, requests, out }
+    }
+
+    fn read_clock(&mut self, driver: &impl Driver) {
+        self.now_ms = driver.now_ms();
+        self.member.set_time(self.now_ms);
+    }
+
+    fn run_timers(&mut self, driver: &mut impl Driver) {
+        let now_ms = self.now_ms;
+        let ticks = self.timers.take_ticks(now_ms);
+        if ticks == 0 {
+            return;
+        }
+        (0..ticks).for_each(|_| self.member.tick());
+        self.with_api(Api::tick);
+        let has_leader = self.member.consensus().standing().leader != 0;
+        if self.timers.take_leaderless_timeout(has_leader, now_ms) {
+            self.with_api(Api::no_leader);
+        }
+        self.corruption_checks().tick(now_ms);
+        let connected = self.api.connected_mut().active_count();
+        (0..self.timers.take_advance(connected, has_leader, now_ms)).for_each(|_| self.member.tick());
+        if self.timers.take_purge(now_ms) {
+            driver.execute(Output::Purge);
+        }
+        driver.observe(Phase::Ticked, self);
+    }
+
+    /// Runs raft and applies committed entries.
+    fn apply(&mut self, driver: &mut impl Driver) -> Result<(), Fault> {
+        driver.observe(Phase::BeforeApply, self);
+        let (index, revision) = (self.member.applied_index(), self.member.state().revision());
+        self.member.turn(self.now_ms, &mut self.out)?;
+        if self.member.has_long_entry() {
+            self.dispatch(driver);
+        }
+        if let Some((entry, raft)) = self.member.take_long_entry() {
+            let raft = RaftOnly::new(raft, &mut self.timers, &mut self.out);
+            let applied = driver.apply_long_entry(entry, raft)?;
+            self.read_clock(driver);
+            self.member.long_entry_applied(applied, &mut self.out);
+        }
+        self.corruption_checks().take_read();
+        let applied_entries = self.member.applied_index() > index;
+        let changed_keys = self.member.state().revision() > revision;
+        driver.observe(Phase::AfterApply { applied_entries, changed_keys }, self);
+        Ok(())
+    }
+
+    fn answer(&mut self, driver: &mut impl Driver) -> Result<(), Fault> {
+        let calls = self.out.replies.len() + self.out.readable.len();
+        self.with_api(Api::settle);
+        driver.observe(Phase::Answered { calls }, self);
+        self.api.take_fault().map_or(Ok(()), |fault| Err(fault.into()))
+    }
+
+    fn exit(&mut self, driver: &mut impl Driver) -> Option<Exit> {
+        let Some(shutdown) = &mut self.shutdown else {
+            // A removed member does not wait for its open calls: no cluster will complete them.
+            return self.removal_exit_ms.is_some_and(|at_ms| self.now_ms >= at_ms).then_some(Exit::Removed);
+        };
+        let drained = driver.drain_connections() && self.api.is_idle();
+        let complete = shutdown.advance(drained, &mut self.member, self.api.connected_mut(), self.now_ms);
+        complete.then_some(Exit::ShutDown)
+    }
+}

@@ -1,0 +1,91 @@
+//! The interface through which a server reaches the outside. The crate's documentation lists a driver's duties.
+
+use super::Server;
+use crate::{
+    io::{JobResult, Output, PeerEvent, Phase},
+    timers::Timers,
+};
+use call::Outbox;
+use member::{LongEntry, LongEntryApplied, Member, Notice, Outputs, RaftHalf, log_writer::LogDone};
+use proto::raftpb::{Message, MessageType};
+
+pub trait Driver {
+    /// Reads a monotonic clock.
+    fn now_ms(&self) -> u64;
+
+    /// Returns the events that have arrived from other members.
+    fn peer_events(&mut self) -> Vec<PeerEvent>;
+
+    /// Passes each event that has arrived from clients to [`Server::on_client_event`].
+    fn client_events(&mut self, server: &mut Server);
+
+    /// Returns the oldest result of a job, if there is one.
+    fn job_result(&mut self, server: &mut Server) -> Option<JobResult>;
+
+    /// Serves the plain HTTP requests that [`Server::on_client_event`] has returned.
+    fn http_requests(&mut self, _server: &mut Server) {}
+
+    fn execute(&mut self, output: Output);
+
+    /// Reports a change in the member, for logs and metrics.
+    fn notify(&mut self, _notice: Notice, _member: &Member) {}
+
+    /// Sends the outbox's responses to their clients and empties it.
+    fn deliver(&mut self, outbox: &mut Outbox);
+
+    /// Applies an entry that touches many keys. A driver with threads applies it on another one and meanwhile calls
+    /// [`RaftOnly::turn`], so that heartbeats continue.
+    fn apply_long_entry(
+        &mut self,
+        entry: LongEntry<'_>,
+        _raft: RaftOnly<'_>,
+    ) -> Result<LongEntryApplied, state::Error> {
+        entry.apply()
+    }
+
+    /// Called in every turn of a shutdown. Stops accepting calls, and returns true once all responses are sent.
+    fn drain_connections(&mut self) -> bool {
+        true
+    }
+
+    fn observe(&mut self, _phase: Phase, _server: &mut Server) {}
+}
+
+/// The part of a server that keeps running while a long entry has borrowed the state: raft and its log.
+#[derive(Debug)]
+pub struct RaftOnly<'a> {
+    raft: RaftHalf<'a>,
+    timers: &'a mut Timers,
+    out: &'a mut Outputs,
+}
+
+impl<'a> RaftOnly<'a> {
+    pub(super) fn new(raft: RaftHalf<'a>, timers: &'a mut Timers, out: &'a mut Outputs) -> Self {
+        RaftOnly { raft, timers, out }
+    }
+
+    /// Returns true for the messages that [`RaftOnly::turn`] takes. The driver keeps all other inputs for the server's next turn.
+    pub fn accepts(kind: MessageType) -> bool {
+        RaftHalf::takes(kind)
+    }
+
+    pub fn turn(&mut self, logged: Vec<LogDone>, messages: Vec<Message>, driver: &mut impl Driver) {
+        let now_ms = driver.now_ms();
+        self.raft.set_time(now_ms);
+        logged.into_iter().for_each(|done| self.raft.log_done(done, now_ms, self.out));
+        for refused in messages.iter().filter_map(|message| self.raft.step(message).err()) {
+            driver.execute(Output::MessageRefused(refused));
+        }
+        (0..self.timers.take_ticks(now_ms)).for_each(|_| self.raft.tick());
+        self.raft.turn(now_ms, self.out);
+        dispatch_raft(self.out, driver);
+    }
+}
+
+/// Hands over raft's log jobs and messages.
+pub(super) fn dispatch_raft(out: &mut Outputs, driver: &mut impl Driver) {
+    out.log.drain(..).for_each(|job| driver.execute(Output::Log(job)));
+    if !out.messages.is_empty() {
+        driver.execute(Output::Messages(std::mem::take(&mut out.messages)));
+    }
+}

@@ -1,0 +1,123 @@
+//! Routes each input to the part of the server that waits for it.
+
+use super::{Server, driver::Driver};
+use crate::{
+    corruption_checks,
+    io::{Fault, JobResult, Output, PeerEvent},
+    peer_requests::Completed,
+};
+use api::Api;
+use call::{
+    CallId, Event, HttpRequest, Origin,
+    http::{json, method_not_allowed, plain, redirect},
+    peer::{RequestId, Versions},
+};
+use member::{Member, reader::ReadDone};
+
+/// A turn takes job results until it has this many, or until they have added this many bytes of responses. Both limits keep a
+/// turn within a millisecond or two.
+const RESULTS_PER_TURN_MAX: usize = 256;
+const RESULT_BYTES_PER_TURN_MAX: usize = 512 << 10;
+
+/// Returns the body of `GET /version`, which clients and peers can request.
+pub fn versions(member: &Member) -> Versions {
+    let state = member.state();
+    Versions {
+        server: member.settings().release.to_string(),
+        cluster: state.members().version().map_or("not_decided".into(), |version| version.to_string()),
+        storage: state.storage_version().map_or("unknown".into(), |version| version.to_string()),
+    }
+}
+
+impl Server {
+    /// Takes an event during [`Driver::client_events`]. A plain HTTP request is returned for the driver to serve.
+    #[inline]
+    pub fn on_client_event(&mut self, event: Event) -> Option<(CallId, Origin, HttpRequest)> {
+        self.with_api(|api, cx| api.event(event, cx))
+    }
+
+    pub(super) fn take_job_results(&mut self, driver: &mut impl Driver) -> Result<(), Fault> {
+        // Responses that are already in the outbox do not count. Otherwise they could keep the log's results waiting forever.
+        let bytes_max = self.outbox.bytes() + RESULT_BYTES_PER_TURN_MAX;
+        self.has_more_results = false;
+        for _ in 0..RESULTS_PER_TURN_MAX {
+            let Some(result) = driver.job_result(self) else { return Ok(()) };
+            self.on_job_result(result)?;
+            if self.outbox.bytes() >= bytes_max {
+                break;
+            }
+        }
+        self.has_more_results = true;
+        Ok(())
+    }
+
+    fn on_job_result(&mut self, result: JobResult) -> Result<(), Fault> {
+        match result {
+            JobResult::Logged(all) => {
+                all.into_iter().for_each(|done| self.member.log_done(done, &mut self.out))
+            }
+            JobResult::Committed(root) => self.member.committed(root, &mut self.out),
+            JobResult::Installed(state) => {
+                self.member.installed(*state, &mut self.out);
+                self.with_api(Api::state_replaced);
+            }
+            JobResult::Defragmented(root) => {
+                let outcome = root.map(|root| self.member.defragmented(root));
+                self.with_api(|api, cx| api.defragmented(&outcome, cx));
+            }
+            JobResult::Read(done @ (ReadDone::History { .. } | ReadDone::Compaction(_) | ReadDone::Rows)) => {
+                self.member.read_done(done, &mut self.out)?;
+            }
+            JobResult::Read(ReadDone::HashKv { tag: corruption_checks::TOKEN, hash }) => {
+                self.corruption_checks().on_local_hash(hash);
+            }
+            JobResult::Read(done) => self.with_api(|api, cx| api.read_done(done, cx)),
+            JobResult::Secret { ticket, revealed } => {
+                self.with_api(|api, cx| api.revealed(ticket, revealed, cx))
+            }
+            JobResult::HandledByDriver => {}
+        }
+        Ok(())
+    }
+
+    pub(super) fn on_peer_event(&mut self, event: PeerEvent, driver: &mut impl Driver) {
+        match event {
+            PeerEvent::Messages(messages) => {
+                for refused in messages.iter().filter_map(|message| self.member.step(message).err()) {
+                    driver.execute(Output::MessageRefused(refused));
+                }
+            }
+            PeerEvent::SnapshotReceived { id, message } => {
+                let (status, text) = match self.member.step(&message) {
+                    Ok(()) => (204, String::new()),
+                    Err(refused) => (500, format!("failed to process raft message ({refused})\n")),
+                };
+                driver.execute(Output::Response(id, plain(status, "text/plain; charset=utf-8", text)));
+            }
+            PeerEvent::SnapshotSent { to, delivered } => self.member.snapshot_sent(to, delivered),
+            PeerEvent::Unreachable(id) => self.member.report_unreachable(id),
+            PeerEvent::Connected(id) => self.api.connected_mut().active(id, self.now_ms),
+            PeerEvent::Disconnected(id) => self.api.connected_mut().inactive(id),
+            PeerEvent::Removed => self.removal_exit_ms = self.removal_exit_ms.or(Some(self.now_ms)),
+            PeerEvent::Request { id, request } => self.on_peer_request(id, &request),
+            PeerEvent::Response { token, result } => match self.requests.complete(token, result) {
+                Some(Completed::Versions(versions)) => self.member.versions_known(versions),
+                Some(Completed::Hashes(hashes)) => self.corruption_checks().on_peer_hashes(hashes),
+                Some(Completed::Api { token, result }) => {
+                    self.with_api(|api, cx| api.answered(token, result, cx))
+                }
+                None => {}
+            },
+        }
+    }
+
+    fn on_peer_request(&mut self, id: RequestId, request: &HttpRequest) {
+        let response = match notation::path::clean(&request.path).as_str() {
+            path if path != request.path => redirect(request, path),
+            "/version" if request.method == "GET" => json(&versions(&self.member)),
+            "/version" => method_not_allowed("GET"),
+            _ => return self.with_api(|api, cx| api.peer_request(id, request, cx)),
+        };
+        self.outbox.respond(id, response);
+    }
+}

@@ -1,0 +1,51 @@
+//! Hands the outputs of the member and the API to the driver.
+
+use super::{
+    Server,
+    driver::{Driver, dispatch_raft},
+};
+use crate::io::Output;
+use member::Notice;
+use std::{collections::BTreeMap, mem::take};
+
+/// A member keeps running this long after it has applied its own removal, so that its last messages reach the others.
+const EXIT_AFTER_REMOVAL_MS: u64 = 1000;
+
+impl Server {
+    pub(super) fn dispatch(&mut self, driver: &mut impl Driver) {
+        dispatch_raft(&mut self.out, driver);
+        self.out.commit.drain(..).for_each(|batch| driver.execute(Output::Commit(batch)));
+        self.out.reads.drain(..).for_each(|job| driver.execute(Output::Read(job)));
+        self.api.take_secrets().into_iter().for_each(|job| driver.execute(Output::Secret(job)));
+        let (requested, automatic) = (take(&mut self.out.defragment), take(&mut self.out.return_space));
+        if requested || automatic && !self.api.is_defragmenting() {
+            driver.execute(Output::Defragment { requested, root: self.member.state().root().clone() });
+        }
+        self.out.snapshots.drain(..).for_each(|job| driver.execute(Output::Snapshot(job)));
+        self.out.installs.drain(..).for_each(|job| driver.execute(Output::Install(job)));
+        self.dispatch_notices(driver);
+        self.dispatch_peer_http(driver);
+    }
+
+    fn dispatch_notices(&mut self, driver: &mut impl Driver) {
+        for notice in self.out.notices.drain(..) {
+            if matches!(notice, Notice::MembersChanged(_) | Notice::SnapshotInstalled { .. })
+                && self.member.state().members().is_removed(self.member.settings().member_id)
+            {
+                self.removal_exit_ms.get_or_insert(self.now_ms + EXIT_AFTER_REMOVAL_MS);
+            }
+            driver.notify(notice, &self.member);
+        }
+    }
+
+    fn dispatch_peer_http(&mut self, driver: &mut impl Driver) {
+        if take(&mut self.out.ask_versions) && !self.requests.survey_versions(&self.member) {
+            self.member.versions_known(BTreeMap::new());
+        }
+        for (id, response) in self.outbox.responses.drain(..) {
+            driver.execute(Output::Response(id, response));
+        }
+        self.outbox.requests.drain(..).for_each(|request| self.requests.queue_for_api(request));
+        self.requests.take_unsent().into_iter().for_each(|request| driver.execute(Output::Request(request)));
+    }
+}

@@ -1,0 +1,79 @@
+//! A graceful shutdown: first the open calls finish, then a leader transfers its leadership. Each step may take one request timeout.
+
+use api::connected::Connected;
+use member::Member;
+use notation::{GoDuration, hex};
+use std::time::Duration;
+
+#[derive(Debug)]
+pub struct Shutdown {
+    /// When the current step started.
+    since_ms: u64,
+    transferee: Option<u64>,
+}
+
+impl Shutdown {
+    pub fn begin(now_ms: u64) -> Shutdown {
+        Shutdown { since_ms: now_ms, transferee: None }
+    }
+
+    /// Returns true when the shutdown is complete. `drained` is true if no call is open.
+    pub fn advance(&mut self, drained: bool, member: &mut Member, peers: &Connected, now_ms: u64) -> bool {
+        let elapsed_ms = now_ms - self.since_ms;
+        let timed_out = elapsed_ms >= member.settings().request_timeout_ms;
+        let Some(transferee) = self.transferee else {
+            if !drained && !timed_out {
+                return false;
+            }
+            *self = Shutdown { since_ms: now_ms, transferee: start_transfer(member, peers) };
+            return self.transferee.is_none();
+        };
+        let local = hex(member.settings().member_id);
+        if member.consensus().standing().leader == transferee {
+            log::info!(
+                "local-member-id":% = local, "old-leader-member-id":% = local,
+                "new-leader-member-id":% = hex(transferee), took:% = GoDuration::from(Duration::from_millis(elapsed_ms));
+                "leadership transfer finished"
+            );
+            return true;
+        }
+        if timed_out {
+            log::warn!(
+                "local-member-id":% = local, error = "etcdserver: request timed out, leader transfer took too long";
+                "leadership transfer failed"
+            );
+        }
+        timed_out
+    }
+}
+
+/// Starts to transfer leadership to the voter that has been connected longest, and returns that voter.
+fn start_transfer(member: &mut Member, peers: &Connected) -> Option<u64> {
+    let id = member.settings().member_id;
+    let local = hex(id);
+    if !member.consensus().is_leader() {
+        log::info!(
+            "local-member-id":% = local, "current-leader-member-id":% = hex(member.consensus().standing().leader);
+            "skipped leadership transfer; local server is not leader"
+        );
+        return None;
+    }
+    let voters: Vec<u64> = member.state().members().voters().map(|m| m.id).filter(|m| *m != id).collect();
+    if voters.is_empty() {
+        log::info!(
+            "local-member-id":% = local, "current-leader-member-id":% = local;
+            "skipped leadership transfer for single voting member cluster"
+        );
+        return None;
+    }
+    let Some(transferee) = peers.longest_active(&voters) else {
+        log::warn!("local-member-id":% = local, error = "etcdserver: unhealthy cluster"; "leadership transfer failed");
+        return None;
+    };
+    log::info!(
+        "local-member-id":% = local, "current-leader-member-id":% = local,
+        "transferee-member-id":% = hex(transferee); "leadership transfer starting"
+    );
+    member.transfer_leader(transferee);
+    Some(transferee)
+}

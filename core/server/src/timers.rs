@@ -1,0 +1,116 @@
+//! The server's timers: raft ticks, the early first election, streams without a leader, and the purge of old files.
+
+use crate::config::Config;
+
+/// Missed ticks that are made up for after a stall. More would start needless elections.
+const MISSED_TICKS_MAX: u64 = 1;
+
+/// As in etcd, the first election starts early if this many peers connect within this time after the start.
+const ADVANCE_PEERS_MIN: usize = 2;
+const ADVANCE_WINDOW_MS: u64 = 5000;
+
+/// Ticks that are left of the election timeout after the advance, so that an existing leader can still be heard.
+const TICKS_LEFT_AFTER_ADVANCE: usize = 2;
+
+/// Election timeouts without a leader after which the streams that require one end. The number is etcd's.
+const LEADERLESS_TIMEOUTS_MAX: u64 = 3;
+
+#[derive(Debug)]
+pub struct Timers {
+    heartbeat_ms: u64,
+    election_ms: u64,
+    election_ticks: usize,
+    next_tick_ms: u64,
+    advance_until_ms: Option<u64>,
+    leaderless_since_ms: Option<u64>,
+    purge_interval_ms: u64,
+    next_purge_ms: u64,
+}
+
+impl Timers {
+    pub fn new(config: &Config, now_ms: u64) -> Timers {
+        Timers {
+            heartbeat_ms: config.api.heartbeat_ms,
+            election_ms: config.member.election_ms,
+            election_ticks: config.raft.election_ticks,
+            next_tick_ms: now_ms,
+            advance_until_ms: config.advance_first_election.then_some(now_ms + ADVANCE_WINDOW_MS),
+            leaderless_since_ms: None,
+            purge_interval_ms: config.purge_interval_ms,
+            next_purge_ms: now_ms + config.purge_interval_ms,
+        }
+    }
+
+    pub fn next_tick_ms(&self) -> u64 {
+        self.next_tick_ms
+    }
+
+    /// Returns the number of raft ticks that are due.
+    pub fn take_ticks(&mut self, now_ms: u64) -> u64 {
+        let Some(late_ms) = now_ms.checked_sub(self.next_tick_ms) else { return 0 };
+        let missed = late_ms / self.heartbeat_ms;
+        self.next_tick_ms += (missed + 1) * self.heartbeat_ms;
+        1 + missed.min(MISSED_TICKS_MAX)
+    }
+
+    /// Returns the extra ticks that shorten the first election timeout. At most one call returns more than 0.
+    pub fn take_advance(&mut self, connected_peers: usize, has_leader: bool, now_ms: u64) -> usize {
+        let until_ms = self.advance_until_ms.take_if(|_| connected_peers >= ADVANCE_PEERS_MIN);
+        let advances = until_ms.is_some_and(|until_ms| now_ms < until_ms) && !has_leader;
+        if advances { self.election_ticks.saturating_sub(TICKS_LEFT_AFTER_ADVANCE) } else { 0 }
+    }
+
+    /// Returns true each time the member has had no leader for another three election timeouts.
+    pub fn take_leaderless_timeout(&mut self, has_leader: bool, now_ms: u64) -> bool {
+        if has_leader {
+            self.leaderless_since_ms = None;
+            return false;
+        }
+        let since_ms = self.leaderless_since_ms.get_or_insert(now_ms);
+        let due = now_ms - *since_ms >= LEADERLESS_TIMEOUTS_MAX * self.election_ms;
+        if due {
+            *since_ms = now_ms;
+        }
+        due
+    }
+
+    /// Returns true once in each purge interval.
+    pub fn take_purge(&mut self, now_ms: u64) -> bool {
+        let due = now_ms >= self.next_purge_ms;
+        if due {
+            self.next_purge_ms = now_ms + self.purge_interval_ms;
+        }
+        due
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn timers() -> Timers {
+        Timers::new(&Config::for_tests(1, 1), 0)
+    }
+
+    #[test]
+    fn a_stall_adds_one_tick_and_keeps_the_rhythm() {
+        let mut timers = timers();
+        assert_eq!([0, 99, 100, 5050, 5099, 5100].map(|now| timers.take_ticks(now)), [1, 0, 1, 2, 0, 1]);
+    }
+
+    #[test]
+    fn the_first_election_is_advanced_once_and_only_soon_after_the_start() {
+        let mut early = timers();
+        assert_eq!([1, 2, 2].map(|peers| early.take_advance(peers, false, 100)), [0, 8, 0]);
+        assert_eq!(timers().take_advance(2, true, 100), 0);
+        assert_eq!(timers().take_advance(2, false, 5000), 0);
+    }
+
+    #[test]
+    fn a_leader_restarts_the_leaderless_timeout() {
+        let mut timers = timers();
+        let steps = [(false, 0), (true, 2000), (false, 3000), (false, 5999), (false, 6000), (false, 6100)];
+        let due = steps.map(|(has_leader, now)| timers.take_leaderless_timeout(has_leader, now));
+        assert_eq!(due, [false, false, false, false, true, false]);
+    }
+}

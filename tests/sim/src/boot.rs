@@ -1,0 +1,73 @@
+//! The configuration of a simulated member. Its limits are small, so that little data reaches every code path.
+
+use member::{
+    corruption::Intervals,
+    restart::{Beginning, Layout},
+};
+use server::Config;
+use std::path::PathBuf;
+
+/// The client of a stream may lag by this many bytes: a few events.
+pub const BACKLOG_BYTES_MAX: usize = 512;
+
+/// The settings that differ between seeds and machines.
+#[derive(Clone, Debug)]
+pub struct Boot {
+    pub name: String,
+    pub beginning: Beginning,
+    /// How much faster than simulated time the clock runs, in parts per million.
+    pub fast_ppm: i64,
+    pub snapshot_entries: u64,
+    pub catchup_entries: u64,
+    pub trim_entries: u64,
+    pub log_bytes_max: u64,
+    pub corruption_checks: Intervals,
+}
+
+impl Boot {
+    pub fn config(&self, member_id: u64, cluster_id: u64, seed: u64) -> Config {
+        let defaults = Config::for_tests(member_id, cluster_id);
+        Config {
+            member: member::Settings {
+                name: self.name.clone(),
+                client_urls: vec![format!("http://{}:2379", self.name)],
+                snapshot_entries: self.snapshot_entries,
+                catchup_entries: self.catchup_entries,
+                trim_entries: self.trim_entries,
+                log_bytes_max: self.log_bytes_max,
+                entry_keys_max: 2,
+                free_bytes_max: 16 << 10,
+                ..defaults.member
+            },
+            api: api::Config {
+                request_bytes_max: 256,
+                healthy_after_ms: 500,
+                backlog_bytes_max: BACKLOG_BYTES_MAX,
+                progress_interval_ms: 700,
+                // With either value, a lease must live as long as promised.
+                renews_at_once: member_id.is_multiple_of(2),
+                ..defaults.api
+            },
+            raft: member::raft::NodeConfig { seed, ..defaults.raft },
+            corruption_checks: self.corruption_checks,
+            purge_interval_ms: 4000,
+            ..defaults
+        }
+    }
+}
+
+pub fn layout() -> Layout {
+    Layout {
+        wal_dir: PathBuf::from("d/member/wal"),
+        snap_dir: PathBuf::from("d/member/snap"),
+        segment_bytes: 32 << 10,
+    }
+}
+
+pub fn bolt_options() -> bolt::Options {
+    bolt::Options { cache_bytes: 1 << 20, piece_bytes: 4 << 10, ..bolt::Options::default() }
+}
+
+pub fn state_options() -> state::Options {
+    state::Options { txn_keys_max: 3, ..state::Options::default() }
+}

@@ -1,0 +1,113 @@
+//! The simulation's driver of a server.
+//!
+//! A turn is a single event of the simulation, so no input can arrive during it. To cover that case, the driver sometimes withholds
+//! inputs until a long entry runs, or until the next turn.
+
+use super::{Cx, Due, Effect, Host};
+use crate::{rpc::Said, schedule::MS};
+use bytes::Bytes;
+use call::{Outbox, Word};
+use member::{LongEntry, LongEntryApplied, Member, Notice, raft::Refused};
+use server::{Driver, JobResult, Output, PeerEvent, Phase, RaftOnly, Server};
+use std::mem::take;
+
+const WITHHELD_PERCENT: u64 = 5;
+
+pub(super) struct SimDriver<'a, 'b> {
+    pub host: &'a mut Host,
+    pub cx: &'a mut Cx<'b>,
+}
+
+impl Driver for SimDriver<'_, '_> {
+    fn now_ms(&self) -> u64 {
+        self.host.clock.ms(self.host.busy_until)
+    }
+
+    fn peer_events(&mut self) -> Vec<PeerEvent> {
+        if self.cx.draw.percent(WITHHELD_PERCENT) { Vec::new() } else { take(&mut self.host.peer_events) }
+    }
+
+    fn client_events(&mut self, server: &mut Server) {
+        for event in self.host.client_events.drain(..) {
+            assert!(server.on_client_event(event).is_none(), "clients speak gRPC");
+        }
+    }
+
+    fn job_result(&mut self, _: &mut Server) -> Option<JobResult> {
+        if self.cx.draw.percent(WITHHELD_PERCENT) { None } else { self.host.results.pop_front() }
+    }
+
+    fn execute(&mut self, output: Output) {
+        let SimDriver { host, cx } = self;
+        match output {
+            Output::Log(job) => host.log.queue(cx.plant.log_job(job)),
+            Output::Commit(batch) => host.commit.queue(cx.plant.batch(batch)),
+            Output::Install(job) => host.commit.queue_install(job),
+            Output::Defragment { .. } => host.commit.queue_defragment(),
+            Output::Read(job) => {
+                let (number, duration) = host.read.begin(job, cx.draw);
+                cx.after(duration, Due::Read(number));
+            }
+            Output::Secret(_) => unreachable!("no simulated client authenticates"),
+            Output::Purge => cx.after(MS, Due::Purge),
+            Output::Messages(messages) => cx.effects.extend(messages.into_iter().map(Effect::Send)),
+            Output::Snapshot(job) => cx.effects.push(Effect::SendSnapshot(job)),
+            Output::Request(request) => cx.effects.push(Effect::Ask(cx.plant.request(request))),
+            Output::Response(id, response) => cx.effects.push(Effect::Respond(id, response)),
+            // A leader that lags in applying may not know the proposing member yet. That member proposes again.
+            Output::MessageRefused(Refused::Proposal { .. }) => {}
+            Output::MessageRefused(refused) => panic!("a correct peer's message was refused: {refused:?}"),
+        }
+    }
+
+    fn notify(&mut self, notice: Notice, _: &Member) {
+        self.cx.effects.push(Effect::Notice(notice));
+    }
+
+    fn deliver(&mut self, outbox: &mut Outbox) {
+        outbox.batches_mut()[0].drain(|call, word, message| {
+            let message = Bytes::copy_from_slice(message);
+            let said = match word {
+                Word::Reply { .. } => Said::Reply(message),
+                Word::Piece { remaining, .. } => Said::Chunk { bytes: message, remaining },
+                Word::Message { .. } => Said::Message(message),
+                Word::Finish => Said::Finish,
+                Word::Fail(status) => Said::Fail(*status),
+                http => unreachable!("no client asked for {http:?}"),
+            };
+            self.cx.effects.extend(self.cx.plant.said(said).map(|said| Effect::Say(call, said)));
+        });
+    }
+
+    fn apply_long_entry(
+        &mut self,
+        entry: LongEntry<'_>,
+        mut raft: RaftOnly<'_>,
+    ) -> Result<LongEntryApplied, state::Error> {
+        let (mut logged, mut messages) = (Vec::new(), Vec::new());
+        for result in &mut self.host.results {
+            if let JobResult::Logged(done) = result {
+                logged.append(done);
+            }
+        }
+        for event in &mut self.host.peer_events {
+            if let PeerEvent::Messages(all) = event {
+                messages.extend(all.extract_if(.., |message| RaftOnly::accepts(message.r#type())));
+            }
+        }
+        raft.turn(logged, messages, self);
+        let heartbeats = if self.cx.draw.percent(10) { self.cx.draw.between(1, 4) } else { 0 };
+        for _ in 0..heartbeats {
+            self.host.busy_until += 100 * MS;
+            raft.turn(Vec::new(), Vec::new(), self);
+        }
+        entry.apply()
+    }
+
+    fn observe(&mut self, phase: Phase, server: &mut Server) {
+        if phase == Phase::BeforeApply {
+            let now_ms = self.now_ms();
+            self.cx.plant.before_turn(server.member_mut(), now_ms);
+        }
+    }
+}

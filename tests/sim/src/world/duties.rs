@@ -1,0 +1,36 @@
+//! Checks after each turn that a member meets its deadlines and raises no false alarm.
+
+use super::World;
+use crate::schedule::{Micros, SECOND};
+use proto::etcdserverpb::AlarmType;
+
+/// Each limit is the server's own, plus time for a long entry, a tick and clock drift.
+const LEADERLESS_STREAM_MAX: Micros = 4 * SECOND;
+const RUNNING_AFTER_REMOVAL_MAX: Micros = 2 * SECOND;
+
+impl World {
+    pub(super) fn check_duties(&mut self, slot: usize) {
+        let machine = &mut self.machines[slot];
+        let Some(process) = &machine.process else { return };
+        let (member, now, resumed) = (process.member(), self.now, machine.paused_until);
+        // Returns how long a condition has been true while the process was able to run.
+        let lasted = |since: &mut Option<Micros>, holds: bool| {
+            *since = holds.then(|| since.unwrap_or(now));
+            since.map_or(0, |since| now.saturating_sub(since.max(resumed)))
+        };
+        if !member.state().alarms().list(AlarmType::Corrupt as i32).is_empty() {
+            self.evidence.blame(format!("m{slot} has a CORRUPT alarm, though no data was damaged"));
+        }
+        let removed =
+            member.state().members().is_removed(machine.member_id) && !process.server.is_shutting_down();
+        if lasted(&mut machine.removed_since, removed) > RUNNING_AFTER_REMOVAL_MAX {
+            self.evidence.blame(format!("m{slot} keeps running after its removal"));
+        }
+        let leaderless = member.consensus().standing().leader == 0;
+        if lasted(&mut machine.leaderless_since, leaderless) > LEADERLESS_STREAM_MAX
+            && self.calls.values().any(|call| call.required_leader_before(slot, now - LEADERLESS_STREAM_MAX))
+        {
+            self.evidence.blame(format!("m{slot} has no leader, but keeps a stream that requires one"));
+        }
+    }
+}
