@@ -16,6 +16,7 @@ mod config;
 mod corruption_checks;
 pub mod inline;
 mod io;
+mod leaderless;
 mod peer_requests;
 mod server;
 mod shutdown;
@@ -23,4 +24,5 @@ mod timers;
 
 pub use config::Config;
 pub use io::{Exit, Fault, JobResult, Output, PeerEvent, Phase};
+pub use leaderless::{LeaderNotice, NoLeader, SilentVoter};
 pub use server::{Driver, RaftOnly, Server, versions};

@@ -11,6 +11,7 @@ use crate::{
     config::Config,
     corruption_checks::CorruptionChecks,
     io::{Exit, Fault, Output, Phase},
+    leaderless::LeaderMonitor,
     peer_requests::PeerRequests,
     shutdown::Shutdown,
     timers::Timers,
@@ -34,6 +35,7 @@ pub struct Server {
     out: Outputs,
     outbox: Outbox,
     timers: Timers,
+    leader_monitor: LeaderMonitor,
     requests: PeerRequests,
     corruption: Corruption,
     now_ms: u64,
@@ -50,6 +52,7 @@ impl Server {
         let (id, unix_ms) = (config.member.member_id, config.api.unix_origin_ms + now_ms);
         let (snapshot_index, is_only_voter) = (log.index, log.conf_state.voters == [id]);
         let timers = Timers::new(&config, now_ms);
+        let leader_monitor = LeaderMonitor::new(id, config.member.election_ms, config.api.unix_origin_ms);
         let consensus = Consensus::new(Node::new(&config.raft, log)?, RequestIds::new(id, unix_ms));
         let compaction = config.auto_compaction.map(|policy| AutoCompaction::new(policy, now_ms));
         let mut member = Member::new(config.member, consensus, state, compaction, snapshot_index, unix_ms);
@@ -62,6 +65,7 @@ impl Server {
             out: Outputs::default(),
             outbox: Outbox::new(config.outbox_batches),
             timers,
+            leader_monitor,
             requests: PeerRequests::default(),
             corruption: Corruption::new(id, config.corruption_checks, now_ms),
             now_ms,
@@ -176,6 +180,9 @@ impl Server {
         let has_leader = self.member.consensus().standing().leader != 0;
         if self.timers.take_leaderless_timeout(has_leader, now_ms) {
             self.with_api(Api::no_leader);
+        }
+        if let Some(notice) = self.leader_monitor.tick(has_leader, self.member.state().members(), now_ms) {
+            driver.notify_leader(notice);
         }
         self.corruption_checks().tick(now_ms);
         let connected = self.api.connected_mut().active_count();

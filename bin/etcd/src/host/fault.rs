@@ -1,9 +1,17 @@
 //! The end after a fault: what a failed write or a damaged file leaves behind is unknown, so nothing goes on.
 
-use std::fmt::Display;
+use std::{fmt::Display, path::Path, sync::OnceLock};
+
+/// An I/O error names its file, but an error about damaged content does not.
+static DATA_DIR: OnceLock<String> = OnceLock::new();
+
+pub fn set_data_dir(path: &Path) {
+    DATA_DIR.get_or_init(|| path.display().to_string());
+}
 
 /// Logs the fault and ends the process at once. Nothing is flushed: what was acknowledged is durable already.
 pub fn die(error: &dyn Display) -> ! {
-    crate::fatal!(error:% = error; "stopped after a fault");
+    let data_dir = DATA_DIR.get().map_or("", String::as_str);
+    crate::fatal!(error:% = error, "data-dir" = data_dir, see = "docs/errors.md"; "stopped after a fault");
     std::process::exit(i32::from(crate::EXIT_FAILURE))
 }

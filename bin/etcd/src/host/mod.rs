@@ -1,6 +1,7 @@
 //! What the loop stands on: threads of the stages, clock, signals, the other members' transport, and what is told of
 //! them in log and metrics. It carries between the member and the world, and decides nothing.
 
+pub mod advice;
 pub mod clock;
 pub mod defragment;
 pub mod descriptors;

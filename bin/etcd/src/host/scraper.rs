@@ -1,6 +1,12 @@
 //! The thread that writes scrapes: a text of thousands of figures takes milliseconds, and the loop has none to spare.
+//!
+//! It also checks the dates of certificates, which reads files.
 
-use super::stages::{Done, Signal};
+use super::{
+    advice,
+    clock::Clock,
+    stages::{Done, Signal},
+};
 use crate::{
     metrics::Metrics,
     web::http::{self, Headers},
@@ -8,9 +14,17 @@ use crate::{
 use call::{CallId, http::with_headers};
 use std::{
     io,
-    sync::{Arc, mpsc},
+    sync::{
+        Arc,
+        mpsc::{self, RecvTimeoutError},
+    },
     thread,
+    time::Duration,
 };
+use tls::ExpiryMonitor;
+
+/// Certificates are checked at the start, for each scrape, and at least this often.
+const CERTIFICATE_INTERVAL: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
 pub struct Scraper {
@@ -18,11 +32,25 @@ pub struct Scraper {
 }
 
 impl Scraper {
-    pub fn start(metrics: Arc<Metrics>, signal: Signal) -> io::Result<Scraper> {
+    pub fn start(
+        metrics: Arc<Metrics>,
+        mut certificates: ExpiryMonitor,
+        clock: Clock,
+        signal: Signal,
+    ) -> io::Result<Scraper> {
         let (asked, queue) = mpsc::channel();
         thread::Builder::new().name("scrape".into()).spawn(move || {
             link::give_way();
-            while let Ok(first) = queue.recv() {
+            let mut check_certificates =
+                || advice::certificates(&mut certificates, (clock.unix_ms() / 1000) as i64, &metrics);
+            check_certificates();
+            loop {
+                let first = match queue.recv_timeout(CERTIFICATE_INTERVAL) {
+                    Err(RecvTimeoutError::Disconnected) => return,
+                    received => received.ok(),
+                };
+                check_certificates();
+                let Some(first) = first else { continue };
                 // All that have asked meanwhile share a text: however many ask, few wait.
                 let asked: Vec<_> = std::iter::once(first).chain(queue.try_iter()).collect();
                 let text = http::scrape(&metrics);

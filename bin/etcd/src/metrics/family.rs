@@ -109,6 +109,10 @@ impl<T: Value, const N: usize> Labelled<T, N> {
         self.lock().entry(key).or_insert_with(|| Arc::new(T::new(&self.shape))).clone()
     }
 
+    pub fn clear(&self) {
+        self.lock().clear();
+    }
+
     pub fn each(&self, act: impl Fn(&T)) {
         self.lock().values().for_each(|value| act(value));
     }

@@ -7,6 +7,7 @@ use crate::{
     config::Config,
     failpoints,
     host::{
+        advice,
         clock::Clock,
         defragment,
         gateway::{self, Gateway},
@@ -55,6 +56,7 @@ pub(super) fn assemble(
     let limits = settings::limits(&config, connections_max, &budget);
     let gateway_limits = gateway::limits(&limits);
     let (mut rpc, clients) = listen(&config, limits)?;
+    let certificates = security::expiry_monitor(&members, &clients);
     let disk = failpoints::disk();
     let (opened, remotes) = open(&config, &members.dialer, &disk)?;
 
@@ -87,7 +89,7 @@ pub(super) fn assemble(
     web::listen_for_scrapes(&mut rpc, &config.listen, clients.scrapes.as_ref())?;
     let extensive = config.observe.extensive_metrics;
     let metrics = Arc::new(Metrics::new(id, config.flags.gates(), extensive));
-    let scraper = Scraper::start(metrics.clone(), signal.clone()).map_err(text)?;
+    let scraper = Scraper::start(metrics.clone(), certificates, clock, signal.clone()).map_err(text)?;
     let profiler = Profiler::new(signal);
     let shell = Shell {
         clients: shell::Clients {
@@ -135,6 +137,7 @@ fn open(config: &Config, dialer: &Dialer, disk: &Arc<dyn Disk>) -> Result<(Opene
     startup::wait_for_database(&config.member.backend_path());
     let (mut opened, remotes) = settings::open(config, dialer, disk).map_err(|error| {
         log::error!(error:err = error; "bootstrap failed");
+        advice::unusable_data(&error, config);
         error.to_string()
     })?;
     defragment::at_start(config, &mut opened)?;

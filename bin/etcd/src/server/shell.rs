@@ -8,6 +8,7 @@ use crate::{
     config::Config,
     failpoints::ON as FAILPOINTS,
     host::{
+        advice,
         clock::Clock,
         fault,
         gateway::Gateway,
@@ -26,7 +27,7 @@ use crate::{
     traces::Follower,
     web::{Web, http::Later},
 };
-use ::server::{Driver, Exit, JobResult, Output, PeerEvent, Phase, RaftOnly, Server};
+use ::server::{Driver, Exit, JobResult, LeaderNotice, Output, PeerEvent, Phase, RaftOnly, Server};
 use call::{CallId, Event, HttpRequest, Origin, Outbox};
 use member::{LongEntry, LongEntryApplied, Member, Notice};
 use prefetch_index::prefetch_index;
@@ -103,6 +104,7 @@ impl Shell {
     pub fn close(mut self, exit: Exit, outbox: &mut Outbox) {
         if exit == Exit::Removed {
             notices::removed();
+            advice::removed(&self.config);
         }
         if let Some(gateway) = self.clients.gateway.take() {
             gateway.stop(self.workers.deferred.drain(..).chain(self.workers.results.try_iter()), outbox);
@@ -232,6 +234,10 @@ impl Driver for Shell {
         }
         observe::notice(&self.metrics, &notice, self.laps.applying);
         notices::write(&notice, member, &self.config);
+    }
+
+    fn notify_leader(&mut self, notice: LeaderNotice) {
+        advice::leader(&notice, &self.metrics);
     }
 
     fn deliver(&mut self, outbox: &mut Outbox) {

@@ -5,7 +5,7 @@ use crate::config::{Config, Side};
 use notation::{Scheme, Url};
 use peer::Dialer;
 use std::sync::Arc;
-use tls::{Acceptor, Connector, Settings};
+use tls::{Acceptor, Connector, ExpiryMonitor, Settings};
 
 /// How the other members are met, and gone to.
 #[derive(Debug)]
@@ -103,6 +103,12 @@ pub fn of_clients(config: &Config) -> Result<Clients, String> {
             Settings { check_origin: config.security.check_scrapes, ..settings.clone() },
         )?,
     })
+}
+
+/// Watches the certificate files that connections use.
+pub fn expiry_monitor(members: &Members, clients: &Clients) -> ExpiryMonitor {
+    let acceptors = clients.acceptor.iter().chain(&clients.scrapes).map(|acceptor| acceptor.settings());
+    ExpiryMonitor::new(acceptors.chain([members.dialer.connector.settings()]))
 }
 
 /// What was configured, or a certificate that is made for the hosts of the URLs.

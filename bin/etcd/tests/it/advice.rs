@@ -1,6 +1,34 @@
 //! Log lines that tell an operator what to do.
 
-use crate::{Call, flags, free_ports, node::Node, url};
+use crate::{
+    Call, flags, free_ports,
+    node::{Node, eventually, response, send},
+    url,
+};
+use std::{
+    fs,
+    time::{Duration, SystemTime},
+};
+
+const READY: &str = "ready to serve client requests";
+
+fn metrics(node: &Node) -> String {
+    response(send(node.ports[0], "GET /metrics", ""))
+}
+
+fn kill(node: &mut Node) {
+    node.member.process.kill().expect("it was started");
+    node.member.process.wait().expect("it was started");
+}
+
+/// Restarts the member with an empty log file and further flags, and waits until it serves.
+fn restart(node: &mut Node, flags: &[&str]) {
+    kill(node);
+    fs::remove_file(node.call.dir.join("log")).expect("it has logged");
+    node.call.command.args(flags);
+    node.member = node.call.start();
+    node.await_log(READY, 1);
+}
 
 /// Starts three founding members; the last one gets `last_flags`.
 fn three(prefix: &str, last_flags: &str) -> [Node; 3] {
@@ -37,9 +65,67 @@ fn a_joining_member_is_told_the_right_initial_cluster() {
         assert!(ran.code == Some(1) && ran.stderr.contains("member count is unequal"), "{}", ran.stderr);
         ran.lines().iter().find_map(|(_, _, fields)| fields.get(key).cloned()).expect(key)
     };
-    first.await_log("ready to serve client requests", 1);
+    first.await_log(READY, 1);
     let add = format!("etcdctl --endpoints={} member add joiner --peer-urls={own_url}", url(first.ports[0]));
     assert_eq!(advice("run"), add);
     first.post("cluster/member/add", &format!(r#"{{"peerURLs":["{own_url}"],"isLearner":true}}"#));
     assert_eq!(advice("action"), format!("start with --initial-cluster=joiner={own_url},listed={first_url}"));
+}
+
+#[test]
+fn a_lost_quorum_names_the_silent_voters_until_there_is_a_leader() {
+    let [survivor, mut second, mut third] = three("quorum", "");
+    survivor.await_log(READY, 1);
+    kill(&mut second);
+    kill(&mut third);
+    survivor.await_log("no leader: 1 of 3 voters answers (quorum1 ", 1);
+    let page = metrics(&survivor);
+    assert!(
+        page.contains("\nquorate_no_leader_info{reason=\"1 of 3") && page.contains("quorum2 silent since ")
+    );
+    restart(&mut second, &[]);
+    eventually(|| {
+        Some(metrics(&survivor)).filter(|page| page.contains("no_leader_info")).map_or(Ok(()), Err)
+    });
+}
+
+#[test]
+fn certificate_files_have_a_metric_and_warnings() {
+    let mut node = Node::start("expiring", free_ports(), "");
+    let (mut params, key) = (rcgen::CertificateParams::default(), rcgen::KeyPair::generate().expect("a key"));
+    params.not_after = (SystemTime::now() + Duration::from_secs((5 * 24 + 12) * 3600)).into();
+    let pem = params.self_signed(&key).expect("a certificate").pem() + &key.serialize_pem();
+    fs::write(node.call.dir.join("peer.pem"), pem).expect("it can be written");
+    restart(
+        &mut node,
+        &[
+            "--peer-cert-file=peer.pem",
+            "--peer-key-file=peer.pem",
+            "--peer-client-cert-auth",
+            "--peer-crl-file=missing",
+        ],
+    );
+    node.await_log("certificate revocation list cannot be used", 1);
+    assert!(metrics(&node).contains("\nquorate_certificate_days_left{file=\"peer.pem\"} 5\n"));
+    assert_eq!(node.log().matches("certificate expires within 7 days").count(), 1);
+}
+
+#[test]
+fn a_damaged_database_is_named() {
+    let mut node = Node::start("damaged", free_ports(), "");
+    kill(&mut node);
+    fs::write(node.call.dir.join("d/member/snap/db"), [1; 1 << 16]).expect("it can be written");
+    assert_eq!(node.call.run().code, Some(1));
+    node.await_log(r#"data cannot be used","path":"d/member/snap/db""#, 1);
+}
+
+/// The systemd units rely on the exit code.
+#[test]
+fn a_removed_member_exits_with_0_and_says_how_to_join_again() {
+    let [first, _second, mut last] = three("removed", "");
+    last.await_log(READY, 1);
+    let request = format!(r#"{{"ID":{}}}"#, last.post("maintenance/status", "{}")["header"]["member_id"]);
+    eventually(|| first.try_post("cluster/member/remove", &request));
+    assert_eq!(last.member.process.wait().expect("it was started").code(), Some(0));
+    last.await_log("to join again: move d ", 1);
 }

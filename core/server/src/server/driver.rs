@@ -3,6 +3,7 @@
 use super::Server;
 use crate::{
     io::{JobResult, Output, PeerEvent, Phase},
+    leaderless::LeaderNotice,
     timers::Timers,
 };
 use call::Outbox;
@@ -29,6 +30,9 @@ pub trait Driver {
 
     /// Reports a change in the member, for logs and metrics.
     fn notify(&mut self, _notice: Notice, _member: &Member) {}
+
+    /// Reports that the member has had no leader for a while, or has one again.
+    fn notify_leader(&mut self, _notice: LeaderNotice) {}
 
     /// Sends the outbox's responses to their clients and empties it.
     fn deliver(&mut self, outbox: &mut Outbox);

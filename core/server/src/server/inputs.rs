@@ -96,8 +96,14 @@ impl Server {
             }
             PeerEvent::SnapshotSent { to, delivered } => self.member.snapshot_sent(to, delivered),
             PeerEvent::Unreachable(id) => self.member.report_unreachable(id),
-            PeerEvent::Connected(id) => self.api.connected_mut().active(id, self.now_ms),
-            PeerEvent::Disconnected(id) => self.api.connected_mut().inactive(id),
+            PeerEvent::Connected(id) => {
+                self.api.connected_mut().active(id, self.now_ms);
+                self.leader_monitor.on_connected(id);
+            }
+            PeerEvent::Disconnected(id) => {
+                self.api.connected_mut().inactive(id);
+                self.leader_monitor.on_disconnected(id, self.now_ms);
+            }
             PeerEvent::Removed => self.removal_exit_ms = self.removal_exit_ms.or(Some(self.now_ms)),
             PeerEvent::Request { id, request } => self.on_peer_request(id, &request),
             PeerEvent::Response { token, result } => match self.requests.complete(token, result) {

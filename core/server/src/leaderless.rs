@@ -1,0 +1,156 @@
+//! Decides when to tell the operator that there is no leader, and finds out which voters are silent.
+
+use state::Membership;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Election timeouts without a leader before a report, if the cause may be a split vote or members that are still starting.
+/// A quorum that was lost is reported after one.
+const PATIENT_TIMEOUTS: u64 = 5;
+/// An unchanged report is repeated this often.
+const REPEAT_MS: u64 = 60_000;
+
+/// The voters as a member without a leader sees them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NoLeader {
+    /// 0 while a joining member has not received the membership.
+    pub voters: usize,
+    /// Sorted by name.
+    pub silent: Vec<SilentVoter>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct SilentVoter {
+    /// The ID of a member that has no name yet.
+    pub name: String,
+    /// When the connection was lost; `None` if there was none since the local member started.
+    pub since_unix_ms: Option<u64>,
+}
+
+impl NoLeader {
+    /// Includes the local member if it is a voter.
+    pub fn answering(&self) -> usize {
+        self.voters - self.silent.len()
+    }
+
+    pub fn needed(&self) -> usize {
+        self.voters / 2 + 1
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum LeaderNotice {
+    Missing(NoLeader),
+    /// There is a leader after a [`LeaderNotice::Missing`].
+    Found,
+}
+
+#[derive(Debug, Default)]
+pub struct LeaderMonitor {
+    election_ms: u64,
+    unix_origin_ms: u64,
+    /// Includes the local member.
+    connected: BTreeSet<u64>,
+    lost_at_unix_ms: BTreeMap<u64, u64>,
+    had_leader: bool,
+    leaderless_since_ms: Option<u64>,
+    last_report: Option<(u64, NoLeader)>,
+}
+
+impl LeaderMonitor {
+    pub fn new(member_id: u64, election_ms: u64, unix_origin_ms: u64) -> LeaderMonitor {
+        LeaderMonitor {
+            election_ms,
+            unix_origin_ms,
+            connected: [member_id].into(),
+            ..LeaderMonitor::default()
+        }
+    }
+
+    pub fn on_connected(&mut self, id: u64) {
+        self.connected.insert(id);
+    }
+
+    pub fn on_disconnected(&mut self, id: u64, now_ms: u64) {
+        if self.connected.remove(&id) {
+            self.lost_at_unix_ms.insert(id, self.unix_origin_ms + now_ms);
+        }
+    }
+
+    pub fn tick(&mut self, has_leader: bool, members: &Membership, now_ms: u64) -> Option<LeaderNotice> {
+        self.lost_at_unix_ms.retain(|id, _| !members.is_removed(*id));
+        if has_leader {
+            (self.had_leader, self.leaderless_since_ms) = (true, None);
+            return self.last_report.take().map(|_| LeaderNotice::Found);
+        }
+        let since_ms = *self.leaderless_since_ms.get_or_insert(now_ms);
+        let report = self.report(members);
+        let due_ms = match &self.last_report {
+            Some((at_ms, last)) if *last == report => at_ms + REPEAT_MS,
+            Some((at_ms, _)) => at_ms + self.election_ms,
+            None if self.had_leader && report.answering() < report.needed() => since_ms + self.election_ms,
+            None => since_ms + PATIENT_TIMEOUTS * self.election_ms,
+        };
+        if now_ms < due_ms {
+            return None;
+        }
+        self.last_report = Some((now_ms, report.clone()));
+        Some(LeaderNotice::Missing(report))
+    }
+
+    fn report(&self, members: &Membership) -> NoLeader {
+        let silent =
+            members.voters().filter(|voter| !self.connected.contains(&voter.id)).map(|voter| SilentVoter {
+                name: if voter.is_started() {
+                    voter.attributes.name.clone()
+                } else {
+                    notation::hex(voter.id)
+                },
+                since_unix_ms: self.lost_at_unix_ms.get(&voter.id).copied(),
+            });
+        let mut silent: Vec<_> = silent.collect();
+        silent.sort();
+        NoLeader { voters: members.voters().count(), silent }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use state::member::Member;
+
+    /// Three voters and a learner.
+    fn members() -> Membership {
+        Membership::founded((1..=4).map(|id| Member { id, is_learner: id == 4, ..Member::default() }))
+    }
+
+    fn report_times(monitor: &mut LeaderMonitor, times_ms: std::ops::Range<u64>) -> Vec<u64> {
+        times_ms.step_by(100).filter(|now_ms| monitor.tick(false, &members(), *now_ms).is_some()).collect()
+    }
+
+    #[test]
+    fn a_lost_quorum_is_reported_soon_then_on_changes_and_once_a_minute() {
+        let mut monitor = LeaderMonitor::new(1, 1000, 7000);
+        monitor.on_connected(2);
+        assert_eq!(monitor.tick(true, &members(), 0), None);
+        monitor.on_disconnected(2, 50);
+        assert_eq!(report_times(&mut monitor, 100..61_200), [1100, 61_100]);
+        let silent = [("2", Some(7050)), ("3", None)]
+            .map(|(name, since_unix_ms)| SilentVoter { name: name.into(), since_unix_ms });
+        assert_eq!(monitor.report(&members()), NoLeader { voters: 3, silent: silent.into() });
+        monitor.on_connected(3);
+        assert_eq!(report_times(&mut monitor, 61_200..70_000), [62_100]);
+        assert_eq!(
+            [70_000, 70_100].map(|now| monitor.tick(true, &members(), now)),
+            [Some(LeaderNotice::Found), None]
+        );
+    }
+
+    #[test]
+    fn a_start_and_an_ordinary_election_get_more_time() {
+        let mut monitor = LeaderMonitor::new(1, 1000, 0);
+        assert_eq!(report_times(&mut monitor, 0..9000), [5000]);
+        monitor.on_connected(2);
+        monitor.tick(true, &members(), 9000);
+        assert_eq!(report_times(&mut monitor, 10_000..20_000), [15_000]);
+    }
+}
