@@ -25,6 +25,7 @@ use crate::{
     metrics::Metrics,
     startup::{
         self, Remote, discovery,
+        force_new_cluster::{self, DroppedMembers},
         security::{self, Clients},
         settings,
     },
@@ -58,7 +59,8 @@ pub(super) fn assemble(
     let (mut rpc, clients) = listen(&config, limits)?;
     let certificates = security::expiry_monitor(&members, &clients);
     let disk = failpoints::disk();
-    let (opened, remotes) = open(&config, &members.dialer, &disk)?;
+    let (opened, remotes) = open(&mut config, &members.dialer, &disk)?;
+    let dropped_members = DroppedMembers::find(&opened);
 
     let (sender, results) = mpsc::channel();
     let waker = rpc.waker().map_err(text)?;
@@ -106,6 +108,7 @@ pub(super) fn assemble(
         metrics,
         init: Init::of_environment(),
         signals,
+        dropped_members,
         clock,
         config,
     };
@@ -130,16 +133,18 @@ fn listen(config: &Config, limits: Limits) -> Result<(rpc::Server, Clients), Str
 }
 
 /// What lies on disk, or a beginning; with the members of a cluster that is joined.
-fn open(config: &Config, dialer: &Dialer, disk: &Arc<dyn Disk>) -> Result<(Opened, Vec<Remote>), String> {
+fn open(config: &mut Config, dialer: &Dialer, disk: &Arc<dyn Disk>) -> Result<(Opened, Vec<Remote>), String> {
     startup::log_summary(config)?;
     config.log_limits();
     startup::prepare_directories(&config.member)?;
     startup::wait_for_database(&config.member.backend_path());
+    force_new_cluster::check_marker(config, &**disk).map_err(|error| error.to_string())?;
     let (mut opened, remotes) = settings::open(config, dialer, disk).map_err(|error| {
         log::error!(error:err = error; "bootstrap failed");
         advice::unusable_data(&error, config);
         error.to_string()
     })?;
+    force_new_cluster::write_marker(config, &**disk).map_err(|error| error.to_string())?;
     defragment::at_start(config, &mut opened)?;
     config.log_quota();
     notices::opened(config, &opened);

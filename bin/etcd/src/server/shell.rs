@@ -24,6 +24,7 @@ use crate::{
         stages::{Done, Stages},
     },
     metrics::Metrics,
+    startup::force_new_cluster::DroppedMembers,
     traces::Follower,
     web::{Web, http::Later},
 };
@@ -51,6 +52,8 @@ pub struct Shell {
     pub laps: Laps,
     pub init: Init,
     pub signals: Signals,
+    /// Set from a forced start until its outcome is logged.
+    pub dropped_members: Option<DroppedMembers>,
 }
 
 /// The client ports and the services on them that are not gRPC.
@@ -226,7 +229,12 @@ impl Driver for Shell {
 
     fn notify(&mut self, notice: Notice, member: &Member) {
         match notice {
-            Notice::Published => self.accept_clients(),
+            Notice::Published => {
+                if let Some(dropped) = self.dropped_members.take() {
+                    dropped.log(member.state().revision());
+                }
+                self.accept_clients();
+            }
             Notice::MembersChanged(_) | Notice::SnapshotInstalled { .. } => {
                 self.peers.set_members(member.state().members());
             }

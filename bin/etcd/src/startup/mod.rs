@@ -5,6 +5,7 @@
 mod beginning;
 mod data_dir;
 pub mod discovery;
+pub mod force_new_cluster;
 mod founding;
 mod in_use;
 mod inconsistency;

@@ -129,3 +129,33 @@ fn a_removed_member_exits_with_0_and_says_how_to_join_again() {
     assert_eq!(last.member.process.wait().expect("it was started").code(), Some(0));
     last.await_log("to join again: move d ", 1);
 }
+
+#[test]
+fn force_new_cluster_says_what_it_did_and_acts_again_only_after_a_start_without_it() {
+    let [mut node, second, third] = three("forced", "");
+    let members = |node: &Node| node.post("cluster/member/list", "{}")["members"].as_array().map(Vec::len);
+    let put = |node: &Node| eventually(|| node.try_post("kv/put", r#"{"key":"YQ=="}"#));
+    put(&node);
+    put(&node);
+    drop((second, third));
+    restart(&mut node, &["--force-new-cluster"]);
+    let status = node.post("maintenance/status", "{}");
+    let revision = status["header"]["revision"].as_str().expect("a number in quotes");
+    node.await_log(
+        &format!("going on alone at revision {revision}; dropped forced1 and forced2; what they"),
+        1,
+    );
+
+    let [port] = free_ports();
+    node.post("cluster/member/add", &format!(r#"{{"peerURLs":["{}"],"isLearner":true}}"#, url(port)));
+    put(&node);
+    for (flag, is_ignored, expected) in
+        [(true, true, 2), (true, true, 2), (false, false, 2), (true, false, 1)]
+    {
+        restart(&mut node, &[&format!("--force-new-cluster={flag}")]);
+        assert_eq!(
+            (node.log().contains("ignoring --force-new-cluster"), members(&node)),
+            (is_ignored, Some(expected))
+        );
+    }
+}
