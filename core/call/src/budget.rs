@@ -124,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_held_is_counted_until_it_is_dropped() {
+    fn a_charge_counts_until_it_is_dropped() {
         let budget = Budget::new(100);
         let mut first = budget.try_charge(60).expect("there is room");
         assert!(budget.try_charge(41).is_none());

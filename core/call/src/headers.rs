@@ -15,17 +15,17 @@ pub type Header = (Bytes, Bytes);
 /// processor, for a tenth of the time that a read takes. So what the calls of most clients say alike is kept for good, and nobody
 /// counts who refers to it.
 #[derive(Clone, Debug)]
-pub struct Headers(Kept);
+pub struct Headers(Storage);
 
 #[derive(Clone, Debug)]
-enum Kept {
-    ForGood(&'static [Header]),
+enum Storage {
+    Interned(&'static [Header]),
     Shared(Arc<[Header]>),
 }
 
 /// What is kept for good. Strangers may say what they like, so it is bounded.
-static COMMON: Mutex<Vec<&[Header]>> = Mutex::new(Vec::new());
-const COMMON_MAX: usize = 64;
+static INTERNED: Mutex<Vec<&[Header]>> = Mutex::new(Vec::new());
+const INTERNED_MAX: usize = 64;
 const HEADERS_MAX: usize = 2;
 const VALUE_BYTES_MAX: usize = 16;
 
@@ -39,7 +39,7 @@ fn is_common(headers: &[Header]) -> bool {
 
 impl Default for Headers {
     fn default() -> Headers {
-        Headers(Kept::ForGood(&[]))
+        Headers(Storage::Interned(&[]))
     }
 }
 
@@ -49,20 +49,20 @@ impl From<Vec<Header>> for Headers {
             return Headers::default();
         }
         if is_common(&headers) {
-            let mut common = COMMON.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut common = INTERNED.lock().unwrap_or_else(PoisonError::into_inner);
             if let Some(same) = common.iter().find(|known| ***known == headers[..]) {
-                return Headers(Kept::ForGood(same));
+                return Headers(Storage::Interned(same));
             }
-            if common.len() < COMMON_MAX {
+            if common.len() < INTERNED_MAX {
                 // They may be parts of a large request.
                 let copy =
                     |(name, value): &Header| (Bytes::copy_from_slice(name), Bytes::copy_from_slice(value));
                 let kept = headers.iter().map(copy).collect::<Vec<_>>().leak();
                 common.push(kept);
-                return Headers(Kept::ForGood(kept));
+                return Headers(Storage::Interned(kept));
             }
         }
-        Headers(Kept::Shared(headers.into()))
+        Headers(Storage::Shared(headers.into()))
     }
 }
 
@@ -71,8 +71,8 @@ impl Deref for Headers {
 
     fn deref(&self) -> &[Header] {
         match &self.0 {
-            Kept::ForGood(headers) => headers,
-            Kept::Shared(headers) => headers,
+            Storage::Interned(headers) => headers,
+            Storage::Shared(headers) => headers,
         }
     }
 }
@@ -86,19 +86,22 @@ mod tests {
     }
 
     #[test]
-    fn what_most_clients_say_is_kept_once_but_no_secret_and_not_all_that_strangers_say() {
+    fn interning_is_bounded_and_excludes_secrets() {
         let [one, other] = [(); 2].map(|()| of("client-api-version", "3.7.1"));
         assert_eq!(one.as_ptr(), other.as_ptr());
         assert_eq!(one[0], ("client-api-version".into(), "3.7.1".into()));
         for (name, value) in [("token", "abc.7"), ("hasleader", "a value longer than any")] {
-            assert!(matches!(of(name, value).0, Kept::Shared(_)), "{name}");
+            assert!(matches!(of(name, value).0, Storage::Shared(_)), "{name}");
         }
         let request = Bytes::from(vec![b'7'; 1 << 20]);
         let part: Headers = vec![("client-api-version".into(), request.slice(..3))].into();
-        assert!(matches!(part.0, Kept::ForGood(_)) && request.is_unique(), "the request is held for good");
-        for n in 0..3 * COMMON_MAX {
+        assert!(
+            matches!(part.0, Storage::Interned(_)) && request.is_unique(),
+            "the request is held for good"
+        );
+        for n in 0..3 * INTERNED_MAX {
             assert_eq!(of("client-api-version", &n.to_string())[0].1, n.to_string());
         }
-        assert!(COMMON.lock().unwrap().len() <= COMMON_MAX);
+        assert!(INTERNED.lock().unwrap().len() <= INTERNED_MAX);
     }
 }

@@ -13,7 +13,7 @@ use prost::Message;
 pub struct Outbox {
     batches: Vec<Batch>,
     /// For the API's own calls ([`CallId::OWN_FRONT`]); it takes them itself.
-    own: Batch,
+    internal: Batch,
     /// Answers to requests on the peer port.
     pub responses: Vec<peer::Response>,
     /// Questions to other members; their answers come with the token.
@@ -23,16 +23,16 @@ pub struct Outbox {
 /// A turn's words for the calls of one front.
 #[derive(Debug, Default)]
 pub struct Batch {
-    parts: Vec<Part>,
+    entries: Vec<BatchEntry>,
     /// The messages of [`Word::Reply`], [`Word::Piece`] and [`Word::Message`], in the order of the parts.
     bytes: BytesMut,
 }
 
 /// One word about one call.
 #[derive(Debug)]
-pub struct Part {
+pub struct BatchEntry {
     pub id: CallId,
-    pub word: Word,
+    pub part: Word,
 }
 
 #[derive(Debug)]
@@ -75,10 +75,10 @@ const KEPT_BYTES_MAX: usize = 1 << 20;
 
 impl Outbox {
     /// For a network of so many fronts; at least one.
-    pub fn new(fronts: usize) -> Outbox {
+    pub fn new(workers: usize) -> Outbox {
         Outbox {
-            batches: (0..fronts.max(1)).map(|_| Batch::default()).collect(),
-            own: Batch::default(),
+            batches: (0..workers.max(1)).map(|_| Batch::default()).collect(),
+            internal: Batch::default(),
             responses: Vec::new(),
             requests: Vec::new(),
         }
@@ -132,17 +132,17 @@ impl Outbox {
         self.responses.push((id, response));
     }
 
-    pub fn word(&mut self, id: CallId, word: Word) {
-        self.batch(id).parts.push(Part { id, word });
+    pub fn word(&mut self, id: CallId, part: Word) {
+        self.batch(id).entries.push(BatchEntry { id, part });
     }
 
     fn batch(&mut self, id: CallId) -> &mut Batch {
-        self.batches.get_mut(id.front()).unwrap_or(&mut self.own)
+        self.batches.get_mut(id.front()).unwrap_or(&mut self.internal)
     }
 
     /// What was said about the API's own calls since this was last asked.
     pub fn take_own(&mut self) -> Batch {
-        std::mem::take(&mut self.own)
+        std::mem::take(&mut self.internal)
     }
 
     /// Bytes of the messages that are to be handed over.
@@ -161,17 +161,17 @@ impl Batch {
         &mut self,
         id: CallId,
         encode: impl FnOnce(&mut BytesMut),
-        word: impl FnOnce(usize) -> Word,
+        part: impl FnOnce(usize) -> Word,
     ) -> usize {
         let before = self.bytes.len();
         encode(&mut self.bytes);
         let len = self.bytes.len() - before;
-        self.parts.push(Part { id, word: word(len) });
+        self.entries.push(BatchEntry { id, part: part(len) });
         len
     }
 
     pub fn is_empty(&self) -> bool {
-        self.parts.is_empty()
+        self.entries.is_empty()
     }
 
     /// What its messages take.
@@ -182,18 +182,18 @@ impl Batch {
     /// Shows every word with its message (empty where it has none), in order.
     pub fn each(&self, mut each: impl FnMut(CallId, &Word, &[u8])) {
         let mut at = 0;
-        for Part { id, word } in &self.parts {
-            each(*id, word, &self.bytes[at..at + word.len()]);
-            at += word.len();
+        for BatchEntry { id, part } in &self.entries {
+            each(*id, part, &self.bytes[at..at + part.len()]);
+            at += part.len();
         }
     }
 
     /// Gives what [`Batch::each`] shows, and leaves the batch empty.
     pub fn drain(&mut self, mut each: impl FnMut(CallId, Word, &[u8])) {
         let mut at = 0;
-        for Part { id, word } in self.parts.drain(..) {
-            let len = word.len();
-            each(id, word, &self.bytes[at..at + len]);
+        for BatchEntry { id, part } in self.entries.drain(..) {
+            let len = part.len();
+            each(id, part, &self.bytes[at..at + len]);
             at += len;
         }
         if self.bytes.capacity() > KEPT_BYTES_MAX {
@@ -208,8 +208,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_front_gets_its_words_in_order() {
-        let call = |front: u64, stream| CallId { connection: front << CallId::FRONT_SHIFT | 7, stream };
+    fn each_worker_gets_its_responses_in_order() {
+        let call = |worker: u64, stream| CallId { connection: worker << CallId::FRONT_SHIFT | 7, stream };
         let mut outbox = Outbox::new(2);
         outbox.reply(call(0, 1), |out| out.extend_from_slice(b"one"));
         assert_eq!(outbox.send(call(1, 1), |out| out.extend_from_slice(b"other")), 5);
@@ -217,9 +217,9 @@ mod tests {
         outbox.finish(call(0, 3));
         outbox.reply(call(0, 5), |_| {});
         outbox.reply(call(CallId::OWN_FRONT, 1), |out| out.extend_from_slice(b"own"));
-        let mut said = Vec::new();
-        outbox.batches_mut()[0].drain(|id, word, message| {
-            said.push((id.stream, format!("{word:?}"), message.to_vec()));
+        let mut drained = Vec::new();
+        outbox.batches_mut()[0].drain(|id, part, message| {
+            drained.push((id.stream, format!("{part:?}"), message.to_vec()));
         });
         let expected = [
             (1, "Reply { len: 3 }", &b"one"[..]),
@@ -227,7 +227,10 @@ mod tests {
             (3, "Finish", b""),
             (5, "Reply { len: 0 }", b""),
         ];
-        assert_eq!(said, expected.map(|(stream, word, message)| (stream, word.to_owned(), message.to_vec())));
+        assert_eq!(
+            drained,
+            expected.map(|(stream, part, message)| (stream, part.to_owned(), message.to_vec()))
+        );
         assert!(outbox.batches_mut()[0].is_empty() && !outbox.batches_mut()[1].is_empty());
         outbox.take_own().drain(|_, _, message| assert_eq!(message, b"own"));
         assert!(outbox.take_own().is_empty());

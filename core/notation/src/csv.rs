@@ -19,7 +19,7 @@ pub fn parse_list(text: &str) -> Result<Vec<String>, String> {
             Some(quoted) => quoted_field(quoted).map(|(field, length)| (field, length + 1)),
             None => bare_field(&record[at..]),
         };
-        let (field, length) = field.map_err(|mistake| mistake.text(record.as_bytes(), first_line))?;
+        let (field, length) = field.map_err(|error| error.text(record.as_bytes(), first_line))?;
         fields.push(field);
         at += length;
         if !record[at..].starts_with(',') {
@@ -30,21 +30,21 @@ pub fn parse_list(text: &str) -> Result<Vec<String>, String> {
 }
 
 /// A quote that may not be, and how many bytes of the record stand behind it.
-enum Mistake {
+enum QuoteError {
     Bare(usize),
     Quoted(usize),
     /// The closing one is missing.
     Open,
 }
 
-impl Mistake {
+impl QuoteError {
     fn text(&self, record: &[u8], first_line: usize) -> String {
         let (before, past, what) = match self {
-            Mistake::Bare(behind) => (record.len() - behind - 1, 0, "bare \" in non-quoted-field"),
-            Mistake::Quoted(behind) => {
-                (record.len() - behind - 1, 0, "extraneous or missing \" in quoted-field")
+            QuoteError::Bare(remaining) => (record.len() - remaining - 1, 0, "bare \" in non-quoted-field"),
+            QuoteError::Quoted(remaining) => {
+                (record.len() - remaining - 1, 0, "extraneous or missing \" in quoted-field")
             }
-            Mistake::Open => (record.len() - 1, 1, "extraneous or missing \" in quoted-field"),
+            QuoteError::Open => (record.len() - 1, 1, "extraneous or missing \" in quoted-field"),
         };
         let lines = record[..before].split(|byte| *byte == b'\n');
         let (line, column) = lines.enumerate().last().map_or((0, 0), |(line, text)| (line, text.len()));
@@ -54,25 +54,25 @@ impl Mistake {
 }
 
 /// The field at the start of `rest` and its length.
-fn bare_field(rest: &str) -> Result<(String, usize), Mistake> {
+fn bare_field(rest: &str) -> Result<(String, usize), QuoteError> {
     let end = rest.find([',', '\n']).unwrap_or(rest.len());
     match rest[..end].find('"') {
-        Some(at) => Err(Mistake::Bare(rest.len() - at - 1)),
+        Some(at) => Err(QuoteError::Bare(rest.len() - at - 1)),
         None => Ok((rest[..end].to_owned(), end)),
     }
 }
 
 /// What stands before the closing quote, and the length with that quote.
-fn quoted_field(text: &str) -> Result<(String, usize), Mistake> {
+fn quoted_field(text: &str) -> Result<(String, usize), QuoteError> {
     let mut field = String::new();
     let mut rest = text;
     loop {
-        let (part, after) = rest.split_once('"').ok_or(Mistake::Open)?;
+        let (part, after) = rest.split_once('"').ok_or(QuoteError::Open)?;
         field.push_str(part);
         match after.as_bytes().first() {
             Some(b'"') => field.push('"'),
             None | Some(b',' | b'\n') => return Ok((field, text.len() - after.len())),
-            Some(_) => return Err(Mistake::Quoted(after.len())),
+            Some(_) => return Err(QuoteError::Quoted(after.len())),
         }
         rest = &after[1..];
     }

@@ -22,7 +22,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_errors_as_go_does() {
+    fn messages_match_go() {
         for (code, text) in [
             (2, "no such file or directory"),
             (13, "permission denied"),

@@ -19,7 +19,7 @@ mod tests {
 
     /// Made with the Go library that etcd uses.
     #[test]
-    fn sizes_for_people() {
+    fn sizes_match_go() {
         for (bytes, text) in [
             (0, "0 B"),
             (9, "9 B"),

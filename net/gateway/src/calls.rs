@@ -4,10 +4,10 @@
 //! the HTTP exchange.
 
 use crate::{
-    answer,
     headers::{self, header},
     input::{Input, Next},
     json::{self, Escape, Printer},
+    response,
     routes::{Route, Routes, routes},
     socket::{self, Received, Socket},
 };
@@ -62,12 +62,12 @@ impl Turn {
             Event::Call { body, .. } | Event::Message { body, .. } => body.len(),
             _ => 0,
         });
-        let words = self.words.iter().map(|(_, word)| match word {
+        let responses = self.words.iter().map(|(_, part)| match part {
             Word::Http(response) | Word::HttpOpen(response) => response.body.len(),
-            Word::HttpPart(part) => part.len(),
+            Word::HttpPart(bytes) => bytes.len(),
             _ => 0,
         });
-        events.chain(words).sum()
+        events.chain(responses).sum()
     }
 }
 
@@ -98,9 +98,9 @@ struct Call {
 #[derive(Debug)]
 pub struct Gateway {
     /// See [`CallId::front`].
-    front: u64,
+    worker: u64,
     /// Calls made so far.
-    made: u64,
+    calls_created: u64,
     routes: Routes,
     limits: Limits,
     counts: Arc<Counts>,
@@ -117,10 +117,10 @@ pub struct Gateway {
 
 impl Gateway {
     /// `served` is the API's table of methods; `front` and `counts` are of [`rpc::Server::add_front`].
-    pub fn new((front, counts): (usize, Arc<Counts>), served: &[Method], limits: Limits) -> Gateway {
+    pub fn new((worker, counts): (usize, Arc<Counts>), served: &[Method], limits: Limits) -> Gateway {
         Gateway {
-            front: front as u64,
-            made: 0,
+            worker: worker as u64,
+            calls_created: 0,
             routes: routes(served),
             limits,
             counts,
@@ -152,7 +152,7 @@ impl Gateway {
     pub fn event(&mut self, event: Event) {
         match event {
             // Only HTTP/1.1 can be left.
-            Event::Http { id, request, .. } if id.stream == 0 && socket::is_wanted(&request) => {
+            Event::Http { id, request, .. } if id.stream == 0 && socket::is_upgrade(&request) => {
                 self.upgrade(id, &request);
             }
             Event::Http { id, request, open, .. } => self.begin(id, &request, open),
@@ -165,15 +165,15 @@ impl Gateway {
                     self.texts(id, received);
                 }
             },
-            Event::Taken { id, bytes } => self.taken(id, bytes),
-            Event::Gone { id } => self.gone(id),
+            Event::Taken { id, bytes } => self.on_sent(id, bytes),
+            Event::Gone { id } => self.on_closed(id),
             _ => {}
         }
     }
 
     /// Takes what the API says about the gateway's calls.
     pub fn answer(&mut self, batch: &mut Batch) {
-        batch.drain(|id, word, message| self.word(id, word, message));
+        batch.drain(|id, part, message| self.translate(id, part, message));
     }
 
     /// Ends every call because the server stops, with the words of Go's gateway, which then loses its gRPC connection.
@@ -196,7 +196,7 @@ impl Gateway {
                 self.turn.words.push((client, Word::HttpUpgrade(Box::new(accepted))));
                 let socket = Socket::new(VALUE_FACTOR * self.limits.message_bytes_max, &self.limits.budget);
                 self.sockets.insert(client, socket);
-                self.begin(client, &socket::inner(request), true);
+                self.begin(client, &socket::inner_request(request), true);
             }
         }
     }
@@ -206,8 +206,8 @@ impl Gateway {
             self.feed(client, &text, false);
             self.feed(client, b"\n", false);
         }
-        if received.over && self.sockets.contains_key(&client) {
-            self.gone(client);
+        if received.closed && self.sockets.contains_key(&client) {
+            self.on_closed(client);
             self.turn.words.push((client, Word::HttpFinish));
         }
     }
@@ -220,7 +220,7 @@ impl Gateway {
         }
     }
 
-    fn gone(&mut self, client: CallId) {
+    fn on_closed(&mut self, client: CallId) {
         self.sockets.remove(&client);
         if let Some(id) = self.clients.remove(&client) {
             self.remove(id, CANCELLED);
@@ -230,7 +230,7 @@ impl Gateway {
 
     fn begin(&mut self, client: CallId, request: &HttpRequest, open: bool) {
         if let Err(status) = self.try_begin(client, request, open) {
-            self.say(client, Word::Http(Box::new(answer::failure(&status))));
+            self.respond(client, Word::Http(Box::new(response::failure(&status))));
         }
     }
 
@@ -239,13 +239,13 @@ impl Gateway {
         let Some(route) = request.path.strip_prefix("/v3/").and_then(|path| self.routes.get(path)) else {
             return refuse(NOT_FOUND, "Not Found");
         };
-        let (method, spent) = method(request);
+        let (method, body_consumed) = method(request);
         if method != "POST" {
             return refuse(UNIMPLEMENTED, "Method Not Allowed");
         }
         let (route, metadata) = (route.clone(), headers::metadata(request)?);
-        self.made += 1;
-        let id = CallId { connection: self.front << CallId::FRONT_SHIFT | self.made, stream: 1 };
+        self.calls_created += 1;
+        let id = CallId { connection: self.worker << CallId::FRONT_SHIFT | self.calls_created, stream: 1 };
         let call = Call {
             client,
             input: Some(Input::new(&self.limits.budget)),
@@ -262,7 +262,7 @@ impl Gateway {
         self.waiting.push_back(id);
         self.calls.insert(id, call);
         self.clients.insert(client, id);
-        self.feed(client, if spent { b"" } else { &request.body }, !open);
+        self.feed(client, if body_consumed { b"" } else { &request.body }, !open);
         Ok(())
     }
 
@@ -324,11 +324,11 @@ impl Gateway {
         }
         loop {
             match next(&mut input, &call.route, self.limits.message_bytes_max) {
-                Message::Coming => {
+                Message::Incomplete => {
                     call.input = Some(input);
                     return Ok(());
                 }
-                Message::Whole(body) => match call.announced {
+                Message::Complete(body) => match call.announced {
                     Some((method, _)) => {
                         self.counts.received(method, body.len());
                         self.turn.events.push(Event::Message { id, body });
@@ -349,27 +349,27 @@ impl Gateway {
         }
     }
 
-    fn taken(&mut self, client: CallId, bytes: usize) {
+    fn on_sent(&mut self, client: CallId, bytes: usize) {
         let Some(id) = self.clients.get(&client) else { return };
         let Some(Call { sent: (text, messages), .. }) = self.calls.get_mut(id) else { return };
         let bytes = bytes.min(*text);
-        let left = if bytes == *text { *messages } else { *messages * bytes / *text };
-        (*text, *messages) = (*text - bytes, *messages - left);
-        self.turn.events.push(Event::Taken { id: *id, bytes: left });
+        let sent_bytes = if bytes == *text { *messages } else { *messages * bytes / *text };
+        (*text, *messages) = (*text - bytes, *messages - sent_bytes);
+        self.turn.events.push(Event::Taken { id: *id, bytes: sent_bytes });
     }
 
-    fn word(&mut self, id: CallId, word: Word, message: &[u8]) {
+    fn translate(&mut self, id: CallId, part: Word, message: &[u8]) {
         let Some(call) = self.calls.get_mut(&id) else { return };
-        if let (Word::Reply { .. } | Word::Message { .. }, Some((method, _))) = (&word, call.announced) {
+        if let (Word::Reply { .. } | Word::Message { .. }, Some((method, _))) = (&part, call.announced) {
             self.counts.sent(method, message.len());
         }
-        match word {
+        match part {
             Word::Reply { .. } => {
-                let response = answer::reply(&call.route.response, message);
+                let response = response::reply(&call.route.response, message);
                 self.end(id, 0, Word::Http(Box::new(response)));
             }
             Word::Message { .. } => {
-                let line = answer::line(&call.route.response, message);
+                let line = response::line(&call.route.response, message);
                 call.sent = (call.sent.0 + line.len(), call.sent.1 + message.len());
                 self.send(id, line);
             }
@@ -402,19 +402,19 @@ impl Gateway {
             | Word::HttpOpen(_)
             | Word::HttpPart(_)
             | Word::HttpFinish
-            | Word::HttpUpgrade(_) => unreachable!("words for HTTP clients are not for calls"),
+            | Word::HttpUpgrade(_) => unreachable!("the API sends no HTTP responses to calls"),
         }
     }
 
     /// Sends lines of a stream, or pieces of a long answer, of which the first opens the answer.
     fn send(&mut self, id: CallId, lines: Vec<u8>) {
         let Some(call) = self.calls.get_mut(&id) else { return };
-        let word = match std::mem::replace(&mut call.opened, true) {
-            false => Word::HttpOpen(Box::new(answer::opening(lines))),
+        let part = match std::mem::replace(&mut call.opened, true) {
+            false => Word::HttpOpen(Box::new(response::opening(lines))),
             true => Word::HttpPart(lines.into()),
         };
         let client = call.client;
-        self.say(client, word);
+        self.respond(client, part);
     }
 
     fn fail(&mut self, id: CallId, status: &Status) {
@@ -425,33 +425,33 @@ impl Gateway {
         let expired = status.code == UNAVAILABLE && call.deadline.is_some_and(|at| at <= Instant::now());
         let status = if expired { &headers::deadline_exceeded() } else { status };
         if !call.route.server_stream && !opened {
-            return self.end(id, status.code, Word::Http(Box::new(answer::failure(status))));
+            return self.end(id, status.code, Word::Http(Box::new(response::failure(status))));
         }
         let last = match opened {
-            true => Word::HttpPart(answer::failure_line(status).into()),
-            false => Word::HttpOpen(Box::new(answer::failed_opening(status))),
+            true => Word::HttpPart(response::failure_line(status).into()),
+            false => Word::HttpOpen(Box::new(response::failed_opening(status))),
         };
-        self.say(client, last);
+        self.respond(client, last);
         self.end(id, status.code, Word::HttpFinish);
     }
 
     /// The last word about a call.
-    fn end(&mut self, id: CallId, code: u8, word: Word) {
+    fn end(&mut self, id: CallId, code: u8, part: Word) {
         if let Some(call) = self.remove(id, code) {
             self.clients.remove(&call.client);
-            self.say(call.client, word);
+            self.respond(call.client, part);
         }
     }
 
     /// Says it in the way that the client listens.
-    fn say(&mut self, client: CallId, word: Word) {
+    fn respond(&mut self, client: CallId, part: Word) {
         let Some(socket) = self.sockets.get_mut(&client) else {
-            return self.turn.words.push((client, word));
+            return self.turn.words.push((client, part));
         };
-        let (lines, last) = match word {
+        let (lines, last) = match part {
             Word::Http(response) => (response.body, true),
             Word::HttpOpen(response) => (response.body, false),
-            Word::HttpPart(part) => (part, false),
+            Word::HttpPart(bytes) => (bytes, false),
             _ => (Bytes::new(), true),
         };
         socket.send(&lines, last);
@@ -471,8 +471,8 @@ impl Gateway {
 
 /// What a request's body has next for a call.
 enum Message {
-    Coming,
-    Whole(Bytes),
+    Incomplete,
+    Complete(Bytes),
     /// Of a stream.
     End,
     Refused(Status),
@@ -480,16 +480,16 @@ enum Message {
 
 fn next(input: &mut Input, route: &Route, bytes_max: usize) -> Message {
     let parsed = match input.next() {
-        Next::Nothing => return Message::Coming,
+        Next::Incomplete => return Message::Incomplete,
         // Who calls a method that is no stream may leave everything out.
         Next::End if !route.client_stream => Ok(Vec::new()),
         Next::End => return Message::End,
         Next::Value(text) => json::parse(&text, &route.request),
-        Next::Broken(why) => Err(why),
+        Next::Invalid(why) => Err(why),
     };
     match parsed {
         Ok(message) if message.len() > bytes_max => Message::Refused(too_large(message.len(), bytes_max)),
-        Ok(message) => Message::Whole(message.into()),
+        Ok(message) => Message::Complete(message.into()),
         // What is no message ends the client's side of a stream, and he is not told why.
         Err(_) if route.client_stream => Message::End,
         Err(message) => Message::Refused(Status { code: INVALID_ARGUMENT, message }),

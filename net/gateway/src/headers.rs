@@ -42,7 +42,7 @@ pub(crate) fn header<'a>(request: &'a HttpRequest, name: &str) -> Option<&'a Byt
 }
 
 /// A header with this word in it.
-pub(crate) fn mentions(request: &HttpRequest, name: &str, word: &str) -> bool {
+pub(crate) fn header_contains(request: &HttpRequest, name: &str, word: &str) -> bool {
     header(request, name)
         .is_some_and(|value| String::from_utf8_lossy(value).to_ascii_lowercase().contains(word))
 }

@@ -1,13 +1,13 @@
 //! The JSON values of a request's body, one after the other, as they come. It never holds more than one value and what
 //! was read beyond it.
 
-use crate::{held::Held, json::Scanner};
+use crate::{charge::RequestCharge, json::Scanner};
 use bytes::{Bytes, BytesMut};
 use call::Budget;
 
 #[derive(Debug)]
 pub(crate) struct Input {
-    held: Held,
+    charge: RequestCharge,
     scanner: Scanner,
     text: BytesMut,
     /// Of the text; the scanner has seen it.
@@ -19,18 +19,18 @@ pub(crate) struct Input {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Next {
     /// It has not come yet.
-    Nothing,
+    Incomplete,
     /// Without spaces around it.
     Value(Bytes),
     End,
     /// What follows is no JSON; Go's words.
-    Broken(String),
+    Invalid(String),
 }
 
 impl Input {
     pub(crate) fn new(budget: &Budget) -> Input {
         Input {
-            held: Held::new(budget),
+            charge: RequestCharge::new(budget),
             scanner: Scanner::default(),
             text: BytesMut::new(),
             scanned: 0,
@@ -42,7 +42,7 @@ impl Input {
     pub(crate) fn push(&mut self, bytes: &[u8], end: bool, bytes_max: usize) -> bool {
         self.text.extend_from_slice(bytes);
         self.ended |= end;
-        self.held.set(self.text.len()) && self.text.len() <= bytes_max
+        self.charge.set(self.text.len()) && self.text.len() <= bytes_max
     }
 
     /// Bytes that are not handed out yet.
@@ -52,18 +52,18 @@ impl Input {
 
     pub(crate) fn next(&mut self) -> Next {
         let end = match self.scanner.advance(&self.text[self.scanned..]) {
-            Err(why) => return Next::Broken(why),
+            Err(why) => return Next::Invalid(why),
             Ok(Some(length)) => self.scanned + length,
             Ok(None) if !self.ended => {
                 self.scanned = self.text.len();
-                return Next::Nothing;
+                return Next::Incomplete;
             }
             Ok(None) if self.text.trim_ascii().is_empty() => return Next::End,
             Ok(None) if self.scanner.end() => self.text.len(),
-            Ok(None) => return Next::Broken("unexpected EOF".into()),
+            Ok(None) => return Next::Invalid("unexpected EOF".into()),
         };
         let value = self.text.split_to(end).freeze();
-        self.held.set(self.text.len());
+        self.charge.set(self.text.len());
         (self.scanner, self.scanned) = (Scanner::default(), 0);
         Next::Value(value.slice_ref(value.trim_ascii()))
     }
@@ -79,21 +79,21 @@ mod tests {
         let mut input = Input::new(&budget);
         input.push(b" {\"a\":1} {\"b\"", false, 99);
         assert_eq!(input.next(), Next::Value("{\"a\":1}".into()));
-        assert_eq!(input.next(), Next::Nothing);
+        assert_eq!(input.next(), Next::Incomplete);
         assert_eq!(budget.used(), 5);
         input.push(b":2}\n7 ", false, 99);
         assert_eq!(input.next(), Next::Value("{\"b\":2}".into()));
         assert_eq!(input.next(), Next::Value("7".into()));
-        assert_eq!(input.next(), Next::Nothing);
+        assert_eq!(input.next(), Next::Incomplete);
         input.push(b"8", true, 99);
         assert_eq!(input.next(), Next::Value("8".into()));
         assert_eq!(input.next(), Next::End);
         input.push(b"{", false, 99);
-        assert_eq!(input.next(), Next::Broken("unexpected EOF".into()));
+        assert_eq!(input.next(), Next::Invalid("unexpected EOF".into()));
     }
 
     #[test]
-    fn what_is_held_is_bounded() {
+    fn buffered_input_is_bounded() {
         let mut input = Input::new(&Budget::new(0));
         assert!(!input.push(&[b'7'; 1 << 20], false, usize::MAX), "no memory is left");
         assert!(!Input::new(&Budget::new(9)).push(b"1234", false, 3));

@@ -4,12 +4,12 @@
 //! same words about them. It has no socket and no thread, and never waits. Paths, texts, statuses and leniency are those of
 //! the gateway that etcd 3.7.1 has. Start at [`Gateway`].
 
-mod answer;
 mod calls;
+mod charge;
 mod headers;
-mod held;
 mod input;
 mod json;
+mod response;
 mod routes;
 mod socket;
 

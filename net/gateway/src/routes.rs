@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_served_is_refused() {
+    fn unserved_methods_are_rejected() {
         let served = [Method { path: "/v3lockpb.Lock/Lock", client_stream: false }];
         let routes = routes(&served);
         assert_eq!(routes["lock/lock"].method, Ok(0));

@@ -3,8 +3,8 @@
 //! Frames are the library's; here are the handshake and bytes in memory. It never has a connection.
 
 use crate::{
-    headers::{header, mentions},
-    held::Held,
+    charge::RequestCharge,
+    headers::{header, header_contains},
 };
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::{Buf, Bytes, BytesMut};
@@ -36,8 +36,8 @@ pub(crate) struct Socket {
     context: WebSocketContext,
     pipe: Pipe,
     /// Bytes of a text that is not complete; the library has them.
-    begun: usize,
-    held: Held,
+    partial_bytes: usize,
+    charge: RequestCharge,
     /// A text to the client has no end yet.
     open_text: bool,
 }
@@ -54,11 +54,11 @@ struct Pipe {
 pub(crate) struct Received {
     pub(crate) texts: Vec<Bytes>,
     /// He is going, or speaks something else.
-    pub(crate) over: bool,
+    pub(crate) closed: bool,
 }
 
-pub(crate) fn is_wanted(request: &HttpRequest) -> bool {
-    mentions(request, "connection", "upgrade") && mentions(request, "upgrade", "websocket")
+pub(crate) fn is_upgrade(request: &HttpRequest) -> bool {
+    header_contains(request, "connection", "upgrade") && header_contains(request, "upgrade", "websocket")
 }
 
 /// The answer to a handshake, if it is one.
@@ -73,7 +73,7 @@ pub(crate) fn accept(request: &HttpRequest) -> Result<HttpResponse, HttpResponse
     }
     let key = header(request, "sec-websocket-key").cloned().unwrap_or_default();
     let valid = STANDARD.decode(&key).is_ok_and(|key| key.len() == KEY_BYTES);
-    if !valid || !mentions(request, "sec-websocket-version", "13") {
+    if !valid || !header_contains(request, "sec-websocket-version", "13") {
         return refuse(400, "Bad Request");
     }
     let accept = STANDARD.encode(Sha1::new().chain_update(&key).chain_update(GUID).finalize());
@@ -89,7 +89,7 @@ pub(crate) fn accept(request: &HttpRequest) -> Result<HttpResponse, HttpResponse
 }
 
 /// The request that the texts belong to: browsers cannot set headers, so the token comes as a protocol or a cookie.
-pub(crate) fn inner(request: &HttpRequest) -> HttpRequest {
+pub(crate) fn inner_request(request: &HttpRequest) -> HttpRequest {
     let kept = |name: &str| name.eq_ignore_ascii_case("origin") || name.eq_ignore_ascii_case("referer");
     let mut headers: Vec<_> = request.headers.iter().filter(|(name, _)| kept(name)).cloned().collect();
     let token = cookie(request, "token").or_else(|| {
@@ -117,36 +117,37 @@ impl Socket {
         Socket {
             context: WebSocketContext::new(Role::Server, Some(config)),
             pipe: Pipe::default(),
-            begun: 0,
-            held: Held::new(budget),
+            partial_bytes: 0,
+            charge: RequestCharge::new(budget),
             open_text: false,
         }
     }
 
     pub(crate) fn receive(&mut self, bytes: &[u8]) -> Received {
         self.pipe.received.extend_from_slice(bytes);
-        self.begun += bytes.len();
+        self.partial_bytes += bytes.len();
         let mut received = Received::default();
         loop {
             match self.context.read(&mut self.pipe) {
                 Ok(Message::Text(text)) => received.texts.push(text.into()),
                 Ok(Message::Binary(bytes)) => received.texts.push(bytes),
-                Ok(Message::Ping(said) | Message::Pong(said)) => {
-                    self.begun = self.begun.saturating_sub(CONTROL_HEADER_BYTES + said.len());
+                Ok(Message::Ping(payload) | Message::Pong(payload)) => {
+                    self.partial_bytes =
+                        self.partial_bytes.saturating_sub(CONTROL_HEADER_BYTES + payload.len());
                 }
-                Ok(_) => received.over = true,
+                Ok(_) => received.closed = true,
                 Err(tungstenite::Error::Io(error)) if error.kind() == io::ErrorKind::WouldBlock => break,
                 Err(_) => {
-                    received.over = true;
+                    received.closed = true;
                     break;
                 }
             }
         }
         if !received.texts.is_empty() {
             // Nothing but the beginning of the next one, perhaps.
-            self.begun = 0;
+            self.partial_bytes = 0;
         }
-        received.over |= !self.held.set(self.begun);
+        received.closed |= !self.charge.set(self.partial_bytes);
         // Answers to pings, and to the farewell.
         let _ = self.context.flush(&mut self.pipe);
         received
@@ -229,7 +230,7 @@ mod tests {
 
     #[test]
     fn handshakes() {
-        assert!(is_wanted(&request("GET", &HANDSHAKE)) && !is_wanted(&request("GET", &HANDSHAKE[1..])));
+        assert!(is_upgrade(&request("GET", &HANDSHAKE)) && !is_upgrade(&request("GET", &HANDSHAKE[1..])));
         let accepted = accept(&request("GET", &HANDSHAKE)).unwrap();
         assert!(accepted.headers.contains(&("Sec-WebSocket-Accept", "s3pPLMBiTxaQ9kYGzzhZRbK+xOo=".into())));
         assert_eq!(accept(&request("POST", &HANDSHAKE)).unwrap_err().status, 405);
@@ -238,7 +239,7 @@ mod tests {
 
     #[test]
     fn tokens_come_as_protocols_and_cookies() {
-        let token = |headers| header(&inner(&request("GET", headers)), "authorization").cloned();
+        let token = |headers| header(&inner_request(&request("GET", headers)), "authorization").cloned();
         assert_eq!(token(&[("Sec-WebSocket-Protocol", "Bearer, abc")]), Some("Bearer abc".into()));
         assert_eq!(token(&[("Cookie", "a=b; token=xyz")]), Some("Bearer xyz".into()));
         assert_eq!(token(&[("Authorization", "secret")]), None);
@@ -253,7 +254,7 @@ mod tests {
         assert!(socket.receive(&bytes[..5]).texts.is_empty());
         let received = socket.receive(&bytes[5..]);
         assert_eq!(received.texts, ["{\"a\":1}", "x"]);
-        assert!(!received.over);
+        assert!(!received.closed);
         socket.send(b"one\ntwo\nth", false);
         socket.send(b"r", false);
         socket.send(b"ee", true);
@@ -263,19 +264,19 @@ mod tests {
         }
         let long = "x".repeat(101);
         client.0.send_all(&mut client.1, [long.as_str()]);
-        assert!(socket.receive(&client.1.sent.split()).over, "too long");
+        assert!(socket.receive(&client.1.sent.split()).closed, "too long");
     }
 
     /// However long a client takes for one, and whatever he says in between.
     #[test]
-    fn a_text_that_is_coming_is_on_the_account() {
+    fn an_incomplete_message_is_charged() {
         const LENGTH: usize = 100_000;
         let budget = Budget::new(LENGTH);
         let mut client = (WebSocketContext::new(Role::Client, None), Pipe::default());
         client.0.send_all(&mut client.1, [&*"x".repeat(LENGTH)]);
         let text = client.1.sent.split();
         let mut socket = Socket::new(LENGTH, &budget);
-        assert!(!socket.receive(&text[..LENGTH / 2]).over);
+        assert!(!socket.receive(&text[..LENGTH / 2]).closed);
         assert_eq!(budget.used(), LENGTH / 2);
         assert_eq!(socket.receive(&text[LENGTH / 2..]).texts.len(), 1);
         for _ in 0..3 {
@@ -285,7 +286,7 @@ mod tests {
         }
         assert_eq!(budget.used(), 0);
         let _others = budget.charge(LENGTH);
-        assert!(socket.receive(&text[..LENGTH - 1]).over, "there is no room");
+        assert!(socket.receive(&text[..LENGTH - 1]).closed, "there is no room");
     }
 
     trait SendAll {

@@ -113,6 +113,13 @@ fn cpu_ticks(pid: &str) -> [u64; 2] {
     [11, 12].map(|field| fields[field].parse().expect("a number of ticks"))
 }
 
+fn connect(address: &str) -> io::Result<TcpStream> {
+    let stream = std::net::TcpStream::connect(address)?;
+    stream.set_nodelay(true)?;
+    stream.set_nonblocking(true)?;
+    Ok(TcpStream::from_std(stream))
+}
+
 fn main() -> io::Result<()> {
     let args: Vec<String> = std::env::args().collect();
     let [_, address, connections, streams, seconds, pid, rest @ ..] = &args[..] else {
@@ -122,10 +129,7 @@ fn main() -> io::Result<()> {
     let mut poll = Poll::new()?;
     let mut clients = Vec::new();
     for index in 0..number(connections)? {
-        let stream = std::net::TcpStream::connect(address)?;
-        stream.set_nodelay(true)?;
-        stream.set_nonblocking(true)?;
-        let mut stream = TcpStream::from_std(stream);
+        let mut stream = connect(address)?;
         poll.registry().register(
             &mut stream,
             Token(index as usize),

@@ -25,15 +25,15 @@ pub(crate) struct Admission {
     /// Who has been through.
     secured: Arc<Mailbox<Vec<Accepted>>>,
     /// Room was asked for, and no handshake has ended since.
-    pressing: Arc<AtomicBool>,
+    eviction_requested: Arc<AtomicBool>,
     service: Arc<Service>,
 }
 
 impl Admission {
     /// `waker` is the owner's.
     pub(crate) fn new(service: Arc<Service>, waker: Arc<Waker>) -> Admission {
-        let (secured, pressing) = (Arc::new(Mailbox::new(waker)), Arc::default());
-        Admission { handshakes: None, secured, pressing, service }
+        let (secured, eviction_requested) = (Arc::new(Mailbox::new(waker)), Arc::default());
+        Admission { handshakes: None, secured, eviction_requested, service }
     }
 
     /// # Errors
@@ -41,8 +41,8 @@ impl Admission {
     pub(crate) fn prepare(&mut self, security: &Security) -> io::Result<()> {
         if !matches!(security, Security::Plain) && self.handshakes.is_none() {
             let threads = self.service.limits.front_threads.max(1);
-            let under_way_max = HANDSHAKES_MAX.min(self.service.limits.connections_max / threads).max(1);
-            self.handshakes = Some(Handshakes::start("tls", threads, under_way_max, false)?);
+            let in_flight_max = HANDSHAKES_MAX.min(self.service.limits.connections_max / threads).max(1);
+            self.handshakes = Some(Handshakes::start("tls", threads, in_flight_max, false)?);
         }
         Ok(())
     }
@@ -55,13 +55,15 @@ impl Admission {
             Security::Either(acceptor) => (acceptor, true),
         };
         let handshakes = self.handshakes.as_ref().expect("prepared with the listener");
-        let Accepted { stream, peer, protocols, door } = accepted;
-        let (secured, service, pressing) =
-            (self.secured.clone(), self.service.clone(), self.pressing.clone());
+        let Accepted { stream, peer, protocols, listener_tag } = accepted;
+        let (secured, service, eviction_requested) =
+            (self.secured.clone(), self.service.clone(), self.eviction_requested.clone());
         let done = move |result: Result<Stream, Failure>| {
-            pressing.store(false, Relaxed);
+            eviction_requested.store(false, Relaxed);
             match result {
-                Ok(stream) => secured.put(|secured| secured.push(Accepted { stream, peer, protocols, door })),
+                Ok(stream) => {
+                    secured.put(|secured| secured.push(Accepted { stream, peer, protocols, listener_tag }))
+                }
                 Err(failure) => {
                     failure.log("rejected connection on client endpoint", peer);
                     service.closed();
@@ -78,7 +80,7 @@ impl Admission {
     /// Somebody waits at the door, and there is no room.
     pub(crate) fn make_room(&self) {
         if let Some(handshakes) = &self.handshakes
-            && !self.pressing.swap(true, Relaxed)
+            && !self.eviction_requested.swap(true, Relaxed)
         {
             handshakes.make_room();
         }

@@ -4,10 +4,10 @@
 use crate::{
     CallId, Event, Limits, Origin,
     grpc::{Beside, Context, Session},
-    http1::{Exchange, Turn},
+    http1::{Exchange, Progress},
     http2::{Input, Keepalive, PREFACE},
     listener::{Accepted, Protocols},
-    uptake::Uptake,
+    stall::StallDetector,
 };
 use bytes::{Bytes, BytesMut};
 use call::{Budget, Charge};
@@ -21,15 +21,15 @@ use std::{
 /// A connection that has not shown its protocol, or whose HTTP/1.1 request is incomplete, ends after this.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long a connection that we ended may take to read our last words.
-const LINGER: Duration = Duration::from_secs(1);
+const LINGER_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long they may take to leave.
-const LAST_WORDS: Duration = Duration::from_secs(5);
+const FINAL_FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a client may leave its output unread while the budget is overdrawn.
 const OVERDRAWN_STALL_TIMEOUT: Duration = Duration::from_secs(1);
 /// Bytes of pipelined HTTP/1.1 requests taken from the socket while one is being answered.
 const PIPELINE_BYTES_MAX: usize = 64 << 10;
 /// What a connection holds is accounted for in whole steps of this many bytes.
-const ACCOUNTED_BYTES: usize = 64 << 10;
+const CHARGE_STEP_BYTES: usize = 64 << 10;
 /// HTTP/1.1 bodies may be this many times the message bound: JSON with base64 in it.
 const HTTP_BODY_FACTOR: usize = 2;
 
@@ -44,10 +44,10 @@ pub(crate) enum Protocol {
 
 /// Whether a connection goes on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Fate {
-    Goes,
+pub(crate) enum Disposition {
+    Keep,
     /// To be closed at once.
-    Ends,
+    Close,
 }
 
 #[derive(Debug)]
@@ -59,12 +59,12 @@ pub(crate) struct Connection {
     pub(crate) flags: Flags,
     /// Read, and not handled since the output was full.
     stalled: Input,
-    held: Charge,
-    pub(crate) uptake: Uptake,
+    charge: Charge,
+    pub(crate) stall: StallDetector,
     peer: Option<SocketAddr>,
     protocols: Protocols,
     /// Of the listener it came by.
-    door: u8,
+    listener_tag: u8,
     /// Read, and not yet a whole frame or request.
     tail: BytesMut,
     /// Accepted, or last heard of where that matters, or ended.
@@ -93,7 +93,7 @@ pub(crate) struct Flags {
 
 impl Connection {
     pub(crate) fn new(id: u64, accepted: Accepted, budget: &Budget, now: Instant) -> Connection {
-        let Accepted { stream, peer, protocols, door } = accepted;
+        let Accepted { stream, peer, protocols, listener_tag } = accepted;
         Connection {
             id,
             stream,
@@ -101,11 +101,11 @@ impl Connection {
             out: BytesMut::new(),
             flags: Flags { readable: true, ..Flags::default() },
             stalled: Input::default(),
-            held: budget.charge(0),
-            uptake: Uptake::new(now),
+            charge: budget.charge(0),
+            stall: StallDetector::new(now),
             peer,
             protocols,
-            door,
+            listener_tag,
             tail: BytesMut::new(),
             since: now,
         }
@@ -116,16 +116,16 @@ impl Connection {
     }
 
     /// Keeps the account of what is held for the peer.
-    pub(crate) fn account(&mut self) {
+    pub(crate) fn update_charge(&mut self) {
         let incomplete = match &self.protocol {
-            Protocol::Grpc(session) => session.held(),
-            Protocol::Http(exchange) => exchange.held(),
+            Protocol::Grpc(session) => session.buffered_bytes(),
+            Protocol::Http(exchange) => exchange.buffered_bytes(),
             Protocol::Unknown | Protocol::Lingering => 0,
         };
-        let held = self.out.len() + self.tail.len() + incomplete;
-        let steps = held - held % ACCOUNTED_BYTES;
-        if steps != self.held.bytes() {
-            self.held.set(steps);
+        let buffered_bytes = self.out.len() + self.tail.len() + incomplete;
+        let steps = buffered_bytes - buffered_bytes % CHARGE_STEP_BYTES;
+        if steps != self.charge.bytes() {
+            self.charge.set(steps);
         }
     }
 
@@ -142,7 +142,7 @@ impl Connection {
     /// The next HTTP/1.1 requests wait for the answer to the one before.
     pub(crate) fn pipelined(&self) -> bool {
         matches!(&self.protocol, Protocol::Http(exchange)
-            if exchange.asked() && self.tail.len() > PIPELINE_BYTES_MAX)
+            if exchange.has_request() && self.tail.len() > PIPELINE_BYTES_MAX)
     }
 
     /// Handles bytes just read.
@@ -196,12 +196,12 @@ impl Connection {
         if http2 {
             let input = std::mem::take(&mut self.tail).freeze().slice(PREFACE.len()..);
             self.stream.set_user_timeout(cx.limits.keepalive_timeout);
-            let beside = match self.protocols {
+            let plain_http = match self.protocols {
                 Protocols::Both if secure => Beside::Others,
                 Protocols::Http => Beside::Everything,
                 Protocols::Both | Protocols::Grpc => Beside::Nothing,
             };
-            let mut session = Session::new(cx.limits, cx.counts.clone(), beside, cx.now, &mut self.out);
+            let mut session = Session::new(cx.limits, cx.counts.clone(), plain_http, cx.now, &mut self.out);
             session.origin = self.origin(cx.limits);
             self.protocol = Protocol::Grpc(Box::new(session));
             return self.grpc(Input::new(input), cx);
@@ -239,30 +239,30 @@ impl Connection {
     fn http(&mut self, cx: &mut Context) {
         let Protocol::Http(exchange) = &mut self.protocol else { return };
         let id = CallId { connection: self.id, stream: 0 };
-        let asked = exchange.asked();
-        let mut turn = exchange.receive(&mut self.tail, &mut self.out);
-        if exchange.held() > ACCOUNTED_BYTES && cx.limits.budget.left() == 0 {
-            turn = exchange.refuse(503, &mut self.out);
+        let has_request = exchange.has_request();
+        let mut progress = exchange.receive(&mut self.tail, &mut self.out);
+        if exchange.buffered_bytes() > CHARGE_STEP_BYTES && cx.limits.budget.left() == 0 {
+            progress = exchange.refuse(503, &mut self.out);
         }
-        match turn {
-            Turn::Wait => {}
-            Turn::Close => {
-                cx.events.extend(asked.then_some(Event::Gone { id }));
+        match progress {
+            Progress::Wait => {}
+            Progress::Close => {
+                cx.events.extend(has_request.then_some(Event::Gone { id }));
                 self.close_soon(cx.now);
             }
-            Turn::Request(request) => {
+            Progress::Request(request) => {
                 self.since = cx.now;
                 let open = exchange.has_open_body();
                 let origin = self.origin(cx.limits);
                 cx.events.push(Event::Http { id, origin, request, open });
             }
-            Turn::Bytes { bytes, end } => cx.events.push(Event::HttpBody { id, bytes, end }),
+            Progress::Bytes { bytes, end } => cx.events.push(Event::HttpBody { id, bytes, end }),
         }
     }
 
     fn origin(&self, limits: &Limits) -> Origin {
         let named = self.stream.common_name().filter(|_| limits.certificates_name_clients);
-        Origin { door: self.door, secure: self.stream.is_secure(), common_name: named.map(Arc::from) }
+        Origin { door: self.listener_tag, secure: self.stream.is_secure(), common_name: named.map(Arc::from) }
     }
 
     /// To be ended once the output is written; nothing is read any more.
@@ -273,19 +273,19 @@ impl Connection {
     }
 
     /// The peer has closed its side. What it asked is answered nevertheless, unless whoever answers gives it up.
-    pub(crate) fn end_of_input(&mut self, events: &mut Vec<Event>) -> Fate {
+    pub(crate) fn end_of_input(&mut self, events: &mut Vec<Event>) -> Disposition {
         self.flags.readable = false;
         match &mut self.protocol {
             Protocol::Http(exchange)
-                if exchange.asked() && !exchange.streaming() && !exchange.has_open_body() =>
+                if exchange.has_request() && !exchange.streaming() && !exchange.has_open_body() =>
             {
                 exchange.close_after();
                 self.flags.hangup = false;
                 let id = CallId { connection: self.id, stream: 0 };
                 events.push(Event::HttpBody { id, bytes: Bytes::new(), end: true });
-                Fate::Goes
+                Disposition::Keep
             }
-            _ => Fate::Ends,
+            _ => Disposition::Close,
         }
     }
 
@@ -299,14 +299,14 @@ impl Connection {
     }
 
     /// All is said: the peer reads the end after our last byte.
-    pub(crate) fn linger(&mut self, now: Instant) -> Fate {
+    pub(crate) fn linger(&mut self, now: Instant) -> Disposition {
         self.flags.closing = false;
         self.protocol = Protocol::Lingering;
         self.tail = BytesMut::new();
         self.since = now;
         match self.stream.end_output() {
-            Ok(()) => Fate::Goes,
-            Err(_) => Fate::Ends,
+            Ok(()) => Disposition::Keep,
+            Err(_) => Disposition::Close,
         }
     }
 
@@ -315,9 +315,9 @@ impl Connection {
     }
 
     /// Since when the peer has not read, and how much output its full socket or window holds up, if that is worth freeing.
-    pub(crate) fn held_up(&self) -> Option<(Instant, usize)> {
+    pub(crate) fn blocked_output(&self) -> Option<(Instant, usize)> {
         let (bytes, waits_for_peer) = (self.unsent_bytes(), self.flags.blocked || self.out.is_empty());
-        (waits_for_peer && bytes >= ACCOUNTED_BYTES).then(|| (self.uptake.since(), bytes))
+        (waits_for_peer && bytes >= CHARGE_STEP_BYTES).then(|| (self.stall.since(), bytes))
     }
 
     pub(crate) fn log_eviction(&self) {
@@ -326,25 +326,25 @@ impl Connection {
     }
 
     /// The periodic look at the clock.
-    pub(crate) fn tick(&mut self, limits: &Limits, now: Instant) -> Fate {
-        let urgent = limits.budget.is_overdrawn() && self.held_up().is_some();
+    pub(crate) fn tick(&mut self, limits: &Limits, now: Instant) -> Disposition {
+        let urgent = limits.budget.is_overdrawn() && self.blocked_output().is_some();
         let timeout = if urgent { OVERDRAWN_STALL_TIMEOUT } else { limits.stall_timeout };
-        if self.uptake.is_stalled(self.unsent_bytes() > 0, timeout, now) && limits.budget.is_short() {
+        if self.stall.is_stalled(self.unsent_bytes() > 0, timeout, now) && limits.budget.is_short() {
             self.log_eviction();
-            return Fate::Ends;
+            return Disposition::Close;
         }
         let age = now.saturating_duration_since(self.since);
         let late = match &mut self.protocol {
-            _ if self.flags.closing => age >= LAST_WORDS,
+            _ if self.flags.closing => age >= FINAL_FLUSH_TIMEOUT,
             Protocol::Grpc(session) => session.tick(now, &mut self.out) == Keepalive::Dead,
             Protocol::Unknown => age >= REQUEST_TIMEOUT,
             Protocol::Http(exchange) => {
-                let begun = exchange.in_body() || !exchange.asked() && !self.tail.is_empty();
+                let begun = exchange.in_body() || !exchange.has_request() && !self.tail.is_empty();
                 begun && age >= REQUEST_TIMEOUT
             }
-            Protocol::Lingering => age >= LINGER,
+            Protocol::Lingering => age >= LINGER_TIMEOUT,
         };
-        if late { Fate::Ends } else { Fate::Goes }
+        if late { Disposition::Close } else { Disposition::Keep }
     }
 
     pub(crate) fn drain(&mut self, now: Instant) {
@@ -360,7 +360,7 @@ impl Connection {
     pub(crate) fn calls(&self) -> usize {
         match &self.protocol {
             Protocol::Grpc(session) => session.calls(),
-            Protocol::Http(exchange) => usize::from(exchange.asked()),
+            Protocol::Http(exchange) => usize::from(exchange.has_request()),
             Protocol::Unknown | Protocol::Lingering => 0,
         }
     }
@@ -369,7 +369,7 @@ impl Connection {
     pub(crate) fn abandon(&mut self, events: &mut Vec<Event>) {
         match &mut self.protocol {
             Protocol::Grpc(session) => session.abandon(self.id, events),
-            Protocol::Http(exchange) if exchange.asked() => {
+            Protocol::Http(exchange) if exchange.has_request() => {
                 events.push(Event::Gone { id: CallId { connection: self.id, stream: 0 } });
             }
             Protocol::Http(_) | Protocol::Unknown | Protocol::Lingering => {}

@@ -28,7 +28,7 @@ pub struct MethodTotals {
 }
 
 #[derive(Debug, Default)]
-struct One {
+struct MethodCounters {
     started: AtomicU64,
     received: AtomicU64,
     sent: AtomicU64,
@@ -52,12 +52,12 @@ fn add(total: &AtomicU64, more: usize) {
 /// Of the calls of one front, all on its thread.
 #[derive(Debug)]
 pub struct Counts {
-    methods: Box<[One]>,
+    methods: Box<[MethodCounters]>,
 }
 
 impl Counts {
     pub fn new(methods: usize) -> Counts {
-        Counts { methods: (0..methods).map(|_| One::default()).collect() }
+        Counts { methods: (0..methods).map(|_| MethodCounters::default()).collect() }
     }
 
     pub fn started(&self, method: usize) {
@@ -65,41 +65,41 @@ impl Counts {
     }
 
     pub fn received(&self, method: usize, bytes: usize) {
-        let one = &self.methods[method];
-        count(&one.received);
-        add(&one.received_bytes, bytes);
+        let counters = &self.methods[method];
+        count(&counters.received);
+        add(&counters.received_bytes, bytes);
     }
 
     pub fn sent(&self, method: usize, bytes: usize) {
-        let one = &self.methods[method];
-        count(&one.sent);
-        add(&one.sent_bytes, bytes);
+        let counters = &self.methods[method];
+        count(&counters.sent);
+        add(&counters.sent_bytes, bytes);
     }
 
     /// `began` only if times are measured.
     pub fn handled(&self, method: usize, code: u8, began: Option<Instant>) {
-        let one = &self.methods[method];
-        count(one.handled.get(usize::from(code)).unwrap_or(&one.handled[2]));
+        let counters = &self.methods[method];
+        count(counters.handled.get(usize::from(code)).unwrap_or(&counters.handled[2]));
         if let Some(took) = began.map(|began| began.elapsed()) {
-            count(&one.times[TIME_BOUNDS.partition_point(|bound| *bound < took.as_secs_f64())]);
-            one.time.store(one.time.load(Relaxed) + took.as_nanos() as u64, Relaxed);
+            count(&counters.times[TIME_BOUNDS.partition_point(|bound| *bound < took.as_secs_f64())]);
+            counters.time.store(counters.time.load(Relaxed) + took.as_nanos() as u64, Relaxed);
         }
     }
 
     pub(crate) fn add_to(&self, totals: &mut MethodTotals, method: usize) {
-        let one = &self.methods[method];
-        totals.started += one.started.load(Relaxed);
-        totals.received += one.received.load(Relaxed);
-        totals.sent += one.sent.load(Relaxed);
-        totals.received_bytes += one.received_bytes.load(Relaxed);
-        totals.sent_bytes += one.sent_bytes.load(Relaxed);
-        for (total, count) in totals.handled.iter_mut().zip(&one.handled) {
+        let counters = &self.methods[method];
+        totals.started += counters.started.load(Relaxed);
+        totals.received += counters.received.load(Relaxed);
+        totals.sent += counters.sent.load(Relaxed);
+        totals.received_bytes += counters.received_bytes.load(Relaxed);
+        totals.sent_bytes += counters.sent_bytes.load(Relaxed);
+        for (total, count) in totals.handled.iter_mut().zip(&counters.handled) {
             *total += count.load(Relaxed);
         }
-        for (total, count) in totals.times.iter_mut().zip(&one.times) {
+        for (total, count) in totals.times.iter_mut().zip(&counters.times) {
             *total += count.load(Relaxed);
         }
-        totals.time += Duration::from_nanos(one.time.load(Relaxed));
+        totals.time += Duration::from_nanos(counters.time.load(Relaxed));
     }
 }
 

@@ -5,7 +5,7 @@ use crate::{
     CallId, Event, HttpResponse, Limits, Method, Status,
     counts::Counts,
     grpc::{Context, Methods, Session},
-    http1::{Exchange, Turn},
+    http1::{Exchange, Progress},
     http2::{Input, hpack},
 };
 use bytes::BytesMut;
@@ -21,7 +21,7 @@ pub use crate::grpc::Beside;
 
 const BODY_BYTES_MAX: usize = 1 << 20;
 
-fn limits() -> Limits {
+pub(crate) fn limits() -> Limits {
     Limits {
         message_bytes_max: 40_000,
         streams_max: 6,
@@ -58,16 +58,16 @@ pub enum Service {
 ///
 /// # Panics
 /// If the events contradict each other.
-pub fn run(pieces: &[&[u8]], service: Service, beside: Beside) -> (String, Vec<u8>) {
+pub fn run(chunks: &[&[u8]], service: Service, plain_http: Beside) -> (String, Vec<u8>) {
     let (limits, methods, now) = (limits(), methods(), Instant::now());
     let counts = Arc::new(Counts::new(methods.len()));
     let mut out = BytesMut::new();
-    let mut session = Session::new(&limits, counts.clone(), beside, now, &mut out);
+    let mut session = Session::new(&limits, counts.clone(), plain_http, now, &mut out);
     let mut tail = BytesMut::new();
     let mut log = String::new();
     let mut open = HashSet::new();
-    for piece in pieces {
-        tail.extend_from_slice(piece);
+    for chunk in chunks {
+        tail.extend_from_slice(chunk);
         let mut input = Input::new(tail.split().freeze());
         let mut events = Vec::new();
         let mut cx = Context {
@@ -86,10 +86,10 @@ pub fn run(pieces: &[&[u8]], service: Service, beside: Beside) -> (String, Vec<u
         tail.extend_from_slice(input.rest());
         for event in &events {
             let _ = writeln!(log, "{event:?}");
-            follow(event, &mut open);
+            track(event, &mut open);
         }
         for event in &events {
-            answer(event, service, &mut session, &mut out, &mut open);
+            respond(event, service, &mut session, &mut out, &mut open);
         }
         if let Err(fatal) = result {
             assert!(open.is_empty(), "calls left over: {open:?}");
@@ -102,7 +102,7 @@ pub fn run(pieces: &[&[u8]], service: Service, beside: Beside) -> (String, Vec<u
 }
 
 /// A call is announced once, and heard of only while it is open.
-fn follow(event: &Event, open: &mut HashSet<CallId>) {
+fn track(event: &Event, open: &mut HashSet<CallId>) {
     match event {
         Event::Call { id, .. } | Event::Open { id, .. } | Event::Http { id, .. } => {
             assert!(open.insert(*id), "{id:?} twice");
@@ -113,7 +113,7 @@ fn follow(event: &Event, open: &mut HashSet<CallId>) {
     }
 }
 
-fn answer(
+fn respond(
     event: &Event,
     service: Service,
     session: &mut Session,
@@ -138,7 +138,7 @@ fn answer(
             open.remove(id);
         }
         (Event::Http { id, request, .. }, _) => {
-            session.answer(id.stream, &echo(request.body.clone()), out);
+            session.respond(id.stream, &echo(request.body.clone()), out);
             open.remove(id);
         }
         _ => {}
@@ -151,20 +151,20 @@ fn echo(body: bytes::Bytes) -> HttpResponse {
 
 /// One HTTP/1.1 connection over the given pieces, every request answered with its own body: all requests as text, and
 /// the output.
-pub fn http1(pieces: &[&[u8]]) -> (String, Vec<u8>) {
+pub fn http1(chunks: &[&[u8]]) -> (String, Vec<u8>) {
     let mut exchange = Exchange::new(BODY_BYTES_MAX, &[]);
     let (mut input, mut out, mut log) = (BytesMut::new(), BytesMut::new(), String::new());
-    for piece in pieces {
-        input.extend_from_slice(piece);
+    for chunk in chunks {
+        input.extend_from_slice(chunk);
         loop {
             match exchange.receive(&mut input, &mut out) {
-                Turn::Wait => break,
-                Turn::Close => return (log + "closed", out.to_vec()),
-                Turn::Request(request) => {
+                Progress::Wait => break,
+                Progress::Close => return (log + "closed", out.to_vec()),
+                Progress::Request(request) => {
                     let _ = writeln!(log, "{request:?}");
                     exchange.reply(&echo(request.body), &mut out);
                 }
-                Turn::Bytes { bytes, .. } => unreachable!("nobody has left HTTP: {bytes:?}"),
+                Progress::Bytes { bytes, .. } => unreachable!("the connection is not upgraded: {bytes:?}"),
             }
         }
     }

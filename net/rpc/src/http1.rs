@@ -3,7 +3,7 @@
 //! Bodies are whole, below a bound, except those of streams in both directions.
 //! A connection may leave HTTP when a request has asked for that.
 
-use crate::{HttpRequest, HttpResponse, untold::Untold};
+use crate::{HttpRequest, HttpResponse, sent_bytes::SentBytes};
 use bytes::{Bytes, BytesMut};
 use link::http1::{
     Body, Broken, Framing, Manner, RequestHead, in_words, put_response, put_response_head, request_head,
@@ -11,7 +11,7 @@ use link::http1::{
 
 /// What the bytes at hand amount to.
 #[derive(Debug)]
-pub(crate) enum Turn {
+pub(crate) enum Progress {
     /// More bytes are needed, or the answer to the request at hand.
     Wait,
     Request(HttpRequest),
@@ -33,7 +33,7 @@ enum State {
         bytes: BytesMut,
     },
     /// With the caller.
-    Asked(Manner),
+    AwaitingResponse(Manner),
     /// The answer has begun.
     Streaming(Manner),
     /// No HTTP any more: bytes go both ways as they are.
@@ -49,7 +49,7 @@ pub(crate) struct Exchange {
     /// The rest of the body of a request that was handed over before it was whole.
     open_body: Option<Body>,
     /// Of an answer in parts.
-    untold: Untold,
+    sent_bytes: SentBytes,
 }
 
 impl Exchange {
@@ -59,13 +59,13 @@ impl Exchange {
             body_bytes_max,
             streaming_paths,
             open_body: None,
-            untold: Untold::default(),
+            sent_bytes: SentBytes::default(),
         }
     }
 
     /// A request waits for its answer.
-    pub(crate) fn asked(&self) -> bool {
-        matches!(self.state, State::Asked(_) | State::Streaming(_) | State::Tunnel)
+    pub(crate) fn has_request(&self) -> bool {
+        matches!(self.state, State::AwaitingResponse(_) | State::Streaming(_) | State::Tunnel)
     }
 
     pub(crate) fn streaming(&self) -> bool {
@@ -73,8 +73,8 @@ impl Exchange {
     }
 
     /// So much output is not written yet. Gives what has left of an answer in parts, if it is to be told.
-    pub(crate) fn taken(&mut self, waiting: usize) -> Option<usize> {
-        self.untold.left(waiting)
+    pub(crate) fn report_sent(&mut self, waiting: usize) -> Option<usize> {
+        self.sent_bytes.report(waiting)
     }
 
     pub(crate) fn has_open_body(&self) -> bool {
@@ -87,7 +87,7 @@ impl Exchange {
     }
 
     /// Bytes of a body that is not whole.
-    pub(crate) fn held(&self) -> usize {
+    pub(crate) fn buffered_bytes(&self) -> usize {
         if let State::Body { bytes, .. } = &self.state { bytes.len() } else { 0 }
     }
 
@@ -100,57 +100,57 @@ impl Exchange {
         match &mut self.state {
             State::Idle => self.state = State::Closed,
             State::Body { head: RequestHead { manner, .. }, .. }
-            | State::Asked(manner)
+            | State::AwaitingResponse(manner)
             | State::Streaming(manner) => manner.close = true,
             State::Tunnel | State::Closed => {}
         }
     }
 
     /// Goes on with the bytes read and not yet used.
-    pub(crate) fn receive(&mut self, buffer: &mut BytesMut, out: &mut BytesMut) -> Turn {
-        let turn = match std::mem::replace(&mut self.state, State::Closed) {
+    pub(crate) fn receive(&mut self, buffer: &mut BytesMut, out: &mut BytesMut) -> Progress {
+        let progress = match std::mem::replace(&mut self.state, State::Closed) {
             State::Idle => self.head(buffer, out),
             State::Body { head, body, bytes } => self.body(head, body, bytes, buffer),
-            State::Closed => Ok(Turn::Close),
+            State::Closed => Ok(Progress::Close),
             State::Tunnel => {
                 self.state = State::Tunnel;
                 Ok(if buffer.is_empty() {
-                    Turn::Wait
+                    Progress::Wait
                 } else {
-                    Turn::Bytes { bytes: buffer.split().freeze(), end: false }
+                    Progress::Bytes { bytes: buffer.split().freeze(), end: false }
                 })
             }
-            state @ (State::Asked(_) | State::Streaming(_)) => {
+            state @ (State::AwaitingResponse(_) | State::Streaming(_)) => {
                 self.state = state;
                 Ok(self.continue_body(buffer))
             }
         };
-        turn.unwrap_or_else(|status| self.refuse(status, out))
+        progress.unwrap_or_else(|status| self.refuse(status, out))
     }
 
-    fn continue_body(&mut self, buffer: &mut BytesMut) -> Turn {
-        let Some(body) = &mut self.open_body else { return Turn::Wait };
+    fn continue_body(&mut self, buffer: &mut BytesMut) -> Progress {
+        let Some(body) = &mut self.open_body else { return Progress::Wait };
         let mut bytes = BytesMut::new();
         if body.advance(buffer, &mut bytes).is_err() {
             self.state = State::Closed;
-            return Turn::Close;
+            return Progress::Close;
         }
         let end = self.open_body.take_if(|body| body.is_done()).is_some();
-        if bytes.is_empty() && !end { Turn::Wait } else { Turn::Bytes { bytes: bytes.freeze(), end } }
+        if bytes.is_empty() && !end { Progress::Wait } else { Progress::Bytes { bytes: bytes.freeze(), end } }
     }
 
     /// Ends the connection with a status instead of going on with what it sends.
-    pub(crate) fn refuse(&mut self, status: u16, out: &mut BytesMut) -> Turn {
+    pub(crate) fn refuse(&mut self, status: u16, out: &mut BytesMut) -> Progress {
         put_response(out, &in_words(status), Manner::default().last());
         self.state = State::Closed;
-        Turn::Close
+        Progress::Close
     }
 
     /// The error is the HTTP status to answer with.
-    fn head(&mut self, buffer: &mut BytesMut, out: &mut BytesMut) -> Result<Turn, u16> {
+    fn head(&mut self, buffer: &mut BytesMut, out: &mut BytesMut) -> Result<Progress, u16> {
         let Some(head) = request_head(buffer).map_err(Broken::status)? else {
             self.state = State::Idle;
-            return Ok(Turn::Wait);
+            return Ok(Progress::Wait);
         };
         if !head.has_valid_host() {
             return Err(400);
@@ -171,7 +171,7 @@ impl Exchange {
         mut body: Body,
         mut bytes: BytesMut,
         buffer: &mut BytesMut,
-    ) -> Result<Turn, u16> {
+    ) -> Result<Progress, u16> {
         let result = body.advance(buffer, &mut bytes);
         if bytes.len() > self.body_bytes_max {
             return Err(413);
@@ -182,17 +182,17 @@ impl Exchange {
             let may_be_endless = head.framing == Framing::Chunked || head.manner.close;
             if !may_be_endless || !self.streaming_paths.contains(&head.path.as_str()) {
                 self.state = State::Body { head, body, bytes };
-                return Ok(Turn::Wait);
+                return Ok(Progress::Wait);
             }
             self.open_body = Some(body);
         }
-        self.state = State::Asked(head.manner);
-        Ok(Turn::Request(head.into_request(bytes.freeze())))
+        self.state = State::AwaitingResponse(head.manner);
+        Ok(Progress::Request(head.into_request(bytes.freeze())))
     }
 
     /// Answers the request at hand; without one, nothing happens.
     pub(crate) fn reply(&mut self, response: &HttpResponse, out: &mut BytesMut) {
-        if let State::Asked(manner) = self.state {
+        if let State::AwaitingResponse(manner) = self.state {
             let manner = if self.has_open_body() { manner.last() } else { manner };
             put_response(out, response, manner);
             self.state = if manner.close { State::Closed } else { State::Idle };
@@ -201,20 +201,20 @@ impl Exchange {
 
     /// Begins an answer in parts. `response.body` is its first part.
     pub(crate) fn open(&mut self, response: &HttpResponse, out: &mut BytesMut) {
-        if let State::Asked(manner) = self.state {
+        if let State::AwaitingResponse(manner) = self.state {
             let framing = if manner.old { Framing::UntilClose } else { Framing::Chunked };
             put_response_head(out, response.status, &response.headers, manner, framing);
-            (self.state, self.untold) = (State::Streaming(manner), Untold::default());
+            (self.state, self.sent_bytes) = (State::Streaming(manner), SentBytes::default());
             self.send(&response.body, out);
         }
     }
 
     /// Leaves HTTP with this answer.
     pub(crate) fn upgrade(&mut self, response: &HttpResponse, out: &mut BytesMut) {
-        if let State::Asked(_) = self.state {
+        if let State::AwaitingResponse(_) = self.state {
             let manner = Manner::default();
             put_response_head(out, response.status, &response.headers, manner, Framing::UntilClose);
-            (self.state, self.untold) = (State::Tunnel, Untold::default());
+            (self.state, self.sent_bytes) = (State::Tunnel, SentBytes::default());
         }
     }
 
@@ -227,7 +227,7 @@ impl Exchange {
         if part.is_empty() || manner.is_some_and(|manner| manner.head_only) {
             return;
         }
-        self.untold.sent(part.len());
+        self.sent_bytes.sent(part.len());
         if manner.is_none_or(|manner| manner.old) {
             out.extend_from_slice(part);
             return;

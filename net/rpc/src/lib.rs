@@ -6,21 +6,20 @@
 //! caller's thread, or on some threads ([`Limits::front_threads`]) that hand over a batch a turn. Start at [`Server`].
 
 mod admission;
-mod answer;
 mod connection;
 mod counts;
-mod crew;
-mod front;
 #[cfg(any(test, feature = "fuzz"))]
 pub mod fuzz;
 mod grpc;
 mod http1;
 mod http2;
 mod listener;
+mod pool;
+mod sent_bytes;
 mod server;
 mod service;
-mod untold;
-mod uptake;
+mod stall;
+mod worker;
 
 pub use call::{CallId, Event, HttpRequest, HttpResponse, Metadata, Method, Origin, Status};
 pub use counts::{Counts, MethodTotals, TIME_BOUNDS};

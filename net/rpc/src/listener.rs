@@ -16,7 +16,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Least distance of warnings that accepting fails.
 const WARN_INTERVAL: Duration = Duration::from_secs(10);
 /// Lost connections skipped in a row.
-const BROKEN_MAX: usize = 16;
+const ACCEPT_ERRORS_MAX: usize = 16;
 
 /// What accept fails with for want of descriptors or memory; Linux's numbers.
 mod errno {
@@ -66,7 +66,7 @@ pub(crate) struct Accepted {
     /// `None`: a unix socket.
     pub(crate) peer: Option<SocketAddr>,
     pub(crate) protocols: Protocols,
-    pub(crate) door: u8,
+    pub(crate) listener_tag: u8,
 }
 
 #[derive(Debug)]
@@ -74,7 +74,7 @@ pub(crate) struct Listener {
     socket: link::Listener,
     protocols: Protocols,
     pub(crate) security: Security,
-    door: u8,
+    listener_tag: u8,
     /// The poll knows it, so that it may become ready.
     pub(crate) registered: bool,
     /// Something may wait to be accepted.
@@ -90,7 +90,7 @@ impl Listener {
             socket: link::Listener::bind(address, options.reuse_port)?,
             protocols: options.protocols,
             security: options.security,
-            door: options.door,
+            listener_tag: options.door,
             registered: false,
             ready: false,
             paused_until: None,
@@ -115,11 +115,11 @@ impl Listener {
             return None;
         }
         self.paused_until = None;
-        for _ in 0..BROKEN_MAX {
+        for _ in 0..ACCEPT_ERRORS_MAX {
             let error = match self.socket.accept() {
                 Ok((stream, peer)) => {
-                    let (protocols, door) = (self.protocols, self.door);
-                    return Some(Accepted { stream, peer, protocols, door });
+                    let (protocols, listener_tag) = (self.protocols, self.listener_tag);
+                    return Some(Accepted { stream, peer, protocols, listener_tag });
                 }
                 Err(error) => error,
             };

@@ -6,10 +6,10 @@
 use crate::{
     Counts, Event, Limits, Method, MethodTotals,
     admission::Admission,
-    crew::Crew,
-    front::{Front, OTHER_TOKENS, join},
     listener::{ListenOptions, Listener},
+    pool::WorkerPool,
     service::Service,
+    worker::{ConnectionWorker, OTHER_TOKENS, append_events},
 };
 use call::Outbox;
 use link::Address;
@@ -28,8 +28,8 @@ const WAKER: Token = Token(usize::MAX);
 /// All client connections, driven by [`Server::poll`].
 #[derive(Debug)]
 pub struct Server {
-    front: Front,
-    crew: Crew,
+    worker: ConnectionWorker,
+    pool: WorkerPool,
     /// Of fronts that others have.
     counts: Vec<Arc<Counts>>,
     admission: Admission,
@@ -49,22 +49,22 @@ impl Server {
     pub fn new(methods: Vec<Method>, limits: Limits) -> io::Result<Server> {
         let threads = limits.front_threads;
         let service = Arc::new(Service::new(methods, limits));
-        let front = Front::new(0, service.clone())?;
-        let waker = Arc::new(Waker::new(front.registry(), WAKER)?);
-        let crew = Crew::start(threads, &service, &waker)?;
+        let worker = ConnectionWorker::new(0, service.clone())?;
+        let waker = Arc::new(Waker::new(worker.registry(), WAKER)?);
+        let pool = WorkerPool::start(threads, &service, &waker)?;
         let admission = Admission::new(service.clone(), waker.clone());
         let (counts, listeners, accepting, draining) = (Vec::new(), Vec::new(), false, false);
-        Ok(Server { front, crew, counts, admission, service, waker, listeners, accepting, draining })
+        Ok(Server { worker, pool, counts, admission, service, waker, listeners, accepting, draining })
     }
 
     /// Fronts that words may be for: the size of an [`Outbox`].
     pub fn fronts(&self) -> usize {
-        self.fronts_here() + self.counts.len()
+        self.connection_workers() + self.counts.len()
     }
 
     /// Of those, the first ones, which have connections.
-    fn fronts_here(&self) -> usize {
-        1 + self.crew.len()
+    fn connection_workers(&self) -> usize {
+        1 + self.pool.len()
     }
 
     /// Makes room for a front that somebody else has, for calls that do not come by gRPC: its number, and where its calls
@@ -82,7 +82,7 @@ impl Server {
         let at_once = options.at_once;
         let mut listener = Listener::bind(address, options)?;
         if self.accepting || at_once {
-            listener.register(self.front.registry(), listener_token(self.listeners.len()))?;
+            listener.register(self.worker.registry(), listener_token(self.listeners.len()))?;
         }
         let bound = listener.address().clone();
         self.listeners.push(listener);
@@ -93,7 +93,7 @@ impl Server {
     pub fn accept(&mut self) -> io::Result<()> {
         for (index, listener) in self.listeners.iter_mut().enumerate() {
             if !listener.registered {
-                listener.register(self.front.registry(), listener_token(index))?;
+                listener.register(self.worker.registry(), listener_token(index))?;
             }
         }
         self.accepting = true;
@@ -113,8 +113,8 @@ impl Server {
     /// What has happened on the method of this index.
     pub fn totals(&self, method: usize) -> MethodTotals {
         let mut totals = MethodTotals::default();
-        self.front.counts.add_to(&mut totals, method);
-        let others = self.crew.counts().chain(self.counts.iter().map(|counts| &**counts));
+        self.worker.counts.add_to(&mut totals, method);
+        let others = self.pool.counts().chain(self.counts.iter().map(|counts| &**counts));
         others.for_each(|counts| counts.add_to(&mut totals, method));
         totals
     }
@@ -122,10 +122,10 @@ impl Server {
     /// Waits at most `timeout` (`None`: until something happens), reads what is there, and appends events. May return
     /// early and without events: after any readiness, and at least once a second while connections are open.
     pub fn poll(&mut self, timeout: Option<Duration>, events: &mut Vec<Event>) -> io::Result<()> {
-        let asleep = self.crew.sleep() & self.admission.sleep();
+        let asleep = self.pool.sleep() & self.admission.sleep();
         let timeout = if asleep { self.timeout(timeout) } else { Some(Duration::ZERO) };
         let (listeners, mut woken) = (&mut self.listeners, false);
-        let now = self.front.poll(timeout, true, |token| match token {
+        let now = self.worker.poll(timeout, true, |token| match token {
             WAKER => woken = true,
             Token(token) => {
                 if let Some(listener) = listeners.get_mut(token - OTHER_TOKENS) {
@@ -133,14 +133,14 @@ impl Server {
                 }
             }
         })?;
-        join(events, &mut self.front.events);
-        self.crew.take(events)?;
+        append_events(events, &mut self.worker.events);
+        self.pool.take(events)?;
         events.extend(woken.then_some(Event::Woken));
         // Last, since what ended above may have made room.
         self.accept_ready(now);
         for accepted in self.admission.take() {
-            if let Some(accepted) = self.crew.deal(accepted) {
-                self.front.add(accepted, now);
+            if let Some(accepted) = self.pool.assign(accepted) {
+                self.worker.add(accepted, now);
             }
         }
         Ok(())
@@ -167,9 +167,9 @@ impl Server {
                 let Some(accepted) = listener.accept(now) else { break };
                 self.service.opened();
                 if let Some(accepted) = self.admission.admit(accepted, &listener.security)
-                    && let Some(accepted) = self.crew.deal(accepted)
+                    && let Some(accepted) = self.pool.assign(accepted)
                 {
-                    self.front.add(accepted, now);
+                    self.worker.add(accepted, now);
                 }
             }
         }
@@ -181,15 +181,15 @@ impl Server {
             outbox.batches_mut().iter_mut().enumerate().filter(|(_, batch)| !batch.is_empty())
         {
             match number.checked_sub(1) {
-                None => self.front.deliver(batch),
-                Some(mate) => self.crew.deliver(mate, batch),
+                None => self.worker.deliver(batch),
+                Some(index) => self.pool.deliver(index, batch),
             }
         }
     }
 
     /// Writes what was delivered; call once per turn. Fronts with threads of their own have begun already.
     pub fn flush(&mut self) {
-        self.front.flush();
+        self.worker.flush();
     }
 
     /// Stops accepting and sends GOAWAY; open calls may finish. True once no call is open.
@@ -199,8 +199,8 @@ impl Server {
             self.accepting = false;
             self.listeners.clear();
         }
-        let here = self.front.drain() == 0;
-        self.crew.drain() && here
+        let here = self.worker.drain() == 0;
+        self.pool.drain() && here
     }
 }
 

@@ -145,7 +145,7 @@ mod tests {
 
     /// Every text is what etcd 3.7.1 answers to that value.
     #[test]
-    fn refuses_what_etcd_refuses_with_its_words() {
+    fn errors_match_etcd() {
         for (url, error) in [
             ("", "URL scheme must be http, https, unix, or unixs: "),
             ("x", "URL scheme must be http, https, unix, or unixs: x"),
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn takes_what_etcd_takes() {
+    fn accepts_the_urls_that_etcd_accepts() {
         for (url, text, host, port, path) in [
             ("http://a:1", "http://a:1", "a", "1", ""),
             (" HTTP://a:1 ", "http://a:1", "a", "1", ""),

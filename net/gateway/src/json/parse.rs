@@ -3,7 +3,7 @@
 
 use super::{
     scalar::{self, Scalar, Token},
-    wire::{Begun, Writer},
+    wire::{OpenMessage, Writer},
 };
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 
@@ -30,15 +30,15 @@ impl<'a> Parser<'a> {
         while self.peek() != b'}' {
             let (start, name) = (self.at, self.string()?);
             let raw = &self.text[start..self.at];
-            self.pass(b':');
+            self.skip_separator(b':');
             let field = message.get_field_by_json_name(&name).or_else(|| message.get_field_by_name(&name));
             let Some(field) = field else {
                 self.skip()?;
-                self.pass(b',');
+                self.skip_separator(b',');
                 continue;
             };
             if is_repeated(&mut fields, field.number()) {
-                return Err(self.refusal(start, &format!("duplicate field {}", shown(raw))));
+                return Err(self.error(start, &format!("duplicate field {}", shown(raw))));
             }
             if self.peek() == b'n' {
                 self.at += 4;
@@ -51,11 +51,11 @@ impl<'a> Parser<'a> {
                 {
                     let text =
                         format!("error parsing {}, oneof {} is already set", shown(raw), oneof.full_name());
-                    return Err(self.refusal(start, &text));
+                    return Err(self.error(start, &text));
                 }
                 self.value(&field)?;
             }
-            self.pass(b',');
+            self.skip_separator(b',');
         }
         self.at += 1;
         Ok(())
@@ -68,7 +68,7 @@ impl<'a> Parser<'a> {
         self.at += 1;
         while self.peek() != b']' {
             self.value(field)?;
-            self.pass(b',');
+            self.skip_separator(b',');
         }
         self.at += 1;
         Ok(())
@@ -76,7 +76,7 @@ impl<'a> Parser<'a> {
 
     fn value(&mut self, field: &FieldDescriptor) -> Result<(), String> {
         if let Kind::Message(message) = field.kind() {
-            let begun: Begun = self.out.begin(field.number());
+            let begun: OpenMessage = self.out.begin(field.number());
             self.message(&message)?;
             self.out.end(&begun);
             return Ok(());
@@ -85,7 +85,7 @@ impl<'a> Parser<'a> {
         let (start, number) = (self.at, field.number());
         let token = match self.text[start] {
             b'"' => Token::Text(self.string()?),
-            _ => Token::Word(std::str::from_utf8(self.token()).unwrap_or_default()),
+            _ => Token::Bare(std::str::from_utf8(self.token()).unwrap_or_default()),
         };
         let kept = field.is_list() || field.supports_presence();
         match scalar::read(&field.kind(), token) {
@@ -95,7 +95,7 @@ impl<'a> Parser<'a> {
             None => {
                 let (kind, name) = (kind_name(&field.kind()), field.json_name());
                 let raw = shown(&self.text[start..self.at]);
-                return Err(self.refusal(start, &format!("invalid value for {kind} field {name}: {raw}")));
+                return Err(self.error(start, &format!("invalid value for {kind} field {name}: {raw}")));
             }
         }
         Ok(())
@@ -134,7 +134,7 @@ impl<'a> Parser<'a> {
     }
 
     /// Goes past a separator, if it is there.
-    fn pass(&mut self, separator: u8) {
+    fn skip_separator(&mut self, separator: u8) {
         if self.at < self.text.len() && self.peek() == separator {
             self.at += 1;
             self.peek();
@@ -175,7 +175,7 @@ impl<'a> Parser<'a> {
         Ok(self.located("syntax error ", start, &text))
     }
 
-    fn refusal(&self, at: usize, text: &str) -> String {
+    fn error(&self, at: usize, text: &str) -> String {
         self.located("", at, text)
     }
 

@@ -23,7 +23,7 @@ pub(super) enum Token<'a> {
     /// What stood between quotes.
     Text(String),
     /// Anything else.
-    Word(&'a str),
+    Bare(&'a str),
 }
 
 pub(super) enum Scalar {
@@ -38,12 +38,12 @@ pub(super) enum Scalar {
 pub(super) fn read(kind: &Kind, token: Token) -> Option<Scalar> {
     let number = || match &token {
         Token::Text(text) => quoted_integer(text),
-        Token::Word(word) => integer(word),
+        Token::Bare(word) => integer(word),
     };
     Some(match (kind, &token) {
         (Kind::Bytes, Token::Text(text)) => Scalar::Bytes(bytes(text)?),
-        (Kind::Bool, Token::Word("true")) => Scalar::Number(1),
-        (Kind::Bool, Token::Word("false")) => Scalar::Number(0),
+        (Kind::Bool, Token::Bare("true")) => Scalar::Number(1),
+        (Kind::Bool, Token::Bare("false")) => Scalar::Number(0),
         (Kind::Enum(known), Token::Text(name)) => match known.get_value_by_name(name) {
             Some(value) => Scalar::Number(value.number() as u64),
             None => Scalar::Nothing,
@@ -54,7 +54,7 @@ pub(super) fn read(kind: &Kind, token: Token) -> Option<Scalar> {
         (Kind::Uint64, _) => Scalar::Number(u64::try_from(number()?).ok()?),
         (Kind::String, _) => match token {
             Token::Text(text) => Scalar::Bytes(text.into_bytes()),
-            Token::Word(_) => return None,
+            Token::Bare(_) => return None,
         },
         _ => return None,
     })

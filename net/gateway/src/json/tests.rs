@@ -23,7 +23,7 @@ fn printed(name: &str, bytes: &[u8], escape: Escape) -> String {
 }
 
 #[test]
-fn refusals_are_gos() {
+fn errors_match_go() {
     for (name, text, refused) in [
         ("RangeRequest", "null", "syntax error (line 1:1): unexpected token null"),
         ("RangeRequest", "[1]", "syntax error (line 1:1): unexpected token ["),
@@ -64,7 +64,7 @@ fn a_transaction() {
 }
 
 #[test]
-fn answers() {
+fn responses() {
     let alarms = vec![AlarmMember { member_id: u64::MAX, alarm: 1 }, AlarmMember { member_id: 0, alarm: 9 }];
     let alarm = AlarmResponse { header: Some(ResponseHeader::default()), alarms };
     assert_eq!(
@@ -91,7 +91,7 @@ fn fields_are_declared_in_the_order_of_their_numbers() {
 }
 
 #[test]
-fn a_message_in_pieces() {
+fn a_chunked_message() {
     let kv = |n: u8| KeyValue { key: vec![n; 200].into(), version: i64::from(n), ..KeyValue::default() };
     let range = RangeResponse {
         header: Some(ResponseHeader { revision: 300, ..ResponseHeader::default() }),
@@ -117,7 +117,7 @@ fn a_message_in_pieces() {
     for length in 1..=bytes.len() {
         let mut out = Vec::new();
         let mut printer = Printer::new(&message("TxnResponse"), bytes.len(), Escape::Needed, &mut out);
-        bytes.chunks(length).for_each(|piece| printer.push(piece, &mut out));
+        bytes.chunks(length).for_each(|chunk| printer.push(chunk, &mut out));
         assert_eq!(String::from_utf8(out).unwrap(), whole, "pieces of {length} bytes");
     }
 }

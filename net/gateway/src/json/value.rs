@@ -9,7 +9,7 @@ const DEPTH_MAX: usize = 10_000;
 
 /// What the next byte is part of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Within {
+enum State {
     /// Before a value; an array may also end here.
     Value {
         or_end: bool,
@@ -43,7 +43,7 @@ enum Number {
 
 /// What surrounds a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Around {
+enum Container {
     Array,
     /// A key, not a value, is at hand.
     Key,
@@ -52,13 +52,13 @@ enum Around {
 
 #[derive(Debug)]
 pub(crate) struct Scanner {
-    within: Within,
-    around: Vec<Around>,
+    state: State,
+    containers: Vec<Container>,
 }
 
 impl Default for Scanner {
     fn default() -> Scanner {
-        Scanner { within: Within::Value { or_end: false }, around: Vec::new() }
+        Scanner { state: State::Value { or_end: false }, containers: Vec::new() }
     }
 }
 
@@ -83,50 +83,50 @@ impl Scanner {
     }
 
     fn at_end(&self) -> bool {
-        self.around.is_empty() && self.within == Within::After
+        self.containers.is_empty() && self.state == State::After
     }
 
     /// True: the value ends with this byte.
     fn step(&mut self, byte: u8) -> Result<bool, String> {
-        let refused = |context: &str| Err(refusal(byte, context));
+        let refused = |context: &str| Err(error(byte, context));
         let space = matches!(byte, b' ' | b'\t' | b'\r' | b'\n');
-        match self.within {
-            Within::Value { .. } | Within::Key { .. } | Within::After if space => {}
-            Within::Value { or_end: true } if byte == b']' => return Ok(self.close()),
-            Within::Value { .. } => self.begin(byte)?,
-            Within::Key { or_end: true } if byte == b'}' => return Ok(self.close()),
-            Within::Key { .. } if byte == b'"' => self.within = Within::String,
-            Within::Key { .. } => return refused("looking for beginning of object key string"),
-            Within::After => return self.after(byte),
-            Within::String => match byte {
+        match self.state {
+            State::Value { .. } | State::Key { .. } | State::After if space => {}
+            State::Value { or_end: true } if byte == b']' => return Ok(self.close()),
+            State::Value { .. } => self.begin(byte)?,
+            State::Key { or_end: true } if byte == b'}' => return Ok(self.close()),
+            State::Key { .. } if byte == b'"' => self.state = State::String,
+            State::Key { .. } => return refused("looking for beginning of object key string"),
+            State::After => return self.after(byte),
+            State::String => match byte {
                 b'"' => {
-                    self.within = Within::After;
+                    self.state = State::After;
                     return Ok(self.at_end());
                 }
-                b'\\' => self.within = Within::Escape,
+                b'\\' => self.state = State::Escape,
                 0..0x20 => return refused("in string literal"),
                 _ => {}
             },
-            Within::Escape => match byte {
-                b'b' | b'f' | b'n' | b'r' | b't' | b'\\' | b'/' | b'"' => self.within = Within::String,
-                b'u' => self.within = Within::Unicode(0),
+            State::Escape => match byte {
+                b'b' | b'f' | b'n' | b'r' | b't' | b'\\' | b'/' | b'"' => self.state = State::String,
+                b'u' => self.state = State::Unicode(0),
                 _ => return refused("in string escape code"),
             },
-            Within::Unicode(_) if !byte.is_ascii_hexdigit() => {
+            State::Unicode(_) if !byte.is_ascii_hexdigit() => {
                 return refused("in \\u hexadecimal character escape");
             }
-            Within::Unicode(3) => self.within = Within::String,
-            Within::Unicode(seen) => self.within = Within::Unicode(seen + 1),
-            Within::Number(number) => return self.number(number, byte),
-            Within::Literal(word, seen) if byte != word[seen] => {
+            State::Unicode(3) => self.state = State::String,
+            State::Unicode(seen) => self.state = State::Unicode(seen + 1),
+            State::Number(number) => return self.number(number, byte),
+            State::Literal(word, seen) if byte != word[seen] => {
                 let (word, due) = (String::from_utf8_lossy(word), char::from(word[seen]));
                 return refused(&format!("in literal {word} (expecting '{due}')"));
             }
-            Within::Literal(word, seen) if seen + 1 < word.len() => {
-                self.within = Within::Literal(word, seen + 1)
+            State::Literal(word, seen) if seen + 1 < word.len() => {
+                self.state = State::Literal(word, seen + 1)
             }
-            Within::Literal(..) => {
-                self.within = Within::After;
+            State::Literal(..) => {
+                self.state = State::After;
                 return Ok(self.at_end());
             }
         }
@@ -134,58 +134,58 @@ impl Scanner {
     }
 
     fn begin(&mut self, byte: u8) -> Result<(), String> {
-        self.within = match byte {
+        self.state = match byte {
             b'{' => {
-                self.open(byte, Around::Key)?;
-                Within::Key { or_end: true }
+                self.open(byte, Container::Key)?;
+                State::Key { or_end: true }
             }
             b'[' => {
-                self.open(byte, Around::Array)?;
-                Within::Value { or_end: true }
+                self.open(byte, Container::Array)?;
+                State::Value { or_end: true }
             }
-            b'"' => Within::String,
-            b'-' => Within::Number(Number::Minus),
-            b'0' => Within::Number(Number::Zero),
-            b'1'..=b'9' => Within::Number(Number::Integer),
-            b't' => Within::Literal(b"true", 1),
-            b'f' => Within::Literal(b"false", 1),
-            b'n' => Within::Literal(b"null", 1),
-            _ => return Err(refusal(byte, "looking for beginning of value")),
+            b'"' => State::String,
+            b'-' => State::Number(Number::Minus),
+            b'0' => State::Number(Number::Zero),
+            b'1'..=b'9' => State::Number(Number::Integer),
+            b't' => State::Literal(b"true", 1),
+            b'f' => State::Literal(b"false", 1),
+            b'n' => State::Literal(b"null", 1),
+            _ => return Err(error(byte, "looking for beginning of value")),
         };
         Ok(())
     }
 
-    fn open(&mut self, byte: u8, around: Around) -> Result<(), String> {
-        if self.around.len() == DEPTH_MAX {
-            return Err(refusal(byte, "exceeded max depth"));
+    fn open(&mut self, byte: u8, container: Container) -> Result<(), String> {
+        if self.containers.len() == DEPTH_MAX {
+            return Err(error(byte, "exceeded max depth"));
         }
-        self.around.push(around);
+        self.containers.push(container);
         Ok(())
     }
 
     /// True: nothing is around any more.
     fn close(&mut self) -> bool {
-        self.around.pop();
-        self.within = Within::After;
-        self.around.is_empty()
+        self.containers.pop();
+        self.state = State::After;
+        self.containers.is_empty()
     }
 
     fn after(&mut self, byte: u8) -> Result<bool, String> {
-        let Some(around) = self.around.last_mut() else { return Ok(false) };
-        match (*around, byte) {
-            (Around::Key, b':') => {
-                *around = Around::Member;
-                self.within = Within::Value { or_end: false };
+        let Some(container) = self.containers.last_mut() else { return Ok(false) };
+        match (*container, byte) {
+            (Container::Key, b':') => {
+                *container = Container::Member;
+                self.state = State::Value { or_end: false };
             }
-            (Around::Member, b',') => {
-                *around = Around::Key;
-                self.within = Within::Key { or_end: false };
+            (Container::Member, b',') => {
+                *container = Container::Key;
+                self.state = State::Key { or_end: false };
             }
-            (Around::Array, b',') => self.within = Within::Value { or_end: false },
-            (Around::Member, b'}') | (Around::Array, b']') => return Ok(self.close()),
-            (Around::Key, _) => return Err(refusal(byte, "after object key")),
-            (Around::Member, _) => return Err(refusal(byte, "after object key:value pair")),
-            (Around::Array, _) => return Err(refusal(byte, "after array element")),
+            (Container::Array, b',') => self.state = State::Value { or_end: false },
+            (Container::Member, b'}') | (Container::Array, b']') => return Ok(self.close()),
+            (Container::Key, _) => return Err(error(byte, "after object key")),
+            (Container::Member, _) => return Err(error(byte, "after object key:value pair")),
+            (Container::Array, _) => return Err(error(byte, "after array element")),
         }
         Ok(false)
     }
@@ -201,22 +201,22 @@ impl Scanner {
             (Number::Exponent | Number::ExponentSign | Number::ExponentDigits, b'0'..=b'9') => {
                 Number::ExponentDigits
             }
-            (Number::Minus, _) => return Err(refusal(byte, "in numeric literal")),
-            (Number::Point, _) => return Err(refusal(byte, "after decimal point in numeric literal")),
+            (Number::Minus, _) => return Err(error(byte, "in numeric literal")),
+            (Number::Point, _) => return Err(error(byte, "after decimal point in numeric literal")),
             (Number::Exponent | Number::ExponentSign, _) => {
-                return Err(refusal(byte, "in exponent of numeric literal"));
+                return Err(error(byte, "in exponent of numeric literal"));
             }
             _ => {
-                self.within = Within::After;
+                self.state = State::After;
                 return if self.at_end() { Ok(false) } else { self.step(byte) };
             }
         };
-        self.within = Within::Number(next);
+        self.state = State::Number(next);
         Ok(false)
     }
 }
 
-fn refusal(byte: u8, context: &str) -> String {
+fn error(byte: u8, context: &str) -> String {
     let shown = match byte {
         b'\'' => r"\'".to_owned(),
         b'"' => "\"".to_owned(),
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn values_end_where_they_end() {
+    fn finds_the_end_of_a_value() {
         for (text, length) in [
             ("", None),
             ("  ", None),
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_are_gos() {
+    fn errors_match_go() {
         for (text, refused) in [
             ("x", "'x' looking for beginning of value"),
             ("{]", "']' looking for beginning of object key string"),

@@ -35,7 +35,7 @@ pub(super) struct Writer {
 }
 
 /// A message that was begun.
-pub(super) struct Begun {
+pub(super) struct OpenMessage {
     length: usize,
     added: usize,
 }
@@ -52,13 +52,13 @@ impl Writer {
         self.bytes.put_slice(bytes);
     }
 
-    pub(super) fn begin(&mut self, number: u32) -> Begun {
+    pub(super) fn begin(&mut self, number: u32) -> OpenMessage {
         encode_key(number, WireType::LengthDelimited, &mut self.bytes);
         self.lengths.push((self.bytes.len(), 0));
-        Begun { length: self.lengths.len() - 1, added: self.added }
+        OpenMessage { length: self.lengths.len() - 1, added: self.added }
     }
 
-    pub(super) fn end(&mut self, begun: &Begun) {
+    pub(super) fn end(&mut self, begun: &OpenMessage) {
         let (start, length) = &mut self.lengths[begun.length];
         *length = self.bytes.len() - *start + (self.added - begun.added);
         self.added += encoded_len_varint(*length as u64);

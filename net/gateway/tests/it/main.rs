@@ -21,15 +21,15 @@ const METHODS: [Method; 4] = [
 ];
 const MESSAGE_BYTES_MAX: usize = 1000;
 
-struct World {
+struct Harness {
     server: Server,
     gateway: Gateway,
     outbox: Outbox,
     clients: u32,
 }
 
-impl World {
-    fn new() -> World {
+impl Harness {
+    fn new() -> Harness {
         let limits = rpc::Limits {
             message_bytes_max: MESSAGE_BYTES_MAX,
             streams_max: 1,
@@ -46,19 +46,19 @@ impl World {
             streaming_paths: &[],
         };
         let mut server = Server::new(METHODS.into(), limits).unwrap();
-        let front = server.add_front();
+        let worker = server.add_front();
         let limits = Limits {
             message_bytes_max: MESSAGE_BYTES_MAX,
             calls_max: 2,
             timed: false,
             budget: call::Budget::new(usize::MAX),
         };
-        let gateway = Gateway::new(front, &METHODS, limits);
-        World { outbox: Outbox::new(server.fronts()), server, gateway, clients: 0 }
+        let gateway = Gateway::new(worker, &METHODS, limits);
+        Harness { outbox: Outbox::new(server.fronts()), server, gateway, clients: 0 }
     }
 
     /// A new client's request.
-    fn ask(&mut self, method: &str, path: &str, body: &str, open: bool) -> CallId {
+    fn request(&mut self, method: &str, path: &str, body: &str, open: bool) -> CallId {
         self.clients += 2;
         let id = CallId { connection: 1, stream: self.clients };
         let request = HttpRequest {
@@ -81,20 +81,20 @@ impl World {
     }
 
     /// What the clients are told, in short.
-    fn told(&mut self) -> Vec<String> {
+    fn responses(&mut self) -> Vec<String> {
         self.gateway.answer(self.outbox.batches_mut().last_mut().unwrap());
         let turn = self.gateway.take();
         let text = |response: &HttpResponse| {
             format!("{} {}", response.status, String::from_utf8_lossy(&response.body))
         };
-        let word = |word: &Word| match word {
+        let describe = |describe: &Word| match describe {
             Word::Http(response) => text(response),
             Word::HttpOpen(response) => format!("open {}", text(response)),
             Word::HttpPart(part) => format!("part {}", String::from_utf8_lossy(part)),
             Word::HttpFinish => "finish".into(),
             other => panic!("{other:?}"),
         };
-        turn.words.iter().map(|(_, said)| word(said)).collect()
+        turn.words.iter().map(|(_, part)| describe(part)).collect()
     }
 
     fn totals(&self, method: usize) -> (u64, u64, u64, Vec<usize>) {
@@ -105,31 +105,31 @@ impl World {
 }
 
 #[test]
-fn a_call_and_its_answer() {
-    let mut world = World::new();
-    world.ask("POST", "kv/put", r#" {"key":"YQ==","value":"Yg==","lease":"7","x":[{}]} "#, false);
-    let Event::Call { id, method: 1, metadata, body } = world.event() else { panic!("a call") };
+fn a_call_and_its_response() {
+    let mut harness = Harness::new();
+    harness.request("POST", "kv/put", r#" {"key":"YQ==","value":"Yg==","lease":"7","x":[{}]} "#, false);
+    let Event::Call { id, method: 1, metadata, body } = harness.event() else { panic!("a call") };
     assert_eq!(&metadata.headers[..], [("token".into(), "abc".into())]);
     let put = PutRequest { key: "a".into(), value: "b".into(), lease: 7, ..PutRequest::default() };
     assert_eq!(PutRequest::decode(body).unwrap(), put);
-    world.outbox.fail(id, &Status { code: 5, message: "<no>".into() });
-    assert_eq!(world.told(), [r#"404 {"code":5,"message":"<no>"}"#]);
-    assert_eq!(world.totals(1), (1, 1, 0, vec![5]));
+    harness.outbox.fail(id, &Status { code: 5, message: "<no>".into() });
+    assert_eq!(harness.responses(), [r#"404 {"code":5,"message":"<no>"}"#]);
+    assert_eq!(harness.totals(1), (1, 1, 0, vec![5]));
 
-    world.ask("POST", "kv/range", "", false);
-    let Event::Call { id, method: 0, .. } = world.event() else { panic!("a call") };
+    harness.request("POST", "kv/range", "", false);
+    let Event::Call { id, method: 0, .. } = harness.event() else { panic!("a call") };
     let pair = KeyValue { key: "a".into(), mod_revision: -5, ..KeyValue::default() };
     let header = Some(ResponseHeader::default());
     let range = RangeResponse { header, kvs: vec![pair.clone(), pair], more: true, count: 0 };
-    world.outbox.reply_message(id, &range);
+    harness.outbox.reply_message(id, &range);
     let pair = r#"{"key":"YQ==","mod_revision":"-5"}"#;
-    assert_eq!(world.told(), [format!(r#"200 {{"header":{{}},"kvs":[{pair},{pair}],"more":true}}"#)]);
-    assert_eq!(world.totals(0), (1, 1, 1, vec![0]));
+    assert_eq!(harness.responses(), [format!(r#"200 {{"header":{{}},"kvs":[{pair},{pair}],"more":true}}"#)]);
+    assert_eq!(harness.totals(0), (1, 1, 1, vec![0]));
 }
 
 #[test]
-fn what_never_becomes_a_call() {
-    let mut world = World::new();
+fn invalid_requests_do_not_become_calls() {
+    let mut harness = Harness::new();
     let large = format!(r#"{{"key":"{}"}}"#, "YWFh".repeat(400));
     for (method, path, body, answer) in [
         ("POST", "kv/nope", "", r#"404 {"code":5,"message":"Not Found"}"#),
@@ -155,71 +155,74 @@ fn what_never_becomes_a_call() {
         ),
         ("POST", "lock/lock", "", r#"501 {"code":12,"message":"unknown service v3lockpb.Lock"}"#),
     ] {
-        world.ask(method, path, body, false);
-        assert_eq!(world.told(), [answer]);
+        harness.request(method, path, body, false);
+        assert_eq!(harness.responses(), [answer]);
     }
 }
 
 #[test]
 fn a_stream_both_ways() {
-    let mut world = World::new();
-    let client = world.ask("POST", "watch", "", true);
-    let Event::Open { id, method: 2, .. } = world.event() else { panic!("a stream") };
+    let mut harness = Harness::new();
+    let client = harness.request("POST", "watch", "", true);
+    let Event::Open { id, method: 2, .. } = harness.event() else { panic!("a stream") };
     for bytes in [r#"{"create_request":{"#, r#""key":"YQ=="}}{"#] {
-        world.gateway.event(Event::HttpBody { id: client, bytes: bytes.into(), end: false });
+        harness.gateway.event(Event::HttpBody { id: client, bytes: bytes.into(), end: false });
     }
-    let Event::Message { body, .. } = world.event() else { panic!("a message") };
+    let Event::Message { body, .. } = harness.event() else { panic!("a message") };
     let create = WatchCreateRequest { key: "a".into(), ..WatchCreateRequest::default() };
     let request_union = Some(RequestUnion::CreateRequest(create));
     assert_eq!(WatchRequest::decode(body).unwrap(), WatchRequest { request_union });
     let created = WatchResponse { created: true, ..WatchResponse::default() };
-    let lines = (0..3).map(|_| world.outbox.send_message(id, &created)).sum::<usize>();
+    let lines = (0..3).map(|_| harness.outbox.send_message(id, &created)).sum::<usize>();
     let line = "{\"result\":{\"created\":true}}\n";
-    assert_eq!(world.told(), [format!("open 200 {line}"), format!("part {line}"), format!("part {line}")]);
+    assert_eq!(
+        harness.responses(),
+        [format!("open 200 {line}"), format!("part {line}"), format!("part {line}")]
+    );
 
     // What has left is told in bytes of messages, and in the end all of it.
     let mut left = 0;
     for bytes in [line.len(), 2 * line.len()] {
-        world.gateway.event(Event::Taken { id: client, bytes });
-        let Event::Taken { bytes, .. } = world.event() else { panic!("what has left") };
+        harness.gateway.event(Event::Taken { id: client, bytes });
+        let Event::Taken { bytes, .. } = harness.event() else { panic!("a report of sent bytes") };
         assert!(bytes > 0);
         left += bytes;
     }
     assert_eq!(left, lines);
 
     // What is no JSON ends the client's side alone.
-    world.gateway.event(Event::HttpBody { id: client, bytes: "x".into(), end: false });
-    assert!(matches!(world.event(), Event::HalfClose { .. }));
-    world.gateway.event(Event::Gone { id: client });
-    assert!(matches!(world.event(), Event::Gone { id: gone } if gone == id));
-    world.outbox.finish(id);
-    assert_eq!(world.told(), [""; 0]);
-    assert_eq!(world.totals(2), (1, 1, 3, vec![1]));
+    harness.gateway.event(Event::HttpBody { id: client, bytes: "x".into(), end: false });
+    assert!(matches!(harness.event(), Event::HalfClose { .. }));
+    harness.gateway.event(Event::Gone { id: client });
+    assert!(matches!(harness.event(), Event::Gone { id: gone } if gone == id));
+    harness.outbox.finish(id);
+    assert_eq!(harness.responses(), [""; 0]);
+    assert_eq!(harness.totals(2), (1, 1, 3, vec![1]));
 }
 
 #[test]
-fn more_calls_than_there_may_be_wait() {
-    let mut world = World::new();
-    let first = world.ask("POST", "watch", "{}", false);
-    assert_eq!(world.gateway.take().events.len(), 3);
-    let second = world.ask("POST", "kv/range", "{}", false);
-    assert!(matches!(world.event(), Event::Call { .. }));
-    let leaves = world.ask("POST", "kv/range", "{}", false);
-    world.ask("POST", "kv/put", "{}", false);
-    assert!(world.gateway.take().is_empty());
-    world.gateway.event(Event::Gone { id: leaves });
-    assert!(matches!(world.event(), Event::Gone { .. }));
-    world.gateway.event(Event::Gone { id: first });
-    let events = world.gateway.take().events;
+fn calls_over_the_limit_wait() {
+    let mut harness = Harness::new();
+    let first = harness.request("POST", "watch", "{}", false);
+    assert_eq!(harness.gateway.take().events.len(), 3);
+    let second = harness.request("POST", "kv/range", "{}", false);
+    assert!(matches!(harness.event(), Event::Call { .. }));
+    let leaves = harness.request("POST", "kv/range", "{}", false);
+    harness.request("POST", "kv/put", "{}", false);
+    assert!(harness.gateway.take().is_empty());
+    harness.gateway.event(Event::Gone { id: leaves });
+    assert!(matches!(harness.event(), Event::Gone { .. }));
+    harness.gateway.event(Event::Gone { id: first });
+    let events = harness.gateway.take().events;
     assert!(matches!(events[..], [Event::Gone { .. }, Event::Call { method: 1, .. }]), "{events:?}");
-    world.gateway.event(Event::Gone { id: second });
-    assert!(matches!(world.event(), Event::Gone { .. }));
+    harness.gateway.event(Event::Gone { id: second });
+    assert!(matches!(harness.event(), Event::Gone { .. }));
 }
 
 #[test]
-fn who_hangs_up_gives_up() {
-    let mut world = World::new();
-    let call = world.ask("POST", "kv/put", "{}", false);
+fn a_half_close_cancels_the_call() {
+    let mut harness = Harness::new();
+    let call = harness.request("POST", "kv/put", "{}", false);
     let client = CallId { stream: 0, ..call };
     let request = HttpRequest {
         method: "POST".into(),
@@ -228,58 +231,58 @@ fn who_hangs_up_gives_up() {
         headers: Vec::new(),
         body: Bytes::new(),
     };
-    assert!(matches!(world.event(), Event::Call { .. }));
-    world.gateway.event(Event::Http { id: client, origin: Origin::default(), request, open: false });
-    assert!(matches!(world.event(), Event::Call { .. }));
-    world.gateway.event(Event::HttpBody { id: client, bytes: Bytes::new(), end: true });
-    let turn = world.gateway.take();
+    assert!(matches!(harness.event(), Event::Call { .. }));
+    harness.gateway.event(Event::Http { id: client, origin: Origin::default(), request, open: false });
+    assert!(matches!(harness.event(), Event::Call { .. }));
+    harness.gateway.event(Event::HttpBody { id: client, bytes: Bytes::new(), end: true });
+    let turn = harness.gateway.take();
     assert!(matches!(turn.events[..], [Event::Gone { .. }]));
     assert!(matches!(&turn.words[..], [(_, Word::Http(response))] if response.status == 499));
 }
 
 #[test]
-fn a_long_answer_comes_in_pieces() {
-    let mut world = World::new();
+fn a_long_response_is_chunked() {
+    let mut harness = Harness::new();
     let pair = KeyValue { key: "a".into(), ..KeyValue::default() };
     let bytes = RangeResponse { kvs: vec![pair; 2], count: 2, ..RangeResponse::default() }.encode_to_vec();
     for fails in [false, true] {
-        let client = world.ask("POST", "kv/range", "", false);
-        let Event::Call { id, .. } = world.event() else { panic!("a call") };
+        let client = harness.request("POST", "kv/range", "", false);
+        let Event::Call { id, .. } = harness.event() else { panic!("a call") };
         // The first row and a part of the second one.
-        world.outbox.piece(id, bytes.len() - 6, |out| out.extend_from_slice(&bytes[..6]));
-        assert_eq!(world.told(), [r#"open 200 {"kvs":[{"key":"YQ=="}"#]);
-        world.gateway.event(Event::Taken { id: client, bytes: usize::MAX });
-        assert!(matches!(world.event(), Event::Taken { bytes: 6, .. }));
+        harness.outbox.piece(id, bytes.len() - 6, |out| out.extend_from_slice(&bytes[..6]));
+        assert_eq!(harness.responses(), [r#"open 200 {"kvs":[{"key":"YQ=="}"#]);
+        harness.gateway.event(Event::Taken { id: client, bytes: usize::MAX });
+        assert!(matches!(harness.event(), Event::Taken { bytes: 6, .. }));
         if fails {
-            world.outbox.fail(id, &Status { code: 8, message: String::new() });
-            assert_eq!(world.told(), ["part {\"error\":{\"code\":8}}\n", "finish"]);
+            harness.outbox.fail(id, &Status { code: 8, message: String::new() });
+            assert_eq!(harness.responses(), ["part {\"error\":{\"code\":8}}\n", "finish"]);
         } else {
-            world.outbox.piece(id, 0, |out| out.extend_from_slice(&bytes[6..]));
-            assert_eq!(world.told(), [r#"part ,{"key":"YQ=="}],"count":"2"}"#, "finish"]);
+            harness.outbox.piece(id, 0, |out| out.extend_from_slice(&bytes[6..]));
+            assert_eq!(harness.responses(), [r#"part ,{"key":"YQ=="}],"count":"2"}"#, "finish"]);
         }
     }
-    assert_eq!(world.totals(0), (2, 2, 2, vec![0, 8]));
+    assert_eq!(harness.totals(0), (2, 2, 2, vec![0, 8]));
 }
 
 #[test]
 fn streams_fail_in_a_line_of_their_own() {
-    let mut world = World::new();
+    let mut harness = Harness::new();
     let refusal = Status { code: 16, message: "<who>".into() };
     let line = "{\"error\":{\"code\":16,\"message\":\"\\u003cwho\\u003e\"}}\n";
-    world.ask("POST", "maintenance/snapshot", "{}", false);
-    let Event::Call { id, .. } = world.event() else { panic!("a call") };
-    world.outbox.fail(id, &refusal);
-    assert_eq!(world.told(), [format!("open 401 {line}"), "finish".into()]);
+    harness.request("POST", "maintenance/snapshot", "{}", false);
+    let Event::Call { id, .. } = harness.event() else { panic!("a call") };
+    harness.outbox.fail(id, &refusal);
+    assert_eq!(harness.responses(), [format!("open 401 {line}"), "finish".into()]);
 
-    world.ask("POST", "maintenance/snapshot", "{}", false);
-    let Event::Call { id, .. } = world.event() else { panic!("a call") };
-    world.outbox.send_message(id, &SnapshotResponse { blob: "ab".into(), ..SnapshotResponse::default() });
-    world.outbox.fail(id, &refusal);
+    harness.request("POST", "maintenance/snapshot", "{}", false);
+    let Event::Call { id, .. } = harness.event() else { panic!("a call") };
+    harness.outbox.send_message(id, &SnapshotResponse { blob: "ab".into(), ..SnapshotResponse::default() });
+    harness.outbox.fail(id, &refusal);
     let first = "open 200 {\"result\":{\"blob\":\"YWI=\"}}\n";
-    assert_eq!(world.told(), [first.into(), format!("part {line}"), "finish".into()]);
+    assert_eq!(harness.responses(), [first.into(), format!("part {line}"), "finish".into()]);
 
-    world.ask("POST", "maintenance/snapshot", "{}", false);
-    let Event::Call { id, .. } = world.event() else { panic!("a call") };
-    world.outbox.finish(id);
-    assert_eq!(world.told(), ["open 200 ", "finish"]);
+    harness.request("POST", "maintenance/snapshot", "{}", false);
+    let Event::Call { id, .. } = harness.event() else { panic!("a call") };
+    harness.outbox.finish(id);
+    assert_eq!(harness.responses(), ["open 200 ", "finish"]);
 }

@@ -138,21 +138,21 @@ fn traffic() -> impl Strategy<Value = Vec<u8>> {
 }
 
 fn cut<'a>(mut bytes: &'a [u8], sizes: &[usize]) -> Vec<&'a [u8]> {
-    let mut pieces = Vec::new();
+    let mut chunks = Vec::new();
     let mut sizes = sizes.iter().cycle();
     while let (false, Some(&size)) = (bytes.is_empty(), sizes.next()) {
-        let (piece, rest) = bytes.split_at(size.min(bytes.len()));
-        pieces.push(piece);
+        let (chunk, rest) = bytes.split_at(size.min(bytes.len()));
+        chunks.push(chunk);
         bytes = rest;
     }
-    pieces
+    chunks
 }
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
     #[test]
-    fn pieces_make_no_difference(bytes in traffic(), sizes in prop::collection::vec(1usize..3000, 1..8)) {
+    fn chunk_boundaries_do_not_matter(bytes in traffic(), sizes in prop::collection::vec(1usize..3000, 1..8)) {
         let whole = run(&[&bytes], Service::Silent, Others);
         prop_assert_eq!(&whole, &run(&cut(&bytes, &sizes), Service::Silent, Others));
         if bytes.len() < 4000 {
@@ -161,7 +161,7 @@ proptest! {
     }
 
     #[test]
-    fn answering_never_panics(bytes in traffic(), sizes in prop::collection::vec(1usize..3000, 1..8)) {
+    fn responding_never_panics(bytes in traffic(), sizes in prop::collection::vec(1usize..3000, 1..8)) {
         for service in [Service::Answers, Service::Fails] {
             run(&[&bytes], service, Others);
             run(&cut(&bytes, &sizes), service, Nothing);
@@ -179,7 +179,7 @@ proptest! {
 
 /// The generator reaches what it is for: calls that are announced, cut off, answered.
 #[test]
-fn the_traffic_is_worth_its_name() {
+fn generated_frames_produce_calls() {
     let bytes = [
         frame(4, 0, 0, &[]),
         frame(1, 4, 1, &block(2, 5)),
@@ -190,7 +190,8 @@ fn the_traffic_is_worth_its_name() {
     ];
     let (log, _) = run(&[&bytes.concat()], Service::Silent, Others);
     let kinds: Vec<&str> = log.lines().map(|line| line.split(' ').next().unwrap_or_default()).collect();
-    assert_eq!(kinds, ["Call", "Open", "Message", "Gone"]);
+    assert_eq!(kinds[..3], ["Call", "Open", "Message"]);
     let id = CallId { connection: 7, stream: 3 };
+    assert_eq!(Vec::from_iter(log.lines().skip(3)), [format!("{:?}", Event::Gone { id })]);
     assert!(log.contains(&format!("{:?}", Event::Message { id, body: Bytes::from_static(&[1; 3]) })));
 }

@@ -12,7 +12,7 @@ use std::{
 const CALLS: u32 = 10_000;
 const OUTPUT_BYTES_MAX: usize = 1 << 20;
 /// More than one frame can be answered with here.
-const ANSWER_BYTES_MAX: usize = 16 << 10;
+const RESPONSE_BYTES_MAX: usize = 16 << 10;
 
 fn headers(out: &mut BytesMut, stream: u32, block: &[u8]) {
     out.put_uint(block.len() as u64, 3);
@@ -41,7 +41,7 @@ fn limits(budget: Budget) -> Limits {
 
 /// The path comes once, and names no service; each answer names it again.
 #[test]
-fn refused_calls_wait_until_their_answers_are_read() {
+fn rejections_respect_the_output_limit() {
     let limits = limits(Budget::new(usize::MAX));
     let (methods, now, mut out) = (Methods::new(Vec::new()), Instant::now(), BytesMut::new());
     let counts = Arc::new(Counts::new(0));
@@ -56,7 +56,7 @@ fn refused_calls_wait_until_their_answers_are_read() {
         headers(&mut bytes, 2 * call + 1, &[b"\x83\x86\xbe", &content_type[..]].concat());
     }
     let mut input = Input::new(bytes.freeze());
-    let mut answered = 0;
+    let mut rejected = 0;
     while !input.rest().is_empty() {
         let mut events = Vec::new();
         let mut cx = Context {
@@ -69,22 +69,22 @@ fn refused_calls_wait_until_their_answers_are_read() {
             events: &mut events,
         };
         session.receive(&mut input, &mut cx, &mut out).unwrap();
-        assert!(out.len() <= OUTPUT_BYTES_MAX + ANSWER_BYTES_MAX, "{} bytes wait", out.len());
-        answered += out.windows(12).filter(|text| text == b"grpc-message").count();
+        assert!(out.len() <= OUTPUT_BYTES_MAX + RESPONSE_BYTES_MAX, "{} bytes wait", out.len());
+        rejected += out.windows(12).filter(|text| text == b"grpc-message").count();
         out.clear();
     }
-    assert_eq!(answered, CALLS as usize);
+    assert_eq!(rejected, CALLS as usize);
 }
 
 /// Calls that each send a megabyte of a message and no more. While there is memory, they may.
 #[test]
-fn without_memory_few_messages_may_be_incomplete() {
+fn an_exhausted_budget_limits_incomplete_messages() {
     let budget = Budget::new(1000);
     let limits = limits(budget.clone());
     let methods = Methods::new(vec![Method { path: "/a.A/One", client_stream: false }]);
     let (counts, now, mut out) = (Arc::new(Counts::new(1)), Instant::now(), BytesMut::new());
     let mut session = Session::new(&limits, counts.clone(), Beside::Nothing, now, &mut out);
-    let mut answers = |first: &[u8], stream: u32| {
+    let mut rejections = |first: &[u8], stream: u32| {
         let mut bytes = BytesMut::from(first);
         let block = b"\x83\x86\x04\x08/a.A/One\x0f\x10\x10application/grpc";
         bytes.put_uint(block.len() as u64, 3);
@@ -112,8 +112,8 @@ fn without_memory_few_messages_may_be_incomplete() {
         session.receive(&mut Input::new(bytes.freeze()), &mut cx, &mut out).unwrap();
         out.windows(12).filter(|text| text == b"grpc-message").count()
     };
-    assert_eq!(answers(b"\0\0\0\x04\0\0\0\0\0", 1), 0);
-    assert_eq!(answers(b"", 3), 0);
+    assert_eq!(rejections(b"\0\0\0\x04\0\0\0\0\0", 1), 0);
+    assert_eq!(rejections(b"", 3), 0);
     let _others = budget.charge(1000);
-    assert_eq!(answers(b"", 5), 1);
+    assert_eq!(rejections(b"", 5), 1);
 }

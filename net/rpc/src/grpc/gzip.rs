@@ -4,7 +4,7 @@ use flate2::{Compression, read::MultiGzDecoder, write::GzEncoder};
 use std::io::{self, Read, Write};
 
 #[derive(Debug)]
-pub(super) enum Broken {
+pub(super) enum InflateError {
     TooLarge,
     /// It is no gzip from the start; why, as Go says it.
     Header(&'static str),
@@ -13,19 +13,19 @@ pub(super) enum Broken {
 }
 
 /// Decompresses at most `limit` bytes.
-pub(super) fn inflate(text: &[u8], limit: usize) -> Result<Vec<u8>, Broken> {
+pub(super) fn inflate(text: &[u8], limit: usize) -> Result<Vec<u8>, InflateError> {
     let mut out = Vec::new();
     let mut decoder = MultiGzDecoder::new(text).take(limit as u64 + 1);
     if let Err(error) = decoder.read_to_end(&mut out) {
         let cut = error.kind() == io::ErrorKind::UnexpectedEof;
         return Err(match decoder.get_ref().header() {
-            None if text.is_empty() => Broken::Header("EOF"),
-            None => Broken::Header(if cut { "unexpected EOF" } else { "gzip: invalid header" }),
-            Some(_) => Broken::Body(if cut { "unexpected EOF" } else { "gzip: invalid checksum" }),
+            None if text.is_empty() => InflateError::Header("EOF"),
+            None => InflateError::Header(if cut { "unexpected EOF" } else { "gzip: invalid header" }),
+            Some(_) => InflateError::Body(if cut { "unexpected EOF" } else { "gzip: invalid checksum" }),
         });
     }
     if out.len() > limit {
-        return Err(Broken::TooLarge);
+        return Err(InflateError::TooLarge);
     }
     Ok(out)
 }

@@ -30,21 +30,21 @@ pub(super) struct CallHead {
     pub(super) method: usize,
     pub(super) encoding: Encoding,
     /// The response's first block where it is not [`status::OPENING`], and the subtype in it.
-    pub(super) opening: Option<Arc<Opening>>,
+    pub(super) response_headers: Option<Arc<ResponseHeaders>>,
     pub(super) headers: Headers,
     /// `grpc-timeout` as it came, judged for each call ([`timeout_of`]): it is the field that differs.
     pub(super) timeout: Option<Vec<u8>>,
 }
 
 #[derive(Debug)]
-pub(super) struct Opening {
+pub(super) struct ResponseHeaders {
     pub(super) block: Vec<u8>,
     pub(super) subtype: Vec<u8>,
 }
 
 /// The fields that matter, before they are judged.
 #[derive(Default)]
-struct Seen<'a> {
+struct RawHead<'a> {
     method: &'a [u8],
     path: &'a [u8],
     content_type: &'a [u8],
@@ -55,13 +55,13 @@ struct Seen<'a> {
     headers: Vec<Header>,
 }
 
-pub(super) fn interpret(fields: &Fields, methods: &Methods, beside: Beside) -> Head {
-    let seen = look(fields);
-    if beside.takes(seen.content_type) {
+pub(super) fn interpret(fields: &Fields, methods: &Methods, plain_http: Beside) -> Head {
+    let raw = collect(fields);
+    if plain_http.takes(raw.content_type) {
         return Head::Web(Box::new(web::request(fields)));
     }
-    let subtype = subtype(seen.content_type);
-    match judge(&seen, subtype, methods) {
+    let subtype = subtype(raw.content_type);
+    match validate(&raw, subtype, methods) {
         Ok(call) => Head::Call(call),
         Err((http_status, status)) => {
             Head::Refusal(status::trailers_only(http_status, subtype.unwrap_or_default(), &status))
@@ -69,82 +69,85 @@ pub(super) fn interpret(fields: &Fields, methods: &Methods, beside: Beside) -> H
     }
 }
 
-fn look<'a>(fields: &'a Fields) -> Seen<'a> {
-    let mut seen = Seen::default();
+fn collect<'a>(fields: &'a Fields) -> RawHead<'a> {
+    let mut raw = RawHead::default();
     for (name, value) in fields.iter() {
         match name {
-            b":method" => seen.method = value,
-            b":path" => seen.path = value,
-            b"content-type" => seen.content_type = value,
-            b"grpc-encoding" => seen.encoding = value,
-            b"grpc-timeout" => seen.timeout = Some(value),
-            b"host" => seen.hosts += 1,
+            b":method" => raw.method = value,
+            b":path" => raw.path = value,
+            b"content-type" => raw.content_type = value,
+            b"grpc-encoding" => raw.encoding = value,
+            b"grpc-timeout" => raw.timeout = Some(value),
+            b"host" => raw.hosts += 1,
             _ if metadata::is_reserved(name) => {}
             _ => {
                 if name.ends_with(b"-bin")
                     && let Some(offset) = metadata::base64_error(value)
                 {
-                    seen.bad_binary = Some((name, value, offset));
+                    raw.bad_binary = Some((name, value, offset));
                 }
-                seen.headers.push((known_name(name), Bytes::copy_from_slice(value)));
+                raw.headers.push((known_name(name), Bytes::copy_from_slice(value)));
             }
         }
     }
-    seen
+    raw
 }
 
 /// The judgements in grpc-go's order. The error is an HTTP status and a gRPC one.
-fn judge(seen: &Seen, subtype: Option<&[u8]>, methods: &Methods) -> Result<CallHead, (u16, Status)> {
+fn validate(raw: &RawHead, subtype: Option<&[u8]>, methods: &Methods) -> Result<CallHead, (u16, Status)> {
     let refuse = |http, code, message| Err((http, Status { code, message }));
-    if seen.hosts > 1 {
-        let hosts = seen.hosts;
+    if raw.hosts > 1 {
+        let hosts = raw.hosts;
         let message = format!(
             "num values of :authority: 1, num values of host: {hosts}, both must only have 1 value as per HTTP/2 spec"
         );
         return refuse(400, code::INTERNAL, message);
     }
     let Some(subtype) = subtype else {
-        let quoted = quote(seen.content_type);
+        let quoted = quote(raw.content_type);
         return refuse(415, code::INVALID_ARGUMENT, format!("invalid gRPC request content-type {quoted}"));
     };
-    if let Some((name, value, offset)) = seen.bad_binary {
+    if let Some((name, value, offset)) = raw.bad_binary {
         let (name, value) = (quote(name), quote(value));
         let message = format!(
             "malformed binary metadata {value} in header {name}: illegal base64 data at input byte {offset}"
         );
         return refuse(400, code::INTERNAL, message);
     }
-    if seen.method != b"POST" {
-        let method = quote(seen.method);
+    if raw.method != b"POST" {
+        let method = quote(raw.method);
         let message = format!("Received a HEADERS frame with :method {method} which should be POST");
         return refuse(405, code::INTERNAL, message);
     }
-    let Some(method) = methods.find(seen.path) else {
-        return refuse(200, code::UNIMPLEMENTED, unknown(seen.path, methods));
+    let Some(method) = methods.find(raw.path) else {
+        return refuse(200, code::UNIMPLEMENTED, unknown(raw.path, methods));
     };
-    let encoding = match seen.encoding {
+    let encoding = match raw.encoding {
         b"" | b"identity" => Encoding::Identity,
         b"gzip" => Encoding::Gzip,
         other => return Err((200, no_decompressor(other))),
     };
     let plain = subtype.is_empty() && encoding == Encoding::Identity;
-    let opening = (!plain).then(|| {
-        let block = status::opening(subtype, encoding == Encoding::Gzip);
-        Arc::new(Opening { block, subtype: subtype.to_vec() })
+    let response_headers = (!plain).then(|| {
+        let block = status::response_headers(subtype, encoding == Encoding::Gzip);
+        Arc::new(ResponseHeaders { block, subtype: subtype.to_vec() })
     });
     Ok(CallHead {
         method,
         encoding,
-        opening,
-        headers: seen.headers.clone().into(),
-        timeout: seen.timeout.map(<[u8]>::to_vec),
+        response_headers,
+        headers: raw.headers.clone().into(),
+        timeout: raw.timeout.map(<[u8]>::to_vec),
     })
 }
 
 /// What a call's timeout means. The error is the response's only block.
-pub(super) fn timeout_of(text: &[u8], opening: Option<&Opening>) -> Result<Duration, Vec<u8>> {
+pub(super) fn timeout_of(
+    text: &[u8],
+    response_headers: Option<&ResponseHeaders>,
+) -> Result<Duration, Vec<u8>> {
     let refuse = |http, code, message| {
-        let subtype = opening.map_or(&[][..], |opening| &opening.subtype);
+        let subtype = response_headers.map_or(&[][..], |response_headers| &response_headers.subtype);
         Err(status::trailers_only(http, subtype, &Status { code, message }))
     };
     match timeout::parse(text) {

@@ -77,14 +77,14 @@ fn decoded(flags: u8, message: Bytes, encoding: Encoding, bytes_max: usize) -> R
         }
         (1, Encoding::Gzip) => match gzip::inflate(&message, bytes_max) {
             Ok(message) => Ok(message.into()),
-            Err(gzip::Broken::TooLarge) => Err(Status {
+            Err(gzip::InflateError::TooLarge) => Err(Status {
                 code: code::RESOURCE_EXHAUSTED,
                 message: format!("grpc: received message after decompression larger than max {bytes_max}"),
             }),
-            Err(gzip::Broken::Header(why)) => {
+            Err(gzip::InflateError::Header(why)) => {
                 Err(internal(format!("grpc: failed to decompress the message: {why}")))
             }
-            Err(gzip::Broken::Body(why)) => {
+            Err(gzip::InflateError::Body(why)) => {
                 Err(internal(format!("grpc: failed to read decompressed data: {why}")))
             }
         },

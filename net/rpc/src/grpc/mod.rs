@@ -3,7 +3,6 @@
 //!
 //! It never knows a message type. Start at [`Session`].
 
-mod exchanges;
 #[cfg(test)]
 mod fuzz;
 #[cfg(test)]

@@ -4,8 +4,10 @@
 //! A call is announced to the server once (`Call` or `Open`), and ends once: by the server's last word, or by
 //! `Gone`. A call that fails before it was announced is answered here and never heard of.
 
+mod exchanges;
+
 use super::{
-    head::{self, CallHead, Head, Opening},
+    head::{self, CallHead, Head, ResponseHeaders},
     message::{self, Encoding, Partial},
     methods::Methods,
     status::{self, code},
@@ -14,8 +16,8 @@ use super::{
 use crate::{
     CallId, Event, Limits, Metadata, Origin, Status,
     counts::Counts,
-    http2::{self, Block, Connection, Fatal, Input, KNOWN_BLOCKS, Keepalive, Key},
-    untold::Untold,
+    http2::{self, Block, CACHED_BLOCKS, Connection, Fatal, Input, Keepalive, Key},
+    sent_bytes::SentBytes,
 };
 use bytes::{Bytes, BytesMut};
 use call::{Budget, Headers};
@@ -43,13 +45,13 @@ pub(crate) struct Context<'a> {
 }
 
 impl Context<'_> {
-    pub(super) fn id(&self, stream: u32) -> CallId {
+    fn id(&self, stream: u32) -> CallId {
         CallId { connection: self.connection, stream }
     }
 }
 
 #[derive(Debug)]
-pub(super) struct Call {
+struct Call {
     method: usize,
     client_stream: bool,
     encoding: Encoding,
@@ -59,9 +61,9 @@ pub(super) struct Call {
     headers: Option<Headers>,
     timeout: Option<Duration>,
     partial: Partial,
-    opening: Option<Arc<Opening>>,
+    response_headers: Option<Arc<ResponseHeaders>>,
     /// Of messages.
-    untold: Untold,
+    sent_bytes: SentBytes,
     /// If it is timed.
     began: Option<Instant>,
 }
@@ -76,8 +78,8 @@ impl Call {
             headers: Some(head.headers.clone()),
             timeout,
             partial: None,
-            opening: head.opening.clone(),
-            untold: Untold::default(),
+            response_headers: head.response_headers.clone(),
+            sent_bytes: SentBytes::default(),
             began,
         }
     }
@@ -93,44 +95,44 @@ impl Call {
     }
 
     /// Bytes held of a message that is not complete.
-    fn held(&self) -> usize {
+    fn buffered_bytes(&self) -> usize {
         self.partial.as_ref().map_or(0, |partial| partial.len())
     }
 }
 
 /// What runs on a stream.
 #[derive(Debug)]
-pub(super) enum Stream {
+enum Stream {
     Call(Call),
     Web(Box<Exchange>),
 }
 
 impl Stream {
-    fn held(&self) -> usize {
+    fn buffered_bytes(&self) -> usize {
         match self {
-            Stream::Call(call) => call.held(),
-            Stream::Web(exchange) => exchange.held(),
+            Stream::Call(call) => call.buffered_bytes(),
+            Stream::Web(exchange) => exchange.buffered_bytes(),
         }
     }
 
-    pub(super) fn untold(&mut self) -> &mut Untold {
+    fn sent_bytes(&mut self) -> &mut SentBytes {
         match self {
-            Stream::Call(call) => &mut call.untold,
-            Stream::Web(exchange) => &mut exchange.untold,
+            Stream::Call(call) => &mut call.sent_bytes,
+            Stream::Web(exchange) => &mut exchange.sent_bytes,
         }
     }
 }
 
 #[derive(Debug)]
 pub(crate) struct Session {
-    pub(super) http2: Connection<Stream>,
-    beside: Beside,
+    http2: Connection<Stream>,
+    plain_http: Beside,
     /// Of the connection.
     pub(crate) origin: Origin,
     /// What the engine's remembered blocks mean.
-    heads: [Option<Head>; KNOWN_BLOCKS],
+    heads: [Option<Head>; CACHED_BLOCKS],
     /// Sum over the calls of what they hold of incomplete messages.
-    pub(super) partial_bytes: usize,
+    partial_bytes: usize,
     counts: Arc<Counts>,
 }
 
@@ -138,14 +140,14 @@ impl Session {
     pub(crate) fn new(
         limits: &Limits,
         counts: Arc<Counts>,
-        beside: Beside,
+        plain_http: Beside,
         now: Instant,
         out: &mut BytesMut,
     ) -> Session {
         let timers = http2::Timers {
             interval: limits.keepalive_interval,
             timeout: limits.keepalive_timeout,
-            peer_interval_min: (beside == Beside::Nothing).then_some(limits.ping_interval_min),
+            peer_interval_min: (plain_http == Beside::Nothing).then_some(limits.ping_interval_min),
         };
         let settings = http2::Settings {
             streams_max: limits.streams_max,
@@ -155,7 +157,7 @@ impl Session {
         };
         Session {
             http2: Connection::new(&settings, now, out),
-            beside,
+            plain_http,
             origin: Origin::default(),
             heads: Default::default(),
             partial_bytes: 0,
@@ -175,7 +177,7 @@ impl Session {
             match event {
                 http2::Event::Request { stream, block, end } => self.request(stream, block, end, cx, out),
                 http2::Event::Data { key, payload, end } => self.data(key, payload, end, cx, out),
-                http2::Event::Gone { stream, state } => self.gone(stream, &state, cx),
+                http2::Event::Reset { stream, state } => self.on_reset(stream, &state, cx),
             }
         }
         Ok(())
@@ -184,12 +186,12 @@ impl Session {
     fn request(&mut self, stream: u32, block: Block, end: bool, cx: &mut Context, out: &mut BytesMut) {
         let fresh;
         let head = match block {
-            Block::Known(slot) => self.heads[slot].as_ref().expect("remembered blocks are interpreted"),
-            Block::Repeatable(slot) => {
-                self.heads[slot].insert(head::interpret(self.http2.fields(), cx.methods, self.beside))
+            Block::Cached(slot) => self.heads[slot].as_ref().expect("cached blocks are interpreted"),
+            Block::Cacheable(slot) => {
+                self.heads[slot].insert(head::interpret(self.http2.fields(), cx.methods, self.plain_http))
             }
-            Block::Once | Block::TooLarge => {
-                fresh = head::interpret(self.http2.fields(), cx.methods, self.beside);
+            Block::Uncacheable | Block::TooLarge => {
+                fresh = head::interpret(self.http2.fields(), cx.methods, self.plain_http);
                 &fresh
             }
         };
@@ -199,16 +201,17 @@ impl Session {
             Head::Web(request) => {
                 let exchange = Box::new(Exchange::new(request));
                 let key = self.http2.open(stream, end, Stream::Web(exchange));
-                return self.web_begun(key, end, cx);
+                return self.begin_web(key, end, cx);
             }
         };
-        let known = matches!(block, Block::Known(_));
+        let known = matches!(block, Block::Cached(_));
         let own = if known { self.http2.volatile() } else { None };
         let timeout = own.or(head.timeout.as_deref());
-        let timeout = match timeout.map(|text| head::timeout_of(text, head.opening.as_deref())).transpose() {
-            Ok(timeout) => timeout,
-            Err(block) => return self.http2.refuse(stream, &block, !end, out),
-        };
+        let timeout =
+            match timeout.map(|text| head::timeout_of(text, head.response_headers.as_deref())).transpose() {
+                Ok(timeout) => timeout,
+                Err(block) => return self.http2.refuse(stream, &block, !end, out),
+            };
         let began = cx.limits.timed.then_some(cx.now);
         let mut call = Call::new(head, timeout, cx.methods.client_stream(head.method), began);
         self.counts.started(call.method);
@@ -218,7 +221,7 @@ impl Session {
         }
         let key = self.http2.open(stream, end, Stream::Call(call));
         if end {
-            self.ended(key, cx, out);
+            self.on_half_close(key, cx, out);
         }
     }
 
@@ -233,7 +236,7 @@ impl Session {
             // A call has one message; more are not looked at.
             return;
         }
-        let held = call.held();
+        let buffered_bytes = call.buffered_bytes();
         let bytes_max = cx.limits.message_bytes_max;
         let failure = loop {
             match message::next(&mut call.partial, &mut payload, call.encoding, bytes_max) {
@@ -247,26 +250,27 @@ impl Session {
                     self.counts.received(call.method, body.len());
                     let metadata = call.announce(cx.peer, &self.origin.common_name);
                     cx.events.push(Event::Call { id: cx.id(stream), method: call.method, metadata, body });
-                    self.partial_bytes -= held;
+                    self.partial_bytes -= buffered_bytes;
                     return;
                 }
             }
         };
-        self.partial_bytes = self.partial_bytes - held + call.held();
-        let failure = failure.or_else(|| self.holds_too_much(&cx.limits.budget).then(too_many_partial));
+        self.partial_bytes = self.partial_bytes - buffered_bytes + call.buffered_bytes();
+        let failure =
+            failure.or_else(|| self.exceeds_partial_limit(&cx.limits.budget).then(too_many_partial));
         match failure {
             Some(status) => self.reject(key, &status, cx, out),
-            None if end => self.ended(key, cx, out),
+            None if end => self.on_half_close(key, cx, out),
             None => {}
         }
     }
 
-    pub(super) fn holds_too_much(&self, budget: &Budget) -> bool {
+    fn exceeds_partial_limit(&self, budget: &Budget) -> bool {
         self.partial_bytes > PARTIAL_BYTES_MAX || self.partial_bytes > PARTIAL_BYTES_MIN && budget.left() == 0
     }
 
     /// Bytes of messages that are not complete, or not yet taken.
-    pub(crate) fn held(&self) -> usize {
+    pub(crate) fn buffered_bytes(&self) -> usize {
         self.partial_bytes + self.queued()
     }
 
@@ -276,11 +280,11 @@ impl Session {
     }
 
     /// The client has sent all it will.
-    fn ended(&mut self, key: Key, cx: &mut Context, out: &mut BytesMut) {
+    fn on_half_close(&mut self, key: Key, cx: &mut Context, out: &mut BytesMut) {
         let stream = self.http2.stream_id(key);
         let Some(call) = self.call(key) else { return };
         // A prefix that breaks off counts as nothing sent, as in grpc-go.
-        let cut = call.held() >= message::PREFIX_BYTES;
+        let cut = call.buffered_bytes() >= message::PREFIX_BYTES;
         if call.client_stream && !cut {
             cx.events.push(Event::HalfClose { id: cx.id(stream) });
         } else if cut || !call.announced() {
@@ -299,15 +303,15 @@ impl Session {
         self.fail_at(key, status, out);
     }
 
-    fn gone(&mut self, stream: u32, state: &Stream, cx: &mut Context) {
-        self.partial_bytes -= state.held();
-        if self.lost(state) {
+    fn on_reset(&mut self, stream: u32, state: &Stream, cx: &mut Context) {
+        self.partial_bytes -= state.buffered_bytes();
+        if self.record_cancellation(state) {
             cx.events.push(Event::Gone { id: cx.id(stream) });
         }
     }
 
     /// Nobody will hear the end of it; whether the server knows of it.
-    fn lost(&self, state: &Stream) -> bool {
+    fn record_cancellation(&self, state: &Stream) -> bool {
         match state {
             Stream::Call(call) => {
                 self.counts.handled(call.method, code::CANCELLED, call.began);
@@ -327,7 +331,7 @@ impl Session {
     /// The connection is lost.
     pub(crate) fn abandon(&mut self, connection: u64, events: &mut Vec<Event>) {
         for (stream, state) in self.http2.abandon() {
-            if self.lost(&state) {
+            if self.record_cancellation(&state) {
                 events.push(Event::Gone { id: CallId { connection, stream } });
             }
         }
@@ -346,16 +350,16 @@ impl Session {
         let key = self.message(stream, message, out)?;
         let queued = self.http2.queued(key);
         let call = self.call(key)?;
-        call.untold.sent(message.len());
-        call.untold.left(queued)
+        call.sent_bytes.sent(message.len());
+        call.sent_bytes.report(queued)
     }
 
     /// Sends a piece of a call's one response, of which `remaining` bytes are still to come; never compressed. Gives what has
     /// left, if it is to be told.
-    pub(crate) fn piece(
+    pub(crate) fn chunk(
         &mut self,
         stream: u32,
-        piece: &[u8],
+        chunk: &[u8],
         remaining: usize,
         out: &mut BytesMut,
     ) -> Option<usize> {
@@ -363,7 +367,7 @@ impl Session {
         let call = self.call(key)?;
         let (method, begins) = (call.method, !call.opened);
         self.open_response(key, out)?;
-        let length = piece.len() + remaining;
+        let length = chunk.len() + remaining;
         if begins {
             self.counts.sent(method, length);
         }
@@ -371,7 +375,7 @@ impl Session {
             if begins {
                 message::begin(out, length);
             }
-            out.extend_from_slice(piece);
+            out.extend_from_slice(chunk);
         });
         if remaining == 0 {
             self.finish_at(key, 0, status::OK, out);
@@ -379,8 +383,8 @@ impl Session {
         }
         let queued = self.http2.queued(key);
         let call = self.call(key)?;
-        call.untold.sent(piece.len());
-        call.untold.left(queued)
+        call.sent_bytes.sent(chunk.len());
+        call.sent_bytes.report(queued)
     }
 
     fn message(&mut self, stream: u32, message: &[u8], out: &mut BytesMut) -> Option<Key> {
@@ -401,7 +405,8 @@ impl Session {
         if call.opened {
             return self.finish_at(key, 0, status::OK, out);
         }
-        let subtype = call.opening.as_ref().map_or(&[][..], |opening| &opening.subtype);
+        let subtype =
+            call.response_headers.as_ref().map_or(&[][..], |response_headers| &response_headers.subtype);
         let block = status::trailers_only(200, subtype, &Status { code: 0, message: String::new() });
         self.finish_at(key, 0, &block, out);
     }
@@ -417,9 +422,9 @@ impl Session {
         let call = self.call(key)?;
         let gzip = call.encoding == Encoding::Gzip;
         if !std::mem::replace(&mut call.opened, true) {
-            match call.opening.clone() {
-                None => self.http2.headers(key, status::OPENING, out),
-                Some(opening) => self.http2.headers(key, &opening.block, out),
+            match call.response_headers.clone() {
+                None => self.http2.headers(key, status::RESPONSE_HEADERS, out),
+                Some(response_headers) => self.http2.headers(key, &response_headers.block, out),
             }
         }
         Some(gzip)
@@ -430,7 +435,8 @@ impl Session {
         let block = if call.opened {
             status::trailers(status)
         } else {
-            let subtype = call.opening.as_ref().map_or(&[][..], |opening| &opening.subtype);
+            let subtype =
+                call.response_headers.as_ref().map_or(&[][..], |response_headers| &response_headers.subtype);
             status::trailers_only(200, subtype, status)
         };
         self.finish_at(key, status.code, &block, out);
@@ -439,7 +445,7 @@ impl Session {
     fn finish_at(&mut self, key: Key, code: u8, block: &[u8], out: &mut BytesMut) {
         if let Some(Stream::Call(call)) = self.http2.finish(key, block, out) {
             self.counts.handled(call.method, code, call.began);
-            self.partial_bytes -= call.held();
+            self.partial_bytes -= call.buffered_bytes();
         }
     }
 
@@ -447,7 +453,7 @@ impl Session {
     pub(crate) fn pump(&mut self, connection: u64, out: &mut BytesMut, events: &mut Vec<Event>) {
         self.http2.pump(out, |stream, state, queued| {
             let id = CallId { connection, stream };
-            events.extend(state.untold().left(queued).map(|bytes| Event::Taken { id, bytes }));
+            events.extend(state.sent_bytes().report(queued).map(|bytes| Event::Taken { id, bytes }));
         });
     }
 

@@ -14,7 +14,7 @@ pub(super) mod code {
 }
 
 /// `:status: 200`, `content-type: application/grpc`.
-pub(super) const OPENING: &[u8] = b"\x88\x0f\x10\x10application/grpc";
+pub(super) const RESPONSE_HEADERS: &[u8] = b"\x88\x0f\x10\x10application/grpc";
 /// `grpc-status: 0`.
 pub(super) const OK: &[u8] = b"\x00\x0bgrpc-status\x010";
 
@@ -26,7 +26,7 @@ const CONTENT_TYPE_NAME: [u8; 2] = [0x0f, 31 - 15];
 const NEW_NAME: u8 = 0;
 
 /// A response's first block; `subtype` is what the request's content type had after `application/grpc+`.
-pub(super) fn opening(subtype: &[u8], gzip: bool) -> Vec<u8> {
+pub(super) fn response_headers(subtype: &[u8], gzip: bool) -> Vec<u8> {
     let mut block = Vec::with_capacity(64);
     put_http(&mut block, 200, subtype);
     if gzip {
@@ -127,7 +127,7 @@ mod tests {
 
     #[test]
     fn the_constants_are_what_the_encoder_makes() {
-        assert_eq!(opening(b"", false), OPENING);
+        assert_eq!(response_headers(b"", false), RESPONSE_HEADERS);
         assert!(trailers(&Status { code: 0, message: String::new() }).starts_with(OK));
     }
 

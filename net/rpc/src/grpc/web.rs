@@ -1,7 +1,7 @@
 //! Requests beside gRPC on an HTTP/2 connection. A client that agrees on HTTP/2 by TLS uses it for everything: scrapes,
 //! health, versions. It never knows an endpoint.
 
-use crate::{HttpRequest, http2::Fields, untold::Untold};
+use crate::{HttpRequest, http2::Fields, sent_bytes::SentBytes};
 use bytes::{Bytes, BytesMut};
 
 /// Whether a connection has such requests.
@@ -34,7 +34,7 @@ pub(super) struct Exchange {
     /// The answer has no body.
     pub(super) head_only: bool,
     /// Of the answer's parts.
-    pub(super) untold: Untold,
+    pub(super) sent_bytes: SentBytes,
 }
 
 impl Exchange {
@@ -43,7 +43,7 @@ impl Exchange {
             head_only: request.method == "HEAD",
             request: Some(request.clone()),
             body: BytesMut::new(),
-            untold: Untold::default(),
+            sent_bytes: SentBytes::default(),
         }
     }
 
@@ -53,7 +53,7 @@ impl Exchange {
     }
 
     /// Bytes held of a request that is not complete.
-    pub(super) fn held(&self) -> usize {
+    pub(super) fn buffered_bytes(&self) -> usize {
         self.body.len()
     }
 }

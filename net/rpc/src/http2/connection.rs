@@ -1,8 +1,11 @@
 //! A connection: what both directions share, and the pull of frames. Frames are handled in `receive`, written in
 //! `send`.
 
+mod receive;
+mod send;
+
 use super::{
-    flood::{Budget, CONTROL_BURST, RESETS_BURST},
+    flood::FloodLimits,
     flow::{CONNECTION_WINDOW, Inbound, Outbound, STREAM_WINDOW, WINDOW_DEFAULT},
     frame::{self, Code, HEADER_BYTES, Header, PAYLOAD_BYTES_MAX, kind, setting},
     hpack::{Block, Decoder, Fields, LIST_BYTES_MAX},
@@ -50,7 +53,7 @@ pub(crate) enum Event<T> {
         end: bool,
     },
     /// A stream that the layer above has not finished is gone.
-    Gone {
+    Reset {
         stream: u32,
         state: T,
     },
@@ -64,7 +67,7 @@ pub(crate) struct Fatal {
 }
 
 impl Fatal {
-    pub(super) fn new(code: Code, reason: &'static str) -> Fatal {
+    fn new(code: Code, reason: &'static str) -> Fatal {
         Fatal { code, reason }
     }
 }
@@ -87,10 +90,10 @@ impl Input {
 }
 
 /// A payload in the input.
-pub(super) struct Payload<'a> {
-    pub(super) bytes: &'a Bytes,
-    pub(super) start: usize,
-    pub(super) end: usize,
+struct Payload<'a> {
+    bytes: &'a Bytes,
+    start: usize,
+    end: usize,
 }
 
 impl std::ops::Deref for Payload<'_> {
@@ -102,16 +105,16 @@ impl std::ops::Deref for Payload<'_> {
 
 /// A header block that goes on in CONTINUATION frames.
 #[derive(Debug)]
-pub(super) struct Assembly {
-    pub(super) stream: u32,
-    pub(super) end: bool,
-    pub(super) block: Vec<u8>,
-    pub(super) frames: usize,
+struct PartialBlock {
+    stream: u32,
+    end: bool,
+    block: Vec<u8>,
+    frames: usize,
 }
 
 /// How far the goodbye has come.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Draining {
+enum Draining {
     No,
     /// The first GOAWAY is out: streams that the peer opens until it has seen it still count.
     Announced(Instant),
@@ -119,49 +122,74 @@ pub(super) enum Draining {
     Final(u32),
 }
 
+/// The peer's SETTINGS that affect sending.
+#[derive(Debug)]
+struct PeerSettings {
+    /// The first SETTINGS frame has arrived.
+    received: bool,
+    initial_window: u32,
+    frame_bytes_max: usize,
+}
+
+/// The streams that have queued payload, and the order in which they send it.
+#[derive(Debug, Default)]
+struct Backlog {
+    /// Streams whose own window is open, in round-robin order.
+    ready: VecDeque<u32>,
+    /// Streams whose own window is exhausted, ordered by its difference from the initial size. When the peer raises
+    /// the initial size, the last ones open first.
+    blocked: BTreeSet<(i64, u32)>,
+    /// Total size of all streams' queues.
+    bytes: usize,
+    bytes_max: usize,
+}
+
+impl Backlog {
+    fn new(bytes_max: usize) -> Backlog {
+        Backlog { bytes_max, ..Backlog::default() }
+    }
+
+    fn is_full(&self) -> bool {
+        self.bytes > self.bytes_max
+    }
+
+    fn clear(&mut self) {
+        *self = Backlog::new(self.bytes_max);
+    }
+}
+
 #[derive(Debug)]
 pub(crate) struct Connection<T> {
-    pub(super) decoder: Decoder,
-    pub(super) streams: Streams<T>,
-    pub(super) streams_max: usize,
-    pub(super) inbound: Inbound,
-    pub(super) outbound: Outbound,
-    pub(super) peer_window: u32,
-    pub(super) peer_frame_max: usize,
-    /// Streams with something queued and room in their own window, in turn.
-    pub(super) waiting: VecDeque<u32>,
-    /// Streams with something queued and no room in their own window, by its difference from the initial one: when
-    /// that grows, the last ones have room first.
-    pub(super) held: BTreeSet<(i64, u32)>,
-    /// Sum of all streams' queues.
-    pub(super) queued_bytes: usize,
-    pub(super) queued_bytes_max: usize,
-    pub(super) output_bytes_max: usize,
-    pub(super) assembly: Option<Assembly>,
-    /// The peer's first SETTINGS have come.
-    pub(super) greeted: bool,
-    pub(super) last_stream: u32,
+    decoder: Decoder,
+    streams: Streams<T>,
+    streams_max: usize,
+    inbound: Inbound,
+    outbound: Outbound,
+    peer: PeerSettings,
+    backlog: Backlog,
+    output_bytes_max: usize,
+    partial_block: Option<PartialBlock>,
+    last_stream: u32,
     /// `content-length` of the request reported last.
-    pub(super) announced: Option<u64>,
-    pub(super) draining: Draining,
-    pub(super) resets: Budget,
-    pub(super) control: Budget,
-    pub(super) pings: Pings,
-    remembered: VecDeque<u32>,
+    content_length: Option<u64>,
+    draining: Draining,
+    flood: FloodLimits,
+    pings: Pings,
+    recent_resets: VecDeque<u32>,
 }
 
 impl<T> Connection<T> {
     /// Begins where the client's preface ends, and greets.
     pub(crate) fn new(settings: &Settings, now: Instant, out: &mut BytesMut) -> Connection<T> {
-        let mut greeting = vec![
+        let mut announced_settings = vec![
             (setting::MAX_FRAME_SIZE, PAYLOAD_BYTES_MAX as u32),
             (setting::INITIAL_WINDOW_SIZE, STREAM_WINDOW),
             (setting::MAX_HEADER_LIST_SIZE, LIST_BYTES_MAX as u32),
         ];
         if settings.streams_max != u32::MAX {
-            greeting.push((setting::MAX_CONCURRENT_STREAMS, settings.streams_max));
+            announced_settings.push((setting::MAX_CONCURRENT_STREAMS, settings.streams_max));
         }
-        frame::put_settings(out, &greeting);
+        frame::put_settings(out, &announced_settings);
         frame::put_window_update(out, 0, CONNECTION_WINDOW - WINDOW_DEFAULT);
         Connection {
             decoder: Decoder::new(),
@@ -169,22 +197,20 @@ impl<T> Connection<T> {
             streams_max: settings.streams_max.min(STREAMS_MAX) as usize,
             inbound: Inbound::new(CONNECTION_WINDOW),
             outbound: Outbound::default(),
-            peer_window: WINDOW_DEFAULT,
-            peer_frame_max: PAYLOAD_BYTES_MAX,
-            waiting: VecDeque::new(),
-            held: BTreeSet::new(),
-            queued_bytes: 0,
-            queued_bytes_max: settings.queued_bytes_max,
+            peer: PeerSettings {
+                received: false,
+                initial_window: WINDOW_DEFAULT,
+                frame_bytes_max: PAYLOAD_BYTES_MAX,
+            },
+            backlog: Backlog::new(settings.queued_bytes_max),
             output_bytes_max: settings.output_bytes_max,
-            assembly: None,
-            greeted: false,
+            partial_block: None,
             last_stream: 0,
-            announced: None,
+            content_length: None,
             draining: Draining::No,
-            resets: Budget::new(RESETS_BURST, now),
-            control: Budget::new(CONTROL_BURST, now),
+            flood: FloodLimits::new(now),
             pings: Pings::new(settings.timers, now),
-            remembered: VecDeque::new(),
+            recent_resets: VecDeque::new(),
         }
     }
 
@@ -221,7 +247,7 @@ impl<T> Connection<T> {
             if tail.len() < header.length {
                 break;
             }
-            if !self.greeted && header.kind != kind::SETTINGS {
+            if !self.peer.received && header.kind != kind::SETTINGS {
                 return Err(Fatal::new(Code::Protocol, "first frame is not SETTINGS"));
             }
             let start = input.at + HEADER_BYTES;
@@ -264,14 +290,12 @@ impl<T> Connection<T> {
 
     /// Payload that waits in the streams' queues, in bytes.
     pub(crate) fn queued_bytes(&self) -> usize {
-        self.queued_bytes
+        self.backlog.bytes
     }
 
     /// Takes all streams that the layer above has not finished; for a connection that is over.
     pub(crate) fn abandon(&mut self) -> Vec<(u32, T)> {
-        self.queued_bytes = 0;
-        self.waiting.clear();
-        self.held.clear();
+        self.backlog.clear();
         self.streams.drain().filter_map(|stream| Some((stream.id, stream.state?))).collect()
     }
 
@@ -307,7 +331,7 @@ impl<T> Connection<T> {
         matches!(self.draining, Draining::Final(_)) && self.streams.len() == 0
     }
 
-    pub(super) fn ping_answered(&mut self, payload: &[u8], out: &mut BytesMut) {
+    fn on_ping_ack(&mut self, payload: &[u8], out: &mut BytesMut) {
         if payload == DRAIN_PING && matches!(self.draining, Draining::Announced(_)) {
             self.finish_draining(out);
         }
@@ -318,14 +342,14 @@ impl<T> Connection<T> {
         self.draining = Draining::Final(self.last_stream);
     }
 
-    pub(super) fn remember_reset(&mut self, stream: u32) {
-        if self.remembered.len() == RESETS_REMEMBERED {
-            self.remembered.pop_front();
+    fn remember_reset(&mut self, stream: u32) {
+        if self.recent_resets.len() == RESETS_REMEMBERED {
+            self.recent_resets.pop_front();
         }
-        self.remembered.push_back(stream);
+        self.recent_resets.push_back(stream);
     }
 
-    pub(super) fn was_reset(&self, stream: u32) -> bool {
-        self.remembered.contains(&stream)
+    fn was_reset(&self, stream: u32) -> bool {
+        self.recent_resets.contains(&stream)
     }
 }

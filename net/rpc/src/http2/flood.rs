@@ -4,15 +4,28 @@
 use std::time::{Duration, Instant};
 
 /// Resets (the peer's, or ours after its errors) in a burst; every answered call earns one back.
-pub(super) const RESETS_BURST: u64 = 10_000;
+const RESETS_BURST: u64 = 10_000;
 /// Frames in a burst that carry neither a request nor a byte of one (SETTINGS, PING, PRIORITY, WINDOW_UPDATE, empty
 /// DATA, what we do not know).
-pub(super) const CONTROL_BURST: u64 = 20_000;
+const CONTROL_BURST: u64 = 20_000;
 /// How many of them one DATA frame of ours allows: it opens a window of the stream and of the connection again, and
 /// makes some clients measure the way with a ping.
 pub(super) const CONTROL_PER_DATA: u64 = 3;
 /// Both budgets regain this many a second.
 const REFILL_PER_SECOND: u64 = 1_000;
+
+/// The rate limits of one connection.
+#[derive(Debug)]
+pub(super) struct FloodLimits {
+    pub(super) resets: Budget,
+    pub(super) control: Budget,
+}
+
+impl FloodLimits {
+    pub(super) fn new(now: Instant) -> FloodLimits {
+        FloodLimits { resets: Budget::new(RESETS_BURST, now), control: Budget::new(CONTROL_BURST, now) }
+    }
+}
 
 #[derive(Debug)]
 pub(super) struct Budget {
@@ -22,12 +35,12 @@ pub(super) struct Budget {
 }
 
 impl Budget {
-    pub(super) fn new(burst: u64, now: Instant) -> Budget {
+    fn new(burst: u64, now: Instant) -> Budget {
         Budget { left: burst, burst, refilled: now }
     }
 
     /// Gives one back of those spent.
-    pub(super) fn give_back(&mut self) {
+    pub(super) fn refund(&mut self) {
         if self.left < self.burst {
             self.left += 1;
         }

@@ -34,19 +34,19 @@ pub(super) struct Pings {
     timers: Timers,
     peer_last: Option<Instant>,
     strikes: u8,
-    forgiven: bool,
+    strikes_reset: bool,
     read: Instant,
     pinged: Option<Instant>,
 }
 
 impl Pings {
     pub(super) fn new(timers: Timers, now: Instant) -> Pings {
-        Pings { timers, peer_last: None, strikes: 0, forgiven: false, read: now, pinged: None }
+        Pings { timers, peer_last: None, strikes: 0, strikes_reset: false, read: now, pinged: None }
     }
 
     /// HEADERS or DATA were written.
-    pub(super) fn forgive(&mut self) {
-        self.forgiven = true;
+    pub(super) fn reset_strikes(&mut self) {
+        self.strikes_reset = true;
     }
 
     /// The peer sent a ping. False: one too many.
@@ -54,7 +54,7 @@ impl Pings {
     pub(super) fn peer_ping(&mut self, now: Instant, streams_open: bool) -> bool {
         let Some(interval_min) = self.timers.peer_interval_min else { return true };
         let last = self.peer_last.replace(now);
-        if std::mem::take(&mut self.forgiven) {
+        if std::mem::take(&mut self.strikes_reset) {
             self.strikes = 0;
             return true;
         }
@@ -97,20 +97,20 @@ mod tests {
     }
 
     #[test]
-    fn the_third_strike_ends_it() {
+    fn the_third_strike_closes_the_connection() {
         let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
         let mut pings = pings(start);
         assert!([0, 5, 10, 14, 18].iter().all(|&second| pings.peer_ping(at(second), true)), "two strikes");
         assert!(!pings.peer_ping(at(22), true));
-        pings.forgive();
-        assert!(pings.peer_ping(at(23), true), "writing forgives");
+        pings.reset_strikes();
+        assert!(pings.peer_ping(at(23), true), "writing resets the strikes");
         assert!(pings.peer_ping(at(40), false) && pings.peer_ping(at(80), false), "idle: two strikes");
         assert!(!pings.peer_ping(at(7000), false), "idle: the third, though far apart");
     }
 
     #[test]
-    fn silence_is_pinged_then_ended() {
+    fn an_idle_peer_is_pinged_and_times_out() {
         let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
         let mut pings = pings(start);

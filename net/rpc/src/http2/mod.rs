@@ -9,15 +9,13 @@ mod flow;
 mod frame;
 pub(crate) mod hpack;
 mod keepalive;
-mod receive;
 mod request;
-mod send;
 mod streams;
 #[cfg(test)]
 mod windows;
 
 pub(crate) use connection::{Connection, Event, Fatal, Input, Settings};
 pub(crate) use frame::PREFACE;
-pub(crate) use hpack::{Block, Fields, KNOWN_BLOCKS};
+pub(crate) use hpack::{Block, CACHED_BLOCKS, Fields};
 pub(crate) use keepalive::{Keepalive, Timers};
 pub(crate) use streams::Key;

@@ -7,14 +7,14 @@ use super::hpack::Fields;
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Body {
     /// From `content-length`, in bytes.
-    pub(super) announced: Option<u64>,
+    pub(super) content_length: Option<u64>,
 }
 
 /// `None`: malformed.
 pub(super) fn check(fields: &Fields) -> Option<Body> {
     let (mut method, mut scheme, mut path, mut authority) = (false, false, false, false);
     let mut regular = false;
-    let mut announced = None;
+    let mut content_length = None;
     for (name, value) in fields.iter() {
         if !is_value(value) || name == b":path" && value.is_empty() {
             return None;
@@ -38,12 +38,12 @@ pub(super) fn check(fields: &Fields) -> Option<Body> {
         }
         if name == b"content-length" {
             let bytes = std::str::from_utf8(value).ok()?.parse().ok()?;
-            if announced.replace(bytes).is_some_and(|before: u64| before != bytes) {
+            if content_length.replace(bytes).is_some_and(|before: u64| before != bytes) {
                 return None;
             }
         }
     }
-    (method && scheme && path).then_some(Body { announced })
+    (method && scheme && path).then_some(Body { content_length })
 }
 
 pub(super) fn is_value(text: &[u8]) -> bool {

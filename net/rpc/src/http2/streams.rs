@@ -22,13 +22,13 @@ pub(super) struct Stream<T> {
     /// it is in `held`.
     pub(super) waiting: bool,
     /// What few streams have.
-    pub(super) rare: Option<Box<Rare>>,
+    pub(super) extras: Option<Box<Extras>>,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Rare {
+pub(super) struct Extras {
     /// Body bytes that the peer announced and has not sent, if it announced any.
-    pub(super) announced: Option<u64>,
+    pub(super) content_length: Option<u64>,
     /// Payload that the windows did not let through.
     pub(super) queue: BytesMut,
     /// Header block to end the stream with once the queue is empty.
@@ -36,13 +36,13 @@ pub(super) struct Rare {
 }
 
 impl<T> Stream<T> {
-    pub(super) fn rare(&mut self) -> &mut Rare {
-        self.rare.get_or_insert_default()
+    pub(super) fn extras(&mut self) -> &mut Extras {
+        self.extras.get_or_insert_default()
     }
 
     /// Payload that waits, in bytes.
     pub(super) fn queued(&self) -> usize {
-        self.rare.as_ref().map_or(0, |rare| rare.queue.len())
+        self.extras.as_ref().map_or(0, |extras| extras.queue.len())
     }
 }
 

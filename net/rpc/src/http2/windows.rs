@@ -39,12 +39,12 @@ impl Peer {
         let (now, mut out) = (Instant::now(), BytesMut::new());
         let connection = Connection::new(&settings, now, &mut out);
         let mut peer = Peer { connection, now, out, next: 1 };
-        peer.say(|out| frame::put_settings(out, &[])).unwrap();
+        peer.feed(|out| frame::put_settings(out, &[])).unwrap();
         peer
     }
 
     /// Hands frames to the server.
-    fn say(&mut self, put: impl FnOnce(&mut BytesMut)) -> Result<Option<Event<()>>, Fatal> {
+    fn feed(&mut self, put: impl FnOnce(&mut BytesMut)) -> Result<Option<Event<()>>, Fatal> {
         let mut bytes = BytesMut::new();
         put(&mut bytes);
         self.connection.poll(&mut Input::new(bytes.freeze()), self.now, &mut self.out)
@@ -53,8 +53,10 @@ impl Peer {
     fn open(&mut self) -> Key {
         let stream = self.next;
         self.next += 2;
-        self.say(|out| frame::put(out, kind::HEADERS, flag::END_HEADERS | flag::END_STREAM, stream, REQUEST))
-            .unwrap();
+        self.feed(|out| {
+            frame::put(out, kind::HEADERS, flag::END_HEADERS | flag::END_STREAM, stream, REQUEST)
+        })
+        .unwrap();
         self.connection.open(stream, true, ())
     }
 
@@ -77,14 +79,14 @@ impl Peer {
 }
 
 #[test]
-fn a_stream_of_any_length_pays_for_its_window_updates() {
+fn window_updates_for_sent_data_are_not_a_flood() {
     let mut peer = Peer::new();
     let key = peer.open();
     for _ in 0..30_000 {
         peer.send(key, 1000);
     }
     for _ in 0..30_000 {
-        peer.say(|out| {
+        peer.feed(|out| {
             frame::put_window_update(out, 0, 1000);
             frame::put_window_update(out, 1, 1000);
         })
@@ -93,8 +95,8 @@ fn a_stream_of_any_length_pays_for_its_window_updates() {
         peer.out.clear();
     }
     assert_eq!(peer.connection.queued(key), 0, "all was sent");
-    let unearned = (0..200_000).find(|_| peer.say(|out| frame::put_window_update(out, 0, 1)).is_err());
-    assert!(unearned.is_some(), "those that follow from nothing end");
+    let unearned = (0..200_000).find(|_| peer.feed(|out| frame::put_window_update(out, 0, 1)).is_err());
+    assert!(unearned.is_some(), "unprompted updates are limited");
 }
 
 /// What waits must be what was said, and the output must not keep a buffer of its size.
@@ -104,12 +106,12 @@ fn a_long_message_waits_in_one_buffer() {
     let mut peer = Peer::new();
     let (first, second) = (peer.open(), peer.open());
     peer.send(first, 10);
-    let said: Vec<u8> = (0..LENGTH).map(|at| (at / 251) as u8).collect();
-    peer.connection.data(second, &mut peer.out, |out| out.put_slice(&said));
+    let message: Vec<u8> = (0..LENGTH).map(|at| (at / 251) as u8).collect();
+    peer.connection.data(second, &mut peer.out, |out| out.put_slice(&message));
     assert_eq!(peer.connection.queued(second), LENGTH);
     assert!(peer.out.capacity() < LENGTH / 2);
     assert_eq!(peer.sent(), [(1, 10)].into());
-    peer.say(|out| {
+    peer.feed(|out| {
         frame::put_window_update(out, 0, LENGTH as u32);
         frame::put_window_update(out, 3, LENGTH as u32);
     })
@@ -122,20 +124,20 @@ fn a_long_message_waits_in_one_buffer() {
             got.extend_from_slice(&frame[HEADER_BYTES..]);
         }
     }
-    assert!(got == said);
+    assert!(got == message);
 }
 
 /// A step for each stream and frame would be two thousand million of them.
 #[test]
 fn a_change_of_all_windows_touches_no_stream() {
     let mut peer = Peer::new();
-    peer.say(|out| frame::put_settings(out, &[(setting::INITIAL_WINDOW_SIZE, 0)])).unwrap();
+    peer.feed(|out| frame::put_settings(out, &[(setting::INITIAL_WINDOW_SIZE, 0)])).unwrap();
     for _ in 0..100_000 {
         let key = peer.open();
         peer.send(key, 5);
     }
     for change in 0..19_000 {
-        peer.say(|out| frame::put_settings(out, &[(setting::INITIAL_WINDOW_SIZE, change % 2)])).unwrap();
+        peer.feed(|out| frame::put_settings(out, &[(setting::INITIAL_WINDOW_SIZE, change % 2)])).unwrap();
     }
     peer.sent();
     peer.connection.pump(&mut peer.out, |_, _, _| {});
@@ -174,7 +176,7 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 /// A stream as the peer sees it.
-struct Seen {
+struct ModelStream {
     key: Key,
     queued: i64,
     /// What it allowed beyond the initial window, less what came.
@@ -182,11 +184,28 @@ struct Seen {
     open: bool,
 }
 
+/// Subtracts the payload that the server sent from the model's windows, and checks that it exceeded none of them.
+fn record_sent(
+    peer: &mut Peer,
+    streams: &mut BTreeMap<u32, ModelStream>,
+    connection_window: &mut i64,
+    initial: i64,
+) {
+    for (id, bytes) in peer.sent() {
+        let seen = streams.get_mut(&id).unwrap();
+        *connection_window -= bytes;
+        seen.window -= bytes;
+        seen.queued -= bytes;
+        // A stream may end with an empty frame, which needs no window.
+        assert!(bytes == 0 || *connection_window >= 0 && initial + seen.window >= 0 && seen.queued >= 0);
+    }
+}
+
 proptest! {
     #[test]
-    fn what_is_sent_is_what_the_windows_allow(steps in prop::collection::vec(step(), 1..120)) {
+    fn sending_follows_the_windows(steps in prop::collection::vec(step(), 1..120)) {
         let mut peer = Peer::new();
-        let mut streams: BTreeMap<u32, Seen> = BTreeMap::new();
+        let mut streams: BTreeMap<u32, ModelStream> = BTreeMap::new();
         let (mut all, mut initial) = (65_535, 65_535);
         // So that the connection's window matters.
         let key = peer.open();
@@ -202,7 +221,7 @@ proptest! {
                 Step::Open => {
                     let stream = peer.next;
                     let key = peer.open();
-                    streams.insert(stream, Seen { key, queued: 0, window: 0, open: true });
+                    streams.insert(stream, ModelStream { key, queued: 0, window: 0, open: true });
                 }
                 Step::Send(at, length) => {
                     if let Some(seen) = streams.get_mut(&pick(at)).filter(|seen| seen.open) {
@@ -219,42 +238,30 @@ proptest! {
                 Step::Reset(at) => {
                     let id = pick(at);
                     if streams.remove(&id).is_some() {
-                        peer.say(|out| frame::put_reset(out, id, frame::Code::NoError)).unwrap();
+                        peer.feed(|out| frame::put_reset(out, id, frame::Code::NoError)).unwrap();
                     }
                 }
                 Step::Update(at, by) => {
                     let id = pick(at);
                     if let Some(seen) = streams.get_mut(&id) {
                         seen.window += i64::from(by);
-                        peer.say(|out| frame::put_window_update(out, id, by)).unwrap();
+                        peer.feed(|out| frame::put_window_update(out, id, by)).unwrap();
                     }
                 }
                 Step::UpdateAll(by) => {
                     all += i64::from(by);
-                    peer.say(|out| frame::put_window_update(out, 0, by)).unwrap();
+                    peer.feed(|out| frame::put_window_update(out, 0, by)).unwrap();
                 }
                 Step::Initial(to) => {
                     initial = i64::from(to);
-                    peer.say(|out| frame::put_settings(out, &[(setting::INITIAL_WINDOW_SIZE, to)])).unwrap();
+                    peer.feed(|out| frame::put_settings(out, &[(setting::INITIAL_WINDOW_SIZE, to)])).unwrap();
                 }
                 Step::Pump => peer.connection.pump(&mut peer.out, |_, _, _| {}),
             }
-            for (id, bytes) in peer.sent() {
-                let seen = streams.get_mut(&id).unwrap();
-                all -= bytes;
-                seen.window -= bytes;
-                seen.queued -= bytes;
-                // The end of a stream may be a frame without payload, which needs no room.
-                prop_assert!(bytes == 0 || all >= 0 && initial + seen.window >= 0 && seen.queued >= 0);
-            }
+            record_sent(&mut peer, &mut streams, &mut all, initial);
         }
         peer.connection.pump(&mut peer.out, |_, _, _| {});
-        for (id, bytes) in peer.sent() {
-            let seen = streams.get_mut(&id).unwrap();
-            all -= bytes;
-            seen.window -= bytes;
-            seen.queued -= bytes;
-        }
+        record_sent(&mut peer, &mut streams, &mut all, initial);
         let stuck = streams.values().any(|seen| seen.queued > 0 && initial + seen.window > 0);
         prop_assert!(all == 0 || !stuck, "a stream has room and is not served");
     }

@@ -83,14 +83,14 @@ async fn unary_calls_of_all_sizes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_message_may_come_in_pieces() {
+async fn a_response_may_be_chunked() {
     let echo = Echo::start();
     let plain = connect(&echo).await;
     let packed = connect(&echo).await.accept_compressed(CompressionEncoding::Gzip);
     for mut client in [plain, packed] {
-        for (length, piece) in [(1, "1"), (300_000, "70000"), (2 << 20, "1000000")] {
+        for (length, chunk) in [(1, "1"), (300_000, "70000"), (2 << 20, "1000000")] {
             let mut request = Request::new(noise(length));
-            request.metadata_mut().insert("pieces", piece.parse().unwrap());
+            request.metadata_mut().insert("chunks", chunk.parse().unwrap());
             assert_eq!(unary(&mut client, "Unary", request).await.unwrap(), noise(length), "{length}");
         }
     }
@@ -194,14 +194,14 @@ async fn a_thousand_chats_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn cancelled_calls_are_reported_gone() {
+async fn cancelled_calls_are_reported_closed() {
     let echo = Echo::start();
     let mut client = connect(&echo).await;
     let mut request = Request::new(noise(10));
     request.set_timeout(Duration::from_millis(30));
     let error = unary(&mut client, "Never", request).await.unwrap_err();
     assert!(matches!(error.code(), Code::Cancelled | Code::DeadlineExceeded), "{error:?}");
-    echo.wait("one call gone", |seen| seen.gone.len() == 1);
+    echo.wait("one call gone", |seen| seen.closed.len() == 1);
     assert_eq!(echo.seen.lock().unwrap().metadata[0].timeout, Some(Duration::from_millis(30)));
 
     let never = tokio::spawn({
@@ -211,7 +211,7 @@ async fn cancelled_calls_are_reported_gone() {
     echo.wait("the second call", |seen| seen.metadata.len() == 2);
     drop(client);
     never.abort();
-    echo.wait("the second call gone", |seen| seen.gone.len() == 2);
+    echo.wait("the second call gone", |seen| seen.closed.len() == 2);
     echo.wait("no connection", |seen| seen.connections == 0);
 }
 

@@ -2,7 +2,7 @@
 
 use crate::{
     echo::{Echo, limits},
-    frames::{CHAT, NEVER, UNARY, patient},
+    frames::{CHAT, NEVER, UNARY, without_ping_limit},
     wire::{ACK, DATA, END_STREAM, PING, PREFACE, Wire, body, frame, message, request, settings},
 };
 use rpc::Limits;
@@ -10,26 +10,26 @@ use rpc::Limits;
 #[test]
 fn a_lost_connection_loses_its_calls() {
     let echo = Echo::start();
-    let mut wire = Wire::greet(echo.address, &[]);
+    let mut wire = Wire::handshake(echo.address, &[]);
     wire.write(&[request(1, NEVER), body(1, b"x"), request(3, CHAT), request(5, NEVER)].concat());
     wire.rest(&echo);
     drop(wire);
     echo.wait("two calls gone; the third never was one", |seen| {
-        seen.gone.len() == 2 && seen.connections == 0
+        seen.closed.len() == 2 && seen.connections == 0
     });
 }
 
 #[test]
-fn a_drained_connection_says_goodbye_twice() {
-    let echo = patient();
-    let mut wire = Wire::greet(echo.address, &[]);
+fn draining_sends_two_goaways() {
+    let echo = without_ping_limit();
+    let mut wire = Wire::handshake(echo.address, &[]);
     wire.write(&request(1, CHAT));
     wire.rest(&echo);
     echo.drain();
     assert_eq!(wire.frame().unwrap(), "GOAWAY 2147483647 NO_ERROR graceful_stop");
     assert_eq!(wire.frame().unwrap(), "PING draining");
     wire.write(&[request(3, UNARY), body(3, b"x")].concat());
-    assert_eq!(wire.rest(&echo).len(), 3, "opened before we were heard");
+    assert_eq!(wire.rest(&echo).len(), 3, "opened before the client saw the GOAWAY");
     wire.write(&frame(PING, ACK, 0, b"draining"));
     assert_eq!(wire.frame().unwrap(), "GOAWAY 3 NO_ERROR graceful_stop");
     wire.write(&[request(5, UNARY), body(5, b"x")].concat());
@@ -44,7 +44,7 @@ fn a_drained_connection_says_goodbye_twice() {
 #[test]
 fn connections_above_the_limit_wait() {
     let echo = Echo::with(Limits { connections_max: 1, ..limits() }, |_| {});
-    let first = Wire::greet(echo.address, &[]);
+    let first = Wire::handshake(echo.address, &[]);
     let mut second = Wire::connect(echo.address);
     second.write(PREFACE);
     second.write(&settings(&[]));

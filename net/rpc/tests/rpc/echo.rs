@@ -46,7 +46,7 @@ pub fn limits() -> Limits {
         keepalive_timeout: Duration::from_secs(20),
         stall_timeout: Duration::from_secs(30),
         ping_interval_min: Duration::from_secs(5),
-        front_threads: crate::FRONT_THREADS,
+        front_threads: crate::WORKER_THREADS,
         budget: Budget::new(usize::MAX),
         connections_max: 1000,
         certificates_name_clients: false,
@@ -56,19 +56,19 @@ pub fn limits() -> Limits {
 }
 
 /// Bytes of a stream of `Many` that may be on their way.
-const AHEAD_MAX: usize = 1 << 20;
+const IN_FLIGHT_BYTES_MAX: usize = 1 << 20;
 
 /// What a test may see of the server.
 #[derive(Debug, Default)]
 pub struct Seen {
-    pub gone: Vec<CallId>,
+    pub closed: Vec<CallId>,
     pub metadata: Vec<Metadata>,
     pub connections: usize,
     /// Set once `drain` has returned true.
     pub drained: bool,
     pub http: Vec<HttpRequest>,
     /// Of HTTP answers in parts.
-    pub taken: usize,
+    pub sent_bytes: usize,
 }
 
 pub struct Echo {
@@ -173,7 +173,7 @@ struct Stream {
     /// How often it is still to be sent.
     times: u32,
     /// Bytes sent and not known to have left.
-    ahead: usize,
+    in_flight: usize,
 }
 
 struct Service {
@@ -204,13 +204,13 @@ impl Service {
                 None => self.outbox.finish(id),
             },
             Event::Taken { id, bytes } => match self.streams.get_mut(&id) {
-                Some(stream) => stream.ahead -= bytes,
-                None => self.seen.lock().unwrap().taken += bytes,
+                Some(stream) => stream.in_flight -= bytes,
+                None => self.seen.lock().unwrap().sent_bytes += bytes,
             },
             Event::Gone { id } => {
                 self.sums.remove(&id);
                 self.streams.remove(&id);
-                self.seen.lock().unwrap().gone.push(id);
+                self.seen.lock().unwrap().closed.push(id);
             }
             Event::Http { id, request, .. } => self.http(id, request),
             Event::HttpBody { id, bytes, end } => {
@@ -230,19 +230,19 @@ impl Service {
             Some(std::str::from_utf8(value).unwrap().parse().unwrap())
         };
         match method {
-            UNARY => match header(b"pieces") {
+            UNARY => match header(b"chunks") {
                 Some(bytes) => {
                     let mut remaining = body.len();
-                    for piece in body.chunks(bytes as usize) {
-                        remaining -= piece.len();
-                        self.outbox.piece(id, remaining, |out| out.put(piece));
+                    for chunk in body.chunks(bytes as usize) {
+                        remaining -= chunk.len();
+                        self.outbox.piece(id, remaining, |out| out.put(chunk));
                     }
                 }
                 None => self.outbox.reply(id, |out| out.put(body)),
             },
             MANY => {
                 let times = header(b"times").unwrap_or(1);
-                self.streams.insert(id, Stream { message: body, times, ahead: 0 });
+                self.streams.insert(id, Stream { message: body, times, in_flight: 0 });
             }
             FAIL => {
                 let message = String::from_utf8_lossy(&body).into_owned();
@@ -258,8 +258,8 @@ impl Service {
     fn refill(&mut self) {
         let outbox = &mut self.outbox;
         self.streams.retain(|&id, stream| {
-            while stream.times > 0 && stream.ahead < AHEAD_MAX {
-                stream.ahead += outbox.send(id, |out| out.put(&stream.message[..]));
+            while stream.times > 0 && stream.in_flight < IN_FLIGHT_BYTES_MAX {
+                stream.in_flight += outbox.send(id, |out| out.put(&stream.message[..]));
                 stream.times -= 1;
             }
             if stream.times == 0 {

@@ -13,18 +13,18 @@ pub const NEVER: &str = "/echo.Echo/Never";
 
 /// What the server makes of the frames, after the greetings.
 fn run(echo: &Echo, input: &[u8]) -> String {
-    let mut wire = Wire::greet(echo.address, &[]);
+    let mut wire = Wire::handshake(echo.address, &[]);
     wire.write(input);
     wire.rest(echo).join("\n")
 }
 
 /// Pings that end a script's steps are no strikes while a stream is open.
-pub fn patient() -> Echo {
+pub fn without_ping_limit() -> Echo {
     Echo::with(Limits { ping_interval_min: Duration::ZERO, ..limits() }, |_| {})
 }
 
 #[track_caller]
-fn check(scripts: Vec<(&str, Vec<u8>, &str)>) {
+pub fn check(scripts: Vec<(&str, Vec<u8>, &str)>) {
     let echo = Echo::start();
     for (name, input, expected) in scripts {
         let expected: Vec<&str> = expected.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
@@ -34,7 +34,7 @@ fn check(scripts: Vec<(&str, Vec<u8>, &str)>) {
     assert!(works.starts_with("HEADERS 1 200"), "{works}");
 }
 
-const ANSWERED: &str = "HEADERS 1 200 application/grpc\nDATA 1 \"hi\"\nHEADERS 1 end grpc-status=0";
+const ECHOED: &str = "HEADERS 1 200 application/grpc\nDATA 1 \"hi\"\nHEADERS 1 end grpc-status=0";
 
 #[test]
 fn requests_in_every_shape() {
@@ -46,7 +46,7 @@ fn requests_in_every_shape() {
     let (left, right) = head.split_at(20);
     let whole = message(b"hi");
     check(vec![
-        ("plain", [request(1, UNARY), body(1, b"hi")].concat(), ANSWERED),
+        ("plain", [request(1, UNARY), body(1, b"hi")].concat(), ECHOED),
         (
             "padding and priority",
             [
@@ -54,14 +54,10 @@ fn requests_in_every_shape() {
                 frame(DATA, END_STREAM | PADDED, 1, &data),
             ]
             .concat(),
-            ANSWERED,
+            ECHOED,
         ),
-        ("padding", [frame(HEADERS, END_HEADERS | PADDED, 1, &padded), body(1, b"hi")].concat(), ANSWERED),
-        (
-            "priority",
-            [frame(HEADERS, END_HEADERS | PRIORITY, 1, &weighted), body(1, b"hi")].concat(),
-            ANSWERED,
-        ),
+        ("padding", [frame(HEADERS, END_HEADERS | PADDED, 1, &padded), body(1, b"hi")].concat(), ECHOED),
+        ("priority", [frame(HEADERS, END_HEADERS | PRIORITY, 1, &weighted), body(1, b"hi")].concat(), ECHOED),
         (
             "continuation",
             [
@@ -71,7 +67,7 @@ fn requests_in_every_shape() {
                 body(1, b"hi"),
             ]
             .concat(),
-            ANSWERED,
+            ECHOED,
         ),
         (
             "a message cut over frames, an empty last one",
@@ -84,7 +80,7 @@ fn requests_in_every_shape() {
                 frame(DATA, END_STREAM, 1, &[]),
             ]
             .concat(),
-            ANSWERED,
+            ECHOED,
         ),
         (
             "trailers end the stream",
@@ -94,13 +90,20 @@ fn requests_in_every_shape() {
                 frame(HEADERS, END_HEADERS | END_STREAM, 1, &block(&[("x", "y")])),
             ]
             .concat(),
-            ANSWERED,
+            ECHOED,
         ),
         (
             "two messages in a frame",
             [request(1, CHAT), frame(DATA, END_STREAM, 1, &[message(b"a"), message(b"b")].concat())].concat(),
             "HEADERS 1 200 application/grpc\nDATA 1 \"a\"\nDATA 1 \"b\"\nHEADERS 1 end grpc-status=0",
         ),
+    ]);
+}
+
+#[test]
+fn unusual_but_valid_requests() {
+    let whole = message(b"hi");
+    check(vec![
         (
             "a stream without a message",
             [request(1, CHAT), frame(DATA, END_STREAM, 1, &[])].concat(),
@@ -109,7 +112,7 @@ fn requests_in_every_shape() {
         (
             "answered before the client has ended",
             [request(1, UNARY), frame(DATA, 0, 1, &whole)].concat(),
-            &format!("{ANSWERED}\nRST_STREAM 1 NO_ERROR"),
+            &format!("{ECHOED}\nRST_STREAM 1 NO_ERROR"),
         ),
         (
             "unknown frames, settings and priorities are skipped",
@@ -123,7 +126,7 @@ fn requests_in_every_shape() {
                 frame(GOAWAY, 0, 0, &[0; 8]),
             ]
             .concat(),
-            &format!("SETTINGS ack\n{ANSWERED}"),
+            &format!("SETTINGS ack\n{ECHOED}"),
         ),
         (
             "a subtype is given back",
@@ -138,7 +141,7 @@ fn requests_in_every_shape() {
             "content-length that fits",
             [frame(HEADERS, END_HEADERS, 1, &fields(UNARY, &[("content-length", "7")])), body(1, b"hi")]
                 .concat(),
-            ANSWERED,
+            ECHOED,
         ),
     ]);
 }
@@ -149,12 +152,6 @@ fn refused_calls() {
         frame(HEADERS, END_HEADERS | END_STREAM, 1, &fields(UNARY, more))
     };
     let at = |path: &str| frame(HEADERS, END_HEADERS | END_STREAM, 1, &fields(path, &[]));
-    let compressed = [request(1, UNARY), frame(DATA, END_STREAM, 1, &[1, 0, 0, 0, 1, 9])].concat();
-    let odd = [request(1, UNARY), frame(DATA, END_STREAM, 1, &[2, 0, 0, 0, 1, 9])].concat();
-    let huge = [request(1, UNARY), frame(DATA, 0, 1, &[0, 0, 32, 0, 1, 9])].concat();
-    let huge_chat = [request(1, CHAT), frame(DATA, 0, 1, &[message(b"a"), vec![0, 0, 32, 0, 1, 9]].concat())];
-    let gzip = frame(HEADERS, END_HEADERS, 1, &fields(UNARY, &[("grpc-encoding", "gzip")]));
-    let broken = [gzip, frame(DATA, END_STREAM, 1, &[1, 0, 0, 0, 3, 1, 2, 3])].concat();
     check(vec![
         (
             "content type",
@@ -187,6 +184,11 @@ fn refused_calls() {
             r#"HEADERS 1 end 200 application/grpc grpc-status=12 grpc-message=grpc: Decompressor is not installed for grpc-encoding "snappy""#,
         ),
         (
+            "binary metadata",
+            refused(&[("x-bin", "AA=A")]),
+            r#"HEADERS 1 end 400 application/grpc grpc-status=13 grpc-message=malformed binary metadata "AA=A" in header "x-bin": illegal base64 data at input byte 2"#,
+        ),
+        (
             "service",
             at("/a.B/C"),
             "HEADERS 1 end 200 application/grpc grpc-status=12 grpc-message=unknown service a.B",
@@ -206,6 +208,18 @@ fn refused_calls() {
             at("/echo"),
             r#"HEADERS 1 end 200 application/grpc grpc-status=12 grpc-message=malformed method name: "/echo""#,
         ),
+    ]);
+}
+
+#[test]
+fn invalid_messages() {
+    let compressed = [request(1, UNARY), frame(DATA, END_STREAM, 1, &[1, 0, 0, 0, 1, 9])].concat();
+    let odd = [request(1, UNARY), frame(DATA, END_STREAM, 1, &[2, 0, 0, 0, 1, 9])].concat();
+    let huge = [request(1, UNARY), frame(DATA, 0, 1, &[0, 0, 32, 0, 1, 9])].concat();
+    let huge_chat = [request(1, CHAT), frame(DATA, 0, 1, &[message(b"a"), vec![0, 0, 32, 0, 1, 9]].concat())];
+    let gzip = frame(HEADERS, END_HEADERS, 1, &fields(UNARY, &[("grpc-encoding", "gzip")]));
+    let broken = [gzip, frame(DATA, END_STREAM, 1, &[1, 0, 0, 0, 3, 1, 2, 3])].concat();
+    check(vec![
         (
             "compressed without an encoding",
             compressed,
@@ -232,11 +246,6 @@ fn refused_calls() {
             "HEADERS 1 end 200 application/grpc grpc-status=13 grpc-message=unexpected EOF",
         ),
         (
-            "binary metadata",
-            refused(&[("x-bin", "AA=A")]),
-            r#"HEADERS 1 end 400 application/grpc grpc-status=13 grpc-message=malformed binary metadata "AA=A" in header "x-bin": illegal base64 data at input byte 2"#,
-        ),
-        (
             "too large",
             huge,
             "HEADERS 1 end 200 application/grpc grpc-status=8 grpc-message=grpc: received message larger than max (2097153 vs. 2097152)
@@ -257,7 +266,7 @@ fn refused_calls() {
 }
 
 #[test]
-fn stream_errors() {
+fn malformed_requests_reset_the_stream() {
     let head = |fields: &[(&str, &str)]| frame(HEADERS, END_HEADERS | END_STREAM, 1, &block(fields));
     let call = |more: &[(&'static str, &'static str)]| {
         frame(HEADERS, END_HEADERS | END_STREAM, 1, &fields(UNARY, more))
@@ -269,7 +278,6 @@ fn stream_errors() {
     let mut large = vec![0x40, 1, b'x', 127, 0xa1, 30];
     large.extend([b'x'; 4000]);
     large.extend([0xbe; 100]);
-    let window = frame(WINDOW_UPDATE, 0, 1, &0x7fff_ffffu32.to_be_bytes());
     check(vec![
         ("no :path", head(&required[..2]), "RST_STREAM 1 PROTOCOL"),
         (":path twice", head(&twice), "RST_STREAM 1 PROTOCOL"),
@@ -298,6 +306,13 @@ fn stream_errors() {
             frame(HEADERS, END_HEADERS | END_STREAM, 1, &large),
             "RST_STREAM 1 FRAME_SIZE",
         ),
+    ]);
+}
+
+#[test]
+fn invalid_frames_reset_the_stream() {
+    let window = frame(WINDOW_UPDATE, 0, 1, &0x7fff_ffffu32.to_be_bytes());
+    check(vec![
         (
             "data after the end",
             [request(1, NEVER), body(1, b"x"), body(1, b"x")].concat(),
@@ -345,118 +360,6 @@ fn stream_errors() {
 }
 
 #[test]
-fn connection_errors() {
-    let ended = |last: u32, code: &str, reason: &str| format!("GOAWAY {last} {code} {reason}\nclosed");
-    let protocol = |reason| ended(0, "PROTOCOL", reason);
-    let size = |reason| ended(0, "FRAME_SIZE", reason);
-    let long = vec![b'x'; 16_000];
-    let mut flood = frame(HEADERS, 0, 1, &fields(UNARY, &[]));
-    (0..40).for_each(|_| flood.extend(frame(CONTINUATION, 0, 1, &long)));
-    let mut drip = frame(HEADERS, 0, 1, &fields(UNARY, &[]));
-    (0..100).for_each(|_| drip.extend(frame(CONTINUATION, 0, 1, &[])));
-    let scripts: Vec<(&str, Vec<u8>, String)> = vec![
-        (
-            "a frame too long",
-            frame(DATA, 0, 1, &[0; 16_385]),
-            size("frame larger than SETTINGS_MAX_FRAME_SIZE"),
-        ),
-        (
-            "stream 0",
-            frame(HEADERS, END_HEADERS, 0, &[]),
-            protocol("HEADERS on a stream that is no client's"),
-        ),
-        ("even stream", request(2, UNARY), protocol("HEADERS on a stream that is no client's")),
-        (
-            "an old stream",
-            [request(5, NEVER), request(3, NEVER)].concat(),
-            ended(5, "STREAM_CLOSED", "HEADERS on a closed stream"),
-        ),
-        ("data on an idle stream", body(1, b"x"), protocol("DATA on an idle stream")),
-        ("data on stream 0", body(0, b"x"), protocol("DATA on an idle stream")),
-        (
-            "padding longer than data",
-            [request(1, UNARY), frame(DATA, PADDED, 1, &[5, 0, 0, 0, 0])].concat(),
-            ended(1, "PROTOCOL", "padding longer than the frame"),
-        ),
-        (
-            "padding longer than headers",
-            frame(HEADERS, END_HEADERS | PADDED, 1, &[9, 0]),
-            protocol("padding longer than the frame"),
-        ),
-        (
-            "header block interrupted",
-            [frame(HEADERS, 0, 1, &[]), frame(PING, 0, 0, &[0; 8])].concat(),
-            protocol("header block interrupted"),
-        ),
-        (
-            "continuation of another stream",
-            [frame(HEADERS, 0, 1, &[]), frame(CONTINUATION, END_HEADERS, 3, &[])].concat(),
-            protocol("CONTINUATION out of place"),
-        ),
-        ("continuation of nothing", frame(CONTINUATION, 0, 1, &[]), protocol("CONTINUATION out of place")),
-        ("continuation flood", flood, ended(0, "ENHANCE_YOUR_CALM", "header block too large")),
-        ("continuation drip", drip, ended(0, "ENHANCE_YOUR_CALM", "header block too large")),
-        (
-            "corrupt header block",
-            frame(HEADERS, END_HEADERS, 1, &[0xff, 0xff, 0xff]),
-            ended(0, "COMPRESSION", "header block does not decode"),
-        ),
-        ("push", frame(PUSH_PROMISE, END_HEADERS, 1, &[]), protocol("PUSH_PROMISE from a client")),
-        ("settings on a stream", frame(SETTINGS, 0, 1, &[]), protocol("SETTINGS on a stream")),
-        (
-            "settings of odd length",
-            frame(SETTINGS, 0, 0, &[0; 5]),
-            size("SETTINGS of a length no multiple of 6"),
-        ),
-        (
-            "settings acknowledgement with more",
-            frame(SETTINGS, ACK, 0, &[0; 6]),
-            size("SETTINGS acknowledgement with a payload"),
-        ),
-        ("push setting", settings(&[(2, 2)]), protocol("ENABLE_PUSH above 1")),
-        (
-            "window setting",
-            settings(&[(4, 1 << 31)]),
-            ended(0, "FLOW_CONTROL", "INITIAL_WINDOW_SIZE above 2^31-1"),
-        ),
-        ("small frame setting", settings(&[(5, 16_383)]), protocol("MAX_FRAME_SIZE out of range")),
-        ("large frame setting", settings(&[(5, 1 << 24)]), protocol("MAX_FRAME_SIZE out of range")),
-        ("ping on a stream", frame(PING, 0, 1, &[0; 8]), protocol("PING on a stream")),
-        ("ping of odd length", frame(PING, 0, 0, &[0; 7]), size("PING of another length than 8")),
-        ("goaway on a stream", frame(GOAWAY, 0, 1, &[0; 8]), protocol("GOAWAY on a stream")),
-        ("goaway of odd length", frame(GOAWAY, 0, 0, &[0; 7]), size("short GOAWAY")),
-        ("window update on an idle stream", window_update(1, 1), protocol("WINDOW_UPDATE on an idle stream")),
-        ("window update by 0", window_update(0, 0), protocol("WINDOW_UPDATE by 0")),
-        (
-            "window update of odd length",
-            frame(WINDOW_UPDATE, 0, 0, &[0; 3]),
-            size("WINDOW_UPDATE of another length than 4"),
-        ),
-        (
-            "connection window overflow",
-            window_update(0, 0x7fff_ffff),
-            ended(0, "FLOW_CONTROL", "connection window above 2^31-1"),
-        ),
-        (
-            "reset of an idle stream",
-            frame(RST_STREAM, 0, 1, &[0; 4]),
-            protocol("RST_STREAM on an idle stream"),
-        ),
-        (
-            "reset of odd length",
-            [request(1, NEVER), frame(RST_STREAM, 0, 1, &[0; 3])].concat(),
-            ended(1, "FRAME_SIZE", "RST_STREAM of another length than 4"),
-        ),
-        (
-            "priority of no stream",
-            frame(PRIORITY_FRAME, 0, 0, &[0; 5]),
-            protocol("PRIORITY without a stream"),
-        ),
-    ];
-    check(scripts.iter().map(|(name, input, expected)| (*name, input.clone(), expected.as_str())).collect());
-}
-
-#[test]
 fn the_first_frame_must_be_settings() {
     let echo = Echo::start();
     for first in [request(1, UNARY), frame(SETTINGS, ACK, 0, &[])] {
@@ -469,7 +372,7 @@ fn the_first_frame_must_be_settings() {
 }
 
 #[test]
-fn the_greeting_names_the_limits() {
+fn the_initial_settings_announce_the_limits() {
     for (streams_max, expected) in
         [(u32::MAX, "SETTINGS 5=16384 4=4194304 6=262144"), (7, "SETTINGS 5=16384 4=4194304 6=262144 3=7")]
     {
@@ -490,13 +393,13 @@ fn streams_above_the_limit_are_refused() {
         run(&echo, &[calls, again].concat()),
         "RST_STREAM 5 REFUSED_STREAM\nHEADERS 7 200 application/grpc\nDATA 7 \"x\"\nHEADERS 7 end grpc-status=0"
     );
-    echo.wait("the cancelled call, and the one cut off, gone", |seen| seen.gone.len() == 2);
+    echo.wait("the cancelled call, and the one cut off, gone", |seen| seen.closed.len() == 2);
 }
 
 #[test]
 fn windows_hold_replies_back() {
-    let echo = patient();
-    let mut wire = Wire::greet(echo.address, &[(4, 10)]);
+    let echo = without_ping_limit();
+    let mut wire = Wire::handshake(echo.address, &[(4, 10)]);
     wire.write(&[request(1, UNARY), body(1, &[b'x'; 30])].concat());
     assert_eq!(wire.rest(&echo), ["HEADERS 1 200 application/grpc", "DATA 1 10 bytes"]);
     wire.write(&window_update(1, 5));
@@ -523,8 +426,8 @@ fn windows_hold_replies_back() {
 
 #[test]
 fn streams_take_turns_at_the_connection_window() {
-    let echo = patient();
-    let mut wire = Wire::greet(echo.address, &[(4, 1 << 20)]);
+    let echo = without_ping_limit();
+    let mut wire = Wire::handshake(echo.address, &[(4, 1 << 20)]);
     // 65,535 bytes: the whole window.
     for (id, length) in [(1, 16_000), (3, 16_000), (5, 16_000), (7, 16_000), (9, 1510)] {
         wire.write(&[request(id, UNARY), body(id, &vec![0; length])].concat());
@@ -546,7 +449,7 @@ fn streams_take_turns_at_the_connection_window() {
 #[test]
 fn larger_frames_are_used_where_the_peer_takes_them() {
     let echo = Echo::start();
-    let mut wire = Wire::greet(echo.address, &[(5, 50_000), (4, 1 << 20)]);
+    let mut wire = Wire::handshake(echo.address, &[(5, 50_000), (4, 1 << 20)]);
     wire.write(&request(1, UNARY));
     message(&[0; 40_000]).chunks(16_384).for_each(|chunk| wire.write(&frame(DATA, 0, 1, chunk)));
     wire.write(&frame(DATA, END_STREAM, 1, &[]));
@@ -556,7 +459,7 @@ fn larger_frames_are_used_where_the_peer_takes_them() {
 #[test]
 fn our_windows_are_refilled_and_enforced() {
     let echo = Echo::start();
-    let mut wire = Wire::greet(echo.address, &[]);
+    let mut wire = Wire::handshake(echo.address, &[]);
     wire.write(&request(1, "/echo.Echo/Count"));
     let mut updates = Vec::new();
     // 600 frames of 16,384 bytes: 9.8 MB, of messages of 16,379.
@@ -589,7 +492,7 @@ fn closed_streams_empty_paths_and_streams_that_depend_on_themselves() {
         (frame(2, 0, 1, &itself), "RST"),
         (frame(HEADERS, END_HEADERS | PRIORITY, 1, &[&itself[..], &fields(UNARY, &[])].concat()), "GOAWAY"),
     ] {
-        let answer = run(&echo, &input);
-        assert!(answer.starts_with(expected), "{input:?}: {answer}");
+        let received = run(&echo, &input);
+        assert!(received.starts_with(expected), "{input:?}: {received}");
     }
 }

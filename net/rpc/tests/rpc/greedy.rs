@@ -21,7 +21,7 @@ const NEVER: &str = "/echo.Echo/Never";
 #[test]
 fn pings_too_often_are_three_strikes() {
     let echo = Echo::start();
-    let mut wire = Wire::greet(echo.address, &[]);
+    let mut wire = Wire::handshake(echo.address, &[]);
     let ping = frame(PING, 0, 0, b"12345678");
     wire.write(&ping.repeat(6));
     let mut frames = Vec::new();
@@ -31,22 +31,22 @@ fn pings_too_often_are_three_strikes() {
     let acks = ["PING ack 12345678"; 4];
     assert_eq!(frames, [&acks[..], &["GOAWAY 0 ENHANCE_YOUR_CALM too_many_pings"]].concat());
 
-    let mut wire = Wire::greet(echo.address, &[]);
+    let mut wire = Wire::handshake(echo.address, &[]);
     for id in [1, 3, 5, 7] {
         wire.write(&[ping.clone(), request(id, UNARY), body(id, b"x")].concat());
-        assert_eq!(wire.rest(&echo).len(), 4, "each answer forgives");
+        assert_eq!(wire.rest(&echo).len(), 4, "each response resets the strikes");
     }
 }
 
 #[test]
-fn silence_is_pinged_and_ended() {
+fn an_idle_client_is_pinged_and_times_out() {
     let quick = Limits {
         keepalive_interval: Duration::from_millis(80),
         keepalive_timeout: Duration::from_millis(80),
         ..limits()
     };
     let echo = Echo::with(quick, |_| {});
-    let mut wire = Wire::greet(echo.address, &[]);
+    let mut wire = Wire::handshake(echo.address, &[]);
     assert_eq!(wire.frame().unwrap(), "PING \0\0\0\0\0\0\0\0");
     wire.write(&frame(PING, ACK, 0, &[0; 8]));
     assert_eq!(wire.frame().unwrap(), "PING \0\0\0\0\0\0\0\0", "answered, so it goes on");
@@ -57,7 +57,7 @@ fn silence_is_pinged_and_ended() {
 #[test]
 fn rapid_resets_end_the_connection() {
     let echo = Echo::start();
-    let mut wire = Wire::greet(echo.address, &[]);
+    let mut wire = Wire::handshake(echo.address, &[]);
     let mut script = Vec::new();
     for at in 0..40_000 {
         script.extend(request(2 * at + 1, NEVER));
@@ -75,7 +75,7 @@ fn rapid_resets_end_the_connection() {
 fn control_floods_end_the_connection() {
     let echo = Echo::start();
     for flood in [settings(&[]), frame(PRIORITY_FRAME, 0, 1, &[0; 5]), frame(0xaa, 0, 0, &[])] {
-        let mut wire = Wire::greet(echo.address, &[]);
+        let mut wire = Wire::handshake(echo.address, &[]);
         wire.write(&flood.repeat(60_000));
         let last = wire.rest(&echo).into_iter().rev().nth(1);
         assert_eq!(last.as_deref(), Some("GOAWAY 0 ENHANCE_YOUR_CALM too many control frames"));
@@ -86,7 +86,7 @@ fn control_floods_end_the_connection() {
 fn a_peer_that_does_not_read_is_not_read_from() {
     let budget = Budget::new(usize::MAX);
     let echo = Echo::with(Limits { budget: budget.clone(), ..limits() }, |_| {});
-    let mut wire = Wire::greet(echo.address, &[(4, 0x7fff_ffff)]);
+    let mut wire = Wire::handshake(echo.address, &[(4, 0x7fff_ffff)]);
     wire.write(&window_update(0, 0x7fff_0000));
     wire.stream.set_nonblocking(true).unwrap();
     // Requests of 16 kB, answered with as much: once the answers stay, the requests must stay as well.
@@ -115,36 +115,36 @@ fn a_peer_that_does_not_read_is_not_read_from() {
     wire.stream.set_nonblocking(false).unwrap();
     assert!(budget.used() >= limits().output_bytes_max, "{} bytes are accounted for", budget.used());
     let mut reader = Wire { stream: wire.stream.try_clone().unwrap(), ..Wire::connect(echo.address) };
-    let answers = std::thread::spawn(move || {
+    let responses = std::thread::spawn(move || {
         let mut ended = 0;
         while ended < calls {
             ended += u32::from(reader.frame().unwrap().contains(" end grpc-status=0"));
         }
     });
     wire.write(&pending);
-    answers.join().unwrap();
+    responses.join().unwrap();
     echo.wait("nothing held", |_| budget.used() == 0);
 }
 
 /// A client that asks for much and reads nothing stands in everybody's way once memory is short, and not before.
 #[test]
-fn who_leaves_his_answers_standing_makes_room_when_memory_is_short() {
+fn a_stalled_client_is_evicted_when_memory_is_low() {
     let budget = Budget::new(4 << 20);
     let stall_timeout = Duration::from_millis(100);
     let echo = Echo::with(Limits { budget: budget.clone(), stall_timeout, ..limits() }, |_| {});
     let call = |id| [request(id, UNARY), frame(DATA, END_STREAM, id, &message(&[0; 16_000]))].concat();
     // No window for answers, so that all of them stay here.
-    let mut deaf = Wire::greet(echo.address, &[(4, 0)]);
-    (0..10).for_each(|n| deaf.write(&call(2 * n + 1)));
-    echo.wait("the answers held", |_| budget.used() > 0);
-    let mut healthy = Wire::greet(echo.address, &[]);
+    let mut stalled = Wire::handshake(echo.address, &[(4, 0)]);
+    (0..10).for_each(|n| stalled.write(&call(2 * n + 1)));
+    echo.wait("the responses are buffered", |_| budget.used() > 0);
+    let mut healthy = Wire::handshake(echo.address, &[]);
     std::thread::sleep(4 * stall_timeout);
     assert!(budget.used() > 0, "there is room: it may take its time");
 
     let others = budget.charge(3 << 20);
-    echo.wait("the room back", |_| budget.used() == others.bytes());
+    echo.wait("the memory is released", |_| budget.used() == others.bytes());
     healthy.write(&call(1));
-    while !healthy.frame().expect("who reads stays").contains(" end grpc-status=0") {}
+    while !healthy.frame().expect("a client that reads is not evicted").contains(" end grpc-status=0") {}
 }
 
 #[test]
@@ -154,22 +154,22 @@ fn an_overdrawn_budget_does_not_wait_for_the_stall_timeout() {
         let echo =
             Echo::with(Limits { budget: budget.clone(), stall_timeout: Duration::MAX, ..limits() }, |_| {});
         let call = |id| [request(id, UNARY), frame(DATA, END_STREAM, id, &message(&[0; 16_000]))].concat();
-        let mut deaf = Wire::greet(echo.address, &[(4, 0)]);
-        let mut healthy = Wire::greet(echo.address, &[]);
-        (0..10).for_each(|n| deaf.write(&call(2 * n + 1)));
-        echo.wait("the answers held", |_| budget.used() > 0);
+        let mut stalled = Wire::handshake(echo.address, &[(4, 0)]);
+        let mut healthy = Wire::handshake(echo.address, &[]);
+        (0..10).for_each(|n| stalled.write(&call(2 * n + 1)));
+        echo.wait("the responses are buffered", |_| budget.used() > 0);
         let _others = budget.charge(charged);
-        echo.wait("the room back", |_| budget.used() == charged);
+        echo.wait("the memory is released", |_| budget.used() == charged);
         healthy.write(&call(1));
-        while !healthy.frame().expect("who reads stays").contains(" end grpc-status=0") {}
+        while !healthy.frame().expect("a client that reads is not evicted").contains(" end grpc-status=0") {}
     }
 }
 
 /// A path that the table holds and every answer names: 40 bytes that ask for 3,000.
 #[test]
-fn refused_calls_are_answered_as_their_answers_are_read() {
+fn rejections_resume_as_the_client_reads() {
     let echo = Echo::start();
-    let mut wire = Wire::greet(echo.address, &[]);
+    let mut wire = Wire::handshake(echo.address, &[]);
     let path = format!("/{}/x", "x".repeat(120));
     let content_type = b"\x0f\x10\x10application/grpc";
     let first = [&b"\x83\x86\x44"[..], &[path.len() as u8], path.as_bytes(), content_type].concat();
@@ -177,22 +177,22 @@ fn refused_calls_are_answered_as_their_answers_are_read() {
     wire.write(&frame(HEADERS, END_HEADERS | END_STREAM, 1, &first));
     let calls = 50_000;
     let mut writer = Wire { stream: wire.stream.try_clone().unwrap(), input: Vec::new() };
-    let asking = std::thread::spawn(move || {
+    let requester = std::thread::spawn(move || {
         for call in 1..calls {
             writer.write(&frame(HEADERS, END_HEADERS | END_STREAM, 2 * call + 1, &again));
         }
     });
     for call in 0..calls {
         let expected = format!("HEADERS {} end 200 ", 2 * call + 1);
-        let answer = wire.frame().unwrap();
-        assert!(answer.starts_with(&expected), "{answer}");
+        let received = wire.frame().unwrap();
+        assert!(received.starts_with(&expected), "{received}");
     }
-    asking.join().unwrap();
+    requester.join().unwrap();
 }
 
 /// However fast one of them reads: long answers take turns.
 #[test]
-fn who_reads_quickly_does_not_keep_others_from_their_answers() {
+fn a_fast_reader_does_not_starve_others() {
     const LENGTH: usize = 32 << 20;
     let mut server = Server::new(methods(), Limits { front_threads: 0, ..limits() }).unwrap();
     let address = listen(&mut server, ListenOptions::default());

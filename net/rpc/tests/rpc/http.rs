@@ -19,36 +19,36 @@ fn connect(echo: &Echo) -> TcpStream {
 /// Writes a request and reads until the server closes.
 fn exchange(mut stream: impl Read + Write, request: &[u8]) -> String {
     stream.write_all(request).unwrap();
-    let mut answer = Vec::new();
-    stream.read_to_end(&mut answer).unwrap();
-    undated(&String::from_utf8(answer).unwrap())
+    let mut received = Vec::new();
+    stream.read_to_end(&mut received).unwrap();
+    undated(&String::from_utf8(received).unwrap())
 }
 
-pub fn undated(answer: &str) -> String {
-    answer.split_inclusive('\n').filter(|line| !line.starts_with("Date: ")).collect()
+pub fn undated(received: &str) -> String {
+    received.split_inclusive('\n').filter(|line| !line.starts_with("Date: ")).collect()
 }
 
 #[test]
 fn a_stream_is_answered_while_its_body_is_coming() {
     let echo = Echo::start();
-    for (last, end, gone) in [("0\r\n\r\n", "\r\n0\r\n\r\n", 0), ("no chunk\r\n", "\r\n", 1)] {
+    for (last, end, closed) in [("0\r\n\r\n", "\r\n0\r\n\r\n", 0), ("no chunk\r\n", "\r\n", 1)] {
         let mut stream = connect(&echo);
-        let mut say_and_hear = |said: &str, heard: &str| {
-            stream.write_all(said.as_bytes()).unwrap();
+        let mut write_and_expect = |input: &str, output: &str| {
+            stream.write_all(input.as_bytes()).unwrap();
             let (mut text, mut byte) = (String::new(), [0]);
-            while !text.ends_with(heard) {
+            while !text.ends_with(output) {
                 stream.read_exact(&mut byte).unwrap();
                 text.push(byte[0].into());
             }
         };
-        say_and_hear(
+        write_and_expect(
             "POST /stream HTTP/1.1\r\nHost: x\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n",
             " GMT\r\n",
         );
-        say_and_hear("3\r\none\r\n", "one");
-        say_and_hear("3\r\ntwo\r\n", "two");
+        write_and_expect("3\r\none\r\n", "one");
+        write_and_expect("3\r\ntwo\r\n", "two");
         assert_eq!(exchange(stream, last.as_bytes()), end);
-        echo.wait("its end", |seen| seen.gone.len() == gone && seen.connections == 0);
+        echo.wait("its end", |seen| seen.closed.len() == closed && seen.connections == 0);
     }
 }
 
@@ -59,7 +59,7 @@ fn ok(text: &str, close: bool) -> String {
 }
 
 #[test]
-fn requests_and_their_answers() {
+fn requests_and_responses() {
     let echo = Echo::start();
     let long_head = format!("GET / HTTP/1.1\r\nHost: x\r\nX: {}\r\n\r\n", "x".repeat(70_000));
     let many_headers = format!("GET / HTTP/1.1\r\nHost: x\r\n{}\r\n", "X: y\r\n".repeat(101));
@@ -135,7 +135,7 @@ fn a_request_may_come_byte_by_byte() {
 }
 
 #[test]
-fn one_that_expects_to_be_told_goes_on_when_told() {
+fn expect_100_continue() {
     let echo = Echo::start();
     let mut stream = connect(&echo);
     stream
@@ -143,15 +143,15 @@ fn one_that_expects_to_be_told_goes_on_when_told() {
             b"PUT /a HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: 2\r\nConnection: close\r\n\r\n",
         )
         .unwrap();
-    let mut told = [0; 25];
-    stream.read_exact(&mut told).unwrap();
-    assert_eq!(&told, b"HTTP/1.1 100 Continue\r\n\r\n");
+    let mut interim = [0; 25];
+    stream.read_exact(&mut interim).unwrap();
+    assert_eq!(&interim, b"HTTP/1.1 100 Continue\r\n\r\n");
     assert_eq!(exchange(stream, b"ab"), ok("PUT /a  2", true));
 }
 
 /// Bodies that do not end: they are on the account, and refused once nothing is left.
 #[test]
-fn an_unfinished_body_counts_as_held_for_its_client() {
+fn an_incomplete_body_is_charged_to_the_budget() {
     let budget = Budget::new(4 << 20);
     let echo = Echo::with(Limits { budget: budget.clone(), ..limits() }, |_| {});
     let mut stream = connect(&echo);
@@ -161,7 +161,7 @@ fn an_unfinished_body_counts_as_held_for_its_client() {
     let others = budget.charge(3 << 20);
     let refused = exchange(stream, b"~");
     assert!(refused.starts_with("HTTP/1.1 503 Service Unavailable\r\n"), "{refused}");
-    echo.wait("the room back", |_| budget.used() == others.bytes());
+    echo.wait("the memory is released", |_| budget.used() == others.bytes());
     assert_eq!(
         exchange(connect(&echo), b"GET /a HTTP/1.0\r\n\r\n"),
         ok("GET /a  0", true),
@@ -175,20 +175,20 @@ fn a_half_closed_client_is_answered() {
     let mut stream = connect(&echo);
     stream.write_all(b"GET /a HTTP/1.1\r\nHost: x\r\n\r\n").unwrap();
     stream.shutdown(Shutdown::Write).unwrap();
-    let answer = exchange(stream, b"");
-    assert!(answer.ends_with("GET /a  0"), "{answer}");
+    let received = exchange(stream, b"");
+    assert!(received.ends_with("GET /a  0"), "{received}");
     echo.wait("no connection", |seen| seen.connections == 0);
 }
 
 #[test]
-fn a_client_that_leaves_is_reported_when_the_answer_fails() {
+fn a_disconnect_during_a_response_is_reported() {
     let echo = Echo::start();
     let mut stream = connect(&echo);
     stream.write_all(b"GET /endless HTTP/1.1\r\nHost: x\r\n\r\n").unwrap();
     let mut first = [0; 1000];
     assert_ne!(stream.read(&mut first).unwrap(), 0);
     drop(stream);
-    echo.wait("the exchange gone", |seen| seen.gone.len() == 1 && seen.connections == 0);
+    echo.wait("the exchange gone", |seen| seen.closed.len() == 1 && seen.connections == 0);
 }
 
 #[test]
@@ -211,7 +211,7 @@ fn listeners_may_speak_one_protocol_alone() {
     assert_eq!(exchange(TcpStream::connect(addresses[1]).unwrap(), get), ok("GET /a  0", true));
     let refused = exchange(TcpStream::connect(addresses[1]).unwrap(), PREFACE);
     assert!(refused.starts_with("HTTP/1.1 400 "), "HTTP alone: {refused}");
-    drop(Wire::greet(addresses[0], &[]));
+    drop(Wire::handshake(addresses[0], &[]));
     let unix = std::os::unix::net::UnixStream::connect(&path).unwrap();
     assert_eq!(exchange(unix, get), ok("GET /a  0", true));
     let mut unix = std::os::unix::net::UnixStream::connect(&path).unwrap();
@@ -225,7 +225,7 @@ fn listeners_may_speak_one_protocol_alone() {
 }
 
 /// Polls until a request is there, and gives the number of its door.
-fn answer_next(server: &mut Server) -> Option<u8> {
+fn respond_to_next(server: &mut Server) -> Option<u8> {
     let mut events = Vec::new();
     for _ in 0..100 {
         server.poll(Some(Duration::from_millis(50)), &mut events).unwrap();
@@ -251,20 +251,20 @@ fn a_listener_may_accept_before_the_others_and_is_told_apart() {
         stream.write_all(get).unwrap();
         stream
     });
-    assert_eq!(answer_next(&mut server), Some(7));
+    assert_eq!(respond_to_next(&mut server), Some(7));
     let mut start = [0; 15];
     second.read_exact(&mut start).unwrap();
     assert_eq!(&start, b"HTTP/1.1 200 OK");
     assert_eq!(server.connections(), 1, "the other one waits in the kernel");
     server.accept().unwrap();
-    assert_eq!(answer_next(&mut server), Some(0));
+    assert_eq!(respond_to_next(&mut server), Some(0));
     first.read_exact(&mut start).unwrap();
     second.write_all(get).unwrap();
-    assert_eq!(answer_next(&mut server), Some(7), "accept leaves it as it was");
+    assert_eq!(respond_to_next(&mut server), Some(7), "accept leaves it as it was");
 }
 
 #[test]
-fn an_answer_in_parts_can_outgrow_the_socket() {
+fn a_response_can_exceed_the_socket_buffer() {
     let echo = Echo::with(Limits { output_bytes_max: 1 << 16, ..limits() }, |_| {});
     let mut stream = connect(&echo);
     stream
@@ -274,18 +274,18 @@ fn an_answer_in_parts_can_outgrow_the_socket() {
         .unwrap();
     // Not read until the server has more than any socket takes.
     echo.turn();
-    let answer = exchange(stream, b"");
-    assert_eq!(answer.matches('~').count(), 32 << 20);
-    assert!(answer.ends_with(&ok("GET /a  0", true)));
+    let received = exchange(stream, b"");
+    assert_eq!(received.matches('~').count(), 32 << 20);
+    assert!(received.ends_with(&ok("GET /a  0", true)));
 }
 
 #[test]
-fn what_has_left_of_an_answer_in_parts_is_told() {
+fn sent_bytes_of_a_streaming_response_are_reported() {
     let echo = Echo::start();
     let mut stream = connect(&echo);
     stream.write_all(b"GET /flood HTTP/1.1\r\nHost: x\r\n\r\n").unwrap();
-    echo.wait("a beginning taken", |seen| seen.taken > 0);
-    assert!(echo.seen.lock().unwrap().taken < 32 << 20, "the client has read nothing");
+    echo.wait("some bytes are sent", |seen| seen.sent_bytes > 0);
+    assert!(echo.seen.lock().unwrap().sent_bytes < 32 << 20, "the client has read nothing");
     let mut rest = 32 << 20;
     let mut buffer = vec![0; 1 << 20];
     while rest > 0 {
@@ -293,20 +293,20 @@ fn what_has_left_of_an_answer_in_parts_is_told() {
         rest -= buffer[..length].iter().filter(|byte| **byte == b'~').count();
     }
     // Less than that is never told.
-    echo.wait("all taken", |seen| seen.taken > (32 << 20) - call::TAKEN_BYTES);
+    echo.wait("all bytes are sent", |seen| seen.sent_bytes > (32 << 20) - call::TAKEN_BYTES);
 }
 
 #[test]
-fn a_connection_may_leave_http() {
+fn a_connection_can_be_upgraded() {
     let echo = Echo::start();
-    let answer = exchange(connect(&echo), b"GET /upgrade HTTP/1.1\r\nHost: x\r\n\r\n\x00early\r\n\r\nbye");
+    let received = exchange(connect(&echo), b"GET /upgrade HTTP/1.1\r\nHost: x\r\n\r\n\x00early\r\n\r\nbye");
     let head = "HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\n\r\n";
-    assert_eq!(answer, format!("{head}\0early\r\n\r\nbye"));
+    assert_eq!(received, format!("{head}\0early\r\n\r\nbye"));
     let mut stream = connect(&echo);
     stream.write_all(b"GET /upgrade HTTP/1.1\r\nHost: x\r\n\r\n").unwrap();
     stream.read_exact(&mut vec![0; head.len()]).unwrap();
     drop(stream);
-    echo.wait("the exchange gone", |seen| seen.gone.len() == 1 && seen.connections == 0);
+    echo.wait("the exchange gone", |seen| seen.closed.len() == 1 && seen.connections == 0);
     // One who leaves before he is answered is told of as gone, or by the end of his request; he never stays.
     let mut hasty = connect(&echo);
     hasty.write_all(b"GET /upgrade HTTP/1.1\r\nHost: x\r\n\r\n").unwrap();
@@ -319,19 +319,20 @@ fn a_drained_server_answers_and_closes() {
     let echo = Echo::start();
     let mut idle = connect(&echo);
     idle.write_all(b"GET /a HTTP/1.1\r\nHost: x\r\n\r\n").unwrap();
-    let mut answer = vec![0; ok("GET /a  0", false).len() + "Date: Thu, 01 Jan 1970 00:00:00 GMT\r\n".len()];
-    idle.read_exact(&mut answer).unwrap();
+    let mut received =
+        vec![0; ok("GET /a  0", false).len() + "Date: Thu, 01 Jan 1970 00:00:00 GMT\r\n".len()];
+    idle.read_exact(&mut received).unwrap();
     let silent = connect(&echo);
-    let mut asking = connect(&echo);
-    asking
+    let mut requester = connect(&echo);
+    requester
         .write_all(b"POST /b HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n")
         .unwrap();
-    asking.read_exact(&mut [0; 25]).unwrap();
+    requester.read_exact(&mut [0; 25]).unwrap();
     echo.wait("three connections", |seen| seen.connections == 3);
     echo.drain();
     assert_eq!(exchange(idle, b""), "");
     assert_eq!(exchange(silent, b""), "");
-    assert_eq!(exchange(asking, b"ab"), ok("POST /b  2", true));
+    assert_eq!(exchange(requester, b"ab"), ok("POST /b  2", true));
     echo.wait("no connection", |seen| seen.connections == 0 && seen.drained);
     assert!(TcpStream::connect(echo.address).is_err(), "nobody listens any more");
 }

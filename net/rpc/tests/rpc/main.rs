@@ -1,6 +1,7 @@
 //! The server over real sockets, against tonic's client and against raw bytes; connections on the caller's thread.
 
 mod calls;
+mod connection_errors;
 mod connections;
 mod echo;
 mod frames;
@@ -10,4 +11,4 @@ mod secure;
 mod wire;
 
 /// See [`rpc::Limits::front_threads`].
-const FRONT_THREADS: usize = 0;
+const WORKER_THREADS: usize = 0;

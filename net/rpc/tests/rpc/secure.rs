@@ -62,17 +62,17 @@ async fn calls_large_and_small() {
     let mut request = Request::new(noise(1 << 20));
     request.metadata_mut().insert("times", "64".parse().unwrap());
     client.ready().await.unwrap();
-    let mut answers = client.server_streaming(request, path("Many"), Raw).await.unwrap().into_inner();
+    let mut responses = client.server_streaming(request, path("Many"), Raw).await.unwrap().into_inner();
     tokio::time::sleep(std::time::Duration::from_millis(50)).await;
     let mut bytes = 0;
-    while let Some(message) = answers.next().await {
+    while let Some(message) = responses.next().await {
         bytes += message.unwrap().len();
     }
     assert_eq!(bytes, 64 << 20);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn http_beside_grpc() {
+async fn plain_http_over_http2() {
     let (echo, address) = start();
     let stream = TokioIo::new(connect(address, &["h2"]).await);
     let (mut sender, connection) =
@@ -92,8 +92,8 @@ async fn http_beside_grpc() {
         sender.ready().await.unwrap();
         let response = sender.send_request(request).await.unwrap();
         assert_eq!(response.status(), status, "{method} {target}");
-        let answer = response.into_body().collect().await.unwrap().to_bytes();
-        assert_eq!(String::from_utf8_lossy(&answer), expected);
+        let received = response.into_body().collect().await.unwrap().to_bytes();
+        assert_eq!(String::from_utf8_lossy(&received), expected);
     }
     let seen = echo.seen.lock().unwrap();
     assert!(seen.http[0].headers.iter().any(|(name, value)| name == "host" && value == "server"));
@@ -101,21 +101,21 @@ async fn http_beside_grpc() {
 
 /// Of a path that streams; each piece of the body is answered before the next one is sent.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn bodies_that_are_answered_as_they_come() {
+async fn bidirectional_http_streaming() {
     let (_echo, address) = start();
     let stream = TokioIo::new(connect(address, &["h2"]).await);
     let (mut sender, connection) =
         hyper::client::conn::http2::handshake(TokioExecutor::new(), stream).await.unwrap();
     tokio::spawn(connection);
-    let (pieces, body) = tokio::sync::mpsc::channel(1);
+    let (chunks, body) = tokio::sync::mpsc::channel(1);
     let body = StreamBody::new(tokio_stream::wrappers::ReceiverStream::new(body));
     let request = http::Request::builder().method("POST").uri("https://server/stream").body(body).unwrap();
-    let mut answer = sender.send_request(request).await.unwrap().into_body();
-    let mut next = async || answer.frame().await.map(|frame| frame.unwrap().into_data().unwrap());
+    let mut received = sender.send_request(request).await.unwrap().into_body();
+    let mut next = async || received.frame().await.map(|frame| frame.unwrap().into_data().unwrap());
     assert_eq!(next().await.unwrap(), "go on,");
-    for piece in ["one", "two", "bye"] {
-        pieces.send(Ok::<_, std::io::Error>(Frame::data(Bytes::from(piece)))).await.unwrap();
-        assert_eq!(next().await.unwrap(), piece);
+    for chunk in ["one", "two", "bye"] {
+        chunks.send(Ok::<_, std::io::Error>(Frame::data(Bytes::from(chunk)))).await.unwrap();
+        assert_eq!(next().await.unwrap(), chunk);
     }
     assert_eq!(next().await.unwrap_or_default(), "", "the end");
 }
@@ -125,9 +125,9 @@ async fn one_address_for_both_schemes() {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     async fn exchange(mut stream: impl AsyncReadExt + AsyncWriteExt + Unpin) -> String {
         stream.write_all(b"GET /a HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").await.unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await.unwrap();
-        crate::http::undated(&answer)
+        let mut received = String::new();
+        stream.read_to_string(&mut received).await.unwrap();
+        crate::http::undated(&received)
     }
     let (_echo, address) = start();
     let plain = exchange(TcpStream::connect(address).await.unwrap()).await;
@@ -149,8 +149,8 @@ async fn an_idle_secure_connection_may_be_pinged() {
     let mut stream = connect(address, &["h2"]).await;
     let pings = [frame(6, 0, 0, b"one more").repeat(20), frame(6, 0, 0, b"the last")].concat();
     stream.write_all(&[PREFACE, &settings(&[]), &pings].concat()).await.unwrap();
-    let mut heard = Vec::new();
-    while !heard.ends_with(b"the last") {
-        heard.push(stream.read_u8().await.expect("every ping is answered"));
+    let mut output = Vec::new();
+    while !output.ends_with(b"the last") {
+        output.push(stream.read_u8().await.expect("every ping is answered"));
     }
 }

@@ -1,6 +1,7 @@
 //! The same tests, with the connections on two threads of their own.
 
 mod calls;
+mod connection_errors;
 mod connections;
 mod echo;
 mod frames;
@@ -10,4 +11,4 @@ mod secure;
 mod wire;
 
 /// See [`rpc::Limits::front_threads`].
-const FRONT_THREADS: usize = 2;
+const WORKER_THREADS: usize = 2;

@@ -117,14 +117,14 @@ impl Wire {
     }
 
     /// Connected, and the greetings are exchanged.
-    pub fn greet(address: SocketAddr, values: &[(u16, u32)]) -> Wire {
+    pub fn handshake(address: SocketAddr, values: &[(u16, u32)]) -> Wire {
         let mut wire = Wire::connect(address);
         wire.write(PREFACE);
         wire.write(&settings(values));
-        let greeting: Vec<String> = (0..3).map(|_| wire.frame().unwrap()).collect();
-        assert!(greeting[0].starts_with("SETTINGS"), "{greeting:?}");
-        assert_eq!(greeting[1], "WINDOW_UPDATE 0 +16711681");
-        assert_eq!(greeting[2], "SETTINGS ack");
+        let frames_received: Vec<String> = (0..3).map(|_| wire.frame().unwrap()).collect();
+        assert!(frames_received[0].starts_with("SETTINGS"), "{frames_received:?}");
+        assert_eq!(frames_received[1], "WINDOW_UPDATE 0 +16711681");
+        assert_eq!(frames_received[2], "SETTINGS ack");
         wire.write(&frame(SETTINGS, ACK, 0, &[]));
         wire
     }

@@ -4,7 +4,7 @@
 //! remember the interpretation by the slot.
 
 use super::{
-    known::{KnownBlocks, VOLATILE},
+    cache::{BlockCache, VOLATILE},
     literal::{Corrupt, Literal, integer},
     tables::{ENTRY_OVERHEAD, Tables},
 };
@@ -12,7 +12,7 @@ use super::{
 /// Largest list, counted as RFC 9113 counts SETTINGS_MAX_HEADER_LIST_SIZE (32 bytes a field beside its text).
 pub(crate) const LIST_BYTES_MAX: usize = 256 << 10;
 /// Largest list that is remembered, counted alike: there are several for every connection.
-const LIST_KNOWN_BYTES_MAX: usize = 4 << 10;
+const CACHED_LIST_BYTES_MAX: usize = 4 << 10;
 /// Size updates in one block: the encoder may need two, more are an abuse.
 pub(super) const SIZE_UPDATES_MAX: usize = 2;
 
@@ -20,11 +20,11 @@ pub(super) const SIZE_UPDATES_MAX: usize = 2;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Block {
     /// The fields of the block remembered in this slot, but for [`Decoder::volatile`]; not decoded.
-    Known(usize),
+    Cached(usize),
     /// Decoded into [`Decoder::fields`]. It may be remembered, in this slot ([`Decoder::remember`]).
-    Repeatable(usize),
+    Cacheable(usize),
     /// Decoded into [`Decoder::fields`]; it changed the dynamic table or is long.
-    Once,
+    Uncacheable,
     /// The list is larger than [`LIST_BYTES_MAX`]; the dynamic table is in order.
     TooLarge,
 }
@@ -70,7 +70,7 @@ impl Fields {
 pub(crate) struct Decoder {
     tables: Tables,
     fields: Fields,
-    known: KnownBlocks,
+    cache: BlockCache,
     /// Text of the literal at hand.
     name: Vec<u8>,
     value: Vec<u8>,
@@ -83,7 +83,7 @@ impl Decoder {
         Decoder {
             tables: Tables::new(),
             fields: Fields::default(),
-            known: KnownBlocks::new(),
+            cache: BlockCache::new(),
             name: Vec::new(),
             value: Vec::new(),
             volatile: false,
@@ -101,17 +101,17 @@ impl Decoder {
     }
 
     pub(crate) fn decode(&mut self, block: &[u8]) -> Result<Block, Corrupt> {
-        if let Some(slot) = self.known.again(block, &self.tables) {
+        if let Some(slot) = self.cache.find_latest(block, &self.tables) {
             self.volatile = false;
-            return Ok(Block::Known(slot));
+            return Ok(Block::Cached(slot));
         }
-        let scan = self.known.scan(block, &self.tables);
+        let scan = self.cache.scan(block, &self.tables);
         if let Some(scan) = &scan
-            && let Some(slot) = self.known.find()
+            && let Some(slot) = self.cache.find()
         {
             self.volatile = scan.volatile.is_some();
             match &scan.volatile {
-                None => self.known.met(block, slot, &self.tables),
+                None => self.cache.set_latest(block, slot, &self.tables),
                 Some(literal) => {
                     literal.value.decode(&mut self.value)?;
                     if literal.insert {
@@ -119,7 +119,7 @@ impl Decoder {
                     }
                 }
             }
-            return Ok(Block::Known(slot));
+            return Ok(Block::Cached(slot));
         }
         let has_key = scan.is_some();
         self.fields.clear();
@@ -128,8 +128,8 @@ impl Decoder {
             self.fields.clear();
             return Ok(Block::TooLarge);
         }
-        let repeatable = has_key && self.fields.size <= LIST_KNOWN_BYTES_MAX;
-        Ok(if repeatable { Block::Repeatable(self.known.next) } else { Block::Once })
+        let cacheable = has_key && self.fields.size <= CACHED_LIST_BYTES_MAX;
+        Ok(if cacheable { Block::Cacheable(self.cache.next) } else { Block::Uncacheable })
     }
 
     fn decode_all(&mut self, block: &[u8]) -> Result<(), Corrupt> {
@@ -153,7 +153,7 @@ impl Decoder {
 
     /// Remembers the block just decoded as [`Block::Repeatable`].
     pub(crate) fn remember(&mut self) {
-        self.known.remember();
+        self.cache.remember();
     }
 
     fn field(&mut self, first: u8, rest: &mut &[u8]) -> Result<(), Corrupt> {
@@ -232,48 +232,48 @@ mod tests {
     /// Decodes, remembers what may be, and tells the volatile field's value.
     fn step(decoder: &mut Decoder, block: &str) -> (Block, Option<String>) {
         let kind = decoder.decode(&hex(block)).unwrap();
-        if let Block::Repeatable(_) = kind {
+        if let Block::Cacheable(_) = kind {
             decoder.remember();
         }
         let volatile =
-            matches!(kind, Block::Known(_)).then(|| decoder.volatile().map(|value| value.to_vec()));
+            matches!(kind, Block::Cached(_)).then(|| decoder.volatile().map(|value| value.to_vec()));
         (kind, volatile.flatten().map(|value| String::from_utf8(value).unwrap()))
     }
 
     #[test]
-    fn a_block_of_the_same_fields_is_known_however_the_indices_shift() {
+    fn the_cache_hits_after_indices_shift() {
         let mut decoder = Decoder::new();
-        assert_eq!(step(&mut decoder, "40 01 61 01 62"), (Block::Once, None));
-        assert_eq!(step(&mut decoder, "be 82"), (Block::Repeatable(0), None));
-        assert_eq!(step(&mut decoder, "be 82"), (Block::Known(0), None));
-        assert_eq!(step(&mut decoder, "be 82"), (Block::Known(0), None), "byte for byte");
-        assert_eq!(step(&mut decoder, "40 01 63 01 64"), (Block::Once, None));
-        assert_eq!(step(&mut decoder, "be 82"), (Block::Repeatable(1), None), "another entry now");
+        assert_eq!(step(&mut decoder, "40 01 61 01 62"), (Block::Uncacheable, None));
+        assert_eq!(step(&mut decoder, "be 82"), (Block::Cacheable(0), None));
+        assert_eq!(step(&mut decoder, "be 82"), (Block::Cached(0), None));
+        assert_eq!(step(&mut decoder, "be 82"), (Block::Cached(0), None), "byte for byte");
+        assert_eq!(step(&mut decoder, "40 01 63 01 64"), (Block::Uncacheable, None));
+        assert_eq!(step(&mut decoder, "be 82"), (Block::Cacheable(1), None), "another entry now");
         assert_eq!(list(&decoder), "c=d;:method=GET;");
-        assert_eq!(step(&mut decoder, "bf 82"), (Block::Known(0), None), "the entry by its new index");
+        assert_eq!(step(&mut decoder, "bf 82"), (Block::Cached(0), None), "the entry by its new index");
         assert_eq!(
             step(&mut decoder, "0f 2f 01 62"),
-            (Block::Repeatable(2), None),
+            (Block::Cacheable(2), None),
             "literal with an indexed name"
         );
-        assert_eq!(step(&mut decoder, "0f 2f 01 63"), (Block::Repeatable(3), None), "another value");
+        assert_eq!(step(&mut decoder, "0f 2f 01 63"), (Block::Cacheable(3), None), "another value");
     }
 
     #[test]
-    fn timeouts_differ_and_the_block_is_known() {
+    fn the_cache_hits_when_only_the_timeout_differs() {
         let mut decoder = Decoder::new();
         let name = "0c 67 72 70 63 2d 74 69 6d 65 6f 75 74";
-        assert_eq!(step(&mut decoder, "40 01 61 01 62"), (Block::Once, None));
-        assert_eq!(step(&mut decoder, &format!("be 40 {name} 02 31 6e")).0, Block::Repeatable(0));
+        assert_eq!(step(&mut decoder, "40 01 61 01 62"), (Block::Uncacheable, None));
+        assert_eq!(step(&mut decoder, &format!("be 40 {name} 02 31 6e")).0, Block::Cacheable(0));
         assert_eq!(list(&decoder), "a=b;grpc-timeout=1n;");
         // By the index of the entry before, inserted; then without insertion, Huffman coded; then coded by name.
-        assert_eq!(step(&mut decoder, "bf 7e 02 32 6e"), (Block::Known(0), Some("2n".into())));
-        assert_eq!(step(&mut decoder, "c0 7e 02 33 6e"), (Block::Known(0), Some("3n".into())));
-        assert_eq!(step(&mut decoder, "c1 0f 2f 82 65 5f"), (Block::Known(0), Some("3%".into())));
+        assert_eq!(step(&mut decoder, "bf 7e 02 32 6e"), (Block::Cached(0), Some("2n".into())));
+        assert_eq!(step(&mut decoder, "c0 7e 02 33 6e"), (Block::Cached(0), Some("3n".into())));
+        assert_eq!(step(&mut decoder, "c1 0f 2f 82 65 5f"), (Block::Cached(0), Some("3%".into())));
         let coded = "c1 00 89 9a ca c8 b2 4d 49 4f 6a 7f 02 34 6e";
-        assert_eq!(step(&mut decoder, coded), (Block::Known(0), Some("4n".into())));
-        assert_eq!(step(&mut decoder, "c1 82"), (Block::Repeatable(1), None), "without a timeout");
-        assert_eq!(step(&mut decoder, "be bf c0").0, Block::Once, "all three were inserted");
+        assert_eq!(step(&mut decoder, coded), (Block::Cached(0), Some("4n".into())));
+        assert_eq!(step(&mut decoder, "c1 82"), (Block::Cacheable(1), None), "without a timeout");
+        assert_eq!(step(&mut decoder, "be bf c0").0, Block::Uncacheable, "all three were inserted");
         assert_eq!(list(&decoder), "grpc-timeout=3n;grpc-timeout=2n;grpc-timeout=1n;");
     }
 
@@ -283,15 +283,15 @@ mod tests {
         let mut decoder = Decoder::new();
         let name = "0c 67 72 70 63 2d 74 69 6d 65 6f 75 74";
         step(&mut decoder, "40 01 61 01 62 40 01 63 01 64");
-        assert_eq!(step(&mut decoder, &format!("00 {name} 02 31 6e bf")).0, Block::Repeatable(0));
+        assert_eq!(step(&mut decoder, &format!("00 {name} 02 31 6e bf")).0, Block::Cacheable(0));
         assert_eq!(list(&decoder), "grpc-timeout=1n;a=b;");
-        assert_eq!(step(&mut decoder, &format!("40 {name} 02 31 6e bf")).0, Block::Repeatable(1));
+        assert_eq!(step(&mut decoder, &format!("40 {name} 02 31 6e bf")).0, Block::Cacheable(1));
         assert_eq!(list(&decoder), "grpc-timeout=1n;c=d;");
-        assert_eq!(step(&mut decoder, &format!("40 {name} 02 32 6e c1")).0, Block::Known(0));
+        assert_eq!(step(&mut decoder, &format!("40 {name} 02 32 6e c1")).0, Block::Cached(0));
     }
 
     #[test]
-    fn what_is_corrupt() {
+    fn corrupt_blocks_are_rejected() {
         for (block, why) in [
             ("80", "index 0"),
             ("be", "beyond the tables"),
@@ -313,7 +313,7 @@ mod tests {
         let mut block = hex("40 01 61 01 62");
         block.extend(std::iter::repeat_n(0xbe, LIST_BYTES_MAX / 34 + 1));
         assert_eq!(decoder.decode(&block), Ok(Block::TooLarge));
-        assert_eq!(decoder.decode(&hex("be")), Ok(Block::Repeatable(0)));
+        assert_eq!(decoder.decode(&hex("be")), Ok(Block::Cacheable(0)));
         assert_eq!(list(&decoder), "a=b;");
     }
 }

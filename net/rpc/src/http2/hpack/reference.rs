@@ -1,8 +1,8 @@
 //! The decoder against a plain one, which remembers nothing. For tests and fuzzers alone.
 
 use super::{
+    cache::{CACHED_BLOCKS, VOLATILE},
     decoder::{Block, Decoder, Fields, LIST_BYTES_MAX, SIZE_UPDATES_MAX},
-    known::{KNOWN_BLOCKS, VOLATILE},
     literal::{Corrupt, Literal, integer},
     tables::Tables,
 };
@@ -10,7 +10,7 @@ use super::{
 type List = Vec<(Vec<u8>, Vec<u8>)>;
 
 /// Decodes as RFC 7541 tells, field by field; only so many size updates are taken.
-fn plain(tables: &mut Tables, block: &[u8]) -> Result<List, Corrupt> {
+fn reference(tables: &mut Tables, block: &[u8]) -> Result<List, Corrupt> {
     let (mut list, mut size_updates) = (List::new(), 0);
     let mut rest = block;
     while let Some(&first) = rest.first() {
@@ -41,15 +41,15 @@ fn plain(tables: &mut Tables, block: &[u8]) -> Result<List, Corrupt> {
 
 /// What the layer above makes of the decoder's answers: it remembers lists by their slot.
 #[derive(Default)]
-struct Above([List; KNOWN_BLOCKS]);
+struct CachedLists([List; CACHED_BLOCKS]);
 
-impl Above {
+impl CachedLists {
     fn decode(&mut self, decoder: &mut Decoder, block: &[u8]) -> Result<List, Corrupt> {
         let copy = |fields: &Fields| -> List {
             fields.iter().map(|(name, value)| (name.to_vec(), value.to_vec())).collect()
         };
         match decoder.decode(block)? {
-            Block::Known(slot) => {
+            Block::Cached(slot) => {
                 let mut list = self.0[slot].clone();
                 if let Some(value) = decoder.volatile() {
                     list.iter_mut()
@@ -58,12 +58,12 @@ impl Above {
                 }
                 Ok(list)
             }
-            Block::Repeatable(slot) => {
+            Block::Cacheable(slot) => {
                 decoder.remember();
                 self.0[slot] = copy(decoder.fields());
                 Ok(self.0[slot].clone())
             }
-            Block::Once => Ok(copy(decoder.fields())),
+            Block::Uncacheable => Ok(copy(decoder.fields())),
             Block::TooLarge => Ok(List::new()),
         }
     }
@@ -74,9 +74,9 @@ impl Above {
 /// # Panics
 /// If what is remembered means anything else than what is decoded.
 pub(crate) fn check<'a>(blocks: impl IntoIterator<Item = &'a [u8]>) {
-    let (mut tables, mut decoder, mut above) = (Tables::new(), Decoder::new(), Above::default());
+    let (mut tables, mut decoder, mut lists) = (Tables::new(), Decoder::new(), CachedLists::default());
     for block in blocks {
-        let (expected, decoded) = (plain(&mut tables, block), above.decode(&mut decoder, block));
+        let (expected, decoded) = (reference(&mut tables, block), lists.decode(&mut decoder, block));
         if expected.as_ref().is_ok_and(|list| size(list) > LIST_BYTES_MAX) {
             assert_eq!(decoded, Ok(List::new()), "{block:02x?}");
         } else {
@@ -140,7 +140,7 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(4000))]
 
         #[test]
-        fn what_is_remembered_means_what_is_decoded(blocks in blocks()) {
+        fn the_cache_agrees_with_the_reference_decoder(blocks in blocks()) {
             // A table that is not empty, so that the first indices name something.
             let first = b"\x40\x01a\x01b\x40\x01c\x01d\x40\x05token\x01e";
             check(std::iter::once(&first[..]).chain(blocks.iter().map(Vec::as_slice)));

@@ -1,8 +1,8 @@
 //! What the layer above says on a stream: header blocks, payload, the end. It never sends DATA beyond the peer's
 //! windows; what they hold back waits in the stream's queue, and streams take turns when there is room.
 
-use super::{
-    connection::Connection,
+use super::Connection;
+use crate::http2::{
     flood::CONTROL_PER_DATA,
     flow::WINDOW_DEFAULT,
     frame::{self, Code, HEADER_BYTES, Header, flag, kind},
@@ -41,9 +41,9 @@ impl<T> Connection<T> {
         assert!(stream.state.is_some(), "payload after the end");
         let before = stream.queued();
         if before > 0 {
-            let queue = &mut stream.rare().queue;
+            let queue = &mut stream.extras().queue;
             encode(queue);
-            self.queued_bytes += queue.len() - before;
+            self.backlog.bytes += queue.len() - before;
             return;
         }
         let start = out.len();
@@ -57,7 +57,7 @@ impl<T> Connection<T> {
             out[start..start + HEADER_BYTES].copy_from_slice(&header.bytes());
             return self.sent(key, length);
         }
-        let queue = &mut stream.rare().queue;
+        let queue = &mut stream.extras().queue;
         if length > start.max(MOVED_BYTES_MIN) {
             // The buffer goes with it: a client that does not read would hold two of that size.
             let sent_before = BytesMut::from(&out[..start]);
@@ -67,8 +67,8 @@ impl<T> Connection<T> {
             queue.extend_from_slice(&out[start + HEADER_BYTES..]);
             out.truncate(start);
         }
-        self.queued_bytes += length;
-        self.line_up(key);
+        self.backlog.bytes += length;
+        self.schedule(key);
     }
 
     /// Ends the stream, with this header block as its trailers (or as its only block); an empty one sends none. Gives back the layer above's
@@ -79,7 +79,7 @@ impl<T> Connection<T> {
         if stream.queued() == 0 {
             self.end(key, block, out);
         } else {
-            stream.rare().trailers = Some(block.to_vec());
+            stream.extras().trailers = Some(block.to_vec());
         }
         state
     }
@@ -92,24 +92,24 @@ impl<T> Connection<T> {
     /// Sends what is queued and has room, until the output is full: reading goes on once some of it has left, and never
     /// if the peer does not read. Nothing sent: nothing can be. `left` is told of each open stream that sent, and what it
     /// still has.
-    pub(crate) fn pump(&mut self, out: &mut BytesMut, mut left: impl FnMut(u32, &mut T, usize)) {
+    pub(crate) fn pump(&mut self, out: &mut BytesMut, mut on_sent: impl FnMut(u32, &mut T, usize)) {
         let (mut frames, end) = (0, self.output_bytes_max.min(out.len() + BYTES_PER_PUMP));
         while frames < FRAMES_PER_PUMP && out.len() <= end && self.outbound.room(WINDOW_DEFAULT) > 0 {
-            self.release();
-            let Some(id) = self.waiting.pop_front() else { break };
+            self.unblock_one();
+            let Some(id) = self.backlog.ready.pop_front() else { break };
             let Some(key) = self.streams.find(id) else { continue };
-            frames += usize::from(self.send_queued(key, out, &mut left));
+            frames += usize::from(self.send_queued(key, out, &mut on_sent));
         }
     }
 
     /// Lines up one of the streams that had no room, if it has some since the peer changed all windows.
-    fn release(&mut self) {
-        if let Some(&(difference, id)) = self.held.last()
-            && difference + i64::from(self.peer_window) > 0
+    fn unblock_one(&mut self) {
+        if let Some(&(difference, id)) = self.backlog.blocked.last()
+            && difference + i64::from(self.peer.initial_window) > 0
             && let Some(key) = self.streams.find(id)
         {
-            self.held.pop_last();
-            self.line_up(key);
+            self.backlog.blocked.pop_last();
+            self.schedule(key);
         }
     }
 
@@ -118,71 +118,71 @@ impl<T> Connection<T> {
         &mut self,
         key: Key,
         out: &mut BytesMut,
-        left: &mut impl FnMut(u32, &mut T, usize),
+        on_sent: &mut impl FnMut(u32, &mut T, usize),
     ) -> bool {
         let room = self.room(key);
         let stream = self.streams.get_mut(key);
         stream.waiting = false;
         if room == 0 {
-            self.line_up(key);
+            self.schedule(key);
             return false;
         }
         let id = stream.id;
-        let Some(rare) = &mut stream.rare else { return false };
-        let length = rare.queue.len().min(room);
-        frame::put(out, kind::DATA, 0, id, &rare.queue[..length]);
-        rare.queue.advance(length);
-        let ended = if rare.queue.is_empty() { rare.trailers.take() } else { None };
-        if rare.queue.is_empty() {
-            rare.queue = BytesMut::new();
+        let Some(extras) = &mut stream.extras else { return false };
+        let length = extras.queue.len().min(room);
+        frame::put(out, kind::DATA, 0, id, &extras.queue[..length]);
+        extras.queue.advance(length);
+        let ended = if extras.queue.is_empty() { extras.trailers.take() } else { None };
+        if extras.queue.is_empty() {
+            extras.queue = BytesMut::new();
         }
-        let queued = rare.queue.len();
+        let queued = extras.queue.len();
         if let Some(state) = &mut stream.state {
-            left(id, state, queued);
+            on_sent(id, state, queued);
         }
-        self.queued_bytes -= length;
+        self.backlog.bytes -= length;
         self.sent(key, length);
         match ended {
             Some(block) => self.end(key, &block, out),
-            None => self.line_up(key),
+            None => self.schedule(key),
         }
         true
     }
 
     /// Payload that one frame of the stream may carry now.
     fn room(&self, key: Key) -> usize {
-        let stream = self.streams.get(key).outbound.room(self.peer_window);
-        self.peer_frame_max.min(self.outbound.room(WINDOW_DEFAULT)).min(stream)
+        let stream = self.streams.get(key).outbound.room(self.peer.initial_window);
+        self.peer.frame_bytes_max.min(self.outbound.room(WINDOW_DEFAULT)).min(stream)
     }
 
     /// Accounts for a DATA frame.
     fn sent(&mut self, key: Key, length: usize) {
         self.streams.get_mut(key).outbound.take(length);
         self.outbound.take(length);
-        self.control.allow(CONTROL_PER_DATA);
-        self.pings.forgive();
+        self.flood.control.allow(CONTROL_PER_DATA);
+        self.pings.reset_strikes();
     }
 
     /// Lets a stream that has something to send, and is in neither line, take its turn; if its own window has no room,
     /// once that has.
-    pub(super) fn line_up(&mut self, key: Key) {
+    pub(super) fn schedule(&mut self, key: Key) {
         let stream = self.streams.get_mut(key);
         if stream.waiting || stream.queued() == 0 {
             return;
         }
-        if stream.outbound.room(self.peer_window) > 0 {
+        if stream.outbound.room(self.peer.initial_window) > 0 {
             stream.waiting = true;
-            self.waiting.push_back(stream.id);
+            self.backlog.ready.push_back(stream.id);
         } else {
-            self.held.insert((stream.outbound.difference(), stream.id));
+            self.backlog.blocked.insert((stream.outbound.difference(), stream.id));
         }
     }
 
     /// Takes the stream out of those without room; its window, or the stream, is about to go.
-    pub(super) fn unhold(&mut self, key: Key) {
+    pub(super) fn remove_from_blocked(&mut self, key: Key) {
         let stream = self.streams.get(key);
         if !stream.waiting && stream.queued() > 0 {
-            self.held.remove(&(stream.outbound.difference(), stream.id));
+            self.backlog.blocked.remove(&(stream.outbound.difference(), stream.id));
         }
     }
 
@@ -194,7 +194,7 @@ impl<T> Connection<T> {
         } else {
             self.put_block(stream.id, flag::END_STREAM, block, out);
         }
-        self.resets.give_back();
+        self.flood.resets.refund();
         if !stream.remote_closed {
             frame::put_reset(out, stream.id, Code::NoError);
             self.remember_reset(stream.id);
@@ -202,12 +202,12 @@ impl<T> Connection<T> {
     }
 
     fn put_block(&mut self, stream: u32, flags: u8, block: &[u8], out: &mut BytesMut) {
-        self.pings.forgive();
-        if block.len() <= self.peer_frame_max {
+        self.pings.reset_strikes();
+        if block.len() <= self.peer.frame_bytes_max {
             frame::put(out, kind::HEADERS, flags | flag::END_HEADERS, stream, block);
             return;
         }
-        let mut chunks = block.chunks(self.peer_frame_max).peekable();
+        let mut chunks = block.chunks(self.peer.frame_bytes_max).peekable();
         let mut kind = kind::HEADERS;
         let mut flags = flags;
         while let Some(chunk) = chunks.next() {

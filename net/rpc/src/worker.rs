@@ -4,9 +4,13 @@
 //! Sockets are edge-triggered: a connection stays in the ready list until a read came back short. A connection
 //! whose output is not taken leaves the list until it is.
 
+mod deliver;
+#[cfg(test)]
+mod tests;
+
 use crate::{
-    CallId, Event,
-    connection::{Connection, Fate, Protocol},
+    CallId, Event, Limits,
+    connection::{Connection, Disposition, Protocol},
     counts::Counts,
     grpc::Context,
     listener::Accepted,
@@ -49,35 +53,51 @@ const GENERATION_MASK: u64 = u32::MAX as u64;
 /// Tokens from here on are not connections'.
 pub(crate) const OTHER_TOKENS: usize = 1 << SLOT_BITS;
 
+/// Schedules the periodic check of all connections' timeouts.
 #[derive(Debug)]
-pub(crate) struct Front {
+struct SweepTimer {
+    interval: Duration,
+    next: Instant,
+}
+
+impl SweepTimer {
+    fn new(limits: &Limits, now: Instant) -> SweepTimer {
+        let interval =
+            (limits.keepalive_interval.min(limits.keepalive_timeout) / 4).clamp(SWEEP_MIN, SWEEP_MAX);
+        SweepTimer { interval, next: now + interval }
+    }
+
+    fn restart(&mut self, now: Instant) {
+        self.next = now + self.interval;
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct ConnectionWorker {
     number: u64,
     poll: Poll,
     readiness: Events,
     pub(crate) service: Arc<Service>,
     pub(crate) counts: Arc<Counts>,
-    pub(crate) connections: Slab<Connection>,
+    connections: Slab<Connection>,
     /// Of the connection added last.
     generation: u64,
     scratch: Box<[u8]>,
     ready: VecDeque<usize>,
-    pub(crate) dirty: Vec<usize>,
-    pub(crate) spare: Vec<BytesMut>,
+    dirty: Vec<usize>,
+    spare: Vec<BytesMut>,
     /// What came up and nobody has taken.
     pub(crate) events: Vec<Event>,
     /// Bytes read since the last turn began.
     pub(crate) read_bytes: usize,
     draining: bool,
-    sweep_interval: Duration,
-    next_sweep: Instant,
+    sweep_timer: SweepTimer,
 }
 
-impl Front {
-    pub(crate) fn new(number: usize, service: Arc<Service>) -> io::Result<Front> {
-        let limits = &service.limits;
-        let sweep_interval =
-            (limits.keepalive_interval.min(limits.keepalive_timeout) / 4).clamp(SWEEP_MIN, SWEEP_MAX);
-        Ok(Front {
+impl ConnectionWorker {
+    pub(crate) fn new(number: usize, service: Arc<Service>) -> io::Result<ConnectionWorker> {
+        let sweep_timer = SweepTimer::new(&service.limits, Instant::now());
+        Ok(ConnectionWorker {
             number: number as u64,
             poll: Poll::new()?,
             readiness: Events::with_capacity(READINESS_PER_TURN),
@@ -92,8 +112,7 @@ impl Front {
             events: Vec::new(),
             read_bytes: 0,
             draining: false,
-            sweep_interval,
-            next_sweep: Instant::now() + sweep_interval,
+            sweep_timer,
         })
     }
 
@@ -126,7 +145,7 @@ impl Front {
             let Some(slot) = self.ready.pop_front() else { break };
             self.read(slot, now);
         }
-        if now >= self.next_sweep {
+        if now >= self.sweep_timer.next {
             self.sweep(now);
         }
         Ok(now)
@@ -139,7 +158,7 @@ impl Front {
         if self.connections.is_empty() {
             return wanted;
         }
-        let until = self.next_sweep.saturating_duration_since(Instant::now());
+        let until = self.sweep_timer.next.saturating_duration_since(Instant::now());
         Some(wanted.map_or(until, |wanted| wanted.min(until)))
     }
 
@@ -165,7 +184,7 @@ impl Front {
             }
             if event.is_writable() && flags.blocked {
                 flags.blocked = false;
-                self.settle(slot);
+                self.schedule(slot);
             }
         }
         self.readiness = readiness;
@@ -190,7 +209,7 @@ impl Front {
         }
         if self.draining {
             self.connections[slot].drain(now);
-            self.settle(slot);
+            self.schedule(slot);
         }
     }
 
@@ -215,9 +234,9 @@ impl Front {
         } else {
             connection.resume(&mut cx);
         }
-        let mut fate = Fate::Goes;
+        let mut disposition = Disposition::Keep;
         if connection.flags.readable && !connection.full(limits) && !connection.pipelined() {
-            fate = match connection.stream.read(&mut self.scratch) {
+            disposition = match connection.stream.read(&mut self.scratch) {
                 Ok(0) => connection.end_of_input(cx.events),
                 Ok(length) => {
                     let more = length == self.scratch.len()
@@ -229,26 +248,26 @@ impl Front {
                     }
                     self.read_bytes += length;
                     connection.receive(&self.scratch[..length], &mut cx);
-                    Fate::Goes
+                    Disposition::Keep
                 }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                     connection.flags.readable = false;
-                    Fate::Goes
+                    Disposition::Keep
                 }
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => Fate::Goes,
-                Err(_) => Fate::Ends,
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => Disposition::Keep,
+                Err(_) => Disposition::Close,
             };
         }
-        if fate == Fate::Ends || connection.flags.dead {
+        if disposition == Disposition::Close || connection.flags.dead {
             return self.close_slot(slot);
         }
-        self.settle(slot);
+        self.schedule(slot);
     }
 
     /// Puts a connection into the lists it belongs to.
-    pub(crate) fn settle(&mut self, slot: usize) {
+    fn schedule(&mut self, slot: usize) {
         let connection = &mut self.connections[slot];
-        connection.account();
+        connection.update_charge();
         if connection.flags.dead || connection.due(&self.service.limits) {
             self.enqueue(slot);
         }
@@ -260,7 +279,7 @@ impl Front {
         }
     }
 
-    pub(crate) fn enqueue(&mut self, slot: usize) {
+    fn enqueue(&mut self, slot: usize) {
         let flags = &mut self.connections[slot].flags;
         if !flags.queued {
             flags.queued = true;
@@ -290,13 +309,15 @@ impl Front {
         if self.service.limits.budget.excess() == 0 {
             return;
         }
-        let held_up =
-            self.connections.iter().filter_map(|(slot, connection)| Some((connection.held_up()?, slot)));
-        let mut held_up: Vec<_> = held_up.collect();
-        held_up.sort_unstable();
+        let blocked_output = self
+            .connections
+            .iter()
+            .filter_map(|(slot, connection)| Some((connection.blocked_output()?, slot)));
+        let mut blocked_output: Vec<_> = blocked_output.collect();
+        blocked_output.sort_unstable();
         // One answer may be of any size.
-        let largest = held_up.iter().map(|((_, bytes), _)| *bytes).max().unwrap_or(0);
-        for (_, slot) in held_up {
+        let largest = blocked_output.iter().map(|((_, bytes), _)| *bytes).max().unwrap_or(0);
+        for (_, slot) in blocked_output {
             if self.service.limits.budget.excess() <= largest {
                 break;
             }
@@ -307,12 +328,12 @@ impl Front {
 
     /// Looks at every connection's clock.
     fn sweep(&mut self, now: Instant) {
-        self.next_sweep = now + self.sweep_interval;
+        self.sweep_timer.restart(now);
         let slots: Vec<usize> = self.connections.iter().map(|(slot, _)| slot).collect();
         for slot in slots {
             match self.connections[slot].tick(&self.service.limits, now) {
-                Fate::Ends => self.close_slot(slot),
-                Fate::Goes => self.settle(slot),
+                Disposition::Close => self.close_slot(slot),
+                Disposition::Keep => self.schedule(slot),
             }
         }
     }
@@ -325,7 +346,7 @@ impl Front {
             let slots: Vec<usize> = self.connections.iter().map(|(slot, _)| slot).collect();
             for slot in slots {
                 self.connections[slot].drain(now);
-                self.settle(slot);
+                self.schedule(slot);
             }
         }
         self.connections.iter().map(|(_, connection)| connection.calls()).sum()
@@ -374,30 +395,30 @@ impl Front {
         }
         if let Protocol::Http(exchange) = &mut connection.protocol {
             let id = CallId { connection: connection.id, stream: 0 };
-            let left = exchange.taken(connection.out.len());
-            self.events.extend(left.map(|bytes| Event::Taken { id, bytes }));
+            let sent = exchange.report_sent(connection.out.len());
+            self.events.extend(sent.map(|bytes| Event::Taken { id, bytes }));
         }
         if connection.out.is_empty() && !connection.flags.dead {
             let last = connection.flags.closing || connection.finished();
-            if last && connection.linger(now) == Fate::Ends {
+            if last && connection.linger(now) == Disposition::Close {
                 connection.flags.dead = true;
             }
             let buffer = std::mem::take(&mut connection.out);
             self.recycle(buffer);
         }
-        self.settle(slot);
+        self.schedule(slot);
         written
     }
 
     /// Slot of the call's connection, if it is still there.
-    pub(crate) fn slot(&self, id: CallId) -> Option<usize> {
+    fn slot(&self, id: CallId) -> Option<usize> {
         let slot = id.connection as usize & (OTHER_TOKENS - 1);
         (self.connections.get(slot)?.id == id.connection).then_some(slot)
     }
 }
 
 /// Appends the fresh events; most often there are none before them, and none is moved.
-pub(crate) fn join(events: &mut Vec<Event>, fresh: &mut Vec<Event>) {
+pub(crate) fn append_events(events: &mut Vec<Event>, fresh: &mut Vec<Event>) {
     if events.is_empty() {
         std::mem::swap(events, fresh);
     } else {
@@ -409,7 +430,7 @@ pub(crate) fn join(events: &mut Vec<Event>, fresh: &mut Vec<Event>) {
 fn write_once(connection: &mut Connection) -> usize {
     match connection.stream.write(&connection.out) {
         Ok(written) => {
-            connection.uptake.took(written);
+            connection.stall.record_write(written);
             if written == connection.out.len() {
                 connection.out.clear();
             } else {

@@ -1,10 +1,7 @@
 //! What a session does with requests beside gRPC: bodies gathered, answers written. It never looks into either.
 
-use super::{
-    session::{Context, Session, Stream},
-    status,
-};
-use crate::{Event, HttpResponse, http2::Key};
+use super::{Context, Session, Stream};
+use crate::{Event, HttpResponse, grpc::status, http2::Key};
 use bytes::{Bytes, BytesMut};
 
 /// Bodies may be this many times the bound of a gRPC message: JSON with base64 in it.
@@ -28,16 +25,16 @@ impl Session {
         exchange.body.extend_from_slice(payload);
         let too_large = exchange.body.len() > cx.limits.message_bytes_max * BODY_FACTOR;
         self.partial_bytes += payload.len();
-        if too_large || self.holds_too_much(&cx.limits.budget) {
+        if too_large || self.exceeds_partial_limit(&cx.limits.budget) {
             let text = Bytes::from_static(b"413 Request Entity Too Large\n");
-            self.answer_at(key, &HttpResponse { status: 413, headers: Vec::new(), body: text }, out);
+            self.respond_at(key, &HttpResponse { status: 413, headers: Vec::new(), body: text }, out);
         } else if end {
             self.hand_over(key, false, cx);
         }
     }
 
     /// A request begins; `end`: it has no body.
-    pub(super) fn web_begun(&mut self, key: Key, end: bool, cx: &mut Context) {
+    pub(super) fn begin_web(&mut self, key: Key, end: bool, cx: &mut Context) {
         let Some(Stream::Web(exchange)) = self.http2.state(key) else { return };
         let streams = exchange
             .request
@@ -59,13 +56,13 @@ impl Session {
     }
 
     /// The whole answer.
-    pub(crate) fn answer(&mut self, stream: u32, response: &HttpResponse, out: &mut BytesMut) {
+    pub(crate) fn respond(&mut self, stream: u32, response: &HttpResponse, out: &mut BytesMut) {
         if let Some(key) = self.http2.find(stream) {
-            self.answer_at(key, response, out);
+            self.respond_at(key, response, out);
         }
     }
 
-    fn answer_at(&mut self, key: Key, response: &HttpResponse, out: &mut BytesMut) {
+    fn respond_at(&mut self, key: Key, response: &HttpResponse, out: &mut BytesMut) {
         let Some(Stream::Web(exchange)) = self.http2.state(key) else { return };
         let bodiless = exchange.head_only || matches!(response.status, 204 | 304) || response.body.is_empty();
         let mut block = status::web(response);
@@ -93,13 +90,13 @@ impl Session {
         let key = self.http2.find(stream)?;
         match self.http2.state(key)? {
             Stream::Web(exchange) if !exchange.head_only && !part.is_empty() => {
-                exchange.untold.sent(part.len())
+                exchange.sent_bytes.sent(part.len())
             }
             _ => return None,
         }
         self.http2.data(key, out, |out| out.extend_from_slice(part));
         let queued = self.http2.queued(key);
-        self.http2.state(key)?.untold().left(queued)
+        self.http2.state(key)?.sent_bytes().report(queued)
     }
 
     pub(crate) fn finish_parts(&mut self, stream: u32, out: &mut BytesMut) {
@@ -112,7 +109,7 @@ impl Session {
 
     fn end_web(&mut self, key: Key, block: &[u8], out: &mut BytesMut) {
         if let Some(Stream::Web(exchange)) = self.http2.finish(key, block, out) {
-            self.partial_bytes -= exchange.held();
+            self.partial_bytes -= exchange.buffered_bytes();
         }
     }
 }

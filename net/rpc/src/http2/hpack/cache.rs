@@ -11,7 +11,7 @@ use super::{
 };
 
 /// Keys remembered per connection.
-pub(crate) const KNOWN_BLOCKS: usize = 8;
+pub(crate) const CACHED_BLOCKS: usize = 8;
 /// Longest key that is remembered, in bytes.
 const KEY_BYTES_MAX: usize = 1024;
 /// Longest text of a [`VOLATILE`] field that is looked for, in bytes; what is longer is no timeout.
@@ -27,8 +27,8 @@ const LITERAL_NEW_NAME: u8 = 3;
 const VOLATILE_HERE: u8 = 4;
 
 #[derive(Debug)]
-pub(super) struct KnownBlocks {
-    keys: [Vec<u8>; KNOWN_BLOCKS],
+pub(super) struct BlockCache {
+    keys: [Vec<u8>; CACHED_BLOCKS],
     /// Slot that the next key takes.
     pub(super) next: usize,
     /// Key of the block scanned last.
@@ -84,20 +84,20 @@ impl Indices<'_> {
     }
 }
 
-impl KnownBlocks {
-    pub(super) fn new() -> KnownBlocks {
+impl BlockCache {
+    pub(super) fn new() -> BlockCache {
         let latest = Latest { block: Vec::new(), generation: 0, slot: 0 };
-        KnownBlocks { keys: Default::default(), next: 0, key: Vec::new(), latest }
+        BlockCache { keys: Default::default(), next: 0, key: Vec::new(), latest }
     }
 
     /// Slot of the block if it is the latest known one again, and means the same.
-    pub(super) fn again(&self, block: &[u8], tables: &Tables) -> Option<usize> {
+    pub(super) fn find_latest(&self, block: &[u8], tables: &Tables) -> Option<usize> {
         let Latest { block: latest, generation, slot } = &self.latest;
         (*latest == block && *generation == tables.generation() && !block.is_empty()).then_some(*slot)
     }
 
     /// The block is known, in this slot, and has no volatile field.
-    pub(super) fn met(&mut self, block: &[u8], slot: usize, tables: &Tables) {
+    pub(super) fn set_latest(&mut self, block: &[u8], slot: usize, tables: &Tables) {
         let latest = &mut self.latest;
         latest.block.clear();
         latest.block.extend_from_slice(block);
@@ -174,7 +174,7 @@ impl KnownBlocks {
         std::mem::swap(&mut self.keys[self.next], &mut self.key);
         // The slot may be that of the latest known block.
         self.latest.block.clear();
-        self.next = (self.next + 1) % KNOWN_BLOCKS;
+        self.next = (self.next + 1) % CACHED_BLOCKS;
     }
 }
 

@@ -1,12 +1,12 @@
 //! What each frame does to a connection, RFC 9113, sections 5 and 6. It never writes but what the frame demands.
 
-use super::{
-    connection::{Assembly, Connection, Draining, Event, Fatal, Payload},
+use super::{Connection, Draining, Event, Fatal, PartialBlock, Payload};
+use crate::http2::{
     flow::{CONNECTION_WINDOW, Inbound, Outbound, STREAM_WINDOW, WINDOW_DEFAULT},
     frame::{self, Code, Header, PAYLOAD_BYTES_MAX, flag, kind, setting},
     hpack::Block,
     request,
-    streams::{Key, Rare, Stream},
+    streams::{Extras, Key, Stream},
 };
 use bytes::{Buf, Bytes, BytesMut};
 use std::time::Instant;
@@ -29,7 +29,7 @@ impl<T> Connection<T> {
         now: Instant,
         out: &mut BytesMut,
     ) -> Outcome<T> {
-        if self.assembly.is_some() && header.kind != kind::CONTINUATION {
+        if self.partial_block.is_some() && header.kind != kind::CONTINUATION {
             return Err(Fatal::new(Code::Protocol, "header block interrupted"));
         }
         match header.kind {
@@ -55,7 +55,7 @@ impl<T> Connection<T> {
     }
 
     fn spend_control(&mut self, now: Instant) -> Result<(), Fatal> {
-        if self.control.spend(now) {
+        if self.flood.control.spend(now) {
             return Ok(());
         }
         Err(Fatal::new(Code::EnhanceYourCalm, "too many control frames"))
@@ -82,7 +82,8 @@ impl<T> Connection<T> {
         if header.has(flag::END_HEADERS) {
             return self.block(header.stream, end, block, now, out);
         }
-        self.assembly = Some(Assembly { stream: header.stream, end, block: block.to_vec(), frames: 0 });
+        self.partial_block =
+            Some(PartialBlock { stream: header.stream, end, block: block.to_vec(), frames: 0 });
         Ok(None)
     }
 
@@ -93,19 +94,20 @@ impl<T> Connection<T> {
         now: Instant,
         out: &mut BytesMut,
     ) -> Outcome<T> {
-        let Some(assembly) = self.assembly.as_mut().filter(|open| open.stream == header.stream) else {
+        let Some(partial_block) = self.partial_block.as_mut().filter(|open| open.stream == header.stream)
+        else {
             return Err(Fatal::new(Code::Protocol, "CONTINUATION out of place"));
         };
-        assembly.frames += 1;
-        assembly.block.extend_from_slice(payload);
-        if assembly.frames > CONTINUATIONS_MAX || assembly.block.len() > BLOCK_BYTES_MAX {
+        partial_block.frames += 1;
+        partial_block.block.extend_from_slice(payload);
+        if partial_block.frames > CONTINUATIONS_MAX || partial_block.block.len() > BLOCK_BYTES_MAX {
             return Err(Fatal::new(Code::EnhanceYourCalm, "header block too large"));
         }
         if !header.has(flag::END_HEADERS) {
             return Ok(None);
         }
-        let Some(assembly) = self.assembly.take() else { return Ok(None) };
-        self.block(assembly.stream, assembly.end, &assembly.block, now, out)
+        let Some(partial_block) = self.partial_block.take() else { return Ok(None) };
+        self.block(partial_block.stream, partial_block.end, &partial_block.block, now, out)
     }
 
     /// A whole header block: a request's, or the trailers of one.
@@ -130,32 +132,32 @@ impl<T> Connection<T> {
             return Err(Fatal::new(Code::StreamClosed, "HEADERS on a closed stream"));
         }
         self.last_stream = stream;
-        self.announced = None;
+        self.content_length = None;
         if let Draining::Final(_) = self.draining {
             return self.spend_control(now).map(|()| None);
         }
-        if self.streams.len() >= self.streams_max || self.queued_bytes > self.queued_bytes_max {
+        if self.streams.len() >= self.streams_max || self.backlog.is_full() {
             return self.stream_error(stream, Code::RefusedStream, now, out);
         }
         let kind = match kind {
             Block::TooLarge => return self.stream_error(stream, Code::FrameSize, now, out),
-            Block::Known(_) if !self.decoder.volatile().is_none_or(request::is_value) => {
+            Block::Cached(_) if !self.decoder.volatile().is_none_or(request::is_value) => {
                 return self.stream_error(stream, Code::Protocol, now, out);
             }
-            Block::Known(slot) => Block::Known(slot),
-            Block::Repeatable(_) | Block::Once => match request::check(self.decoder.fields()) {
+            Block::Cached(slot) => Block::Cached(slot),
+            Block::Cacheable(_) | Block::Uncacheable => match request::check(self.decoder.fields()) {
                 None => return self.stream_error(stream, Code::Protocol, now, out),
-                Some(request::Body { announced: None }) => kind,
-                Some(request::Body { announced }) => {
-                    self.announced = announced;
-                    Block::Once
+                Some(request::Body { content_length: None }) => kind,
+                Some(request::Body { content_length }) => {
+                    self.content_length = content_length;
+                    Block::Uncacheable
                 }
             },
         };
-        if end && self.announced.is_some_and(|bytes| bytes > 0) {
+        if end && self.content_length.is_some_and(|bytes| bytes > 0) {
             return self.stream_error(stream, Code::Protocol, now, out);
         }
-        if let Block::Repeatable(_) = kind {
+        if let Block::Cacheable(_) = kind {
             self.decoder.remember();
         }
         Ok(Some(Event::Request { stream, block: kind, end }))
@@ -167,7 +169,7 @@ impl<T> Connection<T> {
         if closed {
             return self.stream_error(id, Code::StreamClosed, now, out);
         }
-        let known = matches!(kind, Block::Known(_));
+        let known = matches!(kind, Block::Cached(_));
         if !end || known || self.decoder.fields().iter().any(|(name, _)| name.starts_with(b":")) {
             return self.stream_error(id, Code::Protocol, now, out);
         }
@@ -184,7 +186,9 @@ impl<T> Connection<T> {
             inbound: Inbound::new(STREAM_WINDOW),
             outbound: Outbound::default(),
             waiting: false,
-            rare: self.announced.map(|bytes| Box::new(Rare { announced: Some(bytes), ..Rare::default() })),
+            extras: self
+                .content_length
+                .map(|bytes| Box::new(Extras { content_length: Some(bytes), ..Extras::default() })),
         })
     }
 
@@ -236,11 +240,11 @@ impl<T> Connection<T> {
     fn body(&mut self, key: Key, payload: Bytes, end: bool, now: Instant, out: &mut BytesMut) -> Outcome<T> {
         let stream = self.streams.get_mut(key);
         stream.remote_closed = end;
-        if let Some(rare) = &mut stream.rare
-            && let Some(left) = rare.announced
+        if let Some(extras) = &mut stream.extras
+            && let Some(left) = extras.content_length
         {
             let after = left.checked_sub(payload.len() as u64);
-            rare.announced = after;
+            extras.content_length = after;
             if after.is_none() || end && after != Some(0) {
                 let id = stream.id;
                 return self.stream_error(id, Code::Protocol, now, out);
@@ -266,7 +270,7 @@ impl<T> Connection<T> {
     }
 
     fn spend_reset(&mut self, now: Instant) -> Result<(), Fatal> {
-        if self.resets.spend(now) {
+        if self.flood.resets.spend(now) {
             return Ok(());
         }
         Err(Fatal::new(Code::EnhanceYourCalm, "too many resets"))
@@ -287,14 +291,14 @@ impl<T> Connection<T> {
     }
 
     fn forget(&mut self, key: Key) -> Option<Event<T>> {
-        self.unhold(key);
+        self.remove_from_blocked(key);
         let stream = self.streams.remove(key);
-        self.queued_bytes -= stream.queued();
-        if self.waiting.len() > 2 * self.streams.len() + WAITING_SLACK {
+        self.backlog.bytes -= stream.queued();
+        if self.backlog.ready.len() > 2 * self.streams.len() + WAITING_SLACK {
             let streams = &mut self.streams;
-            self.waiting.retain(|&id| streams.find(id).is_some());
+            self.backlog.ready.retain(|&id| streams.find(id).is_some());
         }
-        stream.state.map(|state| Event::Gone { stream: stream.id, state })
+        stream.state.map(|state| Event::Reset { stream: stream.id, state })
     }
 
     fn window_update(
@@ -324,11 +328,11 @@ impl<T> Connection<T> {
         if increment == 0 {
             return self.stream_error(header.stream, Code::Protocol, now, out);
         }
-        self.unhold(key);
-        if !self.streams.get_mut(key).outbound.add(increment, self.peer_window) {
+        self.remove_from_blocked(key);
+        if !self.streams.get_mut(key).outbound.add(increment, self.peer.initial_window) {
             return self.stream_error(header.stream, Code::FlowControl, now, out);
         }
-        self.line_up(key);
+        self.schedule(key);
         Ok(None)
     }
 
@@ -340,7 +344,7 @@ impl<T> Connection<T> {
             if header.length != 0 {
                 return Err(Fatal::new(Code::FrameSize, "SETTINGS acknowledgement with a payload"));
             }
-            if !self.greeted {
+            if !self.peer.received {
                 return Err(Fatal::new(Code::Protocol, "first frame is not SETTINGS"));
             }
             return Ok(());
@@ -353,7 +357,7 @@ impl<T> Connection<T> {
             let (name, value) = (entry.get_u16(), entry.get_u32());
             self.setting(name, value)?;
         }
-        self.greeted = true;
+        self.peer.received = true;
         frame::put(out, kind::SETTINGS, flag::ACK, 0, &[]);
         Ok(())
     }
@@ -365,14 +369,14 @@ impl<T> Connection<T> {
                 if !(PAYLOAD_BYTES_MAX..1 << 24).contains(&(value as usize)) {
                     return Err(Fatal::new(Code::Protocol, "MAX_FRAME_SIZE out of range"));
                 }
-                self.peer_frame_max = value as usize;
+                self.peer.frame_bytes_max = value as usize;
                 Ok(())
             }
             setting::INITIAL_WINDOW_SIZE if value > frame::STREAM_MAX => {
                 Err(Fatal::new(Code::FlowControl, "INITIAL_WINDOW_SIZE above 2^31-1"))
             }
             setting::INITIAL_WINDOW_SIZE => {
-                self.peer_window = value;
+                self.peer.initial_window = value;
                 Ok(())
             }
             // The rest concerns pushes, or a header table that our encoder does not use.
@@ -394,7 +398,7 @@ impl<T> Connection<T> {
             return Err(Fatal::new(Code::FrameSize, "PING of another length than 8"));
         }
         if header.has(flag::ACK) {
-            self.ping_answered(payload, out);
+            self.on_ping_ack(payload, out);
             return Ok(());
         }
         frame::put(out, kind::PING, flag::ACK, 0, payload);

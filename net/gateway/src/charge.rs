@@ -7,14 +7,14 @@ use call::{Budget, Charge};
 const BYTES_MIN: usize = 64 << 10;
 
 #[derive(Debug)]
-pub(crate) struct Held {
+pub(crate) struct RequestCharge {
     budget: Budget,
     charge: Charge,
 }
 
-impl Held {
-    pub(crate) fn new(budget: &Budget) -> Held {
-        Held { budget: budget.clone(), charge: budget.charge(0) }
+impl RequestCharge {
+    pub(crate) fn new(budget: &Budget) -> RequestCharge {
+        RequestCharge { budget: budget.clone(), charge: budget.charge(0) }
     }
 
     /// So many bytes are held now. False: there is no room for them.
@@ -31,10 +31,10 @@ mod tests {
     #[test]
     fn a_little_is_always_allowed() {
         let budget = Budget::new(0);
-        let mut held = Held::new(&budget);
-        assert!(held.set(BYTES_MIN) && !held.set(BYTES_MIN + 1));
+        let mut charge = RequestCharge::new(&budget);
+        assert!(charge.set(BYTES_MIN) && !charge.set(BYTES_MIN + 1));
         assert_eq!(budget.used(), BYTES_MIN + 1);
-        drop(held);
+        drop(charge);
         assert_eq!(budget.used(), 0);
     }
 }

@@ -1,26 +1,26 @@
 //! What was said about calls becomes output of their connections. It never writes to a socket; that is `flush`.
 
-use crate::{CallId, Event, connection::Protocol, front::Front, grpc::Session, http1::Exchange};
+use crate::{CallId, Event, connection::Protocol, grpc::Session, http1::Exchange, worker::ConnectionWorker};
 use bytes::BytesMut;
 use call::{Batch, Word};
 use std::time::SystemTime;
 
-impl Front {
+impl ConnectionWorker {
     /// Takes the words in order; those about unknown or gone calls are ignored.
     pub(crate) fn deliver(&mut self, batch: &mut Batch) {
-        batch.drain(|id, word, message| self.say(id, word, message));
+        batch.drain(|id, part, message| self.deliver_part(id, part, message));
     }
 
-    fn say(&mut self, id: CallId, mut word: Word, message: &[u8]) {
-        if let Word::Http(response) | Word::HttpOpen(response) = &mut word {
+    fn deliver_part(&mut self, id: CallId, mut part: Word, message: &[u8]) {
+        if let Word::Http(response) | Word::HttpOpen(response) = &mut part {
             response.headers.push(("Date", httpdate::fmt_http_date(SystemTime::now())));
         }
-        match word {
+        match part {
             Word::Reply { .. } => {
                 self.with_session(id, |session, out| session.reply(id.stream, message, out))
             }
             Word::Piece { remaining, .. } => {
-                self.stream(id, |session, out| session.piece(id.stream, message, remaining, out));
+                self.stream(id, |session, out| session.chunk(id.stream, message, remaining, out));
             }
             Word::Message { .. } => self.stream(id, |session, out| session.send(id.stream, message, out)),
             Word::Finish => self.with_session(id, |session, out| session.finish(id.stream, out)),
@@ -28,11 +28,11 @@ impl Front {
             Word::HttpOpen(response) if id.stream > 0 => {
                 self.stream(id, |session, out| session.open(id.stream, &response, out));
             }
-            Word::HttpPart(part) if id.stream > 0 => {
-                self.stream(id, |session, out| session.part(id.stream, &part, out));
+            Word::HttpPart(bytes) if id.stream > 0 => {
+                self.stream(id, |session, out| session.part(id.stream, &bytes, out));
             }
-            _ if id.stream > 0 => self.with_session(id, |session, out| match &word {
-                Word::Http(response) => session.answer(id.stream, response, out),
+            _ if id.stream > 0 => self.with_session(id, |session, out| match &part {
+                Word::Http(response) => session.respond(id.stream, response, out),
                 _ => session.finish_parts(id.stream, out),
             }),
             Word::HttpUpgrade(response) => {
@@ -45,16 +45,16 @@ impl Front {
             }
             Word::Http(response) => self.with_exchange(id, |exchange, out| exchange.reply(&response, out)),
             Word::HttpOpen(response) => self.with_exchange(id, |exchange, out| exchange.open(&response, out)),
-            Word::HttpPart(part) => self.with_exchange(id, |exchange, out| exchange.send(&part, out)),
+            Word::HttpPart(bytes) => self.with_exchange(id, |exchange, out| exchange.send(&bytes, out)),
             Word::HttpFinish => self.with_exchange(id, |exchange, out| exchange.finish(out)),
         }
     }
 
     /// A piece of a streaming response. What has left of it at once may be due to be told.
     fn stream(&mut self, id: CallId, send: impl FnOnce(&mut Session, &mut BytesMut) -> Option<usize>) {
-        let mut taken = None;
-        self.with_session(id, |session, out| taken = send(session, out));
-        self.events.extend(taken.map(|bytes| Event::Taken { id, bytes }));
+        let mut sent = None;
+        self.with_session(id, |session, out| sent = send(session, out));
+        self.events.extend(sent.map(|bytes| Event::Taken { id, bytes }));
     }
 
     fn with_session(&mut self, id: CallId, act: impl FnOnce(&mut Session, &mut BytesMut)) {
@@ -77,10 +77,10 @@ impl Front {
         let connection = &mut self.connections[slot];
         if let Protocol::Http(exchange) = &mut connection.protocol {
             act(exchange, &mut connection.out);
-            if !exchange.asked() {
+            if !exchange.has_request() {
                 self.enqueue(slot);
             }
-            self.settle(slot);
+            self.schedule(slot);
         }
     }
 }

@@ -3,19 +3,19 @@
 use call::TAKEN_BYTES;
 
 #[derive(Debug, Default)]
-pub(crate) struct Untold(usize);
+pub(crate) struct SentBytes(usize);
 
-impl Untold {
+impl SentBytes {
     pub(crate) fn sent(&mut self, bytes: usize) {
         self.0 += bytes;
     }
 
     /// So much is still waiting. Gives what has left beside, if it is to be told.
-    pub(crate) fn left(&mut self, waiting: usize) -> Option<usize> {
-        let left = self.0.saturating_sub(waiting);
-        (left >= TAKEN_BYTES).then(|| {
-            self.0 -= left;
-            left
+    pub(crate) fn report(&mut self, waiting: usize) -> Option<usize> {
+        let report = self.0.saturating_sub(waiting);
+        (report >= TAKEN_BYTES).then(|| {
+            self.0 -= report;
+            report
         })
     }
 }

@@ -1,0 +1,118 @@
+//! Eviction of connections that do not read. The tests supply the timestamps and never wait.
+
+use super::*;
+use crate::{HttpResponse, Protocols, fuzz};
+use call::{Budget, Charge, Outbox, Word};
+use mio::net::UnixStream;
+
+/// Far more than a socket buffer holds, so nearly all of a response stays in the worker.
+const RESPONSE_BYTES: usize = 8 << 20;
+
+struct Harness {
+    worker: ConnectionWorker,
+    budget: Budget,
+    /// Stands for memory that is in use outside the worker.
+    other_memory: Charge,
+    clients: Vec<UnixStream>,
+    start: Instant,
+}
+
+impl Harness {
+    fn new() -> Harness {
+        let budget = Budget::new(4 << 20);
+        let limits = Limits { budget: budget.clone(), stall_timeout: Duration::MAX, ..fuzz::limits() };
+        let mut worker = ConnectionWorker::new(0, Arc::new(Service::new(Vec::new(), limits))).unwrap();
+        // `poll` must not start a sweep, which would go by the real clock.
+        worker.sweep_timer.next += Duration::from_secs(365 * 24 * 3600);
+        Harness { worker, other_memory: budget.charge(0), budget, clients: Vec::new(), start: Instant::now() }
+    }
+
+    /// Connects a client `second` seconds after the start, and reads its request.
+    fn request(&mut self, second: u64) -> CallId {
+        let now = self.start + Duration::from_secs(second);
+        let (mut client, server) = UnixStream::pair().unwrap();
+        client.write_all(b"GET / HTTP/1.1\r\nHost: x\r\n\r\n").unwrap();
+        self.clients.push(client);
+        let slot = self.worker.connections.vacant_key();
+        self.worker.service.opened();
+        self.worker.add(
+            Accepted { stream: server.into(), peer: None, protocols: Protocols::Http, listener_tag: 0 },
+            now,
+        );
+        self.worker.read(slot, now);
+        let Some(Event::Http { id, .. }) = self.worker.events.pop() else { panic!("no request") };
+        id
+    }
+
+    fn respond(&mut self, id: CallId) {
+        let response =
+            HttpResponse { status: 200, headers: Vec::new(), body: vec![0; RESPONSE_BYTES].into() };
+        let mut outbox = Outbox::new(1);
+        outbox.word(id, Word::HttpOpen(Box::new(response)));
+        self.worker.deliver(&mut outbox.batches_mut()[0]);
+    }
+
+    /// Adds a client whose response has filled its socket.
+    fn stalled(&mut self, second: u64) -> CallId {
+        let id = self.request(second);
+        self.respond(id);
+        self.worker.flush();
+        id
+    }
+
+    fn set_excess(&mut self, excess: usize) {
+        self.other_memory.set(1 << 30);
+        self.other_memory.set((1 << 30) - self.budget.excess() + excess);
+    }
+
+    /// Runs one turn with this excess and returns the calls that it closed, in order.
+    fn poll_with_excess(&mut self, excess: usize) -> Vec<CallId> {
+        self.set_excess(excess);
+        self.worker.poll(Some(Duration::ZERO), true, |_| {}).unwrap();
+        self.closed()
+    }
+
+    fn sweep_at(&mut self, millisecond: u64) -> Vec<CallId> {
+        self.worker.sweep(self.start + Duration::from_millis(millisecond));
+        self.closed()
+    }
+
+    fn closed(&mut self) -> Vec<CallId> {
+        let closed = |event| if let Event::Gone { id } = event { Some(id) } else { None };
+        self.worker.events.drain(..).filter_map(closed).collect()
+    }
+}
+
+#[test]
+fn evicts_the_longest_stalled_until_the_excess_is_one_response() {
+    let mut harness = Harness::new();
+    let [newest, oldest, middle] = [3, 1, 2].map(|second| harness.stalled(second));
+    assert_eq!(harness.poll_with_excess(0), []);
+    assert_eq!(harness.poll_with_excess(RESPONSE_BYTES / 2), [], "one response may exceed the budget");
+    assert_eq!(harness.poll_with_excess(2 * RESPONSE_BYTES), [oldest, middle]);
+    assert!(harness.worker.slot(newest).is_some());
+    assert_eq!(harness.worker.service.open(), 1);
+    assert!(harness.budget.excess() < RESPONSE_BYTES);
+}
+
+#[test]
+fn evicts_only_connections_whose_client_blocks_the_output() {
+    let mut harness = Harness::new();
+    let (_without_output, unflushed, stalled) = (harness.request(0), harness.request(0), harness.stalled(1));
+    harness.respond(unflushed);
+    assert_eq!(harness.poll_with_excess(10 * RESPONSE_BYTES), [stalled]);
+    assert_eq!(harness.worker.service.open(), 2);
+}
+
+#[test]
+fn an_overdrawn_budget_shortens_the_stall_timeout_to_a_second() {
+    let mut harness = Harness::new();
+    let (_without_output, stalled) = (harness.request(0), harness.stalled(0));
+    assert_eq!(harness.sweep_at(0), []);
+    harness.set_excess(0);
+    assert_eq!(harness.sweep_at(999), []);
+    harness.other_memory.set(0);
+    assert_eq!(harness.sweep_at(1000), [], "the budget is not overdrawn");
+    harness.set_excess(0);
+    assert_eq!(harness.sweep_at(1000), [stalled]);
+}
