@@ -1,15 +1,16 @@
-//! One account for the memory of everything that waits for a client: replies being built, output not yet taken,
-//! history read for watchers.
+//! The memory budget for clients (`--quorate-client-memory-bytes`): incomplete requests, responses being built, unread
+//! output, and history read for watchers.
 //!
-//! It never frees anything and never waits: who is refused says so to the client, or comes again. What is held is
-//! counted by [`Charge`]s, which give back what they hold when they are dropped. Sizes in bytes.
+//! The budget only counts bytes; it neither frees memory nor blocks. A caller whose charge is refused fails the request
+//! or retries later. A [`Charge`] releases its bytes when dropped. Short responses and watch events may overdraw the
+//! budget; then watch delivery pauses, and the connection workers evict clients that do not read.
 
 use std::sync::{
     Arc,
     atomic::{AtomicUsize, Ordering::Relaxed},
 };
 
-/// Even a small account may be exceeded by this much: two turns of watch events.
+/// The minimum overdraft: enough for two turns of watch events, however small the budget.
 const OVERDRAFT_BYTES_MIN: usize = 32 << 20;
 
 #[derive(Debug)]
@@ -18,7 +19,7 @@ struct Account {
     used: AtomicUsize,
 }
 
-/// The process's account; clones share it.
+/// The process-wide memory budget. Clones share one counter.
 #[derive(Clone, Debug)]
 pub struct Budget(Arc<Account>);
 
@@ -35,45 +36,45 @@ impl Budget {
         self.0.used.load(Relaxed)
     }
 
-    /// What may still be taken; 0 if more is held than there should be.
+    /// Bytes still available; 0 if usage exceeds the limit.
     pub fn left(&self) -> usize {
         self.0.limit.saturating_sub(self.used())
     }
 
-    /// Less than half is left: large answers wait, and those who do not take theirs make room.
+    /// Less than half of the budget remains: large responses wait, and stalled clients are evicted.
     pub fn is_short(&self) -> bool {
         self.left() < self.limit() / 2
     }
 
-    /// Short answers and events are charged whether they fit or not; this is how far beyond the limit they may go.
+    /// Bytes by which short responses and watch events, which are charged unconditionally, may exceed the limit.
     fn overdraft(&self) -> usize {
         self.limit().max(OVERDRAFT_BYTES_MIN)
     }
 
-    /// The overdraft is used up: watch events wait, and clients that do not read get little time.
+    /// The overdraft is used up: watch events wait, and clients that do not read time out sooner.
     pub fn is_overdrawn(&self) -> bool {
         self.used().saturating_sub(self.limit()) > self.overdraft()
     }
 
-    /// What is held beyond twice the overdraft, and must be freed at once.
+    /// Bytes in use beyond the limit plus twice the overdraft. They must be freed immediately.
     pub fn excess(&self) -> usize {
         self.used().saturating_sub(self.limit()).saturating_sub(self.overdraft().saturating_mul(2))
     }
 
-    /// Counts memory that is held already, whether it fits or not.
+    /// Charges memory that is already allocated, even beyond the limit.
     pub fn charge(&self, bytes: usize) -> Charge {
         self.0.used.fetch_add(bytes, Relaxed);
         Charge { budget: self.clone(), bytes }
     }
 
-    /// Takes so much if it is left.
+    /// Charges `bytes` only if they fit within the limit.
     pub fn try_charge(&self, bytes: usize) -> Option<Charge> {
         let mut charge = self.charge(0);
         charge.try_set(bytes).then_some(charge)
     }
 }
 
-/// Memory that is held, until this is dropped.
+/// Bytes that count against the budget until this value is dropped.
 #[derive(Debug)]
 pub struct Charge {
     budget: Budget,
@@ -85,7 +86,7 @@ impl Charge {
         self.bytes
     }
 
-    /// So much is held now, whether it fits or not.
+    /// Resizes the charge, even beyond the limit.
     pub fn set(&mut self, bytes: usize) {
         let used = &self.budget.0.used;
         if bytes >= self.bytes {
@@ -96,7 +97,7 @@ impl Charge {
         self.bytes = bytes;
     }
 
-    /// As [`Charge::set`], but false and unchanged if it would grow beyond what is left.
+    /// Like [`Charge::set`], but returns false and changes nothing if the increase does not fit.
     pub fn try_set(&mut self, bytes: usize) -> bool {
         let more = bytes.saturating_sub(self.bytes);
         if more > 0 {
@@ -132,7 +133,7 @@ mod tests {
         assert!(!first.try_set(61) && first.bytes() == 60);
         drop(second);
         assert!(first.try_set(100) && budget.left() == 0);
-        // What is there already is counted also beyond the limit.
+        // An unconditional charge may exceed the limit.
         let third = budget.charge(50);
         assert_eq!((budget.used(), budget.left()), (150, 0));
         assert!(first.try_set(10), "less is always possible");

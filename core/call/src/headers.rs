@@ -1,4 +1,4 @@
-//! The headers that a call has brought.
+//! The request headers of a call.
 
 use bytes::Bytes;
 use std::{
@@ -9,11 +9,10 @@ use std::{
 /// A name in lower case, and its raw value.
 pub type Header = (Bytes, Bytes);
 
-/// Headers in the order in which they came.
+/// Headers in the order received.
 ///
-/// They go from one thread to another with each call. If both counted references to them, each would wait for the other's
-/// processor, for a tenth of the time that a read takes. So what the calls of most clients say alike is kept for good, and nobody
-/// counts who refers to it.
+/// They cross threads with every call, and contention on a shared reference count would cost a tenth of a read's time.
+/// The header lists that most clients send are therefore interned for the life of the process and need no count.
 #[derive(Clone, Debug)]
 pub struct Headers(Storage);
 
@@ -23,13 +22,13 @@ enum Storage {
     Shared(Arc<[Header]>),
 }
 
-/// What is kept for good. Strangers may say what they like, so it is bounded.
+/// The interned header lists. Their number and size are bounded, because any client can add to them.
 static INTERNED: Mutex<Vec<&[Header]>> = Mutex::new(Vec::new());
 const INTERNED_MAX: usize = 64;
 const HEADERS_MAX: usize = 2;
 const VALUE_BYTES_MAX: usize = 16;
 
-/// Short, and no secret.
+/// Whether the list may be interned: it is short and contains no credentials.
 fn is_common(headers: &[Header]) -> bool {
     let common = |(name, value): &Header| {
         matches!(&name[..], b"client-api-version" | b"hasleader") && value.len() <= VALUE_BYTES_MAX
@@ -54,7 +53,7 @@ impl From<Vec<Header>> for Headers {
                 return Headers(Storage::Interned(same));
             }
             if common.len() < INTERNED_MAX {
-                // They may be parts of a large request.
+                // Copy the bytes: as slices they could keep a large request buffer alive.
                 let copy =
                     |(name, value): &Header| (Bytes::copy_from_slice(name), Bytes::copy_from_slice(value));
                 let kept = headers.iter().map(copy).collect::<Vec<_>>().leak();

@@ -1,6 +1,6 @@
-//! HTTP requests and responses, the latter in the forms Go's HTTP server gives them.
+//! HTTP requests and responses, with constructors that match the responses of Go's HTTP server.
 //!
-//! Headers stand by name; length and connection headers are the business of whoever writes the response.
+//! Response headers are sorted by name. The transport adds `Content-Length` and `Connection`.
 
 use bytes::Bytes;
 use serde::Serialize;
@@ -26,22 +26,21 @@ const TEXT: &str = "text/plain; charset=utf-8";
 const JSON: &str = "application/json";
 pub const NO_SNIFF: (&str, &str) = ("X-Content-Type-Options", "nosniff");
 
-/// A body of some content type.
 pub fn plain(status: u16, content_type: &str, body: String) -> HttpResponse {
     HttpResponse { status, headers: vec![("Content-Type", content_type.to_string())], body: body.into() }
 }
 
-/// Text that was not declared as text: what Go finds it to be.
+/// A 200 response with the content type that Go detects for text when the handler sets none.
 pub fn sniffed_text(body: String) -> HttpResponse {
     plain(200, TEXT, body)
 }
 
-/// Text, declared as such.
+/// A plain-text response that forbids content sniffing.
 pub fn declared_text(status: u16, body: String) -> HttpResponse {
     with_headers(plain(status, TEXT, body), vec![(NO_SNIFF.0, NO_SNIFF.1.to_string())])
 }
 
-/// An error: the message and a line end.
+/// An error response as Go's `http.Error` writes it: the message and a newline.
 pub fn text_error(status: u16, message: &str) -> HttpResponse {
     declared_text(status, format!("{message}\n"))
 }
@@ -58,7 +57,7 @@ pub fn json(value: &impl Serialize) -> HttpResponse {
     plain(200, JSON, json_text(value))
 }
 
-/// JSON as Go writes it: characters that mean something in HTML are escaped. They occur only inside strings.
+/// Serializes as Go does, with HTML's special characters escaped. They can occur only inside JSON strings.
 pub fn json_text(value: &impl Serialize) -> String {
     let text = serde_json::to_string(value).expect("plain structures are JSON");
     text.replace('<', "\\u003c")
@@ -68,7 +67,7 @@ pub fn json_text(value: &impl Serialize) -> String {
         .replace('\u{2029}', "\\u2029")
 }
 
-/// Sends the client to the clean path; the query comes along.
+/// Redirects to the cleaned path, keeping the query.
 pub fn redirect(request: &HttpRequest, clean: &str) -> HttpResponse {
     let query = if request.query.is_empty() { String::new() } else { format!("?{}", request.query) };
     let location = format!("{clean}{query}");
@@ -85,7 +84,7 @@ pub fn redirect(request: &HttpRequest, clean: &str) -> HttpResponse {
     with_headers(HttpResponse { status: 307, headers: Vec::new(), body: body.into() }, headers)
 }
 
-/// The response with further headers, all by name.
+/// Adds headers to the response and sorts all of them by name.
 pub fn with_headers(mut response: HttpResponse, added: Vec<(&'static str, String)>) -> HttpResponse {
     response.headers.extend(added);
     response.headers.sort_by_key(|(name, _)| *name);

@@ -1,8 +1,8 @@
-//! A call as it crosses between the network and the API: what came in, what goes out, and the memory both share.
+//! The types that the network and the API exchange: incoming events, outgoing responses, and their shared memory
+//! budget.
 //!
-//! It never opens a socket and never knows what a message means. The network makes [`Event`]s, the API answers into
-//! an [`Outbox`], and the two are handed over once a turn, never once a call. Requests of one member to another, beside
-//! raft, have their shapes in [`peer`].
+//! The network produces [`Event`]s and the API responds into an [`Outbox`]. Both are handed over in batches, once per
+//! turn of the main loop. Messages are opaque bytes here. [`peer`] has the types for non-raft requests between members.
 
 mod budget;
 mod headers;
@@ -18,23 +18,23 @@ pub use outbox::{Batch, BatchEntry, Outbox, Word};
 use bytes::Bytes;
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
-/// A call or an HTTP/1.1 exchange, until it is answered or gone. Never reused while the process lives.
+/// Identifies a call or an HTTP exchange. IDs are not reused, except by successive requests on one HTTP/1.1 connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct CallId {
-    /// Connection slot, with a generation above it and the front ([`CallId::front`]) in the highest byte.
+    /// From low to high bits: the connection's slot, a generation, and one byte for [`CallId::worker`].
     pub connection: u64,
     /// HTTP/2 stream; 0 for HTTP/1.1.
     pub stream: u32,
 }
 
 impl CallId {
-    /// Bits of [`CallId::connection`] below the front's number.
+    /// Position of the worker number in [`CallId::connection`].
     pub const FRONT_SHIFT: u32 = 56;
 
-    /// The front of calls that the API makes itself: no connection of the network's has it.
+    /// The worker number of calls that the API makes itself. No network connection uses it.
     pub const OWN_FRONT: u64 = 0xff;
 
-    /// Which of the network's fronts has the connection.
+    /// The number of the worker that owns the connection.
     pub fn front(self) -> usize {
         (self.connection >> Self::FRONT_SHIFT) as usize
     }
@@ -43,13 +43,13 @@ impl CallId {
 /// One row of the method table.
 #[derive(Clone, Debug)]
 pub struct Method {
-    /// `/etcdserverpb.KV/Put`.
+    /// For example `/etcdserverpb.KV/Put`.
     pub path: &'static str,
     /// True: messages arrive as [`Event::Message`] after [`Event::Open`]. False: one [`Event::Call`].
     pub client_stream: bool,
 }
 
-/// Metadata a call brought. Only what a server may ask for; names are lower case.
+/// The request metadata that the API can use. Header names are lower case.
 #[derive(Clone, Debug, Default)]
 pub struct Metadata {
     /// Custom headers: `token`, `authorization`, `hasleader`, `client-api-version`, …
@@ -57,25 +57,25 @@ pub struct Metadata {
     /// From `grpc-timeout`.
     pub timeout: Option<Duration>,
     pub peer: Option<SocketAddr>,
-    /// Of the client's certificate, if users are known by that.
+    /// The client certificate's common name, if certificates identify users.
     pub common_name: Option<Arc<str>>,
 }
 
-/// By which way a request beside gRPC came.
+/// Describes the connection on which a plain HTTP request arrived.
 #[derive(Clone, Debug, Default)]
 pub struct Origin {
-    /// Which kind of listener.
+    /// The tag with which the listener was created.
     pub door: u8,
-    /// In TLS.
+    /// The connection uses TLS.
     pub secure: bool,
-    /// Of the client's certificate, if users are known by that.
+    /// The client certificate's common name, if certificates identify users.
     pub common_name: Option<Arc<str>>,
 }
 
-/// Bytes of a call's messages that may have left before [`Event::Taken`] tells of them.
+/// Bytes that a call must have sent before an [`Event::Sent`] reports them.
 pub const TAKEN_BYTES: usize = 64 << 10;
 
-/// What the world sent.
+/// Input from the network to the API.
 #[derive(Debug)]
 pub enum Event {
     /// A complete request of a unary or server-streaming method. `method` indexes the table.
@@ -99,33 +99,33 @@ pub enum Event {
     HalfClose {
         id: CallId,
     },
-    /// So many bytes of messages given by [`Outbox::send`], or of an HTTP answer's parts, have left for the client since
-    /// this was last said. Said whenever [`TAKEN_BYTES`] are due, so a call that is sent less hears nothing.
+    /// Backpressure for a streaming or chunked response: `bytes` more of it have been sent since the last report.
+    /// Reported once [`SENT_REPORT_BYTES`] have accumulated, so a shorter response produces no event.
     Taken {
         id: CallId,
         bytes: usize,
     },
-    /// The client cancelled, or its connection is lost, or it sent what ended the call. Sent for calls that were not
-    /// answered when it happened, unary ones included; the API may have answered since, in the same batch.
+    /// The client cancelled the call, disconnected, or sent something invalid. Reported for every call, unary or not,
+    /// whose response was unfinished at the time. The API may have finished it since, in the same batch.
     Gone {
         id: CallId,
     },
-    /// A request beside gRPC.
+    /// A plain HTTP request, as opposed to a gRPC call.
     Http {
         id: CallId,
         origin: Origin,
         request: HttpRequest,
-        /// Its body is still to come, by [`Event::HttpBody`].
+        /// More of the body follows in [`Event::HttpBody`].
         open: bool,
     },
-    /// More of a request's body, or what came on a connection that was taken over by [`Word::HttpUpgrade`]. An `end` after
-    /// a whole HTTP/1.1 request: its client has closed his side, and is probably gone.
+    /// More of a request body, or bytes received after [`ResponsePart::HttpUpgrade`]. After a complete HTTP/1.1
+    /// request, `end` means that the client has half-closed the connection and has probably disconnected.
     HttpBody {
         id: CallId,
         bytes: Bytes,
         end: bool,
     },
-    /// Somebody wakes the loop.
+    /// Another thread woke the main loop.
     Woken,
 }
 

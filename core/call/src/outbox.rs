@@ -1,34 +1,33 @@
-//! What the API says about calls, gathered during a turn and handed to the network at its end.
+//! The API's responses, collected during a turn and handed to the network at its end.
 //!
-//! It never encodes a frame and never drops a word: unknown and gone calls are the network's to ignore. Messages stand
-//! one behind the other in one buffer, so a word costs no allocation of its own. Each front of the network has a
-//! [`Batch`] of its own, in which words keep their order.
+//! Each connection worker has its own [`Batch`], which preserves order. A batch stores its messages back to back in one
+//! buffer, so a response needs no allocation. The network does the framing and ignores responses to closed calls.
 
 use crate::{CallId, HttpResponse, Status, peer};
 use bytes::{Bytes, BytesMut};
 use prost::Message;
 
-/// A turn's words, by front, and those for other members.
+/// The output of one turn: a batch per worker, and HTTP traffic for other members.
 #[derive(Debug)]
 pub struct Outbox {
     batches: Vec<Batch>,
-    /// For the API's own calls ([`CallId::OWN_FRONT`]); it takes them itself.
+    /// Responses to the API's internal calls ([`CallId::INTERNAL_WORKER`]), which the API collects itself.
     internal: Batch,
-    /// Answers to requests on the peer port.
+    /// Responses to requests on the peer port.
     pub responses: Vec<peer::Response>,
-    /// Questions to other members; their answers come with the token.
+    /// Requests to other members. Each response comes back with its request's token.
     pub requests: Vec<peer::Request>,
 }
 
-/// A turn's words for the calls of one front.
+/// One turn's responses for the calls of one worker.
 #[derive(Debug, Default)]
 pub struct Batch {
     entries: Vec<BatchEntry>,
-    /// The messages of [`Word::Reply`], [`Word::Piece`] and [`Word::Message`], in the order of the parts.
+    /// The message bytes of all entries, in order.
     bytes: BytesMut,
 }
 
-/// One word about one call.
+/// A response part and the call it belongs to.
 #[derive(Debug)]
 pub struct BatchEntry {
     pub id: CallId,
@@ -37,31 +36,31 @@ pub struct BatchEntry {
 
 #[derive(Debug)]
 pub enum Word {
-    /// The one message of a unary call, so long, and its end.
+    /// The complete response of a unary call; `len` is its size in bytes.
     Reply { len: usize },
-    /// A piece of the one message of a unary call, so long, and how much of the message is still to come. The last one ends
-    /// the call. What has left is told as with [`Word::Message`].
+    /// A chunk of a unary response: `len` bytes, with `remaining` bytes to follow. The last chunk ends the call.
+    /// Progress is reported by [`crate::Event::Sent`].
     Piece { len: usize, remaining: usize },
-    /// One message of a streaming response, so long; the first one opens the response.
+    /// A message of `len` bytes in a streaming response. The first one also sends the response headers.
     Message { len: usize },
     /// The end of a streaming response, with OK.
     Finish,
     /// The end of a call with an error.
     Fail(Box<Status>),
-    /// The whole answer to an HTTP/1.1 request. `Content-Length` and `Connection` are added.
+    /// A complete HTTP response. The transport adds `Content-Length` and `Connection`.
     Http(Box<HttpResponse>),
-    /// Begins an answer in parts, of which the body is the first if it is not empty.
+    /// Starts a streaming HTTP response. A non-empty body is its first chunk.
     HttpOpen(Box<HttpResponse>),
-    /// A further part.
+    /// The next chunk of a streaming HTTP response.
     HttpPart(Bytes),
-    /// Ends an answer in parts.
+    /// Ends a streaming HTTP response.
     HttpFinish,
-    /// Leaves HTTP/1.1: from here on, bytes go both ways as they are, until [`Word::HttpFinish`].
+    /// Upgrades an HTTP/1.1 connection: raw bytes pass in both directions until [`ResponsePart::HttpFinish`].
     HttpUpgrade(Box<HttpResponse>),
 }
 
 impl Word {
-    /// Of its message.
+    /// Bytes that this part occupies in the batch's buffer.
     fn len(&self) -> usize {
         match self {
             Word::Reply { len } | Word::Piece { len, .. } | Word::Message { len } => *len,
@@ -74,7 +73,7 @@ impl Word {
 const KEPT_BYTES_MAX: usize = 1 << 20;
 
 impl Outbox {
-    /// For a network of so many fronts; at least one.
+    /// Creates one batch per worker, and at least one.
     pub fn new(workers: usize) -> Outbox {
         Outbox {
             batches: (0..workers.max(1)).map(|_| Batch::default()).collect(),
@@ -84,17 +83,17 @@ impl Outbox {
         }
     }
 
-    /// Whether the answer to this call may come in pieces: the API takes those to its own calls as a whole.
+    /// Whether the response may be chunked. The API's internal calls need theirs whole.
     pub fn takes_pieces(&self, id: CallId) -> bool {
         id.front() < self.batches.len()
     }
 
-    /// Sends a piece of the answer to a unary call, of which `remaining` bytes are still to come, and says how long it is.
+    /// Sends a chunk of a unary response, with `remaining` bytes to follow. Returns the chunk's size.
     pub fn piece(&mut self, id: CallId, remaining: usize, encode: impl FnOnce(&mut BytesMut)) -> usize {
         self.batch(id).message(id, encode, |len| Word::Piece { len, remaining })
     }
 
-    /// Answers a unary call: `encode` appends the message.
+    /// Responds to a unary call; `encode` appends the message.
     pub fn reply(&mut self, id: CallId, encode: impl FnOnce(&mut BytesMut)) {
         self.batch(id).message(id, encode, |len| Word::Reply { len });
     }
@@ -103,8 +102,7 @@ impl Outbox {
         self.reply(id, |out| response.encode(out).expect("BytesMut grows"));
     }
 
-    /// Sends one message of a streaming response and says how long it is: so many bytes come back, in time, by
-    /// [`crate::Event::Taken`].
+    /// Sends one message of a streaming response. Returns its size, in the bytes that [`crate::Event::Sent`] counts.
     pub fn send(&mut self, id: CallId, encode: impl FnOnce(&mut BytesMut)) -> usize {
         self.batch(id).message(id, encode, |len| Word::Message { len })
     }
@@ -122,12 +120,12 @@ impl Outbox {
         self.word(id, Word::Fail(Box::new(status.clone())));
     }
 
-    /// Answers an HTTP/1.1 request.
+    /// Responds to a plain HTTP request.
     pub fn http(&mut self, id: CallId, response: HttpResponse) {
         self.word(id, Word::Http(Box::new(response)));
     }
 
-    /// Answers another member's request.
+    /// Responds to another member's request.
     pub fn respond(&mut self, id: peer::RequestId, response: HttpResponse) {
         self.responses.push((id, response));
     }
@@ -140,17 +138,17 @@ impl Outbox {
         self.batches.get_mut(id.front()).unwrap_or(&mut self.internal)
     }
 
-    /// What was said about the API's own calls since this was last asked.
+    /// Takes the pending responses to the API's internal calls.
     pub fn take_own(&mut self) -> Batch {
         std::mem::take(&mut self.internal)
     }
 
-    /// Bytes of the messages that are to be handed over.
+    /// Total size of the messages queued for the network.
     pub fn bytes(&self) -> usize {
         self.batches.iter().map(Batch::bytes).sum()
     }
 
-    /// What is to be handed over, by front.
+    /// The batches, indexed by worker number.
     pub fn batches_mut(&mut self) -> &mut [Batch] {
         &mut self.batches
     }
@@ -174,12 +172,12 @@ impl Batch {
         self.entries.is_empty()
     }
 
-    /// What its messages take.
+    /// Total size of the batch's messages.
     pub fn bytes(&self) -> usize {
         self.bytes.len()
     }
 
-    /// Shows every word with its message (empty where it has none), in order.
+    /// Visits every response part in order, with its message (empty if it has none).
     pub fn each(&self, mut each: impl FnMut(CallId, &Word, &[u8])) {
         let mut at = 0;
         for BatchEntry { id, part } in &self.entries {
@@ -188,7 +186,7 @@ impl Batch {
         }
     }
 
-    /// Gives what [`Batch::each`] shows, and leaves the batch empty.
+    /// Like [`Batch::each`], but empties the batch.
     pub fn drain(&mut self, mut each: impl FnMut(CallId, Word, &[u8])) {
         let mut at = 0;
         for BatchEntry { id, part } in self.entries.drain(..) {

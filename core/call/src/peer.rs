@@ -1,11 +1,11 @@
-//! What one member asks another over HTTP, beside raft. Shapes only: the transport carries them, the API reads them.
+//! Types for the non-raft HTTP requests between members, shared by the peer transport and the API.
 
 use crate::HttpResponse;
 use bytes::Bytes;
 use serde::{Deserialize, Deserializer, Serialize};
 use std::time::Duration;
 
-/// A request on the peer port that waits for its response. Never reused while the transport lives.
+/// Identifies a pending request on the peer port. A transport never reuses an ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct RequestId(pub u64);
 
@@ -15,7 +15,7 @@ pub type Response = (RequestId, HttpResponse);
 /// An HTTP request to another member.
 #[derive(Clone, Debug)]
 pub struct Request {
-    /// Comes back with the response.
+    /// Chosen by the caller and returned with the response.
     pub token: u64,
     /// Base URLs (`http://host:port`), tried in turn until one gives a response, whatever its status.
     pub urls: Vec<String>,
@@ -23,7 +23,7 @@ pub struct Request {
     pub path: String,
     pub headers: Vec<(&'static str, String)>,
     pub body: Bytes,
-    /// For all URLs together.
+    /// The total time allowed for trying all URLs.
     pub timeout: Duration,
     /// Largest body of a response, in bytes.
     pub response_bytes_max: usize,
@@ -49,15 +49,15 @@ impl Answer {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RequestError {
     TimedOut,
-    /// The last URL's failure, in words.
+    /// The error message for the last URL tried.
     Failed(String),
-    /// The response is larger than the caller takes.
+    /// The response exceeds [`Request::response_bytes_max`].
     TooLarge,
-    /// As many requests are under way as there may be.
+    /// Too many requests are in flight.
     TooMany,
 }
 
-/// A member as another one lists it, in JSON: names and order are etcd's.
+/// An entry of the JSON member list. Field names and order match etcd's.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
     #[serde(default)]
