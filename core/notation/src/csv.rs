@@ -1,6 +1,6 @@
-//! Lists as flags of etcd's tools hold them: one record of comma-separated values, with Go's error texts.
+//! Parses the list flags of etcd's tools: one CSV record, with Go's error messages.
 
-/// The fields of the first record. An empty text has none. Errors are quotes where none may be.
+/// Returns the fields of the first record, or none for empty input. Fails on a misplaced quote.
 pub fn parse_list(text: &str) -> Result<Vec<String>, String> {
     if text.is_empty() {
         return Ok(Vec::new());
@@ -29,11 +29,11 @@ pub fn parse_list(text: &str) -> Result<Vec<String>, String> {
     }
 }
 
-/// A quote that may not be, and how many bytes of the record stand behind it.
+/// A misplaced quote, with the number of bytes that follow it in the record.
 enum QuoteError {
     Bare(usize),
     Quoted(usize),
-    /// The closing one is missing.
+    /// The closing quote is missing.
     Open,
 }
 
@@ -62,7 +62,7 @@ fn bare_field(rest: &str) -> Result<(String, usize), QuoteError> {
     }
 }
 
-/// What stands before the closing quote, and the length with that quote.
+/// Returns the field up to its closing quote, and the bytes consumed, including that quote.
 fn quoted_field(text: &str) -> Result<(String, usize), QuoteError> {
     let mut field = String::new();
     let mut rest = text;

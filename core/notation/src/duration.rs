@@ -104,7 +104,7 @@ pub fn parse_duration(text: &str) -> Result<GoDuration, String> {
     }
 }
 
-/// One number with its unit off the front of `rest`; gives its nanoseconds and what follows.
+/// Parses a number and its unit from the start of `rest`. Returns the nanoseconds and the remaining text.
 fn parse_term<'a>(text: &str, rest: &'a str) -> Result<(u64, &'a str), String> {
     let invalid = || format!("time: invalid duration {}", quote(text));
     let digits = |s: &str| s.bytes().take_while(u8::is_ascii_digit).count();

@@ -1,6 +1,7 @@
-//! Go's textual notations that users of etcd see in flags, logs, metrics and errors: durations, numbers, sizes,
-//! quoted strings, lists, IDs, URLs and their paths. Never reads a clock, a file or the environment. Every function here is total: bad input
-//! is an error text, which is the one Go prints, because etcd shows those texts to its users.
+//! The Go text formats that etcd's users see in flags, logs, metrics and errors: durations, numbers, sizes, quoted
+//! strings, lists, IDs, URLs and paths.
+//!
+//! All functions are pure. Invalid input yields Go's error message, because etcd shows those messages to its users.
 
 mod csv;
 mod duration;

@@ -1,4 +1,4 @@
-//! Numbers: integers and booleans as Go reads them, its shortest floats on the way out.
+//! Parses integers and booleans, and formats floats, as Go's `strconv` does.
 
 use crate::quote;
 use std::fmt;
@@ -6,10 +6,10 @@ use std::fmt;
 /// Decimal exponent from which Go's `g` form is written with an exponent.
 const FLOAT_EXPONENT_MIN: i32 = 6;
 
-/// Why a text is no number. Displays as Go's number parser says it: `strconv.ParseInt: parsing "x": invalid syntax`.
+/// A parse error that displays like Go's: `strconv.ParseInt: parsing "x": invalid syntax`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NumberError {
-    /// Go's name of the parser.
+    /// The name of the Go function, such as `ParseInt`.
     parser: &'static str,
     text: String,
     reason: Reason,
@@ -22,7 +22,7 @@ enum Reason {
 }
 
 impl NumberError {
-    /// As Go's flag package says it, which keeps only the half of it.
+    /// The shorter message that Go's `flag` package prints.
     pub fn flag_text(&self) -> &'static str {
         match self.reason {
             Reason::Syntax => "parse error",
@@ -52,8 +52,8 @@ pub fn parse_bool(text: &str) -> Result<bool, NumberError> {
     }
 }
 
-/// Unsigned, up to `max`. Base 0 takes the base from a prefix (`0x`, `0o`, `0`, `0b`) and allows underscores between
-/// digits; others are 2 to 36.
+/// Parses an unsigned integer up to `max`. `base` is 2 to 36, or 0 to take it from a prefix (`0x`, `0o`, `0`, `0b`) and
+/// allow underscores between digits.
 pub fn parse_uint(text: &str, base: u32, max: u64) -> Result<u64, NumberError> {
     magnitude(text, base, max).map_err(|reason| NumberError {
         parser: "ParseUint",
@@ -62,7 +62,7 @@ pub fn parse_uint(text: &str, base: u32, max: u64) -> Result<u64, NumberError> {
     })
 }
 
-/// Signed, with the same bases.
+/// Parses a signed integer. `base` is as for [`parse_uint`].
 pub fn parse_int(text: &str, base: u32) -> Result<i64, NumberError> {
     let (negative, digits) = match text.as_bytes().first() {
         Some(b'-') => (true, &text[1..]),
@@ -93,7 +93,7 @@ fn magnitude(text: &str, base: u32, max: u64) -> Result<u64, Reason> {
     for c in digits.chars().filter(|c| !(*c == '_' && from_prefix)) {
         let digit = u64::from(c.to_digit(base).ok_or(Reason::Syntax)?);
         let next = value.checked_mul(u64::from(base)).and_then(|v| v.checked_add(digit));
-        // As in Go, the first digit that overflows decides: what stands behind it is not looked at.
+        // As in Go, an overflow is reported even if an invalid digit follows.
         value = next.filter(|next| *next <= max).ok_or(Reason::Range)?;
     }
     let misplaced = digits.ends_with('_') || digits.contains("__") || (!prefixed && digits.starts_with('_'));
@@ -192,7 +192,7 @@ mod tests {
         }
     }
 
-    /// The values are those of a scrape of etcd 3.7.1 or of Go's own formatter.
+    /// The expected values come from etcd 3.7.1's metrics or from Go's formatter.
     #[test]
     fn floats_print_as_go_prints_them() {
         for (value, text) in [

@@ -1,4 +1,4 @@
-//! Errors of the operating system, worded as Go words them.
+//! Formats operating system errors as Go does.
 
 use std::io;
 
@@ -11,7 +11,7 @@ pub fn os_error(error: &io::Error) -> String {
     let text = text.split(" (os error ").next().unwrap_or_default();
     let mut chars = text.chars();
     match chars.next() {
-        // An acronym stays as it is: `I/O error` is Go's `input/output error`, too.
+        // Keep the case of a leading acronym such as `I/O`.
         Some(first) if !chars.as_str().starts_with('/') => first.to_lowercase().chain(chars).collect(),
         _ => text.to_string(),
     }

@@ -1,6 +1,6 @@
 //! Paths and queries as Go's HTTP library reads them.
 
-/// The path without empty, `.` and `..` elements. A slash at the end stays.
+/// Removes empty and `.` elements and resolves `..`. A trailing slash is kept.
 pub fn clean(path: &str) -> String {
     let mut elements: Vec<&str> = Vec::new();
     for element in path.split('/') {
@@ -17,12 +17,12 @@ pub fn clean(path: &str) -> String {
     clean
 }
 
-/// The path without escapes, if none is bad.
+/// Percent-decodes a path. Returns `None` for an invalid escape.
 pub fn decoded(path: &str) -> Option<String> {
     unescape(&path.replace('+', "%2B"))
 }
 
-/// The values of a query's key, in order. Pairs with a bad escape or a semicolon do not count.
+/// The values of `key` in a query, in order. Pairs with an invalid escape or a semicolon are skipped.
 pub fn query_values(query: &str, key: &str) -> Vec<String> {
     query
         .split('&')

@@ -1,6 +1,6 @@
-//! Double-quoted strings as Go's `%q` prints them, and back.
+//! Quotes strings as Go's `%q` does, and unquotes them.
 
-/// The string as a Go literal: printable characters stand for themselves, bytes that are not UTF-8 become `\x..`.
+/// Formats a Go string literal. Printable characters are kept, and invalid UTF-8 becomes `\x..`.
 pub fn quote(text: impl AsRef<[u8]>) -> String {
     let text = text.as_ref();
     let mut out = String::with_capacity(text.len() + 2);
@@ -46,8 +46,7 @@ fn is_print(c: char) -> bool {
     match c {
         ' '..='~' => true,
         c if c.is_ascii() => false,
-        // The escape for debug output uses the same classes, but also escapes a combining mark unless something
-        // stands before it.
+        // `escape_debug` uses the same character classes, but also escapes a leading combining mark; hence the `a`.
         c => !format!("a{c}").escape_debug().skip(1).eq(c.escape_unicode()),
     }
 }
@@ -79,7 +78,7 @@ fn unescape(mut text: &[u8]) -> Option<Vec<u8>> {
     Some(out)
 }
 
-/// Reads what follows a backslash and returns what follows that.
+/// Decodes the escape sequence after a backslash and returns the remaining text.
 fn escape<'a>(text: &'a [u8], out: &mut Vec<u8>) -> Option<&'a [u8]> {
     let (kind, rest) = text.split_first()?;
     let simple = match kind {

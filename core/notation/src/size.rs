@@ -1,12 +1,12 @@
-//! Byte counts for people, in decimal (SI) units, as etcd's logs show them beside the exact number.
+//! Human-readable byte counts in decimal (SI) units, as in etcd's logs.
 
-/// `82 B`, `25 kB`, `2.1 GB`: one digit after the point below ten of a unit, none above.
+/// Formats as `82 B`, `25 kB` or `2.1 GB`, with one decimal only below ten of a unit.
 pub fn si_size(bytes: u64) -> String {
     const UNITS: [&str; 7] = ["B", "kB", "MB", "GB", "TB", "PB", "EB"];
     if bytes < 10 {
         return format!("{bytes} B");
     }
-    // By logarithms, because etcd's library rounds a little below some units up to them.
+    // Logarithms reproduce the rounding of etcd's library, which picks the larger unit for some values just below it.
     let exponent = ((bytes as f64).ln() / 1000f64.ln()).floor();
     let value = (bytes as f64 / 1000f64.powf(exponent) * 10.0 + 0.5).floor() / 10.0;
     let unit = UNITS[exponent as usize];

@@ -1,8 +1,8 @@
-//! The URLs of listeners and advertisements: `http`, `https`, `unix`, `unixs`, with the error texts of etcd and of
-//! Go's URL parser, which its users see. Never resolves a name.
+//! Listen and advertise URLs (`http`, `https`, `unix`, `unixs`), with the error messages of etcd and Go's URL parser.
+//! Host names are not resolved.
 //!
-//! Invariant: an `http` or `https` URL has `host:port` (either may be empty) and no path. The order of URLs is that
-//! of their texts.
+//! Invariant: an `http` or `https` URL has `host:port` (either may be empty) and no path. URLs are ordered by their
+//! text.
 
 mod parts;
 
@@ -33,7 +33,7 @@ pub struct Url {
 }
 
 impl Url {
-    /// Parses one URL; blanks around it are dropped.
+    /// Parses one URL, ignoring surrounding whitespace.
     pub fn parse(text: &str) -> Result<Url, String> {
         let text = text.trim();
         let parts = UrlParts::parse(text)?;
@@ -83,11 +83,11 @@ impl Url {
     pub fn path(&self) -> &str {
         &self.parts.path
     }
-    /// The file of a `unix` URL for members or scrapes: as in etcd its path counts for nothing, unless it is all there is.
+    /// The socket file of a `unix` peer or metrics URL. As in etcd, the path is ignored unless there is no host.
     pub fn socket(&self) -> &str {
         if self.authority().is_empty() { self.path() } else { self.authority() }
     }
-    /// The same URL with another host; the port stays.
+    /// Returns a URL with this one's scheme and the given host and port.
     pub fn with_host(&self, host: &str, port: &str) -> Url {
         let (scheme, host) = (self.parts.scheme.clone(), format!("{host}:{port}"));
         let text = format!("{scheme}://{host}");
@@ -119,7 +119,7 @@ impl serde::Serialize for Url {
     }
 }
 
-/// A comma list of URLs, sorted; the same URL may stand in it twice.
+/// Parses and sorts a comma-separated list of URLs, keeping duplicates.
 pub fn parse_urls(text: &str) -> Result<Vec<Url>, String> {
     let mut urls = text.split(',').map(Url::parse).collect::<Result<Vec<Url>, String>>()?;
     urls.sort();
@@ -143,7 +143,7 @@ pub fn split_host_port(text: &str) -> Option<(&str, &str)> {
 mod tests {
     use super::*;
 
-    /// Every text is what etcd 3.7.1 answers to that value.
+    /// The expected messages are etcd 3.7.1's.
     #[test]
     fn errors_match_etcd() {
         for (url, error) in [

@@ -1,25 +1,24 @@
-//! URLs of any scheme, taken apart and put together as Go does it, with its error texts. Never judges what a URL is
-//! good for.
+//! Parses and formats URLs of any scheme as Go's `net/url` does, with its error messages.
 
 use crate::quote;
 use std::net::{IpAddr, Ipv6Addr};
 
-/// Characters that stand for themselves in every part, beside letters and digits.
+/// Characters other than letters and digits that never need escaping.
 const UNRESERVED: &[u8] = b"-_.~";
-/// Characters that a host may hold as they are.
+/// Further characters allowed unescaped in a host.
 const HOST: &[u8] = b"!$&'()*+,;=:[]<>\"";
-/// Characters that Go leaves alone in a path or fragment which holds nothing else that wants an escape.
+/// Characters that Go leaves unescaped in a path or fragment, provided that nothing else in it needs escaping.
 const TOLERATED: &[u8] = b"!$&'()*+,;=:@[]%/";
 
-/// A URL taken apart. Escapes are resolved; what is not UTF-8 then is replaced.
+/// The percent-decoded components of a URL. Invalid UTF-8 becomes U+FFFD.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct UrlParts {
     /// Lower case; empty if there is none.
     pub scheme: String,
-    /// `host:port`, either may be absent; an IPv6 address stands in brackets.
+    /// `host:port`; either may be absent. An IPv6 address is in brackets.
     pub host: String,
     pub path: String,
-    /// The whole, as Go prints it.
+    /// The whole URL as Go prints it.
     pub text: String,
 }
 
@@ -98,20 +97,20 @@ fn escaped_user(text: &str) -> Result<String, String> {
     Ok(parts.collect::<Result<Vec<String>, String>>()?.join(":") + "@")
 }
 
-/// The host without escapes, its port still behind it.
+/// Validates and percent-decodes `host:port`.
 fn parse_host(scheme: &str, text: &str) -> Result<Vec<u8>, String> {
     match text.rfind('[') {
         Some(0) => return parse_bracketed(&text[1..]),
         Some(_) => return Err("invalid IP-literal".to_owned()),
         None => {}
     }
-    // Only http has no colons in its hosts; databases do.
+    // Other schemes, such as those of databases, may have colons in the host.
     let colon = if matches!(scheme, "http" | "https") { text.find(':') } else { text.rfind(':') };
     check_port(&text[colon.unwrap_or(text.len())..])?;
     unescape_host(text)
 }
 
-/// What follows `[`: an IPv6 address, perhaps with a zone behind `%25`, and the port.
+/// Parses the text after `[`: an IPv6 address, an optional zone after `%25`, and the port.
 fn parse_bracketed(text: &str) -> Result<Vec<u8>, String> {
     let (inside, port) = text.rsplit_once(']').ok_or("missing ']' in host")?;
     check_port(port)?;
@@ -129,7 +128,7 @@ fn parse_bracketed(text: &str) -> Result<Vec<u8>, String> {
     Ok([b"[", &host[..], b"]", port.as_bytes()].concat())
 }
 
-/// `text` is empty, or a colon and digits.
+/// Checks that `text` is empty, or a colon followed by digits.
 fn check_port(text: &str) -> Result<(), String> {
     let valid = match text.strip_prefix(':') {
         Some(digits) => digits.bytes().all(|byte| byte.is_ascii_digit()),
@@ -138,12 +137,12 @@ fn check_port(text: &str) -> Result<(), String> {
     if valid { Ok(()) } else { Err(format!("invalid port {} after host", quote(text))) }
 }
 
-/// In a host only what is not ASCII may be escaped, and the percent sign.
+/// In a host, only non-ASCII bytes and the percent sign may be escaped.
 fn unescape_host(text: &str) -> Result<Vec<u8>, String> {
     unescape_checked(text, |byte| byte >= 0x80 || byte == b'%', is_in_host)
 }
 
-/// In a zone a character that may stand there may also be escaped; so may a space.
+/// In a zone, host characters, the space and the percent sign may be escaped.
 fn unescape_zone(text: &str) -> Result<Vec<u8>, String> {
     unescape_checked(text, |byte| byte == b' ' || byte == b'%' || is_in_host(byte), is_in_host)
 }
@@ -156,7 +155,7 @@ fn is_in_host(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || UNRESERVED.contains(&byte) || HOST.contains(&byte)
 }
 
-/// Resolves `%XX`, where `escaped` says which bytes may come so, and `plain` which ASCII characters may stand alone.
+/// Decodes `%XX`. `escaped` selects the bytes that may be escaped, and `plain` the ASCII characters allowed unescaped.
 fn unescape_checked(
     text: &str,
     escaped: impl Fn(u8) -> bool,
@@ -190,7 +189,7 @@ fn hex_digit(digit: u8) -> Option<u8> {
     char::from(digit).to_digit(16).and_then(|value| u8::try_from(value).ok())
 }
 
-/// `raw` as it was written, if it may stay so; else `plain` with escapes for all but `kept`.
+/// Returns `raw` if it needs no escaping. Otherwise escapes its decoded form `plain`, except for the bytes in `kept`.
 fn escape_unless(raw: &str, plain: &[u8], tolerated: &[u8], kept: &[u8]) -> String {
     let stays = |byte: u8| {
         byte.is_ascii_alphanumeric()
