@@ -1,6 +1,7 @@
-//! A server that does nothing but answer: 30 bytes to every call, streams with their end. For measuring with `load`.
+//! A minimal server to benchmark with `load`. It echoes the first 30 bytes of each unary request, and finishes a stream
+//! when the client does.
 //!
-//! `cargo run --release -p rpc --example answer -- 127.0.0.1:21000 [FRONT-THREADS]`
+//! `cargo run --release -p rpc --example echo -- 127.0.0.1:21000 [WORKER-THREADS]`
 
 use call::{Budget, Event, Method, Outbox};
 use rpc::{Address, Limits, ListenOptions, Server};

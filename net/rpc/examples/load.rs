@@ -1,9 +1,9 @@
-//! A load generator for unary calls: raw HTTP/2 on one thread, header blocks as grpc-go's client sends them.
+//! A load generator for unary calls: raw HTTP/2 on one thread, with header blocks like those of grpc-go's client.
 //!
 //! `cargo run --release -p rpc --example load -- ADDRESS CONNECTIONS STREAMS SECONDS SERVER-PID [deadline]`
 //!
-//! Prints calls per second, and the server's CPU time per call from `/proc/PID/stat` (10 ms ticks). With `deadline`
-//! every call has its own `grpc-timeout`, which grpc-go's encoder puts into the table.
+//! Prints calls per second, and the server's CPU time per call from `/proc/PID/stat` (10 ms ticks). With `deadline`,
+//! every call has a different `grpc-timeout`.
 
 use mio::{Events, Interest, Poll, Token, net::TcpStream};
 use std::{
@@ -54,8 +54,8 @@ impl Client {
             literal(&mut block, Err("grpc-accept-encoding"), "gzip");
             literal(&mut block, Err("client-api-version"), "3.7.1");
         } else {
-            // With a timeout in the table, its newest entry, the older ones have moved by as many as were inserted;
-            // literals that are not indexed keep it simple: only the timeout is.
+            // These indices stay fixed because this client, unlike grpc-go, does not insert timeouts into the dynamic
+            // table.
             block.extend_from_slice(&[0xc4, 0xc3, 0xc2, 0xc1, 0xc0, 0xbf, 0xbe]);
         }
         if self.deadline {
@@ -71,7 +71,7 @@ impl Client {
         self.next += 2;
     }
 
-    /// Replies in what was read; each is followed by the next call.
+    /// Counts the complete responses in the input, and starts a new call for each.
     fn replies(&mut self) -> u64 {
         let mut at = 0;
         let mut replies = 0;

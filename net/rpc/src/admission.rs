@@ -1,5 +1,7 @@
-//! From a listener to a front: at once, or by way of a TLS handshake on another thread. It never refuses anybody itself;
-//! while there is no room, slow handshakes end for who waits at the door.
+//! Passes accepted connections from a listener to a connection worker, after a TLS handshake where needed.
+//!
+//! A handshake can take a millisecond of CPU time, so handshakes run on separate threads. At the connection limit, slow
+//! handshakes are aborted to make room for connections that wait to be accepted.
 
 use crate::{
     listener::{Accepted, Security},
@@ -15,29 +17,31 @@ use std::{
     },
 };
 
-/// Handshakes under way on one thread; more wait. Each may hold 64 KiB of what the client says.
+/// Concurrent handshakes per thread; more are queued. Each may buffer 64 KiB from its client.
 const HANDSHAKES_MAX: usize = 4096;
 
 #[derive(Debug)]
 pub(crate) struct Admission {
-    /// `None`: no listener speaks TLS.
+    /// `None` if no listener uses TLS.
     handshakes: Option<Handshakes>,
-    /// Who has been through.
+    /// Connections that have completed their handshake.
     secured: Arc<Mailbox<Vec<Accepted>>>,
-    /// Room was asked for, and no handshake has ended since.
+    /// [`Admission::make_room`] was called, and no handshake has ended since.
     eviction_requested: Arc<AtomicBool>,
     service: Arc<Service>,
 }
 
 impl Admission {
-    /// `waker` is the owner's.
+    /// `waker` wakes the main loop.
     pub(crate) fn new(service: Arc<Service>, waker: Arc<Waker>) -> Admission {
         let (secured, eviction_requested) = (Arc::new(Mailbox::new(waker)), Arc::default());
         Admission { handshakes: None, secured, eviction_requested, service }
     }
 
+    /// Starts the handshake threads for the first TLS listener.
+    ///
     /// # Errors
-    /// The system refuses a thread.
+    /// If a thread cannot be spawned.
     pub(crate) fn prepare(&mut self, security: &Security) -> io::Result<()> {
         if !matches!(security, Security::Plain) && self.handshakes.is_none() {
             let threads = self.service.limits.front_threads.max(1);
@@ -47,7 +51,8 @@ impl Admission {
         Ok(())
     }
 
-    /// Gives a connection back, or takes it until [`Admission::take`].
+    /// Returns the connection if its listener is plaintext. Otherwise [`Admission::take`] returns it after the
+    /// handshake.
     pub(crate) fn admit(&self, accepted: Accepted, security: &Security) -> Option<Accepted> {
         let (acceptor, plain) = match security {
             Security::Plain => return Some(accepted),
@@ -67,7 +72,7 @@ impl Admission {
                 Err(failure) => {
                     failure.log("rejected connection on client endpoint", peer);
                     service.closed();
-                    // There may be room again.
+                    // Wake the main loop, which may be able to accept again.
                     secured.put(|_| ());
                 }
             }
@@ -77,7 +82,7 @@ impl Admission {
         None
     }
 
-    /// Somebody waits at the door, and there is no room.
+    /// Requests that a slow handshake be aborted, because a new connection waits at the connection limit.
     pub(crate) fn make_room(&self) {
         if let Some(handshakes) = &self.handshakes
             && !self.eviction_requested.swap(true, Relaxed)
@@ -86,7 +91,7 @@ impl Admission {
         }
     }
 
-    /// True: nobody waits, and who is secured next wakes the owner.
+    /// Returns true if the main loop may sleep: no connection is ready, and the next one will wake it.
     pub(crate) fn sleep(&self) -> bool {
         self.handshakes.is_none() || self.secured.sleep(Vec::is_empty)
     }

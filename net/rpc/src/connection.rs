@@ -1,5 +1,4 @@
-//! One accepted connection: which protocol it turned out to speak, what is read and not used, what is to be
-//! written. It never waits.
+//! One accepted client connection: protocol detection, input and output buffers, and timeouts.
 
 use crate::{
     CallId, Event, Limits, Origin,
@@ -18,19 +17,19 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// A connection that has not shown its protocol, or whose HTTP/1.1 request is incomplete, ends after this.
+/// Time allowed for sending enough bytes to detect the protocol, or for completing an HTTP/1.1 request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
-/// How long a connection that we ended may take to read our last words.
+/// How long the socket stays open after its write side is shut down, so that the client can read the last bytes.
 const LINGER_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long they may take to leave.
+/// Time allowed for writing the remaining output of a closing connection.
 const FINAL_FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a client may leave its output unread while the budget is overdrawn.
 const OVERDRAWN_STALL_TIMEOUT: Duration = Duration::from_secs(1);
-/// Bytes of pipelined HTTP/1.1 requests taken from the socket while one is being answered.
+/// Bytes of pipelined HTTP/1.1 requests to buffer while a response is pending.
 const PIPELINE_BYTES_MAX: usize = 64 << 10;
-/// What a connection holds is accounted for in whole steps of this many bytes.
+/// A connection's charge to the memory budget is rounded down to a multiple of this.
 const CHARGE_STEP_BYTES: usize = 64 << 10;
-/// HTTP/1.1 bodies may be this many times the message bound: JSON with base64 in it.
+/// The HTTP/1.1 body limit as a multiple of the gRPC message limit, to allow for JSON and base64.
 const HTTP_BODY_FACTOR: usize = 2;
 
 #[derive(Debug)]
@@ -38,15 +37,14 @@ pub(crate) enum Protocol {
     Unknown,
     Grpc(Box<Session>),
     Http(Box<Exchange>),
-    /// Over: what comes is thrown away.
+    /// The write side is shut down, and input is discarded.
     Lingering,
 }
 
-/// Whether a connection goes on.
+/// Whether to keep a connection or close it immediately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Disposition {
     Keep,
-    /// To be closed at once.
     Close,
 }
 
@@ -57,17 +55,17 @@ pub(crate) struct Connection {
     pub(crate) protocol: Protocol,
     pub(crate) out: BytesMut,
     pub(crate) flags: Flags,
-    /// Read, and not handled since the output was full.
+    /// Input left unhandled because the output buffer was full.
     stalled: Input,
     charge: Charge,
     pub(crate) stall: StallDetector,
     peer: Option<SocketAddr>,
     protocols: Protocols,
-    /// Of the listener it came by.
     listener_tag: u8,
-    /// Read, and not yet a whole frame or request.
+    /// Input that does not yet form a complete frame or request.
     tail: BytesMut,
-    /// Accepted, or last heard of where that matters, or ended.
+    /// Start of the current timeout: when the connection was accepted, completed an HTTP/1.1 request, or began to
+    /// close.
     since: Instant,
 }
 
@@ -75,19 +73,19 @@ pub(crate) struct Connection {
 pub(crate) struct Flags {
     /// The socket may have more to read.
     pub(crate) readable: bool,
-    /// The peer has closed its side; the end is still to be read.
+    /// The peer has closed its side, but the EOF has not been read yet.
     pub(crate) hangup: bool,
-    /// Something is to be gone on with once output has left.
+    /// Input handling is paused until the output buffer has room.
     pub(crate) stalled: bool,
-    /// In the server's list of connections to read.
+    /// The connection is in the worker's `ready` list.
     pub(crate) queued: bool,
-    /// In the server's list of connections to write.
+    /// The connection is in the worker's `dirty` list.
     pub(crate) dirty: bool,
-    /// The socket takes no more for now.
+    /// The last write returned `WouldBlock`.
     pub(crate) blocked: bool,
-    /// The socket is broken, or we gave up on it: to be closed at the next look.
+    /// The socket failed or the protocol is not allowed. The worker closes the connection on its next visit.
     pub(crate) dead: bool,
-    /// To be ended once the output is written.
+    /// The connection closes once its output is written.
     pub(crate) closing: bool,
 }
 
@@ -115,7 +113,7 @@ impl Connection {
         self.peer
     }
 
-    /// Keeps the account of what is held for the peer.
+    /// Charges the buffered input and output to the memory budget.
     pub(crate) fn update_charge(&mut self) {
         let incomplete = match &self.protocol {
             Protocol::Grpc(session) => session.buffered_bytes(),
@@ -129,17 +127,17 @@ impl Connection {
         }
     }
 
-    /// Nothing is to be read or handled until output has left: what the peer asks for, it has to read.
+    /// The output buffer is over its limit, so no input is handled until the client reads.
     pub(crate) fn full(&self, limits: &Limits) -> bool {
         self.out.len() > limits.output_bytes_max
     }
 
-    /// There is something to read or to handle, and it may be.
+    /// Whether there is input to read or handle, and no limit prevents it.
     pub(crate) fn due(&self, limits: &Limits) -> bool {
         !self.full(limits) && (self.flags.stalled || self.flags.readable && !self.pipelined())
     }
 
-    /// The next HTTP/1.1 requests wait for the answer to the one before.
+    /// Whether the buffer for pipelined HTTP/1.1 requests is full.
     pub(crate) fn pipelined(&self) -> bool {
         matches!(&self.protocol, Protocol::Http(exchange)
             if exchange.has_request() && self.tail.len() > PIPELINE_BYTES_MAX)
@@ -172,7 +170,7 @@ impl Connection {
         }
     }
 
-    /// Goes on with what waited for output to leave, or for an answer to the request before.
+    /// Handles input that waited for room in the output buffer or for the previous response.
     pub(crate) fn resume(&mut self, cx: &mut Context) {
         let stalled = std::mem::take(&mut self.flags.stalled);
         match &self.protocol {
@@ -187,7 +185,7 @@ impl Connection {
 
     fn sniff(&mut self, cx: &mut Context) {
         let length = self.tail.len().min(PREFACE.len());
-        // Who agrees on HTTP/2 by TLS has it for all he asks.
+        // A client that negotiates HTTP/2 with ALPN uses it for plain HTTP requests too.
         let secure = self.stream.is_secure();
         let http2 = (self.protocols != Protocols::Http || secure) && self.tail[..length] == PREFACE[..length];
         if http2 && length < PREFACE.len() {
@@ -265,14 +263,14 @@ impl Connection {
         Origin { door: self.listener_tag, secure: self.stream.is_secure(), common_name: named.map(Arc::from) }
     }
 
-    /// To be ended once the output is written; nothing is read any more.
+    /// Discards further input, and closes the connection once its output is written.
     fn close_soon(&mut self, now: Instant) {
         self.flags.closing = true;
         self.tail = BytesMut::new();
         self.since = now;
     }
 
-    /// The peer has closed its side. What it asked is answered nevertheless, unless whoever answers gives it up.
+    /// Handles EOF. A complete HTTP/1.1 request still gets its response, unless its handler cancels it.
     pub(crate) fn end_of_input(&mut self, events: &mut Vec<Event>) -> Disposition {
         self.flags.readable = false;
         match &mut self.protocol {
@@ -298,7 +296,7 @@ impl Connection {
         }
     }
 
-    /// All is said: the peer reads the end after our last byte.
+    /// Shuts down the write side after the last byte of output.
     pub(crate) fn linger(&mut self, now: Instant) -> Disposition {
         self.flags.closing = false;
         self.protocol = Protocol::Lingering;
@@ -314,7 +312,8 @@ impl Connection {
         self.out.len() + if let Protocol::Grpc(session) = &self.protocol { session.queued() } else { 0 }
     }
 
-    /// Since when the peer has not read, and how much output its full socket or window holds up, if that is worth freeing.
+    /// If a full socket or a closed window blocks enough output to be worth evicting, returns when the client last made
+    /// progress and the size of that output.
     pub(crate) fn blocked_output(&self) -> Option<(Instant, usize)> {
         let (bytes, waits_for_peer) = (self.unsent_bytes(), self.flags.blocked || self.out.is_empty());
         (waits_for_peer && bytes >= CHARGE_STEP_BYTES).then(|| (self.stall.since(), bytes))
@@ -325,7 +324,7 @@ impl Connection {
         log::warn!(peer:? = self.peer, bytes; "memory for clients is short; closed one that does not read");
     }
 
-    /// The periodic look at the clock.
+    /// Checks the connection's timeouts.
     pub(crate) fn tick(&mut self, limits: &Limits, now: Instant) -> Disposition {
         let urgent = limits.budget.is_overdrawn() && self.blocked_output().is_some();
         let timeout = if urgent { OVERDRAWN_STALL_TIMEOUT } else { limits.stall_timeout };
@@ -356,7 +355,7 @@ impl Connection {
         }
     }
 
-    /// Calls and exchanges not yet over.
+    /// The number of open calls and HTTP exchanges.
     pub(crate) fn calls(&self) -> usize {
         match &self.protocol {
             Protocol::Grpc(session) => session.calls(),
@@ -365,7 +364,7 @@ impl Connection {
         }
     }
 
-    /// Reports what the connection's end does to its calls.
+    /// Emits [`Event::Closed`] for the open calls of a connection that is being closed.
     pub(crate) fn abandon(&mut self, events: &mut Vec<Event>) {
         match &mut self.protocol {
             Protocol::Grpc(session) => session.abandon(self.id, events),

@@ -1,4 +1,4 @@
-//! Totals of every method since the start. Counted where messages are framed; read when somebody asks.
+//! Per-method counters for the gRPC metrics. Each worker has its own, and they are summed when read.
 
 use std::{
     sync::atomic::{AtomicU64, Ordering::Relaxed},
@@ -8,7 +8,7 @@ use std::{
 /// gRPC status codes: 0 to 16.
 const CODES: usize = 17;
 
-/// Seconds that a call may take to be counted in each of [`MethodTotals::times`] but the last.
+/// Upper bounds, in seconds, of the buckets of [`MethodTotals::times`]. The last bucket is unbounded.
 pub const TIME_BOUNDS: [f64; 11] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
 
 /// One method's totals.
@@ -17,12 +17,12 @@ pub struct MethodTotals {
     pub started: u64,
     pub received: u64,
     pub sent: u64,
-    /// Of the messages alone, as their sender encoded them.
+    /// Size of the encoded messages, uncompressed and without framing.
     pub received_bytes: u64,
     pub sent_bytes: u64,
-    /// Calls ended, by status code; codes beyond 16 count as Unknown (2).
+    /// Finished calls by status code; codes above 16 count as Unknown (2).
     pub handled: [u64; CODES],
-    /// Calls ended, by what they took, if that is measured ([`crate::Limits::timed`]); and their times together.
+    /// Histogram of call durations, if [`crate::Limits::timed`] is set. `time` is their sum.
     pub times: [u64; TIME_BOUNDS.len() + 1],
     pub time: Duration,
 }
@@ -40,7 +40,7 @@ struct MethodCounters {
     time: AtomicU64,
 }
 
-/// One writer, so a load and a store do without a locked instruction.
+/// Each counter has a single writer, so a load and a store can replace an atomic read-modify-write.
 fn count(total: &AtomicU64) {
     add(total, 1);
 }
@@ -49,7 +49,7 @@ fn add(total: &AtomicU64, more: usize) {
     total.store(total.load(Relaxed) + more as u64, Relaxed);
 }
 
-/// Of the calls of one front, all on its thread.
+/// The counters of one worker. Only that worker's thread may update them.
 #[derive(Debug)]
 pub struct Counts {
     methods: Box<[MethodCounters]>,
@@ -76,7 +76,7 @@ impl Counts {
         add(&counters.sent_bytes, bytes);
     }
 
-    /// `began` only if times are measured.
+    /// Counts a finished call. `began` is `None` unless calls are timed.
     pub fn handled(&self, method: usize, code: u8, began: Option<Instant>) {
         let counters = &self.methods[method];
         count(counters.handled.get(usize::from(code)).unwrap_or(&counters.handled[2]));

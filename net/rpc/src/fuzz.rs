@@ -1,5 +1,4 @@
-//! One connection without a socket, for tests and fuzzers: bytes of a stranger in, events and output out. Nothing that
-//! serves uses it.
+//! Entry points for tests and fuzzers, which run one connection without a socket on arbitrary input.
 
 use crate::{
     CallId, Event, HttpResponse, Limits, Method, Status,
@@ -46,7 +45,7 @@ fn methods() -> Methods {
     ])
 }
 
-/// What the server does with calls.
+/// How the simulated server handles calls.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Service {
     Silent,
@@ -54,7 +53,7 @@ pub enum Service {
     Fails,
 }
 
-/// One HTTP/2 connection over the given pieces: all events and output, as text.
+/// Feeds the chunks to an HTTP/2 connection. Returns its events as text, and its output.
 ///
 /// # Panics
 /// If the events contradict each other.
@@ -101,7 +100,7 @@ pub fn run(chunks: &[&[u8]], service: Service, plain_http: Beside) -> (String, V
     (log, out.to_vec())
 }
 
-/// A call is announced once, and heard of only while it is open.
+/// Checks that a call is announced once, and closed only while it is open.
 fn track(event: &Event, open: &mut HashSet<CallId>) {
     match event {
         Event::Call { id, .. } | Event::Open { id, .. } | Event::Http { id, .. } => {
@@ -149,8 +148,8 @@ fn echo(body: bytes::Bytes) -> HttpResponse {
     HttpResponse { status: 200, headers: vec![("X-Echo", "yes".into())], body }
 }
 
-/// One HTTP/1.1 connection over the given pieces, every request answered with its own body: all requests as text, and
-/// the output.
+/// Feeds the chunks to an HTTP/1.1 connection and echoes each request body. Returns the requests as text, and the
+/// output.
 pub fn http1(chunks: &[&[u8]]) -> (String, Vec<u8>) {
     let mut exchange = Exchange::new(BODY_BYTES_MAX, &[]);
     let (mut input, mut out, mut log) = (BytesMut::new(), BytesMut::new(), String::new());
@@ -171,10 +170,10 @@ pub fn http1(chunks: &[&[u8]]) -> (String, Vec<u8>) {
     (log, out.to_vec())
 }
 
-/// Header blocks of one connection, until one does not decode.
+/// Decodes the header blocks of one connection, up to the first corrupt one.
 ///
 /// # Panics
-/// If what is remembered of blocks is not what they say.
+/// If the caching decoder and the reference decoder disagree.
 pub fn header_blocks<'a>(blocks: impl IntoIterator<Item = &'a [u8]>) {
     hpack::check(blocks);
 }

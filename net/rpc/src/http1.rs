@@ -1,7 +1,7 @@
-//! HTTP/1.1 without I/O, for the endpoints beside gRPC: one request at a time, pipelined ones wait their turn.
+//! The server side of HTTP/1.1, without I/O. It handles one request at a time; pipelined requests wait.
 //!
-//! Bodies are whole, below a bound, except those of streams in both directions.
-//! A connection may leave HTTP when a request has asked for that.
+//! Request bodies are buffered whole, up to a limit. On a streaming path, a body that is chunked or comes with
+//! `Connection: close` is passed on as it arrives. A connection can be upgraded to a raw tunnel, for WebSocket.
 
 use crate::{HttpRequest, HttpResponse, sent_bytes::SentBytes};
 use bytes::{Bytes, BytesMut};
@@ -9,18 +9,18 @@ use link::http1::{
     Body, Broken, Framing, Manner, RequestHead, in_words, put_response, put_response_head, request_head,
 };
 
-/// What the bytes at hand amount to.
+/// The result of parsing the buffered input.
 #[derive(Debug)]
 pub(crate) enum Progress {
-    /// More bytes are needed, or the answer to the request at hand.
+    /// Parsing needs more input, or the response to the current request.
     Wait,
     Request(HttpRequest),
-    /// More of an open request's body, or bytes on a connection that has left HTTP.
+    /// More of a streaming request body, or bytes on an upgraded connection.
     Bytes {
         bytes: Bytes,
         end: bool,
     },
-    /// The connection is to be closed once the output is written; an error may be in it.
+    /// Close the connection after writing the output, which may hold an error response.
     Close,
 }
 
@@ -32,11 +32,10 @@ enum State {
         body: Body,
         bytes: BytesMut,
     },
-    /// With the caller.
     AwaitingResponse(Manner),
-    /// The answer has begun.
+    /// A streaming response has started.
     Streaming(Manner),
-    /// No HTTP any more: bytes go both ways as they are.
+    /// The connection is upgraded: raw bytes pass in both directions.
     Tunnel,
     Closed,
 }
@@ -46,9 +45,8 @@ pub(crate) struct Exchange {
     state: State,
     body_bytes_max: usize,
     streaming_paths: &'static [&'static str],
-    /// The rest of the body of a request that was handed over before it was whole.
+    /// The decoder for the rest of a streaming request body.
     open_body: Option<Body>,
-    /// Of an answer in parts.
     sent_bytes: SentBytes,
 }
 
@@ -63,7 +61,7 @@ impl Exchange {
         }
     }
 
-    /// A request waits for its answer.
+    /// Whether a request has been emitted and its response is unfinished.
     pub(crate) fn has_request(&self) -> bool {
         matches!(self.state, State::AwaitingResponse(_) | State::Streaming(_) | State::Tunnel)
     }
@@ -72,7 +70,7 @@ impl Exchange {
         matches!(self.state, State::Streaming(_) | State::Tunnel)
     }
 
-    /// So much output is not written yet. Gives what has left of an answer in parts, if it is to be told.
+    /// `waiting` bytes are still unwritten. Returns the bytes for an [`crate::Event::Sent`], if one is due.
     pub(crate) fn report_sent(&mut self, waiting: usize) -> Option<usize> {
         self.sent_bytes.report(waiting)
     }
@@ -81,12 +79,12 @@ impl Exchange {
         self.open_body.is_some()
     }
 
-    /// Part of a request has come.
+    /// Whether a request's head has arrived and its body is being buffered.
     pub(crate) fn in_body(&self) -> bool {
         matches!(self.state, State::Body { .. })
     }
 
-    /// Bytes of a body that is not whole.
+    /// Bytes received of an incomplete body.
     pub(crate) fn buffered_bytes(&self) -> usize {
         if let State::Body { bytes, .. } = &self.state { bytes.len() } else { 0 }
     }
@@ -95,7 +93,7 @@ impl Exchange {
         matches!(self.state, State::Closed)
     }
 
-    /// No further request after the one at hand.
+    /// Closes the connection after the current request, if any.
     pub(crate) fn close_after(&mut self) {
         match &mut self.state {
             State::Idle => self.state = State::Closed,
@@ -106,7 +104,7 @@ impl Exchange {
         }
     }
 
-    /// Goes on with the bytes read and not yet used.
+    /// Parses and consumes the buffered input.
     pub(crate) fn receive(&mut self, buffer: &mut BytesMut, out: &mut BytesMut) -> Progress {
         let progress = match std::mem::replace(&mut self.state, State::Closed) {
             State::Idle => self.head(buffer, out),
@@ -139,14 +137,14 @@ impl Exchange {
         if bytes.is_empty() && !end { Progress::Wait } else { Progress::Bytes { bytes: bytes.freeze(), end } }
     }
 
-    /// Ends the connection with a status instead of going on with what it sends.
+    /// Responds with an error status and closes the connection.
     pub(crate) fn refuse(&mut self, status: u16, out: &mut BytesMut) -> Progress {
         put_response(out, &in_words(status), Manner::default().last());
         self.state = State::Closed;
         Progress::Close
     }
 
-    /// The error is the HTTP status to answer with.
+    /// Parses a request head. The error is the HTTP status to respond with.
     fn head(&mut self, buffer: &mut BytesMut, out: &mut BytesMut) -> Result<Progress, u16> {
         let Some(head) = request_head(buffer).map_err(Broken::status)? else {
             self.state = State::Idle;
@@ -178,7 +176,7 @@ impl Exchange {
         }
         result.map_err(|_| 400u16)?;
         if !body.is_done() {
-            // Any other body is just slow to arrive, and its client expects to use the connection again.
+            // Any other body is merely slow to arrive, and its client expects to reuse the connection.
             let may_be_endless = head.framing == Framing::Chunked || head.manner.close;
             if !may_be_endless || !self.streaming_paths.contains(&head.path.as_str()) {
                 self.state = State::Body { head, body, bytes };
@@ -190,7 +188,7 @@ impl Exchange {
         Ok(Progress::Request(head.into_request(bytes.freeze())))
     }
 
-    /// Answers the request at hand; without one, nothing happens.
+    /// Responds to the current request, if there is one.
     pub(crate) fn reply(&mut self, response: &HttpResponse, out: &mut BytesMut) {
         if let State::AwaitingResponse(manner) = self.state {
             let manner = if self.has_open_body() { manner.last() } else { manner };
@@ -199,7 +197,7 @@ impl Exchange {
         }
     }
 
-    /// Begins an answer in parts. `response.body` is its first part.
+    /// Starts a streaming response with `response.body` as its first chunk.
     pub(crate) fn open(&mut self, response: &HttpResponse, out: &mut BytesMut) {
         if let State::AwaitingResponse(manner) = self.state {
             let framing = if manner.old { Framing::UntilClose } else { Framing::Chunked };
@@ -209,7 +207,7 @@ impl Exchange {
         }
     }
 
-    /// Leaves HTTP with this answer.
+    /// Sends the response head and turns the connection into a raw tunnel.
     pub(crate) fn upgrade(&mut self, response: &HttpResponse, out: &mut BytesMut) {
         if let State::AwaitingResponse(_) = self.state {
             let manner = Manner::default();

@@ -1,9 +1,9 @@
-//! The RPC server: sockets, HTTP/2 and gRPC framing, an HTTP/1.1 side door. Requests in, replies out.
+//! The server for client connections: sockets, HTTP/2, gRPC framing and HTTP/1.1.
 //!
-//! It never knows a service, a message type or a policy: the caller owns the method table and the loop. One read
-//! system call per readable connection and turn, every frame in it handled; replies are copied into the connection's
-//! output buffer; one write per connection and turn. No task, future or channel per request. All this happens on the
-//! caller's thread, or on some threads ([`Limits::front_threads`]) that hand over a batch a turn. Start at [`Server`].
+//! The caller supplies the method table and drives the loop; messages are opaque bytes. In each turn, a readable
+//! connection gets one read, all frames in it are handled, and responses are collected in one buffer per connection and
+//! written together. There is no task, future or channel per request. Connection workers run on the caller's thread, or
+//! on their own ([`Limits::worker_threads`]) with one batch exchanged per turn. Start at [`Server`].
 
 mod admission;
 mod connection;
@@ -30,7 +30,7 @@ pub use server::Server;
 use call::Budget;
 use std::time::Duration;
 
-/// Bounds and timers. Sizes in bytes.
+/// The server's limits and timeouts. Sizes are in bytes.
 #[derive(Clone, Debug)]
 pub struct Limits {
     /// Largest request message (`--max-request-bytes` + 512 KiB); larger: ResourceExhausted.
@@ -41,22 +41,22 @@ pub struct Limits {
     pub output_bytes_max: usize,
     pub keepalive_interval: Duration,
     pub keepalive_timeout: Duration,
-    /// While memory for clients is short ([`Budget::is_short`]), a connection that leaves what is held for it standing for
-    /// this long is closed.
+    /// While memory is low ([`Budget::is_low`]), a connection that leaves its output unread for this long is closed.
     pub stall_timeout: Duration,
-    /// Client pings closer together than this are strikes; three: GOAWAY too_many_pings. As in Go, a TLS connection that also
-    /// carries plain HTTP has no such rule.
+    /// A client ping within this interval of the previous one is a strike, and the third strike causes GOAWAY
+    /// `too_many_pings`. As in Go, TLS connections that also carry plain HTTP are exempt.
     pub ping_interval_min: Duration,
-    /// Threads that do the connections; 0: the caller's does. On one or two cores more threads cost more than they give.
+    /// Threads for connection workers; with 0, the caller's thread serves the connections. Extra threads do not pay off
+    /// on one or two cores.
     pub front_threads: usize,
-    /// Pays for what connections hold: output that is not taken, requests that are not complete.
+    /// Unread output and incomplete requests are charged to this budget.
     pub budget: Budget,
-    /// Connections open at once; more wait in the kernel. etcd: the file-descriptor limit less 150.
+    /// Concurrent connections; more wait in the listen backlog. etcd uses the file descriptor limit minus 150.
     pub connections_max: usize,
-    /// Whether calls bring the name in their client's certificate (`--client-cert-auth`).
+    /// Whether calls carry the common name of the client certificate (`--client-cert-auth`).
     pub certificates_name_clients: bool,
     /// Whether calls are timed ([`MethodTotals::times`]).
     pub timed: bool,
-    /// Paths beside gRPC whose requests are handed over before their bodies are whole.
+    /// Plain HTTP paths whose requests are emitted before the body is complete.
     pub streaming_paths: &'static [&'static str],
 }

@@ -1,5 +1,4 @@
-//! Listeners of the server's. They never accept on their own, and an accept that fails for lack of descriptors is tried
-//! again later, not at once.
+//! Listening sockets. An accept that fails for lack of file descriptors or memory is retried after a pause.
 
 use link::{Address, Stream};
 use mio::{Registry, Token};
@@ -13,12 +12,12 @@ use std::{
 /// Pause after an accept failed.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Least distance of warnings that accepting fails.
+/// The minimum interval between warnings about failed accepts.
 const WARN_INTERVAL: Duration = Duration::from_secs(10);
-/// Lost connections skipped in a row.
+/// Broken connections that one call of [`Listener::accept`] skips.
 const ACCEPT_ERRORS_MAX: usize = 16;
 
-/// What accept fails with for want of descriptors or memory; Linux's numbers.
+/// Linux's error numbers for running out of file descriptors or memory.
 mod errno {
     pub(super) const ENOMEM: i32 = 12;
     pub(super) const ENFILE: i32 = 23;
@@ -29,7 +28,7 @@ mod errno {
 /// Which protocols a listener speaks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Protocols {
-    /// gRPC and HTTP/1.1, told apart by the first bytes.
+    /// gRPC and HTTP/1.1, detected from the first bytes.
     #[default]
     Both,
     Grpc,
@@ -42,7 +41,7 @@ pub enum Security {
     #[default]
     Plain,
     Tls(Arc<tls::Acceptor>),
-    /// Told apart by the first byte: one address for `http` and `https`.
+    /// Both `http` and `https` on one address, detected from the first byte.
     Either(Arc<tls::Acceptor>),
 }
 
@@ -53,17 +52,17 @@ pub struct ListenOptions {
     pub security: Security,
     /// SO_REUSEPORT, for TCP.
     pub reuse_port: bool,
-    /// Accepts at once, before [`crate::Server::accept`].
+    /// Accept connections without waiting for [`crate::Server::accept`].
     pub at_once: bool,
-    /// The caller's own number, given back with every HTTP/1.1 request that comes in here.
+    /// Chosen by the caller, and reported with every plain HTTP request that arrives on this listener.
     pub door: u8,
 }
 
-/// A connection on its way to a front.
+/// An accepted connection that no worker owns yet.
 #[derive(Debug)]
 pub(crate) struct Accepted {
     pub(crate) stream: Stream,
-    /// `None`: a unix socket.
+    /// `None` for a Unix socket.
     pub(crate) peer: Option<SocketAddr>,
     pub(crate) protocols: Protocols,
     pub(crate) listener_tag: u8,
@@ -75,12 +74,12 @@ pub(crate) struct Listener {
     protocols: Protocols,
     pub(crate) security: Security,
     listener_tag: u8,
-    /// The poll knows it, so that it may become ready.
+    /// The socket is registered with the poll.
     pub(crate) registered: bool,
-    /// Something may wait to be accepted.
+    /// A connection may be waiting.
     pub(crate) ready: bool,
     paused_until: Option<Instant>,
-    /// When want of descriptors was last logged.
+    /// When a failed accept was last logged.
     warned: Option<Instant>,
 }
 
@@ -109,7 +108,7 @@ impl Listener {
         Ok(())
     }
 
-    /// The next connection; `None`: none waits, or accepting is paused.
+    /// Returns `None` if no connection is waiting or accepting is paused.
     pub(crate) fn accept(&mut self, now: Instant) -> Option<Accepted> {
         if self.paused_until.is_some_and(|until| now < until) {
             return None;
@@ -136,14 +135,14 @@ impl Listener {
                     self.paused_until = Some(now + ACCEPT_PAUSE);
                     return None;
                 }
-                // The connection was lost while it waited; the next may be sound.
+                // This connection broke in the listen backlog; try the next one.
                 _ => log::debug!(error:% = error; "a connection was lost before it was accepted"),
             }
         }
         None
     }
 
-    /// Something may wait, and accepting is not paused.
+    /// A connection may be waiting, and accepting is not paused.
     pub(crate) fn acceptable(&self) -> bool {
         self.ready && self.paused_until.is_none()
     }

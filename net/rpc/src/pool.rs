@@ -1,8 +1,7 @@
-//! Fronts with threads of their own, and how the owner's thread talks with them: batches of events one way, batches of
-//! words the other, each handed over once a turn.
+//! Connection workers on their own threads (`front-1`, …), and their queues to and from the main loop.
 //!
-//! It never hands over a single request, and no lock is held while anybody works. While the owner is behind by
-//! [`EVENTS_AHEAD_MAX`] or [`BYTES_AHEAD_MAX`], fronts do not read.
+//! Events and responses cross threads in batches, once per turn, and a lock is held only to move a batch. Workers stop
+//! reading while the main loop's backlog exceeds [`QUEUED_EVENTS_MAX`] or [`QUEUED_BYTES_MAX`].
 
 use crate::{
     Event,
@@ -25,27 +24,27 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Events that wait for the owner, and bytes that were read for them, before fronts stop reading.
+/// The main loop's backlog, in events and in bytes read, above which workers stop reading.
 const QUEUED_EVENTS_MAX: usize = 16 << 10;
 const QUEUED_BYTES_MAX: usize = 64 << 20;
-/// Emptied batches kept for the next turns.
+/// Empty batches kept for reuse.
 const SPARE_BATCHES: usize = 8;
 
-/// What fronts leave for the owner.
+/// Events from all workers to the main loop.
 #[derive(Debug, Default)]
 struct EventQueue {
-    /// With the bytes that were read for each.
+    /// Each batch with the number of bytes that were read to produce it.
     batches: VecDeque<(Vec<Event>, usize)>,
     spare: Vec<Vec<Event>>,
     events: usize,
     bytes: usize,
-    /// A front reads again once this is taken.
+    /// A worker has stopped reading and must be woken when the queue has room.
     reads_paused: bool,
     failed: Option<io::Error>,
 }
 
 impl EventQueue {
-    /// Takes the next batch, unless the owner has enough for a turn.
+    /// Pops the next batch, unless `taken` events already fill a turn.
     fn next(&mut self, taken: usize) -> Option<Vec<Event>> {
         if taken >= EVENTS_PER_TURN {
             return None;
@@ -56,14 +55,14 @@ impl EventQueue {
         Some(batch)
     }
 
-    /// The owner is behind; it wakes the fronts when it is no more.
+    /// Whether workers must stop reading. Records the result, so that the main loop knows to wake them.
     fn is_full(&mut self) -> bool {
         self.reads_paused = self.events > QUEUED_EVENTS_MAX || self.bytes > QUEUED_BYTES_MAX;
         self.reads_paused
     }
 }
 
-/// What the owner leaves for one front.
+/// Pending work from the main loop for one worker.
 #[derive(Debug, Default)]
 struct Commands {
     accepted: Vec<Accepted>,
@@ -79,12 +78,12 @@ impl Commands {
     }
 }
 
-/// A front as the owner knows it.
+/// The main loop's handle to a worker thread.
 #[derive(Debug)]
 struct WorkerHandle {
     commands: Arc<Mailbox<Commands>>,
     counts: Arc<Counts>,
-    /// No call is open; only while the server drains.
+    /// The server is draining, and this worker has no open call.
     drained: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
 }
@@ -93,15 +92,15 @@ struct WorkerHandle {
 pub(crate) struct WorkerPool {
     handles: Vec<WorkerHandle>,
     event_queue: Arc<Mailbox<EventQueue>>,
-    /// Batches taken last, emptied.
+    /// The last turn's batches, now empty, to be returned for reuse.
     taken: Vec<Vec<Event>>,
-    /// Who gets the next connection.
+    /// Index of the worker that gets the next connection.
     next: usize,
     draining: bool,
 }
 
 impl WorkerPool {
-    /// `waker` is the owner's.
+    /// `waker` wakes the main loop.
     pub(crate) fn start(
         threads: usize,
         service: &Arc<Service>,
@@ -137,7 +136,7 @@ impl WorkerPool {
         self.handles.iter().map(|handle| &*handle.counts)
     }
 
-    /// True: no events wait, and a front that has some wakes the owner.
+    /// Returns true if the main loop may sleep: no events are queued, and the next batch will wake it.
     pub(crate) fn sleep(&self) -> bool {
         self.handles.is_empty()
             || self
@@ -145,7 +144,7 @@ impl WorkerPool {
                 .sleep(|event_queue| event_queue.batches.is_empty() && event_queue.failed.is_none())
     }
 
-    /// Appends the fronts' events, as many as a turn is for.
+    /// Appends one turn's worth of the workers' events.
     pub(crate) fn take(&mut self, events: &mut Vec<Event>) -> io::Result<()> {
         if self.handles.is_empty() {
             return Ok(());
@@ -168,7 +167,7 @@ impl WorkerPool {
         failed.map_or(Ok(()), Err)
     }
 
-    /// Gives a connection to the next front, or back if there is none.
+    /// Assigns the connection to a worker in round-robin order. Returns it if the pool is empty.
     pub(crate) fn assign(&mut self, accepted: Accepted) -> Option<Accepted> {
         let Some(handle) = self.handles.get(self.next) else { return Some(accepted) };
         self.next = (self.next + 1) % self.handles.len();
@@ -176,7 +175,7 @@ impl WorkerPool {
         None
     }
 
-    /// Hands over the words for one front, and leaves an empty batch in their place.
+    /// Sends the batch to a worker and leaves an empty one in its place.
     pub(crate) fn deliver(&self, index: usize, batch: &mut Batch) {
         self.handles[index].commands.put(|commands| {
             let spare = commands.spare.pop().unwrap_or_default();
@@ -184,7 +183,7 @@ impl WorkerPool {
         });
     }
 
-    /// Lets the fronts say goodbye; true once no call of theirs is open.
+    /// Starts a graceful shutdown of the workers' connections. Returns true once they have no open call.
     pub(crate) fn drain(&mut self) -> bool {
         if !mem::replace(&mut self.draining, true) {
             self.handles.iter().for_each(|handle| handle.commands.put(|commands| commands.drains = true));
@@ -204,14 +203,14 @@ impl Drop for WorkerPool {
     }
 }
 
-/// What a front's thread has.
+/// The state of a worker's thread.
 struct WorkerThread {
     worker: ConnectionWorker,
     event_queue: Arc<Mailbox<EventQueue>>,
     commands: Arc<Mailbox<Commands>>,
     drained: Arc<AtomicBool>,
     drains: bool,
-    /// Batches taken last, emptied.
+    /// The last turn's batches, now empty, to be returned for reuse.
     batches: Vec<Batch>,
 }
 
@@ -222,14 +221,14 @@ impl WorkerThread {
         }
     }
 
-    /// Turns until the owner stops it.
+    /// Runs until the pool is dropped.
     fn serve(&mut self) -> io::Result<()> {
         let mut paused = false;
         loop {
             let full = !self.worker.service.has_room();
             let timeout = if self.commands.sleep(Commands::is_empty) { None } else { Some(Duration::ZERO) };
             let now = self.worker.poll(timeout, !paused, |_| {})?;
-            // Before anything else, so that the owner works while this thread writes.
+            // Send the events first, so that the main loop handles them while this thread writes.
             paused = self.send_events(paused);
             if full && self.worker.service.has_room() {
                 self.event_queue.put(|_| ());
@@ -242,7 +241,7 @@ impl WorkerThread {
         }
     }
 
-    /// True: the owner is behind, and nothing is to be read.
+    /// Queues the worker's events. Returns true if the queue is full and reading must pause.
     fn send_events(&mut self, paused: bool) -> bool {
         if self.worker.events.is_empty() {
             return paused && self.event_queue.look(EventQueue::is_full);
@@ -259,7 +258,7 @@ impl WorkerThread {
         paused
     }
 
-    /// Takes what the owner has left. True: the thread is to end.
+    /// Executes the main loop's commands. Returns true if the thread must stop.
     fn take(&mut self, now: Instant) -> bool {
         let batches = &mut self.batches;
         let (accepted, drains, stops) = self.commands.take(|commands| {

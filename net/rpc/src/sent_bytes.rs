@@ -1,4 +1,4 @@
-//! What was sent of an answer, in bytes, and not yet told to have left. It never knows what was sent.
+//! Counts the bytes of a response that [`call::Event::Sent`] has not reported yet.
 
 use call::TAKEN_BYTES;
 
@@ -10,7 +10,8 @@ impl SentBytes {
         self.0 += bytes;
     }
 
-    /// So much is still waiting. Gives what has left beside, if it is to be told.
+    /// `waiting` bytes are still queued. Returns the bytes sent since the last report, once they reach
+    /// [`SENT_REPORT_BYTES`].
     pub(crate) fn report(&mut self, waiting: usize) -> Option<usize> {
         let report = self.0.saturating_sub(waiting);
         (report >= TAKEN_BYTES).then(|| {

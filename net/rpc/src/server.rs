@@ -1,7 +1,7 @@
-//! The server as the thread that answers sees it: listeners, one front of its own, and those with threads of theirs.
+//! The main loop's interface to the listeners and connection workers. It blocks only in [`Server::poll`].
 //!
-//! It never blocks but in [`Server::poll`]. Front 0 is always on the caller's thread and knows listeners and wake-ups;
-//! it has the connections too, unless other fronts are there: then accepted ones are dealt out to those in turn.
+//! Worker 0 runs on the caller's thread and polls the listeners and the waker. It also serves the connections, unless
+//! there are worker threads, which then get them in round-robin order.
 
 use crate::{
     Counts, Event, Limits, Method, MethodTotals,
@@ -30,7 +30,7 @@ const WAKER: Token = Token(usize::MAX);
 pub struct Server {
     worker: ConnectionWorker,
     pool: WorkerPool,
-    /// Of fronts that others have.
+    /// The counters of external workers.
     counts: Vec<Arc<Counts>>,
     admission: Admission,
     service: Arc<Service>,
@@ -42,10 +42,10 @@ pub struct Server {
 
 impl Server {
     /// # Errors
-    /// The system refuses a poll or a thread.
+    /// If a poll or a thread cannot be created.
     ///
     /// # Panics
-    /// If a method's path is no `/service/method` or is there twice.
+    /// If a method's path is a duplicate or is not of the form `/service/method`.
     pub fn new(methods: Vec<Method>, limits: Limits) -> io::Result<Server> {
         let threads = limits.front_threads;
         let service = Arc::new(Service::new(methods, limits));
@@ -57,26 +57,26 @@ impl Server {
         Ok(Server { worker, pool, counts, admission, service, waker, listeners, accepting, draining })
     }
 
-    /// Fronts that words may be for: the size of an [`Outbox`].
+    /// The number of workers, external ones included, for [`Outbox::new`].
     pub fn fronts(&self) -> usize {
         self.connection_workers() + self.counts.len()
     }
 
-    /// Of those, the first ones, which have connections.
+    /// The number of connection workers. They are numbered before the external ones.
     fn connection_workers(&self) -> usize {
         1 + self.pool.len()
     }
 
-    /// Makes room for a front that somebody else has, for calls that do not come by gRPC: its number, and where its calls
-    /// are counted. Words for it are for him to take out of the [`Outbox`].
+    /// Registers a source of calls outside this server, such as the JSON gateway, and returns its worker number and
+    /// counters. The caller must empty that worker's batch of the [`Outbox`] before [`Server::deliver`].
     pub fn add_front(&mut self) -> (usize, Arc<Counts>) {
         let counts = Arc::new(Counts::new(self.service.methods.len()));
         self.counts.push(counts.clone());
         (self.fronts() - 1, counts)
     }
 
-    /// Binds a listener (TCP_NODELAY, keep-alive 30 s on accepted sockets) and returns its address. Connections wait
-    /// in the kernel until [`Server::accept`] is called, unless the listener accepts at once.
+    /// Binds a listener and returns its address. Accepted sockets get TCP_NODELAY and a 30 s keep-alive. Connections
+    /// wait in the listen backlog until [`Server::accept`], unless [`ListenOptions::accept_early`] is set.
     pub fn listen(&mut self, address: &Address, options: ListenOptions) -> io::Result<Address> {
         self.admission.prepare(&options.security)?;
         let at_once = options.at_once;
@@ -105,12 +105,12 @@ impl Server {
         Ok(self.waker.clone())
     }
 
-    /// Connections open, whatever their protocol.
+    /// The number of open connections of any protocol.
     pub fn connections(&self) -> usize {
         self.service.open()
     }
 
-    /// What has happened on the method of this index.
+    /// Sums all workers' counters for the method with this index.
     pub fn totals(&self, method: usize) -> MethodTotals {
         let mut totals = MethodTotals::default();
         self.worker.counts.add_to(&mut totals, method);
@@ -119,8 +119,8 @@ impl Server {
         totals
     }
 
-    /// Waits at most `timeout` (`None`: until something happens), reads what is there, and appends events. May return
-    /// early and without events: after any readiness, and at least once a second while connections are open.
+    /// Waits for at most `timeout` (`None`: no limit), reads the available input, and appends its events. May return
+    /// early without events: after any readiness, and at least once a second while connections are open.
     pub fn poll(&mut self, timeout: Option<Duration>, events: &mut Vec<Event>) -> io::Result<()> {
         let asleep = self.pool.sleep() & self.admission.sleep();
         let timeout = if asleep { self.timeout(timeout) } else { Some(Duration::ZERO) };
@@ -136,7 +136,7 @@ impl Server {
         append_events(events, &mut self.worker.events);
         self.pool.take(events)?;
         events.extend(woken.then_some(Event::Woken));
-        // Last, since what ended above may have made room.
+        // Accept last, because connections closed above may have made room.
         self.accept_ready(now);
         for accepted in self.admission.take() {
             if let Some(accepted) = self.pool.assign(accepted) {
@@ -175,7 +175,7 @@ impl Server {
         }
     }
 
-    /// Hands over what was said about calls. Unknown and gone ones are ignored.
+    /// Passes the responses to their workers, which ignore those for unknown or closed calls.
     pub fn deliver(&mut self, outbox: &mut Outbox) {
         for (number, batch) in
             outbox.batches_mut().iter_mut().enumerate().filter(|(_, batch)| !batch.is_empty())
@@ -187,7 +187,7 @@ impl Server {
         }
     }
 
-    /// Writes what was delivered; call once per turn. Fronts with threads of their own have begun already.
+    /// Writes the delivered responses; call once per turn. Worker threads flush on their own.
     pub fn flush(&mut self) {
         self.worker.flush();
     }

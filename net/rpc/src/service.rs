@@ -1,5 +1,4 @@
-//! What is served and within which limits: the same for all fronts. It never changes, but for the number of open
-//! connections.
+//! State shared by all connection workers: the method table, the limits and the number of open connections.
 
 use crate::{Limits, Method, grpc::Methods};
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -8,13 +7,13 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 pub(crate) struct Service {
     pub(crate) methods: Methods,
     pub(crate) limits: Limits,
-    /// Connections accepted and not yet closed, whoever has them.
+    /// Open connections, including those still in their TLS handshake.
     open: AtomicUsize,
 }
 
 impl Service {
     /// # Panics
-    /// If a method's path is no `/service/method` or is there twice.
+    /// If a method's path is a duplicate or is not of the form `/service/method`.
     pub(crate) fn new(methods: Vec<Method>, limits: Limits) -> Service {
         Service { methods: Methods::new(methods), limits, open: AtomicUsize::new(0) }
     }

@@ -1,8 +1,8 @@
-//! Whether a client takes what is held for it. It never closes a connection: it only tells who stands in the way.
+//! Detects clients that have stopped reading their output.
 
 use std::time::{Duration, Instant};
 
-/// Who takes fewer bytes than this in [`crate::Limits::stall_timeout`] counts as taking nothing.
+/// A client that reads fewer bytes than this within [`crate::Limits::stall_timeout`] is stalled.
 const BYTES_MIN: u64 = 64 << 10;
 
 #[derive(Debug)]
@@ -25,7 +25,7 @@ impl StallDetector {
         self.since
     }
 
-    /// Call periodically: true if something is held (`waits`) and has been for `timeout` without being taken.
+    /// Returns true if output has been pending for `timeout` without enough progress. Call it periodically.
     pub(crate) fn is_stalled(&mut self, has_output: bool, timeout: Duration, now: Instant) -> bool {
         if !has_output || self.written >= BYTES_MIN {
             *self = StallDetector::new(now);

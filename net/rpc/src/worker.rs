@@ -1,8 +1,9 @@
-//! Connections and the one poll that watches them: what one thread does of the server. It never blocks but in
-//! [`Front::poll`], and reads from a connection at most once a turn, so that none starves.
+//! The connection worker: a set of client connections and the poll that watches them, driven by one thread.
 //!
-//! Sockets are edge-triggered: a connection stays in the ready list until a read came back short. A connection
-//! whose output is not taken leaves the list until it is.
+//! It blocks only in [`ConnectionWorker::poll`], and reads each connection at most once per turn, so that none starves.
+//! Sockets are edge-triggered: a connection stays in the ready list until a short read. A connection with a full output
+//! buffer leaves the list until its client reads. When the memory budget runs out, the worker evicts clients that do
+//! not read.
 
 mod deliver;
 #[cfg(test)]
@@ -30,27 +31,27 @@ use std::{
 const READINESS_PER_TURN: usize = 1024;
 /// Bytes read from one connection in one turn.
 const READ_BYTES_MAX: usize = 32 << 10;
-/// What is read in one turn before the events are looked at, in events and in bytes; one more read may come on top. Who owns
-/// the state has a millisecond of work with them.
+/// A turn stops reading once it has this many events or bytes; the last read may overshoot. This is about a millisecond
+/// of work for the main loop.
 pub(crate) const EVENTS_PER_TURN: usize = 128;
 const BYTES_PER_TURN: usize = 16 << 20;
-/// Writes of long answers in one flush, all connections together, and the bytes after which longer outputs have the next one. That
-/// must be more than a turn adds, or answers pile up.
+/// Limits of one flush over all connections: rounds of writing long responses, and bytes after which outputs above
+/// `SHORT_OUTPUT_BYTES` wait for the next flush. A flush must write more than a turn produces, or responses pile up.
 const WRITES_PER_FLUSH: usize = 16;
 const BYTES_PER_FLUSH: usize = 1 << 20;
 const SHORT_OUTPUT_BYTES: usize = 16 << 10;
-/// Empty output buffers kept for the next replies, and the largest that is kept, in bytes.
+/// The number and maximum capacity of the empty output buffers kept for reuse.
 const SPARE_BUFFERS: usize = 256;
 const SPARE_BUFFER_BYTES_MAX: usize = 64 << 10;
-/// Longest distance of two looks at the connections' clocks.
+/// Bounds on the interval between checks of the connections' timeouts.
 const SWEEP_MAX: Duration = Duration::from_secs(1);
 const SWEEP_MIN: Duration = Duration::from_millis(20);
 
-/// The lower bits of a [`CallId::connection`]: the slot. A generation lies between it and the front's number.
+/// Low bits of [`CallId::connection`] that hold the slot. The generation and the worker number lie above them.
 const SLOT_BITS: u32 = 24;
 const GENERATION_MASK: u64 = u32::MAX as u64;
 
-/// Tokens from here on are not connections'.
+/// Poll tokens from this value up belong to listeners and wakers.
 pub(crate) const OTHER_TOKENS: usize = 1 << SLOT_BITS;
 
 /// Schedules the periodic check of all connections' timeouts.
@@ -80,13 +81,13 @@ pub(crate) struct ConnectionWorker {
     pub(crate) service: Arc<Service>,
     pub(crate) counts: Arc<Counts>,
     connections: Slab<Connection>,
-    /// Of the connection added last.
+    /// Incremented for each new connection, so that a reused slot gets a new ID.
     generation: u64,
     scratch: Box<[u8]>,
     ready: VecDeque<usize>,
     dirty: Vec<usize>,
     spare: Vec<BytesMut>,
-    /// What came up and nobody has taken.
+    /// Events not yet passed to the main loop.
     pub(crate) events: Vec<Event>,
     /// Bytes read since the last turn began.
     pub(crate) read_bytes: usize,
@@ -120,8 +121,8 @@ impl ConnectionWorker {
         self.poll.registry()
     }
 
-    /// Waits at most `timeout` (`None`: until something happens), and reads what is there if it is wanted; events are
-    /// in [`Front::events`] then. Gives `other` the tokens that are no connection's.
+    /// Waits for readiness for at most `timeout` (`None`: no limit). If `reads` is set, reads from the ready
+    /// connections into [`ConnectionWorker::events`]. Calls `other` with each ready token that is not a connection's.
     pub(crate) fn poll(
         &mut self,
         timeout: Option<Duration>,
@@ -162,7 +163,7 @@ impl ConnectionWorker {
         Some(wanted.map_or(until, |wanted| wanted.min(until)))
     }
 
-    /// Who can be written to again is so with all others, in the next flush.
+    /// Records the readiness events. Connections that became writable are written in the next flush.
     fn take_readiness(&mut self, other: &mut impl FnMut(Token)) {
         let readiness = std::mem::replace(&mut self.readiness, Events::with_capacity(0));
         for event in &readiness {
@@ -190,7 +191,6 @@ impl ConnectionWorker {
         self.readiness = readiness;
     }
 
-    /// Takes a connection over.
     pub(crate) fn add(&mut self, accepted: Accepted, now: Instant) {
         self.generation = (self.generation + 1) & GENERATION_MASK;
         let entry = self.connections.vacant_entry();
@@ -264,7 +264,7 @@ impl ConnectionWorker {
         self.schedule(slot);
     }
 
-    /// Puts a connection into the lists it belongs to.
+    /// Updates the connection's charge, and queues it for reading or writing as needed.
     fn schedule(&mut self, slot: usize) {
         let connection = &mut self.connections[slot];
         connection.update_charge();
@@ -292,7 +292,7 @@ impl ConnectionWorker {
         connection.abandon(&mut self.events);
         connection.stream.deregister(self.poll.registry());
         self.recycle(std::mem::take(&mut connection.out));
-        // The socket first: whoever sees the room finds a descriptor.
+        // Close the socket before lowering the count, so that the next accept has a free file descriptor.
         drop(connection);
         self.service.closed();
     }
@@ -315,7 +315,7 @@ impl ConnectionWorker {
             .filter_map(|(slot, connection)| Some((connection.blocked_output()?, slot)));
         let mut blocked_output: Vec<_> = blocked_output.collect();
         blocked_output.sort_unstable();
-        // One answer may be of any size.
+        // Tolerate the largest output as excess, because a single response may be larger than the budget.
         let largest = blocked_output.iter().map(|((_, bytes), _)| *bytes).max().unwrap_or(0);
         for (_, slot) in blocked_output {
             if self.service.limits.budget.excess() <= largest {
@@ -326,7 +326,7 @@ impl ConnectionWorker {
         }
     }
 
-    /// Looks at every connection's clock.
+    /// Checks the timeouts of every connection.
     fn sweep(&mut self, now: Instant) {
         self.sweep_timer.restart(now);
         let slots: Vec<usize> = self.connections.iter().map(|(slot, _)| slot).collect();
@@ -338,7 +338,7 @@ impl ConnectionWorker {
         }
     }
 
-    /// Says goodbye to every connection; open calls may finish. Gives the number of those.
+    /// Starts a graceful shutdown of every connection. Returns the number of calls still open.
     pub(crate) fn drain(&mut self) -> usize {
         if !self.draining {
             self.draining = true;
@@ -370,12 +370,13 @@ impl ConnectionWorker {
             }
             waits
         });
-        // Behind those that had to wait: who has more than a flush may write.
+        // Connections that were skipped go before those that wrote and still have output.
         dirty.append(&mut self.dirty);
         self.dirty = dirty;
     }
 
-    /// Writes one connection's output, until it is empty, or the socket full, or its share of the turn over. Gives the bytes.
+    /// Writes a connection's output until it is empty, the socket is full, or its share of the flush is used. Returns
+    /// the bytes written.
     fn write(&mut self, slot: usize, writes: usize, now: Instant) -> usize {
         let connection = &mut self.connections[slot];
         let mut written = 0;
@@ -410,14 +411,14 @@ impl ConnectionWorker {
         written
     }
 
-    /// Slot of the call's connection, if it is still there.
+    /// The slot of the call's connection, if it is still open.
     fn slot(&self, id: CallId) -> Option<usize> {
         let slot = id.connection as usize & (OTHER_TOKENS - 1);
         (self.connections.get(slot)?.id == id.connection).then_some(slot)
     }
 }
 
-/// Appends the fresh events; most often there are none before them, and none is moved.
+/// Moves `fresh` to the end of `events`, without copying in the usual case that `events` is empty.
 pub(crate) fn append_events(events: &mut Vec<Event>, fresh: &mut Vec<Event>) {
     if events.is_empty() {
         std::mem::swap(events, fresh);
@@ -426,7 +427,7 @@ pub(crate) fn append_events(events: &mut Vec<Event>, fresh: &mut Vec<Event>) {
     }
 }
 
-/// One write; what is left stays. Gives the bytes.
+/// Makes one write call and returns the bytes written.
 fn write_once(connection: &mut Connection) -> usize {
     match connection.stream.write(&connection.out) {
         Ok(written) => {

@@ -1,4 +1,4 @@
-//! Whatever a peer sends, in whatever pieces: no panic, and the pieces make no difference.
+//! Property tests: no input causes a panic, and the result does not depend on how the input is split.
 
 use crate::{
     CallId, Event,
@@ -16,7 +16,7 @@ fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     out
 }
 
-/// Blocks that use and fill the dynamic table, valid on their own or after others of them.
+/// A header block that may use or fill the dynamic table. Some are valid only after others.
 fn block(choice: u8, value: u8) -> Vec<u8> {
     let literal = |first: &[u8], name: &[u8], value: &[u8]| {
         let mut out = first.to_vec();
@@ -92,7 +92,7 @@ fn frames() -> impl Strategy<Value = Vec<u8>> {
     ]
 }
 
-/// Gives frames the stream they most likely mean: requests the next new one, others one opened lately.
+/// Assigns plausible stream IDs: the next unused one to HEADERS, a recently opened one to other frames.
 fn number(frames: &mut [u8], next: &mut u32) {
     let mut at = 0;
     while let Some(&[_, a, b, kind, _, _, _, _, id]) =
@@ -113,7 +113,7 @@ fn number(frames: &mut [u8], next: &mut u32) {
     }
 }
 
-/// A greeting and frames, perhaps with bytes changed.
+/// The initial SETTINGS and random frames, sometimes with corrupted bytes.
 fn traffic() -> impl Strategy<Value = Vec<u8>> {
     let changes = prop_oneof![
         3 => Just(Vec::new()),
@@ -177,7 +177,7 @@ proptest! {
     }
 }
 
-/// The generator reaches what it is for: calls that are announced, cut off, answered.
+/// Checks that the generator's building blocks are valid enough to open and cancel calls.
 #[test]
 fn generated_frames_produce_calls() {
     let bytes = [

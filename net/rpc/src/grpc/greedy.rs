@@ -1,4 +1,4 @@
-//! Tests of what a peer may make us hold: a few bytes of a request can ask for many of an answer.
+//! Tests of the limits on the memory that a client can make a session use.
 
 use super::{Beside, Context, Methods, Session};
 use crate::{Limits, Method, counts::Counts, http2::Input};
@@ -11,7 +11,7 @@ use std::{
 
 const CALLS: u32 = 10_000;
 const OUTPUT_BYTES_MAX: usize = 1 << 20;
-/// More than one frame can be answered with here.
+/// An upper bound on the response to any one frame in these tests.
 const RESPONSE_BYTES_MAX: usize = 16 << 10;
 
 fn headers(out: &mut BytesMut, stream: u32, block: &[u8]) {
@@ -39,7 +39,7 @@ fn limits(budget: Budget) -> Limits {
     }
 }
 
-/// The path comes once, and names no service; each answer names it again.
+/// The long, unknown path is sent once and then referenced by index, but every rejection repeats it.
 #[test]
 fn rejections_respect_the_output_limit() {
     let limits = limits(Budget::new(usize::MAX));
@@ -76,7 +76,7 @@ fn rejections_respect_the_output_limit() {
     assert_eq!(rejected, CALLS as usize);
 }
 
-/// Calls that each send a megabyte of a message and no more. While there is memory, they may.
+/// Each call sends only the first megabyte of its message, which is accepted while the budget has room.
 #[test]
 fn an_exhausted_budget_limits_incomplete_messages() {
     let budget = Budget::new(1000);

@@ -1,4 +1,4 @@
-//! gzip, the one compression that is understood. Output is bounded by the caller's limit.
+//! gzip, the only supported message compression. The caller limits the decompressed size.
 
 use flate2::{Compression, read::MultiGzDecoder, write::GzEncoder};
 use std::io::{self, Read, Write};
@@ -6,9 +6,9 @@ use std::io::{self, Read, Write};
 #[derive(Debug)]
 pub(super) enum InflateError {
     TooLarge,
-    /// It is no gzip from the start; why, as Go says it.
+    /// The gzip header is invalid; holds Go's error message.
     Header(&'static str),
-    /// It breaks off, or is corrupt further on.
+    /// The data after the header is truncated or corrupt.
     Body(&'static str),
 }
 

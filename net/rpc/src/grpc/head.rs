@@ -1,5 +1,7 @@
-//! What a request's headers mean: a call of a known method, a request beside gRPC, or a refusal whose answer is ready. It
-//! depends on the fields, the method table and the connection's kind alone, so it may be remembered for a header block that is seen again.
+//! Classifies a request by its headers: a gRPC call, a plain HTTP request, or a rejection.
+//!
+//! The result depends only on the fields, the method table and the kind of connection, so it can be cached per header
+//! block.
 
 use super::{
     message::{Encoding, no_decompressor},
@@ -19,9 +21,9 @@ use std::{sync::Arc, time::Duration};
 #[derive(Debug)]
 pub(super) enum Head {
     Call(CallHead),
-    /// Not gRPC.
+    /// A plain HTTP request.
     Web(Box<HttpRequest>),
-    /// The response's only header block.
+    /// The header block of a trailers-only error response.
     Refusal(Vec<u8>),
 }
 
@@ -29,10 +31,10 @@ pub(super) enum Head {
 pub(super) struct CallHead {
     pub(super) method: usize,
     pub(super) encoding: Encoding,
-    /// The response's first block where it is not [`status::OPENING`], and the subtype in it.
+    /// `None` if the default, [`status::RESPONSE_HEADERS`], applies.
     pub(super) response_headers: Option<Arc<ResponseHeaders>>,
     pub(super) headers: Headers,
-    /// `grpc-timeout` as it came, judged for each call ([`timeout_of`]): it is the field that differs.
+    /// The raw `grpc-timeout`. It differs between calls, so [`timeout_of`] parses it for each one.
     pub(super) timeout: Option<Vec<u8>>,
 }
 
@@ -42,7 +44,7 @@ pub(super) struct ResponseHeaders {
     pub(super) subtype: Vec<u8>,
 }
 
-/// The fields that matter, before they are judged.
+/// The relevant header fields, before validation.
 #[derive(Default)]
 struct RawHead<'a> {
     method: &'a [u8],
@@ -93,7 +95,7 @@ fn collect<'a>(fields: &'a Fields) -> RawHead<'a> {
     raw
 }
 
-/// The judgements in grpc-go's order. The error is an HTTP status and a gRPC one.
+/// Runs grpc-go's checks in grpc-go's order. The error holds the HTTP status and the gRPC status.
 fn validate(raw: &RawHead, subtype: Option<&[u8]>, methods: &Methods) -> Result<CallHead, (u16, Status)> {
     let refuse = |http, code, message| Err((http, Status { code, message }));
     if raw.hosts > 1 {
@@ -141,7 +143,7 @@ fn validate(raw: &RawHead, subtype: Option<&[u8]>, methods: &Methods) -> Result<
     })
 }
 
-/// What a call's timeout means. The error is the response's only block.
+/// Parses a call's timeout. The error is the header block of a trailers-only response.
 pub(super) fn timeout_of(
     text: &[u8],
     response_headers: Option<&ResponseHeaders>,
@@ -168,7 +170,7 @@ fn unknown(path: &[u8], methods: &Methods) -> String {
     }
 }
 
-/// What follows `application/grpc+` or `application/grpc;`. `None`: not gRPC.
+/// The text after `application/grpc+` or `application/grpc;`. `None` if the content type is not gRPC.
 fn subtype(content_type: &[u8]) -> Option<&[u8]> {
     match content_type.strip_prefix(b"application/grpc")? {
         [] => Some(b""),
@@ -177,7 +179,7 @@ fn subtype(content_type: &[u8]) -> Option<&[u8]> {
     }
 }
 
-/// Names that usual clients send need no allocation.
+/// Copies a header name, without allocating for the common ones.
 fn known_name(name: &[u8]) -> Bytes {
     const KNOWN: [&str; 4] = ["token", "authorization", "hasleader", "client-api-version"];
     match KNOWN.iter().find(|known| known.as_bytes() == name) {

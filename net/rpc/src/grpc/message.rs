@@ -1,6 +1,6 @@
-//! Length-prefixed messages: one byte of flags (1: compressed), four of length, big-endian, then the message. They
-//! may be cut over DATA frames anywhere. A message that lies in one frame is a slice of what was read; others are
-//! assembled.
+//! gRPC message framing: a flag byte (1: compressed), a big-endian 32-bit length, then the message.
+//!
+//! DATA frames may split a message anywhere. A message within one frame is a slice of the input; others are copied.
 
 use super::{gzip, status::code};
 use crate::Status;
@@ -16,10 +16,10 @@ pub(super) enum Encoding {
     Gzip,
 }
 
-/// A message on its way in on one stream, of which something has come.
+/// The bytes received so far of a stream's incomplete message.
 pub(super) type Partial = Option<Box<BytesMut>>;
 
-/// The next complete message; `partial` is what is held of it from frames before, `fresh` what came last.
+/// Returns the next complete message from `partial` (earlier frames) and `fresh` (the current frame).
 pub(super) fn next(
     partial: &mut Partial,
     fresh: &mut Bytes,
@@ -46,7 +46,7 @@ pub(super) fn next(
     decoded(flags, message, encoding, bytes_max).map(Some)
 }
 
-/// The long way round: through `partial`, which is left as it was emptied.
+/// The slow path: collects the message in `partial`, and empties it once the message is complete.
 fn assemble(
     partial: &mut BytesMut,
     fresh: &mut Bytes,
@@ -113,7 +113,7 @@ pub(super) fn write(out: &mut BytesMut, message: &[u8]) {
     out.extend_from_slice(message);
 }
 
-/// The same, compressed unless it is empty.
+/// Like [`write()`], but compresses a non-empty message.
 pub(super) fn write_gzip(out: &mut BytesMut, message: &[u8]) {
     if message.is_empty() {
         return write(out, message);
@@ -123,7 +123,7 @@ pub(super) fn write_gzip(out: &mut BytesMut, message: &[u8]) {
     out.extend_from_slice(&compressed);
 }
 
-/// Begins a message that is not compressed and so long.
+/// Appends the prefix of an uncompressed message of `length` bytes.
 pub(super) fn begin(out: &mut BytesMut, length: usize) {
     put_prefix(out, 0, length);
 }
@@ -133,7 +133,7 @@ fn put_prefix(out: &mut BytesMut, flags: u8, length: usize) {
     out.put_u32(u32::try_from(length).expect("a message is below 4 GiB"));
 }
 
-/// The answer to an encoding that is not installed.
+/// The status for an unsupported `grpc-encoding`.
 pub(super) fn no_decompressor(encoding: &[u8]) -> Status {
     let name = quote(encoding);
     Status {

@@ -1,7 +1,6 @@
-//! Which request headers are metadata that a server may ask for. Values stay raw: those of `-bin` names are not
-//! decoded, only checked.
+//! Decides which request headers are call metadata. Values of `-bin` headers are validated but not decoded.
 
-/// Headers of HTTP and of gRPC itself, which no service asks for.
+/// Whether the header belongs to HTTP or gRPC itself, and so is not metadata.
 pub(super) fn is_reserved(name: &[u8]) -> bool {
     name.starts_with(b":")
         || matches!(
@@ -19,13 +18,13 @@ pub(super) fn is_reserved(name: &[u8]) -> bool {
         )
 }
 
-/// Where a value of a `-bin` header is not base64 in the standard alphabet: the offset that Go's decoder names. A
-/// value whose length is a multiple of 4 may be padded, others must not be.
+/// If the value is not standard base64, returns the error offset that Go's decoder reports. Padding is allowed only if
+/// the length is a multiple of 4.
 pub(super) fn base64_error(value: &[u8]) -> Option<usize> {
     let padded = value.len().is_multiple_of(4);
     let symbol = |byte: &u8| matches!(byte, b'A'..=b'Z' | b'a'..=b'z' | b'0'..=b'9' | b'+' | b'/');
     let Some(end) = value.iter().position(|byte| !symbol(byte)) else {
-        // One symbol alone makes no byte.
+        // A single trailing symbol does not encode a full byte.
         return (value.len() % 4 == 1).then(|| value.len() - 1);
     };
     if !padded || value[end] != b'=' || end % 4 < 2 {

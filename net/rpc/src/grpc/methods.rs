@@ -1,4 +1,4 @@
-//! The method table by path. It never changes once built.
+//! The method table, indexed by path.
 
 use crate::Method;
 use rustc_hash::{FxHashMap, FxHashSet};
@@ -12,7 +12,7 @@ pub(crate) struct Methods {
 
 impl Methods {
     /// # Panics
-    /// If a path is no `/service/method`, or is there twice.
+    /// If a method's path is a duplicate or is not of the form `/service/method`.
     pub(crate) fn new(table: Vec<Method>) -> Methods {
         let mut by_path = FxHashMap::default();
         let mut services = FxHashSet::default();
@@ -42,7 +42,7 @@ impl Methods {
     }
 }
 
-/// Service and method of a path.
+/// Splits a path into service and method.
 pub(super) fn split(path: &[u8]) -> Option<(&[u8], &[u8])> {
     let rest = path.strip_prefix(b"/")?;
     let slash = rest.iter().rposition(|&byte| byte == b'/')?;

@@ -1,7 +1,6 @@
-//! gRPC over the HTTP/2 engine: calls, messages, statuses, as a grpc-go server has them on the wire; and the requests
-//! beside it.
+//! gRPC on top of the HTTP/2 engine, matching a grpc-go server on the wire, and plain HTTP on the same connection.
 //!
-//! It never knows a message type. Start at [`Session`].
+//! Messages are opaque bytes here. Start at [`Session`].
 
 #[cfg(test)]
 mod fuzz;

@@ -1,8 +1,7 @@
-//! One HTTP/2 connection's calls: engine events in, server events out; replies into the output buffer. It never
-//! touches a socket.
+//! The calls of one HTTP/2 connection: turns HTTP/2 events into [`Event`]s, and responses into output bytes.
 //!
-//! A call is announced to the server once (`Call` or `Open`), and ends once: by the server's last word, or by
-//! `Gone`. A call that fails before it was announced is answered here and never heard of.
+//! A call is announced to the API once, by `Call` or `Open`, and ends once, by its final response or by `Closed`. A
+//! call that fails before it is announced gets its error here, and the API never sees it.
 
 mod exchanges;
 
@@ -27,13 +26,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Bytes of incomplete messages that one connection may hold with us; and when no memory is left for clients.
+/// Bytes of incomplete messages allowed per connection: normally, and when the memory budget is exhausted.
 const PARTIAL_BYTES_MAX: usize = 256 << 20;
 const PARTIAL_BYTES_MIN: usize = 1 << 20;
-/// Bytes that may wait for the peer's windows before its new calls are refused.
+/// Bytes that may wait for flow control before the connection's new calls are refused.
 const QUEUED_BYTES_MAX: usize = 1 << 30;
 
-/// What a session is lent for one turn.
+/// The worker's state that a session borrows while it handles input.
 pub(crate) struct Context<'a> {
     pub(crate) methods: &'a Methods,
     pub(crate) counts: &'a Arc<Counts>,
@@ -55,16 +54,15 @@ struct Call {
     method: usize,
     client_stream: bool,
     encoding: Encoding,
-    /// The response's headers are out.
+    /// The response headers have been sent.
     opened: bool,
-    /// Until the call is announced.
+    /// `None` once the call is announced.
     headers: Option<Headers>,
     timeout: Option<Duration>,
     partial: Partial,
     response_headers: Option<Arc<ResponseHeaders>>,
-    /// Of messages.
     sent_bytes: SentBytes,
-    /// If it is timed.
+    /// `None` unless calls are timed.
     began: Option<Instant>,
 }
 
@@ -88,19 +86,19 @@ impl Call {
         self.headers.is_none()
     }
 
-    /// The call's metadata; it counts as announced from here.
+    /// Takes the call's metadata and marks the call as announced.
     fn announce(&mut self, peer: Option<SocketAddr>, common_name: &Option<Arc<str>>) -> Metadata {
         let headers = self.headers.take().unwrap_or_default();
         Metadata { headers, timeout: self.timeout, peer, common_name: common_name.clone() }
     }
 
-    /// Bytes held of a message that is not complete.
+    /// Bytes received of an incomplete message.
     fn buffered_bytes(&self) -> usize {
         self.partial.as_ref().map_or(0, |partial| partial.len())
     }
 }
 
-/// What runs on a stream.
+/// The session's state for one HTTP/2 stream.
 #[derive(Debug)]
 enum Stream {
     Call(Call),
@@ -127,11 +125,10 @@ impl Stream {
 pub(crate) struct Session {
     http2: Connection<Stream>,
     plain_http: Beside,
-    /// Of the connection.
     pub(crate) origin: Origin,
-    /// What the engine's remembered blocks mean.
+    /// The interpretation of each header block in the HPACK decoder's cache, by slot.
     heads: [Option<Head>; CACHED_BLOCKS],
-    /// Sum over the calls of what they hold of incomplete messages.
+    /// Total size of all streams' incomplete messages and bodies.
     partial_bytes: usize,
     counts: Arc<Counts>,
 }
@@ -165,7 +162,7 @@ impl Session {
         }
     }
 
-    /// Handles what was read. What stays in `input` is an incomplete frame, or waits for output to leave.
+    /// Handles the frames in `input`, stopping at an incomplete frame or when the output buffer is full.
     pub(crate) fn receive(
         &mut self,
         input: &mut Input,
@@ -233,7 +230,7 @@ impl Session {
             None => return,
         };
         if !call.client_stream && call.announced() {
-            // A call has one message; more are not looked at.
+            // This method takes one request message; ignore any others.
             return;
         }
         let buffered_bytes = call.buffered_bytes();
@@ -269,21 +266,21 @@ impl Session {
         self.partial_bytes > PARTIAL_BYTES_MAX || self.partial_bytes > PARTIAL_BYTES_MIN && budget.left() == 0
     }
 
-    /// Bytes of messages that are not complete, or not yet taken.
+    /// Bytes of incomplete requests and queued responses.
     pub(crate) fn buffered_bytes(&self) -> usize {
         self.partial_bytes + self.queued()
     }
 
-    /// Bytes of messages that the client has not taken.
+    /// Response bytes in the streams' queues.
     pub(crate) fn queued(&self) -> usize {
         self.http2.queued_bytes()
     }
 
-    /// The client has sent all it will.
+    /// Handles the client's END_STREAM.
     fn on_half_close(&mut self, key: Key, cx: &mut Context, out: &mut BytesMut) {
         let stream = self.http2.stream_id(key);
         let Some(call) = self.call(key) else { return };
-        // A prefix that breaks off counts as nothing sent, as in grpc-go.
+        // As in grpc-go, a truncated length prefix counts as no message.
         let cut = call.buffered_bytes() >= message::PREFIX_BYTES;
         if call.client_stream && !cut {
             cx.events.push(Event::HalfClose { id: cx.id(stream) });
@@ -294,7 +291,7 @@ impl Session {
         }
     }
 
-    /// Fails a call for what the client sent.
+    /// Fails a call because of the client's input.
     fn reject(&mut self, key: Key, status: &Status, cx: &mut Context, out: &mut BytesMut) {
         let stream = self.http2.stream_id(key);
         if self.call(key).is_some_and(|call| call.announced()) {
@@ -310,7 +307,7 @@ impl Session {
         }
     }
 
-    /// Nobody will hear the end of it; whether the server knows of it.
+    /// Counts a call as cancelled. Returns true if the stream was announced and so needs an [`Event::Closed`].
     fn record_cancellation(&self, state: &Stream) -> bool {
         match state {
             Stream::Call(call) => {
@@ -328,7 +325,7 @@ impl Session {
         }
     }
 
-    /// The connection is lost.
+    /// Cancels all calls because the connection is closing.
     pub(crate) fn abandon(&mut self, connection: u64, events: &mut Vec<Event>) {
         for (stream, state) in self.http2.abandon() {
             if self.record_cancellation(&state) {
@@ -338,14 +335,14 @@ impl Session {
         self.partial_bytes = 0;
     }
 
-    /// Answers a call that has one response.
+    /// Sends a unary response and ends the call.
     pub(crate) fn reply(&mut self, stream: u32, message: &[u8], out: &mut BytesMut) {
         if let Some(key) = self.message(stream, message, out) {
             self.finish_at(key, 0, status::OK, out);
         }
     }
 
-    /// Sends one message of a streaming response. Gives what has left of all of them, if it is to be told.
+    /// Sends one message of a streaming response. Returns the bytes for an [`Event::Sent`], if one is due.
     pub(crate) fn send(&mut self, stream: u32, message: &[u8], out: &mut BytesMut) -> Option<usize> {
         let key = self.message(stream, message, out)?;
         let queued = self.http2.queued(key);
@@ -354,8 +351,8 @@ impl Session {
         call.sent_bytes.report(queued)
     }
 
-    /// Sends a piece of a call's one response, of which `remaining` bytes are still to come; never compressed. Gives what has
-    /// left, if it is to be told.
+    /// Sends a chunk of a unary response, always uncompressed, with `remaining` bytes to follow. Returns the bytes for
+    /// an [`Event::Sent`], if one is due.
     pub(crate) fn chunk(
         &mut self,
         stream: u32,
@@ -417,7 +414,7 @@ impl Session {
         }
     }
 
-    /// Sends the response's headers unless they are out. `None`: the call is over; else whether it is compressed.
+    /// Sends the response headers if necessary. Returns whether to compress, or `None` if the call has ended.
     fn open_response(&mut self, key: Key, out: &mut BytesMut) -> Option<bool> {
         let call = self.call(key)?;
         let gzip = call.encoding == Encoding::Gzip;
@@ -449,7 +446,7 @@ impl Session {
         }
     }
 
-    /// Sends of what waits as much as the peer's windows and the output take.
+    /// Moves queued payload to `out`, as far as flow control and the output limit allow.
     pub(crate) fn pump(&mut self, connection: u64, out: &mut BytesMut, events: &mut Vec<Event>) {
         self.http2.pump(out, |stream, state, queued| {
             let id = CallId { connection, stream };
@@ -469,7 +466,7 @@ impl Session {
         self.http2.drained()
     }
 
-    /// Calls not yet over.
+    /// The number of open streams.
     pub(crate) fn calls(&self) -> usize {
         self.http2.streams()
     }

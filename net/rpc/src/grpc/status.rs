@@ -1,5 +1,5 @@
-//! Header blocks that the server answers with. All are literals without indexing (RFC 7541, 6.2.2) or static
-//! indices, so that most are constants and none depends on a table.
+//! Encodes response header blocks. They use only static indices and literals without indexing (RFC 7541, 6.2.2), so
+//! they need no dynamic table and the common ones are constants.
 
 use crate::{HttpResponse, Status};
 
@@ -21,11 +21,11 @@ pub(super) const OK: &[u8] = b"\x00\x0bgrpc-status\x010";
 const STATUS_200: u8 = 0x88;
 /// Literal without indexing, name from the static table: `:status`.
 const STATUS_NAME: u8 = 0x08;
-/// The same for `content-type`, index 31: a prefix of four ones, then the rest.
+/// Like [`STATUS_NAME`], for `content-type`. Its index, 31, overflows the 4-bit prefix into a second byte.
 const CONTENT_TYPE_NAME: [u8; 2] = [0x0f, 31 - 15];
 const NEW_NAME: u8 = 0;
 
-/// A response's first block; `subtype` is what the request's content type had after `application/grpc+`.
+/// The headers of a gRPC response. `subtype` is the request's content type after `application/grpc+`.
 pub(super) fn response_headers(subtype: &[u8], gzip: bool) -> Vec<u8> {
     let mut block = Vec::with_capacity(64);
     put_http(&mut block, 200, subtype);
@@ -35,7 +35,7 @@ pub(super) fn response_headers(subtype: &[u8], gzip: bool) -> Vec<u8> {
     block
 }
 
-/// The first block of an answer that is not gRPC.
+/// The headers of a plain HTTP response.
 pub(super) fn web(response: &HttpResponse) -> Vec<u8> {
     let mut block = Vec::with_capacity(64);
     put_http_status(&mut block, response.status);
@@ -46,14 +46,14 @@ pub(super) fn web(response: &HttpResponse) -> Vec<u8> {
     block
 }
 
-/// The last block of a response that has been opened.
+/// The trailers of a response whose headers have been sent.
 pub(super) fn trailers(status: &Status) -> Vec<u8> {
     let mut block = Vec::with_capacity(40 + status.message.len());
     put_status(&mut block, status);
     block
 }
 
-/// A response's only block.
+/// A trailers-only response: headers and status in one block.
 pub(super) fn trailers_only(http_status: u16, subtype: &[u8], status: &Status) -> Vec<u8> {
     let mut block = Vec::with_capacity(80 + status.message.len());
     put_http(&mut block, http_status, subtype);
@@ -107,7 +107,7 @@ fn put_string(block: &mut Vec<u8>, text: &[u8]) {
     block.extend_from_slice(text);
 }
 
-/// The `grpc-message` header's encoding: `%XX` for what is not printable ASCII, and for the percent sign.
+/// Encodes a `grpc-message`: the percent sign and bytes outside printable ASCII become `%XX`.
 fn percent_encoded(message: &str) -> Vec<u8> {
     const HEX: &[u8; 16] = b"0123456789ABCDEF";
     let mut out = Vec::with_capacity(message.len());

@@ -1,9 +1,9 @@
-//! The `grpc-timeout` header: at most eight digits and a unit (`H M S m u n`). It never starts a clock.
+//! Parses the `grpc-timeout` header: at most eight digits and a unit (`H M S m u n`).
 
 use notation::quote;
 use std::time::Duration;
 
-/// The error says why, in grpc-go's words.
+/// Error messages match grpc-go's.
 pub(super) fn parse(text: &[u8]) -> Result<Duration, String> {
     let quoted = || quote(text);
     if text.len() < 2 {

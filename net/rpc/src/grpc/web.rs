@@ -1,22 +1,22 @@
-//! Requests beside gRPC on an HTTP/2 connection. A client that agrees on HTTP/2 by TLS uses it for everything: scrapes,
-//! health, versions. It never knows an endpoint.
+//! Plain HTTP requests on an HTTP/2 connection. A client that negotiates HTTP/2 with ALPN also uses it for metrics,
+//! health checks and the other HTTP endpoints.
 
 use crate::{HttpRequest, http2::Fields, sent_bytes::SentBytes};
 use bytes::{Bytes, BytesMut};
 
-/// Whether a connection has such requests.
+/// Selects which requests of a connection are treated as plain HTTP.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Beside {
-    /// All is gRPC.
+    /// Every request is treated as gRPC.
     Nothing,
-    /// What is not gRPC.
+    /// A request is plain HTTP unless it has a gRPC content type.
     Others,
-    /// Everything.
+    /// Every request is treated as plain HTTP.
     Everything,
 }
 
 impl Beside {
-    /// Whether a request with this content type is for here.
+    /// Whether a request with this content type is plain HTTP.
     pub(super) fn takes(self, content_type: &[u8]) -> bool {
         match self {
             Beside::Nothing => false,
@@ -28,12 +28,11 @@ impl Beside {
 
 #[derive(Debug)]
 pub(super) struct Exchange {
-    /// Until it is whole.
+    /// `None` once the request has been emitted as an event.
     pub(super) request: Option<HttpRequest>,
     pub(super) body: BytesMut,
-    /// The answer has no body.
+    /// The method is HEAD, so the response has no body.
     pub(super) head_only: bool,
-    /// Of the answer's parts.
     pub(super) sent_bytes: SentBytes,
 }
 
@@ -47,18 +46,18 @@ impl Exchange {
         }
     }
 
-    /// The request was handed up.
+    /// Whether the request has been emitted as an event.
     pub(super) fn announced(&self) -> bool {
         self.request.is_none()
     }
 
-    /// Bytes held of a request that is not complete.
+    /// Bytes received of an incomplete body.
     pub(super) fn buffered_bytes(&self) -> usize {
         self.body.len()
     }
 }
 
-/// What the header fields ask for, without a body.
+/// Builds a request with an empty body from the header fields.
 pub(super) fn request(fields: &Fields) -> HttpRequest {
     let text = |value: &[u8]| String::from_utf8_lossy(value).into_owned();
     let mut request = HttpRequest {

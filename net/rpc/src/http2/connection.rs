@@ -1,5 +1,5 @@
-//! A connection: what both directions share, and the pull of frames. Frames are handled in `receive`, written in
-//! `send`.
+//! The state of an HTTP/2 connection and its frame loop. `receive` handles incoming frames; `send` writes outgoing
+//! ones.
 
 mod receive;
 mod send;
@@ -18,24 +18,24 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Streams that a connection may open if it is not told a limit (then the usual one is none).
+/// Hard limit on concurrent streams. It applies even when no limit is advertised.
 const STREAMS_MAX: u32 = 1 << 18;
-/// Streams remembered as reset by us, so that what the peer sent before it knew is no error.
+/// How many locally reset streams are remembered, so that their frames still in flight are not errors.
 const RESETS_REMEMBERED: usize = 64;
 /// How long a draining connection waits for the peer to have seen the first GOAWAY.
 const DRAIN_WAIT: Duration = Duration::from_secs(5);
-/// Payload of the ping that follows it.
+/// Payload of the PING that follows the first GOAWAY.
 const DRAIN_PING: [u8; 8] = *b"draining";
 const KEEPALIVE_PING: [u8; 8] = [0; 8];
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Settings {
-    /// `u32::MAX`: not announced.
+    /// `u32::MAX` means that no limit is advertised.
     pub(crate) streams_max: u32,
     pub(crate) timers: Timers,
     /// Bytes waiting for the peer's windows above which new streams are refused.
     pub(crate) queued_bytes_max: usize,
-    /// Output above which no frame is handled: whatever a frame is answered with, it has to be read.
+    /// Output size above which no frames are handled, since any frame may produce more output.
     pub(crate) output_bytes_max: usize,
 }
 
@@ -52,7 +52,7 @@ pub(crate) enum Event<T> {
         payload: Bytes,
         end: bool,
     },
-    /// A stream that the layer above has not finished is gone.
+    /// A stream was reset before the application finished it.
     Reset {
         stream: u32,
         state: T,
@@ -89,7 +89,7 @@ impl Input {
     }
 }
 
-/// A payload in the input.
+/// A frame's payload, as a range of the input.
 struct Payload<'a> {
     bytes: &'a Bytes,
     start: usize,
@@ -103,7 +103,7 @@ impl std::ops::Deref for Payload<'_> {
     }
 }
 
-/// A header block that goes on in CONTINUATION frames.
+/// A header block that awaits further CONTINUATION frames.
 #[derive(Debug)]
 struct PartialBlock {
     stream: u32,
@@ -112,13 +112,13 @@ struct PartialBlock {
     frames: usize,
 }
 
-/// How far the goodbye has come.
+/// The stage of a graceful shutdown.
 #[derive(Debug, PartialEq, Eq)]
 enum Draining {
     No,
-    /// The first GOAWAY is out: streams that the peer opens until it has seen it still count.
+    /// The first GOAWAY was sent. New streams are accepted until the peer has seen it.
     Announced(Instant),
-    /// The second one is out, naming this stream: later ones do not exist.
+    /// The second GOAWAY was sent with this last stream ID. Later streams are ignored.
     Final(u32),
 }
 
@@ -170,7 +170,7 @@ pub(crate) struct Connection<T> {
     output_bytes_max: usize,
     partial_block: Option<PartialBlock>,
     last_stream: u32,
-    /// `content-length` of the request reported last.
+    /// The `content-length` of the latest request.
     content_length: Option<u64>,
     draining: Draining,
     flood: FloodLimits,
@@ -179,7 +179,7 @@ pub(crate) struct Connection<T> {
 }
 
 impl<T> Connection<T> {
-    /// Begins where the client's preface ends, and greets.
+    /// Starts after the client's preface, and writes the server's initial SETTINGS.
     pub(crate) fn new(settings: &Settings, now: Instant, out: &mut BytesMut) -> Connection<T> {
         let mut announced_settings = vec![
             (setting::MAX_FRAME_SIZE, PAYLOAD_BYTES_MAX as u32),
@@ -214,8 +214,7 @@ impl<T> Connection<T> {
         }
     }
 
-    /// Handles frames until one of them is an event. `None`: what is left of the input is no whole frame, or the
-    /// output is full.
+    /// Handles frames until one produces an event. Returns `None` if no complete frame remains or the output is full.
     pub(crate) fn poll(
         &mut self,
         input: &mut Input,
@@ -224,7 +223,7 @@ impl<T> Connection<T> {
     ) -> Result<Option<Event<T>>, Fatal> {
         let event = self.pull(input, now, out);
         if let Err(fatal) = &event {
-            // What a goodbye named must not grow.
+            // A GOAWAY must not name a higher last stream than an earlier one did.
             let last = if let Draining::Final(last) = self.draining { last } else { self.last_stream };
             frame::put_goaway(out, last, fatal.code, fatal.reason);
         }
@@ -260,12 +259,12 @@ impl<T> Connection<T> {
         Ok(None)
     }
 
-    /// Fields of the request reported last, unless its block was [`Block::Known`].
+    /// The fields of the latest request, unless its block was [`Block::Cached`].
     pub(crate) fn fields(&self) -> &Fields {
         self.decoder.fields()
     }
 
-    /// Value of the timeout field of a request whose block was [`Block::Known`], if the block had one of its own.
+    /// The `grpc-timeout` of the latest request, if its block was [`Block::Cached`] and had it as a literal.
     pub(crate) fn volatile(&self) -> Option<&[u8]> {
         self.decoder.volatile()
     }
@@ -274,7 +273,7 @@ impl<T> Connection<T> {
         self.streams.find(stream)
     }
 
-    /// The layer above's value; `None` once it has finished the stream.
+    /// The application's state for the stream; `None` once the application has finished it.
     pub(crate) fn state(&mut self, key: Key) -> Option<&mut T> {
         self.streams.get_mut(key).state.as_mut()
     }
@@ -283,7 +282,7 @@ impl<T> Connection<T> {
         self.streams.get(key).id
     }
 
-    /// Streams not yet over.
+    /// The number of open streams.
     pub(crate) fn streams(&self) -> usize {
         self.streams.len()
     }
@@ -293,18 +292,18 @@ impl<T> Connection<T> {
         self.backlog.bytes
     }
 
-    /// Takes all streams that the layer above has not finished; for a connection that is over.
+    /// Removes all streams of a closing connection, and returns those that the application has not finished.
     pub(crate) fn abandon(&mut self) -> Vec<(u32, T)> {
         self.backlog.clear();
         self.streams.drain().filter_map(|stream| Some((stream.id, stream.state?))).collect()
     }
 
-    /// Bytes were read.
+    /// Restarts the keepalive timer; call it whenever bytes arrive.
     pub(crate) fn alive(&mut self, now: Instant) {
         self.pings.alive(now);
     }
 
-    /// The periodic look at the clock: keep-alive and the second half of a goodbye.
+    /// Runs the timers for keepalive and for the second GOAWAY.
     pub(crate) fn tick(&mut self, now: Instant, out: &mut BytesMut) -> Keepalive {
         if matches!(self.draining, Draining::Announced(since) if now.saturating_duration_since(since) >= DRAIN_WAIT)
         {
@@ -317,7 +316,7 @@ impl<T> Connection<T> {
         keepalive
     }
 
-    /// Says goodbye: streams that are open, or that the peer opened before it heard, are served.
+    /// Starts a graceful shutdown. Streams that the peer opens before it sees the GOAWAY are still served.
     pub(crate) fn drain(&mut self, now: Instant, out: &mut BytesMut) {
         if self.draining == Draining::No {
             frame::put_goaway(out, frame::STREAM_MAX, Code::NoError, "graceful_stop");
@@ -326,7 +325,7 @@ impl<T> Connection<T> {
         }
     }
 
-    /// The goodbye is said and nothing is left to do.
+    /// The final GOAWAY was sent and no stream is open.
     pub(crate) fn drained(&self) -> bool {
         matches!(self.draining, Draining::Final(_)) && self.streams.len() == 0
     }

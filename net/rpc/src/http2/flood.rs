@@ -1,17 +1,18 @@
-//! Budgets for frames that cost the peer nothing and us something. They never count what a call needs, nor what
-//! follows from frames of ours: a stream of any length is paid for by itself.
+//! Token buckets for frames that are cheap to send but cost the server work.
+//!
+//! Frames that carry a call are not counted, and each DATA frame sent earns tokens for the control frames that it
+//! causes, so a stream of any length stays within the limits.
 
 use std::time::{Duration, Instant};
 
-/// Resets (the peer's, or ours after its errors) in a burst; every answered call earns one back.
+/// Burst size for stream resets, sent by the peer or caused by its errors. Each finished call refunds one.
 const RESETS_BURST: u64 = 10_000;
-/// Frames in a burst that carry neither a request nor a byte of one (SETTINGS, PING, PRIORITY, WINDOW_UPDATE, empty
-/// DATA, what we do not know).
+/// Burst size for frames without request data: SETTINGS, PING, PRIORITY, WINDOW_UPDATE, empty DATA and unknown types.
 const CONTROL_BURST: u64 = 20_000;
-/// How many of them one DATA frame of ours allows: it opens a window of the stream and of the connection again, and
-/// makes some clients measure the way with a ping.
+/// Control frames earned per DATA frame sent: a WINDOW_UPDATE each for the stream and the connection, and the PING with
+/// which some clients measure the link.
 pub(super) const CONTROL_PER_DATA: u64 = 3;
-/// Both budgets regain this many a second.
+/// Tokens that each bucket regains per second.
 const REFILL_PER_SECOND: u64 = 1_000;
 
 /// The rate limits of one connection.
@@ -39,19 +40,19 @@ impl Budget {
         Budget { left: burst, burst, refilled: now }
     }
 
-    /// Gives one back of those spent.
+    /// Returns one token, up to the burst size.
     pub(super) fn refund(&mut self) {
         if self.left < self.burst {
             self.left += 1;
         }
     }
 
-    /// Allows more frames, whenever they come: those of a peer that reads late come all at once.
+    /// Adds tokens, even beyond the burst size: a peer that reads late sends its control frames all at once.
     pub(super) fn allow(&mut self, frames: u64) {
         self.left += frames;
     }
 
-    /// False: nothing is left.
+    /// Takes a token. Returns false if none is left.
     #[must_use]
     pub(super) fn spend(&mut self, now: Instant) -> bool {
         if self.left == 0 {

@@ -1,15 +1,17 @@
-//! Flow-control windows, RFC 9113, section 5.2. They never adapt: sizes are fixed, and a window is refilled in one
-//! step once half of it is used, whether or not the bytes were consumed (messages are bounded elsewhere).
+//! Flow-control windows (RFC 9113, section 5.2).
+//!
+//! Receive windows have a fixed size. One is refilled when half of it is used, whether or not the bytes were consumed;
+//! message sizes are limited elsewhere.
 
-/// What the peer may send on one stream before it hears from us, in bytes: two messages of the usual bound.
+/// A stream's receive window, in bytes: two messages of the default maximum size.
 pub(crate) const STREAM_WINDOW: u32 = 4 << 20;
-/// The same for the whole connection.
+/// The connection's receive window, in bytes.
 pub(crate) const CONNECTION_WINDOW: u32 = 16 << 20;
-/// What every window is until a frame changes it.
+/// The initial size of every window, as the RFC defines it.
 pub(crate) const WINDOW_DEFAULT: u32 = 65_535;
 const WINDOW_MAX: i64 = (1 << 31) - 1;
 
-/// What the peer may still send.
+/// A receive window: the bytes that the peer may still send.
 #[derive(Debug)]
 pub(crate) struct Inbound(u32);
 
@@ -18,7 +20,7 @@ impl Inbound {
         Inbound(size)
     }
 
-    /// False: the peer sent more than it may.
+    /// Returns false if `bytes` exceed the window.
     #[must_use]
     pub(crate) fn take(&mut self, bytes: usize) -> bool {
         let Some(left) = u32::try_from(bytes).ok().and_then(|bytes| self.0.checked_sub(bytes)) else {
@@ -28,7 +30,7 @@ impl Inbound {
         true
     }
 
-    /// The increment to send, if it is time; `size` is the window's.
+    /// Restores the window to `size` if less than half remains, and returns the WINDOW_UPDATE increment.
     pub(crate) fn refill(&mut self, size: u32) -> Option<u32> {
         if self.0 >= size / 2 {
             return None;
@@ -39,13 +41,13 @@ impl Inbound {
     }
 }
 
-/// What we may still send, as the difference from the window's initial size. That of streams is the connection's to
-/// know: the peer may change it for all of them at once (SETTINGS_INITIAL_WINDOW_SIZE), and none is touched.
+/// A send window, stored as the difference from its initial size. The connection stores the initial size, so a change
+/// of SETTINGS_INITIAL_WINDOW_SIZE does not have to visit every stream.
 #[derive(Debug, Default)]
 pub(crate) struct Outbound(i64);
 
 impl Outbound {
-    /// Bytes that may leave now.
+    /// Bytes that may be sent now.
     pub(crate) fn room(&self, initial: u32) -> usize {
         usize::try_from(self.0 + i64::from(initial)).unwrap_or(0)
     }
@@ -54,14 +56,14 @@ impl Outbound {
         self.0 -= bytes as i64;
     }
 
-    /// A WINDOW_UPDATE. False: the window exceeds 2^31 - 1.
+    /// Applies a WINDOW_UPDATE. Returns false if the window then exceeds 2^31 - 1.
     #[must_use]
     pub(crate) fn add(&mut self, increment: u32, initial: u32) -> bool {
         self.0 += i64::from(increment);
         self.0 + i64::from(initial) <= WINDOW_MAX
     }
 
-    /// From the initial size: the larger, the sooner there is room.
+    /// The window's current size minus its initial size.
     pub(crate) fn difference(&self) -> i64 {
         self.0
     }

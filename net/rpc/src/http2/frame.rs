@@ -1,12 +1,11 @@
-//! HTTP/2 frames, RFC 9113, sections 4 and 6: header layout, types, flags, error codes, and the frames the server
-//! writes. It never keeps state.
+//! HTTP/2 frames (RFC 9113, sections 4 and 6): header layout, types, flags, error codes, and encoders.
 //!
-//! A frame is 9 bytes of header (length 24 bits, type 8, flags 8, reserved 1, stream 31, big-endian), then payload.
+//! A frame has a 9-byte big-endian header (length 24 bits, type 8, flags 8, reserved 1, stream 31), then the payload.
 
 use bytes::{BufMut, BytesMut};
 
 pub(crate) const HEADER_BYTES: usize = 9;
-/// Largest payload we take, and the smallest that a peer must take: the default of SETTINGS_MAX_FRAME_SIZE.
+/// The largest payload accepted. It is the default and the minimum of SETTINGS_MAX_FRAME_SIZE.
 pub(crate) const PAYLOAD_BYTES_MAX: usize = 16_384;
 pub(crate) const STREAM_MAX: u32 = (1 << 31) - 1;
 pub(crate) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
@@ -56,7 +55,7 @@ pub(crate) enum Code {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Header {
-    /// Of the payload, in bytes.
+    /// Payload size in bytes.
     pub(crate) length: usize,
     pub(crate) kind: u8,
     pub(crate) flags: u8,
@@ -117,8 +116,8 @@ pub(crate) fn put_settings(out: &mut BytesMut, settings: &[(u16, u32)]) {
     }
 }
 
-/// The payload without its padding and, for HEADERS, without the priority fields: the range in `payload`. `None`:
-/// the padding covers more than there is.
+/// The range of `payload` without padding and, for HEADERS, without the priority fields. `None` if the frame is too
+/// short for them.
 pub(crate) fn unpadded(header: &Header, payload: &[u8]) -> Option<std::ops::Range<usize>> {
     let (mut start, mut end) = (0, payload.len());
     if header.has(flag::PADDED) {

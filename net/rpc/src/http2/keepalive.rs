@@ -1,15 +1,14 @@
-//! Pings: how often the peer may, and when we do. It never reads a clock.
+//! Keepalive pings, and the limit on the peer's pings. Both follow grpc-go.
 //!
-//! The peer's pings follow grpc-go's enforcement: one that comes too soon after the one before is a strike (sooner
-//! than [`Timers::peer_interval_min`], or than two hours while no stream is open); anything the server writes on a
-//! stream forgives all. Ours follow its server parameters: a ping once nothing was read for `interval`, the end
-//! once nothing was read for `timeout` after it.
+//! A ping from the peer is a strike if it follows the previous one within [`Timers::peer_interval_min`], or within two
+//! hours while no stream is open. Sending HEADERS or DATA resets the strikes. The server pings after `interval` without
+//! input, and closes the connection after a further `timeout` without input.
 
 use std::time::{Duration, Instant};
 
 /// More strikes than this end the connection.
 const STRIKES_MAX: u8 = 2;
-/// The least distance of pings while no stream is open.
+/// The minimum interval between the peer's pings while no stream is open.
 const IDLE_INTERVAL_MIN: Duration = Duration::from_secs(2 * 3600);
 
 #[derive(Clone, Copy, Debug)]
@@ -20,7 +19,7 @@ pub(crate) struct Timers {
     pub(crate) peer_interval_min: Option<Duration>,
 }
 
-/// What to do about an idle connection.
+/// The action to take after a keepalive check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Keepalive {
     Nothing,
@@ -44,12 +43,12 @@ impl Pings {
         Pings { timers, peer_last: None, strikes: 0, strikes_reset: false, read: now, pinged: None }
     }
 
-    /// HEADERS or DATA were written.
+    /// Called when HEADERS or DATA are sent.
     pub(super) fn reset_strikes(&mut self) {
         self.strikes_reset = true;
     }
 
-    /// The peer sent a ping. False: one too many.
+    /// Records a ping from the peer. Returns false if the peer has too many strikes.
     #[must_use]
     pub(super) fn peer_ping(&mut self, now: Instant, streams_open: bool) -> bool {
         let Some(interval_min) = self.timers.peer_interval_min else { return true };
@@ -65,7 +64,7 @@ impl Pings {
         self.strikes <= STRIKES_MAX
     }
 
-    /// Anything was read.
+    /// Restarts the keepalive timer; call it whenever bytes arrive.
     pub(super) fn alive(&mut self, now: Instant) {
         self.read = now;
         self.pinged = None;

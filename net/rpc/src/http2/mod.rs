@@ -1,7 +1,7 @@
-//! A server's side of HTTP/2 (RFC 9113) without I/O: bytes in, events out, output appended to a buffer.
+//! The server side of HTTP/2 (RFC 9113), without I/O: it turns input bytes into events and appends output to a buffer.
 //!
-//! It never knows a socket, a clock (time is an argument) or what runs over it; per stream it keeps a value of the
-//! layer above. Push, priorities and upgrade from HTTP/1.1 do not exist for it. Start at [`Connection`].
+//! The caller, called the application here, passes in the time and stores a value of its own with each stream. Push,
+//! priorities and upgrade from HTTP/1.1 are not supported. Start at [`Connection`].
 
 mod connection;
 mod flood;

@@ -1,16 +1,14 @@
-//! Whether a list of fields makes a well-formed request, RFC 9113, sections 8.2 and 8.3. It never looks at what a
-//! field means to a service.
+//! Checks that a header list is a well-formed request (RFC 9113, sections 8.2 and 8.3).
 
 use super::hpack::Fields;
 
-/// What the fields say about the body.
+/// The request body as the headers describe it.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Body {
-    /// From `content-length`, in bytes.
     pub(super) content_length: Option<u64>,
 }
 
-/// `None`: malformed.
+/// Returns `None` if the request is malformed.
 pub(super) fn check(fields: &Fields) -> Option<Body> {
     let (mut method, mut scheme, mut path, mut authority) = (false, false, false, false);
     let mut regular = false;

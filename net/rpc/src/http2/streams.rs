@@ -1,35 +1,34 @@
-//! The open streams of a connection. Closed ones leave nothing behind.
+//! The table of a connection's open streams.
 
 use super::flow::{Inbound, Outbound};
 use bytes::BytesMut;
 use rustc_hash::FxHashMap;
 use slab::Slab;
 
-/// Place of an open stream; valid until the stream ends.
+/// The slot of an open stream; valid until the stream ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Key(usize);
 
 #[derive(Debug)]
 pub(super) struct Stream<T> {
     pub(super) id: u32,
-    /// The layer above's; `None` once it has given its last word, though frames may wait here.
+    /// The application's state. `None` once it has finished the stream, though payload may still be queued.
     pub(super) state: Option<T>,
     /// The peer has sent END_STREAM.
     pub(super) remote_closed: bool,
     pub(super) inbound: Inbound,
     pub(super) outbound: Outbound,
-    /// In the connection's line of streams that have something to send; without room for it, and so not in line,
-    /// it is in `held`.
+    /// The stream is in the backlog's ready queue. Any other stream with queued payload is in the blocked set.
     pub(super) waiting: bool,
-    /// What few streams have.
+    /// State that few streams need, allocated on demand.
     pub(super) extras: Option<Box<Extras>>,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Extras {
-    /// Body bytes that the peer announced and has not sent, if it announced any.
+    /// Body bytes still expected, if the request had a `content-length`.
     pub(super) content_length: Option<u64>,
-    /// Payload that the windows did not let through.
+    /// Payload that could not be sent yet.
     pub(super) queue: BytesMut,
     /// Header block to end the stream with once the queue is empty.
     pub(super) trailers: Option<Vec<u8>>,
@@ -40,7 +39,7 @@ impl<T> Stream<T> {
         self.extras.get_or_insert_default()
     }
 
-    /// Payload that waits, in bytes.
+    /// Bytes of queued payload.
     pub(super) fn queued(&self) -> usize {
         self.extras.as_ref().map_or(0, |extras| extras.queue.len())
     }
@@ -50,7 +49,7 @@ impl<T> Stream<T> {
 pub(super) struct Streams<T> {
     slots: Slab<Stream<T>>,
     index: FxHashMap<u32, usize>,
-    /// Found last: the next frame is often of the same stream.
+    /// The ID and slot of the last lookup. Consecutive frames often belong to one stream.
     recent: (u32, usize),
 }
 

@@ -1,5 +1,5 @@
-//! Tests of sending under the peer's windows: never beyond them, never less than they allow, at a cost that follows
-//! from what is sent.
+//! Tests of flow control: the server sends exactly as much as the windows allow, at a cost proportional to the data
+//! sent.
 
 use super::{
     Connection, Event, Fatal, Input, Key, Settings, Timers,
@@ -23,7 +23,7 @@ struct Peer {
 }
 
 impl Peer {
-    /// A peer that has greeted; no time passes.
+    /// A peer that has sent its SETTINGS. The clock does not advance.
     fn new() -> Peer {
         let timers = Timers {
             interval: Duration::from_secs(7200),
@@ -64,7 +64,7 @@ impl Peer {
         self.connection.data(key, &mut self.out, |out| out.put_bytes(7, length));
     }
 
-    /// Payload that was sent since the last look, by stream.
+    /// Payload bytes sent since the last call, by stream.
     fn sent(&mut self) -> BTreeMap<u32, i64> {
         let mut sent = BTreeMap::new();
         while let Some(head) = self.out.first_chunk::<HEADER_BYTES>() {
@@ -99,7 +99,7 @@ fn window_updates_for_sent_data_are_not_a_flood() {
     assert!(unearned.is_some(), "unprompted updates are limited");
 }
 
-/// What waits must be what was said, and the output must not keep a buffer of its size.
+/// The queued message must be intact, and the output buffer must not keep a capacity of its size.
 #[test]
 fn a_long_message_waits_in_one_buffer() {
     const LENGTH: usize = 1 << 20;
@@ -127,7 +127,7 @@ fn a_long_message_waits_in_one_buffer() {
     assert!(got == message);
 }
 
-/// A step for each stream and frame would be two thousand million of them.
+/// Visiting every stream for each SETTINGS frame would take two billion steps.
 #[test]
 fn a_change_of_all_windows_touches_no_stream() {
     let mut peer = Peer::new();
@@ -179,7 +179,7 @@ fn step() -> impl Strategy<Value = Step> {
 struct ModelStream {
     key: Key,
     queued: i64,
-    /// What it allowed beyond the initial window, less what came.
+    /// Window increments granted, minus the bytes received.
     window: i64,
     open: bool,
 }
@@ -207,7 +207,7 @@ proptest! {
         let mut peer = Peer::new();
         let mut streams: BTreeMap<u32, ModelStream> = BTreeMap::new();
         let (mut all, mut initial) = (65_535, 65_535);
-        // So that the connection's window matters.
+        // Use up most of the connection's window, so that it limits sending too.
         let key = peer.open();
         peer.send(key, 65_000);
         peer.connection.pump(&mut peer.out, |_, _, _| {});

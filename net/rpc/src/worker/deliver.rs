@@ -1,4 +1,4 @@
-//! What was said about calls becomes output of their connections. It never writes to a socket; that is `flush`.
+//! Encodes the API's responses into the connections' output buffers. [`ConnectionWorker::flush`] writes them out.
 
 use crate::{CallId, Event, connection::Protocol, grpc::Session, http1::Exchange, worker::ConnectionWorker};
 use bytes::BytesMut;
@@ -6,7 +6,7 @@ use call::{Batch, Word};
 use std::time::SystemTime;
 
 impl ConnectionWorker {
-    /// Takes the words in order; those about unknown or gone calls are ignored.
+    /// Encodes the batch in order, ignoring responses to unknown or closed calls.
     pub(crate) fn deliver(&mut self, batch: &mut Batch) {
         batch.drain(|id, part, message| self.deliver_part(id, part, message));
     }
@@ -37,7 +37,7 @@ impl ConnectionWorker {
             }),
             Word::HttpUpgrade(response) => {
                 self.with_exchange(id, |exchange, out| exchange.upgrade(&response, out));
-                // What the client has sent behind its request waits to be handled, and its end to be seen again.
+                // Handle the bytes that followed the request, and read again to notice an earlier EOF.
                 if let Some(slot) = self.slot(id) {
                     self.connections[slot].flags.readable = true;
                     self.enqueue(slot);
@@ -50,7 +50,7 @@ impl ConnectionWorker {
         }
     }
 
-    /// A piece of a streaming response. What has left of it at once may be due to be told.
+    /// Sends part of a streaming response, and emits [`Event::Sent`] if a report is due.
     fn stream(&mut self, id: CallId, send: impl FnOnce(&mut Session, &mut BytesMut) -> Option<usize>) {
         let mut sent = None;
         self.with_session(id, |session, out| sent = send(session, out));

@@ -1,4 +1,4 @@
-//! tonic's client: every kind of call.
+//! Every kind of call, made with tonic's client.
 
 use crate::echo::Echo;
 use bytes::{Buf, BufMut, Bytes};
@@ -12,7 +12,7 @@ use tonic::{
     transport::{Channel, Endpoint},
 };
 
-/// Messages as they are.
+/// A codec that passes bytes through unchanged.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Raw;
 

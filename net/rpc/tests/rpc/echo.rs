@@ -1,8 +1,11 @@
-//! A real server on a port of its own, with an echo service in a thread of its own.
+//! A real server with an echo service, on its own port and thread. The methods under `/echo.Echo/` are:
 //!
-//! `/echo.Echo/Unary` (in pieces of as many bytes as the header `pieces` says) and `/echo.Echo/Many` (its one message as often as the header `times` says),
-//! `/echo.Echo/Count` (the sum of all messages' lengths), `/echo.Echo/Chat` (each message back, OK at the end),
-//! `/echo.Echo/Fail` (FailedPrecondition with the message's text), `/echo.Echo/Never` (no answer).
+//! - `Unary` echoes the request, in chunks of the size in the header `chunks` if it is set.
+//! - `Many` streams the request back as often as the header `times` specifies.
+//! - `Count` returns the total size of the request messages.
+//! - `Chat` echoes each message and ends with OK.
+//! - `Fail` returns FailedPrecondition with the request as its message.
+//! - `Never` does not respond.
 
 use bytes::{BufMut, Bytes};
 use call::{Budget, CallId, Event, HttpRequest, HttpResponse, Metadata, Method, Outbox, Status, Word};
@@ -55,10 +58,10 @@ pub fn limits() -> Limits {
     }
 }
 
-/// Bytes of a stream of `Many` that may be on their way.
+/// Unsent bytes allowed per `Many` stream.
 const IN_FLIGHT_BYTES_MAX: usize = 1 << 20;
 
-/// What a test may see of the server.
+/// The server's observations, for tests to inspect.
 #[derive(Debug, Default)]
 pub struct Seen {
     pub closed: Vec<CallId>,
@@ -67,7 +70,7 @@ pub struct Seen {
     /// Set once `drain` has returned true.
     pub drained: bool,
     pub http: Vec<HttpRequest>,
-    /// Of HTTP answers in parts.
+    /// Bytes reported as sent for streaming responses other than `Many`.
     pub sent_bytes: usize,
 }
 
@@ -76,13 +79,13 @@ pub struct Echo {
     pub seen: Arc<Mutex<Seen>>,
     stop: Arc<AtomicBool>,
     drain: Arc<AtomicBool>,
-    /// Turns of the loop that are over.
+    /// Completed turns of the server's loop.
     turns: Arc<AtomicU64>,
     waker: Arc<mio::Waker>,
     thread: Option<JoinHandle<()>>,
 }
 
-/// On a port that is free.
+/// Listens on a free port.
 pub fn listen(server: &mut Server, options: ListenOptions) -> SocketAddr {
     let any = Address::Tcp("127.0.0.1:0".parse().unwrap());
     server.listen(&any, options).unwrap().tcp().unwrap()
@@ -134,13 +137,13 @@ impl Echo {
         self.waker.wake().unwrap();
     }
 
-    /// Waits until the turn at hand, and one more, are over.
+    /// Waits until the current turn and the next one have completed.
     pub fn turn(&self) {
         let now = self.turns.load(Ordering::Acquire);
         self.wait_for("two turns", || self.turns.load(Ordering::Acquire) >= now + 2);
     }
 
-    /// Waits until the server has come to a state; it is woken to look, and the test fails if it never does.
+    /// Wakes the server repeatedly until the condition holds. Panics if it never does.
     pub fn wait(&self, what: &str, mut holds: impl FnMut(&Seen) -> bool) {
         self.wait_for(what, || holds(&self.seen.lock().unwrap()));
     }
@@ -167,12 +170,12 @@ impl Drop for Echo {
     }
 }
 
-/// A response of `Many` not yet complete.
+/// An unfinished `Many` response.
 struct Stream {
     message: Bytes,
-    /// How often it is still to be sent.
+    /// Repetitions still to send.
     times: u32,
-    /// Bytes sent and not known to have left.
+    /// Bytes queued and not yet reported as sent.
     in_flight: usize,
 }
 
@@ -254,7 +257,7 @@ impl Service {
         self.seen.lock().unwrap().metadata.push(metadata);
     }
 
-    /// Goes on with the responses that wait for their peers.
+    /// Continues the `Many` responses as far as backpressure allows.
     fn refill(&mut self) {
         let outbox = &mut self.outbox;
         self.streams.retain(|&id, stream| {
@@ -269,8 +272,8 @@ impl Service {
         });
     }
 
-    /// Says what it was asked; `/parts` in parts, `/endless` the beginning of an answer, `/large` 32 MiB, `/flood` as much
-    /// in a part, `/upgrade` and `/stream` what comes.
+    /// Responds with a summary of the request, except on these paths: `/parts` streams three chunks, `/endless` never
+    /// finishes, `/large` returns 32 MiB, `/flood` streams 32 MiB, and `/upgrade` and `/stream` echo their input.
     fn http(&mut self, id: CallId, request: HttpRequest) {
         let text = format!("{} {} {} {}", request.method, request.path, request.query, request.body.len());
         let response = |body: String| HttpResponse {

@@ -1,4 +1,4 @@
-//! Frames in, frames out: RFC 9113's rules and grpc-go's manners, one script each.
+//! Frame-level scripts for the rules of RFC 9113 and the behaviour of grpc-go.
 
 use crate::{
     echo::{Echo, limits},
@@ -11,14 +11,14 @@ pub const UNARY: &str = "/echo.Echo/Unary";
 pub const CHAT: &str = "/echo.Echo/Chat";
 pub const NEVER: &str = "/echo.Echo/Never";
 
-/// What the server makes of the frames, after the greetings.
+/// Sends the frames on a new connection after the handshake, and returns the server's frames as text.
 fn run(echo: &Echo, input: &[u8]) -> String {
     let mut wire = Wire::handshake(echo.address, &[]);
     wire.write(input);
     wire.rest(echo).join("\n")
 }
 
-/// Pings that end a script's steps are no strikes while a stream is open.
+/// A server that tolerates the pings of [`Wire::rest`] while a stream is open.
 pub fn without_ping_limit() -> Echo {
     Echo::with(Limits { ping_interval_min: Duration::ZERO, ..limits() }, |_| {})
 }
@@ -274,7 +274,7 @@ fn malformed_requests_reset_the_stream() {
     let required = [(":method", "POST"), (":scheme", "http"), (":path", UNARY)];
     let twice = [&required[..], &[(":path", UNARY)]].concat();
     let late = [&[("te", "trailers")], &required[..]].concat();
-    // One entry of 4,000 bytes into the table, and a hundred times out of it.
+    // Insert an entry of 4,000 bytes and refer to it a hundred times.
     let mut large = vec![0x40, 1, b'x', 127, 0xa1, 30];
     large.extend([b'x'; 4000]);
     large.extend([0xbe; 100]);
@@ -462,7 +462,7 @@ fn our_windows_are_refilled_and_enforced() {
     let mut wire = Wire::handshake(echo.address, &[]);
     wire.write(&request(1, "/echo.Echo/Count"));
     let mut updates = Vec::new();
-    // 600 frames of 16,384 bytes: 9.8 MB, of messages of 16,379.
+    // 600 frames of 16,384 bytes, each with one message: 9.8 MB in total.
     for _ in 0..600 {
         wire.write(&frame(DATA, 0, 1, &message(&[0; 16_379])));
     }

@@ -1,4 +1,4 @@
-//! Clients that ask for more than they give: floods, silence, answers that nobody reads.
+//! Misbehaving clients: frame floods, idle connections and unread responses.
 
 use crate::{
     echo::{Echo, limits, listen, methods},
@@ -12,7 +12,7 @@ use std::{
     time::Duration,
 };
 
-/// Turns in which all is done, or never.
+/// A bound on the tests' poll loops, so that a failure does not hang.
 const TURNS_MAX: usize = 100_000;
 
 const UNARY: &str = "/echo.Echo/Unary";
@@ -89,7 +89,7 @@ fn a_peer_that_does_not_read_is_not_read_from() {
     let mut wire = Wire::handshake(echo.address, &[(4, 0x7fff_ffff)]);
     wire.write(&window_update(0, 0x7fff_0000));
     wire.stream.set_nonblocking(true).unwrap();
-    // Requests of 16 kB, answered with as much: once the answers stay, the requests must stay as well.
+    // Each 16 kB request is echoed. Once the responses back up, the server must stop reading requests.
     let call = |id: u32| [request(id, UNARY), frame(DATA, END_STREAM, id, &message(&[0; 16_000]))].concat();
     let (mut sent, mut calls, mut full) = (0, 0, 0);
     let mut pending = Vec::new();
@@ -126,14 +126,14 @@ fn a_peer_that_does_not_read_is_not_read_from() {
     echo.wait("nothing held", |_| budget.used() == 0);
 }
 
-/// A client that asks for much and reads nothing stands in everybody's way once memory is short, and not before.
+/// A client that does not read is evicted only once memory is low.
 #[test]
 fn a_stalled_client_is_evicted_when_memory_is_low() {
     let budget = Budget::new(4 << 20);
     let stall_timeout = Duration::from_millis(100);
     let echo = Echo::with(Limits { budget: budget.clone(), stall_timeout, ..limits() }, |_| {});
     let call = |id| [request(id, UNARY), frame(DATA, END_STREAM, id, &message(&[0; 16_000]))].concat();
-    // No window for answers, so that all of them stay here.
+    // With a zero window, all responses stay in the server.
     let mut stalled = Wire::handshake(echo.address, &[(4, 0)]);
     (0..10).for_each(|n| stalled.write(&call(2 * n + 1)));
     echo.wait("the responses are buffered", |_| budget.used() > 0);
@@ -165,7 +165,7 @@ fn an_overdrawn_budget_does_not_wait_for_the_stall_timeout() {
     }
 }
 
-/// A path that the table holds and every answer names: 40 bytes that ask for 3,000.
+/// The requests refer to the path by its HPACK index, but every rejection repeats it in full.
 #[test]
 fn rejections_resume_as_the_client_reads() {
     let echo = Echo::start();
@@ -190,7 +190,7 @@ fn rejections_resume_as_the_client_reads() {
     requester.join().unwrap();
 }
 
-/// However fast one of them reads: long answers take turns.
+/// Long responses share the writes, however fast one client reads.
 #[test]
 fn a_fast_reader_does_not_starve_others() {
     const LENGTH: usize = 32 << 20;
@@ -199,7 +199,7 @@ fn a_fast_reader_does_not_starve_others() {
     server.accept().unwrap();
     let mut clients = [(); 3].map(|()| {
         let mut client = TcpStream::connect(address).unwrap();
-        // No window yet, so that the answer waits in its queue.
+        // With a zero window, the response waits in its queue.
         client
             .write_all(&[PREFACE, &settings(&[(4, 0)]), &request(1, UNARY), &body(1, b"x")].concat())
             .unwrap();

@@ -149,7 +149,7 @@ fn expect_100_continue() {
     assert_eq!(exchange(stream, b"ab"), ok("PUT /a  2", true));
 }
 
-/// Bodies that do not end: they are on the account, and refused once nothing is left.
+/// An incomplete body is charged, and rejected once the budget is exhausted.
 #[test]
 fn an_incomplete_body_is_charged_to_the_budget() {
     let budget = Budget::new(4 << 20);
@@ -202,7 +202,7 @@ fn listeners_may_speak_one_protocol_alone() {
             let options = ListenOptions { protocols, ..ListenOptions::default() };
             addresses.push(listen(server, options));
         }
-        // One that was left behind is replaced.
+        // A stale socket file is replaced.
         drop(std::os::unix::net::UnixListener::bind(&path).unwrap());
         server.listen(&Address::Unix(path.clone()), ListenOptions::default()).unwrap();
     });
@@ -224,7 +224,7 @@ fn listeners_may_speak_one_protocol_alone() {
     std::fs::remove_dir_all(&directory).unwrap();
 }
 
-/// Polls until a request is there, and gives the number of its door.
+/// Polls until a request arrives, responds to it, and returns its listener's tag.
 fn respond_to_next(server: &mut Server) -> Option<u8> {
     let mut events = Vec::new();
     for _ in 0..100 {
@@ -272,7 +272,7 @@ fn a_response_can_exceed_the_socket_buffer() {
             b"GET /large HTTP/1.1\r\nHost: x\r\n\r\nGET /a HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n",
         )
         .unwrap();
-    // Not read until the server has more than any socket takes.
+    // Let the socket buffer fill up before reading.
     echo.turn();
     let received = exchange(stream, b"");
     assert_eq!(received.matches('~').count(), 32 << 20);
@@ -292,7 +292,7 @@ fn sent_bytes_of_a_streaming_response_are_reported() {
         let length = stream.read(&mut buffer).unwrap();
         rest -= buffer[..length].iter().filter(|byte| **byte == b'~').count();
     }
-    // Less than that is never told.
+    // A remainder below the threshold is not reported.
     echo.wait("all bytes are sent", |seen| seen.sent_bytes > (32 << 20) - call::TAKEN_BYTES);
 }
 
@@ -307,7 +307,8 @@ fn a_connection_can_be_upgraded() {
     stream.read_exact(&mut vec![0; head.len()]).unwrap();
     drop(stream);
     echo.wait("the exchange gone", |seen| seen.closed.len() == 1 && seen.connections == 0);
-    // One who leaves before he is answered is told of as gone, or by the end of his request; he never stays.
+    // A client that disconnects before the response is reported as closed or as the end of its body. Either way, its
+    // connection must not leak.
     let mut hasty = connect(&echo);
     hasty.write_all(b"GET /upgrade HTTP/1.1\r\nHost: x\r\n\r\n").unwrap();
     drop(hasty);

@@ -1,4 +1,4 @@
-//! The server over real sockets, against tonic's client and against raw bytes; connections on the caller's thread.
+//! Tests over real sockets, with tonic's client and with raw bytes. The caller's thread serves the connections.
 
 mod calls;
 mod connection_errors;
@@ -10,5 +10,5 @@ mod http;
 mod secure;
 mod wire;
 
-/// See [`rpc::Limits::front_threads`].
+/// See [`rpc::Limits::worker_threads`].
 const WORKER_THREADS: usize = 0;

@@ -1,5 +1,4 @@
-//! The same server in TLS: calls as in the clear, HTTP beside them on the same HTTP/2 connection, and both schemes on
-//! one address.
+//! Tests over TLS: gRPC calls, plain HTTP over HTTP/2, and `http` and `https` on one address.
 
 use crate::{
     calls::{Raw, grpc, noise, path, unary},
@@ -25,7 +24,7 @@ use tonic::{Request, transport::Endpoint};
 
 /// A server with a second listener, for `http` and `https`.
 fn start() -> (Echo, SocketAddr) {
-    // Each has certificates of its own: tests run at once.
+    // Tests run concurrently, so each gets its own certificate directory.
     static STARTED: AtomicUsize = AtomicUsize::new(0);
     let number = STARTED.fetch_add(1, Ordering::Relaxed);
     let directory = std::env::temp_dir().join(format!("rpc-secure-{}-{number}", std::process::id()));
@@ -58,7 +57,7 @@ async fn calls_large_and_small() {
         let body = noise(length);
         assert_eq!(unary(&mut client, "Unary", Request::new(body.clone())).await.unwrap(), body, "{length}");
     }
-    // More than all buffers together, to a client that begins to read when they are full.
+    // Send more than all buffers hold, and start reading only when they are full.
     let mut request = Request::new(noise(1 << 20));
     request.metadata_mut().insert("times", "64".parse().unwrap());
     client.ready().await.unwrap();
@@ -99,7 +98,7 @@ async fn plain_http_over_http2() {
     assert!(seen.http[0].headers.iter().any(|(name, value)| name == "host" && value == "server"));
 }
 
-/// Of a path that streams; each piece of the body is answered before the next one is sent.
+/// On a streaming path, each chunk of the body is echoed before the next one is sent.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bidirectional_http_streaming() {
     let (_echo, address) = start();
@@ -132,7 +131,7 @@ async fn one_address_for_both_schemes() {
     let (_echo, address) = start();
     let plain = exchange(TcpStream::connect(address).await.unwrap()).await;
     assert!(plain.ends_with("GET /a  0"), "{plain}");
-    // A client that offers HTTP/1.1 alone gets it, one that offers strange things alone nothing.
+    // A client that offers `http/1.1` or no ALPN gets HTTP/1.1. One that offers only unknown protocols is rejected.
     assert_eq!(exchange(connect(address, &["http/1.1"]).await).await, plain);
     assert_eq!(exchange(connect(address, &[]).await).await, plain);
     let settings = Settings { trust_anybody: true, ..Settings::default() };

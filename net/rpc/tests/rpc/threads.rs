@@ -1,4 +1,4 @@
-//! The same tests, with the connections on two threads of their own.
+//! Runs the tests of `main.rs` with two worker threads.
 
 mod calls;
 mod connection_errors;
@@ -10,5 +10,5 @@ mod http;
 mod secure;
 mod wire;
 
-/// See [`rpc::Limits::front_threads`].
+/// See [`rpc::Limits::worker_threads`].
 const WORKER_THREADS: usize = 2;

@@ -1,4 +1,4 @@
-//! A client that speaks bytes: writes what it is told, and prints the frames it reads.
+//! A raw HTTP/2 client that writes arbitrary bytes and renders the frames it receives as text.
 
 use crate::echo::Echo;
 use std::{
@@ -8,7 +8,7 @@ use std::{
 };
 
 pub const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-/// Payload of the ping whose answer ends a script.
+/// Payload of the PING whose acknowledgement marks the end of a script.
 const LAST_PING: &[u8; 8] = b"the end.";
 
 pub const END_STREAM: u8 = 1;
@@ -55,7 +55,7 @@ pub fn block(fields: &[(&str, &str)]) -> Vec<u8> {
     out
 }
 
-/// Fields of a call, with further ones or others in their place.
+/// The header block of a call. `more` adds fields or overrides the defaults.
 pub fn fields<'a>(path: &'a str, more: &[(&'a str, &'a str)]) -> Vec<u8> {
     let mut all = vec![
         (":method", "POST"),
@@ -108,7 +108,7 @@ pub struct Wire {
 }
 
 impl Wire {
-    /// Connected; nothing is said yet.
+    /// Connects without sending anything.
     pub fn connect(address: SocketAddr) -> Wire {
         let stream = TcpStream::connect(address).unwrap();
         stream.set_nodelay(true).unwrap();
@@ -116,7 +116,7 @@ impl Wire {
         Wire { stream, input: Vec::new() }
     }
 
-    /// Connected, and the greetings are exchanged.
+    /// Connects, sends the preface and exchanges SETTINGS.
     pub fn handshake(address: SocketAddr, values: &[(u16, u32)]) -> Wire {
         let mut wire = Wire::connect(address);
         wire.write(PREFACE);
@@ -129,7 +129,7 @@ impl Wire {
         wire
     }
 
-    /// Writes; that the peer has closed is no failure here.
+    /// Writes the bytes, ignoring the error if the server has closed the connection.
     pub fn write(&mut self, bytes: &[u8]) {
         match self.stream.write_all(bytes) {
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {}
@@ -153,7 +153,7 @@ impl Wire {
         }
     }
 
-    /// All frames that what was written before leads to; `closed` if the server then ends the connection.
+    /// Returns all frames caused by the input so far, followed by `closed` if the server closes the connection.
     pub fn rest(&mut self, echo: &Echo) -> Vec<String> {
         self.write(&frame(PING, 0, 0, LAST_PING));
         let mut frames = Vec::new();
@@ -163,12 +163,12 @@ impl Wire {
                     frames.push("closed".into());
                     return frames;
                 }
-                // Handled; the replies to what came before have yet to be written.
+                // The server has read all input, but may not have written the responses yet.
                 Some(frame) if frame == "PING ack the end." => break,
                 Some(frame) => frames.push(frame),
             }
         }
-        // They are handed over then, and stand behind the first of these acknowledgements at the latest.
+        // After this turn the worker has the responses, and writes them before the second acknowledgement.
         echo.turn();
         for _ in 0..2 {
             self.write(&settings(&[]));
@@ -186,7 +186,7 @@ impl Wire {
         frames
     }
 
-    /// The next frame of what was read.
+    /// Removes the next complete frame from the input buffer.
     fn take(&mut self) -> Option<String> {
         let head = self.input.first_chunk::<9>()?;
         let length = u32::from_be_bytes([0, head[0], head[1], head[2]]) as usize;
@@ -254,7 +254,7 @@ fn data(payload: &[u8]) -> String {
     }
 }
 
-/// Knows what the server writes: literals without indexing and `:status: 200`.
+/// Decodes only the representations that the server uses: literals without indexing and `:status: 200`.
 fn print_fields(mut block: &[u8]) -> String {
     fn string(block: &mut &[u8]) -> String {
         let mut length = usize::from(block[0]);

@@ -1,14 +1,14 @@
-//! What a session does with requests beside gRPC: bodies gathered, answers written. It never looks into either.
+//! Plain HTTP exchanges on an HTTP/2 session: collects request bodies and writes responses.
 
 use super::{Context, Session, Stream};
 use crate::{Event, HttpResponse, grpc::status, http2::Key};
 use bytes::{Bytes, BytesMut};
 
-/// Bodies may be this many times the bound of a gRPC message: JSON with base64 in it.
+/// The body limit as a multiple of the gRPC message limit, to allow for JSON and base64.
 const BODY_FACTOR: usize = 2;
 
 impl Session {
-    /// More of a request's body.
+    /// Handles a DATA frame of a request body.
     pub(super) fn web_data(
         &mut self,
         key: Key,
@@ -33,7 +33,7 @@ impl Session {
         }
     }
 
-    /// A request begins; `end`: it has no body.
+    /// Handles a request's headers. `end` means that it has no body.
     pub(super) fn begin_web(&mut self, key: Key, end: bool, cx: &mut Context) {
         let Some(Stream::Web(exchange)) = self.http2.state(key) else { return };
         let streams = exchange
@@ -45,7 +45,7 @@ impl Session {
         }
     }
 
-    /// Hands over a request with what there is of its body; `open`: more will come.
+    /// Emits the request with the body received so far. `open` means that more follows.
     fn hand_over(&mut self, key: Key, open: bool, cx: &mut Context) {
         let (id, origin) = (cx.id(self.http2.stream_id(key)), self.origin.clone());
         let Some(Stream::Web(exchange)) = self.http2.state(key) else { return };
@@ -55,7 +55,7 @@ impl Session {
         cx.events.push(Event::Http { id, origin, request, open });
     }
 
-    /// The whole answer.
+    /// Sends a complete response.
     pub(crate) fn respond(&mut self, stream: u32, response: &HttpResponse, out: &mut BytesMut) {
         if let Some(key) = self.http2.find(stream) {
             self.respond_at(key, response, out);
@@ -77,7 +77,7 @@ impl Session {
         self.end_web(key, &[], out);
     }
 
-    /// Begins an answer in parts.
+    /// Starts a streaming response.
     pub(crate) fn open(&mut self, stream: u32, response: &HttpResponse, out: &mut BytesMut) -> Option<usize> {
         let key = self.http2.find(stream)?;
         let Stream::Web(_) = self.http2.state(key)? else { return None };
@@ -85,7 +85,7 @@ impl Session {
         self.part(stream, &response.body, out)
     }
 
-    /// Sends a further part. Gives what has left of all of them, if it is to be told.
+    /// Sends a chunk of a streaming response. Returns the bytes for an [`Event::Sent`], if one is due.
     pub(crate) fn part(&mut self, stream: u32, part: &[u8], out: &mut BytesMut) -> Option<usize> {
         let key = self.http2.find(stream)?;
         match self.http2.state(key)? {

@@ -1,4 +1,4 @@
-//! What each frame does to a connection, RFC 9113, sections 5 and 6. It never writes but what the frame demands.
+//! Handles incoming frames (RFC 9113, sections 5 and 6).
 
 use super::{Connection, Draining, Event, Fatal, PartialBlock, Payload};
 use crate::http2::{
@@ -11,12 +11,12 @@ use crate::http2::{
 use bytes::{Buf, Bytes, BytesMut};
 use std::time::Instant;
 
-/// A header block as sent, in bytes, over all its frames.
+/// The largest encoded header block, over all its frames.
 const BLOCK_BYTES_MAX: usize = 256 << 10;
-/// CONTINUATION frames of one block.
+/// CONTINUATION frames allowed per block.
 const CONTINUATIONS_MAX: usize = 64;
 
-/// Streams gone that may stay in the line of those waiting, beside as many as are open.
+/// Closed streams are purged from the ready queue when its length exceeds twice the open streams plus this.
 const WAITING_SLACK: usize = 64;
 
 type Outcome<T> = Result<Option<Event<T>>, Fatal>;
@@ -48,7 +48,7 @@ impl<T> Connection<T> {
             kind::PRIORITY => self.priority(header, payload, now, out),
             kind::GOAWAY if header.stream != 0 => Err(Fatal::new(Code::Protocol, "GOAWAY on a stream")),
             kind::GOAWAY if header.length < 8 => Err(Fatal::new(Code::FrameSize, "short GOAWAY")),
-            // The peer's goodbye needs no answer: it opens no streams, and closes when the last one is over.
+            // No action is needed: the peer opens no more streams, and closes after the last one.
             kind::GOAWAY => Ok(None),
             _ => Ok(None),
         }
@@ -110,7 +110,7 @@ impl<T> Connection<T> {
         self.block(partial_block.stream, partial_block.end, &partial_block.block, now, out)
     }
 
-    /// A whole header block: a request's, or the trailers of one.
+    /// Handles a complete header block: a request's headers or trailers.
     fn block(
         &mut self,
         stream: u32,
@@ -176,7 +176,7 @@ impl<T> Connection<T> {
         self.body(key, Bytes::new(), true, now, out)
     }
 
-    /// Opens the stream of the request reported last.
+    /// Opens the stream of the latest [`Event::Request`].
     pub(crate) fn open(&mut self, stream: u32, end: bool, state: T) -> Key {
         assert_eq!(stream, self.last_stream);
         self.streams.insert(Stream {
@@ -213,7 +213,7 @@ impl<T> Connection<T> {
         };
         let end = header.has(flag::END_STREAM);
         let Some(key) = self.streams.find(header.stream) else {
-            // After our reset or goodbye, the peer may not have known yet that the stream is over.
+            // The frame may have been in flight when the server sent RST_STREAM or GOAWAY.
             if !self.was_reset(header.stream) && !matches!(self.draining, Draining::Final(_)) {
                 frame::put_reset(out, header.stream, Code::StreamClosed);
                 self.remember_reset(header.stream);
@@ -276,7 +276,7 @@ impl<T> Connection<T> {
         Err(Fatal::new(Code::EnhanceYourCalm, "too many resets"))
     }
 
-    /// A stream error: RST_STREAM, whether or not the stream is open.
+    /// Sends RST_STREAM, whether or not the stream is open.
     pub(super) fn stream_error(
         &mut self,
         stream: u32,
@@ -379,7 +379,7 @@ impl<T> Connection<T> {
                 self.peer.initial_window = value;
                 Ok(())
             }
-            // The rest concerns pushes, or a header table that our encoder does not use.
+            // The other settings concern push, or the dynamic table that the server's encoder does not use.
             _ => Ok(()),
         }
     }
@@ -408,7 +408,7 @@ impl<T> Connection<T> {
         Err(Fatal::new(Code::EnhanceYourCalm, "too_many_pings"))
     }
 
-    /// Priorities are read for their errors alone.
+    /// Validates a PRIORITY frame and otherwise ignores it.
     fn priority(
         &mut self,
         header: &Header,

@@ -1,5 +1,5 @@
-//! What the layer above says on a stream: header blocks, payload, the end. It never sends DATA beyond the peer's
-//! windows; what they hold back waits in the stream's queue, and streams take turns when there is room.
+//! Sends headers, payload and trailers. Payload that flow control blocks waits in its stream's queue, and the queues
+//! are served in round-robin order.
 
 use super::Connection;
 use crate::http2::{
@@ -10,15 +10,16 @@ use crate::http2::{
 };
 use bytes::{Buf, BytesMut};
 
-/// What is sent from the queues in one go, in frames and in bytes.
+/// Limits on one call of [`Connection::pump`].
 const FRAMES_PER_PUMP: usize = 1024;
 const BYTES_PER_PUMP: usize = 256 << 10;
 
-/// Payload of fewer bytes than this is copied into its queue: buffers for output may be so long.
+/// Payload up to this size is copied to its queue, because an output buffer of this size can be reused. Larger payload
+/// takes the buffer with it.
 const MOVED_BYTES_MIN: usize = 64 << 10;
 
 impl<T> Connection<T> {
-    /// Answers the request reported last without opening its stream. `reset`: the peer has not ended its side.
+    /// Responds to the latest request without opening its stream. Set `reset` if the peer has not sent END_STREAM.
     pub(crate) fn refuse(&mut self, stream: u32, block: &[u8], reset: bool, out: &mut BytesMut) {
         assert_eq!(stream, self.last_stream);
         self.put_block(stream, flag::END_STREAM, block, out);
@@ -28,14 +29,14 @@ impl<T> Connection<T> {
         }
     }
 
-    /// Opens the response.
+    /// Sends the response headers.
     pub(crate) fn headers(&mut self, key: Key, block: &[u8], out: &mut BytesMut) {
         let stream = self.streams.get(key).id;
         self.put_block(stream, 0, block, out);
     }
 
-    /// Sends payload: `encode` appends it to the buffer. What the windows do not let through, or finds the output
-    /// full, waits in the stream's queue.
+    /// Sends the payload that `encode` appends to the buffer. It is queued instead if it exceeds a window or a frame,
+    /// or if the output is full.
     pub(crate) fn data(&mut self, key: Key, out: &mut BytesMut, encode: impl FnOnce(&mut BytesMut)) {
         let stream = self.streams.get_mut(key);
         assert!(stream.state.is_some(), "payload after the end");
@@ -59,7 +60,7 @@ impl<T> Connection<T> {
         }
         let queue = &mut stream.extras().queue;
         if length > start.max(MOVED_BYTES_MIN) {
-            // The buffer goes with it: a client that does not read would hold two of that size.
+            // Move the buffer into the queue. With a copy, a client that does not read would tie up two large buffers.
             let sent_before = BytesMut::from(&out[..start]);
             *queue = std::mem::replace(out, sent_before);
             queue.advance(start + HEADER_BYTES);
@@ -71,8 +72,8 @@ impl<T> Connection<T> {
         self.schedule(key);
     }
 
-    /// Ends the stream, with this header block as its trailers (or as its only block); an empty one sends none. Gives back the layer above's
-    /// value: the stream is over for it, though the peer may have to make room for what is queued.
+    /// Ends the stream after its queued payload, with `block` as the trailers unless it is empty. Returns the
+    /// application's state immediately, even if payload is still queued.
     pub(crate) fn finish(&mut self, key: Key, block: &[u8], out: &mut BytesMut) -> Option<T> {
         let stream = self.streams.get_mut(key);
         let state = stream.state.take();
@@ -89,9 +90,9 @@ impl<T> Connection<T> {
         self.streams.get(key).queued()
     }
 
-    /// Sends what is queued and has room, until the output is full: reading goes on once some of it has left, and never
-    /// if the peer does not read. Nothing sent: nothing can be. `left` is told of each open stream that sent, and what it
-    /// still has.
+    /// Moves queued payload to `out`, within the windows and the output limit. If it sends nothing, nothing can be
+    /// sent. After each frame of an unfinished stream, `on_sent` gets the stream's ID, its state and the bytes still
+    /// queued.
     pub(crate) fn pump(&mut self, out: &mut BytesMut, mut on_sent: impl FnMut(u32, &mut T, usize)) {
         let (mut frames, end) = (0, self.output_bytes_max.min(out.len() + BYTES_PER_PUMP));
         while frames < FRAMES_PER_PUMP && out.len() <= end && self.outbound.room(WINDOW_DEFAULT) > 0 {
@@ -102,7 +103,7 @@ impl<T> Connection<T> {
         }
     }
 
-    /// Lines up one of the streams that had no room, if it has some since the peer changed all windows.
+    /// Schedules one blocked stream whose window was opened by a larger SETTINGS_INITIAL_WINDOW_SIZE.
     fn unblock_one(&mut self) {
         if let Some(&(difference, id)) = self.backlog.blocked.last()
             && difference + i64::from(self.peer.initial_window) > 0
@@ -113,7 +114,7 @@ impl<T> Connection<T> {
         }
     }
 
-    /// False: the stream has no room.
+    /// Sends one DATA frame from the stream's queue. Returns false if its window is exhausted.
     fn send_queued(
         &mut self,
         key: Key,
@@ -163,8 +164,7 @@ impl<T> Connection<T> {
         self.pings.reset_strikes();
     }
 
-    /// Lets a stream that has something to send, and is in neither line, take its turn; if its own window has no room,
-    /// once that has.
+    /// Adds a stream with queued payload to the ready queue, or to the blocked set if its window is exhausted.
     pub(super) fn schedule(&mut self, key: Key) {
         let stream = self.streams.get_mut(key);
         if stream.waiting || stream.queued() == 0 {
@@ -178,7 +178,7 @@ impl<T> Connection<T> {
         }
     }
 
-    /// Takes the stream out of those without room; its window, or the stream, is about to go.
+    /// Call this before changing the stream's window, which is its key in the blocked set, or removing the stream.
     pub(super) fn remove_from_blocked(&mut self, key: Key) {
         let stream = self.streams.get(key);
         if !stream.waiting && stream.queued() > 0 {

@@ -1,24 +1,24 @@
-//! Header blocks seen before. A client sends the same fields for most of its calls, and one that differs: the
-//! call's timeout. Which block means the same fields as one before is told without decoding it.
+//! A cache that recognizes repeated header blocks without decoding them. A client's calls mostly have the same fields,
+//! except for the timeout.
 //!
-//! A block's key is what it says in terms that stand: an indexed field as its entry's [`Id`] (indices shift, and
-//! grpc-go inserts every timeout, in the middle of a block), a literal as its bytes, the [`VOLATILE`] field not at
-//! all. Blocks that insert anything else, or resize the table, have no key.
+//! A block's key must not depend on table indices, which shift: grpc-go inserts every timeout, in the middle of a
+//! block. The key holds the stable [`Id`] of each indexed field, the bytes of each literal, and a placeholder for the
+//! [`VOLATILE`] field. A block that inserts any other field, or resizes the table, has no key.
 
 use super::{
     literal::{Literal, Text, integer},
     tables::{ENTRY_OVERHEAD, Id, STATIC_ENTRIES, Tables},
 };
 
-/// Keys remembered per connection.
+/// Blocks cached per connection.
 pub(crate) const CACHED_BLOCKS: usize = 8;
-/// Longest key that is remembered, in bytes.
+/// The longest key that is cached.
 const KEY_BYTES_MAX: usize = 1024;
-/// Longest text of a [`VOLATILE`] field that is looked for, in bytes; what is longer is no timeout.
+/// The longest [`VOLATILE`] value in a cacheable block. Valid timeouts are shorter.
 const VOLATILE_BYTES_MAX: usize = 32;
 /// The field that differs from call to call.
 pub(crate) const VOLATILE: &[u8] = b"grpc-timeout";
-/// The same, Huffman coded.
+/// [`VOLATILE`], Huffman coded.
 const VOLATILE_CODED: &[u8] = &[0x9a, 0xca, 0xc8, 0xb2, 0x4d, 0x49, 0x4f, 0x6a, 0x7f];
 
 const INDEXED: u8 = 1;
@@ -33,33 +33,33 @@ pub(super) struct BlockCache {
     pub(super) next: usize,
     /// Key of the block scanned last.
     key: Vec<u8>,
-    /// The known block met last: most often the next one is the same byte for byte.
+    /// The latest cache hit. The next block is usually identical, byte for byte.
     latest: Latest,
 }
 
 #[derive(Debug)]
 struct Latest {
     block: Vec<u8>,
-    /// Of the tables then.
+    /// [`Tables::generation`] at the time of the hit.
     generation: u64,
     slot: usize,
 }
 
-/// A block that has a key.
+/// The result of scanning a cacheable block.
 #[derive(Debug)]
 pub(super) struct Scan<'a> {
     pub(super) volatile: Option<Literal<'a>>,
 }
 
-/// What the block's indices mean at the point that a scan has come to.
+/// Resolves indices during a scan, allowing for the block's own insertion without changing the table.
 struct Indices<'a> {
     tables: &'a Tables,
-    /// Once the block has inserted an entry: those of before that are still there.
+    /// After the block's insertion, the number of older entries that are certain to remain.
     left: Option<usize>,
 }
 
 impl Indices<'_> {
-    /// The same entry's index before the block. `None`: it is the block's own entry, or nothing.
+    /// Maps an index to the one its entry had before the block. `None` for the block's own entry or an evicted one.
     fn before(&self, index: usize) -> Option<usize> {
         match self.left {
             Some(left) if index > STATIC_ENTRIES => {
@@ -77,7 +77,8 @@ impl Indices<'_> {
         Some(self.tables.get(self.before(index)?)?.0 == VOLATILE)
     }
 
-    /// The block inserts the volatile field. Huffman codes have at least five bits, so the text grows by less than 2.
+    /// Records the insertion of the volatile field. Huffman codes have at least five bits, so decoding less than
+    /// doubles the value's size.
     fn inserted(&mut self, value: &Text) {
         let size_max = ENTRY_OVERHEAD + VOLATILE.len() + 2 * value.text.len();
         self.left = Some(self.tables.left_after(size_max));
@@ -90,13 +91,13 @@ impl BlockCache {
         BlockCache { keys: Default::default(), next: 0, key: Vec::new(), latest }
     }
 
-    /// Slot of the block if it is the latest known one again, and means the same.
+    /// Returns the slot of the latest hit if the block is identical to it and the table has not changed.
     pub(super) fn find_latest(&self, block: &[u8], tables: &Tables) -> Option<usize> {
         let Latest { block: latest, generation, slot } = &self.latest;
         (*latest == block && *generation == tables.generation() && !block.is_empty()).then_some(*slot)
     }
 
-    /// The block is known, in this slot, and has no volatile field.
+    /// Records a hit for a block without a volatile field.
     pub(super) fn set_latest(&mut self, block: &[u8], slot: usize, tables: &Tables) {
         let latest = &mut self.latest;
         latest.block.clear();
@@ -104,12 +105,12 @@ impl BlockCache {
         (latest.generation, latest.slot) = (tables.generation(), slot);
     }
 
-    /// Computes the block's key. `None`: it has none, or is corrupt.
+    /// Computes the block's key. Returns `None` if the block is uncacheable or corrupt.
     pub(super) fn scan<'a>(&mut self, block: &'a [u8], tables: &Tables) -> Option<Scan<'a>> {
         self.key.clear();
         let mut scan = Scan { volatile: None };
         let mut indices = Indices { tables, left: None };
-        // A second one would decide, or not.
+        // Only one timeout can be substituted in a cached block, so a block with two is not cached.
         let mut timeouts = 0;
         let mut rest = block;
         while let Some(&first) = rest.first() {
@@ -164,21 +165,21 @@ impl BlockCache {
         self.key.extend_from_slice(text.text);
     }
 
-    /// Slot of the key scanned last, if it is remembered.
+    /// The slot of the last scanned key, if it is cached.
     pub(super) fn find(&self) -> Option<usize> {
         self.keys.iter().position(|key| !key.is_empty() && *key == self.key)
     }
 
-    /// Remembers the key scanned last in slot `next`.
+    /// Stores the last scanned key in slot `next`.
     pub(super) fn remember(&mut self) {
         std::mem::swap(&mut self.keys[self.next], &mut self.key);
-        // The slot may be that of the latest known block.
+        // The overwritten slot may be the one that `latest` refers to.
         self.latest.block.clear();
         self.next = (self.next + 1) % CACHED_BLOCKS;
     }
 }
 
-/// `None`: the name is an entry that no key can name.
+/// Returns `None` if the name's index cannot be resolved.
 fn is_volatile(literal: &Literal, indices: &Indices) -> Option<bool> {
     match literal.name_index {
         0 if literal.name.huffman => Some(literal.name.text == VOLATILE_CODED),

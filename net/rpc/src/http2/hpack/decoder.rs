@@ -1,7 +1,7 @@
-//! Decodes header blocks (RFC 7541) into a flat list of fields. It never judges a field; that is for who asked.
+//! Decodes header blocks (RFC 7541) into a flat list of fields. The caller validates the fields.
 //!
-//! A block that says what one before said is not decoded again ([`Block::Known`]); whoever interpreted that one may
-//! remember the interpretation by the slot.
+//! A block with the same fields as a recent one is not decoded again ([`Block::Cached`]). The caller can cache its own
+//! interpretation of the block under the same slot.
 
 use super::{
     cache::{BlockCache, VOLATILE},
@@ -9,23 +9,23 @@ use super::{
     tables::{ENTRY_OVERHEAD, Tables},
 };
 
-/// Largest list, counted as RFC 9113 counts SETTINGS_MAX_HEADER_LIST_SIZE (32 bytes a field beside its text).
+/// The largest header list, counted as for SETTINGS_MAX_HEADER_LIST_SIZE: name, value and 32 bytes per field.
 pub(crate) const LIST_BYTES_MAX: usize = 256 << 10;
-/// Largest list that is remembered, counted alike: there are several for every connection.
+/// The largest header list that is cached. It is small because every connection caches several.
 const CACHED_LIST_BYTES_MAX: usize = 4 << 10;
-/// Size updates in one block: the encoder may need two, more are an abuse.
+/// Table size updates allowed per block. A correct encoder needs at most two.
 pub(super) const SIZE_UPDATES_MAX: usize = 2;
 
-/// What a block is.
+/// The result of decoding a block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Block {
-    /// The fields of the block remembered in this slot, but for [`Decoder::volatile`]; not decoded.
+    /// Not decoded: the fields equal those cached in this slot, except for [`Decoder::volatile`].
     Cached(usize),
-    /// Decoded into [`Decoder::fields`]. It may be remembered, in this slot ([`Decoder::remember`]).
+    /// Decoded into [`Decoder::fields`]. [`Decoder::remember`] caches it in this slot.
     Cacheable(usize),
-    /// Decoded into [`Decoder::fields`]; it changed the dynamic table or is long.
+    /// Decoded into [`Decoder::fields`], but not cacheable: it changed the dynamic table or is too long.
     Uncacheable,
-    /// The list is larger than [`LIST_BYTES_MAX`]; the dynamic table is in order.
+    /// The list exceeds [`LIST_BYTES_MAX`] and was dropped. The dynamic table is still up to date.
     TooLarge,
 }
 
@@ -33,7 +33,7 @@ pub(crate) enum Block {
 #[derive(Debug, Default)]
 pub(crate) struct Fields {
     text: Vec<u8>,
-    /// Ends of name and value in `text`.
+    /// The end offsets of each name and value in `text`.
     ends: Vec<(usize, usize)>,
     size: usize,
 }
@@ -71,10 +71,10 @@ pub(crate) struct Decoder {
     tables: Tables,
     fields: Fields,
     cache: BlockCache,
-    /// Text of the literal at hand.
+    /// Scratch buffers for the current literal.
     name: Vec<u8>,
     value: Vec<u8>,
-    /// `value` is the volatile field's, of a known block.
+    /// `value` holds the [`VOLATILE`] field of a cached block.
     volatile: bool,
 }
 
@@ -90,12 +90,12 @@ impl Decoder {
         }
     }
 
-    /// Fields of the block decoded last.
+    /// The fields of the most recently decoded block.
     pub(crate) fn fields(&self) -> &Fields {
         &self.fields
     }
 
-    /// Value of [`VOLATILE`] in the known block met last; the remembered one's is void.
+    /// The value of [`VOLATILE`] in the latest cache hit. It replaces the cached value.
     pub(crate) fn volatile(&self) -> Option<&[u8]> {
         self.volatile.then_some(&self.value)
     }
@@ -151,7 +151,7 @@ impl Decoder {
         Ok(())
     }
 
-    /// Remembers the block just decoded as [`Block::Repeatable`].
+    /// Caches the block just decoded as [`Block::Cacheable`].
     pub(crate) fn remember(&mut self) {
         self.cache.remember();
     }
@@ -229,7 +229,7 @@ mod tests {
         assert_eq!(decoder.decode(&hex("c0")), Err(Corrupt), "the oldest is gone");
     }
 
-    /// Decodes, remembers what may be, and tells the volatile field's value.
+    /// Decodes a block and caches it if possible. Also returns the volatile field's value.
     fn step(decoder: &mut Decoder, block: &str) -> (Block, Option<String>) {
         let kind = decoder.decode(&hex(block)).unwrap();
         if let Block::Cacheable(_) = kind {
@@ -266,7 +266,8 @@ mod tests {
         assert_eq!(step(&mut decoder, "40 01 61 01 62"), (Block::Uncacheable, None));
         assert_eq!(step(&mut decoder, &format!("be 40 {name} 02 31 6e")).0, Block::Cacheable(0));
         assert_eq!(list(&decoder), "a=b;grpc-timeout=1n;");
-        // By the index of the entry before, inserted; then without insertion, Huffman coded; then coded by name.
+        // Twice an indexed name with insertion, then a Huffman-coded value without insertion, then a Huffman-coded
+        // name.
         assert_eq!(step(&mut decoder, "bf 7e 02 32 6e"), (Block::Cached(0), Some("2n".into())));
         assert_eq!(step(&mut decoder, "c0 7e 02 33 6e"), (Block::Cached(0), Some("3n".into())));
         assert_eq!(step(&mut decoder, "c1 0f 2f 82 65 5f"), (Block::Cached(0), Some("3%".into())));
@@ -277,7 +278,7 @@ mod tests {
         assert_eq!(list(&decoder), "grpc-timeout=3n;grpc-timeout=2n;grpc-timeout=1n;");
     }
 
-    /// The timeout goes into the table in the middle of the block, so what stood at 62 is at 63 after it.
+    /// The timeout is inserted in the middle of the block, which moves the entry at index 62 to 63.
     #[test]
     fn a_timeout_shifts_the_indices_that_follow_it_in_its_block() {
         let mut decoder = Decoder::new();

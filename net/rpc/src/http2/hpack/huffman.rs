@@ -1,8 +1,7 @@
-//! Huffman decoding of HPACK strings. It never encodes: what the server sends is constant.
+//! Huffman decoding of HPACK strings. The server's own headers are not Huffman coded.
 //!
-//! The code is the table of RFC 7541, appendix B. It is unrolled at compile time into a machine that eats four
-//! bits a step: a state is an inner node of the code's tree, and no code is shorter than five bits, so a step
-//! yields at most one symbol.
+//! The code of RFC 7541, appendix B, is expanded at compile time into a state machine that consumes four bits per step.
+//! A state is an inner node of the code tree. No code is shorter than five bits, so a step yields at most one symbol.
 
 /// Code and its length in bits, by symbol; RFC 7541, appendix B, without the end-of-string symbol (thirty ones).
 const CODES: [(u32, u8); 256] = [
@@ -265,11 +264,11 @@ const CODES: [(u32, u8); 256] = [
 ];
 
 const STATES: usize = 256;
-/// A step's entry: the next state, or with [`EMIT`] a symbol before it, or [`FAIL`].
+/// A transition: the next state in bits 0 to 7, a symbol in bits 8 to 15 if [`EMIT`] is set, and flags.
 type Step = u32;
 const EMIT: Step = 1 << 16;
 const FAIL: Step = 1 << 17;
-/// The text may end in the state that this step leads to: it is at most seven ones away from a symbol's end.
+/// The input may end after this step: at most seven bits, all ones, follow the last symbol.
 const ACCEPT: Step = 1 << 18;
 
 static STEPS: [[Step; 16]; STATES] = steps();
@@ -347,8 +346,8 @@ const fn step(nodes: &[[u16; 2]; STATES], accept: &[bool; STATES], state: usize,
     node as Step | emitted | if accept[node] { ACCEPT } else { 0 }
 }
 
-/// Appends the decoded text. False: the text is no Huffman string (padding of more than seven bits or not of ones,
-/// or the end-of-string symbol); `out` then holds a part of it.
+/// Appends the decoded text. Returns false, leaving partial output, if the input contains the end-of-string symbol or
+/// its padding is longer than seven bits or not all ones.
 pub(super) fn decode(text: &[u8], out: &mut Vec<u8>) -> bool {
     let mut state = 0;
     let mut last = ACCEPT;

@@ -1,4 +1,4 @@
-//! What header blocks are made of: integers, strings and literal fields, as they lie in the block. It knows no table.
+//! Parses the primitives of a header block: integers, strings and literal fields.
 
 use super::huffman;
 
@@ -6,7 +6,7 @@ use super::huffman;
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Corrupt;
 
-/// A string as it lies in the block.
+/// A string that is still encoded.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Text<'a> {
     pub(super) huffman: bool,
@@ -33,12 +33,12 @@ impl<'a> Text<'a> {
     }
 }
 
-/// A field that is no index.
+/// A literal header field (RFC 7541, 6.2).
 #[derive(Debug)]
 pub(super) struct Literal<'a> {
-    /// It goes into the dynamic table.
+    /// The field is added to the dynamic table.
     pub(super) insert: bool,
-    /// 0: the name is a string.
+    /// The table index of the name, or 0 if `name` holds it.
     pub(super) name_index: usize,
     pub(super) name: Text<'a>,
     pub(super) value: Text<'a>,
@@ -55,7 +55,8 @@ impl<'a> Literal<'a> {
     }
 }
 
-/// An integer with a prefix of `bits` bits (RFC 7541, 5.1), at most 2^28 or so: what is larger fits nothing.
+/// Parses an integer with a `bits`-bit prefix (RFC 7541, 5.1). Values above about 2^28 are rejected: no valid index or
+/// length is that large.
 pub(super) fn integer(rest: &mut &[u8], bits: u32) -> Result<usize, Corrupt> {
     let mask = (1usize << bits) - 1;
     let (&first, mut tail) = rest.split_first().ok_or(Corrupt)?;

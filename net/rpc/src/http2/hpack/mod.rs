@@ -1,4 +1,4 @@
-//! HPACK, RFC 7541: the decoding half. The server's own header blocks are constants without indexing.
+//! HPACK decoding (RFC 7541). The server's own header blocks do not use the dynamic table.
 
 mod cache;
 mod decoder;

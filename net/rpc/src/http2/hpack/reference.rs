@@ -1,4 +1,4 @@
-//! The decoder against a plain one, which remembers nothing. For tests and fuzzers alone.
+//! Compares the caching decoder with a simple reference decoder, for tests and fuzzers.
 
 use super::{
     cache::{CACHED_BLOCKS, VOLATILE},
@@ -9,7 +9,7 @@ use super::{
 
 type List = Vec<(Vec<u8>, Vec<u8>)>;
 
-/// Decodes as RFC 7541 tells, field by field; only so many size updates are taken.
+/// Decodes field by field as RFC 7541 describes, with the real decoder's limit on size updates.
 fn reference(tables: &mut Tables, block: &[u8]) -> Result<List, Corrupt> {
     let (mut list, mut size_updates) = (List::new(), 0);
     let mut rest = block;
@@ -39,7 +39,7 @@ fn reference(tables: &mut Tables, block: &[u8]) -> Result<List, Corrupt> {
     Ok(list)
 }
 
-/// What the layer above makes of the decoder's answers: it remembers lists by their slot.
+/// Models the decoder's caller, which caches header lists by slot.
 #[derive(Default)]
 struct CachedLists([List; CACHED_BLOCKS]);
 
@@ -69,10 +69,10 @@ impl CachedLists {
     }
 }
 
-/// Decodes the blocks of one connection, until one is corrupt.
+/// Decodes the header blocks of one connection, up to the first corrupt one.
 ///
 /// # Panics
-/// If what is remembered means anything else than what is decoded.
+/// If the caching decoder and the reference decoder disagree.
 pub(crate) fn check<'a>(blocks: impl IntoIterator<Item = &'a [u8]>) {
     let (mut tables, mut decoder, mut lists) = (Tables::new(), Decoder::new(), CachedLists::default());
     for block in blocks {
@@ -88,7 +88,7 @@ pub(crate) fn check<'a>(blocks: impl IntoIterator<Item = &'a [u8]>) {
     }
 }
 
-/// As SETTINGS_MAX_HEADER_LIST_SIZE counts.
+/// The list's size as SETTINGS_MAX_HEADER_LIST_SIZE counts it.
 fn size(list: &List) -> usize {
     list.iter().map(|(name, value)| name.len() + value.len() + 32).sum()
 }
@@ -98,12 +98,12 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    /// A field in one of its forms. Few names and values, so that blocks are alike and differ in one thing.
+    /// A field in any representation. There are few names and values, so that blocks are often nearly equal.
     fn field() -> impl Strategy<Value = Vec<u8>> {
         let text = |text: &[u8]| [&[text.len() as u8][..], text].concat();
         let names = prop_oneof![
             3 => Just(text(VOLATILE)),
-            // The same Huffman coded, and `grpc-status`.
+            // `grpc-timeout` and `grpc-status`, Huffman coded.
             1 => Just(vec![0x89, 0x9a, 0xca, 0xc8, 0xb2, 0x4d, 0x49, 0x4f, 0x6a, 0x7f]),
             1 => Just(vec![0x88, 0x9a, 0xca, 0xc8, 0xb2, 0x12, 0x34, 0xda, 0x8f]),
             1 => Just(text(b"token")),
@@ -125,7 +125,7 @@ mod tests {
         ]
     }
 
-    /// Some blocks, and in which order they come: most more than once.
+    /// A sequence drawn from a few blocks, so that most repeat.
     fn blocks() -> impl Strategy<Value = Vec<Vec<u8>>> {
         let resize =
             prop_oneof![30 => Just(vec![]), 1 => Just(vec![0x3f, 0x45]), 1 => Just(vec![0x3f, 0xe1, 0x1f])];
@@ -141,7 +141,7 @@ mod tests {
 
         #[test]
         fn the_cache_agrees_with_the_reference_decoder(blocks in blocks()) {
-            // A table that is not empty, so that the first indices name something.
+            // Prefill the dynamic table, so that its first indices are valid.
             let first = b"\x40\x01a\x01b\x40\x01c\x01d\x40\x05token\x01e";
             check(std::iter::once(&first[..]).chain(blocks.iter().map(Vec::as_slice)));
         }

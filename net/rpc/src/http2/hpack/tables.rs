@@ -1,14 +1,13 @@
-//! The two tables a header block refers to: the static one of RFC 7541, appendix A, and the dynamic one, which
-//! the peer's encoder fills. It never decodes.
+//! The HPACK static table (RFC 7541, appendix A) and the dynamic table, which the peer's encoder fills.
 //!
-//! Invariants: the dynamic table's size (32 bytes an entry, and its text) never exceeds its limit. An entry's
-//! [`Id`] is never given to another, however the indices shift.
+//! Invariants: the dynamic table's size never exceeds its limit. An entry keeps its [`Id`] when indices shift, and IDs
+//! are not reused.
 
 use std::collections::VecDeque;
 
-/// What RFC 7541 charges for an entry beside its text, in bytes.
+/// Bytes that RFC 7541 counts per entry in addition to its name and value.
 pub(super) const ENTRY_OVERHEAD: usize = 32;
-/// The limit announced (the default of SETTINGS_HEADER_TABLE_SIZE), in bytes.
+/// The dynamic table's maximum size: the default of SETTINGS_HEADER_TABLE_SIZE.
 pub(super) const TABLE_BYTES_MAX: usize = 4096;
 /// Indices up to this one are static.
 pub(super) const STATIC_ENTRIES: usize = 61;
@@ -26,7 +25,7 @@ impl Entry {
     }
 }
 
-/// Names an entry for good: a static index, or the number of the insertion (after the static ones).
+/// A stable identifier of an entry: its static index, or [`STATIC_ENTRIES`] plus its insertion number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Id(pub(super) u64);
 
@@ -55,7 +54,7 @@ impl Tables {
         (age < self.entries.len()).then(|| Id(STATIC_ENTRIES as u64 + self.inserted - age as u64))
     }
 
-    /// Grows with every change: while it stands, so does the meaning of every index.
+    /// Increases with every change. While it is unchanged, every index refers to the same entry.
     pub(super) fn generation(&self) -> u64 {
         self.inserted + self.resized
     }
@@ -69,7 +68,7 @@ impl Tables {
         Some(entry.text.split_at(entry.name_length))
     }
 
-    /// Entries that stay if one of this size is inserted.
+    /// The number of existing entries that survive the insertion of `size` bytes.
     pub(super) fn left_after(&self, size: usize) -> usize {
         let limit = self.limit.saturating_sub(size);
         let (mut left, mut total) = (self.entries.len(), self.size);
@@ -92,7 +91,7 @@ impl Tables {
         assert!(self.size <= self.limit);
     }
 
-    /// A size update; false if it exceeds what we announced.
+    /// Applies a size update. Returns false if it exceeds [`TABLE_BYTES_MAX`].
     pub(super) fn resize(&mut self, limit: usize) -> bool {
         if limit > TABLE_BYTES_MAX {
             return false;
