@@ -1,7 +1,7 @@
-//! Calls that came by JSON: from the request's first byte to the last word about them.
+//! Tracks the gateway's calls from the first byte of the request to the end of the response.
 //!
-//! A request that is refused never becomes a call. Each call has an ID of the gateway's own; its client is known by that of
-//! the HTTP exchange.
+//! A call has two IDs: the API sees one that the gateway assigns, and the network sees that of the HTTP exchange, named
+//! `client` here. A request that is rejected at the start does not reach the API.
 
 use crate::{
     headers::{self, header},
@@ -24,30 +24,29 @@ const RESOURCE_EXHAUSTED: u8 = 8;
 const UNIMPLEMENTED: u8 = 12;
 const UNAVAILABLE: u8 = 14;
 
-/// A value may be this many times the bound of a message: JSON with base64 in it.
+/// The size limit of a JSON value as a multiple of the gRPC message limit, to allow for JSON and base64.
 const VALUE_FACTOR: usize = 2;
 
-/// Sizes in bytes.
 #[derive(Clone, Debug)]
 pub struct Limits {
     /// Largest request message, as for clients that speak gRPC.
     pub message_bytes_max: usize,
-    /// Calls at once; more wait. etcd has one HTTP/2 connection for all of them.
+    /// Concurrent calls; more are queued. In etcd, all gateway calls share the streams of one HTTP/2 connection.
     pub calls_max: usize,
     /// Whether calls are timed.
     pub timed: bool,
-    /// Pays for requests that are not complete, and for what the gateway has said.
+    /// Incomplete requests and the gateway's output are charged to this budget.
     pub budget: Budget,
 }
 
-/// What the gateway has to say.
+/// One batch of the gateway's output.
 #[derive(Debug, Default)]
 pub struct Turn {
-    /// Of its calls, for the API.
+    /// Events for the API.
     pub events: Vec<Event>,
-    /// To its clients, for the network.
+    /// HTTP responses for the connection workers.
     pub words: Vec<(CallId, Word)>,
-    /// The memory that this takes.
+    /// Charges this batch to the memory budget until it is dropped.
     pub held: Option<Charge>,
 }
 
@@ -56,7 +55,7 @@ impl Turn {
         self.events.is_empty() && self.words.is_empty()
     }
 
-    /// What bodies and messages in it take.
+    /// Total size of the batch's messages and bodies.
     fn bytes(&self) -> usize {
         let events = self.events.iter().map(|event| match event {
             Event::Call { body, .. } | Event::Message { body, .. } => body.len(),
@@ -75,48 +74,47 @@ impl Turn {
 struct Call {
     client: CallId,
     route: Arc<Route>,
-    /// What is still to come of the request.
+    /// The unparsed request body; `None` once no further message is expected.
     input: Option<Input>,
     /// The HTTP request has not ended yet.
     body_open: bool,
-    /// It does not wait for others to end.
+    /// The call has left the queue and counts against [`Limits::calls_max`].
     admitted: bool,
-    /// Of a call that is not announced.
+    /// `None` once the call is announced.
     metadata: Option<Metadata>,
-    /// Its method, and when it began if it is timed; once it is announced.
+    /// Set when the call is announced to the API: its method and, if calls are timed, its start time.
     announced: Option<(usize, Option<Instant>)>,
     /// When the `Grpc-Timeout` of the request runs out.
     deadline: Option<Instant>,
-    /// The answer has begun.
+    /// The response has started.
     opened: bool,
-    /// The one message of a unary call that comes in pieces.
+    /// Translates a chunked unary response.
     printer: Option<Printer>,
-    /// What was sent and is not known to have left, as JSON and as messages.
+    /// Output not yet reported as sent: its size as JSON, and its size as protobuf.
     sent: (usize, usize),
 }
 
 #[derive(Debug)]
 pub struct Gateway {
-    /// See [`CallId::front`].
+    /// See [`CallId::worker`].
     worker: u64,
-    /// Calls made so far.
     calls_created: u64,
     routes: Routes,
     limits: Limits,
     counts: Arc<Counts>,
     calls: FxHashMap<CallId, Call>,
-    /// Calls that are not admitted, and how many are.
+    /// Calls queued because `admitted` has reached [`Limits::calls_max`].
     waiting: VecDeque<CallId>,
     admitted: usize,
-    /// Calls by their clients.
+    /// Maps the ID of each HTTP exchange to the ID of its call.
     clients: FxHashMap<CallId, CallId>,
-    /// Of clients that speak WebSocket.
+    /// WebSocket state, by the ID of the HTTP exchange.
     sockets: FxHashMap<CallId, Socket>,
     turn: Turn,
 }
 
 impl Gateway {
-    /// `served` is the API's table of methods; `front` and `counts` are of [`rpc::Server::add_front`].
+    /// `served` is the API's method table. `worker` and `counts` come from [`rpc::Server::add_external_worker`].
     pub fn new((worker, counts): (usize, Arc<Counts>), served: &[Method], limits: Limits) -> Gateway {
         Gateway {
             worker: worker as u64,
@@ -133,7 +131,7 @@ impl Gateway {
         }
     }
 
-    /// What all that came has led to.
+    /// Admits queued calls and takes the accumulated output.
     pub fn take(&mut self) -> Turn {
         while self.admitted < self.limits.calls_max
             && let Some(id) = self.waiting.pop_front()
@@ -148,10 +146,10 @@ impl Gateway {
         Turn { held, ..std::mem::take(&mut self.turn) }
     }
 
-    /// Takes what the network tells of the gateway's clients.
+    /// Handles a network event for one of the gateway's clients.
     pub fn event(&mut self, event: Event) {
         match event {
-            // Only HTTP/1.1 can be left.
+            // Only an HTTP/1.1 connection can be upgraded.
             Event::Http { id, request, .. } if id.stream == 0 && socket::is_upgrade(&request) => {
                 self.upgrade(id, &request);
             }
@@ -171,12 +169,12 @@ impl Gateway {
         }
     }
 
-    /// Takes what the API says about the gateway's calls.
+    /// Translates the API's responses to the gateway's calls.
     pub fn answer(&mut self, batch: &mut Batch) {
         batch.drain(|id, part, message| self.translate(id, part, message));
     }
 
-    /// Ends every call because the server stops, with the words of Go's gateway, which then loses its gRPC connection.
+    /// Fails every call at shutdown, with the error that Go's gateway reports when it loses its gRPC connection.
     pub fn stop(&mut self) {
         let status = Status { code: UNAVAILABLE, message: "error reading from server: EOF".into() };
         for id in Vec::from_iter(self.calls.keys().copied()) {
@@ -212,7 +210,7 @@ impl Gateway {
         }
     }
 
-    /// A client of HTTP/1.1 has closed his side: as with Go's, that ends his call.
+    /// Cancels the call of an HTTP/1.1 client that has half-closed its connection, as Go does.
     fn cancel(&mut self, client: CallId) {
         if let Some(&id) = self.clients.get(&client) {
             self.turn.events.push(Event::Gone { id });
@@ -266,7 +264,7 @@ impl Gateway {
         Ok(())
     }
 
-    /// The call's method and metadata, for the API.
+    /// Marks the call as announced to the API, and returns its method and metadata.
     fn announce(&self, call: &mut Call) -> Result<(usize, Metadata), Status> {
         let method = call.route.method.clone()?;
         self.counts.started(method);
@@ -274,7 +272,7 @@ impl Gateway {
         Ok((method, call.metadata.take().unwrap_or_default()))
     }
 
-    /// Forgets a call that has ended so.
+    /// Removes a call and counts it as finished with the status `code`.
     fn remove(&mut self, id: CallId, code: u8) -> Option<Call> {
         let call = self.calls.remove(&id)?;
         match call.admitted {
@@ -287,7 +285,7 @@ impl Gateway {
         Some(call)
     }
 
-    /// More of a request's body.
+    /// Handles more of a request body.
     fn feed(&mut self, client: CallId, bytes: &[u8], end: bool) {
         let Some(&id) = self.clients.get(&client) else { return };
         let Some(mut call) = self.calls.remove(&id) else { return };
@@ -316,7 +314,7 @@ impl Gateway {
         }
     }
 
-    /// Hands on what messages of a call are complete. Fails with what is said to the client.
+    /// Emits an event for each complete request message. The error is the status for the client.
     fn messages(&mut self, id: CallId, call: &mut Call, mut input: Input) -> Result<(), Status> {
         if call.route.client_stream && call.announced.is_none() {
             let (method, metadata) = self.announce(call)?;
@@ -406,7 +404,7 @@ impl Gateway {
         }
     }
 
-    /// Sends lines of a stream, or pieces of a long answer, of which the first opens the answer.
+    /// Sends lines of a stream or a chunk of a long response, starting the HTTP response if necessary.
     fn send(&mut self, id: CallId, lines: Vec<u8>) {
         let Some(call) = self.calls.get_mut(&id) else { return };
         let part = match std::mem::replace(&mut call.opened, true) {
@@ -420,8 +418,8 @@ impl Gateway {
     fn fail(&mut self, id: CallId, status: &Status) {
         let Some(call) = self.calls.get(&id) else { return };
         let (client, opened) = (call.client, call.opened);
-        // The gateway is the gRPC client here, and reports its own deadline as Go's does: with 504, not the 503 that invites
-        // HTTP clients to try again.
+        // The gateway is the gRPC client here, and reports its own deadline as Go's does: with 504, not the 503 that
+        // invites HTTP clients to try again.
         let expired = status.code == UNAVAILABLE && call.deadline.is_some_and(|at| at <= Instant::now());
         let status = if expired { &headers::deadline_exceeded() } else { status };
         if !call.route.server_stream && !opened {
@@ -435,7 +433,7 @@ impl Gateway {
         self.end(id, status.code, Word::HttpFinish);
     }
 
-    /// The last word about a call.
+    /// Removes the call and sends the last part of its response.
     fn end(&mut self, id: CallId, code: u8, part: Word) {
         if let Some(call) = self.remove(id, code) {
             self.clients.remove(&call.client);
@@ -443,7 +441,7 @@ impl Gateway {
         }
     }
 
-    /// Says it in the way that the client listens.
+    /// Sends a response part, in WebSocket frames if the connection is upgraded.
     fn respond(&mut self, client: CallId, part: Word) {
         let Some(socket) = self.sockets.get_mut(&client) else {
             return self.turn.words.push((client, part));
@@ -462,18 +460,18 @@ impl Gateway {
         }
     }
 
-    /// Passes on what a socket has to say.
+    /// Moves a WebSocket's pending output to the batch.
     fn flush(&mut self, client: CallId) {
         let output = self.sockets.get_mut(&client).map(Socket::output).filter(|output| !output.is_empty());
         self.turn.words.extend(output.map(|output| (client, Word::HttpPart(output))));
     }
 }
 
-/// What a request's body has next for a call.
+/// The result of reading the next message from a request body.
 enum Message {
     Incomplete,
     Complete(Bytes),
-    /// Of a stream.
+    /// The client's stream has ended.
     End,
     Refused(Status),
 }
@@ -481,7 +479,7 @@ enum Message {
 fn next(input: &mut Input, route: &Route, bytes_max: usize) -> Message {
     let parsed = match input.next() {
         Next::Incomplete => return Message::Incomplete,
-        // Who calls a method that is no stream may leave everything out.
+        // Without client streaming, an empty body means an empty message.
         Next::End if !route.client_stream => Ok(Vec::new()),
         Next::End => return Message::End,
         Next::Value(text) => json::parse(&text, &route.request),
@@ -490,13 +488,14 @@ fn next(input: &mut Input, route: &Route, bytes_max: usize) -> Message {
     match parsed {
         Ok(message) if message.len() > bytes_max => Message::Refused(too_large(message.len(), bytes_max)),
         Ok(message) => Message::Complete(message.into()),
-        // What is no message ends the client's side of a stream, and he is not told why.
+        // An invalid message half-closes the stream, without an error for the client.
         Err(_) if route.client_stream => Message::End,
         Err(message) => Message::Refused(Status { code: INVALID_ARGUMENT, message }),
     }
 }
 
-/// The method that counts, and whether reading it has spent the body: a form may name another one in a header.
+/// Returns the effective HTTP method, and whether the body counts as consumed. A form POST can override its method with
+/// a header, which consumes the body.
 fn method(request: &HttpRequest) -> (String, bool) {
     let form =
         header(request, "content-type").is_some_and(|kind| kind == "application/x-www-form-urlencoded");

@@ -1,9 +1,8 @@
-//! What is held of a request that is not complete, on the account of all that waits for clients. It never holds the bytes
-//! themselves.
+//! Charges the buffered bytes of an incomplete request to the memory budget.
 
 use call::{Budget, Charge};
 
-/// So much may be held even if no memory is left for clients.
+/// Bytes that a request may buffer even when the budget is exhausted.
 const BYTES_MIN: usize = 64 << 10;
 
 #[derive(Debug)]
@@ -17,7 +16,7 @@ impl RequestCharge {
         RequestCharge { budget: budget.clone(), charge: budget.charge(0) }
     }
 
-    /// So many bytes are held now. False: there is no room for them.
+    /// Resizes the charge. Returns false if the request must be rejected for lack of memory.
     pub(crate) fn set(&mut self, bytes: usize) -> bool {
         self.charge.set(bytes);
         bytes <= BYTES_MIN || self.budget.left() > 0

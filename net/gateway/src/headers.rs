@@ -1,5 +1,4 @@
-//! What the headers of an HTTP request are to a call: metadata, and how long it may take. It never looks at who is meant
-//! by them.
+//! Derives a call's metadata and timeout from the HTTP request headers.
 
 use bytes::Bytes;
 use call::{HttpRequest, Metadata, Status};
@@ -8,7 +7,7 @@ use std::time::Duration;
 const INVALID_ARGUMENT: u8 = 3;
 const DEADLINE_EXCEEDED: u8 = 4;
 
-/// Headers that the standards know; a call gets them under names that begin with `grpcgateway-`.
+/// Standard HTTP headers, which become metadata with the prefix `grpcgateway-`.
 const STANDARD: [&str; 24] = [
     "accept",
     "accept-charset",
@@ -36,12 +35,12 @@ const STANDARD: [&str; 24] = [
     "warning",
 ];
 
-/// The first header of this name, which is in lower case.
+/// The value of the first header with this name, ignoring case.
 pub(crate) fn header<'a>(request: &'a HttpRequest, name: &str) -> Option<&'a Bytes> {
     request.headers.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, value)| value)
 }
 
-/// A header with this word in it.
+/// Whether the header's value, in lower case, contains `word`.
 pub(crate) fn header_contains(request: &HttpRequest, name: &str, word: &str) -> bool {
     header(request, name)
         .is_some_and(|value| String::from_utf8_lossy(value).to_ascii_lowercase().contains(word))
@@ -70,7 +69,7 @@ pub(crate) fn metadata(request: &HttpRequest) -> Result<Metadata, Status> {
     Ok(Metadata { headers: headers.into(), timeout, peer: None, common_name: None })
 }
 
-/// Any number of one unit; zero is none.
+/// Parses an integer and a unit. Zero means no timeout.
 fn timeout(text: &str) -> Result<Option<Duration>, Status> {
     let invalid = || Status { code: INVALID_ARGUMENT, message: format!("invalid grpc-timeout: {text}") };
     let (number, unit) = text.split_at_checked(text.len() - 1).ok_or_else(invalid)?;
@@ -85,7 +84,7 @@ fn timeout(text: &str) -> Result<Option<Duration>, Status> {
     };
     let number: i64 = number.parse().map_err(|_| invalid())?;
     let Ok(number) = u32::try_from(number) else {
-        // Longer than anybody waits, or over before it began.
+        // A huge value counts as no timeout; a negative one has already expired.
         return match number {
             0.. => Ok(None),
             _ => Err(deadline_exceeded()),

@@ -1,5 +1,4 @@
-//! The JSON values of a request's body, one after the other, as they come. It never holds more than one value and what
-//! was read beyond it.
+//! Splits a request body into JSON values as it arrives, buffering only the bytes not yet returned.
 
 use crate::{charge::RequestCharge, json::Scanner};
 use bytes::{Bytes, BytesMut};
@@ -10,20 +9,19 @@ pub(crate) struct Input {
     charge: RequestCharge,
     scanner: Scanner,
     text: BytesMut,
-    /// Of the text; the scanner has seen it.
+    /// Bytes of `text` that the scanner has consumed.
     scanned: usize,
     ended: bool,
 }
 
-/// What the body has next.
+/// The result of reading the next value.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Next {
-    /// It has not come yet.
     Incomplete,
-    /// Without spaces around it.
+    /// A complete value without surrounding whitespace.
     Value(Bytes),
     End,
-    /// What follows is no JSON; Go's words.
+    /// The input is not JSON; holds Go's error message.
     Invalid(String),
 }
 
@@ -38,14 +36,14 @@ impl Input {
         }
     }
 
-    /// Takes more of the body. False: there is no room for what is held now.
+    /// Appends more of the body. Returns false if the buffer exceeds `bytes_max` or the memory budget.
     pub(crate) fn push(&mut self, bytes: &[u8], end: bool, bytes_max: usize) -> bool {
         self.text.extend_from_slice(bytes);
         self.ended |= end;
         self.charge.set(self.text.len()) && self.text.len() <= bytes_max
     }
 
-    /// Bytes that are not handed out yet.
+    /// The number of buffered bytes.
     pub(crate) fn waiting(&self) -> usize {
         self.text.len()
     }

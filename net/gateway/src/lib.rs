@@ -1,8 +1,14 @@
-//! The JSON gateway: HTTP requests with JSON in them become calls of the API, answers and streams become JSON again.
+//! The JSON gateway: translates HTTP requests under `/v3/` into API calls, and their responses back into JSON.
 //!
-//! It is one more front of the network, whose clients do not speak gRPC: it makes the same events of calls and gets the
-//! same words about them. It has no socket and no thread, and never waits. Paths, texts, statuses and leniency are those of
-//! the gateway that etcd 3.7.1 has. Start at [`Gateway`].
+//! To the API, the gateway is one more worker: it produces the same events as a connection worker and receives the same
+//! responses, one batch per turn. It does no I/O. The shell runs it on the thread `gateway`, and the main loop relays
+//! its input and output from and to the worker that owns the client's connection.
+//!
+//! Long responses are translated chunk by chunk, and buffers are charged to the memory budget. The gateway forwards
+//! [`call::Event::Sent`], so a client that does not read delays only its own stream, unless the budget is overdrawn.
+//! Bidirectional streams work over HTTP/2, WebSocket, and HTTP/1.1 with a chunked body or `Connection: close`.
+//!
+//! Paths, error messages, statuses and lenient parsing match the gateway of etcd 3.7. Start at [`Gateway`].
 
 mod calls;
 mod charge;
@@ -15,6 +21,6 @@ mod socket;
 
 pub use calls::{Gateway, Limits, Turn};
 
-/// Paths whose requests are streams: to be handed over while their bodies are still coming.
+/// Paths of the client-streaming methods, whose request bodies must be passed on as they arrive.
 pub const STREAMING: [&str; 4] =
     ["/v3/watch", "/v3/lease/keepalive", "/v3beta/watch", "/v3beta/lease/keepalive"];

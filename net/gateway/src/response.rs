@@ -1,22 +1,22 @@
-//! Answers of the gateway in HTTP's terms: statuses, headers, bodies. It never knows a method.
+//! Builds the gateway's HTTP responses from gRPC messages and statuses.
 
 use crate::json::{Escape, print, put_text};
 use call::{HttpResponse, Status};
 use prost_reflect::MessageDescriptor;
 
 const JSON: (&str, &str) = ("Content-Type", "application/json");
-/// The one header that a gRPC server's answer has.
+/// The gRPC server's only response header, as Go's gateway forwards it.
 const METADATA: (&str, &str) = ("Grpc-Metadata-Content-Type", "application/grpc");
 const UNAUTHENTICATED: u8 = 16;
 
-/// The message of a unary call.
+/// The response to a unary call.
 pub(crate) fn reply(message: &MessageDescriptor, bytes: &[u8]) -> HttpResponse {
     let mut body = Vec::with_capacity(bytes.len() / 2 * 3);
     print(message, bytes, Escape::Needed, &mut body);
     response(200, &[JSON, METADATA], body)
 }
 
-/// The beginning of a stream, with its first line if there is one.
+/// The head of a streaming response, with its first line if there is one.
 pub(crate) fn opening(line: Vec<u8>) -> HttpResponse {
     let headers: &[_] = if line.is_empty() { &[] } else { &[JSON, METADATA] };
     response(200, headers, line)
@@ -31,7 +31,7 @@ pub(crate) fn line(message: &MessageDescriptor, bytes: &[u8]) -> Vec<u8> {
     line
 }
 
-/// A call that failed, or never began.
+/// The response to a failed call or a rejected request.
 pub(crate) fn failure(status: &Status) -> HttpResponse {
     let mut failure = response(http_status(status.code), &[JSON], status_text(status, Escape::Needed));
     if status.code == UNAUTHENTICATED {
@@ -40,7 +40,7 @@ pub(crate) fn failure(status: &Status) -> HttpResponse {
     failure
 }
 
-/// A stream that failed before it had a line, which has this one then.
+/// The response to a stream that failed before its first message.
 pub(crate) fn failed_opening(status: &Status) -> HttpResponse {
     response(http_status(status.code), &[JSON], failure_line(status))
 }

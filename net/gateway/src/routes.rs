@@ -1,14 +1,14 @@
-//! The paths of the gateway and the methods behind them. It never looks at a body.
+//! Maps the gateway's paths to gRPC methods.
 //!
-//! Which messages a method has, and whether they stream, is in the descriptors; which methods are served, in the table of
-//! the API. One that is missing there is refused as a gRPC client of it would be.
+//! The protobuf descriptors give each method's message types and whether it streams. A method that is missing from the
+//! API's table fails with the status that a gRPC client would get.
 
 use call::{Method, Status};
 use prost_reflect::{DescriptorPool, MessageDescriptor};
 use rustc_hash::FxHashMap;
 use std::sync::Arc;
 
-/// Below `/v3/`.
+/// Each path under `/v3/` and its method.
 const ROUTES: [(&str, &str); 51] = [
     ("kv/range", "etcdserverpb.KV/Range"),
     ("kv/put", "etcdserverpb.KV/Put"),
@@ -68,7 +68,7 @@ const UNIMPLEMENTED: u8 = 12;
 /// A path's method.
 #[derive(Debug)]
 pub(crate) struct Route {
-    /// Its place in the API's table, or the refusal of what is not there.
+    /// The index in the API's method table, or the error if the method is not served.
     pub(crate) method: Result<usize, Status>,
     pub(crate) request: MessageDescriptor,
     pub(crate) response: MessageDescriptor,
@@ -139,7 +139,7 @@ mod tests {
         assert_eq!(refusal("kv/put"), "unknown service etcdserverpb.KV");
     }
 
-    /// What the translation counts on.
+    /// The JSON translation relies on these properties of the schema.
     #[test]
     fn messages_have_only_fields_that_can_be_translated() {
         let mut messages: Vec<_> =

@@ -1,6 +1,6 @@
-//! WebSocket for clients that cannot stream otherwise: each text is a JSON value of the request, or a line of the answer.
+//! WebSocket transport for streams: each message is a JSON value of the request or a line of the response.
 //!
-//! Frames are the library's; here are the handshake and bytes in memory. It never has a connection.
+//! This module does the handshake, and runs tungstenite's framing on in-memory buffers.
 
 use crate::{
     charge::RequestCharge,
@@ -22,38 +22,38 @@ use tungstenite::{
     },
 };
 
-/// What RFC 6455 appends to a client's key.
+/// The constant that RFC 6455 appends to the client's key.
 const GUID: &str = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
 const KEY_BYTES: usize = 16;
 
-/// What the library has for a client who says nothing.
+/// The size of tungstenite's read buffer, which even an idle client occupies.
 const READ_BUFFER_BYTES: usize = 4 << 10;
-/// Of a control frame, beside what it says.
+/// The header size of a client's control frame, including the mask.
 const CONTROL_HEADER_BYTES: usize = 6;
 
 #[derive(Debug)]
 pub(crate) struct Socket {
     context: WebSocketContext,
     pipe: Pipe,
-    /// Bytes of a text that is not complete; the library has them.
+    /// Bytes of an incomplete message that tungstenite has buffered.
     partial_bytes: usize,
     charge: RequestCharge,
-    /// A text to the client has no end yet.
+    /// An outgoing message still lacks its final frame.
     open_text: bool,
 }
 
-/// The library's connection.
+/// The in-memory stream that tungstenite reads and writes.
 #[derive(Debug, Default)]
 struct Pipe {
     received: BytesMut,
     sent: BytesMut,
 }
 
-/// What a client sent.
+/// The messages decoded from a client's input.
 #[derive(Debug, Default)]
 pub(crate) struct Received {
     pub(crate) texts: Vec<Bytes>,
-    /// He is going, or speaks something else.
+    /// The client sent Close, violated the protocol or exceeded a limit.
     pub(crate) closed: bool,
 }
 
@@ -61,7 +61,7 @@ pub(crate) fn is_upgrade(request: &HttpRequest) -> bool {
     header_contains(request, "connection", "upgrade") && header_contains(request, "upgrade", "websocket")
 }
 
-/// The answer to a handshake, if it is one.
+/// Validates the handshake. Returns the 101 response, or an error response.
 pub(crate) fn accept(request: &HttpRequest) -> Result<HttpResponse, HttpResponse> {
     let refuse = |status, text| {
         let mut refusal = text_error(status, text);
@@ -88,7 +88,8 @@ pub(crate) fn accept(request: &HttpRequest) -> Result<HttpResponse, HttpResponse
     Ok(HttpResponse { status: 101, headers, body: Bytes::new() })
 }
 
-/// The request that the texts belong to: browsers cannot set headers, so the token comes as a protocol or a cookie.
+/// Builds the request whose body the messages form. Browsers cannot set WebSocket headers, so the auth token comes from
+/// a cookie or the subprotocol.
 pub(crate) fn inner_request(request: &HttpRequest) -> HttpRequest {
     let kept = |name: &str| name.eq_ignore_ascii_case("origin") || name.eq_ignore_ascii_case("referer");
     let mut headers: Vec<_> = request.headers.iter().filter(|(name, _)| kept(name)).cloned().collect();
@@ -107,7 +108,7 @@ fn cookie(request: &HttpRequest, name: &str) -> Option<String> {
 }
 
 impl Socket {
-    /// Texts of clients may have so many bytes.
+    /// `text_bytes_max` limits the size of an incoming message.
     pub(crate) fn new(text_bytes_max: usize, budget: &Budget) -> Socket {
         let config = WebSocketConfig::default()
             .read_buffer_size(READ_BUFFER_BYTES)
@@ -144,16 +145,16 @@ impl Socket {
             }
         }
         if !received.texts.is_empty() {
-            // Nothing but the beginning of the next one, perhaps.
+            // At most the start of the next message is still buffered.
             self.partial_bytes = 0;
         }
         received.closed |= !self.charge.set(self.partial_bytes);
-        // Answers to pings, and to the farewell.
+        // Send the replies to Ping and Close frames.
         let _ = self.context.flush(&mut self.pipe);
         received
     }
 
-    /// Sends each line as a text of its own. One that has no end yet goes on the next time, unless this is the last.
+    /// Sends each line as one message. An unterminated line continues in the next call, unless `last` is set.
     pub(crate) fn send(&mut self, lines: &[u8], last: bool) {
         for line in lines.split_inclusive(|byte| *byte == b'\n') {
             match line.strip_suffix(b"\n") {
@@ -174,11 +175,11 @@ impl Socket {
         let kind = if self.open_text { Data::Continue } else { Data::Text };
         self.open_text = !ends;
         let frame = Frame::message(part.to_vec(), OpCode::Data(kind), ends);
-        // Refused only after a farewell: then nobody reads it.
+        // The write fails only after a Close frame, when the client no longer reads.
         let _ = self.context.write(&mut self.pipe, Message::Frame(frame));
     }
 
-    /// What is to be written.
+    /// Takes the bytes to send to the client.
     pub(crate) fn output(&mut self) -> Bytes {
         self.pipe.sent.split().freeze()
     }
@@ -267,7 +268,7 @@ mod tests {
         assert!(socket.receive(&client.1.sent.split()).closed, "too long");
     }
 
-    /// However long a client takes for one, and whatever he says in between.
+    /// An incomplete message stays charged until it completes; pings leave no charge behind.
     #[test]
     fn an_incomplete_message_is_charged() {
         const LENGTH: usize = 100_000;

@@ -1,8 +1,7 @@
-//! Protobuf messages as JSON and back, as Go's `protojson` has them with the names of the `.proto` files. Straight from
-//! one text to the other: no message is ever built in memory, so a translation needs what it reads and what it writes.
+//! Translates between encoded protobuf and JSON, matching Go's `protojson` with the field names of the `.proto` files.
+//! No message is built in memory, so a translation needs space only for its input and output.
 //!
-//! Messages have no maps and no floating-point numbers (a test of the schema holds them to that). What is refused, is
-//! refused in Go's words.
+//! Maps and floating-point fields are unsupported; a test checks that the schema has none. Error messages match Go's.
 
 mod parse;
 mod print;

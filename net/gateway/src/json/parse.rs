@@ -1,5 +1,5 @@
-//! A JSON value becomes an encoded message. The text is known to be one whole value ([`super::Scanner`] has seen it), so
-//! only its meaning is judged here. Messages are followed by recursion, as deep as the scanner lets values be.
+//! Translates a JSON value to an encoded message. [`super::Scanner`] must have validated the syntax first; its depth
+//! limit also bounds the recursion here.
 
 use super::{
     scalar::{self, Scalar, Token},
@@ -7,7 +7,7 @@ use super::{
 };
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 
-/// Encodes what the text says as a message of this type; fields that it has not are ignored. An error is Go's text.
+/// Encodes the JSON as a message of the given type, ignoring unknown fields. Error messages match Go's.
 pub(crate) fn parse(text: &[u8], message: &MessageDescriptor) -> Result<Vec<u8>, String> {
     let mut parser = Parser { text, at: 0, out: Writer::default() };
     parser.message(message)?;
@@ -101,7 +101,7 @@ impl<'a> Parser<'a> {
         Ok(())
     }
 
-    /// Leaves a value out; its strings are looked at nevertheless.
+    /// Skips a value, but still validates its strings.
     fn skip(&mut self) -> Result<(), String> {
         let mut open = 0;
         loop {
@@ -125,7 +125,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// The next byte that is no space.
+    /// Skips whitespace and returns the next byte.
     fn peek(&mut self) -> u8 {
         while matches!(self.text[self.at], b' ' | b'\t' | b'\r' | b'\n') {
             self.at += 1;
@@ -133,7 +133,6 @@ impl<'a> Parser<'a> {
         self.text[self.at]
     }
 
-    /// Goes past a separator, if it is there.
     fn skip_separator(&mut self, separator: u8) {
         if self.at < self.text.len() && self.peek() == separator {
             self.at += 1;
@@ -154,7 +153,7 @@ impl<'a> Parser<'a> {
         })
     }
 
-    /// A number or a word, or the one byte that begins anything else.
+    /// Consumes a number or a keyword, or else a single byte.
     fn token(&mut self) -> &'a [u8] {
         let rest = &self.text[self.at..];
         let belongs = |byte: &u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'+' | b'.');
@@ -163,7 +162,7 @@ impl<'a> Parser<'a> {
         &rest[..length]
     }
 
-    /// The refusal of what comes next.
+    /// Builds the "unexpected token" error for the next token.
     fn unexpected(&mut self) -> Result<String, String> {
         let start = self.at;
         if self.text[start] == b'"' {
@@ -188,14 +187,14 @@ impl<'a> Parser<'a> {
     }
 }
 
-/// What Go's protobuf library begins its errors with.
+/// The prefix of the errors of Go's protobuf library.
 const PREFIX: &str = "proto: ";
 
 fn shown(raw: &[u8]) -> String {
     String::from_utf8_lossy(raw).into_owned()
 }
 
-/// Whether the number is in the set already; it is afterwards. Numbers are below 128.
+/// Adds `number`, which must be below 128, to the set. Returns true if it was already there.
 fn is_repeated(seen: &mut u128, number: u32) -> bool {
     let bit = 1 << number;
     let before = *seen & bit != 0;

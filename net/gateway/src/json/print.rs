@@ -1,38 +1,37 @@
-//! An encoded message becomes JSON, its fields in the order of their declaration. Fields that are not set, or zero, are
-//! left out.
+//! Translates an encoded message to JSON, with fields in declaration order. Unset and zero fields are omitted.
 
 use super::wire::{Value, next};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 use std::io::Write;
 
-/// Which characters of strings are escaped beside those that must be.
+/// Selects the characters to escape in strings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Escape {
     Needed,
-    /// Those that mean something in HTML, too.
+    /// Also escape HTML's special characters.
     Html,
 }
 
-/// Appends a message of this type.
+/// Appends a complete message as JSON.
 pub(crate) fn print(message: &MessageDescriptor, bytes: &[u8], escape: Escape, out: &mut Vec<u8>) {
     Printer::new(message, bytes.len(), escape, out).push(bytes, out);
 }
 
-/// Prints a message while it comes. Fields of ours come in the order of their numbers, in which they are declared.
+/// Prints a message incrementally. This relies on fields being both encoded and declared in the order of their numbers.
 #[derive(Debug)]
 pub(crate) struct Printer {
     escape: Escape,
-    /// Messages that have begun, the outermost first.
+    /// The unfinished messages, outermost first.
     open: Vec<Open>,
-    /// The beginning of a field that is not complete.
+    /// The bytes of an incomplete field.
     rest: Vec<u8>,
 }
 
 #[derive(Debug)]
 struct Open {
     message: MessageDescriptor,
-    /// Bytes of it that were not read.
+    /// Bytes of the message still to be read.
     left: usize,
     /// The last field that was printed, and whether it is a list.
     last: Option<(u32, bool)>,
@@ -51,7 +50,7 @@ impl Printer {
         printer
     }
 
-    /// Appends what more bytes of the message make printable.
+    /// Consumes more of the message and appends the fields that are now complete.
     pub(crate) fn push(&mut self, bytes: &[u8], out: &mut Vec<u8>) {
         let joined = (!self.rest.is_empty()).then(|| [&std::mem::take(&mut self.rest), bytes].concat());
         let mut bytes = joined.as_deref().unwrap_or(bytes);
@@ -68,7 +67,7 @@ impl Printer {
         self.open.push(Open { message, left: length, last: None });
     }
 
-    /// Ends the messages that are complete; false if all are.
+    /// Closes the completed messages. Returns false if none remains open.
     fn end(&mut self, out: &mut Vec<u8>) -> bool {
         while let Some(Open { last, .. }) = self.open.pop_if(|open| open.left == 0) {
             out.extend_from_slice(if let Some((_, true)) = last { b"]}" } else { b"}" });
@@ -76,8 +75,7 @@ impl Printer {
         !self.open.is_empty()
     }
 
-    /// Prints a field, or the beginning of one that is a message, and gives what comes after it; `None` if it is not
-    /// complete.
+    /// Prints a scalar field or opens a nested message. Returns the remaining bytes, or `None` if more input is needed.
     fn field<'a>(&mut self, bytes: &'a [u8], out: &mut Vec<u8>) -> Option<&'a [u8]> {
         let open = self.open.last_mut()?;
         let mut rest = bytes;
@@ -110,7 +108,7 @@ impl Printer {
 }
 
 impl Open {
-    /// Appends what stands before a field's value, or before the next one of a list.
+    /// Appends the separator and field name before a value, or only a comma within a list.
     fn name(&mut self, field: &FieldDescriptor, out: &mut Vec<u8>) {
         let now = (field.number(), field.is_list());
         let last = self.last.replace(now);

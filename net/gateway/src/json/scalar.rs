@@ -1,4 +1,4 @@
-//! Numbers, strings and bytes as JSON texts have them, read with Go's leniency. It never sees more than one token.
+//! Converts single JSON tokens to numbers, strings and bytes, as leniently as Go does.
 
 use base64::{
     Engine,
@@ -8,10 +8,10 @@ use base64::{
 use notation::quote;
 use prost_reflect::Kind;
 
-/// Decimal digits of the largest number there is.
+/// Decimal digits of `u64::MAX`.
 const DIGITS_MAX: usize = 20;
 
-/// Bits that a last symbol has too many do not matter to Go.
+/// Go ignores the unused bits of the last base64 symbol.
 const fn lenient(padding: DecodePaddingMode) -> GeneralPurposeConfig {
     GeneralPurposeConfig::new().with_decode_allow_trailing_bits(true).with_decode_padding_mode(padding)
 }
@@ -20,21 +20,21 @@ const PADDED: GeneralPurposeConfig = lenient(DecodePaddingMode::RequireCanonical
 const BARE: GeneralPurposeConfig = lenient(DecodePaddingMode::RequireNone);
 
 pub(super) enum Token<'a> {
-    /// What stood between quotes.
+    /// The unescaped contents of a string.
     Text(String),
-    /// Anything else.
+    /// Any unquoted token.
     Bare(&'a str),
 }
 
 pub(super) enum Scalar {
     Bytes(Vec<u8>),
-    /// As a varint has it.
+    /// The value to encode as a varint.
     Number(u64),
-    /// An enum has no value of this name.
+    /// An unknown enum name, which is ignored.
     Nothing,
 }
 
-/// What the token means to a field of this kind, if it may stand there.
+/// Converts the token for a field of this kind. Returns `None` if it is invalid there.
 pub(super) fn read(kind: &Kind, token: Token) -> Option<Scalar> {
     let number = || match &token {
         Token::Text(text) => quoted_integer(text),
@@ -60,7 +60,7 @@ pub(super) fn read(kind: &Kind, token: Token) -> Option<Scalar> {
     })
 }
 
-/// Bytes in either alphabet of base64, padded or not, with line ends anywhere.
+/// Decodes standard or URL-safe base64, padded or not, ignoring line breaks.
 pub(super) fn bytes(text: &str) -> Option<Vec<u8>> {
     let alphabet = if text.contains(['-', '_']) { &URL_SAFE } else { &STANDARD };
     let config = if text.len().is_multiple_of(4) { PADDED } else { BARE };
@@ -71,7 +71,7 @@ pub(super) fn bytes(text: &str) -> Option<Vec<u8>> {
     engine.decode(text).ok()
 }
 
-/// The integer at the beginning of a string, as Go's reader takes it: what follows a delimiter is not looked at.
+/// Parses the integer at the start of a string. As in Go, text after a delimiter is ignored.
 pub(super) fn quoted_integer(text: &str) -> Option<i128> {
     if text.trim() != text {
         return None;
@@ -81,7 +81,7 @@ pub(super) fn quoted_integer(text: &str) -> Option<i128> {
     integer(&text[..end])
 }
 
-/// A number without a fraction, however it is written.
+/// Parses any JSON number whose value is an integer, such as `1.5e1`.
 pub(super) fn integer(text: &str) -> Option<i128> {
     let (negative, text) = text.strip_prefix('-').map_or((false, text), |rest| (true, rest));
     let (mantissa, exponent) = match text.split_once(['e', 'E']) {
@@ -113,7 +113,7 @@ fn is_digits(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-/// The digits with the point moved, if nothing stands behind it.
+/// Applies the exponent to the digits. Returns `None` if a fraction remains or the result is too long.
 fn shift(whole: &str, fraction: &str, exponent: i32) -> Option<String> {
     let places = exponent.unsigned_abs() as usize;
     if exponent >= 0 {
@@ -126,7 +126,7 @@ fn shift(whole: &str, fraction: &str, exponent: i32) -> Option<String> {
     (fraction.is_empty() && dropped.bytes().all(|byte| byte == b'0')).then(|| kept.to_owned())
 }
 
-/// What the string between the quotes means; `rest` goes on behind it to the end of the text. An error is Go's.
+/// Unescapes the contents of a string. `rest` is the input that follows, which Go's error messages may quote.
 pub(super) fn unescape(inner: &[u8], rest: &[u8]) -> Result<String, String> {
     let text = std::str::from_utf8(inner).map_err(|_| "invalid UTF-8 in string".to_owned());
     if !inner.contains(&b'\\') {
@@ -158,7 +158,7 @@ pub(super) fn unescape(inner: &[u8], rest: &[u8]) -> Result<String, String> {
     Ok(out)
 }
 
-/// An escape of four digits, or two that make one character, and its length.
+/// Decodes a `\uXXXX` escape or a surrogate pair. Returns the character and the bytes consumed.
 fn unicode(escape: &[u8], rest: &[u8]) -> Result<(char, usize), String> {
     let unit = |at: usize| {
         let digits = escape.get(at..at + 6)?.strip_prefix(b"\\u")?;

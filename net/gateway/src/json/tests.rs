@@ -1,4 +1,4 @@
-//! Texts that Go's server has answered, and messages with everything in them.
+//! Tests of the JSON translation, with expected output from Go's server.
 
 use super::*;
 use prost_reflect::{DescriptorPool, MessageDescriptor};
@@ -56,7 +56,7 @@ fn a_transaction() {
     let bytes = parse(text.trim().as_bytes(), &message("TxnRequest")).unwrap();
     let request = TxnRequest::decode(&bytes[..]).unwrap();
     assert_eq!(request.compare.len(), 2);
-    // Of a choice, a zero counts.
+    // A zero is encoded if it is a member of a oneof.
     assert_eq!(request.compare[0].target_union, Some(TargetUnion::Version(0)));
     let Some(Request::RequestPut(put)) = &request.success[0].request else { panic!("a put") };
     assert_eq!((&put.key[..], put.lease), (&b"b"[..], -1));
@@ -80,7 +80,7 @@ fn responses() {
     assert_eq!(String::from_utf8(out).unwrap(), "\"<\\\"\\\\\\u0001\\n\u{2028}ä\"\"\\u003c\\u2028\"");
 }
 
-/// Which is what lets a message be printed while it comes.
+/// Incremental printing depends on this order.
 #[test]
 fn fields_are_declared_in_the_order_of_their_numbers() {
     let pool = DescriptorPool::decode(proto::DESCRIPTORS).unwrap();
@@ -122,7 +122,7 @@ fn a_chunked_message() {
     }
 }
 
-/// As deep as JSON may be, in both directions, on a stack as the gateway's thread has.
+/// Translates the deepest allowed JSON in both directions, with the stack size of the gateway's thread.
 #[test]
 fn the_deepest_transaction() {
     let (open, close) = (r#"{"success":[{"request_txn":"#, "}]}");

@@ -1,31 +1,31 @@
-//! Finds where a JSON value ends, byte by byte, in a text that may still be coming. It never keeps the text.
+//! An incremental scanner that validates a JSON value and finds its end, without buffering it.
 //!
-//! What is no JSON is refused in the words of Go's `encoding/json`, which clients of the gateway get to read.
+//! Clients see the error messages, which match those of Go's `encoding/json`.
 
 use notation::quote;
 
-/// Arrays and objects in each other; Go's bound.
+/// The maximum nesting of arrays and objects, as in Go.
 const DEPTH_MAX: usize = 10_000;
 
-/// What the next byte is part of.
+/// The scanner's position in the JSON grammar.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
-    /// Before a value; an array may also end here.
+    /// Before a value. With `or_end`, `]` is also allowed.
     Value {
         or_end: bool,
     },
-    /// Before a key; an object may also end here.
+    /// Before a key. With `or_end`, `}` is also allowed.
     Key {
         or_end: bool,
     },
-    /// After a value, or after a key if that is what it was.
+    /// After a value or a key.
     After,
     String,
     Escape,
-    /// Hexadecimal digits seen.
+    /// In a `\u` escape, after this many hexadecimal digits.
     Unicode(u8),
     Number(Number),
-    /// `true`, `false` or `null`, and how much of it has come.
+    /// In `true`, `false` or `null`, after this many bytes.
     Literal(&'static [u8], usize),
 }
 
@@ -41,11 +41,11 @@ enum Number {
     ExponentDigits,
 }
 
-/// What surrounds a value.
+/// An enclosing array or object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Container {
     Array,
-    /// A key, not a value, is at hand.
+    /// An object whose key is being scanned; `Member` is one whose value is.
     Key,
     Member,
 }
@@ -63,21 +63,21 @@ impl Default for Scanner {
 }
 
 impl Scanner {
-    /// Goes on with what has come since. How much of it belongs to the value, if that is complete.
+    /// Scans more input. If the value ends in it, returns how many of these bytes belong to the value.
     pub(crate) fn advance(&mut self, text: &[u8]) -> Result<Option<usize>, String> {
         for (at, &byte) in text.iter().enumerate() {
             if self.step(byte)? {
                 return Ok(Some(at + 1));
             }
             if self.at_end() {
-                // Only a number ends with what follows it.
+                // The end of a number is detected only at the byte after it.
                 return Ok(Some(at));
             }
         }
         Ok(None)
     }
 
-    /// No more comes. Whether a value (a number) ends with the text.
+    /// Handles the end of the input. Returns true if it completes a value, which must be a number.
     pub(crate) fn end(&mut self) -> bool {
         self.step(b' ').is_ok_and(|_| self.at_end())
     }
@@ -86,7 +86,7 @@ impl Scanner {
         self.containers.is_empty() && self.state == State::After
     }
 
-    /// True: the value ends with this byte.
+    /// Returns true if this byte completes the top-level value.
     fn step(&mut self, byte: u8) -> Result<bool, String> {
         let refused = |context: &str| Err(error(byte, context));
         let space = matches!(byte, b' ' | b'\t' | b'\r' | b'\n');
@@ -163,7 +163,7 @@ impl Scanner {
         Ok(())
     }
 
-    /// True: nothing is around any more.
+    /// Closes the innermost container. Returns true if it was the outermost one.
     fn close(&mut self) -> bool {
         self.containers.pop();
         self.state = State::After;
@@ -229,7 +229,7 @@ fn error(byte: u8, context: &str) -> String {
 mod tests {
     use super::*;
 
-    /// How long the first value is, or why it is none; the same whatever way the text is cut.
+    /// Returns the length of the first value, and checks that scanning byte by byte gives the same result.
     fn first(text: &str) -> Result<Option<usize>, String> {
         let mut scanner = Scanner::default();
         let whole = scanner.advance(text.as_bytes());

@@ -1,5 +1,4 @@
-//! The protobuf encoding, field by field: read without knowing a schema, and written in one go though a message's length
-//! stands before it.
+//! The protobuf wire format: a field reader that needs no schema, and a single-pass writer for nested messages.
 
 use bytes::BufMut;
 use prost::encoding::{WireType, decode_key, decode_varint, encode_key, encode_varint, encoded_len_varint};
@@ -8,12 +7,12 @@ use prost::encoding::{WireType, decode_key, decode_varint, encode_key, encode_va
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Value {
     Varint(u64),
-    /// A string, bytes or a message; so many bytes follow.
+    /// A string, bytes or a message, whose content of this length follows.
     Bytes(usize),
 }
 
-/// The number of the next field and its value; nothing if more has to come first, or if what comes is no field that
-/// messages of ours have.
+/// Reads the next field's number and value. Returns `None` if the input is incomplete or has a wire type that etcd's
+/// API does not use.
 pub(super) fn next(message: &mut &[u8]) -> Option<(u32, Value)> {
     let (number, wire_type) = decode_key(message).ok()?;
     let value = decode_varint(message).ok()?;
@@ -24,17 +23,17 @@ pub(super) fn next(message: &mut &[u8]) -> Option<(u32, Value)> {
     }
 }
 
-/// A message on its way: the lengths of messages in it are put between the bytes when all are known.
+/// Encodes a message. The length prefixes of nested messages are inserted at the end, when all are known.
 #[derive(Debug, Default)]
 pub(super) struct Writer {
     bytes: Vec<u8>,
-    /// Where messages begin, in order, and their lengths.
+    /// The start offset and length of each nested message, in order.
     lengths: Vec<(usize, usize)>,
-    /// What the lengths known so far will take.
+    /// Total encoded size of the length prefixes known so far.
     added: usize,
 }
 
-/// A message that was begun.
+/// An unfinished nested message: its index in `lengths`, and the value of `added` at its start.
 pub(super) struct OpenMessage {
     length: usize,
     added: usize,

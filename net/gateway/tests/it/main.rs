@@ -1,4 +1,4 @@
-//! The gateway between a network and an API that are written down here: requests in, events and words out.
+//! Tests of the gateway with a scripted network and API.
 
 use bytes::Bytes;
 use call::{CallId, Event, HttpRequest, HttpResponse, Method, Origin, Outbox, Status, Word};
@@ -57,7 +57,7 @@ impl Harness {
         Harness { outbox: Outbox::new(server.fronts()), server, gateway, clients: 0 }
     }
 
-    /// A new client's request.
+    /// Sends a request from a new client.
     fn request(&mut self, method: &str, path: &str, body: &str, open: bool) -> CallId {
         self.clients += 2;
         let id = CallId { connection: 1, stream: self.clients };
@@ -72,7 +72,7 @@ impl Harness {
         id
     }
 
-    /// The one event for the API.
+    /// Takes the gateway's output, which must be exactly one event.
     fn event(&mut self) -> Event {
         let turn = self.gateway.take();
         let [event] = <[Event; 1]>::try_from(turn.events).unwrap();
@@ -80,7 +80,7 @@ impl Harness {
         event
     }
 
-    /// What the clients are told, in short.
+    /// Delivers the outbox, and summarizes the resulting HTTP responses.
     fn responses(&mut self) -> Vec<String> {
         self.gateway.answer(self.outbox.batches_mut().last_mut().unwrap());
         let turn = self.gateway.take();
@@ -180,7 +180,7 @@ fn a_stream_both_ways() {
         [format!("open 200 {line}"), format!("part {line}"), format!("part {line}")]
     );
 
-    // What has left is told in bytes of messages, and in the end all of it.
+    // Sent bytes are converted from JSON to protobuf sizes, and add up exactly.
     let mut left = 0;
     for bytes in [line.len(), 2 * line.len()] {
         harness.gateway.event(Event::Taken { id: client, bytes });
@@ -190,7 +190,7 @@ fn a_stream_both_ways() {
     }
     assert_eq!(left, lines);
 
-    // What is no JSON ends the client's side alone.
+    // Invalid JSON only half-closes the stream.
     harness.gateway.event(Event::HttpBody { id: client, bytes: "x".into(), end: false });
     assert!(matches!(harness.event(), Event::HalfClose { .. }));
     harness.gateway.event(Event::Gone { id: client });
