@@ -1,7 +1,8 @@
 //! Request IDs: unique across members and across lives of one member.
 //!
 //! Layout (etcd's): top 16 bits the member ID's low 16 bits, then 40 bits of the process's start in Unix
-//! milliseconds, then an 8-bit counter that carries into the time.
+//! milliseconds, then an 8-bit counter that carries into the time. Unlike in etcd, the other 48 bits of the member ID are
+//! hashed into an offset to time and counter, so that members with equal low bits that start together count far apart.
 
 /// Hands out request IDs.
 #[derive(Debug)]
@@ -12,16 +13,21 @@ pub struct RequestIds {
 
 const SUFFIX_BITS: u32 = 48;
 const COUNTER_BITS: u32 = 8;
+const SUFFIX_MASK: u64 = (1 << SUFFIX_BITS) - 1;
+/// 2^48 divided by the golden ratio, made odd: different member IDs get different, well spread offsets.
+const OFFSET_FACTOR: u64 = 0x9e37_79b9_7f4b;
 
 impl RequestIds {
     pub fn new(member_id: u64, start_unix_ms: u64) -> Self {
-        let suffix = (start_unix_ms << COUNTER_BITS) & ((1 << SUFFIX_BITS) - 1);
+        let offset = (member_id >> (u64::BITS - SUFFIX_BITS)).wrapping_mul(OFFSET_FACTOR);
+        let suffix = (start_unix_ms << COUNTER_BITS).wrapping_add(offset) & SUFFIX_MASK;
         RequestIds { prefix: member_id << SUFFIX_BITS, suffix }
     }
 
+    /// The low 48 bits are never all zero: ID 0 marks an entry that no caller waits for.
     pub fn draw(&mut self) -> u64 {
-        self.suffix += 1;
-        self.prefix | (self.suffix & ((1 << SUFFIX_BITS) - 1))
+        self.suffix = ((self.suffix + 1) & SUFFIX_MASK).max(1);
+        self.prefix | self.suffix
     }
 }
 
@@ -31,12 +37,26 @@ mod tests {
 
     #[test]
     fn layout_and_carry() {
-        let mut ids = RequestIds::new(0xabcd_1234, 0x12_3456_789a);
+        let mut ids = RequestIds::new(0x1234, 0x12_3456_789a);
         assert_eq!(ids.draw(), 0x1234_1234_5678_9a01);
         for _ in 0..255 {
             ids.draw();
         }
         assert_eq!(ids.draw(), 0x1234_1234_5678_9b01);
+    }
+
+    #[test]
+    fn members_with_equal_low_bits_draw_distant_ids() {
+        let first = |member_id| RequestIds::new(member_id, 1000).draw();
+        for bit in 16..64 {
+            assert!(first(0x1234).abs_diff(first(0x1234 | 1 << bit)) > 1 << 36, "bit {bit}");
+        }
+    }
+
+    #[test]
+    fn no_id_is_zero() {
+        let mut ids = RequestIds::new(0, (1 << 40) - 1);
+        assert!((0..1000).all(|_| ids.draw() != 0));
     }
 
     #[test]

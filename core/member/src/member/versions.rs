@@ -155,6 +155,10 @@ impl Member {
 
     /// The leader's decision, from what every member runs.
     fn decide_version(&mut self) {
+        // A second decision from the same applied version could undo the one in flight, whose result triggers a new poll.
+        if self.own.values().any(|(own, _)| matches!(own, Own::ClusterVersion)) {
+            return;
+        }
         let own = self.settings.member_id;
         let servers: Vec<Option<Version>> = self
             .state

@@ -15,19 +15,25 @@ struct Cluster {
     apart: Option<usize>,
     /// Snapshots are on their way for ever.
     snapshots_hang: bool,
+    /// Members get no answer when they ask for each other's versions.
+    versions_hang: bool,
 }
 
 impl Cluster {
     fn start(change: impl Fn(usize, &mut Settings)) -> Cluster {
+        let mut cluster = Cluster::open(change);
+        cluster.until(|c| c.worlds.iter().all(|w| w.notices.contains(&Notice::Published)));
+        cluster
+    }
+
+    fn open(change: impl Fn(usize, &mut Settings)) -> Cluster {
         let open = |place| {
             let disk = Arc::new(SimDisk::new());
             let change = |settings: &mut Settings| change(place, settings);
             World::open_among(&NAMES, place, disk, 0, bolt::Options::default(), change).unwrap()
         };
-        let mut cluster =
-            Cluster { worlds: (0..NAMES.len()).map(open).collect(), apart: None, snapshots_hang: false };
-        cluster.until(|c| c.worlds.iter().all(|w| w.notices.contains(&Notice::Published)));
-        cluster
+        let worlds = (0..NAMES.len()).map(open).collect();
+        Cluster { worlds, apart: None, snapshots_hang: false, versions_hang: false }
     }
 
     /// A heartbeat for everybody, and all it leads to.
@@ -94,7 +100,7 @@ impl Cluster {
             .map(|world| (world.member.settings().member_id, Some(world.member.settings().release)))
             .collect();
         for world in &mut self.worlds {
-            if mem::take(&mut world.asks_versions) {
+            if !self.versions_hang && mem::take(&mut world.asks_versions) {
                 let own = world.member.settings().member_id;
                 world.member.versions_known(releases.iter().copied().filter(|(id, _)| *id != own).collect());
             }
@@ -466,4 +472,18 @@ fn a_new_leader_compacts_by_the_samples_that_it_took_as_a_follower() {
     let compacted = |c: &Cluster| c.worlds[new].member.state().mvcc().compact_revision();
     cluster.until(|c| compacted(c) > 0);
     assert_eq!(compacted(&cluster), 1);
+}
+
+#[test]
+fn a_late_decision_does_not_lower_the_cluster_version() {
+    let mut cluster = Cluster { versions_hang: true, ..Cluster::open(|_, _| {}) };
+    cluster.until(|c| c.worlds.iter().any(|w| w.member.consensus().is_leader()));
+    let (leader, release) = (cluster.leader(), state::version::SERVER);
+    let member = &mut cluster.worlds[leader].member;
+    // All members answer the first poll. None answers the second, which ends before the first decision is applied.
+    for answer in [Some(release), None] {
+        member.versions_known(member.state().members().iter().map(|other| (other.id, answer)).collect());
+    }
+    cluster.put(leader, "k");
+    assert_eq!(cluster.worlds[leader].member.state().members().version(), Some(release.minor_only()));
 }
