@@ -10,7 +10,6 @@ use api::{Api, table};
 use member::{Member, Notice, raft::Role, reader::ReadDone, times::Histogram as Times};
 use notation::hex;
 use proto::etcdserverpb::AlarmType;
-use state::Op;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// The gRPC codes that end a stream whose client has sent a message that is too large, or cannot be decoded.
@@ -212,9 +211,7 @@ fn totals(metrics: &Metrics, member: &Member) {
 fn times(metrics: &Metrics, times: &member::times::Times) {
     let text = |good| if good { "true" } else { "false" };
     for (op, good, took) in times.applies() {
-        // etcd has no name of its own for this one, here.
-        let name = if op == Op::AuthStatus { "unknown" } else { op.name() };
-        raise_times(&metrics.apply_duration.with([name, text(good), "v3"]), took);
+        raise_times(&metrics.apply_duration.with([op.name(), text(good), "v3"]), took);
     }
     for (op, good, took) in times.requests() {
         raise_times(&metrics.request_duration.with([text(good), op.name()]), took);

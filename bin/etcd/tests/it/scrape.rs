@@ -1,7 +1,11 @@
 //! What monitoring sees of a member at work. `watched.txt` has the names and types that etcd's published alert rules and
 //! Grafana dashboard use (its `contrib/mixin`), but for the one counter that only shows once messages to a member failed.
 
-use crate::{Call, flags, free_ports, url};
+use crate::{
+    Call, flags, free_ports,
+    node::{response, send},
+    url,
+};
 use client::{Client, Config, method};
 use proto::{
     etcdserverpb::{DeleteRangeRequest, LeaseGrantRequest, PutRequest, RangeRequest},
@@ -163,6 +167,18 @@ fn alerts_and_dashboards_find_what_they_use_and_it_moves() {
         let (name, kind) = family.split_once(' ').expect("a name and a type");
         assert_eq!(scrape.types.get(name).map(String::as_str), Some(kind), "{name}");
     }
+}
+
+#[test]
+fn auth_status_has_its_own_label() {
+    let ports = free_ports();
+    let mut call = Call::new("auth-status", &flags("a", ports, ""));
+    let mut member = call.start();
+    member.until("ready to serve client requests");
+    response(send(ports[0], "POST /v3/auth/status", "{}"));
+    let series =
+        "etcd_server_apply_duration_seconds_count{op=\"AuthStatus\",success=\"true\",version=\"v3\"}";
+    assert_eq!(Scrape::take(ports[0]).value(series), 1.0);
 }
 
 #[test]
