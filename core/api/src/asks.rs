@@ -32,7 +32,9 @@ impl Api {
             }
             Ask::Promote { id, token } => self.after_applied(asker, Then::Promote { id, token }, cx),
             Ask::Renew { lease } => self.after_applied(asker, Then::Renew { lease }, cx),
-            Ask::TimeToLive(request) => self.after_applied(asker, Then::TimeToLive(request), cx),
+            Ask::TimeToLive(request) => {
+                self.after_applied(asker, Then::TimeToLive(request, Default::default()), cx)
+            }
             Ask::HashKv { revision } => self.ask_for_hash(asker, Hashed::Keys { revision }, cx),
             Ask::DowngradeEnabled => {
                 let by = self.own_deadline(cx);

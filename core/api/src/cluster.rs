@@ -136,7 +136,9 @@ impl Api {
     /// A learner may always go, and so may another member that is down.
     fn may_remove(&self, id: u64, cx: &Context<'_>) -> Result<(), Status> {
         let members = cx.member.state().members();
-        if !self.config.strict_reconfig_check || members.get(id).is_some_and(|m| m.is_learner) {
+        // A cluster without voters can never start again, so that removal is checked even without the flag.
+        let is_checked = self.config.strict_reconfig_check || voters(cx.member) == [id];
+        if !is_checked || members.get(id).is_some_and(|m| m.is_learner) {
             return Ok(());
         }
         let own = cx.member.settings().member_id;

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use call::Status;
 use prost::Message;
 use proto::{
-    etcdserverpb::{self as pb, request_op::Request},
+    etcdserverpb as pb,
     mvccpb::{KeyValue, event::EventType},
     v3electionpb::{
         CampaignRequest, CampaignResponse, LeaderKey, LeaderRequest, LeaderResponse, ProclaimRequest,
@@ -45,8 +45,7 @@ fn proclaim(leader: &LeaderKey, value: Bytes, lease: i64) -> Ask {
 }
 
 fn resign(leader: &LeaderKey) -> Ask {
-    let delete = pb::DeleteRangeRequest { key: leader.key.clone(), ..Default::default() };
-    queue::if_created(&leader.key, leader.rev, vec![Request::RequestDeleteRange(delete)], Vec::new())
+    queue::leave(&leader.key, leader.rev)
 }
 
 #[derive(Debug)]
@@ -56,6 +55,8 @@ enum Stage {
     /// Its key was there and gets the new value.
     Proclaiming,
     Waiting(Wait),
+    /// All predecessors are gone; the candidate checks that its own key still exists.
+    Confirming,
     /// The new value was refused for this reason: the key goes.
     Resigning(Status),
 }
@@ -108,8 +109,13 @@ impl Errand for Campaign {
                 false => Step::refuse(NOT_LEADER),
             },
             Stage::Waiting(wait) => wait.next(answer).unwrap_or_else(|| {
-                Step::reply(&CampaignResponse { header: self.header, leader: Some(self.leader.clone()) })
+                self.stage = Stage::Confirming;
+                Step::Ask(Ask::Range(queue::get(&self.leader.key)))
             }),
+            Stage::Confirming if queue::has_kept_place(&decoded(answer.clone()), self.leader.rev) => {
+                Step::reply(&CampaignResponse { header: self.header, leader: Some(self.leader.clone()) })
+            }
+            Stage::Confirming => Step::refuse(NOT_LEADER),
             Stage::Resigning(why) => Step::Fail(why.clone()),
         }
     }
@@ -122,12 +128,12 @@ impl Errand for Campaign {
             }
             Stage::Resigning(why) => Step::Fail(why.clone()),
             // Its key stays, and its place with it.
-            Stage::Entering | Stage::Waiting(_) => Step::Fail(status),
+            Stage::Entering | Stage::Waiting(_) | Stage::Confirming => Step::Fail(status),
         }
     }
 
     fn farewell(&self) -> Option<Ask> {
-        matches!(self.stage, Stage::Waiting(_)).then(|| resign(&self.leader))
+        matches!(self.stage, Stage::Waiting(_) | Stage::Confirming).then(|| resign(&self.leader))
     }
 }
 
@@ -284,7 +290,7 @@ impl Errand for Observe {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::mvccpb::Event;
+    use proto::{etcdserverpb::request_op::Request, mvccpb::Event};
 
     fn answer(message: &impl Message) -> Bytes {
         message.encode_to_vec().into()

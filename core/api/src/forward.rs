@@ -57,7 +57,7 @@ pub fn request(ticket: Ticket, then: &Then, urls: Vec<String>, timeout_ms: u64) 
             let body = pb::LeaseKeepAliveRequest { id: *lease }.encode_to_vec();
             ("/leases".to_owned(), protobuf(), body.into())
         }
-        Then::TimeToLive(request) => {
+        Then::TimeToLive(request, _) => {
             let body = leasepb::LeaseInternalRequest { lease_time_to_live_request: Some(*request) };
             ("/leases/internal".to_owned(), protobuf(), body.encode_to_vec().into())
         }
@@ -107,8 +107,8 @@ pub fn settle(then: &Then, answer: &Answer) -> Option<Settled> {
             let response = pb::LeaseKeepAliveResponse::decode(answer.body.clone()).ok()?;
             (response.id == *lease).then_some(Settled::Renewed { ttl: response.ttl })
         }
-        (Then::TimeToLive(_), 404) => Some(Settled::TimeToLive(None)),
-        (Then::TimeToLive(request), 200) => {
+        (Then::TimeToLive(..), 404) => Some(Settled::TimeToLive(None)),
+        (Then::TimeToLive(request, _), 200) => {
             let response = leasepb::LeaseInternalResponse::decode(answer.body.clone()).ok()?;
             let response = response.lease_time_to_live_response.filter(|r| r.id == request.id)?;
             Some(Settled::TimeToLive(Some(response)))
@@ -156,7 +156,7 @@ mod tests {
     fn what_an_answer_settles() {
         let renew = Then::Renew { lease: 7 };
         let request = pb::LeaseTimeToLiveRequest { id: 7, keys: true };
-        let ask = Then::TimeToLive(request);
+        let ask = Then::TimeToLive(request, Default::default());
         let kept = |id| pb::LeaseKeepAliveResponse { header: None, id, ttl: 60 }.encode_to_vec();
         let found = pb::LeaseTimeToLiveResponse { id: 7, ttl: 3, granted_ttl: 60, ..Default::default() };
         let response = leasepb::LeaseInternalResponse { lease_time_to_live_response: Some(found.clone()) };

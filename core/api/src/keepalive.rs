@@ -16,7 +16,10 @@ use call::{CallId, Status, peer::RequestId};
 use prost::Message;
 use proto::etcdserverpb as pb;
 use rustc_hash::FxHashMap;
-use state::{auth::Access, lease::Renewal};
+use state::{
+    auth::{Access, Refusal},
+    lease::Renewal,
+};
 use std::collections::VecDeque;
 
 /// Keep-alives of one stream that may wait behind one that is not answered yet; more end the stream.
@@ -152,8 +155,14 @@ impl Api {
         if cx.member.consensus().is_leader() && !confirmed && self.is_behind(cx.now_ms) {
             return self.after_read(asker, then, by, cx);
         }
-        let waits = !self.config.renews_at_once && !applied && !is_all_applied(cx.member);
-        if waits && cx.member.consensus().is_leader() {
+        if !cx.member.consensus().is_leader() {
+            if !confirmed && self.depends_on_keys(id, cx) {
+                return self.after_read(asker, Then::CheckRenewal, by, cx);
+            }
+        } else if !applied
+            && !is_all_applied(cx.member)
+            && (!self.config.renews_at_once || self.depends_on_keys(id, cx))
+        {
             return self.after_applied(asker, then, cx);
         }
         if let Err(status) = self.may_renew(id, lease, cx) {
@@ -171,6 +180,17 @@ impl Api {
                 Err(refused) => self.fail_keep_alives(id, &status::of_refused(refused), cx),
             },
         }
+    }
+
+    /// True if the keys of a lease decide whether this stream's user may renew it.
+    fn depends_on_keys(&mut self, id: CallId, cx: &Context<'_>) -> bool {
+        let auth = cx.member.state().auth();
+        auth.is_enabled()
+            && self.keepalives.streams.get(&id).is_some_and(|stream| {
+                self.tokens
+                    .caller(&stream.who, cx)
+                    .is_ok_and(|caller| auth.check_root(&caller) == Err(Refusal::Denied))
+            })
     }
 
     /// Whoever may write the keys of a lease may keep them.

@@ -9,7 +9,7 @@ use super::{
 use bytes::Bytes;
 use call::{CallId, Status};
 use member::proposal::Payload;
-use proto::{etcdserverpb as pb, txn};
+use proto::{Message, etcdserverpb as pb, txn};
 use state::{
     auth::Refusal,
     command::Put,
@@ -41,6 +41,7 @@ impl Api {
     ) -> Result<(), Status> {
         let request: pb::DeleteRangeRequest = decode(body.clone())?;
         check::delete_range(&request).map_err(status::of_invalid)?;
+        let body = if request.encoded_len() == body.len() { body } else { reencode(&request) };
         self.propose(id, Payload::DeleteRange(&body), &who, by, cx)
     }
 
@@ -56,6 +57,8 @@ impl Api {
         self.room(state::txn_cost(&request), cx)?;
         check::txn(&request, self.config.txn_ops_max).map_err(status::of_invalid)?;
         if !is_read_only(&request) {
+            let is_minimal = request.encoded_len() == body.len() && !has_negative_enum(&request);
+            let body = if is_minimal { body } else { reencode(&request) };
             return self.propose(id, Payload::Txn(&body), &who, by, cx);
         }
         if !is_serializable(&request) {
@@ -125,4 +128,18 @@ impl Api {
         cx.member.raise_no_space(cx.out);
         Err(status::no_space())
     }
+}
+
+/// Encodes a request without the redundant fields that its client sent. Go members read a `range_end` that is present but empty
+/// as "every key from here on", so such a field must not enter the log.
+fn reencode(request: &impl Message) -> Bytes {
+    request.encode_to_vec().into()
+}
+
+/// A negative enum is the only value that a client can encode in fewer bytes than we do. It could hide a redundant field from a
+/// comparison of lengths.
+fn has_negative_enum(txn: &pb::TxnRequest) -> bool {
+    let is_nested_in = |op: &pb::RequestOp| matches!(&op.request, Some(pb::request_op::Request::RequestTxn(txn)) if has_negative_enum(txn));
+    txn.compare.iter().any(|compare| compare.result < 0 || compare.target < 0)
+        || txn.success.iter().chain(&txn.failure).any(is_nested_in)
 }

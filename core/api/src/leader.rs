@@ -5,7 +5,6 @@ use super::{
     cluster::quorum,
     connected::Connected,
     forward::{self, Settled},
-    lease::send_time_to_live,
     status,
     waits::{Asker, Deadline, For, Then, Waiting},
 };
@@ -93,8 +92,8 @@ impl Api {
         let Some(Waiting { asker, then, .. }) = self.waits.take(ticket) else { return };
         match (asker, then, settled) {
             (Asker::Client(stream), _, Settled::Renewed { ttl }) => self.renewed(stream, ttl, cx),
-            (Asker::Client(call), Then::TimeToLive(request), Settled::TimeToLive(found)) => {
-                send_time_to_live(call, request.id, found, cx);
+            (Asker::Client(call), Then::TimeToLive(request, who), Settled::TimeToLive(found)) => {
+                self.send_time_to_live(call, &who, request.id, found, cx);
             }
             (asker, _, Settled::Promoted(result)) => self.promoted_by_leader(asker, result, cx),
             (asker, then, settled) => unreachable!("{settled:?} settles no {then:?} of {asker:?}"),

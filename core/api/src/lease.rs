@@ -50,13 +50,10 @@ impl Api {
         cx: &mut Context<'_>,
     ) -> Result<(), Status> {
         let request: pb::LeaseTimeToLiveRequest = decode(body)?;
-        if request.keys {
-            self.check_leases(who, Access::Read, Some(request.id), cx)?;
-        }
         if cx.member.consensus().is_leader() {
-            self.after_applied(Asker::Client(id), Then::TimeToLive(request), cx);
+            self.after_applied(Asker::Client(id), Then::TimeToLive(request, who.clone()), cx);
         } else {
-            self.ask_leader(Asker::Client(id), Then::TimeToLive(request), cx);
+            self.ask_leader(Asker::Client(id), Then::TimeToLive(request, who.clone()), cx);
         }
         Ok(())
     }
@@ -66,6 +63,7 @@ impl Api {
         &mut self,
         asker: Asker,
         request: &pb::LeaseTimeToLiveRequest,
+        who: &Credentials,
         cx: &mut Context<'_>,
     ) {
         let found = cx.member.state().leases().get(request.id).map(|lease| {
@@ -80,8 +78,10 @@ impl Api {
             })
         });
         match (asker, found) {
-            (Asker::Client(id), None) => send_time_to_live(id, request.id, None, cx),
-            (Asker::Client(id), Some(Some(found))) => send_time_to_live(id, request.id, Some(found), cx),
+            (Asker::Client(id), None) => self.send_time_to_live(id, who, request.id, None, cx),
+            (Asker::Client(id), Some(Some(found))) => {
+                self.send_time_to_live(id, who, request.id, Some(found), cx)
+            }
             // Only the leader keeps deadlines, and it has been leader when this began.
             (Asker::Client(id), Some(None)) => cx.outbox.fail(id, &status::leader_changed()),
             (Asker::Peer(call), found) => answer_time_to_live(call, found, cx),
@@ -105,19 +105,28 @@ impl Api {
         cx.reply(id, &response);
         Ok(())
     }
-}
 
-/// Answers a client; a lease there is not has a TTL of -1.
-pub(super) fn send_time_to_live(
-    call: CallId,
-    lease: i64,
-    found: Option<pb::LeaseTimeToLiveResponse>,
-    cx: &mut Context<'_>,
-) {
-    let unknown = pb::LeaseTimeToLiveResponse { id: lease, ttl: -1, ..Default::default() };
-    let mut response = found.unwrap_or(unknown);
-    response.header = headers::current(cx.member);
-    cx.reply(call, &response);
+    /// Responds to a client that may read all the keys found. An unknown lease has a TTL of -1.
+    pub(super) fn send_time_to_live(
+        &mut self,
+        call: CallId,
+        who: &Credentials,
+        lease: i64,
+        found: Option<pb::LeaseTimeToLiveResponse>,
+        cx: &mut Context<'_>,
+    ) {
+        let unknown = pb::LeaseTimeToLiveResponse { id: lease, ttl: -1, ..Default::default() };
+        let mut response = found.unwrap_or(unknown);
+        let auth = cx.member.state().auth();
+        let allowed = self
+            .caller(who, cx)
+            .and_then(|caller| auth.check_keys(&caller, Access::Read, response.keys.iter()));
+        if let Err(refusal) = allowed {
+            return self.refuse(call, refusal, cx);
+        }
+        response.header = headers::current(cx.member);
+        cx.reply(call, &response);
+    }
 }
 
 /// Answers another member.

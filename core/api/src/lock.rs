@@ -18,7 +18,9 @@ use proto::{
 pub fn errand(route: Route, body: Bytes) -> Result<Box<dyn Errand>, Status> {
     Ok(match route {
         Route::Unlock => Box::new(Unlock(decode(body)?)),
-        _ => Box::new(Lock { request: decode(body)?, key: Bytes::new(), stage: Stage::Entering }),
+        _ => {
+            Box::new(Lock { request: decode(body)?, key: Bytes::new(), revision: 0, stage: Stage::Entering })
+        }
     })
 }
 
@@ -39,6 +41,8 @@ enum Stage {
 struct Lock {
     request: LockRequest,
     key: Bytes,
+    /// The create revision of `key`.
+    revision: i64,
     stage: Stage,
 }
 
@@ -49,6 +53,7 @@ impl Lock {
 
     fn entered(&mut self, answer: pb::TxnResponse) -> Step {
         let revision = queue::created(&answer);
+        self.revision = revision;
         let owner = answer.responses.get(1).and_then(queue::found);
         if owner.is_none_or(|owner| owner.create_revision == revision) {
             return self.locked(answer.header);
@@ -80,9 +85,9 @@ impl Errand for Lock {
             }),
             Stage::Confirming => {
                 let own: pb::RangeResponse = decoded(answer);
-                match own.kvs.is_empty() {
-                    true => Step::refuse("mutex: session is expired"),
-                    false => self.locked(own.header),
+                match queue::has_kept_place(&own, self.revision) {
+                    true => self.locked(own.header),
+                    false => Step::refuse("mutex: session is expired"),
                 }
             }
         }
@@ -93,7 +98,7 @@ impl Errand for Lock {
     }
 
     fn farewell(&self) -> Option<Ask> {
-        (!matches!(self.stage, Stage::Entering)).then(|| delete(&self.key))
+        (!matches!(self.stage, Stage::Entering)).then(|| queue::leave(&self.key, self.revision))
     }
 }
 

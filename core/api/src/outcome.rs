@@ -28,6 +28,13 @@ impl Api {
             (Asker::Client(id), Then::LogIn(login), Ok(Reply::Auth { revision, answer })) => {
                 self.logged_in(id, login, revision, answer, cx);
             }
+            (Asker::Client(id), Then::Grant(grant), Ok(reply)) => {
+                match self.repair_grant(id, grant.0, grant.1, cx) {
+                    Ok(true) => {}
+                    Ok(false) => self.respond(id, reply, cx),
+                    Err(status) => cx.outbox.fail(id, &status),
+                }
+            }
             // Whether or not its checkpoint is cleared, the lease is tried again.
             (Asker::Client(id), Then::Renew { .. }, _) => self.resume_keep_alives(id, cx),
             (Asker::Peer(call), Then::Renew { lease }, _) => self.renew_for(call, lease, cx),
@@ -56,9 +63,11 @@ impl Api {
             (Asker::Client(id), Then::Downgrade(action, target)) => {
                 self.downgrade_now(id, action, target, cx)
             }
-            (Asker::Client(id), Then::Renew { .. }) => self.keep_alive_cleared(id, waiting.what, cx),
+            (Asker::Client(id), Then::Renew { .. } | Then::CheckRenewal) => {
+                self.keep_alive_cleared(id, waiting.what, cx)
+            }
             (Asker::Peer(call), Then::Renew { lease }) => self.renew_for(call, lease, cx),
-            (asker, Then::TimeToLive(request)) => self.time_to_live_now(asker, &request, cx),
+            (asker, Then::TimeToLive(request, who)) => self.time_to_live_now(asker, &request, &who, cx),
             (asker, Then::Promote { id, token }) => self.promote_now(asker, id, token, cx),
             (asker @ Asker::Client(_), Then::Hash) => self.ask_for_hash(asker, Hashed::File, cx),
             (Asker::Client(id), Then::Backup { .. }) => self.begin_backup(id, cx),
@@ -134,6 +143,11 @@ impl Api {
             (asker, Then::Promote { .. }) => self.fail_promotion(asker, status, cx),
             (Asker::Client(id), Then::Downgrade(action, _)) => self.fail_downgrade(id, *action, status, cx),
             (Asker::Client(id), Then::Renew { .. }) => self.fail_keep_alives(id, status, cx),
+            // A follower's keep-alive outlasts an election, as it does while it is forwarded.
+            (Asker::Client(id), Then::CheckRenewal) if *status == status::leader_changed() => {
+                self.resume_keep_alives(id, cx)
+            }
+            (Asker::Client(id), Then::CheckRenewal) => self.fail_keep_alives(id, status, cx),
             (Asker::Client(call), Then::Probe) => {
                 self.probes.push(Probe { call, result: Err(status.message.clone()) });
             }
@@ -204,7 +218,7 @@ impl Api {
 
     fn fail_unapplied(&mut self, asker: Asker, then: &Then, cx: &mut Context<'_>) {
         match (asker, then) {
-            (Asker::Peer(call), Then::Renew { .. } | Then::TimeToLive(_)) => {
+            (Asker::Peer(call), Then::Renew { .. } | Then::TimeToLive(..)) => {
                 let text = "waiting for node to catch up its applied index has timed out";
                 cx.outbox.respond(call, peer::text(408, text));
             }

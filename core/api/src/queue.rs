@@ -72,6 +72,17 @@ pub fn put(key: &Bytes, value: Bytes, lease: i64) -> Request {
     Request::RequestPut(pb::PutRequest { key: key.clone(), value, lease, ..Default::default() })
 }
 
+/// Deletes a waiter's key, unless a later call has created it again.
+pub fn leave(key: &Bytes, revision: i64) -> Ask {
+    let delete = pb::DeleteRangeRequest { key: key.clone(), ..Default::default() };
+    if_created(key, revision, vec![Request::RequestDeleteRange(delete)], Vec::new())
+}
+
+/// True if a read of a waiter's key found the one created at `revision`. A key that was created again is further back in the queue.
+pub fn has_kept_place(own: &pb::RangeResponse, revision: i64) -> bool {
+    own.kvs.first().is_some_and(|kv| kv.create_revision == revision)
+}
+
 /// Takes a place in the queue, or finds the one that this lease has already; and does the same besides in either case.
 pub fn enter(key: &Bytes, value: Bytes, lease: i64, besides: Option<Request>) -> Ask {
     let with = |first| [first].into_iter().chain(besides.clone()).collect();

@@ -14,7 +14,7 @@ use proto::etcdserverpb as pb;
 use rustc_hash::FxHashMap;
 use state::{
     Bounds, Failure, KvReply, RangeAnswer, RangeFetch, RangeStep, RangeTask,
-    kv::{RangeStream, StreamStep, check},
+    kv::{Invalid, RangeStream, StreamStep, check},
 };
 use std::collections::VecDeque;
 
@@ -269,6 +269,10 @@ impl Api {
         let Some(mut stream) = self.ranges.streams.remove(&id) else { return };
         match cx.member.state_mut().step_stream(&mut stream) {
             Ok(StreamStep::Again) => drop(self.ranges.streams.insert(id, stream)),
+            Ok(StreamStep::TooManyToSort) => {
+                cx.outbox.fail(id, &status::of_invalid(Invalid::StreamSortOrder));
+                self.pace.close(id);
+            }
             Ok(StreamStep::Chunk { reply, last }) => self.chunk(id, stream, &reply, last, cx),
             Ok(StreamStep::Fetch { fetch, last }) => {
                 self.fetch(id, Then::ChunkFetched { stream, last }, fetch, cx);

@@ -10,7 +10,8 @@ use crate::{
 };
 use call::{CallId, peer::RequestId};
 use proto::etcdserverpb::{
-    LeaseTimeToLiveRequest, RangeRequest, TxnRequest, downgrade_request::DowngradeAction,
+    AuthRoleGrantPermissionRequest, LeaseTimeToLiveRequest, RangeRequest, TxnRequest,
+    downgrade_request::DowngradeAction,
 };
 use rustc_hash::FxHashMap;
 use state::{Version, auth, kv::RangeStream};
@@ -86,7 +87,11 @@ pub enum Then {
     Renew {
         lease: i64,
     },
-    TimeToLive(LeaseTimeToLiveRequest),
+    /// A follower catches up before it checks the keys of a keep-alive's lease.
+    CheckRenewal,
+    TimeToLive(LeaseTimeToLiveRequest, Credentials),
+    /// Checks that a grant has taken effect.
+    Grant(Box<(AuthRoleGrantPermissionRequest, auth::Caller)>),
     Hash,
     HashKv,
     /// A backup's next chunks. `version`: the storage's, in each of them; `None` until it begins.

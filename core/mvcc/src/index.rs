@@ -21,6 +21,10 @@ pub struct KeyInfo {
     /// `main` only; `sub` is 0.
     pub created: Revision,
     pub version: i64,
+    /// True if this was the newest version of the key when it was looked up.
+    pub is_latest: bool,
+    /// The index does not store leases: `None` until a caller fills it in.
+    pub lease: Option<i64>,
 }
 
 #[derive(Debug, Default)]
@@ -177,7 +181,14 @@ impl KeyInfo {
     pub(crate) fn new(key: Bytes, found: Found) -> KeyInfo {
         // Rows keep no sub-revision of the creation, so none is given even where it is known.
         let created = Revision { main: found.created, sub: 0 };
-        KeyInfo { key, modified: found.modified, created, version: found.version }
+        KeyInfo {
+            key,
+            modified: found.modified,
+            created,
+            version: found.version,
+            is_latest: found.is_latest,
+            lease: None,
+        }
     }
 }
 

@@ -36,6 +36,8 @@ pub(crate) struct Found {
     /// Main revision of the put that created the key.
     pub created: i64,
     pub version: i64,
+    /// Set by [`Earlier::find`] if the key has not changed since.
+    pub is_latest: bool,
 }
 
 impl KeyState {
@@ -71,7 +73,12 @@ impl KeyState {
 
     /// `None` if the key is deleted.
     pub fn found(&self) -> Option<Found> {
-        self.is_live().then(|| Found { modified: self.at(), created: self.created, version: self.version })
+        self.is_live().then(|| Found {
+            modified: self.at(),
+            created: self.created,
+            version: self.version,
+            is_latest: false,
+        })
     }
 
     fn is_before(&self, change: Revision) -> bool {
@@ -128,7 +135,7 @@ impl Earlier {
     /// What a key was before a change; `None` if it did not exist.
     pub fn find(&self, now: &KeyState, before: Revision) -> Option<Found> {
         if now.is_before(before) {
-            return now.found();
+            return now.found().map(|found| Found { is_latest: true, ..found });
         }
         let list = self.lists.get(now.list as usize)?;
         let is_it = |state: &&KeyState| state.list == now.list && state.is_before(before);
@@ -295,7 +302,8 @@ mod tests {
     fn version_and_creation_survive_compaction() {
         let (mut now, mut earlier) = key("2 3 4 7");
         earlier.compact(&mut now, 4, |_| {});
-        let found = Found { modified: Revision { main: 4, sub: 0 }, created: 2, version: 3 };
+        let found =
+            Found { modified: Revision { main: 4, sub: 0 }, created: 2, version: 3, is_latest: false };
         assert_eq!(earlier.find(&now, Revision::after(4)), Some(found));
         earlier.compact(&mut now, 8, |_| {});
         assert_eq!(now.put(Revision { main: 9, sub: 0 }).version, 5);
@@ -307,7 +315,7 @@ mod tests {
         for (sub, fits) in [(i64::from(u32::MAX), true), (i64::from(u32::MAX) + 1, false)] {
             let row = RowKey { main: 9, sub, tombstone: false };
             let read = KeyState::read(row, 3, 1 << 40).ok().and_then(|state| state.found());
-            let found = Found { modified: row.into(), created: 3, version: 1 << 40 };
+            let found = Found { modified: row.into(), created: 3, version: 1 << 40, is_latest: false };
             assert_eq!(read, fits.then_some(found));
         }
     }

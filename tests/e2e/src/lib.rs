@@ -7,6 +7,7 @@
 //!
 //! Start at [`script::parse`] for the language and [`session::run`] for its meaning.
 
+pub mod allowance;
 pub mod draw;
 pub mod mask;
 pub mod schema;

@@ -15,6 +15,9 @@ Runs tests/e2e/scripts (or SCRIPTs) against each server and compares with the re
 --rewrite records the answers of the server anew; only right with Go etcd of the release we follow.
 ";
 
+/// The script whose answers are not Go's.
+const INTENDED_DIFFERENCES: &str = "differences.txt";
+
 /// Differences shown for one script.
 const SHOWN_MAX: usize = 20;
 
@@ -66,6 +69,9 @@ async fn compare(
     server: &Path,
     path: &Path,
 ) -> Result<(usize, usize), String> {
+    if arguments.rewrite && path.ends_with(INTENDED_DIFFERENCES) {
+        return Ok((0, 0));
+    }
     let text = std::fs::read_to_string(path).map_err(|e| e.to_string())?;
     let script = script::parse(&text);
     let data = arguments.directory.join(path.file_stem().ok_or("a script has a name")?);

@@ -1,5 +1,6 @@
 //! Runs a script's steps against a server and gives the answers as text. It compares nothing.
 
+use crate::allowance::Allowance;
 use crate::mask::{Kept, Known, mask, mask_text};
 use crate::schema::{Method, Schema};
 use crate::script::Script;
@@ -82,6 +83,7 @@ impl Place<'_> {
 
 /// A server, and what a script has open on it.
 pub struct Session<'a> {
+    pub allowance: Allowance,
     schema: &'a Schema,
     script: &'a Script,
     place: &'a Place<'a>,
@@ -162,7 +164,8 @@ impl<'a> Session<'a> {
         let texts = vec![(server.client_url(), "CLIENT_URL"), (server.peer_url(), "PEER_URL")];
         let known = Known { texts, kept: BTreeMap::new() };
         let streams = BTreeMap::new();
-        Ok(Session { schema, script, place, server, channel, known, streams, switched: false })
+        let allowance = Allowance::None;
+        Ok(Session { allowance, schema, script, place, server, channel, known, streams, switched: false })
     }
 
     /// What has come on a stream by now and was not received; nothing if there is no such stream.
@@ -234,8 +237,9 @@ impl<'a> Session<'a> {
             let count: usize = text[at + 5..end].parse().map_err(|_| "$pad{N} wants a number")?;
             text.replace_range(at..=end, &"x".repeat(count));
         }
-        let message =
+        let mut message =
             DynamicMessage::parse_text_format(method.request.clone(), &text).map_err(|e| e.to_string())?;
+        self.allowance.request(&mut message);
         Ok(prost_reflect::prost::Message::encode_to_vec(&message).into())
     }
 
@@ -245,7 +249,7 @@ impl<'a> Session<'a> {
             return self.server_stream(call).await;
         }
         match unary(&self.channel, &call.method.path, &call.metadata, call.body.clone()).await {
-            Ok(body) => self.show(&call.method, &body),
+            Ok(body) => self.show(&call.method, &self.allowance.response(&call.method, &call.body, body)),
             Err(status) => Ok(self.error(&status)),
         }
     }
@@ -256,8 +260,10 @@ impl<'a> Session<'a> {
             return Ok(snapshot(&call.method, &bodies)? + &end);
         }
         let mut text = String::new();
-        for body in &bodies {
-            text.push_str(&self.show(&call.method, body)?);
+        for body in bodies {
+            text.push_str(
+                &self.show(&call.method, &self.allowance.response(&call.method, &call.body, body))?,
+            );
         }
         Ok(text + &end)
     }

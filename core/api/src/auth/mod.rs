@@ -27,7 +27,7 @@ use call::{CallId, Status};
 use member::proposal::{Payload, Refused};
 use proto::etcdserverpb as pb;
 use state::{
-    auth::{Answer, Refusal, Request},
+    auth::{Answer, Caller, Refusal, Request},
     version::V3_4,
 };
 
@@ -68,11 +68,59 @@ impl Api {
             Route::RoleGet => Request::RoleGet(decode(body)?),
             Route::RoleList => Request::RoleList,
             Route::RoleDelete => Request::RoleDelete(decode(body)?),
-            Route::RoleGrantPermission => Request::RoleGrantPermission(decode(body)?),
+            Route::RoleGrantPermission => {
+                let grant = decode(body)?;
+                let caller = self.caller(&who, cx).map_err(of_refusal)?;
+                return self.propose_grant(id, grant, caller, by, cx);
+            }
             Route::RoleRevokePermission => Request::RoleRevokePermission(decode(body)?),
             other => unreachable!("{other:?} is no method of Auth"),
         };
         self.propose(id, Payload::Auth(&request), &who, by, cx)
+    }
+
+    fn propose_grant(
+        &mut self,
+        id: CallId,
+        grant: pb::AuthRoleGrantPermissionRequest,
+        caller: Caller,
+        by: Deadline,
+        cx: &mut Context<'_>,
+    ) -> Result<(), Status> {
+        let request = Request::RoleGrantPermission(grant.clone());
+        if !cx.member.state().auth().may_propose(&request) {
+            return Err(of_refusal(Refusal::TooLarge));
+        }
+        let request_id =
+            cx.member.propose_for(&caller, Payload::Auth(&request)).map_err(status::of_refused)?;
+        self.after_proposal(request_id, Asker::Client(id), Then::Grant(Box::new((grant, caller))), by, cx);
+        Ok(())
+    }
+
+    /// If an applied grant has left a wider permission for its range in place, revokes the range, grants it again and returns true.
+    pub(super) fn repair_grant(
+        &mut self,
+        id: CallId,
+        grant: pb::AuthRoleGrantPermissionRequest,
+        caller: Caller,
+        cx: &mut Context<'_>,
+    ) -> Result<bool, Status> {
+        let auth = cx.member.state().auth();
+        let Some(granted) = grant.perm.clone().filter(|granted| auth.is_overridden(&grant.name, granted))
+        else {
+            return Ok(false);
+        };
+        let revoke = Request::RoleRevokePermission(pb::AuthRoleRevokePermissionRequest {
+            role: grant.name.clone(),
+            key: granted.key,
+            range_end: granted.range_end,
+        });
+        let revoke_id = cx.member.propose_for(&caller, Payload::Auth(&revoke)).map_err(status::of_refused)?;
+        let proposed = self.propose_grant(id, grant, caller, self.own_deadline(cx), cx);
+        if proposed.is_err() {
+            cx.member.forget(|_| false, |queued| queued == revoke_id);
+        }
+        proposed.map(|()| true)
     }
 
     /// Also a member that is behind must compare with the password of now.

@@ -23,7 +23,7 @@ use backend::{Bucket, Buffer, ReadTx};
 use bytes::Bytes;
 use proto::{
     Message,
-    authpb::{Role, User, permission::Type},
+    authpb::{Permission, Role, User, permission::Type},
 };
 use std::collections::BTreeMap;
 
@@ -109,6 +109,18 @@ impl Auth {
         }
         let row = &self.users.get(user).ok_or(Refusal::Failed)?.row;
         if has_no_password(row) { Err(Refusal::NoPassword) } else { Ok(row.password.clone()) }
+    }
+
+    /// True if `role` holds `granted` beside another permission for the same range that allows more. Applying a grant updates
+    /// only the first permission with its key, as in Go, and otherwise adds a duplicate.
+    pub fn is_overridden(&self, role: &str, granted: &Permission) -> bool {
+        let Some(Role { key_permission: held, .. }) = self.roles.get(role) else { return false };
+        let differs = |other: &Permission| {
+            other.key == granted.key
+                && other.range_end == granted.range_end
+                && other.perm_type != granted.perm_type
+        };
+        granted.perm_type != Type::Readwrite as i32 && held.contains(granted) && held.iter().any(differs)
     }
 
     fn put_revision(&self, buffer: &mut Buffer) {

@@ -21,7 +21,7 @@ pub fn range(request: &RangeRequest) -> Result<(), Invalid> {
 
 pub fn range_stream(request: &RangeRequest) -> Result<(), Invalid> {
     range(request)?;
-    if !super::select::default_ordering(request) {
+    if request.sort_order != SortOrder::None as i32 && !super::select::is_in_key_order(request) {
         return Err(Invalid::StreamSortOrder);
     }
     if super::select::has_filters(request) {

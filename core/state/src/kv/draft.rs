@@ -42,7 +42,7 @@ pub(super) enum Part {
 /// The KeyValues of a range.
 #[derive(Clone, Debug)]
 pub(super) enum Rows {
-    /// The index knows all that was asked for.
+    /// Keys without values. A row is read only where the lease is not filled in.
     Keys(Vec<KeyInfo>),
     Stored(Vec<Revision>),
     /// Values decide the order, or are taken out.

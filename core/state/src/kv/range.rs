@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{Error, Failure, State};
 use bytes::Bytes;
-use mvcc::Revision;
+use mvcc::{Revision, Scan};
 use proto::etcdserverpb::{RangeRequest, TxnRequest};
 
 /// Keys and rows of an answer that the owner of the state encodes; more go to a reader thread.
@@ -99,6 +99,19 @@ impl State {
             self.mvcc.remember(row);
         }
         Ok(row.map(|row| KvReply::one(revision, row)))
+    }
+
+    /// Scans up to `keys_max` more keys for `request`, and returns how many it walked. For a keys-only request, keys that have not
+    /// changed since get their lease from the lease table, which saves reading their rows.
+    pub(super) fn scan_for(&mut self, request: &RangeRequest, scan: &mut Scan, keys_max: usize) -> usize {
+        let found_before = scan.hits.keys.len();
+        let walked = self.mvcc.step_scan(scan, keys_max);
+        if !select::needs_rows(request) {
+            for info in scan.hits.keys[found_before..].iter_mut().filter(|info| info.is_latest) {
+                info.lease = Some(self.leases.of_key(&info.key).unwrap_or(0));
+            }
+        }
+        walked
     }
 
     /// The answer itself if it is short and its values are in memory.

@@ -171,14 +171,14 @@ fn begin(header: ResponseHeader, body_len: usize, out: &mut BytesMut) {
 }
 
 /// What the index knows of a key, as a KeyValue.
-pub(super) fn key_only(info: &KeyInfo) -> KeyValue {
+pub(super) fn key_only(info: &KeyInfo, lease: i64) -> KeyValue {
     KeyValue {
         key: info.key.clone(),
         create_revision: info.created.main,
         mod_revision: info.modified.main,
         version: info.version,
         value: Bytes::new(),
-        lease: 0,
+        lease,
     }
 }
 

@@ -7,11 +7,9 @@ use proto::etcdserverpb::{
     range_request::{SortOrder, SortTarget},
 };
 
-/// True when the answer is in key order as found (etcd's default ordering): no order asked for, whatever the target,
-/// or ascending by key.
-pub(super) fn default_ordering(request: &RangeRequest) -> bool {
-    request.sort_order == SortOrder::None as i32
-        || (request.sort_target == SortTarget::Key as i32 && request.sort_order == SortOrder::Ascend as i32)
+/// True when the response is in ascending key order, as the index yields it.
+pub(super) fn is_in_key_order(request: &RangeRequest) -> bool {
+    sort_order(request).is_none()
 }
 
 pub(super) fn has_filters(request: &RangeRequest) -> bool {
@@ -32,26 +30,25 @@ pub(super) fn is_one_row(request: &RangeRequest) -> bool {
 pub(super) fn note(request: &RangeRequest) -> Note {
     let filtered = has_filters(request);
     let limit = match usize::try_from(request.limit) {
-        Ok(limit) if limit > 0 && default_ordering(request) && !filtered => limit.saturating_add(1),
+        Ok(limit) if limit > 0 && is_in_key_order(request) && !filtered => limit.saturating_add(1),
         _ => usize::MAX,
     };
     if request.count_only {
         Note::Nothing
-    } else if needs_rows(request) && sort_order(request).is_none() && !filtered {
+    } else if needs_rows(request) && is_in_key_order(request) && !filtered {
         Note::Rows(limit)
     } else {
         Note::Keys(limit)
     }
 }
 
-/// False when the index alone can answer: a keys-only answer is taken from it and knows no lease, unless the request
-/// names values to sort by.
+/// False when the index alone can answer: the request is keys-only and does not sort by value.
 pub(super) fn needs_rows(request: &RangeRequest) -> bool {
     !request.keys_only || request.sort_target == SortTarget::Value as i32
 }
 
 /// The order to sort by, `None` when the keys already are in it. No order with a target other than the key sorts
-/// ascending by it, after the limit (as etcd does).
+/// ascending by it.
 fn sort_order(request: &RangeRequest) -> Option<SortOrder> {
     let by_key = request.sort_target == SortTarget::Key as i32;
     match SortOrder::try_from(request.sort_order) {

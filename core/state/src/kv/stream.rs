@@ -2,12 +2,14 @@
 //!
 //! Every chunk is found anew from the key behind the last one, at the revision the first chunk saw; a compaction in
 //! between refuses the rest. The index behind the limit is walked once, at the end, for the count.
+//! A range that is not in key order cannot be resumed at a key, so it is sent as a single chunk.
 
 use super::{
     draft::{Draft, Part, Rows},
     fetch::RangeFetch,
     range::KvAnswer,
     reply::KvReply,
+    select,
     task::KEYS_PER_TURN_MAX,
 };
 use crate::{Failure, State};
@@ -17,6 +19,8 @@ use proto::etcdserverpb::RangeRequest;
 
 /// Keys of the first chunk.
 const FIRST_CHUNK_KEYS: usize = 10;
+/// Keys that a stream sorts. Bounds its memory, which is not charged to the clients' budget during the scan.
+const SORTED_KEYS_MAX: usize = 10_000;
 
 /// A stream that has begun. It pins nothing between steps but while [`StreamStep::Again`] is answered; one that is
 /// given up must be ended with [`State::end_stream`].
@@ -51,6 +55,17 @@ pub enum StreamStep {
     Chunk { reply: KvReply, last: bool },
     /// As [`StreamStep::Chunk`], values still to be fetched on a reader thread.
     Fetch { fetch: Box<RangeFetch>, last: bool },
+    /// The range has too many keys to be sorted. The stream is over.
+    TooManyToSort,
+}
+
+impl StreamStep {
+    fn of(answer: KvAnswer, last: bool) -> StreamStep {
+        match answer {
+            KvAnswer::Reply(reply) => StreamStep::Chunk { reply, last },
+            KvAnswer::Fetch(fetch) => StreamStep::Fetch { fetch, last },
+        }
+    }
 }
 
 impl State {
@@ -93,7 +108,8 @@ impl State {
 
     fn step_chunk(&mut self, stream: &mut RangeStream, scan: Option<Scan>) -> Result<StreamStep, Failure> {
         let request = &stream.request;
-        let wanted = stream.wanted();
+        let sorts = !select::is_in_key_order(request);
+        let wanted = if sorts { SORTED_KEYS_MAX } else { stream.wanted() };
         let mut scan = match scan {
             Some(scan) => scan,
             None => {
@@ -104,14 +120,21 @@ impl State {
             }
         };
         // Many of the keys walked may be deleted ones: a turn is as long however few are wanted.
-        self.mvcc.step_scan(&mut scan, KEYS_PER_TURN_MAX);
+        self.scan_for(request, &mut scan, KEYS_PER_TURN_MAX);
         if !scan.done && (request.count_only || scan.hits.keys.len() <= wanted) {
             stream.phase = Phase::Chunk(Some(scan));
             return Ok(StreamStep::Again);
         }
         self.mvcc.unpin(scan.revision);
+        let beyond = scan.hits.keys.len() > wanted;
+        if sorts && beyond {
+            return Ok(StreamStep::TooManyToSort);
+        }
+        if sorts {
+            let draft = Draft::range(stream.header_revision, request.clone(), scan.hits);
+            return Ok(StreamStep::of(self.answer(draft)?, true));
+        }
         let mut keys = scan.hits.keys;
-        let beyond = keys.len() > wanted;
         keys.truncate(wanted);
         let count = stream.sent + keys.len() as i64;
         if !beyond {
@@ -159,10 +182,7 @@ impl State {
             stream.phase = Phase::Chunk(None);
         }
         let part = Part::Range { rows: Rows::of(stream.request.clone(), keys), more, count };
-        Ok(match self.answer(Draft { revision: stream.header_revision, part })? {
-            KvAnswer::Reply(reply) => StreamStep::Chunk { reply, last },
-            KvAnswer::Fetch(fetch) => StreamStep::Fetch { fetch, last },
-        })
+        Ok(StreamStep::of(self.answer(Draft { revision: stream.header_revision, part })?, last))
     }
 }
 

@@ -216,7 +216,7 @@ impl State {
                 }
             }
         });
-        let walked = self.mvcc.step_scan(scan, keys);
+        let walked = self.scan_for(request, scan, keys);
         if scan.done {
             let hits = std::mem::take(&mut scan.hits);
             let asked = task.ranges.pop_front();

@@ -20,10 +20,11 @@ pub fn is_read_only(request: &TxnRequest) -> bool {
     ops(request).all(|op| matches!(op.request, Some(Request::RequestRange(_))))
 }
 
-/// True when it may run on local state without waiting for the leader: every operation of both branches is a
-/// serializable range. So may one without operations, whatever it compares (as in etcd).
+/// True when the client has asked for a read of local state: the transaction has operations, and each is a serializable range.
 pub fn is_serializable(request: &TxnRequest) -> bool {
-    ops(request).all(|op| matches!(&op.request, Some(Request::RequestRange(range)) if range.serializable))
+    ops(request).next().is_some()
+        && ops(request)
+            .all(|op| matches!(&op.request, Some(Request::RequestRange(range)) if range.serializable))
 }
 
 pub(super) fn ops(request: &TxnRequest) -> impl Iterator<Item = &RequestOp> {

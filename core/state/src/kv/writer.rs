@@ -105,7 +105,13 @@ impl<'a> Writer<'a> {
         match rows {
             Rows::Keys(keys) => {
                 self.out.number(Tag::varint(3), u64::from(more));
-                keys.iter().rev().try_for_each(|info| self.row(KVS, &key_only(info).encode_to_vec()))
+                keys.iter().rev().try_for_each(|info| {
+                    let lease = match info.lease {
+                        Some(lease) => lease,
+                        None => decode_row((self.row)(info.modified)?)?.lease,
+                    };
+                    self.row(KVS, &key_only(info, lease).encode_to_vec())
+                })
             }
             Rows::Stored(rows) => {
                 self.out.number(Tag::varint(3), u64::from(more));

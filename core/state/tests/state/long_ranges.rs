@@ -147,6 +147,7 @@ fn stream(world: &mut World, text: &str, bytes: usize) -> Result<Vec<pb::RangeRe
     loop {
         let (reply, last) = match world.state.step_stream(&mut stream)? {
             StreamStep::Again => continue,
+            StreamStep::TooManyToSort => return Ok(messages),
             StreamStep::Chunk { reply, last } => (reply, last),
             StreamStep::Fetch { fetch, last } => (fetched(*fetch), last),
         };
@@ -171,6 +172,8 @@ fn chunks_add_up_to_the_range() {
         "k 0 limit=-1",
         "k 0 rev=100",
         "k 0 keys limit=30",
+        "k 0 sort=value:none",
+        "k 0 sort=value:none limit=30",
         "k 0 count",
         "k00007",
         "k00100 k00150",
@@ -188,6 +191,13 @@ fn chunks_add_up_to_the_range() {
             "{text}"
         );
     }
+}
+
+#[test]
+fn a_stream_sorts_a_bounded_number_of_keys() {
+    let mut world = filled(10_001);
+    assert_eq!(stream(&mut world, "k00001 0 sort=mod:none limit=1", 100).unwrap().len(), 1);
+    assert_eq!(stream(&mut world, "k 0 sort=mod:none limit=1", 100).unwrap(), []);
 }
 
 #[test]

@@ -8,6 +8,7 @@
 //! Not asked, or not compared, and why:
 //! - A field whose wire type is not the declared one. Go passes over it, we refuse the request; no client writes one.
 //! - `RangeStream` with a target to sort by and no order. Go loses keys or sends them twice.
+//! - Leases in keys-only ranges, which Go omits. Go is also told the order that we imply ([`e2e::allowance`]).
 //! - A transaction that deletes an open range and then puts into it, keeping value or lease. Go ends.
 //! - What a user may do with a range that ends before its key, and so holds nothing. The shape of a tree decides it in Go.
 //! - The order of equal items where more than twelve are sorted, and of leases that end together. Go leaves it open.

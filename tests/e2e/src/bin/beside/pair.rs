@@ -1,6 +1,7 @@
 //! Two servers that are asked the same, one request at a time, and the comparison of what they say. It chooses no request.
 
 use crate::watched::Watched;
+use e2e::allowance::Allowance;
 use e2e::schema::Schema;
 use e2e::script::Script;
 use e2e::session::{Place, Session};
@@ -62,10 +63,12 @@ impl<'a> Pair<'a> {
         places: &'a [Place<'a>; 2],
         patience: Duration,
     ) -> Result<Pair<'a>, Failure> {
-        let (reference, ours) = tokio::try_join!(
+        let (mut reference, mut ours) = tokio::try_join!(
             Session::start(script, schema, &places[0]),
             Session::start(script, schema, &places[1])
         )?;
+        reference.allowance = Allowance::ExplicitOrder;
+        ours.allowance = Allowance::KeysWithoutLeases;
         let side = |session| Side { session, watched: Watched::default() };
         Ok(Pair { reference: side(reference), ours: side(ours), streams: Vec::new(), patience })
     }

@@ -1,0 +1,156 @@
+//! Three members on simulated disks, on one thread. Time passes only while a test waits for a response.
+
+use bytes::Bytes;
+use call::{
+    CallId, Event, HttpRequest, Metadata, Word,
+    peer::{Answer, RequestId},
+};
+use disk::{Disk, sim::SimDisk};
+use member::restart::{self, Beginning, InitialMember, Layout, NewCluster};
+use proto::{Message, raftpb};
+use server::{Config, Output, PeerEvent, Server, inline::InlineDriver};
+use std::{collections::HashMap, sync::Arc};
+
+pub const LEADER: usize = 0;
+pub const FOLLOWER: usize = 1;
+const NAMES: [&str; 3] = ["a", "b", "c"];
+const HEARTBEAT_MS: u64 = 100;
+/// Enough turns for any exchange that needs no timer.
+const TURNS: usize = 20;
+
+struct Process {
+    server: Server,
+    driver: InlineDriver,
+}
+
+impl Process {
+    fn start(name: &str) -> Process {
+        let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
+        let layout = Layout {
+            wal_dir: "d/member/wal".into(),
+            snap_dir: "d/member/snap".into(),
+            segment_bytes: 16 << 10,
+        };
+        let initial = |name: &str| InitialMember {
+            name: name.into(),
+            peer_urls: vec![format!("http://{name}.example:2380")],
+        };
+        let members = NAMES.map(initial).into();
+        let new = || Ok(Beginning::Found(NewCluster { token: "t".into(), name: name.into(), members }));
+        let opened =
+            restart::open(&disk, &layout, bolt::Options::default(), state::Options::default(), new).unwrap();
+        let config = Config::for_tests(opened.member_id, opened.cluster_id);
+        let server = Server::new(config, opened.log, opened.state, 1).unwrap();
+        Process { server, driver: InlineDriver::new(opened.committer, 1) }
+    }
+}
+
+#[derive(Default)]
+pub struct Cluster {
+    processes: Vec<Process>,
+    /// Raft messages to [`FOLLOWER`] are lost. Its HTTP requests still reach the leader.
+    pub follower_is_cut_off: bool,
+    /// The data of the entry that was replicated last.
+    pub last_entry: Vec<u8>,
+    calls: u32,
+    /// The sender and token of each HTTP request between members, by request ID.
+    peer_requests: Vec<(usize, u64)>,
+    responses: HashMap<CallId, Result<Bytes, String>>,
+}
+
+impl Cluster {
+    pub fn start() -> Cluster {
+        let mut cluster = Cluster { processes: NAMES.map(Process::start).into(), ..Cluster::default() };
+        cluster.run();
+        cluster.processes[LEADER].server.member_mut().stand_once_applied();
+        cluster.run();
+        cluster
+    }
+
+    /// Makes a call to the leader as `root`, which must succeed.
+    pub fn write(&mut self, method: &str, request: &impl Message) {
+        let call = self.send(LEADER, "root", method, request.encode_to_vec());
+        self.response::<()>(call).unwrap();
+    }
+
+    /// Starts a call with the client certificate of `user`.
+    pub fn send(&mut self, to: usize, user: &str, name: &str, body: Vec<u8>) -> CallId {
+        self.calls += 1;
+        let (id, body) = (CallId { connection: 1, stream: self.calls }, body.into());
+        let methods = api::table();
+        let method = methods.iter().position(|method| method.path.ends_with(&format!("/{name}"))).unwrap();
+        let metadata = Metadata { common_name: Some(user.into()), ..Metadata::default() };
+        let events = match methods[method].client_stream {
+            true => vec![Event::Open { id, method, metadata }, Event::Message { id, body }],
+            false => vec![Event::Call { id, method, metadata, body }],
+        };
+        self.processes[to].driver.client_events.extend(events);
+        self.run();
+        id
+    }
+
+    /// Waits for the first message of a call, or the text of its error.
+    pub fn response<M: Message + Default>(&mut self, call: CallId) -> Result<M, String> {
+        for _ in 0..100 {
+            if let Some(response) = self.responses.remove(&call) {
+                return response.map(|body| M::decode(body).unwrap());
+            }
+            for process in &mut self.processes {
+                process.driver.now_ms += HEARTBEAT_MS;
+            }
+            self.run();
+        }
+        panic!("no response");
+    }
+
+    fn run(&mut self) {
+        for index in (0..TURNS).flat_map(|_| 0..NAMES.len()) {
+            let Process { server, driver } = &mut self.processes[index];
+            server.turn(driver).unwrap();
+            driver.responses.drain(|id, word, body| {
+                self.responses.entry(id).or_insert(match word {
+                    Word::Fail(status) => Err(status.message),
+                    _ => Ok(Bytes::copy_from_slice(body)),
+                });
+            });
+            for output in driver.run_jobs().unwrap() {
+                self.transmit(index, output);
+            }
+        }
+    }
+
+    fn transmit(&mut self, from: usize, output: Output) {
+        let (to, event) = match output {
+            Output::Messages(messages) => {
+                return messages.into_iter().for_each(|message| self.transmit_raft(message));
+            }
+            Output::Request(request) => {
+                let to =
+                    NAMES.iter().position(|name| request.urls[0].contains(&format!("//{name}."))).unwrap();
+                let id = RequestId(self.peer_requests.len() as u64);
+                self.peer_requests.push((from, request.token));
+                let (method, path, body) = (request.method.into(), request.path, request.body);
+                let request = HttpRequest { method, path, query: String::new(), headers: Vec::new(), body };
+                (to, PeerEvent::Request { id, request })
+            }
+            Output::Response(RequestId(id), response) => {
+                let (to, token) = self.peer_requests[id as usize];
+                let answer = Answer { status: response.status, headers: Vec::new(), body: response.body };
+                (to, PeerEvent::Response { token, result: Ok(answer) })
+            }
+            _ => return,
+        };
+        self.processes[to].driver.peer_events.push(event);
+    }
+
+    fn transmit_raft(&mut self, message: raftpb::Message) {
+        if let Some(entry) = message.entries.last() {
+            self.last_entry = entry.data().to_vec();
+        }
+        let is_receiver = |process: &Process| process.server.member().settings().member_id == message.to();
+        let to = self.processes.iter().position(is_receiver).unwrap();
+        if !(self.follower_is_cut_off && to == FOLLOWER) {
+            self.processes[to].driver.peer_events.push(PeerEvent::Messages(vec![message]));
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! Client calls against a cluster in which one follower lags behind.
+
+mod cluster;
+
+use cluster::{Cluster, FOLLOWER, LEADER};
+use proto::{
+    Message,
+    authpb::{Permission, UserAddOptions, permission::Type},
+    etcdserverpb::{self as pb, request_op::Request},
+};
+
+const LEASE: i64 = 7;
+const DENIED: &str = "etcdserver: permission denied";
+
+/// A cluster with authentication and one lease without keys. User `alice` has access to the key `own` only.
+fn cluster_with_users() -> Cluster {
+    let mut cluster = Cluster::start();
+    for name in ["root", "alice"] {
+        let options = Some(UserAddOptions { no_password: true });
+        cluster
+            .write("UserAdd", &pb::AuthUserAddRequest { name: name.into(), options, ..Default::default() });
+        cluster.write("RoleAdd", &pb::AuthRoleAddRequest { name: name.into() });
+        cluster
+            .write("UserGrantRole", &pb::AuthUserGrantRoleRequest { user: name.into(), role: name.into() });
+    }
+    let perm =
+        Some(Permission { perm_type: Type::Readwrite as i32, key: "own".into(), ..Default::default() });
+    cluster.write("RoleGrantPermission", &pb::AuthRoleGrantPermissionRequest { name: "alice".into(), perm });
+    cluster.write("LeaseGrant", &pb::LeaseGrantRequest { id: LEASE, ttl: 100 });
+    cluster.write("AuthEnable", &pb::AuthEnableRequest {});
+    cluster
+}
+
+/// Attaches `key` to the lease while the follower is cut off, sends it a request as `alice`, and lets it catch up.
+fn call_lagging_follower<M: Message + Default>(
+    key: &'static str,
+    method: &str,
+    request: &impl Message,
+) -> Result<M, String> {
+    let mut cluster = cluster_with_users();
+    cluster.follower_is_cut_off = true;
+    cluster.write("Put", &pb::PutRequest { key: key.into(), lease: LEASE, ..Default::default() });
+    let call = cluster.send(FOLLOWER, "alice", method, request.encode_to_vec());
+    cluster.follower_is_cut_off = false;
+    cluster.response(call)
+}
+
+#[test]
+fn a_transaction_without_operations_is_linearizable() {
+    let key_is_absent = pb::Compare { key: "own".into(), ..Default::default() };
+    let request = pb::TxnRequest { compare: vec![key_is_absent], ..Default::default() };
+    let response: pb::TxnResponse = call_lagging_follower("own", "Txn", &request).unwrap();
+    assert!(!response.succeeded);
+}
+
+#[test]
+fn time_to_live_names_only_keys_that_the_caller_may_read() {
+    let request = pb::LeaseTimeToLiveRequest { id: LEASE, keys: true };
+    let call = |key| call_lagging_follower::<pb::LeaseTimeToLiveResponse>(key, "LeaseTimeToLive", &request);
+    assert_eq!(call("own").unwrap().keys, ["own"]);
+    assert_eq!(call("secret").unwrap_err(), DENIED);
+}
+
+#[test]
+fn a_renewal_is_checked_against_the_current_keys() {
+    let request = pb::LeaseKeepAliveRequest { id: LEASE };
+    let call = |key| call_lagging_follower::<pb::LeaseKeepAliveResponse>(key, "LeaseKeepAlive", &request);
+    assert_eq!(call("own").unwrap().ttl, 100);
+    assert_eq!(call("secret").unwrap_err(), DENIED);
+}
+
+/// Go members would read the empty field as "every key from here on".
+#[test]
+fn an_explicitly_empty_range_end_does_not_enter_the_log() {
+    let delete = pb::DeleteRangeRequest { key: "k".into(), ..Default::default() };
+    let operation = pb::RequestOp { request: Some(Request::RequestDeleteRange(delete.clone())) };
+    let txn = pb::TxnRequest { success: vec![operation], ..Default::default() };
+    let mut cluster = Cluster::start();
+    for (method, body, canonical) in [
+        ("DeleteRange", &b"\x0a\x01k\x12\x00"[..], delete.encode_to_vec()),
+        ("Txn", b"\x12\x07\x1a\x05\x0a\x01k\x12\x00", txn.encode_to_vec()),
+    ] {
+        let call = cluster.send(LEADER, "root", method, body.to_vec());
+        cluster.response::<()>(call).unwrap();
+        // The entry begins with the request's tag and length.
+        let entry = &cluster.last_entry;
+        assert_eq!(entry[2..][..usize::from(entry[1])], canonical, "{method}");
+    }
+}
