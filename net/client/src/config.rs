@@ -10,6 +10,8 @@ use crate::error::Error;
 
 /// gRPC refuses to ping more often than this; smaller settings are raised, as Go's client raises them.
 const MIN_KEEPALIVE_TIME: Duration = Duration::from_secs(10);
+/// How long a ping may stay unanswered if `keepalive_timeout` is zero, as in grpc-go.
+const DEFAULT_KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(20);
 /// Greatest request sent unless configured: etcd's own limit of 1.5 MiB plus room for gRPC's overhead.
 pub(crate) const DEFAULT_MAX_SEND_BYTES: usize = 2 * 1024 * 1024;
 /// Greatest response accepted unless configured.
@@ -111,8 +113,9 @@ impl Config {
 
     /// Ping interval and timeout, or `None` when pings are off.
     pub(crate) fn keepalive(&self) -> Option<(Duration, Duration)> {
-        (!self.keepalive_time.is_zero())
-            .then(|| (self.keepalive_time.max(MIN_KEEPALIVE_TIME), self.keepalive_timeout))
+        let timeout =
+            if self.keepalive_timeout.is_zero() { DEFAULT_KEEPALIVE_TIMEOUT } else { self.keepalive_timeout };
+        (!self.keepalive_time.is_zero()).then(|| (self.keepalive_time.max(MIN_KEEPALIVE_TIME), timeout))
     }
 }
 
@@ -141,6 +144,8 @@ mod tests {
     #[test]
     fn pings_are_never_faster_than_grpc_allows() {
         assert_eq!(Config::default().keepalive(), Some((MIN_KEEPALIVE_TIME, Duration::from_secs(6))));
+        let unset = Config { keepalive_timeout: Duration::ZERO, ..Config::default() };
+        assert_eq!(unset.keepalive().unwrap().1, Duration::from_secs(20));
         let off = Config { keepalive_time: Duration::ZERO, ..Config::default() };
         assert_eq!(off.keepalive(), None);
     }

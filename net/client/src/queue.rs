@@ -29,6 +29,15 @@ pub struct Ticket {
     pub revision: i64,
 }
 
+/// The confirmation that a ticket is first in its queue.
+#[derive(Debug)]
+pub struct Head {
+    /// The ticket's create revision if it did not wait, otherwise the revision of `response`.
+    pub revision: i64,
+    /// The ticket's key, read after all older keys were gone.
+    pub response: pb::RangeResponse,
+}
+
 impl Ticket {
     /// Queues with this value.
     ///
@@ -58,11 +67,22 @@ impl Ticket {
         Ok(Ticket { client: client.clone(), prefix, key, revision })
     }
 
-    /// Waits until no older key is left, and tells whether there was one.
+    /// Waits until the ticket is first in the queue. Returns `None` if its key was deleted in the meantime, even if the key was
+    /// created again: the new key has a later place.
     ///
     /// # Errors
     /// The server refused, or the watch on an older key ended.
-    pub async fn wait_for_head(&self) -> Result<bool, Error> {
+    pub async fn wait_for_head(&self) -> Result<Option<Head>, Error> {
+        let waited = self.wait_for_older_keys().await?;
+        let request = pb::RangeRequest { key: self.key.clone().into(), ..pb::RangeRequest::default() };
+        let response = self.client.call(&method::RANGE, Call::default(), request).await?;
+        let queued = response.kvs.first().is_some_and(|kv| kv.create_revision == self.revision);
+        let revision = if waited { response.header.unwrap_or_default().revision } else { self.revision };
+        Ok(queued.then_some(Head { revision, response }))
+    }
+
+    /// Waits until no older key is left. Returns whether there was one.
+    async fn wait_for_older_keys(&self) -> Result<bool, Error> {
         let mut waited = false;
         loop {
             let request = pb::RangeRequest {
@@ -97,15 +117,6 @@ impl Ticket {
             }
         }
         Err(Error::Plain("lost watcher waiting for delete".to_owned()))
-    }
-
-    /// The ticket's key as it is now; no pairs once it is gone.
-    ///
-    /// # Errors
-    /// As [`Ticket::draw`].
-    pub async fn read(&self) -> Result<pb::RangeResponse, Error> {
-        let request = pb::RangeRequest { key: self.key.clone().into(), ..pb::RangeRequest::default() };
-        self.client.call(&method::RANGE, Call::default(), request).await
     }
 
     /// Leaves the queue, unless the key is by now somebody else's.

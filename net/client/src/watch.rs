@@ -223,8 +223,8 @@ impl Watcher {
         }
         let header = response.header.unwrap_or_default();
         if watch.request.start_revision == 0 {
-            // Should the stream be lost before the first event, the watch goes on from here.
-            watch.request.start_revision = header.revision;
+            // If the stream is lost before the first event, the watch resumes after the revision at which it began.
+            watch.request.start_revision = header.revision + 1;
         }
         if self.tells_created {
             let created = Notification { header, created: true, ..Notification::default() };
@@ -236,7 +236,8 @@ impl Watcher {
         let header = response.header.unwrap_or_default();
         let next = match response.events.last().and_then(|event| event.kv.as_ref()) {
             Some(kv) => kv.mod_revision + 1,
-            None => header.revision + 1,
+            // A progress notification may lie below the start of a watch on a future revision.
+            None => self.watches[number].request.start_revision.max(header.revision + 1),
         };
         self.watches[number].request.start_revision = next;
         let notification = Notification {

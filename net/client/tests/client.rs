@@ -232,9 +232,9 @@ async fn a_watch_goes_on_after_the_last_event_it_delivered() {
         let lost = Some(Status::unavailable("etcdserver: server stopped"));
         match (streams.fetch_add(1, Ordering::Relaxed), create.start_revision) {
             (0, 0) => Reply::messages(&[created(7, 4)], lost),
-            (1, 4) => Reply::messages(&[created(0, 9), event(0, 5), event(0, 6)], lost),
+            (1, 5) => Reply::messages(&[created(0, 9), event(0, 5), event(0, 6)], lost),
             (2, 7) => Reply::messages(&[created(0, 9), event(0, 8)], Some(Status::ok(""))),
-            other => panic!("{other:?}"),
+            other => Reply::Fail(Status::invalid_argument(format!("{other:?}"))),
         }
     })
     .await;
@@ -246,10 +246,29 @@ async fn a_watch_goes_on_after_the_last_event_it_delivered() {
     let mut revisions = Vec::new();
     for _ in 0..3 {
         let (number, notification) = watcher.next().await.unwrap();
-        assert_eq!(number, 0);
+        assert_eq!((number, notification.error()), (0, None));
         revisions.extend(notification.events.iter().map(|event| event.kv.as_ref().unwrap().mod_revision));
     }
     assert_eq!(revisions, [5, 6, 8]);
+}
+
+#[tokio::test]
+async fn progress_does_not_move_a_watch_below_its_start_revision() {
+    let server = Fake::start(|request| {
+        let wanted: pb::WatchRequest = request.decode();
+        let Some(pb::watch_request::RequestUnion::CreateRequest(create)) = wanted.request_union else {
+            panic!("{wanted:?}")
+        };
+        // The progress notification reveals the requested revision.
+        let progress = watch_answer(-1, create.start_revision - 10);
+        Reply::messages(&[created(0, 4), progress], Some(Status::unavailable("etcdserver: server stopped")))
+    })
+    .await;
+    let mut watcher = Watcher::new(&client(&server).await);
+    watcher.create(pb::WatchCreateRequest { start_revision: 100, ..Default::default() }).await.unwrap();
+    for _stream in 0..2 {
+        assert_eq!(watcher.next().await.unwrap().1.header.revision, 90);
+    }
 }
 
 #[tokio::test]
@@ -296,19 +315,28 @@ async fn certificates_that_cannot_be_used_are_named() {
     assert_eq!(Tls::new(settings).unwrap_err(), "open /none: no such file or directory");
 }
 
-#[tokio::test]
-async fn a_ticket_waits_until_every_older_key_is_deleted() {
+/// A queue with `older` keys before the ticket of revision 7. Afterwards the ticket's key has the create revision `own`.
+async fn queue(older: u32, own: Option<i64>) -> Fake {
     let ranges = AtomicU32::new(0);
-    let server = Fake::start(move |request| match request.path {
+    Fake::start(move |request| match request.path {
         "/etcdserverpb.KV/Txn" => {
             let header = pb::ResponseHeader { revision: 7, ..pb::ResponseHeader::default() };
             Reply::message(&pb::TxnResponse { header: Some(header), succeeded: true, responses: vec![] })
         }
         "/etcdserverpb.KV/Range" => {
             let wanted: pb::RangeRequest = request.decode();
+            if wanted.key == "l/a" {
+                let kv = own.map(|create_revision| KeyValue { create_revision, ..KeyValue::default() });
+                let header = Some(pb::ResponseHeader { revision: 9, ..pb::ResponseHeader::default() });
+                return Reply::message(&pb::RangeResponse {
+                    header,
+                    kvs: Vec::from_iter(kv),
+                    ..Default::default()
+                });
+            }
             assert_eq!((wanted.max_create_revision, wanted.limit), (6, 1));
-            let older = KeyValue { key: b"l/1"[..].into(), ..KeyValue::default() };
-            let kvs = if ranges.fetch_add(1, Ordering::Relaxed) == 0 { vec![older] } else { vec![] };
+            let kv = KeyValue { key: b"l/1"[..].into(), ..KeyValue::default() };
+            let kvs = if ranges.fetch_add(1, Ordering::Relaxed) < older { vec![kv] } else { vec![] };
             Reply::message(&pb::RangeResponse { kvs, ..pb::RangeResponse::default() })
         }
         _ => {
@@ -317,13 +345,27 @@ async fn a_ticket_waits_until_every_older_key_is_deleted() {
             Reply::messages_and_wait(&[created(0, 8), event(0, 8), deletion])
         }
     })
-    .await;
+    .await
+}
+
+#[tokio::test]
+async fn a_ticket_whose_key_was_deleted_or_recreated_is_not_the_head() {
+    for (older, own) in [(0, None), (1, None), (0, Some(8)), (1, Some(8))] {
+        let server = queue(older, own).await;
+        let ticket = Ticket::draw(&client(&server).await, b"l", 10, b"").await.unwrap();
+        assert!(ticket.wait_for_head().await.unwrap().is_none(), "{older} {own:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_ticket_waits_until_every_older_key_is_deleted() {
+    let server = queue(1, Some(7)).await;
     let ticket = Ticket::draw(&client(&server).await, b"l", 10, b"").await.unwrap();
     assert_eq!((ticket.key.as_slice(), ticket.revision), (&b"l/a"[..], 7));
-    assert!(ticket.wait_for_head().await.unwrap(), "there was an older key");
+    assert_eq!(ticket.wait_for_head().await.unwrap().unwrap().revision, 9);
     let paths = server.calls();
     let names: Vec<&str> = paths.iter().map(|path| path.rsplit('/').next().unwrap()).collect();
-    assert_eq!(names, ["Txn", "Range", "Watch", "Range"]);
+    assert_eq!(names, ["Txn", "Range", "Watch", "Range", "Range"]);
 }
 
 #[tokio::test]

@@ -7,11 +7,12 @@
 # commands.txt runs on one server, cluster.txt on three, the first of which leads. Both runs use the same addresses,
 # so that cluster and member IDs, revisions and (of one server) terms must be equal. QUORATE_CTL_SERVER names another
 # server for the second run: with Go's etcdctl as ours, that compares servers.
+# If NAME.diff lies beside a table NAME.txt, the two runs must differ in exactly that way.
 set -u
 oracle=${1:?directory of the Go binaries} ours=${2:?our etcdctl} port=${3:-21900}
 shift $(($# < 3 ? $# : 3))
 here=$(cd "$(dirname "$0")" && pwd)
-[ $# -gt 0 ] || set -- "$here/commands.txt" "$here/cluster.txt"
+[ $# -gt 0 ] || set -- "$here/commands.txt" "$here/cluster.txt" "$here/different.txt"
 work=$(mktemp -d)
 servers=()
 stop() {
@@ -125,7 +126,11 @@ for table; do
     run_table "$ours" "$table" "$work/ours"
     stop
     lines=$(grep -c '^\$ ' "$work/go")
-    if diff -U 6 --label go --label ours "$work/go" "$work/ours"; then
+    if [ -e "${table%.txt}.diff" ]; then
+        diff --unchanged-line-format='%L' --old-line-format='go:   %L' --new-line-format='ours: %L' "$work/go" "$work/ours" |
+            diff -U 6 --label allowed --label found "${table%.txt}.diff" - || { status=1; continue; }
+        echo "$(basename "$table"): $lines command lines, only the allowed differences"
+    elif diff -U 6 --label go --label ours "$work/go" "$work/ours"; then
         echo "$(basename "$table"): $lines command lines, no difference"
     else
         status=1

@@ -4,13 +4,14 @@ use client::queue::{Observer, Ticket};
 use client::{Client, Error};
 
 use super::bad_args;
-use super::seat::{Seat, Signals};
+use super::seat::{Seat, Signals, acquire};
 use crate::cli::Invocation;
 use crate::session::Session;
 use cobra::exit::{self, Failure, Outcome};
 
 /// Seconds a leader outlives its process.
 const TTL: i64 = 60;
+const EXPIRED: &str = "elect: session expired";
 
 pub async fn run(run: &mut Invocation) -> Outcome {
     let (name, proposal) = match run.args.as_slice() {
@@ -56,18 +57,9 @@ async fn campaign(session: &Session, client: &Client, name: &[u8], proposal: &[u
     let mut seat = Seat::take(client, TTL).await.map_err(failure)?;
     let mut signals = Signals::catch().map_err(exit::with(exit::ERROR))?;
     let ticket = Ticket::draw(client, name, seat.lease, proposal).await.map_err(failure)?;
-    let elected = tokio::select! {
-        elected = ticket.wait_for_head() => elected.map_err(failure),
-        () = signals.next() => Err(Failure::new(exit::ERROR, "context canceled")),
-    };
-    if let Err(failure) = elected {
-        // The wait's own end is what the user must hear of.
-        let _also_failed = ticket.leave().await;
-        return Err(failure);
-    }
-    session.printer.show(&ticket.read().await.map_err(failure)?)?;
+    session.printer.show(&acquire(&ticket, &mut signals, EXPIRED).await?.response)?;
     tokio::select! {
         () = signals.next() => ticket.leave().await.map_err(failure),
-        () = seat.lost() => Err(Failure::new(exit::ERROR, "elect: session expired")),
+        () = seat.lost() => Err(Failure::new(exit::ERROR, EXPIRED)),
     }
 }

@@ -5,12 +5,10 @@ use std::os::unix::ffi::OsStringExt as _;
 use std::process::{ExitStatus, Stdio};
 
 use client::queue::Ticket;
-use client::{Call, Client, method};
-use proto::etcdserverpb as pb;
 
 use super::bad_args;
 use super::child::{signal_text, spawn_text};
-use super::seat::{Seat, Signals};
+use super::seat::{Seat, Signals, acquire};
 use crate::cli::Invocation;
 use crate::session::Session;
 use cobra::exit::{self, Failure, Outcome};
@@ -32,52 +30,17 @@ pub async fn run(run: &mut Invocation) -> Outcome {
     let mut seat = Seat::take(&client, ttl).await.map_err(exit::with(exit::ERROR))?;
     let mut signals = Signals::catch().map_err(exit::with(exit::ERROR))?;
     let ticket = Ticket::draw(&client, &name, seat.lease, b"").await.map_err(exit::with(exit::ERROR))?;
-    let head = tokio::select! {
-        head = head(&ticket) => head,
-        () = signals.next() => Err(Failure::new(exit::ERROR, "context canceled")),
-    };
-    let revision = match head {
-        Ok(revision) => revision,
-        Err(failure) => {
-            // The wait's own end is what the user must hear of.
-            let _also_failed = unlock(&client, &ticket).await;
-            return Err(failure);
-        }
-    };
+    let head = acquire(&ticket, &mut signals, "mutex: session is expired").await?;
     if let Some((program, args)) = command.split_first() {
-        let child = run_child(program, args, &ticket, revision).await;
-        let unlocked = unlock(&client, &ticket).await;
+        let child = run_child(program, args, &ticket, head.revision).await;
+        let unlocked = ticket.leave().await.map_err(exit::with(exit::ERROR));
         return child.and(unlocked);
     }
-    let held = ticket.read().await.map_err(exit::with(exit::ERROR))?;
-    if held.kvs.is_empty() {
-        return Err(Failure::new(exit::ERROR, "lock lost on init"));
-    }
-    session.printer.show(&held)?;
+    session.printer.show(&head.response)?;
     tokio::select! {
-        () = signals.next() => unlock(&client, &ticket).await,
+        () = signals.next() => ticket.leave().await.map_err(exit::with(exit::ERROR)),
         () = seat.lost() => Err(Failure::new(exit::ERROR, "session expired")),
     }
-}
-
-/// Waits for the lock. The revision it was taken at.
-async fn head(ticket: &Ticket) -> Result<i64, Failure> {
-    if !ticket.wait_for_head().await.map_err(exit::with(exit::ERROR))? {
-        return Ok(ticket.revision);
-    }
-    // While this waited, the lease and with it the place in the queue may have been lost.
-    let now = ticket.read().await.map_err(exit::with(exit::ERROR))?;
-    if now.kvs.is_empty() {
-        return Err(Failure::new(exit::ERROR, "mutex: session is expired"));
-    }
-    Ok(now.header.unwrap_or_default().revision)
-}
-
-async fn unlock(client: &Client, ticket: &Ticket) -> Outcome {
-    let request =
-        pb::DeleteRangeRequest { key: ticket.key.clone().into(), ..pb::DeleteRangeRequest::default() };
-    let deleted = client.call(&method::DELETE_RANGE, Call::default(), request).await;
-    deleted.map(drop).map_err(exit::with(exit::ERROR))
 }
 
 /// Runs the command; its exit code becomes ours.

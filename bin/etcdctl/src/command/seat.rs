@@ -1,7 +1,9 @@
 //! What `lock` and `elect` share: a lease kept alive beside the work, and an end by signal.
 
 use client::lease::KeepAlive;
+use client::queue::{Head, Ticket};
 use client::{Call, Client, Error, method};
+use cobra::exit::{self, Failure};
 use proto::etcdserverpb as pb;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::task::JoinHandle;
@@ -60,4 +62,20 @@ impl Signals {
             _ = self.terminate.recv() => {}
         }
     }
+}
+
+/// Waits until the ticket is first in its queue, and leaves the queue on a signal or an error. `expired` is the error message
+/// for a ticket that lost its place.
+pub async fn acquire(ticket: &Ticket, signals: &mut Signals, expired: &str) -> Result<Head, Failure> {
+    let reason = tokio::select! {
+        head = ticket.wait_for_head() => match head {
+            Ok(Some(head)) => return Ok(head),
+            Ok(None) => expired.to_owned(),
+            Err(error) => error.to_string(),
+        },
+        () = signals.next() => "context canceled".to_owned(),
+    };
+    // Only the first error is reported. If the key stays, it expires with its lease.
+    let _also_failed = ticket.leave().await;
+    Err(Failure::new(exit::ERROR, reason))
 }

@@ -131,17 +131,16 @@ fn parse_compare(line: &[u8]) -> Result<pb::Compare, Failure> {
         let (key, value) = (quote(&scanned.key), quote(&scanned.value));
         return Err(malformed(format!("; got {target}({key}) {} {value}", scanned.operator)));
     }
-    let number = || {
-        parse_int(&String::from_utf8_lossy(&scanned.value), 10)
+    let number = |radix| {
+        parse_int(&String::from_utf8_lossy(&scanned.value), radix)
             .map_err(|_| invalid("invalid txn compare request", line))
     };
     let (target, union) = match target.as_ref() {
-        "ver" | "version" => (CompareTarget::Version, TargetUnion::Version(number()?)),
-        "c" | "create" => (CompareTarget::Create, TargetUnion::CreateRevision(number()?)),
-        "m" | "mod" => (CompareTarget::Mod, TargetUnion::ModRevision(number()?)),
+        "ver" | "version" => (CompareTarget::Version, TargetUnion::Version(number(10)?)),
+        "c" | "create" => (CompareTarget::Create, TargetUnion::CreateRevision(number(10)?)),
+        "m" | "mod" => (CompareTarget::Mod, TargetUnion::ModRevision(number(10)?)),
         "val" | "value" => (CompareTarget::Value, TargetUnion::Value(scanned.value.clone().into())),
-        // Go takes the target but can build no comparison from any value given for it.
-        "lease" => return Err(invalid("invalid txn compare request", line)),
+        "lease" => (CompareTarget::Lease, TargetUnion::Lease(number(16)?)),
         other => return Err(malformed(format!(" (unknown target {other})"))),
     };
     let result = match scanned.operator.as_str() {
@@ -190,6 +189,13 @@ mod tests {
             TargetUnion::Value(b"\0"[..].into()),
         );
         check("c(\"a\") < \"7\"", CompareResult::Less, CompareTarget::Create, TargetUnion::CreateRevision(7));
+    }
+
+    #[test]
+    fn leases_are_compared_by_their_hexadecimal_id() {
+        check(r#"lease("a") = "1f""#, CompareResult::Equal, CompareTarget::Lease, TargetUnion::Lease(31));
+        check(r#"lease("a") != "0""#, CompareResult::NotEqual, CompareTarget::Lease, TargetUnion::Lease(0));
+        refused(r#"lease("a") = "z""#, r#"invalid txn compare request: lease("a") = "z""#);
     }
 
     #[test]
