@@ -92,7 +92,7 @@ pub fn read(arguments: &[String]) -> Result<Chosen, Failure> {
                 let debug = flags.bool("debug");
                 Ok(Chosen::GrpcProxy { settings: Box::new(grpc_proxy(&flags)?), debug })
             }
-            _ => Ok(Chosen::Gateway(gateway(&flags))),
+            _ => Ok(Chosen::Gateway(gateway(&flags)?)),
         },
         Resolved::Help(path) => Ok(Chosen::Text(help(&PROGRAM, &path))),
         Resolved::BadUsage(path, error) | Resolved::UnknownCommand(path, error) => {
@@ -108,6 +108,13 @@ fn mistake(path: &Path<Start>, error: &str) -> Failure {
 
 /// The default of `--grpc-keepalive-min-time`.
 const MIN_PING_TIME: GoDuration = GoDuration(5_000_000_000);
+/// Shorter intervals between pings to a client are raised to this, as in grpc-go.
+const PING_INTERVAL_MIN: GoDuration = GoDuration::from_secs(1);
+/// How long a ping may stay unanswered if the flag is not positive, as in grpc-go.
+const PING_TIMEOUT_DEFAULT: GoDuration = GoDuration::from_secs(20);
+/// The shortest pause of a periodic task: one millisecond, the resolution of the timers.
+const INTERVAL_MIN: GoDuration = GoDuration(1_000_000);
+const AUTO_SYNC: &str = "endpoints-auto-sync-interval";
 /// The one flag of 32 bits.
 const STREAMS: &str = "max-concurrent-streams";
 
@@ -137,7 +144,7 @@ static GRPC_PROXY: [Flag; 39] = [
     INSECURE_DISCOVERY,
     Flag::string("metrics-addr", "", "URL of one more address for health and metrics"),
     Flag::new(
-        "endpoints-auto-sync-interval",
+        AUTO_SYNC,
         Kind::Duration,
         "0s",
         "time between questions for the members' addresses (0: never)",
@@ -214,13 +221,21 @@ fn discovery(flags: &Flags, authorities: &str) -> Discovery {
     }
 }
 
-fn gateway(flags: &Flags) -> l4::Settings {
-    l4::Settings {
+fn gateway(flags: &Flags) -> Result<l4::Settings, Failure> {
+    Ok(l4::Settings {
         listen: flags.string("listen-addr").to_owned(),
         discovery: discovery(flags, "trusted-ca-file"),
         endpoints: flags.strings("endpoints").to_vec(),
-        retry_delay: flags.duration("retry-delay"),
+        retry_delay: check_interval("retry-delay", flags.duration("retry-delay"))?,
+    })
+}
+
+/// Refuses an interval with which a periodic task would never pause. Zero selects the flag's default behaviour.
+fn check_interval(flag: &str, given: GoDuration) -> Result<GoDuration, Failure> {
+    if given.0 != 0 && given < INTERVAL_MIN {
+        return Err(Failure::error(format!("--{flag} must be at least {INTERVAL_MIN} (set to {given})")));
     }
+    Ok(given)
 }
 
 fn grpc_proxy(flags: &Flags) -> Result<l7::Settings, Failure> {
@@ -244,7 +259,10 @@ fn grpc_proxy(flags: &Flags) -> Result<l7::Settings, Failure> {
         metrics_addr: text("metrics-addr"),
         endpoints: flags.strings("endpoints").to_vec(),
         discovery: discovery(flags, "cacert"),
-        auto_sync_interval: flags.duration("endpoints-auto-sync-interval"),
+        auto_sync_interval: match flags.duration(AUTO_SYNC) {
+            GoDuration(..=0) => GoDuration(0),
+            given => check_interval(AUTO_SYNC, given)?,
+        },
         dial_keepalive_time: flags.duration("dial-keepalive-time"),
         dial_keepalive_timeout: flags.duration("dial-keepalive-timeout"),
         permit_without_stream: flags.bool("permit-without-stream"),
@@ -260,9 +278,18 @@ fn grpc_proxy(flags: &Flags) -> Result<l7::Settings, Failure> {
         tls_min_version: text("tls-min-version"),
         tls_max_version: text("tls-max-version"),
         data_dir: text("data-dir").into(),
-        keepalive_interval: flags.duration("grpc-keepalive-interval"),
-        keepalive_timeout: flags.duration("grpc-keepalive-timeout"),
-        max_concurrent_streams: u32::try_from(flags.uint(STREAMS)).unwrap_or(u32::MAX),
+        keepalive_interval: match flags.duration("grpc-keepalive-interval") {
+            GoDuration(..=0) => GoDuration(0),
+            given => given.max(PING_INTERVAL_MIN),
+        },
+        keepalive_timeout: match flags.duration("grpc-keepalive-timeout") {
+            GoDuration(..=0) => PING_TIMEOUT_DEFAULT,
+            given => given,
+        },
+        max_concurrent_streams: u32::try_from(flags.uint(STREAMS))
+            .ok()
+            .filter(|max| *max > 0)
+            .unwrap_or(u32::MAX),
         advertise_client_url: text("advertise-client-url"),
         resolver_prefix: text("resolver-prefix"),
         resolver_ttl: flags.int("resolver-ttl"),
@@ -274,4 +301,20 @@ fn grpc_proxy(flags: &Flags) -> Result<l7::Settings, Failure> {
 
 fn not_built(name: &str) -> Failure {
     Failure::error(format!("--{name} is not supported by this build"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pings_have_a_minimum_interval_and_a_default_timeout() {
+        let line =
+            ["etcd", "grpc-proxy", "start", "--grpc-keepalive-interval=1ns", "--grpc-keepalive-timeout=0"];
+        let Ok(Chosen::GrpcProxy { settings, .. }) = read(&line.map(String::from)) else { panic!("refused") };
+        assert_eq!(
+            [settings.keepalive_interval, settings.keepalive_timeout],
+            [1, 20].map(GoDuration::from_secs)
+        );
+    }
 }

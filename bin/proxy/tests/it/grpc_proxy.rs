@@ -194,3 +194,35 @@ async fn a_compressed_request_has_a_compressed_response() {
         assert_eq!(response.get_ref().kvs.len(), 1);
     }
 }
+
+#[tokio::test]
+async fn a_stream_limit_of_zero_means_no_limit() {
+    let (_member, proxy) = proxy(&["--max-concurrent-streams=0"]).await;
+    let call = client::Call::within(Duration::from_secs(30));
+    client(proxy, "").await.call(&method::RANGE, call, range(false)).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_range_is_not_deleted_while_another_proxy_owns_one_of_its_keys() {
+    let member = Fake::start(|call| match call.path {
+        RANGE => {
+            let owner = KeyValue { key: "owners/k".into(), lease: 9, ..KeyValue::default() };
+            Reply::message(&pb::RangeResponse { kvs: vec![owner], ..Default::default() })
+        }
+        "/etcdserverpb.KV/Txn" => Reply::message(&pb::TxnResponse { succeeded: true, ..Default::default() }),
+        // The watch on the owner's key ends before that key is deleted.
+        WATCH => Reply::messages_and_wait(&[
+            pb::WatchResponse { created: true, ..Default::default() },
+            pb::WatchResponse { canceled: true, ..Default::default() },
+        ]),
+        _ => Reply::Hang,
+    })
+    .await;
+    let endpoints = format!("--endpoints={}", member.address);
+    let start = move || start("grpc-proxy", &[&endpoints, "--experimental-leasing-prefix=owners/"]);
+    let client = client(tokio::task::spawn_blocking(start).await.unwrap(), "").await;
+    let delete = pb::DeleteRangeRequest { key: "a".into(), range_end: "z".into(), prev_kv: false };
+    client.call(&method::DELETE_RANGE, client::Call::default(), delete).await.unwrap_err();
+    let transactions = member.calls().iter().filter(|path| path.ends_with("/Txn")).count();
+    assert_eq!(transactions, 1, "only the request to give up the key is sent");
+}

@@ -228,10 +228,14 @@ impl Leasing {
                 return Err(error);
             }
             if notification.events.iter().any(|event| event.r#type == EventType::Delete as i32) {
-                break;
+                return Ok(());
             }
         }
-        Ok(())
+        // The owner may still answer reads from its cache, so the write must not go ahead.
+        Err(Error::Status {
+            code: client::Code::Unavailable,
+            message: "lost watcher waiting for delete".into(),
+        })
     }
 
     /// Where it stands who owns a key.
