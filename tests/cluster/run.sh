@@ -60,7 +60,7 @@ fi
 plan runbook --server "$bin/etcd" --etcdctl "$bin/etcdctl"
 plan corruption --server "$bin/etcd"
 plan faults --server "$bin/etcd" --etcdctl "$bin/etcdctl" --rounds 50
-if [ -x "$go/etcd" ] && [ -x "$go/3.4/etcd" ] && [ -x "$go/3.5/etcd" ]; then
+if [ -x "$go/etcd" ] && [ -x "$go/3.4/etcd" ] && [ -x "$go/3.5/etcd" ] && [ -x "$go/last-release/etcd" ]; then
     plan mixed --ours "$bin/etcd" --go "$go"
 else
     say "SKIPPED mixed clusters: no Go etcds in $go"

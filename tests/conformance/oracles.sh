@@ -1,7 +1,7 @@
 #!/bin/bash
-# Puts the oracles into target/oracle: Go etcd 3.7.1 with its tools, and Debian's etcd 3.4.23 and 3.5.16; or only the named
-# suites of etcd's own tests: `oracles.sh common`. What is there already stays. Without Go the 3.7.1 part is skipped, with a
-# message and exit 3.
+# Puts the oracles into target/oracle: the release of Go etcd that go.mod pins, with its tools, and the releases around it; or
+# only the named suites of etcd's own tests: `oracles.sh common`. NAME.release records the release that NAME was built from, and a
+# program of another release is rebuilt. Without Go, missing programs are skipped with a message and exit code 3.
 #
 #   target/oracle/{etcd,etcdctl,etcdutl,etcd-dump-db} built from the module cache, versions pinned by go.mod and go.sum
 #   target/oracle/{3.4,3.5}/{etcd,etcdctl[,etcdutl]} Debian bookworm, trixie
@@ -9,7 +9,8 @@
 #   target/oracle/{common,e2e}.test                etcd's own end-to-end tests
 #   target/oracle/{common,e2e}-proxy.test          the same through a proxy
 #   target/oracle/robustness.test                  etcd's own search for lost or reordered changes
-#   target/oracle/last-release/etcd                3.6, for their mixed clusters
+#   target/oracle/last-release/etcd                3.6, for mixed clusters
+#   target/oracle/next-release/etcd                3.8, for data that is downgraded
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 root=$(cd "$here/../.." && pwd)
@@ -20,21 +21,32 @@ out=$(cd "$out" && pwd)
 status=0
 say() { echo "oracles: $*"; }
 
-# build NAME PACKAGE [MODULE]: a program of the release that the module here, or in a directory here, pins.
-build() {
-    if [ -x "$out/$1" ]; then say "$1 is there"; return; fi
-    (cd "$here/${3:-.}" && CGO_ENABLED=0 go build -mod=mod -o "$out/$1.new" "$2")
-    mv "$out/$1.new" "$out/$1"
-    say "built $1 from $2"
+# compile NAME MODULE PACKAGE GO-COMMAND...: builds NAME from the release that MODULE/go.mod pins, unless it is up to date.
+compile() {
+    local name=$1 module=$here/$2 package=$3 release
+    shift 3
+    release=$(awk '$1 == "go.etcd.io/etcd/server/v3" { print $2 }' "$module/go.mod")
+    if [ -x "$out/$name" ] && grep -qsxF "$release" "$out/$name.release"; then
+        say "$name $release is there"
+    elif command -v go >/dev/null; then
+        (cd "$module" && CGO_ENABLED=0 go "$@" -mod=mod -o "$out/$name.new" "$package")
+        mv "$out/$name.new" "$out/$name"
+        echo "$release" >"$out/$name.release"
+        say "built $name $release from $package"
+    elif [ -x "$out/$name" ]; then
+        say "$out/$name was not built from $release, and there is no Go to rebuild it"
+        exit 1
+    else
+        say "SKIPPED $name $release: no Go here"
+        status=3
+    fi
 }
 
-# suite NAME PACKAGE [TAGS]: a test program of the pinned release.
-suite() {
-    if [ -x "$out/$1" ]; then say "$1 is there"; return; fi
-    (cd "$here" && CGO_ENABLED=0 go test -mod=mod -c -tags "${3:-e2e}" -o "$out/$1.new" "$2")
-    mv "$out/$1.new" "$out/$1"
-    say "built $1 from $2"
-}
+# build NAME PACKAGE [MODULE]: a program.
+build() { compile "$1" "${3:-.}" "$2" build; }
+
+# suite NAME PACKAGE [TAGS]: a test program.
+suite() { compile "$1" . "$2" test -c -tags "${3:-e2e}"; }
 
 # debian RELEASE VERSION DIR: etcd-server and etcd-client of one Debian release, unpacked, never installed. A private
 # apt directory keeps the release apart from the machine's own; the archive is the one that the machine's own sources name.
@@ -65,15 +77,15 @@ debian() {
     say "Debian $version from $release: $(ls "$dir" | tr '\n' ' ')"
 }
 
+build last-release/etcd go.etcd.io/etcd/server/v3 last-release
 if [ $# != 0 ]; then
-    build last-release/etcd go.etcd.io/etcd/server/v3 last-release
     for name in "$@"; do
         case $name in
             *-proxy) suite "$name.test" "go.etcd.io/etcd/tests/v3/${name%-proxy}" 'e2e cluster_proxy' ;;
             *) suite "$name.test" "go.etcd.io/etcd/tests/v3/$name" ;;
         esac
     done
-    exit
+    exit $status
 fi
 if command -v apt-get >/dev/null && command -v dpkg >/dev/null; then
     debian bookworm 3.4.23 3.4
@@ -82,13 +94,9 @@ else
     say "SKIPPED Debian's 3.4.23 and 3.5.16: no apt-get here"
     status=3
 fi
-if command -v go >/dev/null; then
-    build etcd go.etcd.io/etcd/server/v3
-    build etcdctl go.etcd.io/etcd/etcdctl/v3
-    build etcdutl go.etcd.io/etcd/etcdutl/v3
-    build etcd-dump-db go.etcd.io/etcd/v3/tools/etcd-dump-db
-elif [ ! -x "$out/etcd" ]; then
-    say "SKIPPED Go etcd 3.7.1: no Go here"
-    status=3
-fi
+build etcd go.etcd.io/etcd/server/v3
+build etcdctl go.etcd.io/etcd/etcdctl/v3
+build etcdutl go.etcd.io/etcd/etcdutl/v3
+build etcd-dump-db go.etcd.io/etcd/v3/tools/etcd-dump-db
+build next-release/etcd go.etcd.io/etcd/server/v3 next-release
 exit $status

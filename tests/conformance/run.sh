@@ -120,6 +120,7 @@ files() {
     exchange 3.4-to-ours "$oracle/3.4/etcd" "$bin/etcd" "${from_older[@]}"
     exchange 3.5-to-ours "$oracle/3.5/etcd" "$bin/etcd" "${from_older[@]}"
     exchange 3.7-to-ours "$oracle/etcd" "$bin/etcd" "${same[@]}"
+    exchange 3.8-to-ours "$oracle/next-release/etcd" "$bin/etcd" downgrade.txt
     exchange ours-to-3.7 "$bin/etcd" "$oracle/etcd" "${same[@]}"
     exchange refused-by-3.5 "$bin/etcd" "$oracle/3.5/etcd" refuse.txt restore-older.txt
     hold=3.5 exchange ours-to-3.5 "$bin/etcd" "$oracle/3.5/etcd" rollback.txt

@@ -1,7 +1,7 @@
 //! The `etcd` program: flags, log, HTTP edges and metrics around the member. Command line in, exit code out.
 //!
 //! It never holds replicated state and decides nothing about it; that is `core`. What users and scripts see (texts,
-//! exit codes, the order of lines) is etcd 3.7.1's. Exit codes: 0 for what was asked, 1 for a configuration or
+//! exit codes, the order of lines) is etcd 3.7.4's. Exit codes: 0 for what was asked, 1 for a configuration or
 //! start that failed, 2 for a command line that could not be read and for what etcd panics at. Start at [`run`].
 
 pub mod config;

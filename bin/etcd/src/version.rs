@@ -1,7 +1,7 @@
 //! The version this program passes for, and its own.
 
 /// The etcd release whose behaviour, wire and files this program has.
-pub const ETCD: &str = "3.7.1";
+pub const ETCD: &str = "3.7.4";
 /// The cluster version a cluster of such members agrees on.
 pub const CLUSTER: &str = "3.7.0";
 /// The lowest cluster version it can be in.
@@ -57,6 +57,6 @@ mod tests {
         let report = super::report();
         let keys: Vec<&str> = report.lines().filter_map(|line| line.split(':').next()).collect();
         assert_eq!(keys, ["etcd Version", "Git SHA", "Go Version", "Go OS/Arch"]);
-        assert!(report.starts_with("etcd Version: 3.7.1\n"));
+        assert!(report.starts_with("etcd Version: 3.7.4\n"));
     }
 }

@@ -112,6 +112,8 @@ def without(value, fields):
 
 
 def meaning(body, fields):
+    # Go's protobuf library picks a space or a no-break space here, depending on a hash of the binary.
+    body = body.replace("proto:\u00a0".encode(), b"proto: ")
     try:
         return [without(json.loads(line), fields) for line in body.splitlines()]
     except ValueError:

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """The Python client that most use, PyPI's `etcd3`, against a fresh server of one member: client.py HOST:PORT.
 
-It knows nothing of the server but its address. What it expects is what Go etcd 3.7.1 answers; the first wrong answer
+It knows nothing of the server but its address. What it expects is what Go etcd 3.7.4 answers; the first wrong answer
 ends it with a traceback, and exit code 1.
 """
 
@@ -168,7 +168,7 @@ def maintenance(client):
     [member] = client.members
     equal((len(member.peer_urls), len(member.client_urls)), (1, 1))
     status = client.status()
-    equal((status.version, status.leader.id), ("3.7.1", member.id))
+    equal((status.version, status.leader.id), ("3.7.4", member.id))
     equal((status.db_size > 0, status.raft_index > 1, status.raft_term > 1), (True, True, True))
     equal(client.hash() != 0, True)
     equal(list(client.list_alarms()), [])

@@ -1,4 +1,4 @@
-//! Scripts of gRPC requests with the answers Go etcd 3.7.1 gives, run against a real server binary.
+//! Scripts of gRPC requests with the answers Go etcd 3.7.4 gives, run against a real server binary.
 //!
 //! A script (`scripts/*.txt`) is a list of steps: a request, a line of dashes, the answer in protobuf text form,
 //! with what must differ between servers (identifiers, terms, sizes) masked. `cargo run -p e2e -- --server ETCD`

@@ -143,7 +143,8 @@ fn near_granted(message: &mut DynamicMessage) {
 /// Texts: URLs of this server, long hexadecimal numbers, and the protobuf text of an alarm in Status, where Go's
 /// library varies the spaces.
 pub fn mask_text(text: &str, known: &Known) -> String {
-    let mut text = text.to_owned();
+    // Go's protobuf library picks a space or a no-break space here, depending on a hash of the binary.
+    let mut text = text.replace("proto:\u{a0}", "proto: ");
     for (from, to) in &known.texts {
         text = text.replace(from, to);
     }

@@ -338,11 +338,11 @@ impl<'a> Session<'a> {
 
     async fn until(&mut self, rest: &str) -> Result<String, Failure> {
         let [field, wanted, text] = rest.splitn(3, ' ').collect::<Vec<_>>()[..] else {
-            return Err("until PATH NUMBER CALL".into());
+            return Err("until PATH VALUE CALL".into());
         };
-        let wanted: i64 = wanted.parse().map_err(|_| "until PATH NUMBER CALL")?;
+        let value = wanted.parse().map_or_else(|_| Value::String(wanted.to_owned()), Value::I64);
         let begun = Instant::now();
-        while self.field(field, text).await?.2 != Value::I64(wanted) {
+        while self.field(field, text).await?.2 != value {
             if begun.elapsed() > ANSWER_TIMEOUT {
                 return Err(format!("{field} does not become {wanted}"));
             }

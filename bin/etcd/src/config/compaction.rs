@@ -4,6 +4,9 @@ use super::Compaction;
 use notation::{GoDuration, parse_duration};
 use std::time::Duration;
 
+/// The shortest periodic retention, 10 ms: the revision is sampled ten times per retention, on a clock of milliseconds.
+const RETENTION_MIN: GoDuration = GoDuration(10_000_000);
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Mode {
     Periodic,
@@ -37,6 +40,11 @@ impl Compaction {
             (0, _) => AutoCompaction::Off,
             (nanos, _) if nanos < 0 => {
                 return Err("--auto-compaction-retention must not be negative".to_string());
+            }
+            (_, Mode::Periodic) if retention < RETENTION_MIN => {
+                return Err(format!(
+                    "--auto-compaction-retention must be at least {RETENTION_MIN} (set to {retention})"
+                ));
             }
             (_, Mode::Periodic) => AutoCompaction::Periodic(retention.to_std()),
             (count, Mode::Revision) => AutoCompaction::Revision(count),

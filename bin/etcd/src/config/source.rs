@@ -48,6 +48,7 @@ fn from_file(path: &str, given: &Flags) -> Result<Config, Invalid> {
     for name in RAFT_TIMEOUTS {
         flags.take_from(given, name);
     }
+    raise_raft_timeouts(&mut flags);
     let config = validate::set_up_log(&flags).and_then(|logging| Config::new(flags, logging));
     match &config {
         Ok(config) => {
@@ -85,12 +86,7 @@ fn from_command_line(
     if let Err(error) = environment::apply(&mut flags, variables)? {
         return Ok(Err(Invalid::Flag(error)));
     }
-    for name in RAFT_TIMEOUTS {
-        if flags.duration(name).0 < RAFT_TIMEOUT_MIN.0 {
-            flags.reset(name);
-            log::info!("{name} increased to minimum value: {RAFT_TIMEOUT_MIN}");
-        }
-    }
+    raise_raft_timeouts(&mut flags);
     // A default that would contradict what was given.
     if flags.is_given("listen-client-urls") && !flags.is_given("advertise-client-urls") {
         flags.clear("advertise-client-urls");
@@ -113,6 +109,15 @@ fn from_command_line(
     let outcome = Config::new(flags, logging);
     warn_deprecated(&deprecated);
     Ok(outcome)
+}
+
+fn raise_raft_timeouts(flags: &mut Flags) {
+    for name in RAFT_TIMEOUTS {
+        if flags.duration(name) < RAFT_TIMEOUT_MIN {
+            flags.reset(name);
+            log::info!("{name} increased to minimum value: {RAFT_TIMEOUT_MIN}");
+        }
+    }
 }
 
 fn warn_deprecated(flags: &Flags) {

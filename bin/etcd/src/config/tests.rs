@@ -1,4 +1,4 @@
-//! What is taken, what is refused and in which words. Every error text is the oracle's (etcd 3.7.1) for that line.
+//! What is taken, what is refused and in which words. Every error text is the oracle's (etcd 3.7.4) for that line.
 
 use super::{
     testing::{config, outcome},
@@ -156,17 +156,29 @@ fn a_compaction_batch_without_a_size_has_the_default() {
 #[test]
 fn a_member_may_pass_for_an_older_release() {
     for (line, release) in [
-        ("", "3.7.1"),
-        ("--quorate-cluster-version-max 3.7", "3.7.1"),
+        ("", "3.7.4"),
+        ("--quorate-cluster-version-max 3.7", "3.7.4"),
         ("--quorate-cluster-version-max=3.6", "3.6.0"),
         ("--quorate-cluster-version-max 3.4", "3.4.0"),
     ] {
         assert_eq!(config(line).cluster.release.to_string(), release, "{line}");
     }
-    for bad in ["3.3", "3.8", "3.7.1", "three"] {
+    for bad in ["3.3", "3.8", "3.7.4", "three"] {
         assert_eq!(
             error(&format!("--quorate-cluster-version-max {bad}")),
             format!("--quorate-cluster-version-max must be one of: 3.4, 3.5, 3.6, 3.7 (set to \"{bad}\")")
         );
     }
+}
+
+#[test]
+fn clients_are_pinged_at_most_once_a_second() {
+    assert_eq!(config("--grpc-keepalive-interval=1ns").keepalive.interval, Duration::from_secs(1));
+    assert_eq!(config("--grpc-keepalive-interval=-1s").keepalive.interval, Duration::ZERO);
+}
+
+#[test]
+fn peer_timeouts_keep_their_minimum_beside_a_configuration_file() {
+    let timing = config("--config-file=/dev/null --raft-read-timeout=0 --raft-write-timeout=-1s").timing;
+    assert_eq!([timing.peer_read_timeout, timing.peer_write_timeout], [Duration::from_secs(5); 2]);
 }

@@ -10,6 +10,12 @@ const LOG_DEFAULT: &str = "default";
 /// The releases a member can pass for besides its own.
 const RELEASES_BELOW: [Version; 3] = [Version::new(3, 4), Version::new(3, 5), Version::new(3, 6)];
 const SAMPLING_RATE_MAX: i64 = 1_000_000;
+/// The shortest interval of a periodic check: one millisecond, the resolution of the member's clock.
+const INTERVAL_MIN: GoDuration = GoDuration(1_000_000);
+/// Shorter intervals between pings to a client are raised to this, as in grpc-go.
+const PING_INTERVAL_MIN: Duration = Duration::from_secs(1);
+/// A gRPC message has a 32-bit length. A higher limit would only overflow the sizes derived from it.
+const REQUEST_BYTES_MAX: usize = u32::MAX as usize;
 
 fn refuse<T>(text: impl Into<String>) -> Result<T, Invalid> {
     Err(Invalid::Flag(text.into()))
@@ -31,6 +37,7 @@ pub(super) fn validate(flags: Flags, logging: Settings) -> Result<Config, Invali
     let mode = compaction_mode(&flags)?;
     check_tracing(&flags)?;
     check_features(&flags)?;
+    check_intervals(&flags)?;
     warn_default_name(&flags);
     security::check(&flags)?;
     let release = release(&flags)?;
@@ -228,6 +235,17 @@ fn check_features(flags: &Flags) -> Result<(), Invalid> {
     Ok(())
 }
 
+/// Refuses intervals with which a periodic check would never pause. Zero switches a check off.
+fn check_intervals(flags: &Flags) -> Result<(), Invalid> {
+    for flag in ["compact-hash-check-time", "corrupt-check-time", "downgrade-check-time"] {
+        let given = flags.duration(flag);
+        if given.0 != 0 && given < INTERVAL_MIN {
+            return refuse(format!("--{flag} must be at least {INTERVAL_MIN} (set to {given})"));
+        }
+    }
+    Ok(())
+}
+
 /// The release this member says it is: its own, or the one the cluster shall be able to go back to.
 fn release(flags: &Flags) -> Result<Version, Invalid> {
     let given = flags.text("quorate-cluster-version-max");
@@ -302,12 +320,18 @@ fn build(flags: Flags, logging: Settings, mode: Mode, release: Version) -> Confi
         },
         limits: Limits {
             txn_ops_max: size("max-txn-ops"),
-            request_bytes_max: size("max-request-bytes"),
-            concurrent_streams_max: u32::try_from(flags.uint("max-concurrent-streams")).unwrap_or(u32::MAX),
+            request_bytes_max: size("max-request-bytes").min(REQUEST_BYTES_MAX),
+            concurrent_streams_max: u32::try_from(flags.uint("max-concurrent-streams"))
+                .ok()
+                .filter(|max| *max > 0)
+                .unwrap_or(u32::MAX),
         },
         keepalive: Keepalive {
             ping_interval_min: flags.duration("grpc-keepalive-min-time").to_std(),
-            interval: flags.duration("grpc-keepalive-interval").to_std(),
+            interval: match flags.duration("grpc-keepalive-interval") {
+                GoDuration(..=0) => Duration::ZERO,
+                given => given.to_std().max(PING_INTERVAL_MIN),
+            },
             timeout: flags.duration("grpc-keepalive-timeout").to_std(),
         },
         storage: Storage {

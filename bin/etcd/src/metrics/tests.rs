@@ -1,10 +1,10 @@
-//! The whole scrape against etcd's. `families-3.7.1.txt` holds the `# TYPE` lines of a fresh one-member etcd 3.7.1
+//! The whole scrape against etcd's. `families.txt` holds the `# TYPE` lines of a fresh one-member etcd 3.7.4
 //! with `--metrics=extensive` that has answered ranges and health checks:
 //! `curl -s 127.0.0.1:2379/metrics | grep '^# TYPE' | cut -c8-`.
 
 use super::*;
 
-const FAMILIES: &str = include_str!("families-3.7.1.txt");
+const FAMILIES: &str = include_str!("families.txt");
 
 fn fed() -> Metrics {
     let metrics = Metrics::new(0x8e9e05c52164694d, &Gates::default(), true);
@@ -32,7 +32,7 @@ fn samples_have_etcds_labels_and_form() {
     let text = metrics.render(&Process::default());
     for line in [
         "etcd_server_id{server_id=\"8e9e05c52164694d\"} 1",
-        "etcd_server_version{server_version=\"3.7.1\"} 1",
+        "etcd_server_version{server_version=\"3.7.4\"} 1",
         "etcd_server_feature_enabled{name=\"FastLeaseKeepAlive\",stage=\"BETA\"} 1",
         "etcd_server_feature_enabled{name=\"AllAlpha\",stage=\"ALPHA\"} 0",
         "etcd_server_apply_duration_seconds_bucket{op=\"ClusterVersionSet\",success=\"true\",version=\"v3\",\

@@ -87,7 +87,8 @@ pub fn open(
         Ok(start.beginning)
     };
     let opened = match config.cluster.force_new {
-        true => restart::open_alone(disk, &layout(config), bolt_options(config), options, beginning)?,
+        true => restart::open_alone(disk, &layout(config), bolt_options(config), options, beginning)
+            .inspect_err(log_not_forced)?,
         false => restart::open(disk, &layout(config), bolt_options(config), options, beginning)?,
     };
     Ok((opened, remotes))
@@ -126,6 +127,16 @@ pub fn of_server(
         budget,
         outbox_batches,
     })
+}
+
+/// Logs etcd's line for a `--force-new-cluster` that fails because the database is ahead of the log.
+fn log_not_forced(error: &restart::Error) {
+    if let restart::Error::LogEndsEarly { last, needed, .. } = *error {
+        log::error!(
+            "adjusted-commit-index" = needed, "last-wal-entry-index" = last;
+            "adjusted commit index is ahead of the last WAL entry"
+        );
+    }
 }
 
 pub fn limits(config: &Config, connections_max: usize, budget: &Budget) -> Limits {

@@ -196,7 +196,7 @@ impl log::kv::Source for Fields {
 mod tests {
     use super::*;
 
-    /// The line of etcd 3.7.1 for the same flags, less the process's own fields.
+    /// The line of etcd 3.7.4 for the same flags, less the process's own fields.
     const ORACLE: &str = r#""member-initialized":false,"name":"default","data-dir":"x","wal-dir":"","wal-dir-dedicated":"","member-dir":"x/member","force-new-cluster":false,"heartbeat-interval":"100ms","election-timeout":"1s","initial-election-tick-advance":true,"snapshot-count":10000,"max-wals":5,"max-snapshots":5,"snapshot-catchup-entries":5000,"initial-advertise-peer-urls":["http://127.0.0.1:21201"],"listen-peer-urls":["http://127.0.0.1:21201"],"advertise-client-urls":["http://127.0.0.1:21200"],"listen-client-urls":["http://127.0.0.1:21200"],"listen-metrics-urls":[],"local-address":"","cors":["*"],"host-whitelist":["*"],"initial-cluster":"default=http://127.0.0.1:21201","initial-cluster-state":"new","initial-cluster-token":"etcd-cluster","quota-backend-bytes":2147483648,"max-request-bytes":1572864,"max-concurrent-streams":4294967295,"pre-vote":true,"feature-gates":"","initial-corrupt-check":false,"corrupt-check-time-interval":"0s","compact-check-time-interval":"1m0s","auto-compaction-mode":"periodic","auto-compaction-retention":"0s","auto-compaction-interval":"0s","discovery-token":"","discovery-endpoints":"","discovery-dial-timeout":"2s","discovery-request-timeout":"5s","discovery-keepalive-time":"2s","discovery-keepalive-timeout":"6s","discovery-insecure-transport":true,"discovery-insecure-skip-tls-verify":false,"discovery-cert":"","discovery-key":"","discovery-cacert":"","discovery-user":"","downgrade-check-interval":"5s","max-learners":1,"v2-deprecation":"write-only"}"#;
 
     #[test]
@@ -209,7 +209,7 @@ mod tests {
         let fields = fields(&config, Some(&initial)).expect("valid");
         let text = zap::fields_text(&fields);
         let (own, rest) = text.split_once("\"member-initialized\"").expect("the member follows the process");
-        assert!(own.starts_with("{\"etcd-version\":\"3.7.1\",\"git-sha\":\""), "{own}");
+        assert!(own.starts_with("{\"etcd-version\":\"3.7.4\",\"git-sha\":\""), "{own}");
         assert_eq!(format!("\"member-initialized\"{rest}"), ORACLE);
     }
 }

@@ -14,6 +14,8 @@ const BCRYPT_COST_MAX: u64 = 31;
 const BCRYPT_COST_DEFAULT: u32 = 10;
 /// Seconds.
 const TTL_DEFAULT: u64 = 300;
+/// The longest token lifetime in seconds (136 years), so that a deadline cannot overflow.
+const TTL_MAX: u64 = u32::MAX as u64;
 
 /// What the API and the threads for passwords are to know.
 ///
@@ -47,9 +49,9 @@ fn kind(config: &Config) -> Result<(Kind, Option<Arc<Keys>>), String> {
             log::warn!("simple token is not cryptographically signed");
             let ttl_s = match config.flags.uint("auth-token-ttl") {
                 0 => TTL_DEFAULT,
-                given => given,
+                given => given.min(TTL_MAX),
             };
-            Ok((Kind::Simple { ttl_ms: ttl_s.saturating_mul(1000) }, None))
+            Ok((Kind::Simple { ttl_ms: ttl_s * 1000 }, None))
         }
         "jwt" => {
             let keys = Arc::new(Keys::read(&options)?);

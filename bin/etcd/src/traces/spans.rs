@@ -1,6 +1,6 @@
 //! Calls as spans: one for each call, and one within it for what the server does. It never sends them.
 //!
-//! Names, attributes, kinds and scopes are those of etcd 3.7.1.
+//! Names, attributes, kinds and scopes are those of etcd 3.7.4.
 
 use super::{
     Begun, What,

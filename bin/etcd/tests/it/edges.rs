@@ -1,5 +1,5 @@
 //! The program as it is called: what it prints where, and with which exit code, for command lines and environments
-//! that do not start a member, and the log of one that does. Texts and codes are those of etcd 3.7.1 for the same call.
+//! that do not start a member, and the log of one that does. Texts and codes are those of etcd 3.7.4 for the same call.
 
 use crate::{Call, flags, free_ports, line, url};
 use serde_json::Value;
@@ -19,7 +19,7 @@ const SINGLE_PORT: &str =
 fn version_and_help_are_printed() {
     let ran = Call::new("version", "--version").run();
     assert_eq!((ran.code, ran.stderr.as_str()), (Some(0), ""));
-    assert_eq!(ran.stdout.lines().next(), Some("etcd Version: 3.7.1"));
+    assert_eq!(ran.stdout.lines().next(), Some("etcd Version: 3.7.4"));
     assert_eq!(ran.stdout.lines().count(), 4);
     for line in ["-h", "--help", "--name x --help --nope"] {
         let ran = Call::new("help", line).run();
@@ -213,7 +213,7 @@ fn metrics_and_health_are_served_on_their_urls_while_there_is_no_leader() {
     drop(member);
 }
 
-/// Message and keys of lines that operators and other people's tests look for, as Go etcd 3.7.1 writes them for a
+/// Message and keys of lines that operators and other people's tests look for, as Go etcd 3.7.4 writes them for a
 /// member that founds its cluster and is ended.
 const LIFE: &str = "\
 configuring peer listeners: listen-peer-urls

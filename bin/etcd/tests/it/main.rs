@@ -4,10 +4,12 @@ mod advice;
 mod descriptors;
 mod edges;
 mod endings;
+mod extremes;
 mod host;
 mod look;
 mod metrics;
 mod node;
+mod restarts;
 mod scrape;
 
 use serde_json::Value;

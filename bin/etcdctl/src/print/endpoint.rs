@@ -167,7 +167,6 @@ impl Printable for Statuses {
                 .value("Leader", response.leader)
                 .value("IsLearner", response.is_learner)
                 .value("RaftIndex", response.raft_index)
-                .value("RaftTerm", response.raft_term)
                 .value("RaftAppliedIndex", response.raft_applied_index)
                 .value("Errors", format!("[{}]", response.errors.join(" ")))
                 .quoted("Endpoint", endpoint.as_bytes())

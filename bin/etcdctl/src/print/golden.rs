@@ -1,4 +1,4 @@
-//! Each kind of answer in each format, against what Go's etcdctl 3.7.1 prints for the same answer.
+//! Each kind of answer in each format, against what Go's etcdctl 3.7.4 prints for the same answer.
 
 use client::watch::Notification;
 use proto::etcdserverpb as pb;
@@ -210,7 +210,7 @@ fn members() {
 fn endpoints() {
     let response = pb::StatusResponse {
         header: header(),
-        version: "3.7.1".into(),
+        version: "3.7.4".into(),
         db_size: 20_480,
         leader: 255,
         raft_index: 9,
@@ -226,15 +226,24 @@ fn endpoints() {
     let statuses = Statuses(vec![EndpointStatus { endpoint: "e:1".into(), response }]);
     simple(
         &statuses,
-        "e:1, ff, 3.7.1, 3.7.0, 20 kB, 16 kB, 20%, 2.1 GB, true, false, 2, 9, 8, a, b, 3.6.0, true\n",
+        "e:1, ff, 3.7.4, 3.7.0, 20 kB, 16 kB, 20%, 2.1 GB, true, false, 2, 9, 8, a, b, 3.6.0, true\n",
     );
     json(
         &statuses,
         &format!(
-            "[{{\"Endpoint\":\"e:1\",\"Status\":{{{HEADER_JSON},\"version\":\"3.7.1\",\"dbSize\":20480,\"leader\":255,\
+            "[{{\"Endpoint\":\"e:1\",\"Status\":{{{HEADER_JSON},\"version\":\"3.7.4\",\"dbSize\":20480,\"leader\":255,\
              \"raftIndex\":9,\"raftTerm\":2,\"raftAppliedIndex\":8,\"errors\":[\"a\",\"b\"],\"dbSizeInUse\":16384,\
              \"storageVersion\":\"3.7.0\",\"dbSizeQuota\":2147483648,\"downgradeInfo\":{{\"enabled\":true,\
              \"targetVersion\":\"3.6.0\"}}}}}}]"
+        ),
+    );
+    fields(
+        &statuses,
+        &format!(
+            "{HEADER_FIELDS}\"Version\" : \"3.7.4\"\n\"StorageVersion\" : \"3.7.0\"\n\"DBSize\" : 20480\n\
+             \"DBSizeInUse\" : 16384\n\"DBSizeQuota\" : 2147483648\n\"Leader\" : 255\n\"IsLearner\" : false\n\
+             \"RaftIndex\" : 9\n\"RaftAppliedIndex\" : 8\n\"Errors\" : [a b]\n\"Endpoint\" : \"e:1\"\n\
+             \"DowngradeTargetVersion\" : \"3.6.0\"\n\"DowngradeEnabled\" : true\n\n"
         ),
     );
     json(&Statuses(vec![]), "null");

@@ -1,4 +1,4 @@
-//! `contract/api-*.tsv` says what etcd 3.7.1 has: nothing of it may be missing here, and nothing may be added.
+//! `contract/api-*.tsv` says what etcd 3.7.4 has: nothing of it may be missing here, and nothing may be added.
 //!
 //! Both sides are brought to the same text, one line per field, enum value or method, and compared as sets.
 

@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use tokio::task::JoinSet;
 
 /// Directories with a Go etcd below the one given.
-const GO: [&str; 3] = ["3.4", "3.5", "."];
+const GO: [&str; 4] = ["3.4", "3.5", "last-release", "."];
 const SNAPSHOT_COUNT: u32 = 500;
 const CATCH_UP_ENTRIES: u32 = 100;
 /// Writes after which a joining member needs a snapshot. 3.4 always keeps 5000 entries.

@@ -1,7 +1,7 @@
 //! The Rust client that most use, crates.io's `etcd-client`, against a fresh server of one member:
 //! `rust-client ENDPOINT DIRECTORY`. It knows nothing of the server but its address.
 //!
-//! What it expects is what Go etcd 3.7.1 answers. The first wrong answer ends it with a panic, and exit code 101.
+//! What it expects is what Go etcd 3.7.4 answers. The first wrong answer ends it with a panic, and exit code 101.
 
 mod errors;
 mod kv;

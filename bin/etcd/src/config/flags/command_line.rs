@@ -110,7 +110,7 @@ mod tests {
         assert_eq!(parsed.positional, ["9"]);
     }
 
-    /// Every text is what etcd 3.7.1 answers to that command line.
+    /// Every text is what etcd 3.7.4 answers to that command line.
     #[test]
     fn mistakes_are_told_in_gos_words() {
         for (line, text) in [

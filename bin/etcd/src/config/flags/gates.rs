@@ -34,7 +34,7 @@ const fn gate(name: &'static str, stage: Stage, default: bool) -> Gate {
 const ALL_ALPHA: &str = "AllAlpha";
 const ALL_BETA: &str = "AllBeta";
 
-/// Every gate of etcd 3.7.1, by name.
+/// Every gate of etcd 3.7.4, by name.
 pub const GATES: [Gate; 11] = [
     gate(ALL_ALPHA, Stage::Alpha, false),
     gate(ALL_BETA, Stage::Beta, false),

@@ -1,7 +1,7 @@
 //! The flags of the `etcd` program: one table ([`table::rows`]), read from the command line in Go's syntax, from `ETCD_*`
 //! variables, or from a configuration file. Never judges whether values fit together; `config` does.
 //!
-//! Invariants: every flag of etcd 3.7.1 has exactly one row, and a row knows whether this build honours it; a value
+//! Invariants: every flag of etcd 3.7.4 has exactly one row, and a row knows whether this build honours it; a value
 //! in [`Flags`] has the type of its row. Start at [`parse`].
 
 mod command_line;

@@ -2,7 +2,7 @@
 //! few facts in, responses out.
 //!
 //! It never reads the state or waits: a health check that needs a read becomes a [`Plan`], and the caller comes back
-//! with what the read gave. Bodies, statuses and headers are etcd 3.7.1's, headers by name. Invariants: a request
+//! with what the read gave. Bodies, statuses and headers are etcd 3.7.4's, headers by name. Invariants: a request
 //! gets exactly one response; what the wrapper adds is on every response of the client port. Start at [`handle`].
 
 mod gateway;

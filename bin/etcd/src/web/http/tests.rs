@@ -1,4 +1,4 @@
-//! Responses against those of etcd 3.7.1 (`curl -i`, less `Date`, length and transfer headers).
+//! Responses against those of etcd 3.7.4 (`curl -i`, less `Date`, length and transfer headers).
 
 use super::*;
 use crate::config::flags::gates::Gates;
@@ -37,7 +37,7 @@ impl World {
 
     fn facts(&self) -> Facts<'_> {
         Facts {
-            versions: Versions { server: "3.7.1".into(), cluster: "3.7.0".into(), storage: "3.7.0".into() },
+            versions: Versions { server: "3.7.4".into(), cluster: "3.7.0".into(), storage: "3.7.0".into() },
             alarms: &self.alarms,
             has_leader: self.has_leader,
             is_learner: self.is_learner,
@@ -113,7 +113,7 @@ fn the_client_port_answers_as_etcds_does() {
             "/version",
             format!(
                 "200\n{CORS}Content-Type: application/json\n\n\
-                 {{\"etcdserver\":\"3.7.1\",\"etcdcluster\":\"3.7.0\",\"storage\":\"3.7.0\"}}"
+                 {{\"etcdserver\":\"3.7.4\",\"etcdcluster\":\"3.7.0\",\"storage\":\"3.7.0\"}}"
             ),
         ),
         (

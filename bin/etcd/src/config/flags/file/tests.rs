@@ -1,4 +1,4 @@
-//! What a file may say and what becomes of it. Every error text is that of etcd 3.7.1 for the same file.
+//! What a file may say and what becomes of it. Every error text is that of etcd 3.7.4 for the same file.
 
 use super::*;
 

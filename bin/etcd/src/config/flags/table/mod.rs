@@ -1,4 +1,4 @@
-//! One row per flag of etcd 3.7.1, per flag of our own (`quorate-…`), and per setting that only the configuration file has.
+//! One row per flag of etcd 3.7.4, per flag of our own (`quorate-…`), and per setting that only the configuration file has.
 //! Help, defaults, names of variables and of keys, and refusals come from here; nowhere else is a flag's name, type or default
 //! written down.
 

@@ -1,0 +1,58 @@
+//! Restarts on a data directory that has lost files.
+
+use crate::{
+    free_ports,
+    node::{Node, eventually},
+};
+use std::{fs, path::PathBuf};
+
+const KEY: &str = r#"{"key":"aw=="}"#;
+
+fn put(node: &Node, times: usize) {
+    eventually(|| node.try_post("kv/range", KEY));
+    for _ in 0..times {
+        node.post("kv/put", KEY);
+    }
+}
+
+fn stop(node: &mut Node) {
+    node.member.signal("-TERM");
+    node.member.process.wait().unwrap();
+}
+
+/// The `.wal` or `.snap` files, which lie in a directory of the same name.
+fn files(node: &Node, kind: &str) -> Vec<PathBuf> {
+    let entries = fs::read_dir(node.call.dir.join("d/member").join(kind)).unwrap();
+    entries
+        .map(|entry| entry.unwrap().path())
+        .filter(|path| path.extension() == Some(kind.as_ref()))
+        .collect()
+}
+
+#[test]
+fn a_restart_needs_no_snap_file() {
+    let mut node = Node::start("no-snap", free_ports(), " --snapshot-count=5");
+    put(&node, 20);
+    eventually(|| files(&node, "snap").pop().ok_or_else(|| "a .snap file".into()));
+    stop(&mut node);
+    files(&node, "snap").iter().for_each(|file| fs::remove_file(file).unwrap());
+    node.member = node.call.start();
+    node.await_log("starting etcd server", 2);
+    put(&node, 1);
+    assert_eq!(node.post("kv/range", KEY)["kvs"][0]["version"], "21");
+}
+
+#[test]
+fn a_new_cluster_is_not_forced_on_a_database_ahead_of_its_log() {
+    let mut node = Node::start("ahead", free_ports(), "");
+    put(&node, 1);
+    let segment = files(&node, "wal").remove(0);
+    let early = fs::read(&segment).unwrap();
+    put(&node, 5);
+    stop(&mut node);
+    fs::write(&segment, early).unwrap();
+    node.call.command.arg("--force-new-cluster");
+    assert_eq!(node.call.run().code, Some(1));
+    let log = fs::read_to_string(node.call.dir.join("log")).unwrap();
+    assert!(log.contains("adjusted commit index is ahead of the last WAL entry"), "{log}");
+}
