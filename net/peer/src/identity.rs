@@ -181,6 +181,7 @@ mod tests {
             peer_urls: vec!["http://a:1".into(), "http://b:2".into()],
             dial_timeout: Duration::from_secs(1),
             snap_dir: "snap".into(),
+            sync_snap_dir: |_| Ok(()),
             introducers: Vec::new(),
             strangers_max: 1,
             dialer: crate::Dialer {

@@ -56,6 +56,7 @@ pub struct Config {
     pub dial_timeout: Duration,
     /// Where `<index>.snap.db` files are saved.
     pub snap_dir: PathBuf,
+    pub sync_snap_dir: DirectorySync,
     /// Peer URLs of members that may be asked who the others are while the transport was told of none.
     pub introducers: Vec<String>,
     /// Connections open at once to those who are no members. Beyond it the slowest make room.
@@ -75,6 +76,9 @@ pub struct Listener {
 
 /// Takes the events of one turn of the peer thread, in order. It must not block: heartbeats wait meanwhile.
 pub type EventSink = Box<dyn FnMut(Vec<Event>) + Send>;
+
+/// Makes the names in a directory durable. A received snapshot is refused if this fails.
+pub type DirectorySync = fn(&Path) -> std::io::Result<()>;
 
 /// Whether a received file is the database that its message tells of; why not, in words. Called on the thread that
 /// received it, before anybody else hears of it.

@@ -1,4 +1,4 @@
-//! The system's disk with points in it: where a database is rewritten. Everything else it only passes on.
+//! The system's disk with points in it: where a database is rewritten or received. Everything else it only passes on.
 
 use super::points::{pass, returned};
 use ::disk::{Disk, File, OpenMode, RealDisk};
@@ -10,6 +10,15 @@ use std::{
 
 pub fn disk() -> Arc<dyn Disk> {
     Arc::new(Pointed)
+}
+
+/// Syncs the directory into which a received database was renamed.
+pub fn sync_snap_dir(dir: &Path) -> io::Result<()> {
+    pass("snapDBRenameBeforeDirSync");
+    match returned("snapDBDirSyncError") {
+        Some(reason) => Err(io::Error::other(reason)),
+        None => RealDisk.sync_dir(dir),
+    }
 }
 
 #[derive(Debug)]

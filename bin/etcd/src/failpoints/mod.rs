@@ -25,7 +25,7 @@ pub const ON: bool = cfg!(feature = "failpoints");
 #[cfg(feature = "failpoints")]
 mod present {
     pub use super::{
-        disk::disk,
+        disk::{disk, sync_snap_dir},
         points::{held, pass},
     };
 
@@ -54,6 +54,10 @@ mod absent {
     /// Comes by a point of a part that shares its thread with others: they go on while it stands still for so long.
     pub fn held(_point: &str) -> Duration {
         Duration::ZERO
+    }
+
+    pub fn sync_snap_dir(dir: &std::path::Path) -> std::io::Result<()> {
+        disk().sync_dir(dir)
     }
 
     pub fn disk() -> Arc<dyn disk::Disk> {

@@ -16,7 +16,7 @@ use std::{
 };
 
 /// Every point there is, by the name that it has in etcd, sorted.
-const POINTS: [&str; 33] = [
+const POINTS: [&str; 35] = [
     "afterCommit",
     "afterStartDBTxn",
     "afterWritebackBuf",
@@ -50,6 +50,8 @@ const POINTS: [&str; 33] = [
     "raftBeforeLeaderSend",
     "raftBeforeSave",
     "raftBeforeSaveSnap",
+    "snapDBDirSyncError",
+    "snapDBRenameBeforeDirSync",
 ];
 
 static ARMED: Mutex<BTreeMap<&'static str, Terms>> = Mutex::new(BTreeMap::new());

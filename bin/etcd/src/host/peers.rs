@@ -76,6 +76,7 @@ impl Peers {
             peer_urls: config.advertise.peer_urls.iter().map(|url| url.as_str().to_owned()).collect(),
             dial_timeout: Duration::from_secs(1) + config.timing.election_timeout(),
             snap_dir: config.member.snap_dir(),
+            sync_snap_dir: crate::failpoints::sync_snap_dir,
             introducers: introducers(config),
             strangers_max: descriptors::for_strangers(),
             dialer,

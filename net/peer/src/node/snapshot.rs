@@ -129,6 +129,7 @@ impl Node {
             input: connection.input,
             output: connection.output,
             directory: self.snap_dir.clone(),
+            sync_directory: self.sync_snap_dir,
             check: self.check.clone(),
             identity: self.identity.clone(),
             counts: self.counts.clone(),

@@ -5,7 +5,7 @@
 
 use super::{PIECE_BYTES, patient::Patient, send::index_of, size_text};
 use crate::{
-    DatabaseCheck,
+    DatabaseCheck, DirectorySync,
     blocking::words,
     identity::{Identity, hex},
     totals::Counts,
@@ -57,6 +57,7 @@ pub(crate) struct Receiver {
     /// To be written first.
     pub(crate) output: BytesMut,
     pub(crate) directory: PathBuf,
+    pub(crate) sync_directory: DirectorySync,
     pub(crate) check: DatabaseCheck,
     pub(crate) identity: Arc<Identity>,
     pub(crate) counts: Arc<Counts>,
@@ -219,7 +220,7 @@ impl Receiver {
             "incoming-snapshot-message-size" = size_text(message_bytes); "receiving database snapshot"
         );
         let check = |path: &Path| (self.check)(path, message);
-        let (bytes, sync) = match save(incoming, &self.directory, index, check) {
+        let (bytes, sync) = match save(incoming, &self.directory, index, check, self.sync_directory) {
             Ok(saved) => saved,
             Err(error) => {
                 log::warn!(
@@ -269,17 +270,27 @@ fn save(
     directory: &Path,
     index: u64,
     check: impl FnOnce(&Path) -> Result<(), String>,
+    sync_directory: DirectorySync,
 ) -> Result<(u64, Duration), String> {
     let (mut file, temporary) = create(directory).map_err(|error| words(&error))?;
     let saved = copy(incoming, &mut file).and_then(|bytes| {
         check(&temporary)?;
         let name = directory.join(format!("{index:016x}.snap.db"));
         let begun = Instant::now();
-        publish(&file, &temporary, &name, directory, bytes).map_err(|error| words(&error))?;
+        publish(&file, &temporary, &name).map_err(|error| words(&error))?;
+        // Also for a file that was there already: an earlier attempt may have ended before this sync.
+        sync_directory(directory).map_err(|error| words(&error)).inspect_err(|error| {
+            log::warn!(
+                path:% = name.display(), error = error.as_str();
+                "failed to fsync snap directory after saving database snapshot"
+            );
+        })?;
+        log::info!(path:% = name.display(), bytes = bytes, size = size_text(bytes); "saved database snapshot to disk");
         Ok((bytes, begun.elapsed()))
     });
     if saved.is_err()
         && let Err(error) = fs::remove_file(&temporary)
+        && error.kind() != io::ErrorKind::NotFound
     {
         log::warn!(path:% = temporary.display(), error:% = error; "failed to remove a snapshot that came in part");
     }
@@ -311,13 +322,10 @@ fn copy(incoming: &mut Incoming, file: &mut File) -> Result<u64, String> {
     }
 }
 
-fn publish(file: &File, temporary: &Path, name: &Path, directory: &Path, bytes: u64) -> io::Result<()> {
+fn publish(file: &File, temporary: &Path, name: &Path) -> io::Result<()> {
     file.sync_all()?;
     if name.exists() {
         return fs::remove_file(temporary);
     }
-    fs::rename(temporary, name)?;
-    File::open(directory)?.sync_all()?;
-    log::info!(path:% = name.display(), bytes = bytes, size = size_text(bytes); "saved database snapshot to disk");
-    Ok(())
+    fs::rename(temporary, name)
 }

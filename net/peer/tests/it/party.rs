@@ -65,6 +65,7 @@ impl Party {
             peer_urls: vec![url.clone()],
             dial_timeout: Duration::from_secs(2),
             snap_dir: directory.clone(),
+            sync_snap_dir: |directory| std::fs::File::open(directory)?.sync_all(),
             introducers: Vec::new(),
             strangers_max: STRANGERS_MAX,
             dialer: Dialer {

@@ -193,3 +193,21 @@ fn broken_requests_leave_nothing() {
     assert_eq!(fs::read_dir(&party.directory).unwrap().count(), 0);
     assert_eq!(party.transport.totals().peers[&2].snapshot_receive_failures, 2);
 }
+
+#[test]
+fn a_snapshot_is_refused_until_its_directory_is_synced() {
+    let (leader, address) = (Party::start(1), link::Address::Tcp("127.0.0.1:0".parse().unwrap()));
+    let follower = Party::start_with(2, &address, None, |config| {
+        config.sync_snap_dir = |_| Err(io::Error::other("no sync"));
+    });
+    leader.knows(&follower);
+    follower.knows(&leader);
+    leader.wait_active(2);
+    // The second attempt finds the file of the first, whose name is not durable yet.
+    for _attempt in 0..2 {
+        leader.transport.send_snapshot(snapshot(1, 2), image(1000));
+        assert!(!sent(&leader));
+        assert!(follower.directory.join(NAME).exists());
+        assert!(!follower.events.try_iter().any(|event| matches!(event, Event::SnapshotReceived { .. })));
+    }
+}
