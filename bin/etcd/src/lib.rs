@@ -89,7 +89,7 @@ fn configure(arguments: &[String], variables: &[(String, String)]) -> Result<Con
     })?;
     let outcome = match parsed.positional.first() {
         Some(word) => Err(Invalid::Flag(format!("{} is not a valid flag", notation::quote(word)))),
-        None if parsed.flags.bool("version") => {
+        None if parsed.version => {
             say(&mut io::stdout(), &version::report());
             return Err(ExitCode::SUCCESS);
         }
@@ -118,7 +118,7 @@ fn configure(arguments: &[String], variables: &[(String, String)]) -> Result<Con
 /// Start-up up to where the listeners are opened.
 fn start(mut config: Config) -> ExitCode {
     config.apply_default_host(&config::detect_default_host());
-    if config.flags.text("data-dir").is_empty() {
+    if config.member.data_dir_is_default {
         let data_dir = config.member.data_dir.display().to_string();
         log::warn!("data-dir":% = data_dir; "'data-dir' was empty; using default");
     }

@@ -6,12 +6,14 @@
 //! [`Compaction::auto`]) is a method, so that it fails at the same moment. Start at [`configure`].
 
 mod advertise;
+mod build;
 mod compaction;
 mod discovery;
 pub mod flags;
 mod invalid;
 mod security;
 mod source;
+mod summary;
 mod validate;
 
 pub use advertise::detect_default_host;
@@ -20,8 +22,12 @@ pub use discovery::{Discovery, Service};
 pub use invalid::Invalid;
 pub use security::{Security, Side};
 pub use source::configure;
+pub use summary::log_summary;
 
-use crate::{config::flags::Flags, logging};
+use crate::{
+    config::flags::{Flags, gates::Gates},
+    logging,
+};
 use founders::InitialMembers;
 use notation::{GoDuration, Url, si_size};
 use std::{collections::BTreeSet, net::IpAddr, path::PathBuf, time::Duration};
@@ -58,8 +64,10 @@ pub struct Config {
     /// Unless it is off.
     pub tracing: Option<Tracing>,
     pub logging: logging::Settings,
-    /// The flags as given, for what prints them.
-    pub flags: Flags,
+    pub auth: Auth,
+    pub features: Features,
+    /// The flags as given, for log lines. Private, so that the rest of the server uses the typed fields.
+    flags: Flags,
 }
 
 /// Who this member is and where its data lies.
@@ -67,6 +75,7 @@ pub struct Config {
 pub struct Member {
     pub name: String,
     pub data_dir: PathBuf,
+    pub data_dir_is_default: bool,
     /// `--wal-dir`, if the log shall lie apart.
     pub wal_dir: Option<PathBuf>,
 }
@@ -96,6 +105,7 @@ pub struct Listen {
     pub client_http_urls: Vec<Url>,
     pub metrics_urls: Vec<Url>,
     pub reuse_port: bool,
+    /// Only logged: like Go's standard library, `link` sets `SO_REUSEADDR` on every TCP listener.
     pub reuse_address: bool,
 }
 
@@ -181,13 +191,40 @@ impl Timing {
     }
 }
 
-/// What a request may ask for.
+/// Limits on requests and on the resources that serve clients.
 #[derive(Clone, Debug)]
 pub struct Limits {
     pub txn_ops_max: usize,
     pub request_bytes_max: usize,
     /// Streams on one connection; `u32::MAX` for no limit.
     pub concurrent_streams_max: u32,
+    /// Memory for pending requests and responses; 0 derives it from the available memory.
+    pub client_memory_bytes: u64,
+    /// Threads for client connections; 0 derives them from the number of cores.
+    pub front_threads: u64,
+}
+
+/// Settings for logins. As in etcd, the options and the cost are checked when the token provider starts.
+#[derive(Clone, Debug)]
+pub struct Auth {
+    /// The token type and its options, such as `jwt,sign-method=RS256`.
+    pub token_options: String,
+    /// The lifetime of a simple token.
+    pub token_ttl: Duration,
+    pub bcrypt_cost: u64,
+}
+
+/// The feature gates that the server reads, under etcd's names.
+#[derive(Clone, Debug)]
+pub struct Features {
+    pub fast_lease_keep_alive: bool,
+    pub initial_corrupt_check: bool,
+    pub lease_checkpoint: bool,
+    pub lease_checkpoint_persist: bool,
+    pub priority_request: bool,
+    pub stop_grpc_service_on_defrag: bool,
+    /// All gates, for the metrics.
+    pub gates: Gates,
 }
 
 /// Zero: switched off.
@@ -210,6 +247,8 @@ pub struct Storage {
     pub wals_max: u64,
     /// Bytes from which writes are refused; `None` for no quota.
     pub quota_bytes: Option<u64>,
+    /// The quota in status responses and the log; negative for no quota.
+    pub quota_reported: i64,
     pub no_fsync: bool,
     /// Changes stay uncommitted at most this long, and at most as many.
     pub batch_interval: Duration,
@@ -249,7 +288,9 @@ pub struct Http {
     pub host_whitelist: BTreeSet<String>,
     /// The JSON gateway is there.
     pub gateway: bool,
-    /// Profiles are served.
+    /// `--enable-pprof`.
+    pub pprof_enabled: bool,
+    /// Profiles are served, because of that flag or the debug log level.
     pub profiles: bool,
     /// The last requests are shown.
     pub requests: bool,

@@ -73,7 +73,7 @@ fn common(flags: &Flags) -> Settings {
     }
 }
 
-fn path(flags: &Flags, flag: &str) -> Option<PathBuf> {
+pub(super) fn path(flags: &Flags, flag: &str) -> Option<PathBuf> {
     Some(flags.text(flag)).filter(|text| !text.is_empty()).map(PathBuf::from)
 }
 

@@ -1,6 +1,6 @@
-//! Validation, in etcd's order and with its words, and the building of a [`Config`] from flags that passed.
+//! Validation, in etcd's order and with its words.
 
-use super::{compaction::Mode, *};
+use super::{build::build, compaction::Mode, *};
 use crate::logging::{Format, JOURNAL, Level, Rotation, Settings};
 use notation::{quote, quote_list};
 use state::{Version, version::SERVER};
@@ -12,10 +12,6 @@ const RELEASES_BELOW: [Version; 3] = [Version::new(3, 4), Version::new(3, 5), Ve
 const SAMPLING_RATE_MAX: i64 = 1_000_000;
 /// The shortest interval of a periodic check: one millisecond, the resolution of the member's clock.
 const INTERVAL_MIN: GoDuration = GoDuration(1_000_000);
-/// Shorter intervals between pings to a client are raised to this, as in grpc-go.
-const PING_INTERVAL_MIN: Duration = Duration::from_secs(1);
-/// A gRPC message has a 32-bit length. A higher limit would only overflow the sizes derived from it.
-const REQUEST_BYTES_MAX: usize = u32::MAX as usize;
 
 fn refuse<T>(text: impl Into<String>) -> Result<T, Invalid> {
     Err(Invalid::Flag(text.into()))
@@ -259,134 +255,4 @@ fn release(flags: &Flags) -> Result<Version, Invalid> {
             quote(given)
         ))
     })
-}
-
-fn build(flags: Flags, logging: Settings, mode: Mode, release: Version) -> Config {
-    let path = |flag: &str| Some(flags.text(flag)).filter(|text| !text.is_empty()).map(PathBuf::from);
-    let or_default = |value: u64, default: u64| if value == 0 { default } else { value };
-    let positive_or = |flag: &str, default: Duration| match flags.duration(flag) {
-        GoDuration(0) => default,
-        given => given.to_std(),
-    };
-    let heartbeat_ms = flags.uint("heartbeat-interval");
-    let ticks = flags.uint("election-timeout") / heartbeat_ms;
-    let size = |flag: &str| usize::try_from(flags.uint(flag)).unwrap_or(usize::MAX);
-    let quota = flags.int("quota-backend-bytes");
-    let batch = flags.int("compaction-batch-limit");
-    let name = flags.text("name").to_string();
-    Config {
-        member: Member {
-            data_dir: path("data-dir").unwrap_or_else(|| PathBuf::from(format!("{name}.etcd"))),
-            wal_dir: path("wal-dir"),
-            name,
-        },
-        listen: Listen {
-            peer_urls: flags.urls("listen-peer-urls").to_vec(),
-            client_urls: flags.urls("listen-client-urls").to_vec(),
-            client_http_urls: flags.urls("listen-client-http-urls").to_vec(),
-            metrics_urls: flags.urls("listen-metrics-urls").to_vec(),
-            reuse_port: flags.bool("socket-reuse-port"),
-            reuse_address: flags.bool("socket-reuse-address"),
-        },
-        security: Security::new(&flags),
-        advertise: Advertise {
-            peer_urls: flags.urls("initial-advertise-peer-urls").to_vec(),
-            client_urls: flags.urls("advertise-client-urls").to_vec(),
-            local_address: None,
-        },
-        cluster: Cluster {
-            initial: flags.text("initial-cluster").to_string(),
-            discovery: Discovery::new(&flags),
-            state: match flags.text("initial-cluster-state") {
-                "existing" => ClusterState::Existing,
-                _ => ClusterState::New,
-            },
-            token: flags.text("initial-cluster-token").to_string(),
-            strict_reconfig_check: flags.bool("strict-reconfig-check"),
-            learners_max: flags.int("max-learners"),
-            force_new: flags.bool("force-new-cluster"),
-            release,
-            downgrade_check: Some(flags.duration("downgrade-check-time"))
-                .filter(|interval| interval.0 != 0)
-                .map(GoDuration::to_std),
-        },
-        timing: Timing {
-            heartbeat: Duration::from_millis(heartbeat_ms),
-            election_ticks: u32::try_from(ticks).expect("an election timeout of at most 50 s has few ticks"),
-            initial_election_tick_advance: flags.bool("initial-election-tick-advance"),
-            pre_vote: flags.bool("pre-vote"),
-            peer_read_timeout: flags.duration("raft-read-timeout").to_std(),
-            peer_write_timeout: flags.duration("raft-write-timeout").to_std(),
-        },
-        limits: Limits {
-            txn_ops_max: size("max-txn-ops"),
-            request_bytes_max: size("max-request-bytes").min(REQUEST_BYTES_MAX),
-            concurrent_streams_max: u32::try_from(flags.uint("max-concurrent-streams"))
-                .ok()
-                .filter(|max| *max > 0)
-                .unwrap_or(u32::MAX),
-        },
-        keepalive: Keepalive {
-            ping_interval_min: flags.duration("grpc-keepalive-min-time").to_std(),
-            interval: match flags.duration("grpc-keepalive-interval") {
-                GoDuration(..=0) => Duration::ZERO,
-                given => given.to_std().max(PING_INTERVAL_MIN),
-            },
-            timeout: flags.duration("grpc-keepalive-timeout").to_std(),
-        },
-        storage: Storage {
-            snapshot_count: or_default(flags.uint("snapshot-count"), SNAPSHOT_COUNT_DEFAULT),
-            catchup_entries: or_default(flags.uint("snapshot-catchup-entries"), CATCHUP_ENTRIES_DEFAULT),
-            snapshots_max: flags.uint("max-snapshots"),
-            wals_max: flags.uint("max-wals"),
-            quota_bytes: u64::try_from(quota).ok().map(|bytes| or_default(bytes, QUOTA_BYTES_DEFAULT)),
-            no_fsync: flags.bool("unsafe-no-fsync"),
-            batch_interval: positive_or("backend-batch-interval", BATCH_INTERVAL_DEFAULT),
-            batch_changes_max: match flags.int("backend-batch-limit") {
-                0 => backend::BATCH_CHANGES_MAX,
-                given => usize::try_from(given).unwrap_or(0).max(1),
-            },
-            locked: flags.bool("memory-mlock"),
-            defragment_from_bytes: Some(flags.uint("bootstrap-defrag-threshold-megabytes"))
-                .filter(|megabytes| *megabytes > 0)
-                .map(|megabytes| megabytes.saturating_mul(1 << 20)),
-        },
-        compaction: Compaction::new(
-            mode,
-            flags.text("auto-compaction-retention"),
-            usize::try_from(batch).ok().filter(|limit| *limit > 0).unwrap_or(COMPACTION_BATCH_DEFAULT),
-            positive_or("compaction-sleep-interval", COMPACTION_SLEEP_DEFAULT),
-        ),
-        corruption: Corruption {
-            periodic: flags.duration("corrupt-check-time").to_std(),
-            compaction: flags
-                .gates()
-                .is_on("CompactHashCheck")
-                .then(|| flags.duration("compact-hash-check-time").to_std()),
-        },
-        observe: Observe {
-            progress_notify_interval: match flags.duration("watch-progress-notify-interval") {
-                GoDuration(..=0) => PROGRESS_INTERVAL_DEFAULT,
-                given => given.to_std().max(PROGRESS_INTERVAL_MIN),
-            },
-            slow_apply: flags.duration("warning-apply-duration").to_std(),
-            slow_request: positive_or("warning-unary-request-duration", SLOW_REQUEST_DEFAULT),
-            extensive_metrics: flags.text("metrics") == "extensive",
-        },
-        http: Http {
-            cors: flags.texts("cors").iter().cloned().collect(),
-            host_whitelist: flags.texts("host-whitelist").iter().cloned().collect(),
-            gateway: flags.bool("enable-grpc-gateway"),
-            profiles: flags.bool("enable-pprof") || logging.level == Level::Debug,
-            requests: logging.level == Level::Debug,
-        },
-        tracing: flags.bool("enable-distributed-tracing").then(|| Tracing {
-            address: flags.text("distributed-tracing-address").to_owned(),
-            service_name: flags.text("distributed-tracing-service-name").to_owned(),
-            instance_id: flags.text("distributed-tracing-instance-id").to_owned(),
-            samples_per_million: flags.int("distributed-tracing-sampling-rate") as u32,
-        }),
-        logging,
-        flags,
-    }
 }

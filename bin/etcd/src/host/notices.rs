@@ -16,8 +16,12 @@ use std::time::Duration;
 const SLOW_SYNC: Duration = Duration::from_secs(1);
 
 pub fn listening(config: &Config) {
-    if config.flags.bool("enable-pprof") {
+    if config.http.pprof_enabled {
         log::info!(path = "/debug/pprof"; "pprof is enabled");
+    }
+    let (address, port) = (config.listen.reuse_address, config.listen.reuse_port);
+    if address || port {
+        log::info!("reuse-address" = address, "reuse-port" = port; "configuring socket options");
     }
     log::info!("listen-peer-urls":serde = config.listen.peer_urls; "configuring peer listeners");
     log::info!("listen-client-urls":serde = config.listen.client_urls; "configuring client listeners");
@@ -252,7 +256,7 @@ pub fn purged(names: &[String]) {
 /// A client has asked for a defragmentation.
 pub fn defragmenting(config: &Config, root: &ReadTx) {
     log::info!("starting defragment");
-    if config.flags.gates().is_on("StopGRPCServiceOnDefrag") {
+    if config.features.stop_grpc_service_on_defrag {
         log::warn!(
             service = "", status = "NOT_SERVING", reason = "defrag is active"; "grpc service status changed"
         );

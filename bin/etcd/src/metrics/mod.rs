@@ -16,10 +16,7 @@ pub use grpc::{GrpcMetrics, MethodMetrics};
 pub use process::{Process, TICKS_PER_SECOND};
 pub use value::{Counter, Gauge, Histogram};
 
-use crate::{
-    config::flags::gates::{GATES, Gates},
-    version,
-};
+use crate::{config::flags::gates::Gates, version};
 use family::{Render, counter, gauge, histogram, labelled, labelled_histogram};
 use std::sync::LazyLock;
 use value::exponential;
@@ -193,8 +190,7 @@ impl Metrics {
     pub fn new(member_id: u64, gates: &Gates, extensive: bool) -> Metrics {
         let metrics = Metrics::of_process(extensive);
         metrics.id.with([&format!("{member_id:x}")]).set(1);
-        for gate in GATES {
-            let on = gates.is_on(gate.name);
+        for (gate, on) in gates.states() {
             metrics.feature_enabled.with([gate.name, &gate.stage.to_string()]).set(i64::from(on));
         }
         metrics.compact_revision.set(-1);

@@ -53,7 +53,7 @@ pub(super) fn assemble(
     discovery::prepare(&mut config)?;
     let members = security::of_members(&config)?;
     let peer_sockets = peers::listen(&config, members.acceptor.as_ref())?;
-    let budget = Budget::new(memory::for_clients(config.flags.uint("quorate-client-memory-bytes")));
+    let budget = Budget::new(memory::for_clients(config.limits.client_memory_bytes));
     let limits = settings::limits(&config, connections_max, &budget);
     let gateway_limits = gateway::limits(&limits);
     let (mut rpc, clients) = listen(&config, limits)?;
@@ -90,7 +90,7 @@ pub(super) fn assemble(
     notices::started(&config, id, alone);
     web::listen_for_scrapes(&mut rpc, &config.listen, clients.scrapes.as_ref())?;
     let extensive = config.observe.extensive_metrics;
-    let metrics = Arc::new(Metrics::new(id, config.flags.gates(), extensive));
+    let metrics = Arc::new(Metrics::new(id, &config.features.gates, extensive));
     let scraper = Scraper::start(metrics.clone(), certificates, clock, signal.clone()).map_err(text)?;
     let profiler = Profiler::new(signal);
     let shell = Shell {
@@ -134,7 +134,7 @@ fn listen(config: &Config, limits: Limits) -> Result<(rpc::Server, Clients), Str
 
 /// What lies on disk, or a beginning; with the members of a cluster that is joined.
 fn open(config: &mut Config, dialer: &Dialer, disk: &Arc<dyn Disk>) -> Result<(Opened, Vec<Remote>), String> {
-    startup::log_summary(config)?;
+    crate::config::log_summary(config, startup::is_initialized(&config.member))?;
     config.log_limits();
     startup::prepare_directories(&config.member)?;
     startup::wait_for_database(&config.member.backend_path());
@@ -149,7 +149,7 @@ fn open(config: &mut Config, dialer: &Dialer, disk: &Arc<dyn Disk>) -> Result<(O
     config.log_quota();
     notices::opened(config, &opened);
     config.log_replacements();
-    if opened.restarted && config.flags.gates().is_on("InitialCorruptCheck") {
+    if opened.restarted && config.features.initial_corrupt_check {
         startup::compare_with_others(&mut opened, dialer, config.timing.request_timeout())?;
     }
     Ok((opened, remotes))

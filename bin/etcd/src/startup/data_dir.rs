@@ -205,7 +205,12 @@ mod tests {
     #[test]
     fn a_member_with_a_log_is_initialized() {
         let scratch = Scratch::new("log");
-        let member = Member { name: "m".to_string(), data_dir: scratch.0.clone(), wal_dir: None };
+        let member = Member {
+            name: "m".to_string(),
+            data_dir: scratch.0.clone(),
+            data_dir_is_default: false,
+            wal_dir: None,
+        };
         assert!(!is_initialized(&member));
         fs::create_dir_all(member.wal_dir()).expect("made");
         fs::write(member.wal_dir().join("0.tmp"), "").expect("written");
@@ -231,8 +236,12 @@ mod tests {
     fn a_log_that_cannot_be_written_is_named() {
         let scratch = Scratch::new("unwritable");
         let wal_dir = scratch.0.join("wal");
-        let member =
-            Member { name: "m".into(), data_dir: scratch.0.join("d"), wal_dir: Some(wal_dir.clone()) };
+        let member = Member {
+            name: "m".into(),
+            data_dir: scratch.0.join("d"),
+            data_dir_is_default: false,
+            wal_dir: Some(wal_dir.clone()),
+        };
         assert_eq!(prepare_directories(&member), Ok(()));
         fs::create_dir_all(wal_dir.join(PROBE)).expect("made");
         fs::write(wal_dir.join("0.wal"), "").expect("written");

@@ -1,5 +1,5 @@
 //! The steps of a start that need no storage: what kind of directory the data lies in, whether it can be written,
-//! which addresses to listen on, how a member without data begins, and the line that sums up the configuration.
+//! which addresses to listen on, and how a member without data begins.
 //! Opens no data file.
 
 mod beginning;
@@ -14,7 +14,6 @@ mod listeners;
 mod lost;
 pub mod security;
 pub mod settings;
-mod summary;
 mod tokens;
 
 pub use beginning::{Start, begin};
@@ -23,5 +22,4 @@ pub use in_use::wait_for_database;
 pub use inconsistency::compare_with_others;
 pub use joining::Remote;
 pub use listeners::{Listener, bind, client_listeners, metrics_listeners, peer_listeners};
-pub use summary::log_summary;
 pub use tokens::tokens;

@@ -73,7 +73,7 @@ pub fn open(
 ) -> Result<(Opened, Vec<Remote>), restart::Error> {
     let options = state::Options {
         release: config.cluster.release,
-        checkpoint_persist: config.flags.gates().is_on("LeaseCheckpointPersist"),
+        checkpoint_persist: config.features.lease_checkpoint_persist,
         lease_ttl_min_s: (config.timing.election_timeout().as_millis() as i64 * 3 / 2 + 999) / 1000,
         learners_max: config.cluster.learners_max.max(0) as usize,
         beside: Some(beside),
@@ -149,10 +149,10 @@ pub fn limits(config: &Config, connections_max: usize, budget: &Budget) -> Limit
         stall_timeout: CLIENT_STALL_TIMEOUT,
         ping_interval_min: some(config.keepalive.ping_interval_min).unwrap_or(Duration::from_secs(300)),
         output_bytes_max: OUTPUT_BYTES_MAX,
-        front_threads: front_threads(config.flags.uint("quorate-front-threads")),
+        front_threads: front_threads(config.limits.front_threads),
         budget: budget.clone(),
         connections_max,
-        certificates_name_clients: config.flags.bool("client-cert-auth"),
+        certificates_name_clients: config.security.clients.settings.client_cert_auth,
         timed: config.observe.extensive_metrics,
         streaming_paths: if config.http.gateway { &gateway::STREAMING } else { &[] },
     }
@@ -188,11 +188,11 @@ fn of_member(config: &Config, member_id: u64, cluster_id: u64, log_bytes_max: us
         batch_interval_ms: config.storage.batch_interval.as_millis() as u64,
         batch_changes_max: config.storage.batch_changes_max,
         downgrade_check_ms: config.cluster.downgrade_check.map(|interval| interval.as_millis() as u64),
-        revokes_go_first: config.flags.gates().is_on("PriorityRequest"),
+        revokes_go_first: config.features.priority_request,
         release: config.cluster.release,
         lease_timing: state::lease::Timing {
             retry_ms: config.timing.request_timeout().as_millis() as u64,
-            checkpoint_ms: config.flags.gates().is_on("LeaseCheckpoint").then_some(LEASE_CHECKPOINT_MS),
+            checkpoint_ms: config.features.lease_checkpoint.then_some(LEASE_CHECKPOINT_MS),
         },
         free_bytes_max: FREE_BYTES_MAX,
     }
@@ -213,12 +213,9 @@ pub fn of_api(config: &Config, tokens: Kind, unix_origin_ms: u64) -> api::Config
         healthy_after_ms: HEALTHY_AFTER_MS,
         backlog_bytes_max: BACKLOG_BYTES_MAX,
         progress_interval_ms: config.observe.progress_notify_interval.as_millis() as u64,
-        renews_at_once: config.flags.gates().is_on("FastLeaseKeepAlive"),
-        serves_while_defragmenting: !config.flags.gates().is_on("StopGRPCServiceOnDefrag"),
-        quota_shown: match config.flags.int("quota-backend-bytes") {
-            0 => 2 << 30,
-            given => given,
-        },
+        renews_at_once: config.features.fast_lease_keep_alive,
+        serves_while_defragmenting: !config.features.stop_grpc_service_on_defrag,
+        quota_shown: config.storage.quota_reported,
         version: config.cluster.release.to_string(),
     }
 }

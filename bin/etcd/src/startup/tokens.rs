@@ -12,17 +12,13 @@ const INVALID_OPTIONS: &str = "auth: invalid auth options";
 const BCRYPT_COST_MIN: u64 = 4;
 const BCRYPT_COST_MAX: u64 = 31;
 const BCRYPT_COST_DEFAULT: u32 = 10;
-/// Seconds.
-const TTL_DEFAULT: u64 = 300;
-/// The longest token lifetime in seconds (136 years), so that a deadline cannot overflow.
-const TTL_MAX: u64 = u32::MAX as u64;
 
 /// What the API and the threads for passwords are to know.
 ///
 /// # Errors
 /// In etcd's words: an option is wrong, or a key cannot be used.
 pub fn tokens(config: &Config) -> Result<(Kind, Means), String> {
-    let bcrypt_cost = bcrypt_cost(config.flags.uint("bcrypt-cost"));
+    let bcrypt_cost = bcrypt_cost(config.auth.bcrypt_cost);
     let (kind, keys) = kind(config).inspect_err(|error| {
         log::warn!(error = error.as_str(); "failed to create token provider");
     })?;
@@ -42,16 +38,12 @@ fn bcrypt_cost(given: u64) -> u32 {
 }
 
 fn kind(config: &Config) -> Result<(Kind, Option<Arc<Keys>>), String> {
-    let (kind, options) = split(config.flags.text("auth-token"))?;
+    let (kind, options) = split(&config.auth.token_options)?;
     match kind {
         "" => Ok((Kind::None, None)),
         "simple" => {
             log::warn!("simple token is not cryptographically signed");
-            let ttl_s = match config.flags.uint("auth-token-ttl") {
-                0 => TTL_DEFAULT,
-                given => given.min(TTL_MAX),
-            };
-            Ok((Kind::Simple { ttl_ms: ttl_s * 1000 }, None))
+            Ok((Kind::Simple { ttl_ms: config.auth.token_ttl.as_millis() as u64 }, None))
         }
         "jwt" => {
             let keys = Arc::new(Keys::read(&options)?);

@@ -1,8 +1,8 @@
-//! Restarts on a data directory that has lost files.
+//! Restarts on a data directory that has lost files, and on ports that were just in use.
 
 use crate::{
     free_ports,
-    node::{Node, eventually},
+    node::{Node, eventually, response, send},
 };
 use std::{fs, path::PathBuf};
 
@@ -55,4 +55,23 @@ fn a_new_cluster_is_not_forced_on_a_database_ahead_of_its_log() {
     assert_eq!(node.call.run().code, Some(1));
     let log = fs::read_to_string(node.call.dir.join("log")).unwrap();
     assert!(log.contains("adjusted commit index is ahead of the last WAL entry"), "{log}");
+}
+
+#[test]
+fn ports_with_connections_in_time_wait_are_reused() {
+    for (name, flag) in [("reuse-on", " --socket-reuse-address"), ("reuse-default", "")] {
+        let mut node = Node::start(name, free_ports(), flag);
+        put(&node, 1);
+        // The member closes these connections first, so its side stays in TIME_WAIT.
+        for port in node.ports {
+            assert!(response(send(port, "GET /version", "")).contains("etcdserver"));
+        }
+        stop(&mut node);
+        node.member = node.call.start();
+        node.await_log("starting etcd server", 2);
+        put(&node, 1);
+        let log = fs::read_to_string(node.call.dir.join("log")).unwrap();
+        let line = r#""configuring socket options","reuse-address":true,"reuse-port":false"#;
+        assert_eq!(log.contains(line), !flag.is_empty(), "{log}");
+    }
 }

@@ -8,6 +8,8 @@ use notation::quote;
 #[derive(Clone, Debug)]
 pub struct Parsed {
     pub flags: Flags,
+    /// True for `--version`.
+    pub version: bool,
     /// What follows the flags.
     pub positional: Vec<String>,
 }
@@ -36,7 +38,7 @@ pub fn parse(arguments: &[String]) -> Result<Parsed, Refusal> {
         let argument = first.strip_prefix("--").unwrap_or(&first[1..]);
         rest = parse_flag(&mut flags, first, argument, rest)?;
     }
-    Ok(Parsed { flags, positional: rest.to_vec() })
+    Ok(Parsed { version: flags.bool("version"), flags, positional: rest.to_vec() })
 }
 
 /// One flag, `argument` without its dashes; gives the arguments it did not use.

@@ -85,8 +85,13 @@ impl Gates {
         Ok(())
     }
 
+    /// Every gate, and whether it is on.
+    pub fn states(&self) -> impl Iterator<Item = (Gate, bool)> {
+        GATES.into_iter().map(|gate| (gate, self.is_on(gate.name)))
+    }
+
     /// Whether a gate is on. Panics for a name that is no gate: names are literals.
-    pub fn is_on(&self, name: &str) -> bool {
+    pub(in crate::config) fn is_on(&self, name: &str) -> bool {
         let gate = GATES.iter().find(|gate| gate.name == name);
         let gate = gate.unwrap_or_else(|| panic!("no feature gate {name}"));
         self.set.get(name).copied().unwrap_or(gate.default)

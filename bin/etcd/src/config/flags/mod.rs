@@ -20,7 +20,7 @@ use notation::{GoDuration, Url};
 use std::collections::BTreeSet;
 use table::Row;
 
-/// A value for every flag, and which of them were given.
+/// A value for every flag, and which of them were given. Only `config` can look flags up by name.
 #[derive(Clone, Debug)]
 pub struct Flags {
     /// In the order of the table.
@@ -51,17 +51,17 @@ impl Flags {
     }
 
     /// Takes the value away; whether the flag was given stays known.
-    pub fn clear(&mut self, name: &str) {
+    pub(super) fn clear(&mut self, name: &str) {
         self.values[Flags::index(name)] = table::find(name).kind.empty();
     }
 
     /// Puts the default in the value's place; whether the flag was given stays known.
-    pub fn reset(&mut self, name: &str) {
+    pub(super) fn reset(&mut self, name: &str) {
         self.values[Flags::index(name)] = table::find(name).default_value();
     }
 
     /// Takes over a flag of `other`, with whether it was given.
-    pub fn take_from(&mut self, other: &Flags, name: &str) {
+    pub(super) fn take_from(&mut self, other: &Flags, name: &str) {
         self.values[Flags::index(name)] = other.value(name).clone();
         if let Some(name) = other.given.get(name) {
             self.given.insert(name);
@@ -69,17 +69,17 @@ impl Flags {
     }
 
     /// Whether the flag was given, by whichever source.
-    pub fn is_given(&self, name: &str) -> bool {
+    pub(super) fn is_given(&self, name: &str) -> bool {
         self.given.contains(name)
     }
 
     /// The flags that were given, by name.
-    pub fn given(&self) -> impl Iterator<Item = &'static str> + '_ {
+    pub(super) fn given(&self) -> impl Iterator<Item = &'static str> + '_ {
         self.given.iter().copied()
     }
 
     /// The value of a flag. Panics if the table has no such flag: names are literals.
-    pub fn value(&self, name: &str) -> &Value {
+    pub(super) fn value(&self, name: &str) -> &Value {
         &self.values[Flags::index(name)]
     }
 
@@ -89,49 +89,49 @@ impl Flags {
 
     // The typed views panic if the row has another type, for the same reason.
 
-    pub fn bool(&self, name: &str) -> bool {
+    pub(super) fn bool(&self, name: &str) -> bool {
         match self.value(name) {
             Value::Bool(value) => *value,
             other => panic!("flag {name} is {other:?}"),
         }
     }
-    pub fn int(&self, name: &str) -> i64 {
+    pub(super) fn int(&self, name: &str) -> i64 {
         match self.value(name) {
             Value::Int(value) => *value,
             other => panic!("flag {name} is {other:?}"),
         }
     }
-    pub fn uint(&self, name: &str) -> u64 {
+    pub(super) fn uint(&self, name: &str) -> u64 {
         match self.value(name) {
             Value::Uint(value) => *value,
             other => panic!("flag {name} is {other:?}"),
         }
     }
-    pub fn duration(&self, name: &str) -> GoDuration {
+    pub(super) fn duration(&self, name: &str) -> GoDuration {
         match self.value(name) {
             Value::Duration(value) => *value,
             other => panic!("flag {name} is {other:?}"),
         }
     }
-    pub fn text(&self, name: &str) -> &str {
+    pub(super) fn text(&self, name: &str) -> &str {
         match self.value(name) {
             Value::Text(value) => value,
             other => panic!("flag {name} is {other:?}"),
         }
     }
-    pub fn texts(&self, name: &str) -> &[String] {
+    pub(super) fn texts(&self, name: &str) -> &[String] {
         match self.value(name) {
             Value::Texts(value) => value,
             other => panic!("flag {name} is {other:?}"),
         }
     }
-    pub fn urls(&self, name: &str) -> &[Url] {
+    pub(super) fn urls(&self, name: &str) -> &[Url] {
         match self.value(name) {
             Value::Urls(value) => value,
             other => panic!("flag {name} is {other:?}"),
         }
     }
-    pub fn gates(&self) -> &Gates {
+    pub(super) fn gates(&self) -> &Gates {
         match self.value("feature-gates") {
             Value::Gates(gates) => gates,
             other => panic!("flag feature-gates is {other:?}"),

@@ -20,6 +20,7 @@ impl World {
     fn new() -> World {
         World {
             rules: config::Http {
+                pprof_enabled: false,
                 cors: set("*"),
                 host_whitelist: set("*"),
                 gateway: true,

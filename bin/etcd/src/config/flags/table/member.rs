@@ -131,8 +131,14 @@ pub const ROWS: &[Row] = &[
     .unit("duration"),
     row("socket-reuse-port", Kind::Bool, "false", Member, "Set SO_REUSEPORT on listening sockets.")
         .yaml("socket-options.reuse-port"),
-    row("socket-reuse-address", Kind::Bool, "false", Member, "Set SO_REUSEADDR on listening sockets.")
-        .yaml("socket-options.reuse-address"),
+    row(
+        "socket-reuse-address",
+        Kind::Bool,
+        "false",
+        Member,
+        "Set SO_REUSEADDR on listening sockets. As in etcd, TCP listeners also have it without this flag.",
+    )
+    .yaml("socket-options.reuse-address"),
     row("enable-grpc-gateway", Kind::Bool, "true", Member, "Serve the JSON gateway under /v3/."),
     row("raft-read-timeout", Kind::Duration, "5s", Member, "Read timeout of connections between members.")
         .unit("duration")

@@ -1,17 +1,15 @@
 //! The line `starting an etcd server`: the whole configuration, in etcd's fields and order. Its tests (and other
 //! people's) look for parts of the raw text.
 
-use super::data_dir::is_initialized;
 use crate::{config::Config, version};
 use founders::InitialMembers;
 use notation::GoDuration;
 
 const MESSAGE: &str = "starting an etcd server";
-const QUOTA_BYTES_DEFAULT: i64 = 2 << 30;
 
-/// Writes the line. The error is that of founders or of a retention that cannot be read.
-pub fn log_summary(config: &Config) -> Result<(), String> {
-    let initial = if is_initialized(&config.member) { None } else { Some(config.cluster.initial_members()?) };
+/// Logs the line. `initialized` is true for a member that has a log. Fails on an invalid initial cluster or retention.
+pub fn log_summary(config: &Config, initialized: bool) -> Result<(), String> {
+    let initial = if initialized { None } else { Some(config.cluster.initial_members()?) };
     let fields = fields(config, initial.as_ref())?;
     log::logger().log(
         &log::Record::builder()
@@ -96,11 +94,7 @@ fn cluster_fields(fields: &mut Fields, config: &Config, initial: Option<&Initial
     fields.text("initial-cluster", initial.map(ToString::to_string).unwrap_or_default());
     fields.text("initial-cluster-state", config.cluster.state.as_str());
     fields.text("initial-cluster-token", if initial.is_some() { &config.cluster.token } else { "" });
-    let quota = match config.flags.int("quota-backend-bytes") {
-        0 => QUOTA_BYTES_DEFAULT,
-        given => given,
-    };
-    fields.push("quota-backend-bytes", Field::Number(quota.into()));
+    fields.push("quota-backend-bytes", Field::Number(config.storage.quota_reported.into()));
     for flag in ["max-request-bytes", "max-concurrent-streams", "pre-vote", "feature-gates"] {
         fields.flag(config, flag, flag);
     }
