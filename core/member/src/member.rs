@@ -40,7 +40,7 @@ use crate::{
 use mvcc::watch::Hub;
 use proto::{SharedWriter, raftpb};
 use rustc_hash::FxHashMap;
-use state::{Applied, Context, Deadlines, Effect, Reject, State, Stop, Version, auth::Caller};
+use state::{Applied, Context, Deadlines, Effect, Reject, State, Stop, Version, auth::Caller, space::Space};
 use std::collections::VecDeque;
 
 /// Entries committed and not yet applied beyond which proposals are refused.
@@ -88,7 +88,7 @@ pub struct Settings {
     pub release: Version,
     pub lease_timing: state::lease::Timing,
     /// The backend's file is rewritten when a third of it is free, and at least so much.
-    pub free_bytes_max: u64,
+    pub free_bytes_min: u64,
 }
 
 /// Of the next entry to apply.
@@ -114,7 +114,7 @@ pub struct Member {
     envelopes: SharedWriter,
     /// With the time at which each was proposed.
     own: FxHashMap<u64, (Own, u64)>,
-    alarm_in_flight: bool,
+    space: Space,
 
     to_apply: VecDeque<raftpb::Entry>,
     /// The next entry needs rows that were not in memory.
@@ -158,6 +158,7 @@ impl Member {
         Member {
             ids: RequestIds::new(settings.member_id, start_unix_ms),
             envelopes: SharedWriter::default(),
+            space: Space::new(settings.quota_bytes, settings.free_bytes_min),
             expiry: Expiry::new(settings.lease_timing),
             markers: Markers::new(
                 snapshot_index,
@@ -169,7 +170,6 @@ impl Member {
             hub: Hub::default(),
             auto_compaction,
             own: FxHashMap::default(),
-            alarm_in_flight: false,
             to_apply: VecDeque::new(),
             rows: Rows::default(),
             long_entry_next: false,
@@ -415,7 +415,7 @@ impl Member {
                 self.forget_leader_proposals();
             }
             // An alarm that was on its way may be lost with the leader; raising it twice does no harm.
-            self.alarm_in_flight = false;
+            self.space.end_alarm();
             out.notices.push(Notice::Standing { before, now });
         }
     }

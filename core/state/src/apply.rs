@@ -13,7 +13,7 @@ use crate::{
     header::header,
     lease,
     member::{Change, Downgrade},
-    quota,
+    space,
 };
 use proto::{
     Message,
@@ -174,21 +174,24 @@ impl State {
         if self.alarms.is_empty() {
             return None;
         }
-        let (changes_keys, needs_space) = match command {
-            Command::Put(_) | Command::LeaseGrant(_) => (true, true),
-            Command::Txn(request) => (true, quota::txn_cost(request) > 0),
-            Command::DeleteRange(_) | Command::Compaction(_) | Command::LeaseRevoke(_) => (true, false),
+        let changes_keys = match command {
+            Command::Put(_)
+            | Command::LeaseGrant(_)
+            | Command::Txn(_)
+            | Command::DeleteRange(_)
+            | Command::Compaction(_)
+            | Command::LeaseRevoke(_) => true,
             Command::LeaseCheckpoint(_)
             | Command::Alarm(_)
             | Command::ClusterVersion(_)
             | Command::MemberAttributes { .. }
             | Command::Downgrade(_)
             | Command::Auth(_)
-            | Command::Nothing => (false, false),
+            | Command::Nothing => false,
         };
         if changes_keys && self.alarms.any(AlarmType::Corrupt) {
             Some(Reject::Corrupt)
-        } else if needs_space && self.alarms.any(AlarmType::Nospace) {
+        } else if space::needs_space(command) && self.alarms.any(AlarmType::Nospace) {
             Some(Reject::NoSpace)
         } else {
             None
@@ -204,12 +207,12 @@ impl State {
     ) -> Result<Outcome, Error> {
         Ok(match command {
             Command::Put(request) => {
-                let cost = quota::put_cost(request.key, request.value);
+                let cost = space::put_cost(request.key, request.value);
                 let outcome = Outcome::of(self.put(request))?;
                 self.within_quota(cost, context, outcome)
             }
             Command::Txn(request) => {
-                let cost = context.quota_bytes.map_or(0, |_| quota::txn_cost(&request));
+                let cost = context.quota_bytes.map_or(0, |_| space::txn_cost(&request));
                 let outcome = Outcome::of(self.txn(request))?;
                 self.within_quota(cost, context, outcome)
             }
@@ -218,7 +221,7 @@ impl State {
                     Ok((reply, event)) => Outcome { lease: Some(event), ..Outcome::reply(reply) },
                     Err(reject) => Outcome::refused(reject),
                 };
-                self.within_quota(quota::lease_grant_cost(), context, outcome)
+                self.within_quota(space::lease_grant_cost(), context, outcome)
             }
             Command::DeleteRange(request) => Outcome::of(self.delete_range(request))?,
             Command::Compaction(request) => self.compact(&request),
@@ -257,7 +260,7 @@ impl State {
 
     /// Refuses what was done over the quota; the first to see it asks for the alarm.
     fn within_quota(&mut self, cost: u64, context: &Context, mut outcome: Outcome) -> Outcome {
-        if outcome.result.is_ok() && !quota::available(cost, context.backend_bytes, context.quota_bytes) {
+        if outcome.result.is_ok() && !space::available(cost, context.backend_bytes, context.quota_bytes) {
             if let Ok(Reply::Unread(unread)) = &outcome.result {
                 self.forget_rest(unread);
             }

@@ -10,7 +10,7 @@
 //! members that applied the same entries hold the same rows, except for lease TTLs raised to a local minimum.
 //!
 //! Parts: [`command`] reads an entry; `apply` decides and dispatches; [`kv`] keys; [`lease`] leases and, outside the
-//! replicated state, their deadlines; [`member`] membership; [`auth`] users and roles; `alarm`, `quota`, [`version`]; `open`
+//! replicated state, their deadlines; [`member`] membership; [`auth`] users and roles; `alarm`, [`space`], [`version`]; `open`
 //! restores. Start at [`State`].
 
 mod admission;
@@ -25,8 +25,8 @@ pub mod lease;
 pub mod member;
 mod op;
 mod open;
-mod quota;
 mod rows;
+pub mod space;
 mod status;
 pub mod version;
 
@@ -45,7 +45,7 @@ pub use lease::{Deadlines, Leases};
 pub use member::Membership;
 pub use op::Op;
 pub use open::{Options, is_legacy};
-pub use quota::{available, lease_grant_cost, put_cost, txn_cost};
+pub use space::{lease_grant_cost, put_cost, txn_cost};
 pub use status::{Code, status};
 pub use version::Version;
 

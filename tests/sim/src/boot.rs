@@ -36,7 +36,7 @@ impl Boot {
                 trim_entries: self.trim_entries,
                 log_bytes_max: self.log_bytes_max,
                 entry_keys_max: 2,
-                free_bytes_max: 16 << 10,
+                free_bytes_min: 16 << 10,
                 ..defaults.member
             },
             api: api::Config {

@@ -11,7 +11,7 @@ use std::time::Instant;
 pub fn at_start(config: &Config, opened: &mut Opened) -> Result<(), String> {
     let Some(threshold) = config.storage.defragment_from_bytes else { return Ok(()) };
     let (size, in_use) = (opened.state.root().size(), opened.state.root().size_in_use());
-    if size - in_use < threshold {
+    if !state::space::defragments_at_start(size, in_use, threshold) {
         log::info!(
             "current-db-size-bytes" = size, "current-db-size":% = si_size(size),
             "current-db-size-in-use-bytes" = in_use, "current-db-size-in-use":% = si_size(in_use),

@@ -32,9 +32,6 @@ const HEALTHY_AFTER_MS: u64 = 5000;
 /// Who takes nothing of what he asked for is cut after this, once memory for clients is short.
 const CLIENT_STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Less free space than this in the database is not worth writing it anew.
-const FREE_BYTES_MAX: u64 = 16 << 20;
-
 /// An entry that looks at so many keys takes more than a millisecond.
 const ENTRY_KEYS_MAX: usize = 5000;
 
@@ -194,7 +191,7 @@ fn of_member(config: &Config, member_id: u64, cluster_id: u64, log_bytes_max: us
             retry_ms: config.timing.request_timeout().as_millis() as u64,
             checkpoint_ms: config.features.lease_checkpoint.then_some(LEASE_CHECKPOINT_MS),
         },
-        free_bytes_max: FREE_BYTES_MAX,
+        free_bytes_min: state::space::FREE_BYTES_MIN,
     }
 }
 

@@ -19,10 +19,6 @@ const IN_FLIGHT_PARTIAL: u64 = 2;
 /// Entries of so many bytes make a batch full, however few changes they are.
 const BATCH_BYTES_MAX: usize = 16 << 20;
 
-/// Bytes that may be written in a millisecond, on average, to return free space: 5 MB a second.
-const RETURN_BYTES_PER_MS: u64 = 5000;
-const RETURN_INTERVAL_MS: u64 = 30_000;
-
 /// Counted from the start.
 #[derive(Debug, Default)]
 pub(super) struct Batches {
@@ -31,8 +27,6 @@ pub(super) struct Batches {
     last_seal_ms: u64,
     /// Of the entries that the open batch is made of.
     open_bytes: usize,
-    /// Before this the file is not rewritten again unless somebody asks for it.
-    rewrite_from_ms: u64,
 }
 
 impl Batches {
@@ -62,20 +56,9 @@ impl Member {
         self.state.committed(root);
         self.write_marker(out);
         self.send_snapshots(out);
-        self.return_space(out);
-    }
-
-    /// Has the file rewritten if much of it is free, and no compaction is about to free more.
-    fn return_space(&mut self, out: &mut Outputs) {
-        let root = self.state.root();
-        let (size, used) = (root.size(), root.size_in_use());
-        let free = size - used;
-        let due = self.now_ms >= self.batches.rewrite_from_ms && !self.compaction.is_active();
-        if due && free > self.settings.free_bytes_max && free > size / 3 {
-            out.return_space = true;
-            let pause_ms = RETURN_INTERVAL_MS.max(used / RETURN_BYTES_PER_MS);
-            self.batches.rewrite_from_ms = self.now_ms + pause_ms;
-        }
+        let (root, compacting) = (self.state.root(), self.compaction.is_active());
+        out.return_space |=
+            self.space.begin_defragmentation(root.size(), root.size_in_use(), compacting, self.now_ms);
     }
 
     /// The committer has rewritten the file; its content is the same.

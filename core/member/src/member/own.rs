@@ -56,7 +56,7 @@ impl Member {
             Own::ClusterVersion | Own::DowngradeEnd => self.versions.look_now(),
             Own::Revoke => self.expiry.revoked(),
             Own::Checkpoint | Own::CorruptAlarm => {}
-            Own::Alarm => self.alarm_in_flight = false,
+            Own::Alarm => self.space.end_alarm(),
             Own::AutoCompaction { revision } => {
                 let compacted = matches!(result, Some(Ok(_) | Err(Reject::Compacted)));
                 if let (true, Some(auto)) = (compacted, &mut self.auto_compaction) {
@@ -79,7 +79,7 @@ impl Member {
 
     /// Proposes the NOSPACE alarm for this member, once at a time.
     pub fn raise_no_space(&mut self, out: &mut Outputs) {
-        if std::mem::replace(&mut self.alarm_in_flight, true) {
+        if !self.space.begin_alarm() {
             return;
         }
         out.notices.push(Notice::QuotaExceeded);
@@ -89,7 +89,7 @@ impl Member {
             alarm: pb::AlarmType::Nospace as i32,
         };
         if !self.propose_own(Own::Alarm, Payload::Alarm(&request)) {
-            self.alarm_in_flight = false;
+            self.space.end_alarm();
         }
     }
 
@@ -105,6 +105,6 @@ impl Member {
 
     /// A quota check of a proposal of this cost, at the edge.
     pub fn has_room(&self, cost: u64) -> bool {
-        state::available(cost, self.state.root().size(), self.settings.quota_bytes)
+        self.space.has_room(cost, self.state.root().size())
     }
 }

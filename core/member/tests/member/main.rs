@@ -154,7 +154,7 @@ impl World {
             revokes_go_first: false,
             release: state::version::SERVER,
             lease_timing: state::lease::Timing::default(),
-            free_bytes_max: u64::MAX,
+            free_bytes_min: u64::MAX,
         };
         change(&mut settings);
         Ok(World {
