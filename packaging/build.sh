@@ -1,8 +1,9 @@
 #!/bin/bash
-# Builds what is handed to others: static programs, their manuals and completions, and from these a Debian package and an
-# OCI image. Nothing is pulled. On Debian it needs cargo, gcc, podman, ca-certificates and tzdata.
+# Builds the release artifacts: the static program, a Debian package with manuals and completions, an OCI image and an
+# SBOM. No base image is pulled. On Debian it needs cargo, gcc, git, podman, python3, ca-certificates and tzdata.
+# The same commit and the same tools give the same bytes (tests/packaging/reproducible.sh).
 #
-#   build.sh [DIRECTORY]        target/packages by default; what it leaves there is listed at the end
+#   build.sh [DIRECTORY]        target/packages by default; it is emptied first
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 cd "$here/.."
@@ -11,28 +12,47 @@ target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 out=${1:-$target/packages}
 version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -1)
 triple=$(rustc -vV | sed -n 's/^host: //p')
-# Files in the packages are as old as the sources, so that the same sources give the same packages.
-date=$(git log -1 --format=%ct)
+# The commit's date replaces the current time: in archives, in the SBOM, and in the __DATE__ that mimalloc compiles in.
+SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)
+export SOURCE_DATE_EPOCH LC_ALL=C TZ=UTC
+umask 022
+# Debian packages whose libraries are linked statically.
+linked=(libc6-dev "libgcc-$(gcc -dumpversion)-dev")
 rm -rf "$out"
-mkdir -p "$out"/{bin,tree}
+mkdir -p "$out"/{bin,tree} "$target"
 out=$(cd "$out" && pwd)
+# podman refuses a run directory with a path of more than 50 characters.
+podman_run=$(mktemp -d)
+trap 'rm -rf "$podman_run"' EXIT
 
-# One static program under three names, so that what they share is there once; optimised as a whole, it is a seventh smaller.
-# glibc resolves names itself by files and DNS, but loads modules for whatever else the machine's nsswitch.conf names, and a
-# static program does not survive that. So it gets a loader that finds none.
+# Builds one static program with three names, so that shared code is stored once. Fat LTO makes it a seventh smaller.
 programs() {
-    local loader=$target/no-modules.o variable=CARGO_TARGET_${triple^^}_RUSTFLAGS program
+    local loader=$target/no-modules.o program mapping cflags=
+    # glibc resolves names by files and DNS itself, but loads a module for any other source in nsswitch.conf, which
+    # crashes a static program. This replacement for its loader finds no module.
     echo 'void *__wrap___libc_dlopen_mode(const char *name, int mode) { return 0; }' | gcc -O2 -x c -c - -o "$loader"
-    local flags="-C target-feature=+crt-static -C link-arg=$loader -C link-arg=-Wl,--wrap=__libc_dlopen_mode"
-    env "${variable//-/_}=$flags" CARGO_PROFILE_RELEASE_LTO=fat CARGO_PROFILE_RELEASE_CODEGEN_UNITS=1 \
+    local rustflags="-C target-feature=+crt-static -C link-arg=$loader -C link-arg=-Wl,--wrap=__libc_dlopen_mode"
+    # Source paths end up in panic messages and in __FILE__. In rustc and gcc, the last matching prefix wins.
+    for mapping in "$PWD=quorate" "${CARGO_HOME:-$HOME/.cargo}=cargo" "$target=target" \
+        "$(rustc --print sysroot)/lib/rustlib/src/rust=/rustc/$(rustc -vV | sed -n 's/^commit-hash: //p')"; do
+        rustflags+=" --remap-path-prefix=$mapping"
+        cflags+=" -ffile-prefix-map=$mapping"
+    done
+    # With --target, RUSTFLAGS does not apply to build scripts and macros. The linker strips the program, so that the
+    # build ID does not depend on debug information.
+    RUSTFLAGS=$rustflags CFLAGS=$cflags CARGO_INCREMENTAL=0 \
+        CARGO_PROFILE_RELEASE_DEBUG=false CARGO_PROFILE_RELEASE_STRIP=symbols \
+        CARGO_PROFILE_RELEASE_LTO=${CARGO_PROFILE_RELEASE_LTO:-fat} \
+        CARGO_PROFILE_RELEASE_CODEGEN_UNITS=${CARGO_PROFILE_RELEASE_CODEGEN_UNITS:-1} \
         cargo build --release --locked --target "$triple" --package quorate
-    strip -o "$out/bin/etcd" "$target/$triple/release/quorate"
+    install "$target/$triple/release/quorate" "$out/bin/etcd"
+    "$here/sbom.py" "$triple" "${linked[@]}" >"$out/quorate-$version.cdx.json"
     for program in etcdctl etcdutl; do
         ln -s etcd "$out/bin/$program"
     done
 }
 
-# The Debian package: user, data directory, settings and unit are those of Debian's etcd-server, whose place it takes.
+# Builds the Debian package. It replaces Debian's etcd-server, and uses the same user, data directory and settings.
 debian() {
     local tree=$out/tree/debian
     mkdir -p "$tree/usr"
@@ -42,34 +62,42 @@ debian() {
     install -D -m 644 packaging/systemd/sysusers.conf "$tree/usr/lib/sysusers.d/etcd.conf"
     install -D -m 644 packaging/systemd/tmpfiles.conf "$tree/usr/lib/tmpfiles.d/etcd.conf"
     install -D -m 644 LICENSE "$tree/usr/share/doc/quorate/copyright"
+    install -m 644 "$out/quorate-$version.cdx.json" "$tree/usr/share/quorate/sbom.cdx.json"
     "$here/pages.sh" "$out/bin" "$tree/usr/share"
     install -D -t "$tree/DEBIAN" packaging/debian/{postinst,prerm,postrm}
     install packaging/debian/postinst "$tree/DEBIAN/preinst"
-    local architecture
+    local architecture kibibytes
+    # The result of du would depend on the file system.
+    kibibytes=$(find "$tree/usr" -type f -printf '%s\n' | awk '{ sum += int(($1 + 1023) / 1024) } END { print sum }')
     architecture=$(dpkg --print-architecture)
     sed -e "s/@VERSION@/$version/" -e "s/@ARCHITECTURE@/$architecture/" \
-        -e "s/@SIZE@/$(du -sk "$tree/usr" | cut -f1)/" packaging/debian/control >"$tree/DEBIAN/control"
-    SOURCE_DATE_EPOCH=$date dpkg-deb --root-owner-group --build "$tree" "$out/quorate_${version}_$architecture.deb"
+        -e "s/@SIZE@/$kibibytes/" packaging/debian/control >"$tree/DEBIAN/control"
+    dpkg-deb --root-owner-group --build "$tree" "$out/quorate_${version}_$architecture.deb"
 }
 
-# The image: besides the programs what any program expects of a system: the authorities of the web, time zones, names of
-# users and services. It is laid out as etcd's own.
+# Builds the image in the layout of etcd's own: the programs, public CA certificates, time zones, users and groups.
 image() {
     local tree=$out/tree/image
     mkdir -p "$tree/usr/local"
     cp -a "$out/bin" "$tree/usr/local/"
     install -D -m 644 -t "$tree/etc" packaging/image/{passwd,group,nsswitch.conf}
-    mkdir -p "$tree"/{etc/ssl/certs,usr/share}
-    # Not the machine's own bundle, which may hold authorities that only this machine trusts.
+    mkdir -p "$tree"/{etc/ssl/certs,usr/share/quorate}
+    "$here/sbom.py" "$triple" "${linked[@]}" ca-certificates tzdata >"$tree/usr/share/quorate/sbom.cdx.json"
+    # The build machine's own bundle may contain private CAs, so it is not used.
     cat /usr/share/ca-certificates/mozilla/*.crt >"$tree/etc/ssl/certs/ca-certificates.crt"
     cp -a /usr/share/zoneinfo "$tree/usr/share/"
     install -d -m 1777 "$tree/tmp"
-    # Files alone, which go with the directory: no mounts, nothing in the machine's own store of images.
-    local podman=(podman --root "$out/tree/storage" --runroot "$out/tree/run" --storage-driver vfs)
-    "${podman[@]}" build --quiet --layers=false --timestamp "$date" \
+    # A private vfs store needs no mounts and leaves the machine's image store untouched.
+    local podman=(podman --root "$out/tree/storage" --runroot "$podman_run" --storage-driver vfs)
+    "${podman[@]}" build --quiet --layers=false --timestamp "$SOURCE_DATE_EPOCH" \
         --label "org.opencontainers.image.version=$version" --file packaging/image/Containerfile \
         --tag "quorate:$version" "$tree"
-    "${podman[@]}" save --quiet --format oci-archive --output "$out/quorate-$version-image.tar" "quorate:$version"
+    # podman dates the files of its archive with the current time, so the archive is packed again.
+    "${podman[@]}" save --quiet --format oci-archive --output "$out/tree/image.tar" "quorate:$version"
+    mkdir "$out/tree/archive"
+    tar -xf "$out/tree/image.tar" -C "$out/tree/archive"
+    tar -cf "$out/quorate-$version-image.tar" -C "$out/tree/archive" --format=ustar --sort=name \
+        --mtime="@$SOURCE_DATE_EPOCH" --owner=0 --group=0 --numeric-owner blobs index.json oci-layout
 }
 
 programs

@@ -20,21 +20,7 @@ say() { echo "packaging: $*"; }
 step() { say "== $*"; "$@"; }
 fail() { say "FAILED: $*" >&2; exit 1; }
 
-if [ "$(id -u)" != 0 ] || ! command -v apt-get >/dev/null; then
-    say "SKIPPED: it needs root, and Debian's packages"
-    exit 3
-fi
-missing=()
-for pair in podman:podman runc:runc systemctl:systemd dbus-daemon:dbus ip:iproute2 openssl:openssl dnsmasq:dnsmasq-base \
-    update-ca-certificates:ca-certificates; do
-    command -v "${pair%:*}" >/dev/null || missing+=("${pair#*:}")
-done
-[ -d /usr/share/zoneinfo ] || missing+=(tzdata)
-if [ ${#missing[@]} -gt 0 ]; then
-    say "installing ${missing[*]}"
-    apt-get -q update
-    apt-get -q install -y --no-install-recommends "${missing[@]}"
-fi
+"$here/require.sh" runc systemd dbus iproute2 openssl dnsmasq-base
 [ $# -gt 0 ] || packaging/build.sh "$packages"
 
 inside() { "$here/machine.sh" run "$dir/machine" "$@"; }
@@ -136,6 +122,16 @@ CONF
     is_inactive() { [ "$(property "$unit" ActiveState)" = inactive ]; }
     eventually is_inactive
     inside systemctl stop "beside-$unit"
+}
+
+the_sbom_is_included() {
+    local sbom=/usr/share/quorate/sbom.cdx.json
+    inside cat $sbom | cmp - "$packages"/*.cdx.json
+    inside grep -q pkg:cargo/rustls@ $sbom || fail "the SBOM of the package lacks rustls"
+    podman create --name sbom --network none "$image"
+    podman cp sbom:$sbom /run/sbom.json
+    podman rm sbom
+    inside grep -q /tzdata@ /run/sbom.json || fail "the SBOM of the image lacks tzdata"
 }
 
 kill_in_container() { inside kill -KILL "$(podman inspect --format '{{.State.Pid}}' "$1")"; }
@@ -255,6 +251,7 @@ the_run_book() {
 }
 
 step the_image_runs
+step the_sbom_is_included
 write /etc/systemd/system/etcd-container.service <packaging/systemd/etcd-container.service
 write /etc/systemd/system/etcd-container.service.d/image.conf <<CONF
 [Service]
