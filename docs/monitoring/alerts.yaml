@@ -1,50 +1,80 @@
-# Alerts for Prometheus. `job` is the name of the scrape; `for` keeps short troubles from waking anybody.
+# Alerting rules for Prometheus, for one cluster that is scraped as the job "etcd". ../monitoring.md describes them, and
+# tests/conformance/alerts tests them. The `for` clauses keep short outages, such as a restart, from firing.
 groups:
   - name: etcd
     rules:
+      - alert: EtcdNotMonitored
+        expr: absent(up{job="etcd"})
+        for: 3m
+        labels: {severity: critical}
+        annotations:
+          summary: Prometheus has no etcd targets, so no other alert can fire.
       - alert: EtcdMemberDown
         expr: up{job="etcd"} == 0
         for: 3m
         labels: {severity: warning}
         annotations:
-          summary: Member {{ $labels.instance }} does not answer.
+          summary: Member {{ $labels.instance }} does not respond.
       - alert: EtcdMajorityAtRisk
-        expr: count by (job) (up{job="etcd"} == 1) <= floor(count by (job) (up{job="etcd"}) / 2) + 1 and count by (job) (up{job="etcd"} == 0) > 0
+        expr: >-
+          sum by (job) (up{job="etcd"}) <= floor(count by (job) (up{job="etcd"}) / 2) + 1
+          and sum by (job) (up{job="etcd"}) < count by (job) (up{job="etcd"})
         for: 3m
         labels: {severity: critical}
         annotations:
-          summary: One more lost member ends all writes.
+          summary: The cluster cannot tolerate another failure.
+      - alert: EtcdMajorityLost
+        expr: sum by (job) (up{job="etcd"}) <= count by (job) (up{job="etcd"}) / 2
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: No majority of the members responds, so writes fail. See docs/recovery.md.
       - alert: EtcdNoLeader
         expr: etcd_server_has_leader{job="etcd"} == 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: Member {{ $labels.instance }} knows no leader.
+          summary: Member {{ $labels.instance }} has no leader.
+      - alert: EtcdAlarmActive
+        expr: max by (job, alarm_type, server_id) (etcd_debugging_server_alarms{job="etcd"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: Member {{ $labels.server_id }} has the alarm {{ $labels.alarm_type }}, so writes fail. See docs/recovery.md.
       - alert: EtcdLeaderChangesOften
         expr: increase(etcd_server_leader_changes_seen_total{job="etcd"}[15m]) > 3
         labels: {severity: warning}
         annotations:
-          summary: The leader has changed more than three times in a quarter of an hour.
+          summary: The leader has changed more than three times in 15 minutes.
       - alert: EtcdDiskSlow
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(etcd_disk_wal_fsync_duration_seconds_bucket{job="etcd"}[5m]))) > 0.5
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: Syncs of the log on {{ $labels.instance }} take {{ $value }} s.
+          summary: The 99th percentile of log syncs on {{ $labels.instance }} is {{ $value | printf "%.1f" }} s.
       - alert: EtcdProposalsFail
         expr: increase(etcd_server_proposals_failed_total{job="etcd"}[15m]) > 5
         labels: {severity: warning}
         annotations:
-          summary: Writes through {{ $labels.instance }} get lost.
+          summary: Writes through {{ $labels.instance }} are failing.
       - alert: EtcdDatabaseNearlyFull
-        expr: etcd_mvcc_db_total_size_in_bytes{job="etcd"} / etcd_server_quota_backend_bytes > 0.9
+        expr: etcd_mvcc_db_total_size_in_bytes{job="etcd"} / (etcd_server_quota_backend_bytes > 0) > 0.9
         for: 10m
         labels: {severity: critical}
         annotations:
-          summary: The database of {{ $labels.instance }} fills nine tenths of its quota; when it is full, writes are refused.
+          summary: The database of {{ $labels.instance }} is above 90 % of its quota. At 100 %, writes fail.
       - alert: EtcdFileDescriptorsLow
         expr: process_open_fds{job="etcd"} / process_max_fds > 0.8
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has opened most of the files it may."
+          summary: Member {{ $labels.instance }} uses over 80 % of its file descriptors.
+      - alert: EtcdCertificateExpiresSoon
+        expr: quorate_certificate_days_left{job="etcd"} < 30
+        labels: {severity: warning}
+        annotations:
+          summary: Certificate {{ $labels.file }} on {{ $labels.instance }} has {{ $value }} days left.
+      - alert: EtcdCertificateExpiryImminent
+        expr: quorate_certificate_days_left{job="etcd"} < 7
+        labels: {severity: critical}
+        annotations:
+          summary: Certificate {{ $labels.file }} on {{ $labels.instance }} has {{ $value }} days left.

@@ -1,0 +1,202 @@
+# Tests of docs/monitoring/alerts.yaml, with one sample a minute. "1x9" stands for ten samples of 1, and "0+2x9" for
+# 0, 2, …, 18. run.sh expects a silent case on one line, and a firing case as a block.
+rule_files: [../../../docs/monitoring/alerts.yaml]
+evaluation_interval: 1m
+tests:
+  - name: three members fail one after the other
+    interval: 1m
+    input_series:
+      - {series: 'up{job="etcd", instance="a"}', values: 1x9 0x30}
+      - {series: 'up{job="etcd", instance="b"}', values: 1x19 0x20}
+      - {series: 'up{job="etcd", instance="c"}', values: 1x29 0x10}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: EtcdMemberDown, exp_alerts: []}
+      - {eval_time: 12m, alertname: EtcdMemberDown, exp_alerts: []}
+      - eval_time: 13m
+        alertname: EtcdMemberDown
+        exp_alerts:
+          - exp_labels: {severity: warning, job: etcd, instance: a}
+            exp_annotations: {summary: "Member a does not respond."}
+      - {eval_time: 9m, alertname: EtcdMajorityAtRisk, exp_alerts: []}
+      - {eval_time: 12m, alertname: EtcdMajorityAtRisk, exp_alerts: []}
+      - eval_time: 13m
+        alertname: EtcdMajorityAtRisk
+        exp_alerts:
+          - exp_labels: {severity: critical, job: etcd}
+            exp_annotations: {summary: "The cluster cannot tolerate another failure."}
+      - {eval_time: 19m, alertname: EtcdMajorityLost, exp_alerts: []}
+      - eval_time: 21m
+        alertname: EtcdMajorityLost
+        exp_alerts:
+          - exp_labels: {severity: critical, job: etcd}
+            exp_annotations: {summary: "No majority of the members responds, so writes fail. See docs/recovery.md."}
+      - eval_time: 39m
+        alertname: EtcdMajorityLost
+        exp_alerts:
+          - exp_labels: {severity: critical, job: etcd}
+            exp_annotations: {summary: "No majority of the members responds, so writes fail. See docs/recovery.md."}
+
+  - name: five members tolerate two failures
+    interval: 1m
+    input_series:
+      - {series: 'up{job="etcd", instance="a"}', values: 0x30}
+      - {series: 'up{job="etcd", instance="b"}', values: 1x9 0x20}
+      - {series: 'up{job="etcd", instance="c"}', values: 1x19 0x10}
+      - {series: 'up{job="etcd", instance="d"}', values: 1x30}
+      - {series: 'up{job="etcd", instance="e"}', values: 1x30}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: EtcdMajorityAtRisk, exp_alerts: []}
+      - eval_time: 13m
+        alertname: EtcdMajorityAtRisk
+        exp_alerts:
+          - exp_labels: {severity: critical, job: etcd}
+            exp_annotations: {summary: "The cluster cannot tolerate another failure."}
+      - {eval_time: 19m, alertname: EtcdMajorityLost, exp_alerts: []}
+      - eval_time: 21m
+        alertname: EtcdMajorityLost
+        exp_alerts:
+          - exp_labels: {severity: critical, job: etcd}
+            exp_annotations: {summary: "No majority of the members responds, so writes fail. See docs/recovery.md."}
+
+  - name: half of the members are no majority
+    interval: 1m
+    input_series:
+      - {series: 'up{job="etcd", instance="a"}', values: 0x9}
+      - {series: 'up{job="etcd", instance="b"}', values: 1x9}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: EtcdMajorityLost
+        exp_alerts:
+          - exp_labels: {severity: critical, job: etcd}
+            exp_annotations: {summary: "No majority of the members responds, so writes fail. See docs/recovery.md."}
+
+  - name: a single member fails, then leaves service discovery
+    interval: 1m
+    input_series:
+      - {series: 'up{job="etcd", instance="a"}', values: 1x9 0x9 stale}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: EtcdMajorityAtRisk, exp_alerts: []}
+      - {eval_time: 9m, alertname: EtcdMajorityLost, exp_alerts: []}
+      - eval_time: 11m
+        alertname: EtcdMajorityLost
+        exp_alerts:
+          - exp_labels: {severity: critical, job: etcd}
+            exp_annotations: {summary: "No majority of the members responds, so writes fail. See docs/recovery.md."}
+      - {eval_time: 19m, alertname: EtcdNotMonitored, exp_alerts: []}
+      - eval_time: 23m
+        alertname: EtcdNotMonitored
+        exp_alerts:
+          - exp_labels: {severity: critical, job: etcd}
+            exp_annotations: {summary: "Prometheus has no etcd targets, so no other alert can fire."}
+
+  - name: a short election, then no leader
+    interval: 1m
+    input_series:
+      - {series: 'etcd_server_has_leader{job="etcd", instance="a"}', values: 1 0 1x7 0x9}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: EtcdNoLeader, exp_alerts: []}
+      - {eval_time: 9m, alertname: EtcdNoLeader, exp_alerts: []}
+      - eval_time: 11m
+        alertname: EtcdNoLeader
+        exp_alerts:
+          - exp_labels: {severity: critical, job: etcd, instance: a}
+            exp_annotations: {summary: "Member a has no leader."}
+
+  - name: an alarm fires once for the cluster, until it is disarmed
+    interval: 1m
+    input_series:
+      - {series: 'etcd_debugging_server_alarms{job="etcd", instance="a", alarm_type="NOSPACE", server_id="f1"}', values: 1x9 0x20}
+      - {series: 'etcd_debugging_server_alarms{job="etcd", instance="b", alarm_type="NOSPACE", server_id="f1"}', values: 1x9 0x20}
+      - {series: 'etcd_debugging_server_alarms{job="etcd", instance="a", alarm_type="CORRUPT", server_id="f1"}', values: 0x19 1x10}
+    alert_rule_test:
+      - eval_time: 9m
+        alertname: EtcdAlarmActive
+        exp_alerts:
+          - exp_labels: {severity: critical, job: etcd, alarm_type: NOSPACE, server_id: f1}
+            exp_annotations: {summary: "Member f1 has the alarm NOSPACE, so writes fail. See docs/recovery.md."}
+      - {eval_time: 10m, alertname: EtcdAlarmActive, exp_alerts: []}
+      - eval_time: 20m
+        alertname: EtcdAlarmActive
+        exp_alerts:
+          - exp_labels: {severity: critical, job: etcd, alarm_type: CORRUPT, server_id: f1}
+            exp_annotations: {summary: "Member f1 has the alarm CORRUPT, so writes fail. See docs/recovery.md."}
+
+  - name: a few leader changes and failed proposals, then many
+    interval: 1m
+    input_series:
+      - {series: 'etcd_server_leader_changes_seen_total{job="etcd", instance="a"}', values: 1x9 3x9 4+1x10}
+      - {series: 'etcd_server_proposals_failed_total{job="etcd", instance="a"}', values: 0x9 4x9 5+1x10}
+    alert_rule_test:
+      - {eval_time: 19m, alertname: EtcdLeaderChangesOften, exp_alerts: []}
+      - eval_time: 29m
+        alertname: EtcdLeaderChangesOften
+        exp_alerts:
+          - exp_labels: {severity: warning, job: etcd, instance: a}
+            exp_annotations: {summary: "The leader has changed more than three times in 15 minutes."}
+      - {eval_time: 19m, alertname: EtcdProposalsFail, exp_alerts: []}
+      - eval_time: 29m
+        alertname: EtcdProposalsFail
+        exp_alerts:
+          - exp_labels: {severity: warning, job: etcd, instance: a}
+            exp_annotations: {summary: "Writes through a are failing."}
+
+  - name: the disk becomes slow after 20 minutes
+    interval: 1m
+    input_series:
+      - {series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="etcd", instance="a", le="0.008"}', values: 0+100x19 2000x20}
+      - {series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="etcd", instance="a", le="1.024"}', values: 0+100x40}
+      - {series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="etcd", instance="a", le="+Inf"}', values: 0+100x40}
+    alert_rule_test:
+      - {eval_time: 19m, alertname: EtcdDiskSlow, exp_alerts: []}
+      - {eval_time: 25m, alertname: EtcdDiskSlow, exp_alerts: []}
+      - eval_time: 39m
+        alertname: EtcdDiskSlow
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a}
+            exp_annotations: {summary: "The 99th percentile of log syncs on a is 1.0 s."}
+
+  - name: the database and the descriptors approach their limits
+    interval: 1m
+    input_series:
+      - {series: 'etcd_mvcc_db_total_size_in_bytes{job="etcd", instance="a"}', values: 89x19 91x20}
+      - {series: 'etcd_server_quota_backend_bytes{job="etcd", instance="a"}', values: 100x40}
+      - {series: 'process_open_fds{job="etcd", instance="a"}', values: 79x19 81x20}
+      - {series: 'process_max_fds{job="etcd", instance="a"}', values: 100x40}
+    alert_rule_test:
+      - {eval_time: 29m, alertname: EtcdDatabaseNearlyFull, exp_alerts: []}
+      - eval_time: 30m
+        alertname: EtcdDatabaseNearlyFull
+        exp_alerts:
+          - exp_labels: {severity: critical, job: etcd, instance: a}
+            exp_annotations: {summary: "The database of a is above 90 % of its quota. At 100 %, writes fail."}
+      - {eval_time: 29m, alertname: EtcdFileDescriptorsLow, exp_alerts: []}
+      - eval_time: 30m
+        alertname: EtcdFileDescriptorsLow
+        exp_alerts:
+          - exp_labels: {severity: warning, job: etcd, instance: a}
+            exp_annotations: {summary: "Member a uses over 80 % of its file descriptors."}
+
+  - name: a certificate expires and is renewed
+    interval: 1m
+    input_series:
+      - {series: 'quorate_certificate_days_left{job="etcd", instance="a", file="a.crt"}', values: 30 29 7 6 -1 90}
+    alert_rule_test:
+      - {eval_time: 0m, alertname: EtcdCertificateExpiresSoon, exp_alerts: []}
+      - {eval_time: 5m, alertname: EtcdCertificateExpiresSoon, exp_alerts: []}
+      - eval_time: 1m
+        alertname: EtcdCertificateExpiresSoon
+        exp_alerts:
+          - exp_labels: {severity: warning, job: etcd, instance: a, file: a.crt}
+            exp_annotations: {summary: "Certificate a.crt on a has 29 days left."}
+      - {eval_time: 2m, alertname: EtcdCertificateExpiryImminent, exp_alerts: []}
+      - {eval_time: 5m, alertname: EtcdCertificateExpiryImminent, exp_alerts: []}
+      - eval_time: 3m
+        alertname: EtcdCertificateExpiryImminent
+        exp_alerts:
+          - exp_labels: {severity: critical, job: etcd, instance: a, file: a.crt}
+            exp_annotations: {summary: "Certificate a.crt on a has 6 days left."}
+      - eval_time: 4m
+        alertname: EtcdCertificateExpiryImminent
+        exp_alerts:
+          - exp_labels: {severity: critical, job: etcd, instance: a, file: a.crt}
+            exp_annotations: {summary: "Certificate a.crt on a has -1 days left."}
