@@ -1,14 +1,15 @@
 #!/bin/bash
-# Puts the oracles into target/oracle: the release of Go etcd that go.mod pins, with its tools, and the releases around it; or
-# only the named suites of etcd's own tests: `oracles.sh common`. NAME.release records the release that NAME was built from, and a
-# program of another release is rebuilt. Without Go, missing programs are skipped with a message and exit code 3.
+# Builds the oracles (the Go programs that Quorate is compared with) into target/oracle: the etcd release that go.mod
+# pins, its tools, and the neighbouring releases. `oracles.sh common` builds only the named test suites of etcd.
+# NAME.release records the release that NAME was built from, and a program of another release is rebuilt. Without Go,
+# missing programs are skipped with a message and exit code 3.
 #
 #   target/oracle/{etcd,etcdctl,etcdutl,etcd-dump-db} built from the module cache, versions pinned by go.mod and go.sum
 #   target/oracle/{3.4,3.5}/{etcd,etcdctl[,etcdutl]} Debian bookworm, trixie
 #
 #   target/oracle/{common,e2e}.test                etcd's own end-to-end tests
 #   target/oracle/{common,e2e}-proxy.test          the same through a proxy
-#   target/oracle/robustness.test                  etcd's own search for lost or reordered changes
+#   target/oracle/robustness.test                  etcd's fault injection and linearizability tests
 #   target/oracle/last-release/etcd                3.6, for mixed clusters
 #   target/oracle/next-release/etcd                3.8, for data that is downgraded
 set -euo pipefail
@@ -17,6 +18,9 @@ root=$(cd "$here/../.." && pwd)
 out=${QUORATE_ORACLE:-${CARGO_TARGET_DIR:-$root/target}/oracle}
 mkdir -p "$out"
 out=$(cd "$out" && pwd)
+# Concurrent runs would write the same files.
+exec 9<"$out"
+flock 9
 
 status=0
 say() { echo "oracles: $*"; }
@@ -48,8 +52,8 @@ build() { compile "$1" "${3:-.}" "$2" build; }
 # suite NAME PACKAGE [TAGS]: a test program.
 suite() { compile "$1" . "$2" test -c -tags "${3:-e2e}"; }
 
-# debian RELEASE VERSION DIR: etcd-server and etcd-client of one Debian release, unpacked, never installed. A private
-# apt directory keeps the release apart from the machine's own; the archive is the one that the machine's own sources name.
+# debian RELEASE VERSION DIR: unpacks etcd-server and etcd-client of a Debian release without installing them. It uses
+# the machine's Debian mirror, but a private apt directory, so that the machine's package lists stay unchanged.
 debian() {
     local release=$1 version=$2 dir=$out/$3
     if [ -x "$dir/etcd" ] && [ -x "$dir/etcdctl" ]; then say "Debian $version is there"; return; fi

@@ -1,14 +1,13 @@
 #!/bin/bash
-# Runs our programs beside Go etcd and under clients that others wrote. One step after the other, each with a bound on its
-# time and a directory of its own, target/conformance/NAME (its output is `log`); a failed step does not keep the next
-# from running. Exit code 1 if one failed.
+# Compares our programs with Go etcd, and tests them with third-party clients. The steps run in sequence, each with a
+# time limit. A step leaves its `log`, and its `outcome` for report.py, in target/conformance/NAME. The run continues
+# after a failed step, and then exits with 1. A step is skipped, with a message, if the machine lacks a tool for it.
 #
-#   run.sh [GROUP...]   files, requests, tools, clients, once, common or e2e; all without a name
+#   run.sh [GROUP...]   files, requests, tools, clients, pages, once, common, e2e or e2e:SHARD/SHARDS; all by default
 #
-#   QUORATE_ORACLE   where the Go programs are or go to (oracles.sh); target/oracle by default
-#   QUORATE_PORT     the first of a hundred ports
-#
-# What a step needs and the machine has not (Go, Debian's packages, Python, protoc) is named, and that step alone skipped.
+#   QUORATE_ORACLE     the directory for Go's programs (oracles.sh); target/oracle by default
+#   QUORATE_PORT       the first of a hundred ports; concurrent runs need different ranges
+#   QUORATE_PROGRAMS   a directory with this commit's programs, to use instead of building them; e2e needs failpoints
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 root=$(cd "$here/../.." && pwd)
@@ -19,13 +18,14 @@ port=${QUORATE_PORT:-21600}
 logs=$target/conformance
 failed=() skipped=()
 groups=("$@")
-[ $# != 0 ] || groups=(files requests tools clients once common e2e)
+[ $# != 0 ] || groups=(files requests tools clients pages once common e2e)
 child=
+stamp=$("$here/stamp.sh")
 
-# The last lines of a failed step that are shown.
+# How many lines from the end of a failed step's log are shown.
 SHOWN_LINES=60
 
-# A step that has ended already, or ends by the signal, is what is wanted.
+# Stops the running step, if any, and ignores its exit code.
 stop() {
     if [ -n "$child" ] && kill "$child" 2>/dev/null; then
         wait "$child" || return 0
@@ -34,7 +34,20 @@ stop() {
 trap stop EXIT
 
 have() { command -v "$1" >/dev/null; }
-skip() { skipped+=("$1"); printf 'SKIPPED %-20s %s\n' "$1" "$2"; }
+
+# record NAME RESULT DETAIL: replaces a step's outcome atomically, because report.py may be reading it.
+record() {
+    mkdir -p "$logs/$1"
+    printf '%s\t%s\t%s\n' "$stamp" "$2" "$3" >"$logs/$1/outcome.new"
+    mv "$logs/$1/outcome.new" "$logs/$1/outcome"
+}
+last_line() { awk 'NF { last = $0 } END { print last }' "$1"; }
+
+skip() {
+    skipped+=("$1")
+    record "$1" skipped "$2"
+    printf 'SKIPPED %-20s %s\n' "$1" "$2"
+}
 
 # step NAME SECONDS COMMAND...: `{}` in the command stands for the step's directory.
 step() {
@@ -42,30 +55,32 @@ step() {
     local directory=$logs/$name
     shift 2
     rm -rf "$directory"
-    mkdir -p "$directory"
-    # In the background, so that an interrupt ends the step too: `timeout` hands the signal to all that it started.
+    record "$name" "not finished" ""
+    # The step runs in the background so that an interrupt can stop it; `timeout` forwards the signal to its children.
     timeout -k 10 "$limit" "${@//\{\}/$directory}" >"$directory/log" 2>&1 </dev/null &
     child=$!
     wait "$child" || status=$?
     child=
     if [ $status = 0 ]; then
-        printf 'ok      %-20s %4d s  %s\n' "$name" $((SECONDS - begun)) "$(awk 'NF { last = $0 } END { print last }' "$directory/log")"
+        printf 'ok      %-20s %4d s  %s\n' "$name" $((SECONDS - begun)) "$(last_line "$directory/log")"
+        record "$name" passed "$(last_line "$directory/log")"
         return
     fi
     failed+=("$name")
     [ $status != 124 ] || echo "not done after $limit s" >>"$directory/log"
+    record "$name" failed "exit code $status: $(last_line "$directory/log")"
     tail -n $SHOWN_LINES "$directory/log"
-    printf 'FAILED  %-20s %4d s  exit code %d, all of it in %s\n' "$name" $((SECONDS - begun)) $status "$directory/log"
+    printf 'FAILED  %-20s %4d s  exit code %d, full log in %s\n' "$name" $((SECONDS - begun)) $status "$directory/log"
 }
 
-# exchange NAME FROM TO SCRIPT...: FROM writes a data directory, TO goes on with it, and back where a script says so.
-# `hold` is a release whose version FROM passes for, if one is set.
+# exchange NAME FROM TO SCRIPT...: FROM writes a data directory and TO continues on it; some scripts switch back. If
+# `hold` is set, FROM keeps the cluster at that version.
 exchange() {
     local name=$1 from=$2 to=$3
     shift 3
     if [ ! -x "$from" ] || [ ! -x "$to" ]; then skip "$name" "no $from or $to"; return; fi
     local etcdutl=$oracle/etcdutl
-    # Data goes down to an older release through the older tool.
+    # Data for an older release is prepared with that release's etcdutl.
     if [ -x "$(dirname "$to")/etcdutl" ]; then etcdutl=$(dirname "$to")/etcdutl; fi
     local held=()
     if [ -n "${hold:-}" ]; then held=(--server-flag "--quorate-cluster-version-max=$hold"); fi
@@ -73,8 +88,8 @@ exchange() {
         --dir '{}' "${@/#/tests/e2e/exchange/}"
 }
 
-# client NAME SECONDS COMMAND...: a client's program against Go's server, which decides what is right, then ours.
-# `{}` is a directory for it, the server is at 127.0.0.1:$port.
+# client NAME SECONDS COMMAND...: runs a client test against Go's server, to validate the test, and then against ours.
+# `{}` is the test's directory, and the server is at 127.0.0.1:$port.
 client() {
     local name=$1 limit=$2
     shift 2
@@ -86,7 +101,7 @@ client() {
     step "$name" "$limit" "$here/serve.sh" "$bin/etcd" "$port" '{}' "$@"
 }
 
-# install COMMAND PACKAGE: a command from Debian, where it is missing and may be had.
+# install COMMAND PACKAGE: installs the Debian package if the command is missing. Fails without root or apt.
 install() {
     if have "$1"; then return; fi
     have apt-get && [ "$(id -u)" = 0 ] || return 1
@@ -94,20 +109,21 @@ install() {
 }
 
 mkdir -p "$logs"
-bin=$("$here/../programs.sh")
+bin=${QUORATE_PROGRAMS:-$(flock "$logs/build.lock" "$here/../programs.sh")}
+bin=$(realpath "$bin")
 status=0
 case " ${groups[*]} " in
     *" files "* | *" requests "* | *" tools "* | *" clients "*) "$here/oracles.sh" || status=$? ;;
 esac
 case $status in
     0) ;;
-    3) echo "conformance: some of the oracles are missing; what needs them is skipped" ;;
-    *) echo "conformance: the oracles cannot be made" >&2; exit 1 ;;
+    3) echo "conformance: some of the oracles are missing; the steps that need them are skipped" ;;
+    *) echo "conformance: the oracles cannot be built" >&2; exit 1 ;;
 esac
 
-# What stands on disks.
+# On-disk formats.
 files() {
-    # Files.
+    # Database files, checked with Go's bbolt.
     if have go; then
         step bolt 900 cargo test --locked -p bolt --test it -- --ignored
     else
@@ -126,7 +142,7 @@ files() {
     hold=3.5 exchange ours-to-3.5 "$bin/etcd" "$oracle/3.5/etcd" rollback.txt
     hold=3.4 exchange ours-to-3.4 "$bin/etcd" "$oracle/3.4/etcd" rollback.txt
 
-    # Kills.
+    # Recovery after a member is killed.
     if [ -x "$oracle/etcd" ]; then
         step crash 900 "$bin/crash" --server "$bin/etcd" --etcdutl "$oracle/etcdutl" --other "$oracle/etcd" --rounds 100 \
             --port "$port" --dir '{}'
@@ -135,7 +151,7 @@ files() {
     fi
 }
 
-# Same request, same answer.
+# Both servers must give the same responses.
 requests() {
     # Random requests to Go's server and ours.
     if [ -x "$oracle/etcd" ]; then
@@ -157,7 +173,7 @@ requests() {
         skip certificates "no Go"
     fi
 
-    # Founders that find each other.
+    # Bootstrapping by discovery.
     if [ -x "$oracle/etcd" ] && [ "$(id -u)" = 0 ] && install dnsmasq dnsmasq-base; then
         step discovery 300 "$here/discovery.sh" "$oracle/etcd" "$bin/etcd" "$oracle/etcdctl" '{}'
     else
@@ -195,7 +211,7 @@ tools() {
         skip sides "no Go etcd, no Debian etcdctl or no Python"
     fi
 
-    # etcdutl: Go's and ours on the same files, and both servers on what they have made.
+    # Go's etcdutl and ours run on the same files, and both servers start on the results.
     if [ -x "$oracle/etcdutl" ] && have python3; then
         step etcdutl 900 "$here/utl/run.sh" "$oracle" "$bin/etcdutl" "$bin/etcd" '{}/work' "$port"
     else
@@ -203,7 +219,7 @@ tools() {
     fi
 }
 
-# Programs of others, and proxies between them and members.
+# Third-party clients, and the proxies.
 clients() {
     # Both proxies, in front of Go's server.
     if [ -x "$oracle/etcd" ] && have setpriv; then
@@ -214,18 +230,13 @@ clients() {
 
     # Clients in other languages.
     if install protoc protobuf-compiler; then
-        export CARGO_TARGET_DIR=$logs/rust-client-target
+        local built=$logs/rust-client-target
         rust=(--manifest-path "$here/rust-client/Cargo.toml")
-        step rust-client-build 600 bash -c 'cargo fmt --check "$@" && cargo build --locked "$@"' - "${rust[@]}"
-        client rust-client 120 "$CARGO_TARGET_DIR/debug/rust-client" "http://127.0.0.1:$port" '{}'
+        step rust-client-build 600 env CARGO_TARGET_DIR="$built" \
+            bash -c 'cargo fmt --check "$@" && cargo build --locked "$@"' - "${rust[@]}"
+        client rust-client 120 "$built/debug/rust-client" "http://127.0.0.1:$port" '{}'
     else
         skip rust-client "no protoc, which building etcd-client needs"
-    fi
-    # The commands on the pages for users.
-    if have python3; then
-        step docs 600 python3 "$here/docs/docs.py" "$bin" '{}/pages'
-    else
-        skip docs "no Python"
     fi
     if have python3 && python3 -c 'import ensurepip, venv' 2>/dev/null; then
         venv=$logs/venv
@@ -235,7 +246,7 @@ clients() {
     else
         skip python "no Python with venv"
     fi
-    # Kubernetes, whose members are exchanged under it.
+    # Kubernetes keeps running while its members are migrated.
     if [ -x "$oracle/etcd" ] && have openssl && have python3 && have micromamba \
         && timeout 600 micromamba create -q -y -p "$logs/kubernetes-programs" -c conda-forge kubernetes-server=1.34.3 \
             >"$logs/kubernetes-install.log" 2>&1; then
@@ -243,7 +254,7 @@ clients() {
     else
         skip kubernetes "no Go etcd, no OpenSSL, no Python, or no micromamba that has Kubernetes"
     fi
-    # Patroni, which trusts its cluster with who may write.
+    # Patroni elects the PostgreSQL primary through the cluster.
     if [ -d "$logs/venv" ] && have openssl && install pg_lsclusters postgresql; then
         venv=$logs/venv-patroni
         step patroni-install 300 bash -c 'python3 -m venv "$0" && "$0/bin/pip" install --no-input -q -r "$1" && echo installed' \
@@ -254,6 +265,20 @@ clients() {
         step patroni 600 "$venv/bin/python" "$here/patroni/patroni.py" "$bin" "$port" '{}'
     else
         skip patroni "no Python with venv, no OpenSSL or no PostgreSQL"
+    fi
+}
+
+# The examples and the alerting rules in docs/.
+pages() {
+    if have python3 && [ "$(id -u)" = 0 ] && install ip iproute2 && install curl curl && install openssl openssl; then
+        step docs 600 python3 "$here/docs/docs.py" "$bin" '{}/pages'
+    else
+        skip docs "needs root, Python, ip, curl and OpenSSL"
+    fi
+    if have promtool || have apt-get; then
+        step alerts 300 "$here/alerts/run.sh" '{}'
+    else
+        skip alerts "no promtool"
     fi
 }
 
@@ -274,21 +299,32 @@ common() {
     fi
 }
 
-# The whole takes an hour: a third of it, another one with every commit. Some of it wants a server with points of failure, of which
-# what is handed out has none.
+# e2e [SHARD/SHARDS]: the whole suite takes an hour, so by default the commit hash selects a third of it. Some tests
+# need a server with failpoints, which normal builds lack.
 e2e() {
-    if ! have go; then skip suite-e2e "no Go"; return; fi
-    local failing=$target/failpoints program commit
-    commit=$(git rev-parse HEAD)
-    mkdir -p "$failing"
-    "$here/../programs.sh" --features etcd/failpoints >/dev/null
-    cp "$bin/etcd" "$failing/etcd"
-    for program in etcdctl etcdutl; do ln -sf "$bin/$program" "$failing/$program"; done
-    "$here/../programs.sh" >/dev/null
-    step suite-e2e 1800 "$here/suites/run.sh" "$failing" '{}/tests' e2e "$((16#${commit:6:6} % 3))/3"
+    local shard=${1:-$((16#$(git rev-parse HEAD | cut -c7-12) % 3))/3}
+    local name=suite-e2e-${shard/\//-of-} programs=$bin
+    if ! have go; then skip "$name" "no Go"; return; fi
+    if [ -z "${QUORATE_PROGRAMS:-}" ]; then
+        programs=$target/failpoints/$name
+        mkdir -p "$programs"
+        # The lock keeps a concurrent run from rebuilding the programs without failpoints before they are copied.
+        {
+            flock 9
+            "$here/../programs.sh" --features etcd/failpoints >/dev/null
+            cp "$bin"/{etcd,etcdctl,etcdutl} "$programs"
+            "$here/../programs.sh" >/dev/null
+        } 9>"$logs/build.lock"
+    fi
+    step "$name" $((600 + 5400 / ${shard#*/})) "$here/suites/run.sh" "$programs" '{}/tests' e2e "$shard"
 }
 
-for group in "${groups[@]}"; do $group; done
+for group in "${groups[@]}"; do
+    case $group in
+        e2e:*/*) e2e "${group#*:}" ;;
+        *) $group ;;
+    esac
+done
 
 [ ${#skipped[@]} = 0 ] || echo "conformance: skipped: ${skipped[*]}"
 if [ ${#failed[@]} != 0 ]; then

@@ -1,30 +1,31 @@
 #!/bin/bash
-# etcd's own end-to-end tests against our three programs. Each test runs in a process of its own and has a second try: a time-out
-# of one would make the rest of its package skip. They take the same ports: where this machine lets us give each a network of its
-# own, there run as many at once as it has cores. Those that `exceptions.txt` names are left out. Exit code 1 if one failed.
+# Runs etcd's own test suites against our three programs, except the tests in exceptions.txt. Exit code 1 if one fails.
+# Each test runs in its own process, because a timeout would make the rest of its package skip. A failed test is retried
+# once. All tests use the same ports, so they run in parallel, one per core, only where network namespaces are
+# available. Results for Quorate are also appended to target/conformance/suites, for ../report.py.
 #
-#   run.sh PROGRAMS OUT SUITE [TURN/TURNS [TEST...]]
+#   run.sh PROGRAMS OUT SUITE [SHARD/SHARDS [TEST...]]
 #
-# PROGRAMS  directory with etcd, etcdctl and etcdutl; with Go's own it says what can pass here at all
-# OUT       directory for logs and data, emptied first
-# SUITE     common, e2e, the same through a proxy (common-proxy, e2e-proxy) or robustness: test programs
-#           that ../oracles.sh puts into target/oracle
-# TURN      runs every TURNS-th test from the TURN-th on (0/1: all); TEST...: only these
+#   PROGRAMS  a directory with etcd, etcdctl and etcdutl; Go's programs show which tests can pass on this machine
+#   OUT       a directory for logs and data, emptied first
+#   SUITE     common, e2e, common-proxy, e2e-proxy (both through a proxy) or robustness; ../oracles.sh builds them
+#   SHARD     runs the tests whose position modulo SHARDS is SHARD (0/1: all); TEST... runs only the named tests
 #
-# For robustness, QUORATE_ROUNDS is the number of exploratory rounds, and QUORATE_AT_ONCE how many run at a time. A round has no
-# second try: it is drawn by chance, so another one would only hide what it found.
+# For robustness, QUORATE_ROUNDS is the number of exploratory rounds, and QUORATE_AT_ONCE how many run at a time. A
+# round is random, so it is not retried: a second attempt would only hide the failure.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 root=$(cd "$here/../../.." && pwd)
 oracle=${QUORATE_ORACLE:-${CARGO_TARGET_DIR:-$root/target}/oracle}
-programs=$(cd "$1" && pwd) out=$2 suite=$3 turn=${4:-0/1}
+programs=$(cd "$1" && pwd) out=$2 suite=$3 shard=${4:-0/1}
 shift $(($# < 4 ? $# : 4))
 
-# A test's time, in seconds; the longest of Go's own take two minutes. Those of `robustness` are lists of scenarios.
+# The time limit of one test, in seconds. The longest take two minutes with Go etcd; a robustness test runs many
+# scenarios.
 LIMIT=300
 [ "$suite" != robustness ] || LIMIT=1500
 
-# How often the scenarios that are drawn by chance run.
+# How often the random scenarios of robustness run.
 ROUNDS=${QUORATE_ROUNDS:-20}
 
 "$here/../oracles.sh" "$suite"
@@ -33,18 +34,24 @@ rm -rf "$out"
 mkdir -p "$out/bin"
 out=$(cd "$out" && pwd)
 for program in etcd etcdctl etcdutl; do ln -s "$programs/$program" "$out/bin/$program"; done
-# That build has no failpoints, so a round of robustness that drew it would skip all its scenarios with three members.
+# The previous release is built without failpoints: a robustness round that chose it would skip its three-member
+# scenarios.
 [ "$suite" = robustness ] || ln -s "$oracle/last-release/etcd" "$out/bin/etcd-last-release"
+stamp=$("$here/../stamp.sh")
+records=$(realpath -m "${CARGO_TARGET_DIR:-$root/target}/conformance/suites")
+# Results of Go's own programs stay out of the report.
+[[ $("$programs/etcd" --version) = *Quorate* ]] || records=$out
+mkdir -p "$records"
 tests=$(cd "$here/.." && go list -mod=mod -m -f '{{.Dir}}' go.etcd.io/etcd/tests/v3)
 cd "$tests/${suite%-proxy}"
 export EXPECT_DEBUG=true
 
-# Tests make sockets there, whose paths may not be long.
+# Tests create Unix sockets in this directory, so its path must be short.
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 
-# alone COMMAND...: in a network with the loopback and, as one test asks for this host's own address, an interface that has the
-# default route.
+# alone COMMAND...: runs the command in a new network namespace. One test looks up the host's own address, so the
+# namespace also has an interface with a default route.
 alone() {
     unshare --net bash -euc '
         ip link set lo up
@@ -56,14 +63,14 @@ alone() {
         exec "$@"' - "$@"
 }
 at_once=1 network=()
-# A search counts on the whole machine: with too few requests in its time it has seen nothing.
+# Robustness tests run one at a time by default, because they need a high request rate to find anything.
 if alone true 2>/dev/null; then
     at_once=$(nproc) network=(alone)
     [ "$suite" != robustness ] || at_once=${QUORATE_AT_ONCE:-1}
 fi
 
-# attempt TEST[.ROUND]: prints how it ended: ok, skipped or failed. Its own line says so, not the exit code: that blames a test, too, for
-# a server that it has told to stop and does not wait for.
+# attempt TEST[.ROUND]: runs the test and prints ok, skipped or failed. The verdict comes from the test's result line,
+# because the exit code also reports servers that the test has stopped but not waited for.
 attempt() {
     local log=$out/$1.log test=${1%.*}
     export TMPDIR=$scratch/$BASHPID
@@ -76,7 +83,7 @@ attempt() {
     elif grep -q "^--- SKIP: $test " "$log"; then
         echo skipped
     else
-        # What a search has recorded is kept of those that failed.
+        # Keep the history that a failed robustness test has recorded.
         rm -rf "$out/$1.results"
         if [ -d "$RESULTS_DIR" ]; then mv "$RESULTS_DIR" "$out/$1.results"; fi
         echo failed
@@ -84,26 +91,40 @@ attempt() {
     rm -rf "$TMPDIR"
 }
 
-# judge TEST: attempts it, once more if it fails, and reports it.
+# record TEST RESULT: appends an attempt to the suite's records. One short write keeps concurrent runs from mixing lines.
+record() {
+    local log=$out/$1.log reason= subtests
+    subtests=$(grep -ac '^ \+--- SKIP: ' "$log") || true
+    if [ "$2" = skipped ]; then
+        reason=$(sed -n 's/^ *[a-z0-9_]*\.go:[0-9]*: //p' "$log" | grep -av 'working directory' | tail -n 1) || true
+    fi
+    printf '%s\t%s\t%s\t%s\t%.200s\n' "$stamp" "$1" "$2" "$subtests" "$reason" >>"$records/$suite.tsv"
+}
+
+# judge TEST: runs the test, retries it once if it fails, and reports the result.
 judge() {
     local begun=$SECONDS result
     result=$(attempt "$1")
+    record "$1" "$result"
     if [ "$result" = failed ] && [ "$suite" != robustness ]; then
         mv "$out/$1.log" "$out/$1.first.log"
         result=$(attempt "$1")
+        record "$1" "$result"
     fi
     printf '%-9s %4d s  %s\n' "$result" $((SECONDS - begun)) "$1" | tee -a "$out/results"
 }
 
+mapfile -t names < <("$oracle/$suite.test" -bin-dir "$out/bin" -test.list '^Test' | grep '^Test')
+if [ "$suite" = robustness ]; then
+    names=(TestRobustnessRegression)
+    for ((at = 0; at < ROUNDS; at++)); do names+=("TestRobustnessExploratory.$at"); done
+fi
+[ ${#names[@]} != 0 ] || { echo "$suite: the test program lists no tests" >&2; exit 1; }
+printf '%s\n' "${names[@]}" >"$records/$suite.tests.$$"
+mv "$records/$suite.tests.$$" "$records/$suite.tests"
 if [ $# = 0 ]; then
-    mapfile -t names < <("$oracle/$suite.test" -bin-dir "$out/bin" -test.list '^Test' | grep '^Test')
-    if [ "$suite" = robustness ]; then
-        names=(TestRobustnessRegression)
-        for ((at = 0; at < ROUNDS; at++)); do names+=("TestRobustnessExploratory.$at"); done
-    fi
-    set --
     for at in "${!names[@]}"; do
-        if [ $((at % ${turn#*/})) = "${turn%/*}" ]; then set -- "$@" "${names[$at]}"; fi
+        if [ $((at % ${shard#*/})) = "${shard%/*}" ]; then set -- "$@" "${names[$at]}"; fi
     done
 fi
 excepted=0 running=0

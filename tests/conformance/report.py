@@ -1,0 +1,172 @@
+#!/usr/bin/env python3
+"""Writes docs/conformance.md from the results that run.sh and suites/run.sh have left in target/conformance.
+
+    report.py [OUTPUT]
+
+It runs no test, and exits with 0 whatever the results are. It reads these tab-separated files:
+
+    STEP/outcome        commit, release, result, detail; replaced by each run of the step
+    suites/SUITE.tests  the names of all tests of the suite
+    suites/SUITE.tsv    commit, release, test, result, skipped subtests, skip reason; one line is appended per attempt
+
+A test counts with its attempts at the commit on which it ran last. So shards may run separately or concurrently, and
+repeating a test does not hide its failure.
+"""
+
+import collections
+import os
+import pathlib
+import re
+import sys
+
+HERE = pathlib.Path(__file__).resolve().parent
+ROOT = HERE.parents[1]
+RESULTS = ROOT / os.environ.get("CARGO_TARGET_DIR", "target") / "conformance"
+SUITES = ("common", "e2e", "common-proxy", "e2e-proxy", "robustness")
+VERDICTS = ("passed", "passed on retry", "failed", "skipped", "left out", "not run")
+
+Attempt = collections.namedtuple("Attempt", "commit release test result skipped_subtests reason")
+Outcome = collections.namedtuple("Outcome", "commit release result detail")
+
+PAGE = """# Conformance
+
+`tests/conformance/report.py` generates this page from test results; do not edit it. The column "commit" names the
+checkout of Quorate that was tested, with `-dirty` if it had uncommitted changes.
+
+## etcd's own test suites
+
+These are etcd's Go tests, run unchanged against Quorate's programs. The numbers count top-level tests; a test passes if
+none of its subtests fails. The `-proxy` suites go through `etcd grpc-proxy`. A failed test is retried once, except in
+`robustness`, where every round counts. "Skipped" is the suite's own decision, and "left out" is ours.
+
+{suites}
+
+### Tests that failed, were retried, skipped or left out
+
+{tests}
+
+## Comparisons and clients
+
+Steps: {totals}. A step passes if all its checks pass. The summary is the last line of its output.
+The comparisons permit the [intended differences](../tests/conformance/README.md#intended-differences).
+
+{steps}
+
+## Repeat it
+
+You need Debian, root, Go and Python, and micromamba for Kubernetes. The scripts install further packages, and the whole
+run takes hours.
+
+```console
+rm -rf target/conformance
+tests/conformance/run.sh files requests tools clients pages once common e2e:0/3 e2e:1/3 e2e:2/3
+programs=$(tests/programs.sh --features etcd/failpoints)
+for suite in common-proxy e2e-proxy robustness; do
+    tests/conformance/suites/run.sh "$programs" target/conformance/suite-$suite $suite
+done
+tests/conformance/report.py
+```
+"""
+
+
+def lines(path):
+    text = path.read_text(errors="replace") if path.exists() else ""
+    return [line for line in text.split("\n") if line and not line.startswith("#")]
+
+
+def plain(output):
+    """Makes a program's output fit a table cell, without this machine's directories."""
+    output = re.sub(r"(?<![\w/.:])/(?:[^\s/]+/)+", "…/", " ".join(output.split()))
+    return re.sub(r"([|<*`\[\]])", r"\\\1", output[:200])
+
+
+def table(header, rows):
+    if not rows:
+        return "None."
+    return "\n".join("| " + " | ".join(map(str, row)) + " |" for row in [header, ["---"] * len(header), *rows])
+
+
+def highlight(result):
+    return f"**{result}**" if result in ("failed", "not finished", "not run") else result
+
+
+def latest_attempts(suite):
+    """Returns each test's attempts at the commit and release with which it ran last."""
+    tests = {}
+    for line in lines(RESULTS / "suites" / f"{suite}.tsv"):
+        attempt = Attempt(*line.split("\t", 5))
+        earlier = tests.get(attempt.test, [])
+        tests[attempt.test] = [a for a in earlier if (a.commit, a.release) == (attempt.commit, attempt.release)]
+        tests[attempt.test].append(attempt)
+    return tests
+
+
+def verdict(attempts):
+    results = [attempt.result for attempt in attempts]
+    if "failed" in results:
+        return "passed on retry" if results[-1] == "ok" else "failed"
+    return "passed" if results[-1] == "ok" else "skipped"
+
+
+def suite_rows(suite):
+    """Returns the suite's summary row, and a row for each test that needs a remark."""
+    tests = latest_attempts(suite)
+    if not tests:
+        return [suite, "", *[""] * (len(VERDICTS) - 1), "**all**", "", ""], []
+    exceptions = (line.split(" ", 2) for line in lines(HERE / "suites/exceptions.txt"))
+    left_out = {test: reason for name, test, reason in exceptions if name == suite.removesuffix("-proxy")}
+    results, last_attempts = [], []
+    for test in sorted({*lines(RESULTS / "suites" / f"{suite}.tests"), *tests}):
+        if test in left_out:
+            results.append((test, "left out", left_out[test]))
+        elif test not in tests:
+            results.append((test, "not run", ""))
+        else:
+            # Robustness rounds are random, so a later round is not a retry of an earlier one.
+            for attempts in [[attempt] for attempt in tests[test]] if suite == "robustness" else [tests[test]]:
+                results.append((test, verdict(attempts), plain(attempts[-1].reason)))
+                last_attempts.append(attempts[-1])
+    counts = collections.Counter(result for _, result, _ in results)
+    summary = [
+        suite,
+        ", ".join(sorted({attempt.release for attempt in last_attempts})),
+        *(f"**{counts[name]}**" if counts[name] and highlight(name) != name else counts[name] for name in VERDICTS),
+        sum(int(attempt.skipped_subtests) for attempt in last_attempts),
+        ", ".join(sorted({attempt.commit for attempt in last_attempts})),
+    ]
+    remarkable = (row for row in results if row[1] not in ("passed", "not run"))
+    return summary, [[suite, test, highlight(result), reason] for test, result, reason in remarkable]
+
+
+def step_rows():
+    outcomes = {path.parent.name: Outcome(*lines(path)[0].split("\t", 3)) for path in RESULTS.glob("*/outcome")}
+    steps = [line.split("\t") for line in lines(HERE / "steps.tsv")]
+    for name in sorted(outcomes.keys() - {step[0] for step in steps}):
+        # Preparations, control runs against Go etcd, and the suites reported above matter here only if they go wrong.
+        auxiliary = name.endswith(("-build", "-install", "-go")) or name.startswith("suite-")
+        if not auxiliary or outcomes[name].result != "passed":
+            steps.append([name, "", "a control run against Go etcd" if name.endswith("-go") else ""])
+    for name, counterpart, description in steps:
+        outcome = outcomes.get(name, Outcome("", "", "not run", ""))
+        counterpart = counterpart.format(etcd=f"etcd {outcome.release}".strip())
+        yield [name, description, counterpart, highlight(outcome.result), plain(outcome.detail), outcome.commit]
+
+
+def main(output=ROOT / "docs/conformance.md"):
+    suites = [suite_rows(suite) for suite in SUITES]
+    steps = list(step_rows())
+    totals = collections.Counter(row[3] for row in steps)
+    page = PAGE.format(
+        suites=table(["suite", "release", *VERDICTS, "skipped subtests", "commit"], [summary for summary, _ in suites]),
+        tests=table(["suite", "test", "result", "reason"], [row for _, rows in suites for row in rows]),
+        totals=", ".join(f"{count} {result}" for result, count in totals.most_common()),
+        steps=table(["step", "subject", "counterpart", "result", "summary", "commit"], steps),
+    )
+    pathlib.Path(output).write_text(page)
+    print(f"wrote {output}")
+
+
+if __name__ == "__main__":
+    if len(sys.argv) > 2 or sys.argv[-1].startswith("-"):
+        sys.exit(__doc__)
+    main(*sys.argv[1:])
