@@ -1,14 +1,14 @@
 #!/usr/bin/env python3
-"""Runs the pages of docs/ as a reader would.
+"""Runs the examples in docs/, and checks the links, commands, messages and metrics that the pages name.
 
     docs.py PROGRAMS DIRECTORY [PAGE...]
 
-PROGRAMS has etcd, etcdctl and etcdutl; DIRECTORY is emptied first. The `sh` blocks of a page run in one shell, in an empty
-directory, in a network and a process tree of its own with the addresses 10.0.0.1 to 10.0.0.4: so it needs root. What a `text`
-block shows is what the `sh` block before it must print; `…` there stands for anything. The metrics that alerts and dashboard name
-must be served by a member. Exit code 3: skipped.
+PROGRAMS holds etcd, etcdctl and etcdutl. The `sh` blocks of a page run in one shell, in a fresh folder of DIRECTORY that
+holds only the sample configuration file. Each page has its own network and process namespace, which needs root.
+docs/README.md has the rules for blocks. Exit code 3: skipped.
 """
 
+import concurrent.futures
 import os
 import pathlib
 import re
@@ -17,36 +17,41 @@ import subprocess
 import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
-PAGE_SECONDS_MAX = 120
+PAGE_SECONDS_MAX = 180
+# Pages spend most of their time waiting for elections and timeouts.
+PAGES_AT_ONCE = 3
+# `set -e` ignores the status of `! command`, so such lines are run through `must_fail`.
 PREPARE = """set -euo pipefail
 ip link set lo up
-for n in 1 2 3 4; do ip addr add 10.0.0.$n/32 dev lo; done
+must_fail() { if "$@"; then echo "this command should have failed"; exit 1; fi; }
 """
 LABELS = ("grpc_method", "grpc_code")
+# Some metrics appear only with a peer, a certificate or an alarm. The quota of one byte raises the alarm.
 SCRAPE = """
 for n in 1 2; do
-    etcd --name $n --data-dir $n.etcd --initial-cluster 1=http://10.0.0.1:2380,2=http://10.0.0.2:2380 \\
-        --initial-advertise-peer-urls http://10.0.0.$n:2380 --listen-peer-urls http://10.0.0.$n:2380 \\
-        --advertise-client-urls http://10.0.0.$n:2379 --listen-client-urls http://10.0.0.$n:2379 >/dev/null 2>&1 &
+    etcd --name $n --initial-cluster 1=https://127.0.0.1:2380,2=https://127.0.0.2:2380 --quota-backend-bytes 1 \\
+        --initial-advertise-peer-urls https://127.0.0.$n:2380 --listen-peer-urls https://127.0.0.$n:2380 --peer-auto-tls \\
+        --advertise-client-urls http://127.0.0.$n:2379 --listen-client-urls http://127.0.0.$n:2379 2>$n.log &
 done
-until etcdctl --endpoints 10.0.0.1:2379,10.0.0.2:2379 endpoint health; do sleep 1; done
-etcdctl --endpoints 10.0.0.1:2379 put a b
-until curl -s http://10.0.0.1:2379/metrics >metrics && grep -q round_trip metrics; do sleep 1; done
+until etcdctl get a; do sleep 1; done
+must_fail etcdctl put a b
+until curl -s http://127.0.0.1:2379/metrics >metrics && grep -q round_trip metrics; do sleep 1; done
 """
 
 
 def blocks(page):
-    """Pairs of a block to run and what it must print, if that is said."""
+    """Yields each `sh` block with its expected output, or with None."""
     found = re.findall(r"^```(\w+)\n(.*?)^```", page, re.M | re.S)
     for at, (kind, text) in enumerate(found):
         if kind == "sh":
             follows = found[at + 1] if at + 1 < len(found) else ("", "")
-            yield text, follows[1] if follows[0] == "text" else None
+            yield re.sub(r"^! ", "must_fail ", text, flags=re.M), follows[1] if follows[0] == "text" else None
 
 
 def run(script, programs, directory):
     shutil.rmtree(directory, ignore_errors=True)
     directory.mkdir(parents=True)
+    shutil.copy(ROOT / "docs/etcd.conf.yaml", directory)
     environment = {"PATH": f"{programs}:{os.environ['PATH']}", "HOME": str(directory), "LC_ALL": "C.UTF-8"}
     command = ["unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc", "bash", "-c", PREPARE + script]
     with open(directory / "shell.log", "w") as log:
@@ -68,8 +73,8 @@ def check_page(path, programs, directory):
         done = directory / "done"
         at = int(done.read_text()) + 1 if done.exists() else 0
         out = directory / f"out.{at}"
-        said = out.read_text() if out.exists() else (directory / "shell.log").read_text()
-        return [f"{path.name}: exit code {code} in\n{steps[at][0]}which printed\n{said[-2000:]}"]
+        printed = out.read_text() if out.exists() else (directory / "shell.log").read_text()
+        return [f"{path.name}: exit code {code} in\n{steps[at][0]}which printed\n{printed[-2000:]}"]
     failures = []
     for n, (text, expected) in enumerate(steps):
         printed = (directory / f"out.{n}").read_text()
@@ -83,13 +88,82 @@ def check_page(path, programs, directory):
 def check_metrics(programs, directory):
     names = set()
     for path in (ROOT / "docs/monitoring").iterdir():
-        names |= set(re.findall(r"\b(?:etcd|grpc|process)_[a-z_]+\b", path.read_text()))
+        names |= set(re.findall(r"\b(?:etcd|grpc|process|quorate)_[a-z_]+\b", path.read_text()))
     code = run(SCRAPE, programs, directory)
     if code != 0:
         return [f"no metrics: {code}"]
     served = set(re.findall(r"^(\w+)", (directory / "metrics").read_text(), re.M))
     missing = sorted(name for name in names if name not in served and name not in LABELS)
-    return [f"monitoring names what is not served: {', '.join(missing)}"] if missing else []
+    return [f"alerts or dashboard use metrics that are not served: {', '.join(missing)}"] if missing else []
+
+
+def prose(path):
+    return re.sub(r"^```.*?^```", "", path.read_text(), flags=re.M | re.S)
+
+
+def check_links(path):
+    for link in re.findall(r"\]\(([^):]+)\)", prose(path)):
+        name, _, anchor = link.partition("#")
+        target = path.parent / name if name else path
+        if not target.exists():
+            yield f"{path.name}: the link {link} leads to no file"
+        elif anchor:
+            headings = re.findall(r"^#+ (.*)", prose(target), re.M)
+            if anchor not in (re.sub(r"[^\w -]", "", heading).lower().replace(" ", "-") for heading in headings):
+                yield f"{path.name}: the link {link} leads to no heading"
+
+
+def help_texts(programs, *command):
+    """Returns the help of a command and of all its subcommands, by command line."""
+    result = subprocess.run([programs / command[0], *command[1:], "--help"], capture_output=True, text=True)
+    text = result.stdout + result.stderr
+    texts = {" ".join(command): text}
+    for name in re.findall(r"^  ([a-z][a-z-]*) +[A-Z]", text, re.M):
+        if name != "help":
+            texts |= help_texts(programs, *command, name)
+    return texts
+
+
+def check_inline_commands(path, helps):
+    for span in re.findall(r"`([^`]+)`", prose(path)):
+        words = span.split()
+        if words[0] in helps:
+            command = words.pop(0)
+            while words and words[0][0].islower() and any(name.startswith(command + " ") for name in helps):
+                command += " " + words.pop(0)
+            text = helps.get(command)
+        elif span.startswith("--"):
+            text = "".join(helps.values())
+        else:
+            continue
+        flags = re.findall(r"--[a-z][a-z0-9-]*\w(?![\w-])", span)
+        if text is None or not all(re.search(flag + r"(?![\w-])", text) for flag in flags):
+            yield f"{path.name}: no help text has `{span}`"
+
+
+def check_messages():
+    """Checks that for each message of errors.md, one source file has all its fixed parts."""
+    paths = (path for top in ("bin", "core", "net") for path in (ROOT / top).glob("*/src/**/*.rs"))
+    sources = [re.sub(r"\\\n\s*", "", path.read_text()) for path in paths]
+    for cell in re.findall(r"^\| (`.*?) \|", prose(ROOT / "docs/errors.md"), re.M):
+        for message in re.findall(r"`([^`]+)`", cell):
+            if not any(all(part.strip() in source for part in message.split("…")) for source in sources):
+                yield f"errors.md: no source file has `{message}`"
+
+
+def check_prose(pages, programs):
+    helps = {}
+    for command in ("etcd", "etcd gateway", "etcd grpc-proxy", "etcdctl", "etcdutl"):
+        helps |= help_texts(programs, *command.split())
+    # etcdctl lists its global flags only under `options`.
+    helps["etcdctl"] += subprocess.check_output([programs / "etcdctl", "options"], stderr=subprocess.STDOUT, text=True)
+    for path in [*pages, *ROOT.glob("*.md"), ROOT / "packaging/README.md"]:
+        yield from check_links(path)
+    # These two pages quote the flags of other programs.
+    for path in [*pages, ROOT / "SECURITY.md"]:
+        if path.name not in ("conformance.md", "performance.md"):
+            yield from check_inline_commands(path, helps)
+    yield from check_messages()
 
 
 def main():
@@ -97,15 +171,15 @@ def main():
         print("SKIPPED: it needs root, unshare, ip, curl and openssl")
         return 3
     programs, directory = pathlib.Path(sys.argv[1]).resolve(), pathlib.Path(sys.argv[2]).resolve()
-    pages = sorted((ROOT / "docs").glob("*.md"))
-    failures = []
-    for page in pages:
-        if len(sys.argv) == 3 or page.name in sys.argv[3:]:
-            found = check_page(page, programs, directory / page.stem)
-            print(f"{page.name}: {'FAILED' if found else 'ok'}", flush=True)
-            failures += found
-    failures += check_metrics(programs, directory / "metrics")
-    print("\n".join(failures) if failures else f"{len(pages)} pages hold")
+    pages = [ROOT / "docs" / name for name in sys.argv[3:]] or sorted((ROOT / "docs").glob("*.md"))
+    with concurrent.futures.ThreadPoolExecutor(PAGES_AT_ONCE) as pool:
+        runs = {page.name: pool.submit(check_page, page, programs, directory / page.stem) for page in pages}
+        runs["metrics"] = pool.submit(check_metrics, programs, directory / "metrics")
+        failures = list(check_prose(pages, programs))
+        for name, future in runs.items():
+            print(f"{name}: {'FAILED' if future.result() else 'ok'}", flush=True)
+            failures += future.result()
+    print("\n".join(failures) if failures else f"{len(pages)} pages passed")
     return 1 if failures else 0
 
 

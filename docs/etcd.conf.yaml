@@ -1,0 +1,53 @@
+# A sample for `etcd --config-file`. As it is, it runs one local member without TLS.
+# With a configuration file, all other flags and all ETCD_* variables are ignored. Unknown keys are ignored too.
+
+name: a
+data-dir: a.etcd
+# Puts the write-ahead log on a disk of its own.
+# wal-dir: /mnt/wal/etcd
+
+# Addresses to listen on. Separate several URLs with commas.
+listen-client-urls: http://127.0.0.1:2379
+listen-peer-urls: http://127.0.0.1:2380
+listen-metrics-urls: http://127.0.0.1:2381
+
+# The address at which clients reach this member.
+advertise-client-urls: http://127.0.0.1:2379
+
+# These four apply only while the data directory is empty. List every member in initial-cluster, and give each cluster
+# its own token. A member that joins a running cluster needs the state "existing".
+initial-advertise-peer-urls: http://127.0.0.1:2380
+initial-cluster: a=http://127.0.0.1:2380
+initial-cluster-token: first
+initial-cluster-state: new
+
+# Milliseconds. Use the same values on all members.
+heartbeat-interval: 100
+election-timeout: 1000
+
+# Keeps one hour of history. Leave both out under Kubernetes, which compacts by itself.
+auto-compaction-mode: periodic
+auto-compaction-retention: 1h
+
+# 8 GiB. The default is 2 GiB.
+quota-backend-bytes: 8589934592
+
+# Compares this member's data with that of the others at the start and after compactions.
+feature-gates: InitialCorruptCheck=true,CompactHashCheck=true
+
+log-level: info
+log-outputs: [stderr]
+# Logs requests that take over 300 ms. In this file, settings of the type "duration" are in nanoseconds.
+warning-unary-request-duration: 300000000
+
+# For TLS, change the client and peer URLs to https and enable these sections.
+# client-transport-security:
+#   cert-file: member.crt
+#   key-file: member.key
+#   trusted-ca-file: client-ca.crt
+#   client-cert-auth: true
+# peer-transport-security:
+#   cert-file: peer.crt
+#   key-file: peer.key
+#   trusted-ca-file: peer-ca.crt
+#   client-cert-auth: true
