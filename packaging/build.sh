@@ -1,7 +1,7 @@
 #!/bin/bash
 # Builds the release artifacts: the static program, a Debian package with manuals and completions, an OCI image and an
 # SBOM. No base image is pulled. On Debian it needs cargo, gcc, git, podman, python3, ca-certificates and tzdata.
-# The same commit and the same tools give the same bytes (tests/packaging/reproducible.sh).
+# With the same tools, one commit always gives the same bytes (tests/packaging/reproducible.sh).
 #
 #   build.sh [DIRECTORY]        target/packages by default; it is emptied first
 set -euo pipefail

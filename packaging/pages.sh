@@ -1,6 +1,6 @@
 #!/bin/bash
-# Writes a manual page and shell completions for every program in a directory, out of what the programs say of themselves
-# (`--help`, `completion`).
+# Generates a manual page and shell completions for every program in a directory, from its `--help` and `completion`
+# output.
 #
 #   pages.sh PROGRAMS SHARE        SHARE is laid out as /usr/share
 set -euo pipefail
@@ -8,7 +8,7 @@ programs=$(cd "$1" && pwd)
 mkdir -p "$2"/{man/man1,bash-completion/completions,zsh/vendor-completions,fish/vendor_completions.d}
 cd "$2"
 
-# manual PROGRAM: its help, and that of each of its commands.
+# manual PROGRAM: prints a manual page with the help of the program and of all its commands.
 manual() {
     printf '.TH %s 1\n.SH NAME\n%s \\- %s\n' "${1^^}" "$1" "$(summary "$1")"
     chapter "$1"
@@ -17,12 +17,12 @@ manual() {
 summary() {
     case $1 in
     etcd) echo "member of a distributed, consistent key-value store" ;;
-    etcdutl) echo "tool for the files of etcd members that do not run" ;;
+    etcdutl) echo "tool for the files of stopped etcd members" ;;
     *) "$programs/$1" --help 2>&1 | head -1 ;;
     esac
 }
 
-# chapter PROGRAM COMMAND...: its lines stand as they are, and no word in them is a word of troff's.
+# chapter PROGRAM COMMAND...: prints the help of a command and its subcommands verbatim, escaped for troff.
 chapter() {
     local program=$1 help command
     shift
@@ -35,7 +35,7 @@ chapter() {
     done
 }
 
-# flags SHELL: etcd's flags, whose names and meanings stand on two lines of its help, for a shell.
+# flags SHELL: prints completions for etcd's flags. In the help, each flag's description is on the line after its name.
 flags() {
     "$programs/etcd" --help 2>/dev/null | awk -v shell="$1" '
         /^  --/ { flag = substr($1, 3); takes_value = $2 !~ /^.(true|false).$/; next }

@@ -1,6 +1,6 @@
 #!/bin/bash
-# Founders that find each other: by the discovery service, which is an etcd cluster, and by SRV records of a real name
-# server. Members are Go's and ours, so each reads what the other has registered.
+# Tests bootstrapping through the discovery service (another etcd cluster) and through SRV records on a real name
+# server. The clusters mix Go's members and ours, so each kind reads the other's registrations.
 #
 #   discovery.sh GO_ETCD OUR_ETCD ETCDCTL DIR     needs root and dnsmasq; runs in network and mount namespaces of its own
 set -euo pipefail
@@ -21,7 +21,7 @@ member() {
         --advertise-client-urls "http://$address:2379" "$@" >"$dir/$name.log" 2>&1 &
 }
 
-# started ADDRESS COUNT: so many members have started.
+# started ADDRESS COUNT: waits until ADDRESS lists COUNT started members.
 started() {
     local found=
     for _ in $(seq 300); do

@@ -1,11 +1,11 @@
-"""Three members that serve clients with certificates, for programs of others that keep things in them. All run on this machine."""
+"""A local cluster of three members with client certificates, for the tests of third-party programs."""
 
 import json
 import os
 import subprocess
 import time
 
-# Seconds: the longest that anything may take.
+# The longest wait for any condition, in seconds.
 PATIENCE = 90
 
 
@@ -14,7 +14,7 @@ class Failure(Exception):
 
 
 def until(what, holds, seconds=PATIENCE):
-    """Waits for it, and gives what `holds` returned."""
+    """Waits until `holds` returns a true value, and returns that value."""
     begun = time.monotonic()
     while True:
         held = holds()
@@ -26,7 +26,7 @@ def until(what, holds, seconds=PATIENCE):
 
 
 class Certificates:
-    """An authority, and what it has signed. None has a common name: with those that have one the gateway takes no passwords."""
+    """A CA and its certificates. They have no common name, because the gateway would then refuse passwords."""
 
     def __init__(self, directory):
         self.directory = directory
@@ -58,7 +58,7 @@ class Members:
         until("the members are healthy", self.are_healthy)
 
     def start(self, n, programs):
-        """One that does not run, on its data, by the `etcd` of this directory."""
+        """Starts a stopped member on its existing data, with the `etcd` of the given directory."""
         client, path = f"https://{self.clients[n]}", self.certificates.path
         with open(os.path.join(self.directory, f"member{n}.log"), "ab") as log:
             self.processes[n] = subprocess.Popen(
@@ -89,6 +89,6 @@ class Members:
         return self.ctl("endpoint", "health", check=False).returncode == 0
 
     def status(self, *flags):
-        """What each that answers says of itself."""
+        """Returns the status of each member that responds."""
         answered = self.ctl(*flags, "endpoint", "status", "-w", "json", check=False)
         return [one["Status"] for one in json.loads(answered.stdout or "[]")]

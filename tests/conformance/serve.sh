@@ -11,7 +11,7 @@ mkdir -p "$directory"
     --listen-peer-urls "$peer" --initial-advertise-peer-urls "$peer" --initial-cluster "one=$peer" \
     >"$directory/server.log" 2>&1 &
 server=$!
-# A server that has ended already, or ends by the signal, is what is wanted.
+# Stops the server if it still runs, and ignores its exit code.
 stop() {
     if kill "$server" 2>/dev/null; then
         wait "$server" || return 0
@@ -19,7 +19,7 @@ stop() {
 }
 trap stop EXIT
 
-# Bash's own TCP: no other tool is needed to ask for /health.
+# Requests /health through bash's /dev/tcp, so that no other tool is needed.
 healthy() {
     exec 3<>"/dev/tcp/127.0.0.1/$port" || return 1
     printf 'GET /health HTTP/1.0\r\n\r\n' >&3

@@ -1,6 +1,6 @@
-# Masks the wording of help texts, which is our own: of a usage only commands, flags, types, defaults and their columns remain.
+# Masks the wording of help texts, which is our own. Only commands, flags, types, defaults and their alignment remain.
 
-# Text above a usage is free; after it, two columns are cut to the first.
+# Text above "Usage:" is not compared. Below it, the column of descriptions is dropped.
 { line[++count] = $0; if ($0 == "Usage:" && !usage) usage = count }
 END {
     from = 1

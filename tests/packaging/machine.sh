@@ -1,18 +1,18 @@
 #!/bin/bash
-# A machine with systemd as its first process, made of namespaces: this machine's files with a layer over them, a network
-# of its own with nothing but its own addresses, a tree of control groups. What happens in it is gone with it.
+# A throwaway machine made of namespaces, with systemd as process 1. It has an overlay over the host's files, an
+# isolated network and its own cgroup tree, so its changes do not reach the host.
 #
 #   machine.sh start DIRECTORY      DIRECTORY must not be on an overlay; `log` in it is the console
 #   machine.sh run DIRECTORY COMMAND...
 #   machine.sh stop DIRECTORY
 set -euo pipefail
 
-# In the new namespaces, but still on the old root.
+# Runs in the new namespaces: prepares the new root, switches to it and starts systemd.
 boot() {
     local dir=$1 root=$1/root
     mkdir -p "$dir"/{layer,work,root,containers}
     mount -t overlay overlay -o "lowerdir=/,upperdir=$dir/layer,workdir=$dir/work" "$root"
-    # As any container manager does it: the kernel's settings can be read, and only the network's be changed.
+    # As in a container, kernel settings are read-only, except those of the network.
     mount -t proc proc "$root/proc"
     mount --bind "$root/proc/sys" "$root/proc/sys"
     mount -o remount,bind,ro "$root/proc/sys"
@@ -33,9 +33,9 @@ boot() {
         touch "$root/dev/$device"
         mount --bind "/dev/$device" "$root/dev/$device"
     done
-    # None of this machine's own services.
+    # Hide the host's enabled services.
     mount -t tmpfs tmpfs "$root/etc/systemd/system"
-    # Containers' files cannot lie on an overlay.
+    # Container storage cannot be on an overlay.
     mkdir -p "$root/var/lib/containers"
     mount --bind "$dir/containers" "$root/var/lib/containers"
     mkdir "$root/run/old"
@@ -46,8 +46,8 @@ boot() {
         /lib/systemd/systemd --unit=multi-user.target --log-target=console --show-status=0
 }
 
-# Makes (`mkdir`) the control group that this machine's tree hangs in, and enters it; or removes (`rmdir`) all of it. It is
-# found wherever this machine's own groups are mounted.
+# `group mkdir PID` creates the machine's cgroup and moves the process into it; `group rmdir PID` removes the whole
+# tree. A temporary mount makes this independent of where the host mounts its cgroups.
 group() {
     local groups
     groups=$(mktemp -d)
@@ -88,7 +88,7 @@ boot)
 first) boot "$2" ;;
 run) run "${@:2}" ;;
 stop)
-    # The kernel ends all others with the first.
+    # When process 1 dies, the kernel kills all other processes of the namespace.
     kill -KILL "$(first_process "$2")"
     outer=$(cat "$2/unshare")
     while [ -e "/proc/$outer" ]; do sleep 0.1; done

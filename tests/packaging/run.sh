@@ -1,9 +1,9 @@
 #!/bin/bash
-# What is handed out, used as an operator uses it: the image by itself, the package and the image as units of a systemd
-# that is process 1, and the run-book of a cluster of three containers. It runs in a machine of its own (machine.sh), needs root, and on
-# Debian installs what is missing. Exit 3: skipped.
+# Tests the packages as an operator uses them: the image alone, the package and the image as systemd units, and the
+# runbook for a cluster of three containers. It runs in a throwaway machine (machine.sh), needs root, and installs
+# missing Debian packages. Exit code 3: skipped.
 #
-#   run.sh [DIRECTORY]        with what packaging/build.sh made there; without it, it is made first
+#   run.sh [DIRECTORY]        the output of packaging/build.sh; without it, the packages are built first
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 cd "$here/../.."
@@ -11,9 +11,9 @@ target=${CARGO_TARGET_DIR:-$PWD/target}
 packages=${1:-$target/packages}
 dir=$target/packaging-test
 
-# The image may not be larger.
+# The size limit for the unpacked image.
 IMAGE_BYTES_MAX=25000000
-# How often something is tried that takes a while, with a tenth of a second between.
+# How often `eventually` tries a command, at intervals of 0.1 s.
 TRIES_MAX=600
 
 say() { echo "packaging: $*"; }
@@ -25,9 +25,9 @@ fail() { say "FAILED: $*" >&2; exit 1; }
 
 inside() { "$here/machine.sh" run "$dir/machine" "$@"; }
 podman() { inside podman "$@"; }
-# Puts its input into a file of the machine.
+# Writes standard input to a file in the machine.
 write() { inside sh -c 'mkdir -p "$(dirname "$1")" && cat >"$1"' - "$1"; }
-# A request that waits for nobody: who is told that a member serves gets an answer at once.
+# Runs etcdctl once, without `eventually`: a member that has reported readiness must respond to the first request.
 ask() { inside etcdctl --endpoints "${endpoint:-localhost:2379}" --dial-timeout=10s --command-timeout=10s "$@"; }
 property() { inside systemctl show --value --property "$2" "$1"; }
 eventually() {
@@ -50,7 +50,7 @@ end
 rm -rf "$dir"
 trap end EXIT
 "$here/machine.sh" start "$dir/machine"
-# For a machine that has not all privileges and controllers itself.
+# These settings let podman work on a host that lacks some privileges and cgroup controllers.
 write /etc/containers/containers.conf <<'CONF'
 [containers]
 pids_limit = 0
@@ -66,7 +66,7 @@ write /run/purge.sh <"$here/purge.sh"
 step inside bash /run/purge.sh /run/etcd-server.deb /run/quorate.deb
 inside dpkg --install /run/quorate.deb
 
-# The image alone, called in both ways. Process 1 of a container ends by itself when it is told to.
+# Runs the image with and without a command. As process 1 of a container, etcd must still exit on SIGTERM.
 the_image_runs() {
     local size name
     size=$(podman image inspect --format '{{.Size}}' "$image")
@@ -88,7 +88,8 @@ the_image_runs() {
     podman rm bare called waiting
 }
 
-# a_unit_serves UNIT KILL...: from the moment its start is done, and again after `KILL...`, which hits the member alone.
+# a_unit_serves UNIT KILL...: the member serves as soon as the unit has started, and again after `KILL...` has killed
+# it.
 a_unit_serves() {
     local unit=$1
     shift
@@ -136,8 +137,8 @@ the_sbom_is_included() {
 
 kill_in_container() { inside kill -KILL "$(podman inspect --format '{{.State.Pid}}' "$1")"; }
 
-# The programs are static, and still find hosts by name: in the image, and on a machine that has further ways to find
-# them: this module of glibc, when it knows the name, ends a static program that loads it.
+# The static programs resolve host names, in the image and on a machine with an extra NSS module. A static program that
+# loads the module myhostname crashes when the module knows the name.
 names_are_found() {
     inside ip address replace 192.0.2.53/32 dev lo
     inside systemd-run --quiet --unit=names dnsmasq --keep-in-foreground --no-hosts --no-resolv --bind-interfaces \
@@ -153,7 +154,7 @@ names_are_found() {
     inside systemctl stop etcd.service
 }
 
-# The journal has every line with its level, also one that is longer than a datagram.
+# Every log line reaches the journal with its level, even a line that is longer than a datagram.
 the_journal_is_written_to() {
     local long
     long=$(printf '%0100000d' 0)
@@ -163,7 +164,7 @@ the_journal_is_written_to() {
     is "$(inside journalctl --all --output=cat SYSLOG_IDENTIFIER=etcd _TRANSPORT=journal PRIORITY=6 | grep -o "$long" | wc -l)" 3 "long words"
 }
 
-# Three hosts, each a network of its own, joined by a bridge.
+# Creates three network namespaces, joined by a bridge.
 three_hosts() {
     local n
     inside ip link add hosts type bridge
@@ -178,7 +179,7 @@ three_hosts() {
     done
 }
 
-# An authority, and one certificate for all three members and their clients.
+# Creates a CA, and one certificate for all three members and their clients.
 certificates() {
     mkdir -p "$dir/tls"
     (
@@ -196,8 +197,9 @@ certificates() {
     done
 }
 
-# the_run_book NAME FLAG...: members in an autoscaling group, started by the line of its document, with the certificates that
-# `FLAG...` say. Their data outlive their containers, and a host that is lost with them is replaced in both ways.
+# the_run_book NAME FLAG...: follows a runbook for members in an autoscaling group, with the TLS flags `FLAG...`. The
+# data must outlive the containers. A lost host is replaced by `member remove` and `member add`, then by `member
+# replace`.
 the_run_book() {
     local name=$1 n
     shift
@@ -258,7 +260,7 @@ write /etc/systemd/system/etcd-container.service.d/image.conf <<CONF
 Environment=IMAGE=$image
 CONF
 write /etc/default/etcd <<<'ETCD_NAME="here"'
-# One that stands still is ended by systemd, here sooner than usual.
+# A short watchdog timeout, so that systemd soon kills the paused member.
 write /etc/systemd/system/etcd.service.d/watchdog.conf <<CONF
 [Service]
 WatchdogSec=5

@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
-"""Calls two etcd programs with the same command lines, environments and configuration files and compares what becomes of
-it: the member starts, or the process ends with a code and a reason.
+"""Starts two etcd programs with the same command lines, environments and configuration files, and compares the
+outcomes: either the member starts, or it exits with a code and a reason.
 
   config.py --reference ETCD --server ETCD [--port P] [--dir D] [-- CASE...]
 
-The cases stand in cases.txt (or are given), one a line; what may differ stands in allowed.txt with its reason. Exit code 1 if
-anything else differs, or if nothing differs any more where a rule of allowed.txt says so. Both programs run at once, on
-ports of their own from P on; a member that starts is ended as soon as it says so.
+The cases come from the arguments or from cases.txt; allowed.txt lists the allowed differences. Exit code 1 if anything
+else differs, or if an allowed difference has disappeared. Both programs run at once, on separate ports from P on. A
+member is stopped as soon as it reports readiness.
 """
 
 import argparse
@@ -28,7 +28,7 @@ VARIABLE = re.compile(r"(ETCD_[A-Z0-9_]+)=(.*)", re.S)
 
 
 class Call:
-    """One program with one case, from its start on."""
+    """One run of one program on one case."""
 
     def __init__(self, binary, case, directory, port):
         shutil.rmtree(directory, ignore_errors=True)
@@ -51,7 +51,7 @@ class Call:
                 if flag not in named and "ETCD_" + flag.upper().replace("-", "_") not in variables:
                     arguments = [f"--{flag}={value}"] + arguments
         self.ready = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
-        # In the abstract namespace: the path of a directory may be too long for a socket.
+        # An abstract socket, because the directory's path may be too long for a socket address.
         ready = f"@quorate-config-{os.getpid()}-{port}"
         self.ready.bind("\0" + ready[1:])
         self.log = open(os.path.join(directory, "log"), "w+b")
@@ -66,7 +66,7 @@ class Call:
 
     @staticmethod
     def member(urls):
-        """What a member needs to start here."""
+        """Returns the settings that a member needs in order to start."""
         return {
             "name": "m",
             "data-dir": "data",
@@ -78,7 +78,7 @@ class Call:
         }
 
     def outcome(self):
-        """`starts`, or the exit code and the reason."""
+        """Returns `starts`, or the exit code and the reason."""
         ended = os.pidfd_open(self.process.pid)
         try:
             found, _, _ = select.select([self.ready, ended], [], [], CASE_SECONDS_MAX)
@@ -99,7 +99,7 @@ class Call:
         self.log.close()
 
     def reason(self):
-        """The first plain line if there is one, else the error of the last line that has one, else its message."""
+        """Returns the first non-JSON log line, else the last `error` field, else the last line's message."""
         self.log.seek(0)
         lines = self.log.read().decode(errors="replace").splitlines()
         text = ""

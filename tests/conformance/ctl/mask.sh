@@ -1,5 +1,5 @@
 #!/bin/bash
-# Masks in an output of etcdctl what differs from run to run, and the wording of help texts.
+# Filters etcdctl's output: masks values that vary between runs, and the wording of help texts.
 LC_ALL=C.UTF-8 sed -E \
     -e 's/^\{"level":"([a-z]+)","ts":"[^"]*"(,"logger":"[^"]*")?.*"msg":"([^"]*)"/zap \1\2 "\3"/' \
     -e '/^zap /{s/,"(target|peer|method|attempt|stacktrace|etcd-version|size|path|endpoint)":("([^"\\]|\\.)*"|[0-9]+)//g; s/,"took":"[^"]*"//; s/\}$//}' \

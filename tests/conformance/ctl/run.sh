@@ -1,6 +1,6 @@
 #!/bin/bash
-# Compares our etcdctl with Go's: runs every line of a table with each against fresh Go servers, and shows where
-# standard output, standard error or exit code differ once what changes from run to run is masked.
+# Compares our etcdctl with Go's. Each runs every line of a table against fresh Go servers. Differences in standard
+# output, standard error and exit code are shown, after values that vary between runs are masked.
 #
 #   run.sh <directory with Go's etcd and etcdctl> <our etcdctl> [first of ten free ports] [table ...]
 #
@@ -36,7 +36,7 @@ await() {
 }
 
 ask() { "$oracle/etcdctl" --endpoints="$1" "${@:2}"; }
-# The member ID of an endpoint, in hexadecimal and decimal, and its leader's in decimal.
+# Print an endpoint's member ID in hexadecimal or decimal, or its leader's ID in decimal.
 hex_of() { ask "$1" endpoint status -w fields --hex | sed -n 's/^"MemberID" : //p'; }
 id_of() { ask "$1" endpoint status -w json | sed -E 's/.*"member_id":([0-9]+).*/\1/'; }
 leader_of() { ask "$1" endpoint status -w json | sed -E 's/.*"leader":([0-9]+).*/\1/'; }
@@ -61,11 +61,11 @@ start() {
         ask "${eps#,}" move-leader "$(hex_of "$(client 1)")" >/dev/null
         await first_leads
     fi
-    # Members count as connected after five seconds, and the cluster version needs a look at all of them.
+    # Members count as connected after five seconds, and the leader must query all of them for the cluster version.
     sleep 6
 }
 
-# What is known of the members before the table is run: their IDs, for the table and the mask.
+# Reads the initial members' IDs, which the table and the mask use.
 learn() {
     local n
     : >"$work/names"
@@ -77,7 +77,7 @@ learn() {
     done
 }
 
-# Members that were added have IDs of their time; elections are as many as it takes; any of several may answer.
+# In a cluster, more values vary: the IDs of added members, the term, and which member responds.
 mask() {
     if [ "$members" = 1 ]; then "$here/mask.sh"; return; fi
     "$here/mask.sh" | sed -E -f "$work/names" | sed -E \
@@ -107,7 +107,7 @@ run_table() {
             timeout -k 1 20 bash -c "$line" >out 2>err </dev/null
             code=$?
             printf '$ %s\n' "$line"
-            # A command that is ours alone.
+            # Go's help has no `member replace`.
             mask <out | order | sed -E '/^  replace  +~$/d; s/^/out| /'
             mask <err | sed 's/^/err| /'
             echo "exit $code"

@@ -3,8 +3,8 @@
 
   gateway.py --reference ETCD --server ETCD [--port P] [--dir D] [--requests FILE]
 
-One server after the other, each fresh and at the same addresses, so that even identifiers are equal. Bodies are
-compared as what they mean, with the order of their fields. Exit code 1 if anything differs.
+The servers run one after the other, each fresh and at the same addresses, so that their IDs are equal too. Bodies are
+compared as parsed JSON, including the order of fields. Exit code 1 if anything differs.
 """
 
 import argparse
@@ -23,7 +23,7 @@ import time
 HERE = os.path.dirname(os.path.abspath(__file__))
 ANSWER_SECONDS_MAX = 20
 READY_SECONDS_MAX = 60
-# Not the server's to say, or another way to say the same.
+# These headers depend on the time, on the body's formatting, or on the client's key.
 HEADERS_IGNORED = {"date", "content-length", "sec-websocket-accept"}
 LINE = re.compile(r"((?:[0-9]+|~\S+|=\w+) )*([A-Z]+) (\S+)((?: \[[A-Za-z-]+: ?[^\]]*\])*) ?(.*)")
 
@@ -59,7 +59,7 @@ class Server:
         self.log.close()
 
     def ask(self, method, path, headers, body, lines):
-        """Status, headers, and the body: whole, or its first lines."""
+        """Returns the status, the headers, and the whole body or its first lines."""
         connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=ANSWER_SECONDS_MAX)
         try:
             connection.putrequest(method, path, skip_accept_encoding=True)
@@ -74,7 +74,7 @@ class Server:
             connection.close()
 
     def talk(self, path, headers, texts, count):
-        """As `ask`, by WebSocket: texts out, so many texts back."""
+        """Like `ask`, but over WebSocket: sends text messages and reads the given number of messages."""
         with socket.create_connection(("127.0.0.1", self.port), ANSWER_SECONDS_MAX) as connection:
             key = base64.b64encode(os.urandom(16)).decode()
             fields = [("Host", "localhost"), ("Upgrade", "websocket"), ("Connection", "Upgrade"),
@@ -100,8 +100,8 @@ class Server:
 
 
 def without(value, fields):
-    """The value, its objects as lists of pairs, these fields apart. Members whose IDs are not compared have no order: it is that
-    of the IDs, which are drawn."""
+    """Returns the value without `fields`, with objects as lists of pairs. If member IDs are left out, the order of
+    members is ignored too, since it follows those unpredictable IDs."""
     if isinstance(value, dict):
         return [(name, without(item, fields)) for name, item in value.items() if name not in fields]
     if not isinstance(value, list):
@@ -121,7 +121,7 @@ def meaning(body, fields):
 
 
 def run(binary, directory, port, requests):
-    """What the server answers to each line."""
+    """Returns the server's response to each line."""
     server, tokens, answers = Server(binary, directory, port), {}, []
     try:
         for line in requests:

@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
-"""A Kubernetes control plane at work while its three members are exchanged, one binary after the other:
-kubernetes.py REFERENCE SERVER KUBERNETES PORT DIRECTORY.
+"""Migrates three members, one at a time, under a running Kubernetes control plane.
 
-It begins on Go's members (REFERENCE has `etcd` and `etcdctl`), goes over to those of SERVER, and one member goes back, each on the
-data that it finds. Meanwhile objects are written, watched and compacted. What the API server has acknowledged must be there in the
-end, in every watch once, and the same in all members. KUBERNETES has `kube-apiserver` and `kube-controller-manager`; ten
-ports from PORT on are used.
+  kubernetes.py REFERENCE SERVER KUBERNETES PORT DIRECTORY
+
+The members start with Go's programs (REFERENCE has `etcd` and `etcdctl`) and switch to those of SERVER; then one
+switches back. Each keeps its data. Meanwhile objects are written, watched and compacted. Every object that the API
+server acknowledged must exist at the end and appear once in every watch, and all members must have the same data.
+KUBERNETES has `kube-apiserver` and `kube-controller-manager`. Ten ports from PORT on are used.
 """
 
 import json
@@ -25,14 +26,14 @@ TOKEN = "of-no-importance"
 OBJECTS = "/api/v1/namespaces/books/configmaps"
 PODS = "/api/v1/namespaces/books/pods"
 DEPLOYMENT = "/apis/apps/v1/namespaces/books/deployments"
-# Objects that must be written after each exchange before the next one.
+# Objects that must be written between the migrations of two members.
 WRITTEN_BETWEEN = 200
 PAGE = 100
 REQUEST_SECONDS_MAX = 20
 
 
 class ControlPlane:
-    """An API server and the controllers of deployments, on these members."""
+    """An API server that stores its data in `members`, and the controllers for deployments."""
 
     def __init__(self, programs, port, directory, members):
         self.programs, self.directory, self.processes = programs, directory, []
@@ -82,7 +83,7 @@ class ControlPlane:
         return urllib.request.urlopen(request, timeout=REQUEST_SECONDS_MAX, context=self.context)
 
     def get(self, path, text=False):
-        """`None` if there is no answer."""
+        """Returns `None` if the request fails."""
         try:
             with self.open(path) as answer:
                 return answer.read().decode() if text else json.load(answer)
@@ -90,20 +91,20 @@ class ControlPlane:
             return None
 
     def put(self, path, method, body, kind="application/json"):
-        """Tells it until it has understood."""
+        """Repeats a write until the API server has accepted it."""
         def told():
             try:
                 self.open(path, method, body, kind).close()
                 return True
             except urllib.error.HTTPError as error:
-                # It had, and its answer was lost.
+                # A conflict means that an earlier attempt succeeded and its response was lost.
                 return error.code == 409 and method == "POST"
             except OSError:
                 return False
         until(f"{path} takes {method}", told)
 
     def list(self, path):
-        """All, a page at a time, as they were at one revision."""
+        """Lists all objects at one revision, page by page."""
         items, token = [], ""
         while True:
             page = until("a page of a list comes", lambda: self.get(f"{path}?limit={PAGE}&continue={token}"))
@@ -114,7 +115,7 @@ class ControlPlane:
 
 
 class Writer(threading.Thread):
-    """Makes one object after the other, and remembers those that were acknowledged."""
+    """Creates objects one after the other, and records the acknowledged ones."""
 
     def __init__(self, plane):
         super().__init__()
@@ -130,7 +131,7 @@ class Writer(threading.Thread):
                 with self.plane.open(OBJECTS, "POST", body):
                     self.written.append(body["metadata"]["name"])
             except OSError:
-                # Perhaps it was written all the same.
+                # The write may still have happened.
                 self.refused += 1
 
     def until_more(self):
@@ -139,7 +140,7 @@ class Writer(threading.Thread):
 
 
 class Watcher(threading.Thread):
-    """Sees objects come. When its stream ends it goes on behind the last thing it has seen, as every client does."""
+    """Watches for new objects. When its stream ends, it resumes from the last revision that it saw."""
 
     def __init__(self, plane, revision):
         super().__init__(daemon=True)
@@ -170,7 +171,7 @@ class Watcher(threading.Thread):
 
 
 def deploy(plane, replicas):
-    """Has so many pods, which nothing runs: there are no nodes."""
+    """Scales a deployment and waits for its pods. They never run, because there are no nodes."""
     labels = {"app": "reader"}
     pod = {"metadata": {"labels": labels}, "spec": {"containers": [{"name": "reader", "image": "reader"}]}}
     spec = {"replicas": replicas, "selector": {"matchLabels": labels}, "template": pod}

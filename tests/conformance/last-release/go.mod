@@ -1,4 +1,4 @@
-// The release before the one that is the reference: members of a mixed cluster, and data to come from and go back to.
+// Pins the previous minor release of etcd, for tests of mixed clusters, upgrades and downgrades.
 module last-release
 
 go 1.26.0

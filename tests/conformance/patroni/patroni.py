@@ -1,9 +1,11 @@
 #!/usr/bin/env python3
-"""Patroni, which keeps two PostgreSQL servers in order, on a cluster of three members: patroni.py PROGRAMS PORT DIRECTORY.
+"""Runs Patroni with two PostgreSQL servers on a cluster of three members.
 
-Patroni comes by the JSON gateway, with TLS, a certificate and a password of its own. One database must lead at any time,
-whatever happens to members and databases, and lose nothing. PROGRAMS has `etcd` and `etcdctl`; 20 ports from PORT on are used.
-PostgreSQL does not run as root: it is shown another user then, in a namespace where root has that name.
+  patroni.py PROGRAMS PORT DIRECTORY
+
+Patroni uses the JSON gateway, with TLS, a client certificate and a password. While members and databases fail, one
+database must be the primary, and no row may be lost. PROGRAMS has `etcd` and `etcdctl`; 20 ports from PORT on are used.
+PostgreSQL refuses to run as root, so under root it runs in a user namespace that maps root to another user.
 """
 
 import glob
@@ -23,9 +25,9 @@ import yaml
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
 from members import PATIENCE, Failure, Members, until  # noqa: E402
 
-# Of the lock that the leading database holds.
+# The time to live of the primary's leader lock.
 LEASE_SECONDS = 30
-# How long Patroni tries before it lets the lock go, and how long a cluster without one of its members is watched.
+# How long Patroni retries before it gives up the lock, and how long the test observes it while a member is down.
 RETRIED_SECONDS = 8
 WATCHED_SECONDS = 10
 NAMES = ["one", "two"]
@@ -64,7 +66,7 @@ class Database:
                 cwd=self.directory, start_new_session=True, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
     def end(self):
-        """With PostgreSQL, whose processes are in a session of their own."""
+        """Kills Patroni and also PostgreSQL, whose processes are in a separate session."""
         try:
             with open(os.path.join(self.directory, "data", "postmaster.pid"), encoding="utf-8") as file:
                 os.kill(int(file.readline()), signal.SIGQUIT)
@@ -88,7 +90,7 @@ class Database:
             return [row[0] for row in cursor] if cursor.description else None
 
     def does(self, text, *values):
-        """False as long as it cannot: who leads may still be on the way there. It may be told twice."""
+        """Returns False while the write fails, as it does during a promotion. The statement must be safe to repeat."""
         try:
             self.query(text, *values)
             return True
@@ -118,7 +120,7 @@ def postgresql():
 
 
 def restrict(members):
-    """From now on Patroni needs its password, and reads and writes its own keys alone."""
+    """Enables authentication, with a user for Patroni that can access only Patroni's keys."""
     for command in [["user", "add", f"root:{SECRET}"], ["role", "add", "patroni"],
                     ["role", "grant-permission", "patroni", "--prefix=true", "readwrite", "/service/"],
                     ["user", "add", f"patroni:{SECRET}"], ["user", "grant-role", "patroni", "patroni"],
@@ -144,14 +146,14 @@ def scenario(members, programs, one, two):
     members.kill(leader)
     time.sleep(WATCHED_SECONDS)
     one.writes("b")
-    # The log's files are named after who has led before.
+    # A WAL file's name begins with the timeline, which every promotion increments.
     if not one.query("SELECT pg_walfile_name(pg_current_wal_lsn())")[0].startswith("00000001"):
         raise Failure("the first database had to stop leading, since one of three members was gone")
     members.start(leader, programs)
 
     tool = os.path.join(os.path.dirname(sys.executable), "patronictl")
     command = [tool, "-c", one.settings, "switchover", "books", "--leader", one.name, "--candidate", two.name, "--force"]
-    # Patroni refuses while the second one is a little behind.
+    # Patroni refuses a switchover while the replica lags.
     until("the databases change places",
           lambda: subprocess.run(command, capture_output=True, timeout=PATIENCE, check=False).returncode == 0 or two.is_a("primary"))
     until("the second database leads, as it was told to", lambda: two.is_a("primary") and one.is_a("replica"))

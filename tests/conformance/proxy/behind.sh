@@ -1,6 +1,7 @@
 #!/bin/bash
-# A member behind a gRPC proxy that passes for a member: takes a member's flags, and gives the proxy the client address.
-# QUORATE_MEMBER and QUORATE_PROXY are the two programs, QUORATE_PROXY_FLAGS go to the proxy. Ends with either of them.
+# Stands in for `etcd`: takes a member's flags, and starts a member behind a gRPC proxy that listens on the client
+# address. QUORATE_MEMBER and QUORATE_PROXY name the two programs, and QUORATE_PROXY_FLAGS are passed to the proxy. The
+# script ends when either program does.
 set -u
 args=()
 while [ $# -gt 0 ]; do
@@ -14,10 +15,10 @@ while [ $# -gt 0 ]; do
     esac
     shift
 done
-# Whoever ends this with force ends them, too.
+# If this script is killed, both programs are killed too.
 setpriv --pdeathsig KILL "$QUORATE_MEMBER" "${args[@]}" &
 member=$!
-# Its flags are words.
+# QUORATE_PROXY_FLAGS is split into words on purpose.
 # shellcheck disable=SC2086
 setpriv --pdeathsig KILL "$QUORATE_PROXY" grpc-proxy start --listen-addr "127.0.0.1:$port" --endpoints "127.0.0.1:$((port + 50))" \
     --advertise-client-url= ${QUORATE_PROXY_FLAGS:-} &

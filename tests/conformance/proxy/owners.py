@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""Proxies that own keys, two of ours and one of Go's in front of one member: counts up through all of them at once.
+"""Increments a counter concurrently through three leasing proxies, two of ours and one of Go's, in front of one member.
 
   owners.py <directory with Go's etcd and etcdctl> <our etcd> <first of five free ports> <directory>
 
-Every step is a transaction that compares the value read before. No step may be lost, and nobody may read an older value
-than he has read.
+Every increment is a transaction that compares the value read before. No increment may be lost, and no client may see
+the counter go backwards.
 """
 
 import random

@@ -3,8 +3,8 @@
 #
 #   run.sh <directory with Go's etcd> <our etcd> <e2e> <first of a hundred free ports> <directory>
 #
-# First the command lines of lines.txt: exit codes and what is said, the help apart. Then the scripts of tests/e2e: the
-# answers that come through Go's proxy are recorded, and must come through ours, too. Last, proxies that own keys.
+# First it compares exit codes and output, except help texts, for the command lines of lines.txt. Then it records the
+# responses to the scripts of tests/e2e through Go's proxy, and expects them through ours. Last, it runs owners.py.
 set -u
 oracle=$1/etcd ours=$2 e2e=$3 port=$4 work=$5
 here=$(cd "$(dirname "$0")" && pwd)
@@ -12,11 +12,11 @@ scripts=$here/../../e2e/scripts
 mkdir -p "$work/scripts"
 status=0
 
-# What a proxy says to a command line, without its log and the usage between the two mentions of a mistake.
+# Prints a proxy's output for a command line, without log lines and without the usage text that accompanies an error.
 say() {
     timeout 10 "$1" "${@:2}" >"$work/out" 2>"$work/err" </dev/null
     echo "exit $?"
-    # The first line of a help is our own.
+    # The first line of the help has our own wording.
     sed '/^Usage:/,$d; /related command$\|in front of members$/d' "$work/out"
     grep -v '^{' "$work/err" | awk '/^Usage:/ { usage = 1 } !usage { print } { last = $0 } END { if (usage) print last }'
 }
@@ -34,7 +34,7 @@ echo "$lines command lines"
 export QUORATE_MEMBER=$oracle QUORATE_PROXY
 cp "$here/watch.txt" "$work/scripts/"
 for name in put range txn compact lease auth maintenance; do
-    # An operation that is none ends Go's proxy.
+    # Go's proxy crashes on a transaction with an empty operation, so those requests are left out.
     awk -v RS= -v ORS='\n\n' '!/KV\/Txn success \{ (request_txn \{ success \{ \} \} )?\}/' "$scripts/$name.txt" >"$work/scripts/$name.txt"
 done
 run() { "$e2e" --server "$here/behind.sh" --port "$port" --dir "$work/data" "$@" "$work"/scripts/*.txt; }

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""The Python client that most use, PyPI's `etcd3`, against a fresh server of one member: client.py HOST:PORT.
+"""Tests a fresh single member with the Python client `etcd3`: client.py HOST:PORT.
 
-It knows nothing of the server but its address. What it expects is what Go etcd 3.7.4 answers; the first wrong answer
-ends it with a traceback, and exit code 1.
+The expected responses are those of Go etcd 3.7.4. The first wrong response ends the test with a traceback and exit code
+1.
 """
 
 import io
@@ -14,7 +14,7 @@ import grpc
 from etcd3 import exceptions
 from etcd3.etcdrpc import rpc_pb2
 
-# Bound of one request, and of the wait for one message of a watch.
+# The timeout for one request, or for one message of a watch.
 WAIT_SECONDS_MAX = 20
 LOCK_SECONDS = 60
 SNAPSHOT_CHECKSUM_BYTES = 32
@@ -27,7 +27,7 @@ def equal(got, expected):
 
 
 def fails(expected, call, *arguments, **named):
-    """The exception of `etcd3`, or the gRPC code and message, that `call` ends with."""
+    """Returns the error that `call` fails with: an exception of `etcd3`, or a gRPC code and message."""
     try:
         outcome = call(*arguments, **named)
     except exceptions.Etcd3Exception as error:
@@ -95,7 +95,7 @@ def transactions(client):
 
 
 class Watch:
-    """Messages of one watch, which the library calls back with."""
+    """Collects the messages that the library passes to one watch's callback."""
 
     def __init__(self, client, key, **named):
         self.client, self.messages = client, queue.Queue()
@@ -130,7 +130,7 @@ def watches(client):
     equal(history.events(2), [("PutEvent", b"w/c", b"old"), ("DeleteEvent", b"w/c", b"")])
     history.cancel()
     client.put("w/c", "after the cancel")
-    # A later watch on the same stream answers after the cancel was done.
+    # A response to a later watch on the same stream proves that the cancellation has been processed.
     later = Watch(client, "w/c", start_revision=revision(client))
     equal(later.events(1), [("PutEvent", b"w/c", b"after the cancel")])
     equal(history.messages.qsize(), 0)
@@ -211,7 +211,7 @@ def refusals(client):
 
 def main():
     host, port = sys.argv[1].rsplit(":", 1)
-    # Never closed: the thread that reads its watches would complain.
+    # The client is never closed, because its watch thread would then report an error.
     client = etcd3.client(host=host, port=int(port), timeout=WAIT_SECONDS_MAX)
     for part in (puts_and_gets, ranges, transactions, watches, leases, locks, maintenance, refusals):
         part(client)

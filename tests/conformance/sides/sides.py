@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
-"""Runs one table of etcdctl commands with several clients against two servers and compares what they print.
+"""Runs one table of etcdctl commands with several clients against two servers, and compares the output.
 
   sides.py --reference ETCD --server ETCD --etcdutl ETCDUTL --client NAME=PATH [--client ...] [--port P] [--dir D]
 
-For each client, its output and exit code on --server must equal those on --reference. What must differ (identifiers,
-times, sizes, terms) is masked; what may differ stands in allowed.txt with its reason. Exit code 1 if anything else
-differs, or if nothing differs any more where a rule of allowed.txt says so.
+Each client's output and exit code on --server must equal those on --reference. IDs, times, sizes and terms are masked,
+and allowed.txt lists the allowed differences. Exit code 1 if anything else differs, or if an allowed difference has
+disappeared.
 """
 
 import argparse
@@ -44,7 +44,7 @@ MASKS = [
     (re.compile(rb'\b\d+%'), b"PCT"),
     (re.compile(rb'(memberID:)\d+\s+'), rb"\1ID "),
 ]
-# Tables and the simple form of endpoint status: the three raft numbers stand between two booleans and the errors.
+# In `endpoint status` (simple and table), the three raft numbers come between two booleans and the errors.
 STATUS = re.compile(rb'((?:true|false), (?:true|false), )\d+, \d+, \d+(,|$)', re.M)
 TABLE = re.compile(rb'((?:true|false) +\S+ +(?:true|false) +\S+) +\d+ +(\S+) +\d+ +(\S+) +\d+')
 
@@ -80,7 +80,7 @@ class Server:
 
 
 class Run:
-    """One client on one server: a text for each command."""
+    """Runs one client against one server, and records each command's output."""
 
     def __init__(self, client, etcdutl, directory, port):
         self.scratch = os.path.join(directory, "scratch")
@@ -125,7 +125,7 @@ class Run:
             return b"does not end\n"
         out = without_header(done.stdout) if "protobuf" in line else done.stdout
         if line.startswith("$U"):
-            # The reference's own tool: its log and the file's checksum are no answers of a server.
+            # This is Go's etcdutl. Its log and the file's checksum are not server responses, so they are dropped.
             return self.mask(re.sub(rb"^[0-9a-f]{1,8}, ", b"", out)) + b"--- exit %d\n" % done.returncode
         out = self.mask(out)
         if line.startswith("member"):
@@ -170,7 +170,7 @@ class Run:
 
 
 def ordered(text):
-    """Members stand in the order of their IDs, which contain the time: by line here, and within the initial cluster."""
+    """Sorts members, as lines and within the initial cluster: they are listed by ID, and IDs depend on the time."""
     lines = []
     for line in text.splitlines(keepends=True):
         found = re.fullmatch(rb'(ETCD_INITIAL_CLUSTER=")(.*)("\n)', line)
@@ -179,7 +179,7 @@ def ordered(text):
 
 
 def without_header(message):
-    """A protobuf message without its first field, the header, in hexadecimal: its identifiers differ."""
+    """Returns a protobuf message in hexadecimal, without its first field: the IDs in that header differ."""
     if message[:1] == b"\x0a" and len(message) > 1 and message[1] < 128:
         message = message[2 + message[1]:]
     return message.hex().encode() + b"\n"

@@ -1,6 +1,6 @@
 #!/bin/bash
-# Compares our etcdutl with Go's: runs every line of commands.txt with each on the same files, and shows where standard
-# output, standard error or exit code differ; then has both etcds start on what both have made, which must answer alike.
+# Compares our etcdutl with Go's. Each runs every line of commands.txt on the same files, and differences in standard
+# output, standard error and exit code are shown. Then both servers start on both tools' results and must respond alike.
 #
 #   run.sh ORACLES OUR_ETCDUTL OUR_ETCD DIRECTORY [first of ten free ports]
 set -euo pipefail
@@ -19,7 +19,7 @@ trap stop EXIT
 
 ask() { "$oracle/etcdctl" --endpoints="$client" "$@"; }
 
-# serve ETCD DATA_DIR FLAG...: starts a server and waits until it answers.
+# serve ETCD DATA_DIR FLAG...: starts a server and waits until it responds.
 serve() {
     local tries
     "$1" --data-dir "$2" --listen-client-urls "http://$client" --advertise-client-urls "http://$client" \
@@ -35,7 +35,7 @@ serve() {
     return 1
 }
 
-# fill ETCD DATA_DIR: a new member with some history, ended after its first disk snapshot.
+# fill ETCD DATA_DIR: creates a member with some history, and stops it after its first disk snapshot.
 fill() {
     local n
     serve "$1" "$2" --name m --initial-advertise-peer-urls "$peer" --initial-cluster "m=$peer" --snapshot-count 20
@@ -49,7 +49,7 @@ fill() {
     } >/dev/null
     [ -z "${3:-}" ] || ask snapshot save "$3" >/dev/null 2>&1
     stop
-    # What is preallocated takes no room, so that copies are made quickly.
+    # Make the preallocated log files sparse, so that copying them is quick.
     fallocate --dig-holes "$2"/member/wal/*.wal
 }
 
@@ -64,7 +64,7 @@ prepare() {
     : >"$files/empty.db"
 }
 
-# Log lines keep level, text and fields; those of Go's libraries, and where in a program a line comes from, go.
+# Reduces log lines to level, message and fields, and drops the lines of Go's libraries.
 mask() {
     sed -E -e 's/^[0-9T:-]{19}(Z|[+-][0-9:]+)\t([a-z]+)\t(bbolt\t)?[^\t]+:[0-9]+\t/log \2 \3/' \
         -e '/^log info bbolt/d; /^log [a-z]+ (Trimming|kvstore|restored last)/d' \
@@ -78,7 +78,7 @@ mask() {
 run_table() {
     export UTL=$1 ORACLE=$oracle SHOW=$here/show.py
     utl() { "$UTL" "$@"; }
-    # Go has a program of its own for this. Its library puts one blank or two between fields, as it likes.
+    # Go has a separate program for this. Its protobuf library varies between one and two spaces after a field.
     dump() {
         if [ "$UTL" = "$ORACLE/etcdutl" ]; then "$ORACLE/etcd-dump-db" "$@"; else utl tools dump-db "$@"; fi | tr -s ' '
     }
@@ -102,7 +102,7 @@ run_table() {
     done <"$here/commands.txt" >"$2"
 }
 
-# answers ETCD DATA_DIR: what a server on a copy of the directory says of its members, keys and history.
+# answers ETCD DATA_DIR: starts a server on a copy of the directory, and prints its members, keys and history.
 answers() {
     rm -rf "$work/served"
     cp -a --sparse=always "$2" "$work/served"
@@ -126,7 +126,7 @@ else
     status=1
 fi
 
-# served NAME COMMAND...: a directory made by each tool, `utl` in the command, started by each etcd.
+# served NAME COMMAND...: runs the command with each tool as `utl`, and starts each server on each resulting directory.
 served() {
     local name=$1 tool etcd first=
     shift

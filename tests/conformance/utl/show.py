@@ -1,9 +1,9 @@
-"""Describes a member's data directory as text: its files, the log's records, what the .snap file says.
+"""Describes a member's data directory as text: its files, the log's records and the content of the .snap file.
 
-show.py DATA_DIR [WAL_DIR]
+  show.py DATA_DIR [WAL_DIR]
 
-Two directories of which it says the same hold the same, but for the database, which `sum` describes, and statistics in
-the .snap file, which no release reads.
+The description covers everything except the database, which `sum` in run.sh covers, and the statistics in the .snap
+file, which no release reads.
 """
 
 import json
@@ -25,7 +25,7 @@ def varint(data, at):
 
 
 def fields(data):
-    """The fields of a protobuf message without fixed-size ones."""
+    """Parses the fields of a protobuf message that has no fixed-size fields."""
     at = 0
     while at < len(data):
         tag, at = varint(data, at)
@@ -66,7 +66,7 @@ def main():
     roots = [data_dir, *map(pathlib.Path, sys.argv[2:])]
     paths = sorted({path for root in roots for path in [root, *root.rglob("*")]})
     for path in paths:
-        # Go leaves the mode of .snap files to the process's mask.
+        # With Go, the mode of a .snap file depends on the umask.
         print(path, "" if path.suffix == ".snap" else oct(path.stat().st_mode))
         if path.suffix == ".wal":
             show_log(path)

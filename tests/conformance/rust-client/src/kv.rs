@@ -84,7 +84,7 @@ pub async fn range_options(client: &mut Client) {
     }
 }
 
-/// The range in pieces that etcd 3.7 brought: header, count and `more` come with the last one.
+/// `RangeStream`, new in etcd 3.7. The header, the count and `more` come with the last chunk.
 pub async fn range_stream(client: &mut Client) {
     let mut stream = done(client.kv_client().get_stream("r/", Some(GetOptions::new().with_prefix()))).await;
     let (mut found, mut count) = (Vec::new(), 0);

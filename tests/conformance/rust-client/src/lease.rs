@@ -17,7 +17,7 @@ pub async fn grant_attach_and_revoke(client: &mut Client) {
     assert!((1..=600).contains(&left.ttl()), "{left:?}");
     assert_eq!(done(client.leases()).await.leases().iter().map(|lease| lease.id()).collect::<Vec<_>>(), [77]);
 
-    // A put without the lease detaches the key; one that ignores it keeps it.
+    // A put without a lease detaches the key; a put with `ignore_lease` keeps it attached.
     done(client.put("l/a", "free", None)).await;
     done(client.put("l/b", "still held", Some(PutOptions::new().with_ignore_lease()))).await;
     done(client.lease_revoke(77)).await;
@@ -39,7 +39,7 @@ pub async fn keep_alive(client: &mut Client) {
         assert_eq!((answer.id(), answer.ttl()), (id, 600));
     }
     done(client.lease_revoke(id)).await;
-    // The server answers with a time to live of 0, which this client may turn into an error or hand out.
+    // The server responds with a time to live of 0, which this client may return or turn into an error.
     done(keeper.keep_alive()).await;
     if let Ok(answer) = soon(answers.message()).await {
         assert_eq!(answer.expect("the stream goes on").ttl(), 0);
@@ -47,7 +47,7 @@ pub async fn keep_alive(client: &mut Client) {
     assert!(soon(client.lease_keep_alive(id)).await.is_err());
 }
 
-/// A watch sees the key go when nobody keeps its lease alive.
+/// A watch sees the key's deletion when its lease expires.
 pub async fn expiry_deletes(client: &mut Client) {
     let id = done(client.lease_grant(1, None)).await.id();
     let put = done(client.put("l/short", "x", Some(PutOptions::new().with_lease(id)))).await;

@@ -1,7 +1,6 @@
-//! The Rust client that most use, crates.io's `etcd-client`, against a fresh server of one member:
-//! `rust-client ENDPOINT DIRECTORY`. It knows nothing of the server but its address.
+//! Tests a fresh single member with the crate `etcd-client`: `rust-client ENDPOINT DIRECTORY`.
 //!
-//! What it expects is what Go etcd 3.7.4 answers. The first wrong answer ends it with a panic, and exit code 101.
+//! The expected responses are those of Go etcd 3.7.4. The first wrong response causes a panic and exit code 101.
 
 mod errors;
 mod kv;
@@ -13,7 +12,7 @@ use etcd_client::{Client, ConnectOptions, Error};
 use std::future::Future;
 use std::time::Duration;
 
-/// Bound of one request, and of the wait for one message of a stream.
+/// The timeout for one request, or for one message of a stream.
 const WAIT_MAX: Duration = Duration::from_secs(20);
 
 #[tokio::main(flavor = "current_thread")]
@@ -49,7 +48,7 @@ async fn soon<T>(call: impl Future<Output = Result<T, Error>>) -> Result<T, Erro
     tokio::time::timeout(WAIT_MAX, call).await.expect("an answer in time")
 }
 
-/// The same, where an error would be wrong.
+/// Like [`soon`], but panics on an error.
 async fn done<T>(call: impl Future<Output = Result<T, Error>>) -> T {
     soon(call).await.expect("no error")
 }

@@ -4,9 +4,9 @@ use crate::{done, revision};
 use etcd_client::{AlarmAction, AlarmType, Client};
 use std::path::Path;
 
-/// What a bolt file's first page holds at its 16th byte.
+/// The magic number at offset 16 of a bolt file.
 const BOLT_MAGIC: u32 = 0xED0C_DAED;
-/// The snapshot ends with a SHA-256 of what went before it.
+/// A snapshot ends with the SHA-256 of all preceding bytes.
 const CHECKSUM_BYTES: usize = 32;
 
 pub async fn members_and_status(client: &mut Client) {

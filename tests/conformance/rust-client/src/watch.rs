@@ -93,7 +93,7 @@ pub async fn two_on_one_stream(client: &mut Client) {
     assert_eq!((message.watch_id(), event(&message.events()[0])), (one, put("w/one", "1", None)));
 }
 
-/// Compacts; it must come last.
+/// This test compacts the history, so it must run last.
 pub async fn compacted(client: &mut Client) {
     let now = revision(client).await;
     done(client.compact(now, Some(CompactionOptions::new().with_physical()))).await;
