@@ -1,19 +1,17 @@
-//! Calls by the API version that their clients say they speak.
-//!
-//! It never judges a version. Bounded: clients that come with ever new versions are counted together in the end.
+//! Counts calls by the API version that their clients announce.
 
 use super::{metadata, status};
 use call::{Metadata, Status};
 
-/// Versions counted each by itself.
+/// Distinct versions that are counted separately. Clients choose the strings, so the number must be bounded.
 const VERSIONS_MAX: usize = 64;
 
-/// For calls that name none.
+/// The label of calls that announce no version.
 const UNKNOWN: &str = "unknown";
-/// For those beyond [`VERSIONS_MAX`].
+/// The label of all versions beyond [`VERSIONS_MAX`].
 const OTHER: &str = "other";
 
-/// One version's calls.
+/// The call counts of one version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClientCalls {
     pub version: String,
@@ -32,7 +30,7 @@ impl Default for Clients {
 }
 
 impl Clients {
-    /// Counts a call; one whose version is no text is refused.
+    /// Counts a call, or refuses it if its version is not UTF-8.
     #[inline]
     pub fn count(&mut self, metadata: &Metadata, stream: bool) -> Result<(), Status> {
         let at = match metadata::client_version(metadata) {

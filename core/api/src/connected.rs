@@ -1,6 +1,4 @@
-//! Which members this one is connected to, and since when. Whoever owns the transport tells it; it never looks itself.
-//!
-//! Times are milliseconds of the loop's clock. Invariant: a member that is not active is not listed.
+//! Records since when each peer has been connected, on the member's clock. The owner of the transport reports the changes.
 
 use std::collections::BTreeMap;
 
@@ -10,12 +8,12 @@ pub struct Connected {
 }
 
 impl Connected {
-    /// A message got through where none had before.
+    /// Marks a peer as connected. A peer that is already connected keeps its earlier time.
     pub fn active(&mut self, id: u64, now_ms: u64) {
         self.active_since_ms.entry(id).or_insert(now_ms);
     }
 
-    /// The member does not answer any more, or is none any more.
+    /// Marks a peer as disconnected or removed.
     pub fn inactive(&mut self, id: u64) {
         self.active_since_ms.remove(&id);
     }
@@ -24,26 +22,29 @@ impl Connected {
         self.active_since_ms.contains_key(&id)
     }
 
-    /// Members that are active now.
     pub fn active_count(&self) -> usize {
         self.active_since_ms.len()
     }
 
-    /// True if the member has been active since before that time.
+    /// True if the peer has been connected without interruption since before `since_ms`.
     pub fn is_connected_since(&self, id: u64, since_ms: u64) -> bool {
         self.active_since_ms.get(&id).is_some_and(|at| *at < since_ms)
     }
 
-    /// How many of these members have been active since before that time; this one always counts.
-    pub fn connected_since(&self, own: u64, ids: &[u64], since_ms: u64) -> usize {
-        ids.iter().filter(|id| **id == own || self.is_connected_since(**id, since_ms)).count()
+    /// Counts the members of `ids` that have been connected since before `since_ms`. The local member always counts.
+    pub fn connected_since(&self, local_id: u64, ids: &[u64], since_ms: u64) -> usize {
+        ids.iter().filter(|id| **id == local_id || self.is_connected_since(**id, since_ms)).count()
     }
 
-    /// The one of these members that has been active for the longest time.
+    /// Returns the member of `ids` that has been connected longest.
     pub fn longest_active(&self, ids: &[u64]) -> Option<u64> {
         let active = ids.iter().filter_map(|id| Some((self.active_since_ms.get(id)?, id)));
         active.min().map(|(_, id)| *id)
     }
+}
+
+pub(crate) fn quorum(members: usize) -> usize {
+    members / 2 + 1
 }
 
 #[cfg(test)]
@@ -51,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_counts_as_connected() {
+    fn only_uninterrupted_connections_count() {
         let mut connected = Connected::default();
         connected.active(2, 100);
         connected.active(3, 50);

@@ -1,67 +1,73 @@
-//! Requests that only the leader can answer, sent on to it over the peers' HTTP. What it answers decides: an answer
-//! that settles the matter ends the wait, any other means to ask again, until the request timeout.
+//! Forwards the requests that only the leader can answer, by HTTP on the peer port.
 //!
-//! It never sends anything, and knows a call by its ticket only. A call has at most one request under way.
+//! A call has at most one request in flight. It is repeated until the leader gives a definite response or the call expires.
 
-use super::waits::{Then, Ticket};
+use crate::{
+    continuation::{ClusterStep, Continuation, LeaseStep},
+    env::Env,
+    status,
+    waits::{Ticket, Wait},
+};
 use bytes::Bytes;
-use call::peer::{Answer, Member, Request};
+use call::{
+    Status,
+    peer::{Answer, Member, Request},
+};
 use prost::Message;
 use proto::{etcdserverpb as pb, leasepb};
+use state::Reject;
 use std::time::Duration;
 
-/// Between two tries.
+/// Milliseconds before a failed request is repeated.
 const RETRY_MS: u64 = 50;
-/// As [`RETRY_MS`], while there is no leader.
+/// Milliseconds between two checks whether a leader is known.
 const LEADER_POLL_MS: u64 = 100;
-/// Largest answer, in bytes: a lease may have many keys.
-const ANSWER_BYTES_MAX: usize = 100 << 20;
+/// The largest response accepted. It is generous because a lease can have many keys.
+const RESPONSE_BYTES_MAX: usize = 100 << 20;
 
-/// Calls whose next try is to come.
-#[derive(Debug, Default)]
-pub struct Forwards {
-    /// With the time of that try.
-    waiting: Vec<(u64, Ticket)>,
-}
-
-impl Forwards {
-    pub fn add(&mut self, ticket: Ticket) {
-        self.waiting.push((0, ticket));
-    }
-
-    /// Those whose next try is due.
-    pub fn due(&mut self, now_ms: u64) -> Vec<Ticket> {
-        if self.waiting.is_empty() {
-            return Vec::new();
+/// Sends the requests that are due. Returns the waits that this member must serve itself because it has become the leader.
+pub fn send_due(env: &mut Env<'_>) -> Vec<Wait> {
+    let mut local = Vec::new();
+    for ticket in env.waits.take_due_forwards(env.now_ms) {
+        let Some(wait) = env.waits.get(ticket) else { continue };
+        let is_renewal = matches!(wait.next, Continuation::Lease(LeaseStep::Renew { .. }));
+        match env.member.state().members().get(env.leader_id()) {
+            Some(leader) if !env.is_leader() => {
+                let left_ms = (wait.since_ms + env.config.request_timeout_ms).saturating_sub(env.now_ms);
+                env.outbox.requests.push(request(ticket, &wait.next, leader.peer_urls.clone(), left_ms));
+            }
+            // A new leader can renew only after it has taken over the lease deadlines.
+            Some(_) if !is_renewal || env.member.deadlines().is_primary() => {
+                local.extend(env.waits.take(ticket))
+            }
+            _ => env.waits.schedule_forward(ticket, env.now_ms + LEADER_POLL_MS),
         }
-        let (due, waiting): (Vec<_>, Vec<_>) =
-            std::mem::take(&mut self.waiting).into_iter().partition(|(at, _)| *at <= now_ms);
-        self.waiting = waiting;
-        due.into_iter().map(|(_, ticket)| ticket).collect()
     }
-
-    pub fn wait_for_leader(&mut self, ticket: Ticket, now_ms: u64) {
-        self.waiting.push((now_ms + LEADER_POLL_MS, ticket));
-    }
-
-    pub fn retry(&mut self, ticket: Ticket, now_ms: u64) {
-        self.waiting.push((now_ms + RETRY_MS, ticket));
-    }
+    local
 }
 
-/// The request that asks the member at these URLs for what comes `then`.
-pub fn request(ticket: Ticket, then: &Then, urls: Vec<String>, timeout_ms: u64) -> Request {
+/// Ends the wait if the leader's response is definite, and schedules another attempt otherwise.
+pub fn complete(ticket: Ticket, answer: Option<Answer>, env: &mut Env<'_>) -> Option<(Wait, LeaderResponse)> {
+    let wait = env.waits.get(ticket)?;
+    let Some(response) = answer.and_then(|answer| parse(&wait.next, &answer)) else {
+        env.waits.schedule_forward(ticket, env.now_ms + RETRY_MS);
+        return None;
+    };
+    Some((env.waits.take(ticket)?, response))
+}
+
+fn request(ticket: Ticket, next: &Continuation, urls: Vec<String>, timeout_ms: u64) -> Request {
     let protobuf = || vec![("Content-Type", "application/protobuf".to_owned())];
-    let (path, headers, body) = match then {
-        Then::Renew { lease } => {
+    let (path, headers, body) = match next {
+        Continuation::Lease(LeaseStep::Renew { lease }) => {
             let body = pb::LeaseKeepAliveRequest { id: *lease }.encode_to_vec();
             ("/leases".to_owned(), protobuf(), body.into())
         }
-        Then::TimeToLive(request, _) => {
+        Continuation::Lease(LeaseStep::TimeToLive(request, _)) => {
             let body = leasepb::LeaseInternalRequest { lease_time_to_live_request: Some(*request) };
             ("/leases/internal".to_owned(), protobuf(), body.encode_to_vec().into())
         }
-        Then::Promote { id, token } => {
+        Continuation::Cluster(ClusterStep::Promote { id, token }) => {
             let token = token.iter().map(|token| ("Authorization", token.clone())).collect();
             (format!("/members/promote/{id}"), token, Bytes::new())
         }
@@ -75,57 +81,50 @@ pub fn request(ticket: Ticket, then: &Then, urls: Vec<String>, timeout_ms: u64) 
         headers,
         body,
         timeout: Duration::from_millis(timeout_ms),
-        response_bytes_max: ANSWER_BYTES_MAX,
+        response_bytes_max: RESPONSE_BYTES_MAX,
     }
 }
 
-/// What the leader said that settles the matter.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Settled {
-    /// A keep-alive: seconds granted, 0 for a lease there is not.
+pub enum LeaderResponse {
+    /// A `ttl` of 0 means that the lease does not exist.
     Renewed {
         ttl: i64,
     },
-    /// `None`: there is no such lease.
+    /// `None` if the lease does not exist.
     TimeToLive(Option<pb::LeaseTimeToLiveResponse>),
-    Promoted(Result<Vec<pb::Member>, Unpromoted>),
+    Promoted(Result<Vec<pb::Member>, Status>),
 }
 
-/// Why the leader did not promote a member.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Unpromoted {
-    UnknownId,
-    Voter,
-    Behind,
-}
-
-/// What the leader's answer settles; `None`: ask again.
-pub fn settle(then: &Then, answer: &Answer) -> Option<Settled> {
-    match (then, answer.status) {
-        (Then::Renew { .. }, 404) => Some(Settled::Renewed { ttl: 0 }),
-        (Then::Renew { lease, .. }, 200) => {
+/// Returns `None` if the response is not definite and the request must be repeated.
+fn parse(next: &Continuation, answer: &Answer) -> Option<LeaderResponse> {
+    match (next, answer.status) {
+        (Continuation::Lease(LeaseStep::Renew { .. }), 404) => Some(LeaderResponse::Renewed { ttl: 0 }),
+        (Continuation::Lease(LeaseStep::Renew { lease, .. }), 200) => {
             let response = pb::LeaseKeepAliveResponse::decode(answer.body.clone()).ok()?;
-            (response.id == *lease).then_some(Settled::Renewed { ttl: response.ttl })
+            (response.id == *lease).then_some(LeaderResponse::Renewed { ttl: response.ttl })
         }
-        (Then::TimeToLive(..), 404) => Some(Settled::TimeToLive(None)),
-        (Then::TimeToLive(request, _), 200) => {
+        (Continuation::Lease(LeaseStep::TimeToLive(..)), 404) => Some(LeaderResponse::TimeToLive(None)),
+        (Continuation::Lease(LeaseStep::TimeToLive(request, _)), 200) => {
             let response = leasepb::LeaseInternalResponse::decode(answer.body.clone()).ok()?;
             let response = response.lease_time_to_live_response.filter(|r| r.id == request.id)?;
-            Some(Settled::TimeToLive(Some(response)))
+            Some(LeaderResponse::TimeToLive(Some(response)))
         }
-        (Then::Promote { .. }, 404) => Some(Settled::Promoted(Err(Unpromoted::UnknownId))),
-        (Then::Promote { .. }, 412) => {
+        (Continuation::Cluster(ClusterStep::Promote { .. }), 404) => {
+            Some(LeaderResponse::Promoted(Err(status::of_reject(&Reject::MemberNotFound))))
+        }
+        (Continuation::Cluster(ClusterStep::Promote { .. }), 412) => {
             let text = String::from_utf8_lossy(&answer.body);
             let refused = |part: &str| text.contains(part);
             if refused("can only promote a learner member which is in sync with leader") {
-                Some(Settled::Promoted(Err(Unpromoted::Behind)))
+                Some(LeaderResponse::Promoted(Err(status::learner_not_ready())))
             } else if refused("can only promote a learner member") {
-                Some(Settled::Promoted(Err(Unpromoted::Voter)))
+                Some(LeaderResponse::Promoted(Err(status::of_reject(&Reject::MemberNotLearner))))
             } else {
                 None
             }
         }
-        (Then::Promote { .. }, 200) => {
+        (Continuation::Cluster(ClusterStep::Promote { .. }), 200) => {
             let members: Vec<Member> = serde_json::from_slice(&answer.body).ok()?;
             let members = members.into_iter().map(|member| pb::Member {
                 id: member.id,
@@ -134,7 +133,7 @@ pub fn settle(then: &Then, answer: &Answer) -> Option<Settled> {
                 client_ur_ls: member.client_urls,
                 is_learner: member.is_learner,
             });
-            Some(Settled::Promoted(Ok(members.collect())))
+            Some(LeaderResponse::Promoted(Ok(members.collect())))
         }
         _ => None,
     }
@@ -144,8 +143,8 @@ pub fn settle(then: &Then, answer: &Answer) -> Option<Settled> {
 mod tests {
     use super::*;
 
-    fn promote() -> Then {
-        Then::Promote { id: 9, token: Some("t".into()) }
+    fn promote() -> Continuation {
+        Continuation::Cluster(ClusterStep::Promote { id: 9, token: Some("t".into()) })
     }
 
     fn answer(status: u16, body: impl Into<Bytes>) -> Answer {
@@ -153,27 +152,39 @@ mod tests {
     }
 
     #[test]
-    fn what_an_answer_settles() {
-        let renew = Then::Renew { lease: 7 };
+    fn only_definite_responses_are_parsed() {
+        let renew = Continuation::Lease(LeaseStep::Renew { lease: 7 });
         let request = pb::LeaseTimeToLiveRequest { id: 7, keys: true };
-        let ask = Then::TimeToLive(request, Default::default());
+        let time_to_live = Continuation::Lease(LeaseStep::TimeToLive(request, Default::default()));
         let kept = |id| pb::LeaseKeepAliveResponse { header: None, id, ttl: 60 }.encode_to_vec();
         let found = pb::LeaseTimeToLiveResponse { id: 7, ttl: 3, granted_ttl: 60, ..Default::default() };
         let response = leasepb::LeaseInternalResponse { lease_time_to_live_response: Some(found.clone()) };
         let not_ready = "etcdserver: can only promote a learner member which is in sync with leader\n";
-        for (what, answer, settled) in [
-            (&renew, answer(200, kept(7)), Some(Settled::Renewed { ttl: 60 })),
+        for (next, answer, expected) in [
+            (&renew, answer(200, kept(7)), Some(LeaderResponse::Renewed { ttl: 60 })),
             (&renew, answer(200, kept(8)), None),
-            (&renew, answer(404, "lease not found\n"), Some(Settled::Renewed { ttl: 0 })),
+            (&renew, answer(404, "lease not found\n"), Some(LeaderResponse::Renewed { ttl: 0 })),
             (&renew, answer(408, "late"), None),
             (&renew, answer(400, "not a primary lessor\n"), None),
-            (&ask, answer(200, response.encode_to_vec()), Some(Settled::TimeToLive(Some(found)))),
-            (&ask, answer(404, ""), Some(Settled::TimeToLive(None))),
-            (&ask, answer(500, "not a primary lessor\n"), None),
-            (&promote(), answer(404, ""), Some(Settled::Promoted(Err(Unpromoted::UnknownId)))),
-            (&promote(), answer(412, not_ready), Some(Settled::Promoted(Err(Unpromoted::Behind)))),
+            (
+                &time_to_live,
+                answer(200, response.encode_to_vec()),
+                Some(LeaderResponse::TimeToLive(Some(found))),
+            ),
+            (&time_to_live, answer(404, ""), Some(LeaderResponse::TimeToLive(None))),
+            (&time_to_live, answer(500, "not a primary lessor\n"), None),
+            (
+                &promote(),
+                answer(404, ""),
+                Some(LeaderResponse::Promoted(Err(status::of_reject(&Reject::MemberNotFound)))),
+            ),
+            (
+                &promote(),
+                answer(412, not_ready),
+                Some(LeaderResponse::Promoted(Err(status::learner_not_ready()))),
+            ),
             (&promote(), answer(412, "membership: can only promote a learner member\n"), {
-                Some(Settled::Promoted(Err(Unpromoted::Voter)))
+                Some(LeaderResponse::Promoted(Err(status::of_reject(&Reject::MemberNotLearner))))
             }),
             (&promote(), answer(412, "cluster ID mismatch"), None),
             (&promote(), answer(500, "{}"), None),
@@ -184,25 +195,22 @@ mod tests {
                     peer_ur_ls: vec!["http://a:1".into()],
                     ..Default::default()
                 };
-                Some(Settled::Promoted(Ok(vec![member])))
+                Some(LeaderResponse::Promoted(Ok(vec![member])))
             }),
         ] {
-            assert_eq!(settle(what, &answer), settled, "{what:?} {answer:?}");
+            assert_eq!(parse(next, &answer), expected, "{next:?} {answer:?}");
         }
     }
 
     #[test]
-    fn a_request_is_made_again() {
-        let mut forwards = Forwards::default();
-        forwards.add(7);
-        assert_eq!(forwards.due(0), [7], "at once");
-        forwards.wait_for_leader(7, 0);
-        assert!(forwards.due(50).is_empty());
-        assert_eq!(forwards.due(100), [7], "after a while");
+    fn a_request_is_sent_once_when_it_is_due() {
+        let mut waits = crate::waits::Waits::default();
+        waits.schedule_forward(7, 100);
+        assert!(waits.take_due_forwards(50).is_empty());
+        assert_eq!(waits.take_due_forwards(100), [7]);
+        assert!(waits.take_due_forwards(200).is_empty());
         let request = request(7, &promote(), vec!["http://a:1".into()], 4000);
         assert_eq!((request.path.as_str(), request.timeout), ("/members/promote/9", Duration::from_secs(4)));
         assert_eq!(request.headers, [("Authorization", "t".to_owned())]);
-        forwards.retry(7, 2000);
-        assert_eq!(forwards.due(2050), [7], "again");
     }
 }

@@ -1,10 +1,10 @@
-//! Response headers: who answers, in which term, at which revision.
+//! Builds response headers.
 
 use member::Member;
 use proto::etcdserverpb::ResponseHeader;
 use state::kv::HeaderFields;
 
-/// The fields that do not depend on the call. `raft_term` is the term of the last applied entry, as etcd has it.
+/// Returns the fields that do not depend on the call. As in etcd, `raft_term` is the term of the last applied entry.
 pub fn fields(member: &Member) -> HeaderFields {
     HeaderFields {
         cluster_id: member.settings().cluster_id,
@@ -13,17 +13,16 @@ pub fn fields(member: &Member) -> HeaderFields {
     }
 }
 
-/// A header with this revision.
 pub fn at(member: &Member, revision: i64) -> Option<ResponseHeader> {
     Some(fields(member).with_revision(revision))
 }
 
-/// A header with the store's current revision.
+/// Returns a header with the store's current revision.
 pub fn current(member: &Member) -> Option<ResponseHeader> {
     at(member, member.state().revision())
 }
 
-/// Fills in a header whose revision the state machine has set (0: the current one).
+/// Completes a header in which the state machine has set only the revision. Revision 0 becomes the current one.
 pub fn fill(member: &Member, header: &Option<ResponseHeader>) -> Option<ResponseHeader> {
     match header.as_ref().map_or(0, |h| h.revision) {
         0 => current(member),

@@ -1,76 +1,90 @@
-//! The standard gRPC health service. Only the empty service name has a status: SERVING, or, if the settings say so,
-//! NOT_SERVING while the database is rewritten. It never looks at how the member really is.
+//! The standard gRPC health service, and the read probes behind the HTTP health endpoints.
+//!
+//! As in etcd, the gRPC status does not reflect the state of the cluster. Only the empty service name is known, and it is
+//! SERVING except, if so configured, during a requested defragmentation.
 
-use super::{Api, Context, decode, decode_for_stream, status};
-use bytes::Bytes;
+use crate::{continuation::Continuation, env::Env, request::Call, status};
 use call::{CallId, Status};
 use proto::health::{
     HealthCheckRequest, HealthCheckResponse, HealthListRequest, HealthListResponse,
     health_check_response::ServingStatus,
 };
 
-fn response(status: ServingStatus) -> HealthCheckResponse {
-    HealthCheckResponse { status: status as i32 }
+/// The outcome of an HTTP health check.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Probe {
+    pub call: CallId,
+    pub result: Result<(), String>,
 }
 
-impl Api {
-    fn serving(&self) -> ServingStatus {
-        match self.config.serves_while_defragmenting || self.defragments.is_empty() {
-            true => ServingStatus::Serving,
-            false => ServingStatus::NotServing,
+#[derive(Debug, Default)]
+pub struct Health {
+    is_unavailable: bool,
+    watchers: Vec<CallId>,
+    finished_probes: Vec<Probe>,
+}
+
+impl Health {
+    pub fn check(&self, mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
+        let request: HealthCheckRequest = call.decode()?;
+        if !request.service.is_empty() {
+            return Err(status::new(status::NOT_FOUND, "unknown service"));
         }
+        env.reply(call.id, &self.response());
+        Ok(())
     }
 
-    /// A defragmentation has begun or is over: whoever watches is told, if that changes anything.
-    pub(super) fn tell_health(&mut self, cx: &mut Context<'_>) {
-        if !self.config.serves_while_defragmenting {
-            for id in &self.health_watches {
-                cx.outbox.send_message(*id, &response(self.serving()));
+    pub fn list(&self, mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
+        let _: HealthListRequest = call.decode()?;
+        let mut list = HealthListResponse::default();
+        list.statuses.insert(String::new(), self.response());
+        env.reply(call.id, &list);
+        Ok(())
+    }
+
+    /// Sends the current status and keeps the stream open for changes.
+    pub fn watch(&mut self, mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
+        let request: HealthCheckRequest = call.decode_for_stream()?;
+        let response = if request.service.is_empty() {
+            self.watchers.push(call.id);
+            self.response()
+        } else {
+            HealthCheckResponse { status: ServingStatus::ServiceUnknown as i32 }
+        };
+        env.outbox.send_message(call.id, &response);
+        Ok(())
+    }
+
+    pub fn cancel(&mut self, id: CallId) {
+        self.watchers.retain(|watcher| *watcher != id);
+    }
+
+    pub fn set_defragmenting(&mut self, is_defragmenting: bool, env: &mut Env<'_>) {
+        if !env.config.serves_while_defragmenting {
+            self.is_unavailable = is_defragmenting;
+            for id in &self.watchers {
+                env.outbox.send_message(*id, &self.response());
             }
         }
     }
 
-    pub(super) fn health_check(
-        &mut self,
-        id: CallId,
-        body: Bytes,
-        cx: &mut Context<'_>,
-    ) -> Result<(), Status> {
-        let request: HealthCheckRequest = decode(body)?;
-        if !request.service.is_empty() {
-            return Err(status::new(status::NOT_FOUND, "unknown service"));
+    pub fn probe(&mut self, call: CallId, serializable: bool, env: &mut Env<'_>) {
+        match serializable {
+            true => self.finish_probe(call, Ok(())),
+            false => env.wait_for_read_index(call, Continuation::Probe, env.server_deadline()),
         }
-        cx.reply(id, &response(self.serving()));
-        Ok(())
     }
 
-    pub(super) fn health_list(
-        &mut self,
-        id: CallId,
-        body: Bytes,
-        cx: &mut Context<'_>,
-    ) -> Result<(), Status> {
-        let _: HealthListRequest = decode(body)?;
-        let mut list = HealthListResponse::default();
-        list.statuses.insert(String::new(), response(self.serving()));
-        cx.reply(id, &list);
-        Ok(())
+    pub fn finish_probe(&mut self, call: CallId, result: Result<(), String>) {
+        self.finished_probes.push(Probe { call, result });
     }
 
-    /// The stream tells the status, and stays open to tell every change.
-    pub(super) fn health_watch(
-        &mut self,
-        id: CallId,
-        body: Bytes,
-        cx: &mut Context<'_>,
-    ) -> Result<(), Status> {
-        let request: HealthCheckRequest = decode_for_stream(body)?;
-        let known = request.service.is_empty();
-        let status = if known { self.serving() } else { ServingStatus::ServiceUnknown };
-        cx.outbox.send_message(id, &response(status));
-        if known {
-            self.health_watches.push(id);
-        }
-        Ok(())
+    pub fn take_probes(&mut self) -> Vec<Probe> {
+        std::mem::take(&mut self.finished_probes)
+    }
+
+    fn response(&self) -> HealthCheckResponse {
+        let status = if self.is_unavailable { ServingStatus::NotServing } else { ServingStatus::Serving };
+        HealthCheckResponse { status: status as i32 }
     }
 }

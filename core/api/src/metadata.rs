@@ -1,6 +1,6 @@
-//! What a call's metadata asks for, checked in etcd's order.
+//! Reads the gRPC metadata that etcd defines.
 
-use super::status;
+use crate::status;
 use bytes::Bytes;
 use call::{Metadata, Status};
 use member::Member;
@@ -10,33 +10,33 @@ fn first<'a>(metadata: &'a Metadata, name: &str) -> Option<&'a Bytes> {
 }
 
 /// True when the call must not be served without a leader.
-pub fn has_leader(metadata: &Metadata) -> bool {
+pub fn requires_leader(metadata: &Metadata) -> bool {
     first(metadata, "hasleader").is_some_and(|value| value == "true")
 }
 
-/// Which release's API the client speaks, as it says.
+/// Returns the API version that the client announces.
 pub fn client_version(metadata: &Metadata) -> Option<&[u8]> {
     first(metadata, "client-api-version").map(|version| &version[..])
 }
 
-/// Refuses a call whose metadata does not allow it.
-pub fn check(metadata: &Metadata, member: &Member) -> Result<(), Status> {
+/// Refuses a call that requires a leader while there is none.
+pub fn check_leader(metadata: &Metadata, member: &Member) -> Result<(), Status> {
     if metadata.headers.is_empty() {
         return Ok(());
     }
-    if has_leader(metadata) && member.consensus().standing().leader == 0 {
+    if requires_leader(metadata) && member.consensus().standing().leader == 0 {
         return Err(status::no_leader());
     }
     Ok(())
 }
 
-/// The authentication token that the call sent.
+/// Returns the authentication token without a `Bearer` prefix.
 pub fn token(metadata: &Metadata) -> Option<Bytes> {
     let value = first(metadata, "token").or_else(|| first(metadata, "authorization"))?;
     Some(value.strip_prefix(b"Bearer ").map_or_else(|| value.clone(), |token| value.slice_ref(token)))
 }
 
-/// True for a call that an HTTP gateway has made for somebody else.
-pub fn by_gateway(metadata: &Metadata) -> bool {
+/// True for a call that an HTTP gateway makes on behalf of its own client.
+pub fn is_from_gateway(metadata: &Metadata) -> bool {
     first(metadata, "grpcgateway-accept").is_some()
 }

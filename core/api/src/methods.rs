@@ -1,6 +1,6 @@
-//! The methods that are served: one row each.
+//! The table of gRPC methods that a member serves.
 
-use super::status;
+use crate::status;
 use call::{Method, Status};
 use member::Member;
 use prost::Message;
@@ -21,7 +21,7 @@ macro_rules! methods {
             }
         }
 
-        /// The table the RPC server dispatches by; [`Route::of`] reads its indices.
+        /// Returns the methods for the RPC server. Its events name a method by the index in this table.
         pub fn table() -> Vec<Method> {
             vec![$(Method { path: $path, client_stream: $client_stream },)*]
         }
@@ -88,7 +88,7 @@ impl Route {
         ROUTES[method]
     }
 
-    /// What it proposes, as the metrics name it; `None` for what they do not time.
+    /// Returns the metric label of the method's proposal, or `None` if the metrics do not time one.
     pub fn op(self) -> Option<Op> {
         Some(match self {
             Route::Put => Op::Put,
@@ -120,7 +120,7 @@ impl Route {
         })
     }
 
-    /// A learner answers what tells of itself and of its own copy of the data, and nothing else.
+    /// A learner serves only `Status`, `Snapshot` and serializable ranges.
     pub fn check_learner(self, body: &[u8], member: &Member) -> Result<(), Status> {
         let own = member.settings().member_id;
         if member.state().members().get(own).is_none_or(|member| !member.is_learner) {

@@ -1,7 +1,4 @@
-//! What one member asks another beside raft, as text: who the members are, a promotion, keep-alives, hashes, a
-//! downgrade. Requests are read here, and responses written; statuses and words are etcd's.
-//!
-//! It never answers what needs the member itself: that becomes an [`Ask`].
+//! The wire format of the HTTP requests between members that are not part of raft. Statuses and texts are etcd's.
 
 use call::{
     HttpRequest, HttpResponse,
@@ -14,44 +11,43 @@ use proto::{etcdserverpb as pb, leasepb};
 use serde::Serialize;
 use state::Reject;
 
-/// Largest body of a lease request, in bytes.
+/// The largest body of a lease request that is accepted.
 const LEASE_BODY_BYTES_MAX: usize = 64 << 10;
 const PROMOTE_PREFIX: &str = "/members/promote/";
 const PROTOBUF: &str = "application/protobuf";
 
-/// A request that needs the member.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Ask {
+pub enum PeerRequest {
     Members,
     Promote {
         id: u64,
-        /// The authentication token of whoever asked the other member.
+        /// The token of the client whose request is forwarded.
         token: Option<String>,
     },
     Renew {
         lease: i64,
     },
     TimeToLive(pb::LeaseTimeToLiveRequest),
-    /// 0: the current one.
+    /// Revision 0 means the current one.
     HashKv {
         revision: i64,
     },
     DowngradeEnabled,
 }
 
-/// Reads a request of the peer port. `None`: the path is none of these; an error is the answer.
-pub fn read(request: &HttpRequest, cluster_id: u64) -> Option<Result<Ask, HttpResponse>> {
+/// Returns `None` for an unknown path, and the response to send for an invalid request.
+pub fn parse(request: &HttpRequest, cluster_id: u64) -> Option<Result<PeerRequest, HttpResponse>> {
     Some(match request.path.as_str() {
         "/members/promote" => Err(redirect(request, PROMOTE_PREFIX)),
-        "/members" => get(request).map_or(Ok(Ask::Members), Err),
+        "/members" => refuse_unless_get(request).map_or(Ok(PeerRequest::Members), Err),
         "/members/hashkv" => hash_kv_request(request, cluster_id),
         "/leases" | "/leases/internal" => lease_request(request),
-        "/downgrade/enabled" => get(request).map_or(Ok(Ask::DowngradeEnabled), Err),
+        "/downgrade/enabled" => refuse_unless_get(request).map_or(Ok(PeerRequest::DowngradeEnabled), Err),
         path => promote_request(path.strip_prefix(PROMOTE_PREFIX)?, request, cluster_id),
     })
 }
 
-fn get(request: &HttpRequest) -> Option<HttpResponse> {
+fn refuse_unless_get(request: &HttpRequest) -> Option<HttpResponse> {
     (request.method != "GET").then(|| method_not_allowed("GET"))
 }
 
@@ -60,19 +56,19 @@ fn header<'a>(request: &'a HttpRequest, name: &str) -> Option<&'a str> {
     value.and_then(|(_, value)| std::str::from_utf8(value).ok()).filter(|value| !value.is_empty())
 }
 
-fn promote_request(id: &str, request: &HttpRequest, cluster_id: u64) -> Result<Ask, HttpResponse> {
+fn promote_request(id: &str, request: &HttpRequest, cluster_id: u64) -> Result<PeerRequest, HttpResponse> {
     if request.method != "POST" {
         return Err(method_not_allowed("POST"));
     }
     let unsigned = id.bytes().all(|b| b.is_ascii_digit());
     let Some(id) = id.parse().ok().filter(|_| unsigned) else {
         let text = format!("member {id} not found in cluster");
-        return Err(in_cluster(text_error(404, &text), cluster_id));
+        return Err(with_cluster_id(text_error(404, &text), cluster_id));
     };
-    Ok(Ask::Promote { id, token: header(request, "Authorization").map(str::to_owned) })
+    Ok(PeerRequest::Promote { id, token: header(request, "Authorization").map(str::to_owned) })
 }
 
-fn lease_request(request: &HttpRequest) -> Result<Ask, HttpResponse> {
+fn lease_request(request: &HttpRequest) -> Result<PeerRequest, HttpResponse> {
     if request.method != "POST" {
         return Err(text_error(405, "Method Not Allowed"));
     }
@@ -80,16 +76,16 @@ fn lease_request(request: &HttpRequest) -> Result<Ask, HttpResponse> {
         return Err(text_error(413, "request body too large"));
     }
     let body = request.body.clone();
-    let ask = match request.path.as_str() {
-        "/leases" => pb::LeaseKeepAliveRequest::decode(body).map(|r| Ask::Renew { lease: r.id }),
+    let parsed = match request.path.as_str() {
+        "/leases" => pb::LeaseKeepAliveRequest::decode(body).map(|r| PeerRequest::Renew { lease: r.id }),
         _ => leasepb::LeaseInternalRequest::decode(body)
-            .map(|r| Ask::TimeToLive(r.lease_time_to_live_request.unwrap_or_default())),
+            .map(|r| PeerRequest::TimeToLive(r.lease_time_to_live_request.unwrap_or_default())),
     };
-    ask.map_err(|_| text_error(400, "error unmarshalling request"))
+    parsed.map_err(|_| text_error(400, "error unmarshalling request"))
 }
 
-fn hash_kv_request(request: &HttpRequest, cluster_id: u64) -> Result<Ask, HttpResponse> {
-    if let Some(refused) = get(request) {
+fn hash_kv_request(request: &HttpRequest, cluster_id: u64) -> Result<PeerRequest, HttpResponse> {
+    if let Some(refused) = refuse_unless_get(request) {
         return Err(refused);
     }
     let own = format!("{cluster_id:x}");
@@ -98,11 +94,11 @@ fn hash_kv_request(request: &HttpRequest, cluster_id: u64) -> Result<Ask, HttpRe
     }
     let revision = requested_revision(&request.body);
     revision
-        .map(|revision| Ask::HashKv { revision })
+        .map(|revision| PeerRequest::HashKv { revision })
         .ok_or_else(|| text_error(400, "error unmarshalling request"))
 }
 
-/// `{"revision":N}` as Go reads it: any case, other keys ignored, 0 without one.
+/// Parses `{"revision":N}` as Go does: the key is case-insensitive, other keys are ignored, and the default is 0.
 fn requested_revision(body: &[u8]) -> Option<i64> {
     match serde_json::from_slice(body).ok()? {
         serde_json::Value::Null => Some(0),
@@ -120,11 +116,11 @@ fn requested_revision(body: &[u8]) -> Option<i64> {
     }
 }
 
-fn in_cluster(response: HttpResponse, cluster_id: u64) -> HttpResponse {
+fn with_cluster_id(response: HttpResponse, cluster_id: u64) -> HttpResponse {
     with_headers(response, vec![("X-Etcd-Cluster-ID", format!("{cluster_id:x}"))])
 }
 
-/// A text, with the line end that Go's errors have.
+/// A plain-text response that ends with a newline, like Go's `http.Error`.
 pub fn text(status: u16, message: &str) -> HttpResponse {
     text_error(status, message)
 }
@@ -173,26 +169,26 @@ pub fn hash_kv(hash: HashKv, cluster_id: u64) -> HttpResponse {
         compact_revision: hash.compact_revision,
         hash_revision: hash.hash_revision,
     };
-    in_cluster(plain(200, "application/json", json_text(&body)), cluster_id)
+    with_cluster_id(plain(200, "application/json", json_text(&body)), cluster_id)
 }
 
-/// Why there is no hash of a revision.
+/// Returns the error text for a revision that cannot be hashed.
 pub fn hash_refusal(reject: Reject) -> &'static str {
-    // Clients see the store's own words behind the server's name.
+    // Peers get the store's error without the prefix that clients see.
     let (_, message) = state::status(&reject);
     message.strip_prefix("etcdserver: ").unwrap_or(message)
 }
 
-/// `Err`: why the linearizable read failed.
+/// `enabled` holds the error text if the linearizable read failed.
 pub fn downgrade_enabled(enabled: Result<bool, &str>, cluster_id: u64) -> HttpResponse {
     let response = match enabled {
         Ok(enabled) => plain(200, "text/plain", enabled.to_string()),
         Err(error) => text_error(500, &format!("failed linearized read: {error}")),
     };
-    in_cluster(response, cluster_id)
+    with_cluster_id(response, cluster_id)
 }
 
-/// `error` is what a client of this member would be told.
+/// Translates the error text that a client would get into the response for a peer.
 pub fn not_promoted(error: &str, cluster_id: u64) -> HttpResponse {
     let response = match error {
         "etcdserver: member not found" => text_error(404, "membership: ID not found"),
@@ -204,10 +200,10 @@ pub fn not_promoted(error: &str, cluster_id: u64) -> HttpResponse {
         }
         _ => plain(500, "application/json", "{\"message\":\"Internal Server Error\"}".to_owned()),
     };
-    in_cluster(response, cluster_id)
+    with_cluster_id(response, cluster_id)
 }
 
-/// All members, by ID.
+/// Lists the members in the order of their IDs.
 pub fn members(members: Vec<pb::Member>, cluster_id: u64) -> HttpResponse {
     let mut members: Vec<Member> = members
         .into_iter()
@@ -220,7 +216,7 @@ pub fn members(members: Vec<pb::Member>, cluster_id: u64) -> HttpResponse {
         })
         .collect();
     members.sort_by_key(|member| member.id);
-    in_cluster(plain(200, "application/json", json_text(&members) + "\n"), cluster_id)
+    with_cluster_id(plain(200, "application/json", json_text(&members) + "\n"), cluster_id)
 }
 
 #[cfg(test)]

@@ -1,24 +1,20 @@
-//! What requests took: counted for all, told of those that took long, with where their time went.
-//!
-//! It never reads a clock: times are those of the loop's, in milliseconds. Bounded: [`TOLD_MAX`] slow requests are told
-//! between two looks, others only counted.
+//! Measures the duration of every call, and keeps the details of slow ones for the log.
 
-use super::{
-    Api, Context,
-    methods::Route,
-    waits::{Begun, For, Waiting},
+use crate::{Config, headers, methods::Route};
+use member::{Member, timeline::Steps};
+use proto::{
+    etcdserverpb::{RangeRequest, RangeResponse},
+    raftpb,
 };
-use member::timeline::Steps;
-use proto::{etcdserverpb::RangeRequest, raftpb};
 use state::{KvAnswer, KvReply, Op, Reject, Reply};
-use std::net::SocketAddr;
+use std::{mem, net::SocketAddr};
 
-const TOLD_MAX: usize = 10;
+/// Slow calls that are kept until the server takes them. Further ones are only counted, so that they cannot flood the log.
+const SLOW_CALLS_MAX: usize = 10;
 
-/// A longer answer's rows are not counted.
+/// The largest response that is decoded again to count its keys.
 const COUNTED_BYTES_MAX: usize = 1 << 20;
 
-/// A request that took long.
 #[derive(Clone, Debug, PartialEq)]
 pub struct SlowCall {
     pub path: &'static str,
@@ -27,13 +23,13 @@ pub struct SlowCall {
     pub took_ms: u64,
     pub asked: Asked,
     pub response_bytes: usize,
-    /// Keys in a range's answer, if they were counted.
+    /// The number of keys in a range response, unless it is too large to count them.
     pub response_rows: Option<i64>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum Asked {
-    /// A write, unless its entry has left the memory, and its steps.
+    /// Both fields are `None` if the entry is no longer in memory.
     Write {
         entry: Option<raftpb::Entry>,
         steps: Option<Steps>,
@@ -42,174 +38,177 @@ pub enum Asked {
         request: Option<RangeRequest>,
         agreed_ms: u64,
     },
-    /// A transaction that only reads.
+    /// A read-only transaction.
     Txn {
         agreed_ms: u64,
     },
 }
 
-#[derive(Debug, Default)]
-pub struct SlowCalls {
-    told: Vec<SlowCall>,
-    /// Since the start, told or not.
-    reads: u64,
-    timed_out: u64,
-    untold: u64,
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct CallTiming {
+    /// `None` for stream messages and requests of other members, which are not measured.
+    pub route: Option<Route>,
+    pub remote: Option<SocketAddr>,
+    pub since_ms: u64,
+    /// Milliseconds until the ReadIndex round confirmed that the read is linearizable.
+    pub agreed_ms: u64,
 }
 
-impl SlowCalls {
-    pub(super) fn timed_out(&mut self) {
-        self.timed_out += 1;
-    }
-}
-
-impl Api {
-    /// Slow requests since the last look, and how many more there were.
-    pub fn take_slow(&mut self) -> (Vec<SlowCall>, u64) {
-        (std::mem::take(&mut self.slow.told), std::mem::take(&mut self.slow.untold))
+impl CallTiming {
+    pub fn start(route: Route, remote: Option<SocketAddr>, now_ms: u64) -> CallTiming {
+        CallTiming { route: Some(route), remote, since_ms: now_ms, agreed_ms: 0 }
     }
 
-    pub fn has_slow(&self) -> bool {
-        !self.slow.told.is_empty()
-    }
-
-    /// Reads since the start that took longer than `slow_read_ms`.
-    pub fn slow_reads(&self) -> u64 {
-        self.slow.reads
-    }
-
-    /// Reads that were never known to be of now.
-    pub fn reads_timed_out(&self) -> u64 {
-        self.slow.timed_out
-    }
-
-    /// True if the call being worked on takes so long already that it will be told of.
-    pub(super) fn is_slow(&self, cx: &Context<'_>) -> bool {
-        cx.now_ms - self.begun.since_ms > self.config.slow_read_ms.min(self.config.slow_request_ms)
-    }
-
-    /// A proposal has its result. `since_ms`: when it was made.
-    pub(super) fn time_write(
-        &mut self,
-        request_id: u64,
-        since_ms: u64,
-        result: &Result<Reply, Reject>,
-        cx: &mut Context<'_>,
-    ) {
-        let Some(route) = self.begun.route else { return };
-        if let Some(op) = route.op() {
-            cx.member.times_mut().requested(op, true, cx.now_ms - since_ms);
-        }
-        if cx.now_ms - self.begun.since_ms <= self.config.slow_request_ms || !self.may_tell() {
-            return;
-        }
-        let way = cx.member.way_of(request_id, self.begun.since_ms);
-        let (entry, steps) = way.map_or((None, None), |(entry, steps)| (Some(entry), steps));
-        let response_bytes = match result {
-            Ok(Reply::Put(answer) | Reply::DeleteRange(answer) | Reply::Txn(answer)) => match answer {
-                KvAnswer::Reply(reply) => reply.encoded_len(super::headers::fields(cx.member)),
-                KvAnswer::Fetch(_) => 0,
-            },
-            _ => 0,
-        };
-        self.tell(route, Asked::Write { entry, steps }, response_bytes, None, cx);
-    }
-
-    /// A read is answered. `long`: not in the turn in which it began.
-    pub(super) fn time_read(
-        &mut self,
-        request: Option<RangeRequest>,
-        reply: &KvReply,
-        long: bool,
-        cx: &mut Context<'_>,
-    ) {
-        self.count_read(long, cx);
-        if self.read_op().is_some() && self.is_slow(cx) {
-            self.tell_read(request, reply, cx);
-        }
-    }
-
-    /// As [`Api::time_read`], for one that is known to be quick.
-    pub(super) fn count_read(&mut self, long: bool, cx: &mut Context<'_>) {
-        let Some(op) = self.read_op() else { return };
-        let Begun { since_ms, agreed_ms, .. } = self.begun;
-        let took_ms = cx.now_ms - since_ms;
-        let times = cx.member.times_mut();
-        times.requested(op, true, took_ms);
-        match (op, long) {
-            (Op::Range, false) => times.ranged(true),
-            (Op::Range, true) => times.ranged_in(took_ms - agreed_ms),
-            _ => {}
-        }
-    }
-
-    #[cold]
-    fn tell_read(&mut self, request: Option<RangeRequest>, reply: &KvReply, cx: &Context<'_>) {
-        let Begun { route: Some(route), since_ms, agreed_ms, .. } = self.begun else { return };
-        self.slow.reads += u64::from(cx.now_ms - since_ms > self.config.slow_read_ms);
-        if !self.may_tell() {
-            return;
-        }
-        let bytes = reply.encoded_len(super::headers::fields(cx.member));
-        let is_range = route == Route::Range;
-        let rows = (is_range && bytes <= COUNTED_BYTES_MAX).then(|| reply.message().ok()).flatten();
-        let rows = rows.map(|response: proto::etcdserverpb::RangeResponse| response.kvs.len() as i64);
-        let asked = if is_range { Asked::Range { request, agreed_ms } } else { Asked::Txn { agreed_ms } };
-        self.tell(route, asked, bytes, rows, cx);
-    }
-
-    /// The call being worked on has failed for want of a leader, of time or of permission.
-    pub(super) fn time_failed(&mut self, waiting: &Waiting, cx: &mut Context<'_>) {
-        self.begun = waiting.begun;
-        let op = match waiting.what {
-            For::Read => self.read_op(),
-            For::Proposal => self.begun.route.and_then(Route::op),
-            _ => None,
-        };
-        if let Some(op) = op {
-            cx.member.times_mut().requested(op, false, cx.now_ms - waiting.since_ms);
-        }
-    }
-
-    /// The state machine or the rules refuse a read.
-    pub(super) fn time_refused(&mut self, cx: &mut Context<'_>) {
-        let Some(op) = self.read_op() else { return };
-        cx.member.times_mut().requested(op, false, cx.now_ms - self.begun.since_ms);
-        if op == Op::Range {
-            cx.member.times_mut().ranged(false);
-        }
-    }
-
-    fn read_op(&self) -> Option<Op> {
-        match self.begun.route? {
+    pub fn read_op(&self) -> Option<Op> {
+        match self.route? {
             Route::Range => Some(Op::Range),
             Route::Txn => Some(Op::ReadonlyTxn),
             _ => None,
         }
     }
 
-    fn may_tell(&mut self) -> bool {
-        let room = self.slow.told.len() < TOLD_MAX;
-        self.slow.untold += u64::from(!room);
-        room
+    pub fn write_op(&self) -> Option<Op> {
+        self.route?.op()
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct CallTimer {
+    /// The call that is being handled. Code that suspends a call saves this, and restores it when the call resumes.
+    pub current: CallTiming,
+    slow_read_ms: u64,
+    slow_request_ms: u64,
+    slow_calls: Vec<SlowCall>,
+    /// Slow calls that did not fit into `slow_calls`.
+    omitted: u64,
+    slow_reads: u64,
+}
+
+impl CallTimer {
+    pub fn new(config: &Config) -> CallTimer {
+        CallTimer {
+            slow_read_ms: config.slow_read_ms,
+            slow_request_ms: config.slow_request_ms,
+            ..CallTimer::default()
+        }
     }
 
-    fn tell(
+    pub fn take_slow(&mut self) -> (Vec<SlowCall>, u64) {
+        (mem::take(&mut self.slow_calls), mem::take(&mut self.omitted))
+    }
+
+    pub fn has_slow(&self) -> bool {
+        !self.slow_calls.is_empty()
+    }
+
+    pub fn slow_reads(&self) -> u64 {
+        self.slow_reads
+    }
+
+    /// True if the current read has already taken long enough to be logged.
+    pub fn is_slow_read(&self, now_ms: u64) -> bool {
+        now_ms - self.current.since_ms > self.slow_read_ms.min(self.slow_request_ms)
+    }
+
+    pub fn record_write(
+        &mut self,
+        request_id: u64,
+        proposed_ms: u64,
+        result: &Result<Reply, Reject>,
+        member: &mut Member,
+        now_ms: u64,
+    ) {
+        let Some(route) = self.current.route else { return };
+        if let Some(op) = route.op() {
+            member.times_mut().requested(op, true, now_ms - proposed_ms);
+        }
+        if now_ms - self.current.since_ms <= self.slow_request_ms || self.omit_if_full() {
+            return;
+        }
+        let trace = member.way_of(request_id, self.current.since_ms);
+        let (entry, steps) = trace.map_or((None, None), |(entry, steps)| (Some(entry), steps));
+        let response_bytes = match result {
+            Ok(Reply::Put(answer) | Reply::DeleteRange(answer) | Reply::Txn(answer)) => match answer {
+                KvAnswer::Reply(reply) => reply.encoded_len(headers::fields(member)),
+                KvAnswer::Fetch(_) => 0,
+            },
+            _ => 0,
+        };
+        self.keep(route, Asked::Write { entry, steps }, response_bytes, None, now_ms);
+    }
+
+    /// Records a successful read. `spans_turns` is true if it finished in a later turn than it started in.
+    pub fn record_read(
+        &mut self,
+        request: Option<RangeRequest>,
+        reply: &KvReply,
+        spans_turns: bool,
+        member: &mut Member,
+        now_ms: u64,
+    ) {
+        self.count_read(spans_turns, member, now_ms);
+        if self.current.read_op().is_some() && self.is_slow_read(now_ms) {
+            self.keep_read(request, reply, member, now_ms);
+        }
+    }
+
+    /// Records a successful read in the metrics only.
+    pub fn count_read(&self, spans_turns: bool, member: &mut Member, now_ms: u64) {
+        let Some(op) = self.current.read_op() else { return };
+        let took_ms = now_ms - self.current.since_ms;
+        let times = member.times_mut();
+        times.requested(op, true, took_ms);
+        match (op, spans_turns) {
+            (Op::Range, false) => times.ranged(true),
+            (Op::Range, true) => times.ranged_in(took_ms - self.current.agreed_ms),
+            _ => {}
+        }
+    }
+
+    pub fn count_failed_read(&self, member: &mut Member, now_ms: u64) {
+        let Some(op) = self.current.read_op() else { return };
+        member.times_mut().requested(op, false, now_ms - self.current.since_ms);
+        if op == Op::Range {
+            member.times_mut().ranged(false);
+        }
+    }
+
+    #[cold]
+    fn keep_read(&mut self, request: Option<RangeRequest>, reply: &KvReply, member: &Member, now_ms: u64) {
+        let CallTiming { route: Some(route), since_ms, agreed_ms, .. } = self.current else { return };
+        self.slow_reads += u64::from(now_ms - since_ms > self.slow_read_ms);
+        if self.omit_if_full() {
+            return;
+        }
+        let bytes = reply.encoded_len(headers::fields(member));
+        let is_range = route == Route::Range;
+        let response = (is_range && bytes <= COUNTED_BYTES_MAX).then(|| reply.message().ok()).flatten();
+        let rows = response.map(|response: RangeResponse| response.kvs.len() as i64);
+        let asked = if is_range { Asked::Range { request, agreed_ms } } else { Asked::Txn { agreed_ms } };
+        self.keep(route, asked, bytes, rows, now_ms);
+    }
+
+    /// Counts the current call as omitted, and returns true, if no more slow calls can be kept.
+    fn omit_if_full(&mut self) -> bool {
+        let is_full = self.slow_calls.len() >= SLOW_CALLS_MAX;
+        self.omitted += u64::from(is_full);
+        is_full
+    }
+
+    fn keep(
         &mut self,
         route: Route,
         asked: Asked,
         response_bytes: usize,
         response_rows: Option<i64>,
-        cx: &Context<'_>,
+        now_ms: u64,
     ) {
-        let Begun { remote, since_ms, .. } = self.begun;
-        let took_ms = cx.now_ms - since_ms;
-        let path = route.path();
-        self.slow.told.push(SlowCall {
-            path,
+        let CallTiming { remote, since_ms, .. } = self.current;
+        self.slow_calls.push(SlowCall {
+            path: route.path(),
             remote,
             since_ms,
-            took_ms,
+            took_ms: now_ms - since_ms,
             asked,
             response_bytes,
             response_rows,

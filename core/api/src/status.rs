@@ -1,8 +1,8 @@
-//! gRPC statuses the edge itself answers with; texts and codes are those of `contract/errors.tsv`.
+//! The gRPC statuses of the API. Codes and texts follow `contract/errors.tsv`.
 
 use call::Status;
 use member::proposal::Refused;
-use state::{Reject, kv::Invalid};
+use state::{Reject, auth::Refusal, kv::Invalid};
 
 pub const CANCELED: u8 = 1;
 pub const UNKNOWN: u8 = 2;
@@ -28,17 +28,25 @@ pub fn of_reject(reject: &Reject) -> Status {
     new(code as u8, message)
 }
 
+pub fn of_auth(refusal: Refusal) -> Status {
+    of_reject(&Reject::Auth(refusal))
+}
+
 pub fn of_invalid(invalid: Invalid) -> Status {
     let (code, message) = invalid.status();
     new(code, message)
 }
 
-/// etcd sends "too many requests" with code Unknown: its table points at a client-side value.
+/// etcd sends "too many requests" with code Unknown, because its error table maps it to a client-side error.
 pub fn of_refused(refused: Refused) -> Status {
     match refused {
         Refused::TooManyRequests => new(UNKNOWN, "etcdserver: too many requests"),
         Refused::TooLarge => new(INVALID_ARGUMENT, "etcdserver: request is too large"),
     }
+}
+
+pub fn too_many_requests() -> Status {
+    of_refused(Refused::TooManyRequests)
 }
 
 pub fn undecodable(error: &impl std::fmt::Display) -> Status {
@@ -59,10 +67,13 @@ pub fn undecodable_in_stream(error: &prost::DecodeError) -> Status {
     new(INTERNAL, &format!("grpc: failed to unmarshal the received message: {reason}"))
 }
 
-/// In Go's words, which differ for a message of a stream.
-pub fn answer_too_large(bytes: usize, bytes_max: usize, in_stream: bool) -> Status {
-    let by = if in_stream { "" } else { "grpc: " };
-    new(RESOURCE_EXHAUSTED, &format!("{by}trying to send message larger than max ({bytes} vs. {bytes_max})"))
+/// Go words this error differently for a message of a stream.
+pub fn response_too_large(bytes: usize, bytes_max: usize, in_stream: bool) -> Status {
+    let prefix = if in_stream { "" } else { "grpc: " };
+    new(
+        RESOURCE_EXHAUSTED,
+        &format!("{prefix}trying to send message larger than max ({bytes} vs. {bytes_max})"),
+    )
 }
 
 pub fn proposal_dropped() -> Status {
@@ -117,7 +128,7 @@ pub fn bad_urls() -> Status {
     new(INVALID_ARGUMENT, "etcdserver: given member URLs are invalid")
 }
 
-/// etcd sends it with code Unknown: its table points at a client-side value.
+/// etcd sends this with code Unknown, because its error table maps it to a client-side error.
 pub fn not_enough_started() -> Status {
     new(UNKNOWN, "etcdserver: re-configuration failed due to not enough started members")
 }

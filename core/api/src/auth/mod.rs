@@ -1,332 +1,315 @@
-//! The service `Auth`: everything goes through the log, also what only asks. Passwords do not: they are hashed or
-//! compared first, by the shell.
+//! The Auth service. Every request goes through the log, including those that only read.
 //!
-//! Parts: [`caller`] who asks, and whether he may; [`tokens`]; [`held`] calls that come before their login is applied;
-//! [`secret`] the shell's jobs.
+//! Passwords are hashed or compared before that, by the jobs in [`secret`].
 
-pub mod caller;
-pub mod held;
-pub mod login;
+pub(crate) mod access;
+pub(crate) mod credentials;
+mod deferred;
 pub mod secret;
 pub mod tokens;
 
 use self::{
-    caller::{Credentials, of_refusal},
-    login::Login,
+    credentials::Credentials,
+    deferred::{DeferredCalls, Intercepted},
     secret::{Revealed, Secret, SecretJob},
     tokens::Kind,
 };
-use super::{
-    Api, Context, decode, headers,
+use crate::{
+    continuation::{AuthStep, Continuation, Grant, Login},
+    env::Env,
+    headers,
     methods::Route,
+    request::Call,
     status,
-    waits::{Asker, Deadline, For, Then, Ticket, Waiting},
+    waits::{Deadline, Ticket, Wait, WaitFor},
 };
 use bytes::Bytes;
-use call::{CallId, Status};
-use member::proposal::{Payload, Refused};
+use call::{CallId, Event, Status};
+use member::proposal::Payload;
 use proto::etcdserverpb as pb;
 use state::{
-    auth::{Answer, Caller, Refusal, Request},
+    auth::{Answer, Refusal, Request},
     version::V3_4,
 };
+use std::mem;
 
-/// Secrets that the shell may have to see to; more callers are sent away.
-const SECRETS_MAX: usize = 1000;
-/// Bytes of the longest password that is hashed whole.
+/// Password and token jobs in flight. Each can take a tenth of a second of CPU time, so further calls are refused.
+const JOBS_MAX: usize = 1000;
+/// bcrypt ignores the bytes of a password beyond this length.
 const PASSWORD_BYTES_MAX: usize = 72;
 
-/// Jobs for the shell, and how many it has.
 #[derive(Debug, Default)]
-pub struct Secrets {
-    jobs: Vec<SecretJob>,
-    under_way: usize,
+pub(crate) struct Auth {
+    deferred: DeferredCalls,
+    new_jobs: Vec<SecretJob>,
+    /// Includes `new_jobs`.
+    jobs_in_flight: usize,
 }
 
-impl Api {
-    pub(super) fn auth(
-        &mut self,
-        id: CallId,
-        route: Route,
-        body: Bytes,
-        who: Credentials,
-        by: Deadline,
-        cx: &mut Context<'_>,
-    ) -> Result<(), Status> {
-        let request = match route {
+impl Auth {
+    /// Keeps the event back, and returns `None`, if its call has a token whose login this member has not applied yet.
+    pub fn defer_until_login(&mut self, event: Event, env: &mut Env<'_>) -> Option<Event> {
+        if !env.is_auth_enabled() && self.deferred.is_empty() {
+            return Some(event);
+        }
+        if let Event::Call { id, method, metadata, .. } | Event::Open { id, method, metadata } = &event {
+            let credentials = Credentials::from_metadata(metadata);
+            return match credentials.token().and_then(|token| env.tokens.required_index(token)) {
+                Some(index)
+                    if index > env.member.applied_index() && Route::of(*method) != Route::Authenticate =>
+                {
+                    self.deferred.defer(*id, index, env.server_deadline().server_ms, event);
+                    None
+                }
+                _ => Some(event),
+            };
+        }
+        match self.deferred.intercept(event) {
+            Intercepted::NotDeferred(event) => Some(event),
+            Intercepted::Queued => None,
+            Intercepted::Overflow(id) => {
+                env.fail(id, &status::too_many_requests());
+                None
+            }
+        }
+    }
+
+    pub fn release_deferred(&mut self, env: &Env<'_>) -> Vec<Event> {
+        self.deferred.release(env.member.applied_index(), env.now_ms)
+    }
+
+    pub fn is_idle(&self) -> bool {
+        self.deferred.is_empty()
+    }
+
+    pub fn start(&mut self, route: Route, mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
+        let mut request = match route {
+            Route::Authenticate => {
+                // A lagging member must not accept an old password.
+                let login = Box::new(Login { request: call.decode()?, revision: 0 });
+                env.wait_for_read_index(call.id, AuthStep::Login(login), call.deadline);
+                return Ok(());
+            }
+            Route::RoleGrantPermission => {
+                let request = call.decode()?;
+                let caller = env.caller(&call.credentials).map_err(status::of_auth)?;
+                return propose_grant(call.id, Box::new(Grant { request, caller }), call.deadline, env);
+            }
             Route::AuthEnable => Request::Enable,
             Route::AuthDisable => Request::Disable,
             Route::AuthStatus => Request::Status,
-            Route::UserAdd => return self.user_add(id, decode(body)?, who, by, cx),
-            Route::UserChangePassword => return self.change_password(id, decode(body)?, who, by, cx),
-            Route::UserGet => Request::UserGet(decode(body)?),
+            Route::UserAdd => Request::UserAdd(call.decode()?),
+            Route::UserChangePassword => Request::UserChangePassword(call.decode()?),
+            Route::UserGet => Request::UserGet(call.decode()?),
             Route::UserList => Request::UserList,
-            Route::UserDelete => Request::UserDelete(decode(body)?),
-            Route::UserGrantRole => Request::UserGrantRole(decode(body)?),
-            Route::UserRevokeRole => Request::UserRevokeRole(decode(body)?),
-            Route::RoleAdd => Request::RoleAdd(decode(body)?),
-            Route::RoleGet => Request::RoleGet(decode(body)?),
+            Route::UserDelete => Request::UserDelete(call.decode()?),
+            Route::UserGrantRole => Request::UserGrantRole(call.decode()?),
+            Route::UserRevokeRole => Request::UserRevokeRole(call.decode()?),
+            Route::RoleAdd => Request::RoleAdd(call.decode()?),
+            Route::RoleGet => Request::RoleGet(call.decode()?),
             Route::RoleList => Request::RoleList,
-            Route::RoleDelete => Request::RoleDelete(decode(body)?),
-            Route::RoleGrantPermission => {
-                let grant = decode(body)?;
-                let caller = self.caller(&who, cx).map_err(of_refusal)?;
-                return self.propose_grant(id, grant, caller, by, cx);
-            }
-            Route::RoleRevokePermission => Request::RoleRevokePermission(decode(body)?),
-            other => unreachable!("{other:?} is no method of Auth"),
+            Route::RoleDelete => Request::RoleDelete(call.decode()?),
+            Route::RoleRevokePermission => Request::RoleRevokePermission(call.decode()?),
+            other => unreachable!("{other:?} is not a method of Auth"),
         };
-        self.propose(id, Payload::Auth(&request), &who, by, cx)
-    }
-
-    fn propose_grant(
-        &mut self,
-        id: CallId,
-        grant: pb::AuthRoleGrantPermissionRequest,
-        caller: Caller,
-        by: Deadline,
-        cx: &mut Context<'_>,
-    ) -> Result<(), Status> {
-        let request = Request::RoleGrantPermission(grant.clone());
-        if !cx.member.state().auth().may_propose(&request) {
-            return Err(of_refusal(Refusal::TooLarge));
-        }
-        let request_id =
-            cx.member.propose_for(&caller, Payload::Auth(&request)).map_err(status::of_refused)?;
-        self.after_proposal(request_id, Asker::Client(id), Then::Grant(Box::new((grant, caller))), by, cx);
-        Ok(())
-    }
-
-    /// If an applied grant has left a wider permission for its range in place, revokes the range, grants it again and returns true.
-    pub(super) fn repair_grant(
-        &mut self,
-        id: CallId,
-        grant: pb::AuthRoleGrantPermissionRequest,
-        caller: Caller,
-        cx: &mut Context<'_>,
-    ) -> Result<bool, Status> {
-        let auth = cx.member.state().auth();
-        let Some(granted) = grant.perm.clone().filter(|granted| auth.is_overridden(&grant.name, granted))
-        else {
-            return Ok(false);
+        let Some(password) = take_password_to_hash(&mut request, env) else {
+            return env.propose(&call, Payload::Auth(&request));
         };
-        let revoke = Request::RoleRevokePermission(pb::AuthRoleRevokePermissionRequest {
-            role: grant.name.clone(),
-            key: granted.key,
-            range_end: granted.range_end,
-        });
-        let revoke_id = cx.member.propose_for(&caller, Payload::Auth(&revoke)).map_err(status::of_refused)?;
-        let proposed = self.propose_grant(id, grant, caller, self.own_deadline(cx), cx);
-        if proposed.is_err() {
-            cx.member.forget(|_| false, |queued| queued == revoke_id);
-        }
-        proposed.map(|()| true)
-    }
-
-    /// Also a member that is behind must compare with the password of now.
-    pub(super) fn authenticate(
-        &mut self,
-        id: CallId,
-        body: Bytes,
-        by: Deadline,
-        cx: &mut Context<'_>,
-    ) -> Result<(), Status> {
-        let login = Login { request: decode(body)?, revision: 0 };
-        self.after_read(Asker::Client(id), Then::LogIn(Box::new(login)), by, cx);
-        Ok(())
-    }
-
-    pub(super) fn log_in(&mut self, id: CallId, mut login: Box<Login>, cx: &mut Context<'_>) {
-        let auth = cx.member.state().auth();
-        login.revision = auth.revision();
-        let password = login.request.password.clone();
-        let secret = auth.password(&login.request.name).map(|hash| Secret::Compare { password, hash });
-        let begun = secret.map_err(|refusal| {
-            if refusal != Refusal::NotEnabled {
-                warn_invalid(&login.request.name, refusal);
-            }
-            of_refusal(refusal)
-        });
-        let begun = begun.and_then(|secret| self.keep_secret(id, secret, Then::LogIn(login), cx));
-        if let Err(status) = begun {
-            cx.outbox.fail(id, &status);
-        }
-    }
-
-    fn user_add(
-        &mut self,
-        id: CallId,
-        mut request: pb::AuthUserAddRequest,
-        who: Credentials,
-        by: Deadline,
-        cx: &mut Context<'_>,
-    ) -> Result<(), Status> {
-        let has_none = request.options.is_some_and(|options| options.no_password);
-        if has_none || hashed_by_members(&request.password, cx) {
-            return self.propose(id, Payload::Auth(&Request::UserAdd(request)), &who, by, cx);
-        }
-        let password = std::mem::take(&mut request.password);
-        self.hash_password(id, password, Request::UserAdd(request), who, cx)
-    }
-
-    /// An empty password means the hash that the client sent.
-    fn change_password(
-        &mut self,
-        id: CallId,
-        mut request: pb::AuthUserChangePasswordRequest,
-        who: Credentials,
-        by: Deadline,
-        cx: &mut Context<'_>,
-    ) -> Result<(), Status> {
-        if request.password.is_empty() || hashed_by_members(&request.password, cx) {
-            return self.propose(id, Payload::Auth(&Request::UserChangePassword(request)), &who, by, cx);
-        }
-        let password = std::mem::take(&mut request.password);
-        self.hash_password(id, password, Request::UserChangePassword(request), who, cx)
-    }
-
-    fn hash_password(
-        &mut self,
-        id: CallId,
-        password: String,
-        request: Request,
-        who: Credentials,
-        cx: &mut Context<'_>,
-    ) -> Result<(), Status> {
         if password.len() > PASSWORD_BYTES_MAX {
             return Err(status::new(status::UNKNOWN, "bcrypt: password length exceeds 72 bytes"));
         }
-        self.keep_secret(id, Secret::Hash { password }, Then::Hashed(Box::new((request, who))), cx)
+        let next = AuthStep::ProposeWithHash(Box::new((request, call.credentials)));
+        self.start_job(call.id, Secret::Hash { password }, next, env)
     }
 
-    fn keep_secret(
+    /// Continues a login after its read index.
+    pub fn resume(&mut self, id: CallId, step: AuthStep, env: &mut Env<'_>) {
+        let AuthStep::Login(login) = step else { unreachable!("{step:?} does not wait for a read index") };
+        if let Err(status) = self.compare_password(id, login, env) {
+            env.fail(id, &status);
+        }
+    }
+
+    fn compare_password(
+        &mut self,
+        id: CallId,
+        mut login: Box<Login>,
+        env: &mut Env<'_>,
+    ) -> Result<(), Status> {
+        let auth = env.member.state().auth();
+        login.revision = auth.revision();
+        let hash = auth.password(&login.request.name).map_err(|refusal| refuse_login(&login, refusal))?;
+        let password = login.request.password.clone();
+        self.start_job(id, Secret::Compare { password, hash }, AuthStep::Login(login), env)
+    }
+
+    fn start_job(
         &mut self,
         id: CallId,
         secret: Secret,
-        then: Then,
-        cx: &mut Context<'_>,
+        next: AuthStep,
+        env: &mut Env<'_>,
     ) -> Result<(), Status> {
-        if self.secrets.under_way == SECRETS_MAX {
-            return Err(status::of_refused(Refused::TooManyRequests));
+        if self.jobs_in_flight == JOBS_MAX {
+            return Err(status::too_many_requests());
         }
-        self.secrets.under_way += 1;
-        let by = self.own_deadline(cx);
-        let ticket = self.wait(Asker::Client(id), For::Secret, then, by, cx);
-        self.secrets.jobs.push(SecretJob { ticket, secret });
+        self.jobs_in_flight += 1;
+        let ticket = env.wait(id, WaitFor::Secret, next, env.server_deadline());
+        self.new_jobs.push(SecretJob { ticket, secret });
         Ok(())
     }
 
-    /// Jobs that the shell does; each is answered with [`Api::revealed`].
-    pub fn take_secrets(&mut self) -> Vec<SecretJob> {
-        std::mem::take(&mut self.secrets.jobs)
+    pub fn take_jobs(&mut self) -> Vec<SecretJob> {
+        mem::take(&mut self.new_jobs)
     }
 
-    /// A job of [`Api::take_secrets`] is done.
-    pub fn revealed(&mut self, ticket: Ticket, revealed: Revealed, cx: &mut Context<'_>) {
-        self.secrets.under_way -= 1;
-        let Some(Waiting { asker: Asker::Client(id), then, begun, .. }) = self.waits.take(ticket) else {
+    pub fn on_job_result(&mut self, ticket: Ticket, result: Revealed, env: &mut Env<'_>) {
+        self.jobs_in_flight -= 1;
+        let Some(Wait { requester, next: Continuation::Auth(step), timing, .. }) = env.waits.take(ticket)
+        else {
             return;
         };
-        self.begun = begun;
-        let by = self.own_deadline(cx);
-        let gone_on = match (then, revealed) {
-            (Then::LogIn(login), Revealed::Right(simple_token)) => {
-                let name = login.request.name.clone();
-                let request = pb::InternalAuthenticateRequest { name, simple_token, ..Default::default() };
-                self.propose_login(id, &Request::Authenticate(request), login, by, cx)
-            }
-            (Then::LogIn(login), Revealed::Wrong) => {
-                log::info!("user-name" = login.request.name.as_str(); "invalid password");
-                warn_invalid(&login.request.name, Refusal::Failed);
-                Err(of_refusal(Refusal::Failed))
-            }
-            (Then::Hashed(request), Revealed::Hash(hash)) => {
-                let (mut request, who) = *request;
-                match &mut request {
-                    Request::UserAdd(request) => request.hashed_password = hash,
-                    Request::UserChangePassword(request) => request.hashed_password = hash,
-                    other => unreachable!("{other:?} has no password"),
-                }
-                self.propose(id, Payload::Auth(&request), &who, by, cx)
-            }
-            (Then::Signed, Revealed::Token(token)) => {
-                let header = headers::current(cx.member);
-                cx.reply(id, &pb::AuthenticateResponse { header, token });
-                Ok(())
-            }
-            (_, Revealed::Failed(reason)) => Err(status::new(status::UNKNOWN, &reason)),
-            (then, revealed) => unreachable!("{revealed:?} is not what {then:?} waits for"),
-        };
-        if let Err(status) = gone_on {
-            cx.outbox.fail(id, &status);
+        env.timer.current = timing;
+        if let Err(status) = continue_after_job(requester.client(), step, result, env) {
+            env.fail(requester.client(), &status);
         }
     }
 
-    fn propose_login(
+    /// Continues a login or a grant whose entry has been applied at store revision `revision`.
+    pub fn on_applied(
         &mut self,
         id: CallId,
-        request: &Request,
-        login: Box<Login>,
-        by: Deadline,
-        cx: &mut Context<'_>,
-    ) -> Result<(), Status> {
-        let request_id = cx.member.propose(Payload::Auth(request)).map_err(status::of_refused)?;
-        self.after_proposal(request_id, Asker::Client(id), Then::LogIn(login), by, cx);
-        Ok(())
+        step: AuthStep,
+        revision: i64,
+        answer: Answer,
+        env: &mut Env<'_>,
+    ) {
+        let result = match (step, answer) {
+            (AuthStep::Login(login), Answer::LoggedIn { token, .. }) => {
+                self.issue_token(id, login, revision, token, env)
+            }
+            (AuthStep::VerifyGrant(grant), _) => verify_grant(id, grant, revision, env),
+            (step, answer) => unreachable!("{step:?} does not expect {answer:?}"),
+        };
+        if let Err(status) = result {
+            env.fail(id, &status);
+        }
     }
 
-    /// A login is applied. If anything about users has changed since the password was compared, it is compared again.
-    pub(super) fn logged_in(
+    fn issue_token(
         &mut self,
         id: CallId,
         login: Box<Login>,
         revision: i64,
-        answer: Answer,
-        cx: &mut Context<'_>,
-    ) {
-        let Answer::LoggedIn { user, token } = answer else { unreachable!("{answer:?} is no login") };
-        let now = cx.member.state().auth().revision();
-        if login.revision != now {
+        simple_token: Option<String>,
+        env: &mut Env<'_>,
+    ) -> Result<(), Status> {
+        if login.revision != env.member.state().auth().revision() {
             log::info!("revision when password checked became stale; retrying");
-            return self.log_in(id, login, cx);
+            return self.compare_password(id, login, env);
         }
-        let done = match (self.tokens.kind(), token) {
+        match (env.tokens.kind(), simple_token) {
             (Kind::Simple { .. }, Some(token)) => {
-                let header = headers::at(cx.member, revision);
-                cx.reply(id, &pb::AuthenticateResponse { header, token });
+                env.reply(id, &pb::AuthenticateResponse { header: headers::at(env.member, revision), token });
                 Ok(())
             }
             (Kind::Signed(_), _) => {
-                self.keep_secret(id, Secret::Sign { user, revision: now }, Then::Signed, cx)
+                let sign = Secret::Sign { user: login.request.name, revision: login.revision };
+                self.start_job(id, sign, AuthStep::SendSignedToken, env)
             }
-            (Kind::None | Kind::Simple { .. }, _) => Err(of_refusal(Refusal::Failed)),
-        };
-        if let Err(status) = done {
-            cx.outbox.fail(id, &status);
-        }
-    }
-
-    pub(super) fn answer_auth(&mut self, id: CallId, revision: i64, answer: Answer, cx: &mut Context<'_>) {
-        let header = headers::at(cx.member, revision);
-        match answer {
-            // The encoding of every response that has a header only.
-            Answer::Done => cx.reply(id, &pb::AuthEnableResponse { header }),
-            Answer::Status(response) => cx.reply(id, &pb::AuthStatusResponse { header, ..response }),
-            Answer::User(response) => cx.reply(id, &pb::AuthUserGetResponse { header, ..response }),
-            Answer::Users(response) => cx.reply(id, &pb::AuthUserListResponse { header, ..response }),
-            Answer::Role(response) => cx.reply(id, &pb::AuthRoleGetResponse { header, ..response }),
-            Answer::Roles(response) => cx.reply(id, &pb::AuthRoleListResponse { header, ..response }),
-            Answer::LoggedIn { .. } => unreachable!("a login is answered with its token"),
+            (Kind::None | Kind::Simple { .. }, _) => Err(status::of_auth(Refusal::Failed)),
         }
     }
 }
 
-/// Members of 3.4 know no hash in a request, and hash the password that the log has: none, if it has a hash. So each member of
-/// such a cluster does, but for an empty password, which is no different there.
-fn hashed_by_members(password: &str, cx: &Context<'_>) -> bool {
-    !password.is_empty() && cx.member.state().members().version() == Some(V3_4)
+/// Removes the password from a request that must be proposed with a hash instead.
+fn take_password_to_hash(request: &mut Request, env: &Env<'_>) -> Option<String> {
+    let password = match request {
+        Request::UserAdd(add) if !add.options.is_some_and(|options| options.no_password) => &mut add.password,
+        // With an empty password, the client has sent the hash.
+        Request::UserChangePassword(change) if !change.password.is_empty() => &mut change.password,
+        _ => return None,
+    };
+    // etcd 3.4 ignores the hash in an entry and hashes the password field. Only for the empty password is that the same.
+    let is_hashed_at_apply = !password.is_empty() && env.member.state().members().version() == Some(V3_4);
+    (!is_hashed_at_apply).then(|| mem::take(password))
 }
 
-fn warn_invalid(user: &str, refusal: Refusal) {
-    log::warn!(user = user, error = refusal.status().1; "invalid authentication was requested");
+fn continue_after_job(id: CallId, step: AuthStep, result: Revealed, env: &mut Env<'_>) -> Result<(), Status> {
+    let deadline = env.server_deadline();
+    match (step, result) {
+        (AuthStep::Login(login), Revealed::Right(simple_token)) => {
+            let name = login.request.name.clone();
+            let request = Request::Authenticate(pb::InternalAuthenticateRequest {
+                name,
+                simple_token,
+                ..Default::default()
+            });
+            let request_id = env.member.propose(Payload::Auth(&request)).map_err(status::of_refused)?;
+            env.wait_for_proposal(request_id, id, AuthStep::Login(login), deadline);
+            Ok(())
+        }
+        (AuthStep::Login(login), Revealed::Wrong) => {
+            log::info!("user-name" = login.request.name.as_str(); "invalid password");
+            Err(refuse_login(&login, Refusal::Failed))
+        }
+        (AuthStep::ProposeWithHash(pending), Revealed::Hash(hash)) => {
+            let (mut request, credentials) = *pending;
+            match &mut request {
+                Request::UserAdd(request) => request.hashed_password = hash,
+                Request::UserChangePassword(request) => request.hashed_password = hash,
+                other => unreachable!("{other:?} has no password"),
+            }
+            env.propose(&Call { id, body: Bytes::new(), credentials, deadline }, Payload::Auth(&request))
+        }
+        (AuthStep::SendSignedToken, Revealed::Token(token)) => {
+            env.reply(id, &pb::AuthenticateResponse { header: headers::current(env.member), token });
+            Ok(())
+        }
+        (_, Revealed::Failed(reason)) => Err(status::new(status::UNKNOWN, &reason)),
+        (step, result) => unreachable!("{step:?} does not expect {result:?}"),
+    }
+}
+
+fn refuse_login(login: &Login, refusal: Refusal) -> Status {
+    if refusal != Refusal::NotEnabled {
+        let (user, error) = (login.request.name.as_str(), refusal.status().1);
+        log::warn!(user, error; "invalid authentication was requested");
+    }
+    status::of_auth(refusal)
+}
+
+fn propose_grant(id: CallId, grant: Box<Grant>, deadline: Deadline, env: &mut Env<'_>) -> Result<(), Status> {
+    let request = Request::RoleGrantPermission(grant.request.clone());
+    let request_id = env.propose_as(&grant.caller, Payload::Auth(&request))?;
+    env.wait_for_proposal(request_id, id, AuthStep::VerifyGrant(grant), deadline);
+    Ok(())
+}
+
+/// Responds to an applied grant, unless it has left a wider permission for its range in place. In that case the range is revoked
+/// and granted again. Both proposals are queued in one turn, so they travel together.
+fn verify_grant(id: CallId, grant: Box<Grant>, revision: i64, env: &mut Env<'_>) -> Result<(), Status> {
+    let pb::AuthRoleGrantPermissionRequest { name: role, perm } = grant.request.clone();
+    let Some(granted) = perm.filter(|granted| env.member.state().auth().is_overridden(&role, granted)) else {
+        respond(id, revision, Answer::Done, env);
+        return Ok(());
+    };
+    let revoke = pb::AuthRoleRevokePermissionRequest { role, key: granted.key, range_end: granted.range_end };
+    let revoke_id = env.propose_as(&grant.caller, Payload::Auth(&Request::RoleRevokePermission(revoke)))?;
+    propose_grant(id, grant, env.server_deadline(), env)
+        .inspect_err(|_| env.member.forget(|_| false, |queued| queued == revoke_id))
+}
+
+pub(crate) fn respond(id: CallId, revision: i64, answer: Answer, env: &mut Env<'_>) {
+    let header = headers::at(env.member, revision);
+    match answer {
+        // All responses that consist of a header have the same encoding.
+        Answer::Done => env.reply(id, &pb::AuthEnableResponse { header }),
+        Answer::Status(response) => env.reply(id, &pb::AuthStatusResponse { header, ..response }),
+        Answer::User(response) => env.reply(id, &pb::AuthUserGetResponse { header, ..response }),
+        Answer::Users(response) => env.reply(id, &pb::AuthUserListResponse { header, ..response }),
+        Answer::Role(response) => env.reply(id, &pb::AuthRoleGetResponse { header, ..response }),
+        Answer::Roles(response) => env.reply(id, &pb::AuthRoleListResponse { header, ..response }),
+        Answer::LoggedIn { .. } => unreachable!("a login is answered with its token"),
+    }
 }

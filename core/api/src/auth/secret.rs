@@ -1,11 +1,11 @@
-//! What takes long or needs random numbers: passwords are hashed and compared, tokens signed, by the shell.
+//! Jobs that hash or compare a password or sign a token. They are slow or need random numbers, so the driver runs them.
 //!
-//! Each job is answered once, with its ticket. The API has a bounded number of them under way.
+//! The driver reports each job exactly once, with its ticket.
 
-use super::super::waits::Ticket;
+use crate::waits::Ticket;
 use bytes::Bytes;
 
-/// Letters of a simple token before its point.
+/// The length of the random part of a simple token, before the dot.
 pub const TOKEN_LETTERS: usize = 16;
 
 #[derive(Clone, PartialEq, Eq)]
@@ -13,28 +13,26 @@ pub enum Secret {
     Hash {
         password: String,
     },
-    /// Is it the password behind the hash?
     Compare {
         password: String,
         hash: Bytes,
     },
-    /// A token for this user, as of this auth revision.
+    /// Sign a token for `user` at this auth revision.
     Sign {
         user: String,
         revision: u64,
     },
 }
 
-/// What a job came to.
 #[derive(Clone, PartialEq, Eq)]
 pub enum Revealed {
-    /// In base64, as requests have it.
+    /// The hash in base64, as a request carries it.
     Hash(String),
-    /// It is: the beginning of a simple token, [`TOKEN_LETTERS`] random letters.
+    /// The password is correct. The string has [`TOKEN_LETTERS`] random letters for a simple token.
     Right(String),
     Wrong,
     Token(String),
-    /// It cannot be done, in etcd's words.
+    /// The job failed with this error text.
     Failed(String),
 }
 
@@ -44,7 +42,7 @@ pub struct SecretJob {
     pub secret: Secret,
 }
 
-/// Never shows what is secret.
+/// Omits passwords and hashes.
 impl std::fmt::Debug for Secret {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {

@@ -1,26 +1,25 @@
-//! Tokens: what a client shows instead of its password.
+//! Maps authentication tokens to users. Tokens are not persisted.
 //!
-//! Simple ones are known to the members that have applied their login; each forgets a token that is not used there for a
-//! while. Signed ones (JWT) say for themselves who has them, since which auth revision and until when; making and reading
-//! their signatures is the shell's. Nothing here is stored.
+//! A simple token is known to every member that has applied its login, and expires on each member that does not see it
+//! used. A signed token (JWT) contains its user, auth revision and expiry time; the driver supplies the cryptography.
 
 use rustc_hash::FxHashMap;
 use state::auth::{Caller, Event};
 use std::{fmt::Debug, sync::Arc};
 
-/// Tokens that have ended are forgotten this often.
+/// Milliseconds between two sweeps for expired tokens.
 const EXPIRY_INTERVAL_MS: u64 = 1000;
 
-/// Reads signed tokens.
+/// Verifies signed tokens.
 pub trait Verify: Debug + Send + Sync {
-    /// Whose it is, if the signature is right and the token still counts at this time.
+    /// Returns the token's user if the signature is valid and the token has not expired at `unix_s`.
     fn verify(&self, token: &str, unix_s: u64) -> Option<Caller>;
 }
 
-/// `--auth-token`.
+/// The kind of token that `--auth-token` selects.
 #[derive(Clone, Debug)]
 pub enum Kind {
-    /// Nobody can log in.
+    /// Every login fails.
     None,
     Simple {
         ttl_ms: u64,
@@ -31,14 +30,14 @@ pub enum Kind {
 #[derive(Debug)]
 struct Login {
     user: String,
-    /// Moves on whenever the token is used.
+    /// Each use of the token extends this.
     until_ms: u64,
 }
 
 #[derive(Debug)]
 pub struct Tokens {
     kind: Kind,
-    /// The wall clock when the loop's clock showed 0.
+    /// The Unix time at which the member's clock was 0.
     unix_origin_ms: u64,
     logins: FxHashMap<String, Login>,
     next_expiry_ms: u64,
@@ -53,7 +52,7 @@ impl Tokens {
         &self.kind
     }
 
-    /// Follows what was applied.
+    /// Updates the simple tokens after an applied entry.
     pub fn observe(&mut self, event: Event, now_ms: u64) {
         match (event, &self.kind) {
             (Event::LoggedIn { user, token }, Kind::Simple { ttl_ms }) => {
@@ -65,12 +64,12 @@ impl Tokens {
         }
     }
 
-    /// The entry that must be applied before a simple token can be judged. Anything else can be judged at once.
-    pub fn known_from(&self, token: &str) -> Option<u64> {
+    /// Returns the log index that must be applied before the token can be validated. Only simple tokens have one.
+    pub fn required_index(&self, token: &str) -> Option<u64> {
         matches!(self.kind, Kind::Simple { .. }).then(|| login_index(token)).flatten()
     }
 
-    /// Whose token it is. `revision`: of auth, now.
+    /// Returns the user of a valid token. `revision` is the current auth revision.
     pub fn owner(&mut self, token: &str, revision: u64, now_ms: u64) -> Option<Caller> {
         match &self.kind {
             Kind::None => None,
@@ -91,7 +90,7 @@ impl Tokens {
     }
 }
 
-/// The entry of a simple token's login: the token ends with the index of the one before.
+/// A simple token ends with the index of the entry before its login.
 fn login_index(token: &str) -> Option<u64> {
     let (_, index) = token.split_once('.')?;
     let digits = index.bytes().all(|b| b.is_ascii_digit());
@@ -122,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_logged_out_has_no_token() {
+    fn a_logout_invalidates_all_tokens_of_the_user() {
         let mut tokens = Tokens::new(Kind::Simple { ttl_ms: 100 }, 0);
         for (user, token) in [("alice", "a.1"), ("bob", "b.2"), ("alice", "c.3")] {
             log_in(&mut tokens, user, token, 0);
@@ -145,8 +144,8 @@ mod tests {
             ("a.+1", None),
             ("a.", None),
         ] {
-            assert_eq!(tokens.known_from(token), from, "{token}");
+            assert_eq!(tokens.required_index(token), from, "{token}");
         }
-        assert_eq!(Tokens::new(Kind::None, 0).known_from("abc.12"), None);
+        assert_eq!(Tokens::new(Kind::None, 0).required_index("abc.12"), None);
     }
 }

@@ -1,4 +1,4 @@
-//! Requests and responses against those of etcd 3.7.1.
+//! Compares requests and responses with those recorded from etcd 3.7.1.
 
 use super::*;
 use bytes::Bytes;
@@ -17,7 +17,7 @@ fn request(method: &str, path: &str, headers: &[(&str, &str)], body: &[u8]) -> H
     }
 }
 
-/// Status, headers one a line, an empty line, body.
+/// Formats the status, one header per line, an empty line and the body.
 fn in_full(response: &HttpResponse) -> String {
     let headers: String = response.headers.iter().map(|(name, value)| format!("{name}: {value}\n")).collect();
     format!("{}\n{headers}\n{}", response.status, String::from_utf8_lossy(&response.body))
@@ -42,7 +42,6 @@ fn members_are_listed() {
     );
 }
 
-/// What the member itself must answer, and what is answered without it, in etcd's words.
 #[test]
 fn other_members_requests_are_read_as_etcd_reads_them() {
     let keep_alive = b"\x08\x07".as_slice();
@@ -79,22 +78,21 @@ fn other_members_requests_are_read_as_etcd_reads_them() {
         ("GET", "/downgrade/enabled", b"", "DowngradeEnabled".to_owned()),
         ("POST", "/downgrade/enabled", b"", method("GET")),
     ] {
-        let asked = request(method, target, &[("authorization", "T")], body);
-        let read = match read(&asked, CLUSTER_ID) {
+        let sent = request(method, target, &[("authorization", "T")], body);
+        let read = match parse(&sent, CLUSTER_ID) {
             None => "unknown".to_owned(),
-            Some(Ok(ask)) => format!("{ask:?}"),
+            Some(Ok(parsed)) => format!("{parsed:?}"),
             Some(Err(response)) => in_full(&response),
         };
         assert_eq!(read, answer, "{method} {target}");
     }
     let stranger = request("GET", "/members/hashkv", &[("X-Etcd-Cluster-ID", "1")], b"{}");
-    let refused = read(&stranger, CLUSTER_ID).expect("a path of ours").expect_err("a stranger");
+    let refused = parse(&stranger, CLUSTER_ID).expect("a path of ours").expect_err("a stranger");
     assert_eq!(in_full(&refused), error(412, "", "cluster ID mismatch"));
 }
 
-/// Bodies as etcd 3.7.1 gave them.
 #[test]
-fn what_other_members_are_told() {
+fn response_bodies_are_those_of_etcd() {
     let show =
         |response: HttpResponse| (response.status, String::from_utf8_lossy(&response.body).into_owned());
     let hash = mvcc::HashKv { hash: 5, hash_revision: 4, compact_revision: 0, current_revision: 4 };
@@ -108,7 +106,7 @@ fn what_other_members_are_told() {
         show(downgrade_enabled(Err("etcdserver: request timed out"), 1)),
         (500, "failed linearized read: etcdserver: request timed out\n".to_owned())
     );
-    for (error, told) in [
+    for (error, expected) in [
         ("etcdserver: member not found", (404, "membership: ID not found\n")),
         (
             "etcdserver: can only promote a learner member",
@@ -116,6 +114,6 @@ fn what_other_members_are_told() {
         ),
         ("etcdserver: unhealthy cluster", (500, "{\"message\":\"Internal Server Error\"}")),
     ] {
-        assert_eq!(show(not_promoted(error, 1)), (told.0, told.1.to_owned()));
+        assert_eq!(show(not_promoted(error, 1)), (expected.0, expected.1.to_owned()));
     }
 }

@@ -1,12 +1,9 @@
-//! The queue behind a lock and an election: keys under one prefix, of which the one created first owns.
+//! The queue behind a lock or an election: the keys under one prefix, ordered by create revision.
 //!
-//! It never asks anything itself: it says which request comes next and what an answer means. Whoever waits watches the
-//! one before it alone, so one end wakes one waiter.
+//! Each waiter watches only its predecessor, so a deletion wakes one waiter.
 
-use super::{
-    errands::{Ask, Step, decoded},
-    status,
-};
+use super::recipe::{Step, Subrequest, decode};
+use crate::status;
 use bytes::Bytes;
 use proto::{
     etcdserverpb::{
@@ -16,28 +13,26 @@ use proto::{
     mvccpb::{KeyValue, event::EventType},
 };
 
-/// Where the keys of a queue's members begin.
 pub fn prefix(name: &[u8]) -> Bytes {
     [name, b"/"].concat().into()
 }
 
-/// The key by which the owner of a lease stands in the queue.
+/// The key of the waiter with this lease. The ID is formatted as by Go's `%x`.
 pub fn key(name: &[u8], lease: i64) -> Bytes {
     let sign = if lease < 0 { "-" } else { "" };
     [name, format!("/{sign}{:x}", lease.unsigned_abs()).as_bytes()].concat().into()
 }
 
-/// All keys of a queue, as requests have a range.
-fn all(prefix: &Bytes) -> (Bytes, Bytes) {
+/// Returns the `key` and `range_end` that cover a queue.
+fn key_range(prefix: &Bytes) -> (Bytes, Bytes) {
     let mut end = prefix.to_vec();
-    // The prefix ends in a slash.
     *end.last_mut().expect("a slash") += 1;
     (prefix.clone(), end.into())
 }
 
-/// The first of a queue: its owner.
+/// Reads the oldest key of a queue.
 pub fn owner(prefix: &Bytes) -> pb::RangeRequest {
-    let (key, range_end) = all(prefix);
+    let (key, range_end) = key_range(prefix);
     pb::RangeRequest {
         key,
         range_end,
@@ -52,10 +47,10 @@ pub fn get(key: &Bytes) -> pb::RangeRequest {
     pb::RangeRequest { key: key.clone(), ..Default::default() }
 }
 
-/// Does `then` if the key was created at this revision (0: if there is none), `otherwise` if not.
-pub fn if_created(key: &Bytes, revision: i64, then: Vec<Request>, otherwise: Vec<Request>) -> Ask {
+/// Runs `then` if the key was created at `revision`, and `otherwise` if not. Revision 0 matches a missing key.
+pub fn if_created(key: &Bytes, revision: i64, then: Vec<Request>, otherwise: Vec<Request>) -> Subrequest {
     let operations = |all: Vec<_>| all.into_iter().map(|op| pb::RequestOp { request: Some(op) }).collect();
-    Ask::Txn(pb::TxnRequest {
+    Subrequest::Txn(pb::TxnRequest {
         compare: vec![pb::Compare {
             result: compare::CompareResult::Equal as i32,
             target: compare::CompareTarget::Create as i32,
@@ -73,7 +68,7 @@ pub fn put(key: &Bytes, value: Bytes, lease: i64) -> Request {
 }
 
 /// Deletes a waiter's key, unless a later call has created it again.
-pub fn leave(key: &Bytes, revision: i64) -> Ask {
+pub fn leave(key: &Bytes, revision: i64) -> Subrequest {
     let delete = pb::DeleteRangeRequest { key: key.clone(), ..Default::default() };
     if_created(key, revision, vec![Request::RequestDeleteRange(delete)], Vec::new())
 }
@@ -83,29 +78,28 @@ pub fn has_kept_place(own: &pb::RangeResponse, revision: i64) -> bool {
     own.kvs.first().is_some_and(|kv| kv.create_revision == revision)
 }
 
-/// Takes a place in the queue, or finds the one that this lease has already; and does the same besides in either case.
-pub fn enter(key: &Bytes, value: Bytes, lease: i64, besides: Option<Request>) -> Ask {
-    let with = |first| [first].into_iter().chain(besides.clone()).collect();
+/// Creates the waiter's key, or reads it if it exists. `extra` runs afterwards in both cases.
+pub fn enter(key: &Bytes, value: Bytes, lease: i64, extra: Option<Request>) -> Subrequest {
+    let with = |first| [first].into_iter().chain(extra.clone()).collect();
     if_created(key, 0, with(put(key, value, lease)), with(Request::RequestRange(get(key))))
 }
 
-/// When the key was created by which somebody has entered.
-pub fn created(entered: &pb::TxnResponse) -> i64 {
-    let before = entered.responses.first().and_then(found).filter(|_| !entered.succeeded);
+/// Returns the create revision of the waiter's key from the response to [`enter`].
+pub fn create_revision(entered: &pb::TxnResponse) -> i64 {
+    let before = entered.responses.first().and_then(first_kv).filter(|_| !entered.succeeded);
     before.map_or(entered.header.unwrap_or_default().revision, |own| own.create_revision)
 }
 
-/// The first that an operation has found, if it was a range.
-pub fn found(answer: &pb::ResponseOp) -> Option<&KeyValue> {
-    match answer.response.as_ref()? {
+/// Returns the first key of a range response within a transaction.
+pub fn first_kv(response: &pb::ResponseOp) -> Option<&KeyValue> {
+    match response.response.as_ref()? {
         Response::ResponseRange(range) => range.kvs.first(),
         _ => None,
     }
 }
 
-/// Watches one key, or a range, from this revision on.
-pub fn watch(key: Bytes, range_end: Bytes, revision: i64, without: Option<FilterType>) -> Ask {
-    Ask::Watch(pb::WatchCreateRequest {
+pub fn watch(key: Bytes, range_end: Bytes, revision: i64, without: Option<FilterType>) -> Subrequest {
+    Subrequest::Watch(pb::WatchCreateRequest {
         key,
         range_end,
         start_revision: revision,
@@ -114,30 +108,30 @@ pub fn watch(key: Bytes, range_end: Bytes, revision: i64, without: Option<Filter
     })
 }
 
-/// Watches for the first key of a queue.
-pub fn watch_all(prefix: &Bytes, revision: i64) -> Ask {
-    let (key, range_end) = all(prefix);
+/// Watches for keys that are put into a queue.
+pub fn watch_all(prefix: &Bytes, revision: i64) -> Subrequest {
+    let (key, range_end) = key_range(prefix);
     watch(key, range_end, revision, Some(FilterType::Nodelete))
 }
 
-/// A wait for all those before one to be gone.
+/// Waits until all older keys of a queue are deleted.
 #[derive(Debug)]
-pub struct Wait {
+pub struct Waiter {
     prefix: Bytes,
-    /// When its own key was created.
+    /// The create revision of the waiter's key.
     revision: i64,
-    watches: bool,
+    is_watching: bool,
 }
 
-impl Wait {
-    pub fn new(prefix: Bytes, revision: i64) -> Wait {
-        Wait { prefix, revision, watches: false }
+impl Waiter {
+    pub fn new(prefix: Bytes, revision: i64) -> Waiter {
+        Waiter { prefix, revision, is_watching: false }
     }
 
-    /// Looks for the last one before it.
-    pub fn look(&mut self) -> Step {
-        self.watches = false;
-        Step::Ask(Ask::Range(pb::RangeRequest {
+    /// Reads the direct predecessor.
+    pub fn lookup(&mut self) -> Step {
+        self.is_watching = false;
+        Step::Request(Subrequest::Range(pb::RangeRequest {
             sort_order: range_request::SortOrder::Descend as i32,
             max_create_revision: self.revision - 1,
             keys_only: true,
@@ -145,22 +139,23 @@ impl Wait {
         }))
     }
 
-    /// What comes after an answer; `None`: nobody is before it any more.
-    pub fn next(&mut self, answer: Bytes) -> Option<Step> {
-        if !self.watches {
-            let found: pb::RangeResponse = decoded(answer);
+    /// Returns `None` when no predecessor is left.
+    pub fn on_response(&mut self, response: Bytes) -> Option<Step> {
+        if !self.is_watching {
+            let found: pb::RangeResponse = decode(response);
             let revision = found.header.unwrap_or_default().revision;
             let last = found.kvs.into_iter().next()?;
-            self.watches = true;
-            return Some(Step::Ask(watch(last.key, Bytes::new(), revision + 1, Some(FilterType::Noput))));
+            self.is_watching = true;
+            return Some(Step::Request(watch(last.key, Bytes::new(), revision + 1, Some(FilterType::Noput))));
         }
-        let seen: pb::WatchResponse = decoded(answer);
-        if !seen.cancel_reason.is_empty() {
-            return Some(Step::Fail(status::new(status::UNKNOWN, &seen.cancel_reason)));
+        let response: pb::WatchResponse = decode(response);
+        if !response.cancel_reason.is_empty() {
+            return Some(Step::Fail(status::new(status::UNKNOWN, &response.cancel_reason)));
         }
-        // Canceled: what happened meanwhile is compacted away, and only a look tells.
-        let gone = seen.canceled || seen.events.iter().any(|event| event.r#type() == EventType::Delete);
-        Some(if gone { self.look() } else { Step::WAIT })
+        // A watch is canceled without a reason when its events were compacted. They may have included the deletion.
+        let gone =
+            response.canceled || response.events.iter().any(|event| event.r#type() == EventType::Delete);
+        Some(if gone { self.lookup() } else { Step::WAIT })
     }
 }
 
@@ -169,7 +164,7 @@ mod tests {
     use super::*;
     use prost::Message;
 
-    fn answer(message: &impl Message) -> Bytes {
+    fn encode(message: &impl Message) -> Bytes {
         message.encode_to_vec().into()
     }
 
@@ -177,26 +172,26 @@ mod tests {
     fn keys_are_named_as_go_prints_leases() {
         assert_eq!(key(b"a/b", 0x2040), "a/b/2040");
         assert_eq!(key(b"", -5), "/-5");
-        assert_eq!(all(&prefix(b"m")), ("m/".into(), "m0".into()));
+        assert_eq!(key_range(&prefix(b"m")), ("m/".into(), "m0".into()));
     }
 
     #[test]
     fn a_wait_looks_again_when_its_watch_is_compacted() {
-        let mut wait = Wait::new("m/".into(), 9);
-        let look = wait.look();
-        let Step::Ask(Ask::Range(range)) = &look else { panic!("{look:?}") };
+        let mut waiter = Waiter::new("m/".into(), 9);
+        let lookup = waiter.lookup();
+        let Step::Request(Subrequest::Range(range)) = &lookup else { panic!("{lookup:?}") };
         assert_eq!((range.max_create_revision, range.limit), (8, 1));
 
         let header = Some(pb::ResponseHeader { revision: 20, ..Default::default() });
         let kvs = vec![KeyValue { key: "m/1".into(), ..Default::default() }];
-        let step = wait.next(answer(&pb::RangeResponse { header, kvs, ..Default::default() }));
-        let Some(Step::Ask(Ask::Watch(watch))) = step else { panic!("{step:?}") };
+        let step = waiter.on_response(encode(&pb::RangeResponse { header, kvs, ..Default::default() }));
+        let Some(Step::Request(Subrequest::Watch(watch))) = step else { panic!("{step:?}") };
         assert_eq!((&watch.key[..], watch.start_revision), (&b"m/1"[..], 21));
 
         let created = pb::WatchResponse { created: true, ..Default::default() };
-        assert_eq!(wait.next(answer(&created)), Some(Step::WAIT));
+        assert_eq!(waiter.on_response(encode(&created)), Some(Step::WAIT));
         let compacted = pb::WatchResponse { canceled: true, compact_revision: 30, ..Default::default() };
-        assert_eq!(wait.next(answer(&compacted)), Some(look));
-        assert_eq!(wait.next(answer(&pb::RangeResponse::default())), None, "nobody is before it");
+        assert_eq!(waiter.on_response(encode(&compacted)), Some(lookup));
+        assert_eq!(waiter.on_response(encode(&pb::RangeResponse::default())), None, "nobody is before it");
     }
 }

@@ -1,0 +1,200 @@
+//! The public interface of the crate. It joins the services with their shared state and passes each input on.
+
+use crate::{
+    ClientCalls, Config, Probe, Promotions, ProposalFigures,
+    auth::secret::{Revealed, SecretJob},
+    connected::Connected,
+    dispatch::Services,
+    env::{Context, Shared},
+    slow::SlowCall,
+};
+use call::{
+    Budget, CallId, Event, HttpRequest, Origin,
+    peer::{Answer, RequestError, RequestId},
+};
+use member::reader::ReadDone;
+
+/// The token of reads, and the tag of reader jobs, that the server starts without the API. No ticket has this value.
+pub const FOREIGN: u64 = 1 << 63;
+
+/// The client API of one member, with all its open calls.
+#[derive(Debug)]
+pub struct Api {
+    services: Services,
+    shared: Shared,
+}
+
+impl Api {
+    /// `seed` spreads the progress notifications of watch streams over time.
+    pub fn new(config: Config, budget: Budget, seed: u64) -> Api {
+        Api { services: Services::new(seed), shared: Shared::new(config, budget) }
+    }
+
+    /// Handles an event of a gRPC call. A plain HTTP request is returned to the caller.
+    pub fn event(&mut self, event: Event, cx: &mut Context<'_>) -> Option<(CallId, Origin, HttpRequest)> {
+        let env = &mut self.shared.env(cx);
+        let event = self.services.auth.defer_until_login(event, env)?;
+        self.services.on_event(event, env)
+    }
+
+    /// Handles a request on the peer port, whose path must be normalized. The response goes to the outbox, now or later.
+    pub fn peer_request(&mut self, id: RequestId, request: &HttpRequest, cx: &mut Context<'_>) {
+        self.services.on_peer_request(id, request, &mut self.shared.env(cx));
+    }
+
+    /// Handles the outcome of a request from [`call::Outbox::requests`].
+    pub fn answered(&mut self, ticket: u64, result: Result<Answer, RequestError>, cx: &mut Context<'_>) {
+        self.services.on_leader_response(ticket, result.ok(), &mut self.shared.env(cx));
+    }
+
+    /// Handles the result of a reader job that the API has started.
+    pub fn read_done(&mut self, done: ReadDone, cx: &mut Context<'_>) {
+        self.services.on_reader_result(done, &mut self.shared.env(cx));
+    }
+
+    /// Returns the password and token jobs to run. Report each with [`Api::revealed`].
+    pub fn take_secrets(&mut self) -> Vec<SecretJob> {
+        self.services.auth.take_jobs()
+    }
+
+    pub fn revealed(&mut self, ticket: u64, result: Revealed, cx: &mut Context<'_>) {
+        self.services.auth.on_job_result(ticket, result, &mut self.shared.env(cx));
+    }
+
+    /// Responds to all clients that wait for the defragmentation.
+    pub fn defragmented(&mut self, outcome: &Result<(), String>, cx: &mut Context<'_>) {
+        let env = &mut self.shared.env(cx);
+        self.services.maintenance.on_defragmented(outcome, env);
+        self.services.health.set_defragmenting(false, env);
+    }
+
+    /// Fails the scans in progress after a snapshot has replaced the state. Their clients may retry.
+    pub fn state_replaced(&mut self, cx: &mut Context<'_>) {
+        self.services.ranges.on_state_replaced(&mut self.shared.env(cx));
+    }
+
+    /// Resumes the calls that the member's turn has unblocked. Call it after every turn.
+    pub fn settle(&mut self, cx: &mut Context<'_>) {
+        self.services.after_turn(&mut self.shared.env(cx));
+    }
+
+    /// Runs timers and fails expired calls. Call it at least once per heartbeat.
+    pub fn tick(&mut self, cx: &mut Context<'_>) {
+        self.services.tick(&mut self.shared.env(cx));
+        let waits = &self.shared.waits;
+        cx.member.forget(|token| token != FOREIGN && !waits.contains(token), |id| !waits.contains(id));
+    }
+
+    /// Fails expired calls without running the other timers.
+    pub fn end_expired(&mut self, cx: &mut Context<'_>) {
+        self.services.fail_expired(&mut self.shared.env(cx));
+    }
+
+    /// Ends the streams that require a leader. Call it after three election timeouts without one.
+    pub fn no_leader(&mut self, cx: &mut Context<'_>) {
+        self.services.on_no_leader(&mut self.shared.env(cx));
+    }
+
+    /// Checks for an HTTP health endpoint that reads work. [`Api::take_probes`] returns the outcome.
+    pub fn probe(&mut self, call: CallId, serializable: bool, cx: &mut Context<'_>) {
+        self.services.health.probe(call, serializable, &mut self.shared.env(cx));
+    }
+
+    pub fn take_probes(&mut self) -> Vec<Probe> {
+        self.services.health.take_probes()
+    }
+
+    /// Returns the storage error that a read has hit, after which the process must stop.
+    pub fn take_fault(&mut self) -> Option<state::Error> {
+        self.services.ranges.take_fault()
+    }
+
+    /// The owner of the peer transport keeps this up to date.
+    pub fn connected_mut(&mut self) -> &mut Connected {
+        &mut self.shared.connected
+    }
+
+    /// True if another turn would make progress without new input.
+    pub fn has_work(&self) -> bool {
+        self.shared.waits.has_readable() || self.services.ranges.has_work(&self.shared.backlogs)
+    }
+
+    /// True if no call is open that a graceful shutdown waits for.
+    pub fn is_idle(&self) -> bool {
+        let Services { auth, ranges, maintenance, .. } = &self.services;
+        self.shared.waits.is_empty() && auth.is_idle() && ranges.is_idle() && maintenance.is_idle()
+    }
+
+    /// True while a client waits for a defragmentation.
+    pub fn is_defragmenting(&self) -> bool {
+        self.services.maintenance.is_defragmenting()
+    }
+
+    /// Returns the slow calls since the last time, and the number of further ones that were not recorded.
+    pub fn take_slow(&mut self) -> (Vec<SlowCall>, u64) {
+        self.shared.timer.take_slow()
+    }
+
+    pub fn has_slow(&self) -> bool {
+        self.shared.timer.has_slow()
+    }
+
+    /// Counts the reads that took longer than [`Config::slow_read_ms`].
+    pub fn slow_reads(&self) -> u64 {
+        self.shared.timer.slow_reads()
+    }
+
+    /// Counts the reads that expired while they waited for a read index.
+    pub fn reads_timed_out(&self) -> u64 {
+        self.services.timeouts.expired_reads()
+    }
+
+    /// Counts the calls by client API version.
+    pub fn client_calls(&self) -> &[ClientCalls] {
+        self.services.clients.calls()
+    }
+
+    pub fn proposal_figures(&self) -> ProposalFigures {
+        self.shared.waits.proposal_figures()
+    }
+
+    pub fn promotions(&self) -> &Promotions {
+        self.services.cluster.promotions()
+    }
+
+    /// Counts the watch events that are queued for slow clients.
+    pub fn pending_events(&self) -> usize {
+        self.services.watches.pending_events()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_read_left_over_from_a_turn_is_work() {
+        let config = Config {
+            txn_ops_max: 128,
+            request_bytes_max: 1024,
+            request_timeout_ms: 7000,
+            heartbeat_ms: 100,
+            slow_read_ms: 100,
+            slow_request_ms: 300,
+            strict_reconfig_check: true,
+            healthy_after_ms: 5000,
+            backlog_bytes_max: 1000,
+            progress_interval_ms: 1000,
+            renews_at_once: true,
+            serves_while_defragmenting: true,
+            quota_shown: 0,
+            version: "3.7.0".to_owned(),
+            unix_origin_ms: 0,
+            tokens: crate::auth::tokens::Kind::None,
+        };
+        let mut api = Api::new(config, Budget::new(usize::MAX), 1);
+        assert!(!api.has_work());
+        api.shared.waits.mark_readable([1]);
+        assert!(api.has_work());
+    }
+}

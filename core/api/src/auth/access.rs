@@ -1,0 +1,121 @@
+//! The permission checks of the member that receives a call. Writes to keys are checked when their entry is applied.
+
+use super::credentials::Credentials;
+use crate::{env::Env, methods::Route, status};
+use call::Status;
+use state::auth::{Access, Refusal};
+
+/// Checks the permission that a method requires regardless of its request.
+pub fn check_method(route: Route, credentials: &Credentials, env: &mut Env<'_>) -> Result<(), Status> {
+    if !env.is_auth_enabled() {
+        return Ok(());
+    }
+    match route {
+        Route::Compact
+        | Route::Defragment
+        | Route::Hash
+        | Route::HashKv
+        | Route::Snapshot
+        | Route::MoveLeader
+        | Route::Downgrade
+        | Route::MemberRemove
+        | Route::MemberUpdate
+        | Route::MemberPromote => require_root(credentials, env),
+        Route::LeaseGrant
+        | Route::LeaseRevoke
+        | Route::LeaseTimeToLive
+        | Route::LeaseLeases
+        | Route::MemberList
+        | Route::Status => require_user(credentials, env),
+        // The handler checks these, or the state machine does when it applies the entry.
+        Route::Range
+        | Route::RangeStream
+        | Route::Put
+        | Route::DeleteRange
+        | Route::Txn
+        | Route::Watch
+        | Route::LeaseKeepAlive
+        | Route::MemberAdd
+        | Route::Alarm
+        | Route::AuthEnable
+        | Route::AuthDisable
+        | Route::AuthStatus
+        | Route::UserAdd
+        | Route::UserGet
+        | Route::UserList
+        | Route::UserDelete
+        | Route::UserChangePassword
+        | Route::UserGrantRole
+        | Route::UserRevokeRole
+        | Route::RoleAdd
+        | Route::RoleGet
+        | Route::RoleList
+        | Route::RoleDelete
+        | Route::RoleGrantPermission
+        | Route::RoleRevokePermission => Ok(()),
+        // Each request that these make internally is checked.
+        Route::Lock
+        | Route::Unlock
+        | Route::Campaign
+        | Route::Proclaim
+        | Route::Leader
+        | Route::Observe
+        | Route::Resign => Ok(()),
+        // These are open to all clients.
+        Route::Authenticate | Route::HealthCheck | Route::HealthList | Route::HealthWatch => Ok(()),
+    }
+}
+
+pub fn require_root(credentials: &Credentials, env: &mut Env<'_>) -> Result<(), Status> {
+    env.caller(credentials)
+        .and_then(|caller| env.member.state().auth().check_root(&caller))
+        .map_err(status::of_auth)
+}
+
+/// Refuses anonymous callers.
+pub fn require_user(credentials: &Credentials, env: &mut Env<'_>) -> Result<(), Status> {
+    env.caller(credentials)
+        .and_then(|caller| env.member.state().auth().check_known(&caller))
+        .map_err(status::of_auth)
+}
+
+/// True for a valid user without the role `root`, whose permissions depend on the keys concerned.
+pub fn is_restricted_user(credentials: &Credentials, env: &mut Env<'_>) -> bool {
+    env.is_auth_enabled()
+        && env
+            .caller(credentials)
+            .is_ok_and(|caller| env.member.state().auth().check_root(&caller) == Err(Refusal::Denied))
+}
+
+/// `key` and `range_end` have the meaning that they have in a request.
+pub fn check_read(
+    credentials: &Credentials,
+    key: &[u8],
+    range_end: &[u8],
+    env: &mut Env<'_>,
+) -> Result<(), Refusal> {
+    if !env.is_auth_enabled() {
+        return Ok(());
+    }
+    let caller = env.caller(credentials)?;
+    env.member.state().auth().check(&caller, Access::Read, key, range_end)
+}
+
+/// Checks access to the keys attached to one lease, or to any lease if `lease` is `None`.
+pub fn check_leased_keys(
+    credentials: &Credentials,
+    access: Access,
+    lease: Option<i64>,
+    env: &mut Env<'_>,
+) -> Result<(), Status> {
+    if !env.is_auth_enabled() {
+        return Ok(());
+    }
+    let caller = env.caller(credentials).map_err(status::of_auth)?;
+    let (auth, leases) = (env.member.state().auth(), env.member.state().leases());
+    let checked = auth.check_known(&caller).and_then(|()| match lease {
+        Some(id) => auth.check_keys(&caller, access, leases.get(id).into_iter().flat_map(|l| &l.keys)),
+        None => auth.check_keys(&caller, access, leases.iter().flat_map(|lease| &lease.keys)),
+    });
+    checked.map_err(status::of_auth)
+}

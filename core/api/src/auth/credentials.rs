@@ -1,0 +1,59 @@
+//! The proof of identity that a call carries.
+
+use super::tokens::Tokens;
+use crate::metadata;
+use bytes::Bytes;
+use call::Metadata;
+use state::auth::{Auth, Caller, Refusal};
+use std::sync::Arc;
+
+/// The proof is boxed to keep waiting calls small while authentication is off.
+#[derive(Clone, Debug, Default)]
+pub struct Credentials(Option<Box<Proof>>);
+
+#[derive(Clone, Debug)]
+enum Proof {
+    Token(Bytes),
+    /// The common name in the client's certificate.
+    Certificate(Arc<str>),
+}
+
+impl Credentials {
+    pub fn from_metadata(metadata: &Metadata) -> Credentials {
+        let proof = metadata::token(metadata).map(Proof::Token).or_else(|| {
+            // A gateway's certificate does not identify the gateway's client.
+            let is_direct = !metadata::is_from_gateway(metadata);
+            metadata.common_name.clone().filter(|_| is_direct).map(Proof::Certificate)
+        });
+        Credentials(proof.map(Box::new))
+    }
+
+    pub fn from_token(token: Option<String>) -> Credentials {
+        Credentials(token.map(|token| Box::new(Proof::Token(token.into()))))
+    }
+
+    /// A token that is not UTF-8 is returned as the empty string, which is never valid.
+    pub fn token(&self) -> Option<&str> {
+        match self.0.as_deref() {
+            Some(Proof::Token(token)) => Some(std::str::from_utf8(token).unwrap_or_default()),
+            _ => None,
+        }
+    }
+
+    /// Returns the anonymous caller if there is no proof or authentication is off. Only an invalid token is an error.
+    pub fn identify(&self, auth: &Auth, tokens: &mut Tokens, now_ms: u64) -> Result<Caller, Refusal> {
+        if !auth.is_enabled() {
+            return Ok(Caller::default());
+        }
+        if let Some(token) = self.token() {
+            return tokens.owner(token, auth.revision(), now_ms).ok_or_else(|| {
+                log::warn!("invalid auth token");
+                Refusal::InvalidToken
+            });
+        }
+        Ok(match self.0.as_deref() {
+            Some(Proof::Certificate(name)) => Caller { name: name.to_string(), revision: auth.revision() },
+            _ => Caller::default(),
+        })
+    }
+}

@@ -1,0 +1,52 @@
+//! The backlog of each streaming response: bytes that were handed to the network and are not yet reported as sent.
+//!
+//! It only counts; senders check it before they produce more. The network reports in units of `call::TAKEN_BYTES`, so an idle
+//! stream can keep a backlog below that size.
+
+use call::CallId;
+use rustc_hash::FxHashMap;
+
+#[derive(Debug)]
+pub struct Backlogs {
+    bytes: FxHashMap<CallId, usize>,
+    bytes_max: usize,
+}
+
+impl Backlogs {
+    pub fn new(bytes_max: usize) -> Backlogs {
+        Backlogs { bytes: FxHashMap::default(), bytes_max }
+    }
+
+    pub fn open(&mut self, id: CallId) {
+        self.bytes.insert(id, 0);
+    }
+
+    pub fn close(&mut self, id: CallId) {
+        self.bytes.remove(&id);
+    }
+
+    pub fn add(&mut self, id: CallId, bytes: usize) {
+        if let Some(backlog) = self.bytes.get_mut(&id) {
+            *backlog += bytes;
+        }
+    }
+
+    pub fn subtract(&mut self, id: CallId, bytes: usize) {
+        if let Some(backlog) = self.bytes.get_mut(&id) {
+            *backlog = backlog.saturating_sub(bytes);
+        }
+    }
+
+    /// True below half of the limit, where a paused stream resumes.
+    pub fn has_room(&self, id: CallId) -> bool {
+        self.get(id) < self.bytes_max / 2
+    }
+
+    pub fn is_over_limit(&self, id: CallId) -> bool {
+        self.get(id) > self.bytes_max
+    }
+
+    fn get(&self, id: CallId) -> usize {
+        self.bytes.get(&id).copied().unwrap_or_default()
+    }
+}

@@ -1,0 +1,114 @@
+//! The Lock methods. The first key in the [`queue`] of a name holds the lock.
+
+use super::{
+    queue::{self, Waiter},
+    recipe::{Recipe, Step, Subrequest, decode},
+};
+use crate::{methods::Route, request::Call};
+use bytes::Bytes;
+use call::Status;
+use proto::{
+    etcdserverpb::{self as pb, request_op::Request},
+    v3lockpb::{LockRequest, LockResponse, UnlockRequest, UnlockResponse},
+};
+
+pub fn recipe(route: Route, call: &mut Call) -> Result<Box<dyn Recipe>, Status> {
+    Ok(match route {
+        Route::Unlock => Box::new(Unlock(call.decode()?)),
+        _ => {
+            Box::new(Lock { request: call.decode()?, key: Bytes::new(), revision: 0, stage: Stage::Entering })
+        }
+    })
+}
+
+fn delete(key: &Bytes) -> Subrequest {
+    Subrequest::DeleteRange(pb::DeleteRangeRequest { key: key.clone(), ..Default::default() })
+}
+
+#[derive(Debug)]
+enum Stage {
+    /// The caller's key is being created, or looked up if it exists.
+    Entering,
+    Waiting(Waiter),
+    /// All predecessors are gone; the caller checks that its own key still exists.
+    Confirming,
+}
+
+#[derive(Debug)]
+struct Lock {
+    request: LockRequest,
+    key: Bytes,
+    /// The create revision of `key`.
+    revision: i64,
+    stage: Stage,
+}
+
+impl Lock {
+    fn locked(&self, header: Option<pb::ResponseHeader>) -> Step {
+        Step::reply(&LockResponse { header, key: self.key.clone() })
+    }
+
+    fn entered(&mut self, response: pb::TxnResponse) -> Step {
+        let revision = queue::create_revision(&response);
+        self.revision = revision;
+        let owner = response.responses.get(1).and_then(queue::first_kv);
+        if owner.is_none_or(|owner| owner.create_revision == revision) {
+            return self.locked(response.header);
+        }
+        let mut waiter = Waiter::new(queue::prefix(&self.request.name), revision);
+        let lookup = waiter.lookup();
+        self.stage = Stage::Waiting(waiter);
+        lookup
+    }
+}
+
+impl Recipe for Lock {
+    fn lease(&self) -> i64 {
+        self.request.lease
+    }
+
+    fn start(&mut self, lease: i64) -> Step {
+        self.key = queue::key(&self.request.name, lease);
+        let owner = Request::RequestRange(queue::owner(&queue::prefix(&self.request.name)));
+        Step::Request(queue::enter(&self.key, Bytes::new(), lease, Some(owner)))
+    }
+
+    fn on_response(&mut self, response: Bytes) -> Step {
+        match &mut self.stage {
+            Stage::Entering => self.entered(decode(response)),
+            Stage::Waiting(waiter) => waiter.on_response(response).unwrap_or_else(|| {
+                self.stage = Stage::Confirming;
+                Step::Request(Subrequest::Range(queue::get(&self.key)))
+            }),
+            Stage::Confirming => {
+                let own: pb::RangeResponse = decode(response);
+                match queue::has_kept_place(&own, self.revision) {
+                    true => self.locked(own.header),
+                    false => Step::refuse("mutex: session is expired"),
+                }
+            }
+        }
+    }
+
+    fn on_error(&mut self, status: Status) -> Step {
+        Step::Abort(status)
+    }
+
+    fn cleanup(&self) -> Option<Subrequest> {
+        (!matches!(self.stage, Stage::Entering)).then(|| queue::leave(&self.key, self.revision))
+    }
+}
+
+#[derive(Debug)]
+struct Unlock(UnlockRequest);
+
+impl Recipe for Unlock {
+    fn start(&mut self, _: i64) -> Step {
+        Step::Request(delete(&self.0.key))
+    }
+
+    fn on_response(&mut self, response: Bytes) -> Step {
+        let deleted: pb::DeleteRangeResponse = decode(response);
+        Step::reply(&UnlockResponse { header: deleted.header })
+    }
+}

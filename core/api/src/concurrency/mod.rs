@@ -1,0 +1,266 @@
+//! The Lock and Election services. As in etcd, they are clients inside the server.
+//!
+//! Each call runs a [`Recipe`], which has one subrequest in flight at a time. Subrequests go to the ordinary handlers with the
+//! caller's credentials, so they get the usual checks, errors and headers. Their responses stay in the outbox for this module.
+
+mod election;
+mod lock;
+mod queue;
+mod recipe;
+
+use self::recipe::{Recipe, Step, Subrequest, decode};
+use crate::{
+    auth::{access, credentials::Credentials},
+    continuation::Continuation,
+    env::Env,
+    kv, lease, metadata,
+    methods::Route,
+    range::Ranges,
+    request::Call,
+    slow::CallTiming,
+    status,
+    waits::{Ticket, WaitFor},
+    watch::Watches,
+};
+use bytes::{BufMut, Bytes};
+use call::{CallId, Metadata, Status, Word};
+use proto::etcdserverpb as pb;
+use rustc_hash::FxHashMap;
+
+/// The TTL of the lease that is granted for a call that names none, as in etcd. It is never renewed.
+const LEASE_TTL_S: i64 = 60;
+
+/// The services that serve subrequests.
+pub struct KeySpace<'a> {
+    pub ranges: &'a mut Ranges,
+    pub watches: &'a mut Watches,
+}
+
+/// A call in progress.
+#[derive(Debug)]
+struct Run {
+    recipe: Box<dyn Recipe>,
+    call: CallId,
+    /// The ID of the current subrequest: `connection` identifies the run, and `stream` counts its subrequests.
+    subcall: CallId,
+    /// The wait that tracks the client's deadline.
+    ticket: Ticket,
+    credentials: Credentials,
+    requires_leader: bool,
+    /// A subrequest may have changed the state, so the client must not be made to repeat the call.
+    may_have_written: bool,
+    phase: Phase,
+}
+
+#[derive(Debug)]
+enum Phase {
+    GrantingLease,
+    Running,
+    /// The cleanup request is in flight. The call then fails with this status.
+    CleaningUp(Status),
+}
+
+/// Bounded by the number of open calls.
+#[derive(Debug, Default)]
+pub struct Concurrency {
+    /// Keyed by `subcall.connection`.
+    runs: FxHashMap<u64, Run>,
+    by_call: FxHashMap<CallId, u64>,
+    runs_started: u64,
+}
+
+impl Concurrency {
+    pub fn start(
+        &mut self,
+        route: Route,
+        mut call: Call,
+        metadata: &Metadata,
+        keys: &mut KeySpace<'_>,
+        env: &mut Env<'_>,
+    ) -> Result<(), Status> {
+        let mut recipe = match route {
+            Route::Lock | Route::Unlock => lock::recipe(route, &mut call)?,
+            _ => election::recipe(route, &mut call)?,
+        };
+        if recipe.is_stream() {
+            env.backlogs.open(call.id);
+        }
+        let (phase, step) = match recipe.lease() {
+            0 => {
+                let grant = pb::LeaseGrantRequest { ttl: LEASE_TTL_S, id: 0 };
+                (Phase::GrantingLease, Step::Request(Subrequest::LeaseGrant(grant)))
+            }
+            lease => (Phase::Running, recipe.start(lease)),
+        };
+        self.runs_started += 1;
+        let connection = CallId::OWN_FRONT << CallId::FRONT_SHIFT | self.runs_started;
+        self.by_call.insert(call.id, connection);
+        let run = Run {
+            call: call.id,
+            subcall: CallId { connection, stream: 0 },
+            ticket: env.wait(call.id, WaitFor::Recipe, Continuation::Recipe, call.deadline.client_only()),
+            // Authentication may be enabled while the call waits.
+            credentials: Credentials::from_metadata(metadata),
+            requires_leader: recipe.is_stream() && metadata::requires_leader(metadata),
+            may_have_written: false,
+            recipe,
+            phase,
+        };
+        self.execute(run, step, keys, env);
+        Ok(())
+    }
+
+    /// Feeds the responses of subrequests to their recipes until there are no more.
+    pub fn advance(&mut self, keys: &mut KeySpace<'_>, env: &mut Env<'_>) {
+        loop {
+            let mut responses = env.outbox.take_own();
+            if responses.is_empty() {
+                return;
+            }
+            responses.drain(|id, word, message| match word {
+                Word::Fail(status) => self.on_response(id, Err(as_client_error(*status)), keys, env),
+                _ => self.on_response(id, Ok(Bytes::copy_from_slice(message)), keys, env),
+            });
+        }
+    }
+
+    fn on_response(
+        &mut self,
+        subcall: CallId,
+        response: Result<Bytes, Status>,
+        keys: &mut KeySpace<'_>,
+        env: &mut Env<'_>,
+    ) {
+        let Some(mut run) = self.take_run_if(subcall.connection, |run| run.subcall == subcall) else {
+            return;
+        };
+        let step = match (&run.phase, response) {
+            (Phase::CleaningUp(status), _) => Step::Fail(status.clone()),
+            (Phase::GrantingLease, Err(status)) => Step::Fail(status),
+            (Phase::GrantingLease, Ok(response)) => {
+                run.phase = Phase::Running;
+                run.recipe.start(decode::<pb::LeaseGrantResponse>(response).id)
+            }
+            (Phase::Running, Ok(response)) => run.recipe.on_response(response),
+            (Phase::Running, Err(status)) => run.recipe.on_error(status),
+        };
+        self.execute(run, step, keys, env);
+    }
+
+    /// Carries out a step, and puts the run back into the table unless its call has ended.
+    fn execute(&mut self, mut run: Run, step: Step, keys: &mut KeySpace<'_>, env: &mut Env<'_>) {
+        let call = run.call;
+        match step {
+            Step::Request(request) => return self.suspend(run, Some(request), keys, env),
+            Step::Send(messages, request) => {
+                for message in messages {
+                    env.backlogs.add(call, env.outbox.send(call, |out| out.put(message)));
+                }
+                return self.suspend(run, request, keys, env);
+            }
+            Step::Abort(status) => {
+                let step = run.recipe.cleanup().map_or(Step::Fail(status.clone()), Step::Request);
+                (run.phase, run.credentials) = (Phase::CleaningUp(status), Credentials::default());
+                return self.execute(run, step, keys, env);
+            }
+            Step::Reply(message) => env.outbox.reply(call, |out| out.put(message)),
+            Step::Finish => env.finish(call),
+            Step::Fail(status) if run.may_have_written && status::invites_retry(&status) => {
+                env.fail(call, &status::timeout())
+            }
+            Step::Fail(status) => env.fail(call, &status),
+        }
+        keys.watches.close(run.subcall, env);
+        self.by_call.remove(&call);
+        env.waits.take(run.ticket);
+    }
+
+    /// Makes a run wait for the response to a new request, or for more events of its current watch.
+    fn suspend(
+        &mut self,
+        mut run: Run,
+        request: Option<Subrequest>,
+        keys: &mut KeySpace<'_>,
+        env: &mut Env<'_>,
+    ) {
+        if let Some(request) = request
+            && let Err(status) = run.send(request, keys, env)
+        {
+            env.fail(run.subcall, &status);
+        }
+        if env.backlogs.is_over_limit(run.call) {
+            keys.watches.set_blocked(run.subcall, true, env);
+        }
+        self.runs.insert(run.subcall.connection, run);
+    }
+
+    /// Ends a call early, after its cleanup. A proposal that is already in flight still takes effect.
+    pub fn abort(&mut self, call: CallId, status: &Status, keys: &mut KeySpace<'_>, env: &mut Env<'_>) {
+        let Some(key) = self.by_call.get(&call).copied() else { return };
+        let Some(run) = self.take_run_if(key, |run| !matches!(run.phase, Phase::CleaningUp(_))) else {
+            return;
+        };
+        keys.ranges.cancel(run.subcall, env.waits.cancel(run.subcall), env);
+        self.execute(run, Step::Abort(status.clone()), keys, env);
+    }
+
+    pub fn on_no_leader(&mut self, keys: &mut KeySpace<'_>, env: &mut Env<'_>) {
+        let calls: Vec<CallId> =
+            self.runs.values().filter(|run| run.requires_leader).map(|run| run.call).collect();
+        for call in calls {
+            self.abort(call, &status::no_leader(), keys, env);
+        }
+    }
+
+    /// Unblocks the watch behind a stream whose client has caught up.
+    pub fn on_room(&self, call: CallId, watches: &mut Watches, env: &mut Env<'_>) {
+        if let Some(run) = self.by_call.get(&call).and_then(|key| self.runs.get(key)) {
+            watches.set_blocked(run.subcall, false, env);
+        }
+    }
+
+    fn take_run_if(&mut self, key: u64, condition: impl FnOnce(&Run) -> bool) -> Option<Run> {
+        if condition(self.runs.get(&key)?) { self.runs.remove(&key) } else { None }
+    }
+}
+
+impl Run {
+    /// Replaces the current subrequest. Late responses to the old one are ignored.
+    fn send(
+        &mut self,
+        request: Subrequest,
+        keys: &mut KeySpace<'_>,
+        env: &mut Env<'_>,
+    ) -> Result<(), Status> {
+        keys.watches.close(self.subcall, env);
+        self.subcall.stream = self.subcall.stream.wrapping_add(1);
+        let (route, body) = request.encode();
+        self.may_have_written |= !matches!(route, Route::Range | Route::Watch);
+        env.timer.current = CallTiming::start(route, None, env.now_ms);
+        access::check_method(route, &self.credentials, env)?;
+        let call = Call {
+            id: self.subcall,
+            body,
+            credentials: self.credentials.clone(),
+            deadline: env.server_deadline(),
+        };
+        match route {
+            Route::LeaseGrant => lease::grant(call, env),
+            Route::Range => keys.ranges.range(call, env),
+            Route::DeleteRange => kv::delete_range(call, env),
+            Route::Txn => kv::txn(call, keys.ranges, env),
+            Route::Watch => {
+                keys.watches.open(call.id, call.credentials, false, env);
+                keys.watches.on_request(call.id, call.body, env);
+                Ok(())
+            }
+            _ => unreachable!("{route:?} is not a subrequest"),
+        }
+    }
+}
+
+/// etcd's internal client converts the errors that it knows into plain Go errors, which lose their code.
+fn as_client_error(status: Status) -> Status {
+    let is_known = status.message.starts_with("etcdserver: ");
+    if is_known { Status { code: status::UNKNOWN, ..status } } else { status }
+}

@@ -1,0 +1,91 @@
+//! A lock or election method as a state machine: it takes the response to one request and returns the next step.
+
+use crate::{methods::Route, status};
+use bytes::Bytes;
+use call::Status;
+use prost::Message;
+use proto::etcdserverpb as pb;
+use std::fmt::Debug;
+
+/// A request that the server makes on behalf of a recipe.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Subrequest {
+    LeaseGrant(pb::LeaseGrantRequest),
+    Range(pb::RangeRequest),
+    DeleteRange(pb::DeleteRangeRequest),
+    Txn(pb::TxnRequest),
+    /// Yields responses until the recipe makes its next request.
+    Watch(pb::WatchCreateRequest),
+}
+
+impl Subrequest {
+    pub fn encode(self) -> (Route, Bytes) {
+        let (route, body) = match self {
+            Subrequest::LeaseGrant(request) => (Route::LeaseGrant, request.encode_to_vec()),
+            Subrequest::Range(request) => (Route::Range, request.encode_to_vec()),
+            Subrequest::DeleteRange(request) => (Route::DeleteRange, request.encode_to_vec()),
+            Subrequest::Txn(request) => (Route::Txn, request.encode_to_vec()),
+            Subrequest::Watch(request) => {
+                let request_union = Some(pb::watch_request::RequestUnion::CreateRequest(request));
+                (Route::Watch, pb::WatchRequest { request_union }.encode_to_vec())
+            }
+        };
+        (route, body.into())
+    }
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum Step {
+    Request(Subrequest),
+    /// Send messages of a streaming response. Then make a new request, or keep listening to the current watch.
+    Send(Vec<Bytes>, Option<Subrequest>),
+    /// End a unary call with this response.
+    Reply(Bytes),
+    /// End a streaming response with OK.
+    Finish,
+    Fail(Status),
+    /// Run [`Recipe::cleanup`], then fail.
+    Abort(Status),
+}
+
+impl Step {
+    pub const WAIT: Step = Step::Send(Vec::new(), None);
+
+    pub fn reply(message: &impl Message) -> Step {
+        Step::Reply(message.encode_to_vec().into())
+    }
+
+    pub fn refuse(text: &str) -> Step {
+        Step::Fail(status::new(status::UNKNOWN, text))
+    }
+}
+
+pub trait Recipe: Debug + Send {
+    /// The lease that the request names. For 0, a new lease is granted first; the default is for methods that use none.
+    fn lease(&self) -> i64 {
+        -1
+    }
+
+    fn is_stream(&self) -> bool {
+        false
+    }
+
+    fn start(&mut self, lease: i64) -> Step;
+
+    fn on_response(&mut self, response: Bytes) -> Step;
+
+    fn on_error(&mut self, status: Status) -> Step {
+        Step::Fail(status)
+    }
+
+    /// The request to make if the call is aborted. It is anonymous, as in etcd: with authentication it fails, and the key stays
+    /// until its lease ends.
+    fn cleanup(&self) -> Option<Subrequest> {
+        None
+    }
+}
+
+/// Decodes the response to a [`Subrequest`].
+pub fn decode<M: Message + Default>(response: Bytes) -> M {
+    M::decode(response).expect("this member has encoded it")
+}

@@ -1,0 +1,32 @@
+//! The settings that the API needs in addition to the member's.
+
+use crate::auth::tokens;
+
+#[derive(Clone, Debug)]
+pub struct Config {
+    pub txn_ops_max: usize,
+    pub request_bytes_max: usize,
+    pub request_timeout_ms: u64,
+    pub heartbeat_ms: u64,
+    /// Reads that take longer are reported by [`crate::Api::take_slow`].
+    pub slow_read_ms: u64,
+    /// Requests of any kind that take longer are reported too.
+    pub slow_request_ms: u64,
+    pub strict_reconfig_check: bool,
+    /// A peer counts as healthy for a membership change once it has been connected for this long.
+    pub healthy_after_ms: u64,
+    /// A stream with a larger backlog is paused until the backlog has shrunk to half of this.
+    pub backlog_bytes_max: usize,
+    pub progress_interval_ms: u64,
+    /// The leader renews an existing lease without first applying all committed entries.
+    pub renews_at_once: bool,
+    /// The gRPC health service reports SERVING during a requested defragmentation.
+    pub serves_while_defragmenting: bool,
+    /// The quota that `Status` reports. As in etcd, it can be zero or negative.
+    pub quota_shown: i64,
+    /// The release that `Status` reports.
+    pub version: String,
+    /// The Unix time at which the member's clock was 0.
+    pub unix_origin_ms: u64,
+    pub tokens: tokens::Kind,
+}

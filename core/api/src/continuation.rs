@@ -1,0 +1,137 @@
+//! The steps at which waiting calls resume, by service. They are plain data, so a wait needs no allocation of its own.
+
+use crate::auth::credentials::Credentials;
+use proto::etcdserverpb::{self as pb, downgrade_request::DowngradeAction};
+use state::{Version, auth, kv::RangeStream};
+use std::fmt;
+
+#[derive(Debug)]
+pub enum Continuation {
+    /// Send the result of a proposal as the response.
+    Respond,
+    Read(ReadStep),
+    Fetch(FetchStep),
+    Lease(LeaseStep),
+    Auth(AuthStep),
+    Cluster(ClusterStep),
+    Downgrade(DowngradeStep),
+    Maintenance(MaintenanceStep),
+    /// Report the outcome of an HTTP health check.
+    Probe,
+    /// A lock or election call. Its wait only tracks the client's deadline.
+    Recipe,
+}
+
+/// A read to run on the local state.
+#[derive(Debug)]
+pub enum ReadStep {
+    Range(pb::RangeRequest, Credentials),
+    Stream(pb::RangeRequest, Credentials),
+    Txn(pb::TxnRequest, Credentials),
+}
+
+/// The part of a response that a reader thread builds.
+#[derive(Debug)]
+pub enum FetchStep {
+    /// A unary response, or its first chunk. The request of a `Range` call is kept for the slow-request log.
+    Response(Option<pb::RangeRequest>),
+    NextChunk,
+    StreamMessage {
+        stream: Box<RangeStream>,
+        is_last: bool,
+    },
+}
+
+#[derive(Debug)]
+pub enum LeaseStep {
+    /// Renew for the oldest request of a keep-alive stream, or for a request that a follower has forwarded.
+    Renew {
+        lease: i64,
+    },
+    /// Check the permission to renew, once this follower has caught up.
+    CheckRenewal,
+    TimeToLive(pb::LeaseTimeToLiveRequest, Credentials),
+}
+
+#[derive(Debug)]
+pub enum AuthStep {
+    /// A login waits three times: for a read index, for the password comparison and for its proposal.
+    Login(Box<Login>),
+    SendSignedToken,
+    /// Propose this request once its password is hashed.
+    ProposeWithHash(Box<(auth::Request, Credentials)>),
+    /// Check that an applied grant has taken effect.
+    VerifyGrant(Box<Grant>),
+}
+
+pub struct Login {
+    pub request: pb::AuthenticateRequest,
+    /// The auth revision at which the password hash was read.
+    pub revision: u64,
+}
+
+/// Omits the password.
+impl fmt::Debug for Login {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "login of {:?}", self.request.name)
+    }
+}
+
+#[derive(Debug)]
+pub struct Grant {
+    pub request: pb::AuthRoleGrantPermissionRequest,
+    pub caller: auth::Caller,
+}
+
+#[derive(Debug)]
+pub enum ClusterStep {
+    List,
+    Add {
+        id: u64,
+    },
+    Remove,
+    Update,
+    /// `token` authenticates the caller to the leader if the request is forwarded.
+    Promote {
+        id: u64,
+        token: Option<String>,
+    },
+}
+
+#[derive(Clone, Copy, Debug)]
+pub enum DowngradeStep {
+    Request(DowngradeAction, Version),
+    /// Tell another member whether a downgrade is enabled.
+    ReportEnabled,
+}
+
+#[derive(Debug)]
+pub enum MaintenanceStep {
+    Hash,
+    StartBackup,
+    /// Send the next chunks of a backup, each of which carries this storage version.
+    SendBackup {
+        version: String,
+    },
+    MoveLeader,
+}
+
+macro_rules! continuation_from {
+    ($($step:ident => $variant:ident,)*) => {$(
+        impl From<$step> for Continuation {
+            fn from(step: $step) -> Continuation {
+                Continuation::$variant(step)
+            }
+        }
+    )*};
+}
+
+continuation_from! {
+    ReadStep => Read,
+    FetchStep => Fetch,
+    LeaseStep => Lease,
+    AuthStep => Auth,
+    ClusterStep => Cluster,
+    DowngradeStep => Downgrade,
+    MaintenanceStep => Maintenance,
+}

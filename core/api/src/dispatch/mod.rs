@@ -1,0 +1,254 @@
+//! Routes new requests to the services; [`resume`] routes the calls whose wait has ended.
+
+mod resume;
+
+use crate::{
+    auth::{Auth, access, credentials::Credentials},
+    clients::Clients,
+    cluster::{self, Cluster},
+    concurrency::{Concurrency, KeySpace},
+    env::Env,
+    health::Health,
+    kv,
+    lease::{self, Leases},
+    maintenance::{self, Maintenance, downgrade},
+    metadata,
+    methods::Route,
+    peer::{self, PeerRequest},
+    range::Ranges,
+    request::Call,
+    slow::CallTiming,
+    status,
+    timeouts::Timeouts,
+    waits::Deadline,
+    watch::Watches,
+};
+use bytes::Bytes;
+use call::{CallId, Event, HttpRequest, Metadata, Origin, Status, http::not_found, peer::RequestId};
+
+#[derive(Debug, Default)]
+pub struct Services {
+    pub auth: Auth,
+    pub cluster: Cluster,
+    concurrency: Concurrency,
+    pub health: Health,
+    leases: Leases,
+    pub maintenance: Maintenance,
+    pub ranges: Ranges,
+    pub watches: Watches,
+    pub clients: Clients,
+    pub timeouts: Timeouts,
+}
+
+impl Services {
+    pub fn new(seed: u64) -> Services {
+        Services { watches: Watches::new(seed), ..Services::default() }
+    }
+
+    pub fn on_event(&mut self, event: Event, env: &mut Env<'_>) -> Option<(CallId, Origin, HttpRequest)> {
+        match event {
+            Event::Call { id, method, metadata, body } => {
+                if let Err(status) = self.start_call(id, Route::of(method), &metadata, body, env) {
+                    env.fail(id, &status);
+                }
+            }
+            Event::Open { id, method, metadata } => {
+                if let Err(status) = self.open_stream(id, Route::of(method), &metadata, env) {
+                    env.fail(id, &status);
+                }
+            }
+            Event::Message { id, body } => {
+                env.timer.current = CallTiming::default();
+                match self.watches.contains(id) {
+                    true => self.watches.on_request(id, body, env),
+                    false => self.leases.on_keep_alive(id, body, env),
+                }
+            }
+            // A watch stream continues after a half-close.
+            Event::HalfClose { id } => self.leases.on_half_close(id, env),
+            Event::Taken { id, bytes } => {
+                env.backlogs.subtract(id, bytes);
+                if env.backlogs.has_room(id) {
+                    self.watches.on_room(id, env);
+                    self.ranges.on_room(id);
+                    self.concurrency.on_room(id, &mut self.watches, env);
+                }
+            }
+            Event::Gone { id } => self.cancel(id, env),
+            Event::Http { id, origin, request, .. } => return Some((id, origin, request)),
+            Event::HttpBody { .. } | Event::Woken => {}
+        }
+        None
+    }
+
+    /// Runs the checks that all methods share, in etcd's order, and then the method.
+    fn start_call(
+        &mut self,
+        id: CallId,
+        route: Route,
+        metadata: &Metadata,
+        body: Bytes,
+        env: &mut Env<'_>,
+    ) -> Result<(), Status> {
+        route.check_learner(&body, env.member)?;
+        self.clients.count(metadata, false)?;
+        metadata::check_leader(metadata, env.member)?;
+        env.timer.current = CallTiming::start(route, metadata.peer, env.now_ms);
+        let credentials =
+            if env.is_auth_enabled() { Credentials::from_metadata(metadata) } else { Credentials::default() };
+        access::check_method(route, &credentials, env)?;
+        // The clock and the timeout are each rounded down by up to a millisecond, and the call must not end early.
+        let client_ms = metadata.timeout.map(|t| (env.now_ms + 2).saturating_add(t.as_millis() as u64));
+        let deadline = Deadline { client_ms, ..env.server_deadline() };
+        self.route(route, Call { id, body, credentials, deadline }, metadata, env)
+    }
+
+    fn route(
+        &mut self,
+        route: Route,
+        call: Call,
+        metadata: &Metadata,
+        env: &mut Env<'_>,
+    ) -> Result<(), Status> {
+        match route {
+            Route::Range => self.ranges.range(call, env),
+            Route::RangeStream => self.ranges.range_stream(call, env),
+            Route::Put => kv::put(call, env),
+            Route::DeleteRange => kv::delete_range(call, env),
+            Route::Txn => kv::txn(call, &mut self.ranges, env),
+            Route::Compact => kv::compact(call, env),
+            Route::LeaseGrant => lease::grant(call, env),
+            Route::LeaseRevoke => lease::revoke(call, env),
+            Route::LeaseTimeToLive => lease::time_to_live(call, env),
+            Route::LeaseLeases => lease::list(call, env),
+            Route::MemberAdd => cluster::add(call, env),
+            Route::MemberRemove => cluster::remove(call, env),
+            Route::MemberUpdate => cluster::update(call, env),
+            Route::MemberList => cluster::list(call, env),
+            Route::MemberPromote => self.cluster.promote(call, metadata, env),
+            Route::Alarm => maintenance::alarm(call, env),
+            Route::Status => maintenance::report_status(call, env),
+            Route::Hash => maintenance::hash(call, env),
+            Route::Snapshot => maintenance::snapshot(call, env),
+            Route::HashKv => self.maintenance.hash_kv(call, env),
+            Route::Defragment => self.maintenance.defragment(call, &mut self.health, env),
+            Route::MoveLeader => self.maintenance.move_leader(call, env),
+            Route::Downgrade => downgrade::start(call, env),
+            Route::HealthCheck => self.health.check(call, env),
+            Route::HealthList => self.health.list(call, env),
+            Route::HealthWatch => self.health.watch(call, env),
+            Route::Lock
+            | Route::Unlock
+            | Route::Campaign
+            | Route::Proclaim
+            | Route::Leader
+            | Route::Observe
+            | Route::Resign => {
+                let (concurrency, mut keys) = self.concurrency();
+                concurrency.start(route, call, metadata, &mut keys, env)
+            }
+            Route::Authenticate
+            | Route::AuthEnable
+            | Route::AuthDisable
+            | Route::AuthStatus
+            | Route::UserAdd
+            | Route::UserGet
+            | Route::UserList
+            | Route::UserDelete
+            | Route::UserChangePassword
+            | Route::UserGrantRole
+            | Route::UserRevokeRole
+            | Route::RoleAdd
+            | Route::RoleGet
+            | Route::RoleList
+            | Route::RoleDelete
+            | Route::RoleGrantPermission
+            | Route::RoleRevokePermission => self.auth.start(route, call, env),
+            Route::Watch | Route::LeaseKeepAlive => unreachable!("{route:?} is client-streaming"),
+        }
+    }
+
+    fn open_stream(
+        &mut self,
+        id: CallId,
+        route: Route,
+        metadata: &Metadata,
+        env: &mut Env<'_>,
+    ) -> Result<(), Status> {
+        route.check_learner(&[], env.member)?;
+        self.clients.count(metadata, true)?;
+        metadata::check_leader(metadata, env.member)?;
+        // Authentication may be enabled while the stream is open, so its credentials are always kept.
+        let credentials = Credentials::from_metadata(metadata);
+        let requires_leader = metadata::requires_leader(metadata);
+        match route {
+            Route::Watch => {
+                env.backlogs.open(id);
+                self.watches.open(id, credentials, requires_leader, env);
+            }
+            Route::LeaseKeepAlive => self.leases.open(id, credentials, requires_leader),
+            _ => unreachable!("{route:?} is not client-streaming"),
+        }
+        Ok(())
+    }
+
+    /// Releases everything that belongs to a call whose client has disconnected or canceled it.
+    fn cancel(&mut self, id: CallId, env: &mut Env<'_>) {
+        let (concurrency, mut keys) = self.concurrency();
+        concurrency.abort(id, &status::canceled(), &mut keys, env);
+        let wait = env.waits.cancel(id);
+        env.backlogs.close(id);
+        self.watches.close(id, env);
+        self.ranges.cancel(id, wait, env);
+        self.leases.close(id);
+        self.maintenance.cancel(id);
+        self.health.cancel(id);
+    }
+
+    pub fn on_peer_request(&mut self, id: RequestId, request: &HttpRequest, env: &mut Env<'_>) {
+        env.timer.current = CallTiming::default();
+        match peer::parse(request, env.member.settings().cluster_id) {
+            None => env.outbox.respond(id, not_found()),
+            Some(Err(response)) => env.outbox.respond(id, response),
+            Some(Ok(PeerRequest::Members)) => cluster::list_for_peer(id, env),
+            Some(Ok(PeerRequest::Promote { id: learner, token })) => {
+                self.cluster.promote_when_applied(id.into(), learner, token, env)
+            }
+            Some(Ok(PeerRequest::Renew { lease })) => self.leases.on_forwarded_renewal(id, lease, env),
+            Some(Ok(PeerRequest::TimeToLive(request))) => {
+                lease::time_to_live_when_applied(id.into(), request, Credentials::default(), env)
+            }
+            Some(Ok(PeerRequest::HashKv { revision })) => {
+                self.maintenance.hash_kv_for_peer(id, revision, env)
+            }
+            Some(Ok(PeerRequest::DowngradeEnabled)) => downgrade::start_for_peer(id, env),
+        }
+    }
+
+    pub fn tick(&mut self, env: &mut Env<'_>) {
+        self.leases.tick(env.now_ms);
+        env.tokens.tick(env.now_ms);
+        self.start_deferred_calls(env);
+        self.fail_expired(env);
+        self.ranges.tick(env);
+        self.watches.tick(env);
+    }
+
+    pub fn on_no_leader(&mut self, env: &mut Env<'_>) {
+        self.watches.on_no_leader(env);
+        self.leases.on_no_leader(env);
+        let (concurrency, mut keys) = self.concurrency();
+        concurrency.on_no_leader(&mut keys, env);
+    }
+
+    fn start_deferred_calls(&mut self, env: &mut Env<'_>) {
+        for event in self.auth.release_deferred(env) {
+            self.on_event(event, env);
+        }
+    }
+
+    /// Borrows the lock and election service together with the services that it is a client of.
+    fn concurrency(&mut self) -> (&mut Concurrency, KeySpace<'_>) {
+        (&mut self.concurrency, KeySpace { ranges: &mut self.ranges, watches: &mut self.watches })
+    }
+}

@@ -1,0 +1,240 @@
+//! Hands each call whose wait has ended to the service that its continuation names.
+
+use super::Services;
+use crate::{
+    auth,
+    continuation::Continuation,
+    continuation::LeaseStep,
+    env::Env,
+    forward::{self, LeaderResponse},
+    headers, lease,
+    maintenance::downgrade,
+    peer,
+    range::READ_BYTES_PER_TURN,
+    slow::CallTiming,
+    status,
+    waits::{Requester, Ticket, Wait, WaitFor},
+};
+use call::{CallId, Status, peer::Answer};
+use member::reader::ReadDone;
+use state::{Reject, Reply};
+use std::mem;
+
+impl Services {
+    /// Resumes the calls that the member's turn has unblocked, then lets each service do a bounded amount of pending work.
+    pub fn after_turn(&mut self, env: &mut Env<'_>) {
+        for event in mem::take(&mut env.out.logins) {
+            env.tokens.observe(event, env.now_ms);
+        }
+        self.start_deferred_calls(env);
+        self.resume_unblocked(env);
+        self.ranges.advance(env);
+        env.timer.current = CallTiming::default();
+        self.maintenance.advance(env);
+        self.leases.retry_expired(env);
+        self.timeouts.observe_leadership(env);
+        for wait in forward::send_due(env) {
+            self.serve_as_leader(wait, env);
+        }
+        self.watches.deliver(env);
+        let (concurrency, mut keys) = self.concurrency();
+        concurrency.advance(&mut keys, env);
+    }
+
+    fn resume_unblocked(&mut self, env: &mut Env<'_>) {
+        for (request_id, result) in mem::take(&mut env.out.replies) {
+            self.on_proposal_result(request_id, result, env);
+        }
+        for request_id in mem::take(&mut env.out.dropped) {
+            if let Some(wait) = env.waits.take(request_id) {
+                self.abandon(&wait, &status::proposal_dropped(), env);
+            }
+        }
+        for ticket in mem::take(&mut env.out.cut_off) {
+            if let Some(wait) = env.waits.take(ticket) {
+                self.abandon(&wait, &status::leader_changed(), env);
+            }
+        }
+        env.waits.mark_readable(mem::take(&mut env.out.readable));
+        let bytes_max = env.outbox.bytes() + READ_BYTES_PER_TURN;
+        while env.outbox.bytes() < bytes_max
+            && let Some(ticket) = env.waits.next_readable()
+        {
+            if let Some(wait) = env.waits.take(ticket) {
+                self.resume(wait, env);
+            }
+        }
+        for wait in env.waits.take_committed(env.member.batches_committed()) {
+            self.resume(wait, env);
+        }
+        for wait in env.waits.take_applied(env.member.applied_index()) {
+            self.resume(wait, env);
+        }
+    }
+
+    /// Continues after a wait that has no result: for a read index, an applied index or a backend commit.
+    fn resume(&mut self, wait: Wait, env: &mut Env<'_>) {
+        let Wait { requester, reason, next, since_ms, timing } = wait;
+        env.timer.current = CallTiming { agreed_ms: env.now_ms - since_ms, ..timing };
+        match next {
+            Continuation::Read(step) => self.ranges.read(requester.client(), step, env),
+            Continuation::Lease(step) => self.leases.resume(requester, step, reason, env),
+            Continuation::Auth(step) => self.auth.resume(requester.client(), step, env),
+            Continuation::Cluster(step) => self.cluster.resume(requester, step, env),
+            Continuation::Downgrade(step) => downgrade::resume(requester, step, env),
+            Continuation::Maintenance(step) => self.maintenance.resume(requester.client(), &step, env),
+            Continuation::Probe => self.health.finish_probe(requester.client(), Ok(())),
+            Continuation::Respond | Continuation::Fetch(_) | Continuation::Recipe => {
+                unreachable!("{next:?} does not wait for {reason:?}")
+            }
+        }
+    }
+
+    fn on_proposal_result(&mut self, request_id: u64, result: Result<Reply, Reject>, env: &mut Env<'_>) {
+        let Some(Wait { requester, reason, next, since_ms, timing }) = env.waits.take(request_id) else {
+            if let Ok(Reply::Unread(unread)) = result {
+                env.member.state_mut().forget_rest(&unread);
+            }
+            return;
+        };
+        env.timer.current = timing;
+        env.timer.record_write(request_id, since_ms, &result, env.member, env.now_ms);
+        match (next, result) {
+            (Continuation::Respond, Ok(reply)) => self.respond(requester.client(), reply, env),
+            // The renewal is retried whether or not its checkpoint could be cleared.
+            (Continuation::Lease(step), _) => self.leases.resume(requester, step, reason, env),
+            (Continuation::Auth(step), Ok(Reply::Auth { revision, answer })) => {
+                self.auth.on_applied(requester.client(), step, revision, answer, env);
+            }
+            (Continuation::Cluster(step), Ok(Reply::Members(members))) => {
+                self.cluster.on_applied(requester, &step, members, env)
+            }
+            (Continuation::Downgrade(_), Ok(_)) => downgrade::respond(requester.client(), env),
+            (next, Ok(_)) => unreachable!("{next:?} does not expect this result"),
+            (next, Err(reject)) => self.fail(requester, reason, &next, &status::of_reject(&reject), env),
+        }
+    }
+
+    /// Sends the result of a proposal to its client.
+    fn respond(&mut self, id: CallId, reply: Reply, env: &mut Env<'_>) {
+        macro_rules! reply_with_header {
+            ($response:expr) => {{
+                let mut response = $response;
+                response.header = headers::fill(env.member, &response.header);
+                env.reply(id, &response);
+            }};
+        }
+        match reply {
+            Reply::Put(answer) | Reply::DeleteRange(answer) | Reply::Txn(answer) => {
+                self.ranges.respond_to_write(id, answer, env)
+            }
+            Reply::Unread(unread) => {
+                self.ranges.start_scan(id, env.member.state_mut().read_rest(*unread), env)
+            }
+            Reply::Compaction(response) => reply_with_header!(response),
+            Reply::LeaseGrant(response) => reply_with_header!(response),
+            Reply::LeaseRevoke(response) => reply_with_header!(response),
+            Reply::LeaseCheckpoint(response) => reply_with_header!(response),
+            Reply::Alarm(response) => reply_with_header!(response),
+            Reply::Auth { revision, answer } => auth::respond(id, revision, answer, env),
+            Reply::Members(_) | Reply::Done => env.outbox.reply(id, |_| {}),
+        }
+    }
+
+    pub fn on_reader_result(&mut self, done: ReadDone, env: &mut Env<'_>) {
+        let ticket = match &done {
+            ReadDone::Range { tag, .. }
+            | ReadDone::HashKv { tag, .. }
+            | ReadDone::Hash { tag, .. }
+            | ReadDone::Piece { tag, .. }
+            | ReadDone::Image { tag, .. } => *tag,
+            ReadDone::History { .. } | ReadDone::Compaction(_) | ReadDone::Rows => {
+                unreachable!("the member started this job")
+            }
+        };
+        // Queued jobs must start even if the client of this one has gone.
+        self.ranges.on_job_finished(ticket);
+        self.maintenance.on_job_finished(ticket, env);
+        let Some(Wait { requester, next, timing, .. }) = env.waits.take(ticket) else { return };
+        env.timer.current = timing;
+        match next {
+            Continuation::Fetch(step) => self.ranges.on_fetched(requester.client(), step, done, env),
+            Continuation::Maintenance(step) => self.maintenance.on_read(requester, step, done, env),
+            _ => unreachable!("{next:?} does not wait for a reader"),
+        }
+    }
+
+    /// `answer` is `None` if the forwarded request failed in the transport.
+    pub fn on_leader_response(&mut self, ticket: Ticket, answer: Option<Answer>, env: &mut Env<'_>) {
+        let Some((Wait { requester, next, .. }, response)) = forward::complete(ticket, answer, env) else {
+            return;
+        };
+        match (response, next) {
+            (LeaderResponse::Renewed { ttl }, _) => {
+                self.leases.on_renewed_by_leader(requester.client(), ttl, env)
+            }
+            (
+                LeaderResponse::TimeToLive(found),
+                Continuation::Lease(LeaseStep::TimeToLive(request, credentials)),
+            ) => {
+                lease::send_time_to_live(requester.client(), &credentials, request.id, found, env);
+            }
+            (LeaderResponse::Promoted(result), _) => self.cluster.finish_promotion(requester, result, env),
+            (response, next) => unreachable!("{next:?} does not expect {response:?}"),
+        }
+    }
+
+    /// Serves a request that was to be forwarded, because this member has become the leader.
+    fn serve_as_leader(&mut self, wait: Wait, env: &mut Env<'_>) {
+        // A keep-alive decides by itself whether it needs the committed entries.
+        if env.is_all_applied() || matches!(wait.next, Continuation::Lease(LeaseStep::Renew { .. })) {
+            self.resume(Wait { timing: env.timer.current, ..wait }, env);
+        } else {
+            env.wait_for_apply(wait.requester, wait.next);
+        }
+    }
+
+    pub fn fail_expired(&mut self, env: &mut Env<'_>) {
+        for (wait, status) in self.timeouts.take_expired(env) {
+            self.abandon(&wait, &status, env);
+        }
+    }
+
+    /// Fails a call whose wait has ended without a result.
+    fn abandon(&mut self, wait: &Wait, status: &Status, env: &mut Env<'_>) {
+        env.timer.current = wait.timing;
+        let op = match wait.reason {
+            WaitFor::Read => wait.timing.read_op(),
+            WaitFor::Proposal => wait.timing.write_op(),
+            _ => None,
+        };
+        if let Some(op) = op {
+            env.member.times_mut().requested(op, false, env.now_ms - wait.since_ms);
+        }
+        self.fail(wait.requester, wait.reason, &wait.next, status, env);
+    }
+
+    fn fail(
+        &mut self,
+        requester: Requester,
+        reason: WaitFor,
+        next: &Continuation,
+        status: &Status,
+        env: &mut Env<'_>,
+    ) {
+        match (next, requester) {
+            (Continuation::Lease(step), _) => self.leases.fail(requester, step, reason, status, env),
+            (Continuation::Cluster(step), _) => self.cluster.fail(requester, step, status, env),
+            (Continuation::Downgrade(step), _) => downgrade::fail(requester, *step, status, env),
+            (Continuation::Probe, _) => {
+                self.health.finish_probe(requester.client(), Err(status.message.clone()))
+            }
+            (Continuation::Recipe, _) => {
+                let (concurrency, mut keys) = self.concurrency();
+                concurrency.abort(requester.client(), status, &mut keys, env);
+            }
+            (_, Requester::Client(id)) => env.fail(id, status),
+            (_, Requester::Peer(id)) => env.outbox.respond(id, peer::text(400, &status.message)),
+        }
+    }
+}

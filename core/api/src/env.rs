@@ -1,0 +1,228 @@
+//! The state that all services share, and the ways in which a service makes a call wait.
+
+use crate::{
+    Config,
+    auth::{credentials::Credentials, tokens::Tokens},
+    backlog::Backlogs,
+    connected::Connected,
+    continuation::Continuation,
+    headers,
+    request::Call,
+    slow::CallTimer,
+    status,
+    waits::{Deadline, Requester, Ticket, Wait, WaitFor, Waits},
+};
+use call::{Budget, CallId, Outbox, Status};
+use member::{Member, Outputs, proposal::Payload, reader::ReadJob};
+use prost::Message;
+use state::{
+    KvReply,
+    auth::{Caller, Refusal},
+};
+
+/// Milliseconds that a call waits for the committed entries to be applied, as in etcd.
+const APPLY_TIMEOUT_MS: u64 = 1000;
+
+/// The parts of the server that the API borrows while it handles an input.
+pub struct Context<'a> {
+    pub member: &'a mut Member,
+    /// The member's results, and the jobs for other threads.
+    pub out: &'a mut Outputs,
+    pub outbox: &'a mut Outbox,
+    pub now_ms: u64,
+}
+
+/// The state of the API that belongs to no single service.
+#[derive(Debug)]
+pub struct Shared {
+    pub config: Config,
+    /// The memory that pending responses may occupy.
+    pub budget: Budget,
+    pub connected: Connected,
+    pub waits: Waits,
+    pub backlogs: Backlogs,
+    pub tokens: Tokens,
+    pub timer: CallTimer,
+}
+
+impl Shared {
+    pub fn new(config: Config, budget: Budget) -> Shared {
+        Shared {
+            connected: Connected::default(),
+            waits: Waits::default(),
+            backlogs: Backlogs::new(config.backlog_bytes_max),
+            tokens: Tokens::new(config.tokens.clone(), config.unix_origin_ms),
+            timer: CallTimer::new(&config),
+            config,
+            budget,
+        }
+    }
+
+    pub fn env<'a>(&'a mut self, cx: &'a mut Context<'_>) -> Env<'a> {
+        let Shared { config, budget, connected, waits, backlogs, tokens, timer } = self;
+        let Context { member, out, outbox, now_ms } = cx;
+        Env {
+            member,
+            out,
+            outbox,
+            now_ms: *now_ms,
+            config,
+            budget,
+            connected,
+            waits,
+            backlogs,
+            tokens,
+            timer,
+        }
+    }
+}
+
+/// Everything that a service may use besides its own state: the fields of [`Context`] and [`Shared`].
+pub struct Env<'a> {
+    pub member: &'a mut Member,
+    pub out: &'a mut Outputs,
+    pub outbox: &'a mut Outbox,
+    pub now_ms: u64,
+    pub config: &'a Config,
+    pub budget: &'a Budget,
+    pub connected: &'a Connected,
+    pub waits: &'a mut Waits,
+    pub backlogs: &'a mut Backlogs,
+    pub tokens: &'a mut Tokens,
+    pub timer: &'a mut CallTimer,
+}
+
+impl Env<'_> {
+    pub fn reply(&mut self, id: CallId, response: &impl Message) {
+        self.outbox.reply_message(id, response);
+    }
+
+    pub fn reply_kv(&mut self, id: CallId, reply: &KvReply) {
+        let header = headers::fields(self.member);
+        self.outbox.reply(id, |out| reply.encode(header, out));
+    }
+
+    /// Ends a streaming response with OK.
+    pub fn finish(&mut self, id: CallId) {
+        self.outbox.finish(id);
+        self.backlogs.close(id);
+    }
+
+    pub fn fail(&mut self, id: CallId, status: &Status) {
+        self.outbox.fail(id, status);
+        self.backlogs.close(id);
+    }
+
+    pub fn is_auth_enabled(&self) -> bool {
+        self.member.state().auth().is_enabled()
+    }
+
+    pub fn caller(&mut self, credentials: &Credentials) -> Result<Caller, Refusal> {
+        credentials.identify(self.member.state().auth(), self.tokens, self.now_ms)
+    }
+
+    pub fn is_leader(&self) -> bool {
+        self.member.consensus().is_leader()
+    }
+
+    /// Returns 0 while no leader is known.
+    pub fn leader_id(&self) -> u64 {
+        self.member.consensus().standing().leader
+    }
+
+    /// True if every entry that this member knows to be committed is applied.
+    pub fn is_all_applied(&self) -> bool {
+        self.member.consensus().commit_max() <= self.member.applied_index()
+    }
+
+    /// Refuses a write that would exceed the quota, and raises the NOSPACE alarm.
+    pub fn check_quota(&mut self, cost: u64) -> Result<(), Status> {
+        if self.member.has_room(cost) {
+            return Ok(());
+        }
+        self.member.raise_no_space(self.out);
+        Err(status::no_space())
+    }
+
+    /// The server's request timeout, counted from now.
+    pub fn server_deadline(&self) -> Deadline {
+        Deadline::at(self.now_ms + self.config.request_timeout_ms)
+    }
+
+    /// Proposes a request in the name of its caller. The result becomes the response.
+    pub fn propose(&mut self, call: &Call, payload: Payload<'_>) -> Result<(), Status> {
+        let caller = self.caller(&call.credentials).map_err(status::of_auth)?;
+        let request_id = self.propose_as(&caller, payload)?;
+        self.wait_for_proposal(request_id, call.id, Continuation::Respond, call.deadline);
+        Ok(())
+    }
+
+    /// Queues a proposal and returns its request ID.
+    pub fn propose_as(&mut self, caller: &Caller, payload: Payload<'_>) -> Result<u64, Status> {
+        if matches!(payload, Payload::Auth(request) if !self.member.state().auth().may_propose(request)) {
+            return Err(status::of_auth(Refusal::TooLarge));
+        }
+        self.member.propose_for(caller, payload).map_err(status::of_refused)
+    }
+
+    pub fn wait_for_proposal(
+        &mut self,
+        request_id: u64,
+        requester: impl Into<Requester>,
+        next: impl Into<Continuation>,
+        deadline: Deadline,
+    ) {
+        self.waits.add(request_id, deadline, self.new_wait(requester.into(), WaitFor::Proposal, next.into()));
+    }
+
+    /// Resumes the call when a read of the local state is linearizable.
+    pub fn wait_for_read_index(
+        &mut self,
+        requester: impl Into<Requester>,
+        next: impl Into<Continuation>,
+        deadline: Deadline,
+    ) {
+        let ticket = self.wait(requester, WaitFor::Read, next, deadline);
+        self.member.read(ticket);
+    }
+
+    /// Resumes the call when the entries that are committed now have been applied.
+    pub fn wait_for_apply(&mut self, requester: impl Into<Requester>, next: impl Into<Continuation>) {
+        let index = self.member.consensus().commit_max();
+        self.wait(requester, WaitFor::Applied(index), next, Deadline::at(self.now_ms + APPLY_TIMEOUT_MS));
+    }
+
+    /// Has [`crate::forward`] send the request to the leader.
+    pub fn forward(&mut self, requester: impl Into<Requester>, next: impl Into<Continuation>) {
+        let ticket = self.wait(requester, WaitFor::Leader, next, self.server_deadline());
+        self.waits.schedule_forward(ticket, self.now_ms);
+    }
+
+    /// Resumes the call with the result of a job for a reader thread. `job` receives the tag that identifies the wait.
+    pub fn run_on_reader(
+        &mut self,
+        requester: impl Into<Requester>,
+        next: impl Into<Continuation>,
+        job: impl FnOnce(Ticket) -> ReadJob,
+    ) -> Ticket {
+        let ticket = self.wait(requester, WaitFor::Reader, next, Deadline::NONE);
+        self.out.reads.push(job(ticket));
+        ticket
+    }
+
+    pub fn wait(
+        &mut self,
+        requester: impl Into<Requester>,
+        reason: WaitFor,
+        next: impl Into<Continuation>,
+        deadline: Deadline,
+    ) -> Ticket {
+        let ticket = self.member.next_id();
+        self.waits.add(ticket, deadline, self.new_wait(requester.into(), reason, next.into()));
+        ticket
+    }
+
+    fn new_wait(&self, requester: Requester, reason: WaitFor, next: Continuation) -> Wait {
+        Wait { requester, reason, next, since_ms: self.now_ms, timing: self.timer.current }
+    }
+}

@@ -1,0 +1,259 @@
+//! The Lease service. Grants and revocations go through the log; only the leader knows the remaining times.
+
+mod keepalive;
+
+use self::keepalive::{Stream, StreamState};
+use crate::{
+    auth::{access, credentials::Credentials},
+    continuation::LeaseStep,
+    env::Env,
+    headers, peer,
+    request::Call,
+    status,
+    waits::{Requester, WaitFor},
+};
+use bytes::Bytes;
+use call::{CallId, Status, peer::RequestId};
+use member::proposal::Payload;
+use proto::etcdserverpb as pb;
+use rustc_hash::FxHashMap;
+use state::{auth::Access, lease::Renewal};
+use std::mem;
+
+/// Heartbeat intervals without a tick after which a leader confirms its leadership before it renews a lease.
+const TICKS_MISSED_MAX: u64 = 3;
+
+/// The renewals in progress.
+#[derive(Debug, Default)]
+pub struct Leases {
+    streams: FxHashMap<CallId, Stream>,
+    /// Renewals of leases that have expired and are being revoked. They are retried after each turn.
+    expired: Vec<(Requester, i64)>,
+    last_tick_ms: u64,
+}
+
+impl Leases {
+    pub fn open(&mut self, id: CallId, credentials: Credentials, requires_leader: bool) {
+        self.streams.insert(id, Stream::new(id, credentials, requires_leader));
+    }
+
+    pub fn close(&mut self, id: CallId) {
+        self.streams.remove(&id);
+    }
+
+    pub fn tick(&mut self, now_ms: u64) {
+        self.last_tick_ms = now_ms;
+    }
+
+    pub fn on_keep_alive(&mut self, id: CallId, body: Bytes, env: &mut Env<'_>) {
+        let Some(stream) = self.streams.get_mut(&id) else { return };
+        match stream.enqueue(body) {
+            Ok(()) => self.advance(id, env, |_, _| {}),
+            Err(status) => self.fail_stream(id, &status, env),
+        }
+    }
+
+    pub fn on_half_close(&mut self, id: CallId, env: &mut Env<'_>) {
+        self.advance(id, env, |stream, _| stream.half_close());
+    }
+
+    pub fn on_renewed_by_leader(&mut self, id: CallId, ttl: i64, env: &mut Env<'_>) {
+        self.advance(id, env, |stream, env| stream.respond(ttl, env));
+    }
+
+    pub fn on_forwarded_renewal(&mut self, id: RequestId, lease: i64, env: &mut Env<'_>) {
+        match env.is_all_applied() {
+            true => self.renew_for_peer(id, lease, env),
+            false => env.wait_for_apply(id, LeaseStep::Renew { lease }),
+        }
+    }
+
+    pub fn resume(&mut self, requester: Requester, step: LeaseStep, waited_for: WaitFor, env: &mut Env<'_>) {
+        match (requester, step) {
+            (_, LeaseStep::TimeToLive(request, credentials)) => {
+                read_time_to_live(requester, request, &credentials, env)
+            }
+            (Requester::Peer(id), LeaseStep::Renew { lease }) => self.renew_for_peer(id, lease, env),
+            _ => self.advance(requester.client(), env, |stream, _| stream.end_wait(waited_for)),
+        }
+    }
+
+    pub fn retry_expired(&mut self, env: &mut Env<'_>) {
+        for (requester, lease) in mem::take(&mut self.expired) {
+            match requester {
+                Requester::Client(id) => self.advance(id, env, |stream, _| stream.retry()),
+                Requester::Peer(id) => self.renew_for_peer(id, lease, env),
+            }
+        }
+    }
+
+    pub fn fail(
+        &mut self,
+        requester: Requester,
+        step: &LeaseStep,
+        waited_for: WaitFor,
+        status: &Status,
+        env: &mut Env<'_>,
+    ) {
+        match (requester, step, waited_for) {
+            (Requester::Peer(id), _, WaitFor::Applied(_)) => {
+                let text = "waiting for node to catch up its applied index has timed out";
+                env.outbox.respond(id, peer::text(408, text));
+            }
+            (Requester::Peer(id), ..) => env.outbox.respond(id, peer::text(400, &status.message)),
+            (Requester::Client(id), LeaseStep::TimeToLive(..), _) => env.fail(id, status),
+            // This member could not confirm that it is still the leader.
+            (Requester::Client(id), LeaseStep::Renew { .. }, WaitFor::Read) => {
+                self.fail_stream(id, &status::not_primary(), env)
+            }
+            // A follower's keep-alive outlasts an election, as it does while it is forwarded.
+            (Requester::Client(id), LeaseStep::CheckRenewal, _) if *status == status::leader_changed() => {
+                self.advance(id, env, |stream, _| stream.retry());
+            }
+            (Requester::Client(id), ..) => self.fail_stream(id, status, env),
+        }
+    }
+
+    pub fn on_no_leader(&mut self, env: &mut Env<'_>) {
+        for (id, _) in self.streams.extract_if(|_, stream| stream.requires_leader()) {
+            env.fail(id, &status::no_leader());
+        }
+    }
+
+    /// Applies `change` to a stream, if it is still open, and serves as many of its requests as possible.
+    fn advance(&mut self, id: CallId, env: &mut Env<'_>, change: impl FnOnce(&mut Stream, &mut Env<'_>)) {
+        let Some(stream) = self.streams.get_mut(&id) else { return };
+        change(stream, env);
+        let has_stalled =
+            env.now_ms.saturating_sub(self.last_tick_ms) > TICKS_MISSED_MAX * env.config.heartbeat_ms;
+        match stream.serve(has_stalled, env) {
+            Ok(StreamState::Open) => {}
+            Ok(StreamState::AwaitsRevocation { lease }) => self.expired.push((id.into(), lease)),
+            Ok(StreamState::Finished) => {
+                self.close(id);
+                env.finish(id);
+            }
+            Err(status) => self.fail_stream(id, &status, env),
+        }
+    }
+
+    fn fail_stream(&mut self, id: CallId, status: &Status, env: &mut Env<'_>) {
+        if self.streams.remove(&id).is_some() {
+            env.fail(id, status);
+        }
+    }
+
+    fn renew_for_peer(&mut self, id: RequestId, lease: i64, env: &mut Env<'_>) {
+        let response = match env.member.renew(lease) {
+            Renewal::Renewed { ttl } => peer::renewed(lease, ttl),
+            Renewal::NotFound => peer::text(404, "lease not found"),
+            Renewal::NotPrimary => peer::text(400, "not a primary lessor"),
+            Renewal::Expired => return self.expired.push((id.into(), lease)),
+            Renewal::ClearCheckpoint => match env.member.clear_checkpoint(lease) {
+                Ok(request_id) => {
+                    return env.wait_for_proposal(
+                        request_id,
+                        id,
+                        LeaseStep::Renew { lease },
+                        env.server_deadline(),
+                    );
+                }
+                Err(refused) => peer::text(400, &refused.to_string()),
+            },
+        };
+        env.outbox.respond(id, response);
+    }
+}
+
+pub fn grant(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
+    let mut request: pb::LeaseGrantRequest = call.decode()?;
+    env.check_quota(state::lease_grant_cost())?;
+    while request.id == 0 {
+        request.id = (env.member.next_id() & i64::MAX as u64) as i64;
+    }
+    env.propose(&call, Payload::LeaseGrant(&request))
+}
+
+pub fn revoke(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
+    let request: pb::LeaseRevokeRequest = call.decode()?;
+    env.propose(&call, Payload::LeaseRevoke(&request))
+}
+
+pub fn list(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
+    let _: pb::LeaseLeasesRequest = call.decode()?;
+    access::check_leased_keys(&call.credentials, Access::Read, None, env)?;
+    let ids = env.member.deadlines().by_remaining(env.member.state().leases());
+    let leases = ids.into_iter().map(|id| pb::LeaseStatus { id }).collect();
+    env.reply(call.id, &pb::LeaseLeasesResponse { header: headers::current(env.member), leases });
+    Ok(())
+}
+
+pub fn time_to_live(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
+    let request = call.decode()?;
+    match env.is_leader() {
+        true => time_to_live_when_applied(call.id.into(), request, call.credentials, env),
+        false => env.forward(call.id, LeaseStep::TimeToLive(request, call.credentials)),
+    }
+    Ok(())
+}
+
+/// Responds once all committed entries are applied. A peer needs no credentials: it checks the keys for its own client.
+pub fn time_to_live_when_applied(
+    requester: Requester,
+    request: pb::LeaseTimeToLiveRequest,
+    credentials: Credentials,
+    env: &mut Env<'_>,
+) {
+    match env.is_all_applied() {
+        true => read_time_to_live(requester, request, &credentials, env),
+        false => env.wait_for_apply(requester, LeaseStep::TimeToLive(request, credentials)),
+    }
+}
+
+fn read_time_to_live(
+    requester: Requester,
+    request: pb::LeaseTimeToLiveRequest,
+    credentials: &Credentials,
+    env: &mut Env<'_>,
+) {
+    let lease = env.member.state().leases().get(request.id);
+    let found = lease.and_then(|lease| {
+        Some(pb::LeaseTimeToLiveResponse {
+            header: Some(pb::ResponseHeader::default()),
+            id: request.id,
+            ttl: env.member.remaining(request.id)?,
+            granted_ttl: lease.ttl,
+            keys: if request.keys { lease.keys.iter().cloned().collect() } else { Vec::new() },
+        })
+    });
+    match (requester, found) {
+        // A lease has no remaining time on a member that is not the leader.
+        (Requester::Client(id), None) if lease.is_some() => env.fail(id, &status::leader_changed()),
+        (Requester::Peer(id), None) if lease.is_some() => {
+            env.outbox.respond(id, peer::text(500, "not a primary lessor"))
+        }
+        (Requester::Client(id), found) => send_time_to_live(id, credentials, request.id, found, env),
+        (Requester::Peer(id), None) => env.outbox.respond(id, peer::text(404, "lease not found")),
+        (Requester::Peer(id), Some(found)) => env.outbox.respond(id, peer::time_to_live(found)),
+    }
+}
+
+/// Responds to a client if it may read all the keys found. An unknown lease has a TTL of -1.
+pub fn send_time_to_live(
+    id: CallId,
+    credentials: &Credentials,
+    lease: i64,
+    found: Option<pb::LeaseTimeToLiveResponse>,
+    env: &mut Env<'_>,
+) {
+    let mut response =
+        found.unwrap_or(pb::LeaseTimeToLiveResponse { id: lease, ttl: -1, ..Default::default() });
+    response.header = headers::current(env.member);
+    let allowed = env
+        .caller(credentials)
+        .and_then(|caller| env.member.state().auth().check_keys(&caller, Access::Read, response.keys.iter()));
+    match allowed {
+        Ok(()) => env.reply(id, &response),
+        Err(refusal) => env.fail(id, &status::of_auth(refusal)),
+    }
+}

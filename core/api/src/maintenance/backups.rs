@@ -1,0 +1,70 @@
+//! The Snapshot method: streams an image of the database as fast as its client reads.
+
+use crate::{continuation::MaintenanceStep, env::Env};
+use call::CallId;
+use member::reader::{Chunk, ImageReader, ReadJob};
+use proto::etcdserverpb as pb;
+
+#[derive(Debug)]
+struct Backup {
+    id: CallId,
+    image: Box<ImageReader>,
+    /// The storage version of the image.
+    version: String,
+}
+
+#[derive(Debug, Default)]
+pub struct Backups {
+    /// The backups for which no reader job is running.
+    paused: Vec<Backup>,
+}
+
+impl Backups {
+    pub fn start(&mut self, id: CallId, env: &Env<'_>) {
+        let state = env.member.state();
+        let version = state.storage_version().map(|v| v.to_string()).unwrap_or_default();
+        self.paused.push(Backup { id, image: Box::new(ImageReader::new(state.root())), version });
+    }
+
+    /// Requests more chunks for the clients that have room.
+    pub fn advance(&mut self, env: &mut Env<'_>) {
+        let ready: Vec<_> = self.paused.extract_if(.., |backup| env.backlogs.has_room(backup.id)).collect();
+        for Backup { id, image, version } in ready {
+            env.run_on_reader(id, MaintenanceStep::SendBackup { version }, |tag| ReadJob::Image {
+                tag,
+                image,
+            });
+        }
+    }
+
+    pub fn send(
+        &mut self,
+        id: CallId,
+        version: String,
+        image: Box<ImageReader>,
+        chunks: Vec<Chunk>,
+        env: &mut Env<'_>,
+    ) {
+        for chunk in chunks {
+            let response = pb::SnapshotResponse {
+                header: None,
+                remaining_bytes: chunk.remaining,
+                blob: chunk.bytes,
+                version: version.clone(),
+            };
+            env.backlogs.add(id, env.outbox.send_message(id, &response));
+        }
+        match image.is_finished() {
+            true => env.finish(id),
+            false => self.paused.push(Backup { id, image, version }),
+        }
+    }
+
+    pub fn cancel(&mut self, id: CallId) {
+        self.paused.retain(|backup| backup.id != id);
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.paused.is_empty()
+    }
+}

@@ -1,0 +1,135 @@
+//! Hashes of the key space or the database file.
+//!
+//! A hash occupies a reader thread until it has read everything, so only one is computed at a time.
+
+use crate::{
+    continuation::MaintenanceStep,
+    env::Env,
+    headers, peer,
+    slow::CallTiming,
+    status,
+    waits::{Requester, Ticket},
+};
+use call::CallId;
+use member::reader::ReadJob;
+use mvcc::{HashJob, HashKv};
+use proto::etcdserverpb as pb;
+use std::collections::VecDeque;
+
+/// Queued requests from the peer port. Any host can send them, and they are not canceled when their sender disconnects.
+const PEERS_MAX: usize = 16;
+
+#[derive(Clone, Copy, Debug)]
+pub enum HashTarget {
+    /// Revision 0 means the current one when the computation starts.
+    Keys {
+        revision: i64,
+    },
+    File,
+}
+
+#[derive(Debug, Default)]
+pub struct Hashes {
+    /// Bounded by the number of open calls plus [`PEERS_MAX`].
+    queue: VecDeque<(Requester, HashTarget, CallTiming)>,
+    running: Option<Ticket>,
+}
+
+impl Hashes {
+    pub fn request(&mut self, requester: Requester, target: HashTarget, env: &mut Env<'_>) {
+        if !self.enqueue(requester, target, env.timer.current)
+            && let Requester::Peer(id) = requester
+        {
+            env.outbox.respond(id, peer::text(503, "too many hashes are asked for"));
+        }
+        self.start_next(env);
+    }
+
+    /// Peers, which check for corruption, go before clients. Returns false if too many of them are queued.
+    fn enqueue(&mut self, requester: Requester, target: HashTarget, timing: CallTiming) -> bool {
+        let mut position = self.queue.len();
+        if let Requester::Peer(_) = requester {
+            position = self.queue.partition_point(|(other, ..)| matches!(other, Requester::Peer(_)));
+            if position >= PEERS_MAX {
+                return false;
+            }
+        }
+        self.queue.insert(position, (requester, target, timing));
+        true
+    }
+
+    /// Starts the next hash if `ticket` names the running one.
+    pub fn on_job_finished(&mut self, ticket: Ticket, env: &mut Env<'_>) {
+        if self.running.take_if(|running| *running == ticket).is_some() {
+            self.start_next(env);
+        }
+    }
+
+    fn start_next(&mut self, env: &mut Env<'_>) {
+        while self.running.is_none()
+            && let Some((requester, target, timing)) = self.queue.pop_front()
+        {
+            env.timer.current = timing;
+            self.running = start(requester, target, env);
+        }
+    }
+
+    pub fn cancel(&mut self, id: CallId) {
+        self.queue.retain(|(requester, ..)| *requester != Requester::Client(id));
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.queue.is_empty()
+    }
+}
+
+/// Returns the ticket of the reader job, or `None` if the request was answered at once.
+fn start(requester: Requester, target: HashTarget, env: &mut Env<'_>) -> Option<Ticket> {
+    let next = MaintenanceStep::Hash;
+    let HashTarget::Keys { revision } = target else {
+        let root = env.member.state().root().clone();
+        return Some(env.run_on_reader(requester, next, |tag| ReadJob::Hash { tag, root }));
+    };
+    match (env.member.state_mut().hash_kv(revision), requester) {
+        (Ok(HashJob::Work(work)), _) => {
+            return Some(env.run_on_reader(requester, next, |tag| ReadJob::HashKv { tag, work }));
+        }
+        (Ok(HashJob::Done(hash)), _) => send_kv_hash(requester, hash, env),
+        (Err(reject), Requester::Client(id)) => env.fail(id, &status::of_reject(&reject)),
+        (Err(reject), Requester::Peer(id)) => {
+            env.outbox.respond(id, peer::text(400, peer::hash_refusal(reject)))
+        }
+    }
+    None
+}
+
+pub fn send_kv_hash(requester: Requester, hash: HashKv, env: &mut Env<'_>) {
+    match requester {
+        Requester::Client(id) => {
+            let HashKv { hash, compact_revision, hash_revision, current_revision } = hash;
+            let header = headers::at(env.member, current_revision);
+            env.reply(id, &pb::HashKvResponse { header, hash, compact_revision, hash_revision });
+        }
+        Requester::Peer(id) => env.outbox.respond(id, peer::hash_kv(hash, env.member.settings().cluster_id)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use call::peer::RequestId;
+
+    #[test]
+    fn members_go_first_and_few_of_them_wait() {
+        let mut hashes = Hashes::default();
+        let client = |stream| Requester::Client(CallId { connection: 1, stream });
+        let mut add = |requester| hashes.enqueue(requester, HashTarget::File, CallTiming::default());
+        assert!((1..100).all(|stream| add(client(stream))));
+        assert!((0..PEERS_MAX as u64).all(|id| add(Requester::Peer(RequestId(id)))));
+        assert!(!add(Requester::Peer(RequestId(99))) && add(client(100)));
+        hashes.cancel(CallId { connection: 1, stream: 1 });
+        let mut first = hashes.queue.iter().map(|(requester, ..)| *requester);
+        assert!((0..PEERS_MAX as u64).all(|id| first.next() == Some(Requester::Peer(RequestId(id)))));
+        assert!(first.eq((2..101).map(client)));
+    }
+}

@@ -1,0 +1,202 @@
+//! The Maintenance service: status, alarms, hashes, backups, defragmentation, leadership transfer and downgrade.
+
+mod backups;
+pub mod downgrade;
+mod hashes;
+mod transfers;
+
+use self::{
+    backups::Backups,
+    hashes::{HashTarget, Hashes},
+    transfers::Transfers,
+};
+use crate::{
+    auth::access,
+    continuation::MaintenanceStep,
+    env::Env,
+    headers,
+    health::Health,
+    request::Call,
+    status,
+    waits::{Deadline, Requester, Ticket, WaitFor},
+};
+use call::{CallId, Status, peer::RequestId};
+use member::{proposal::Payload, reader::ReadDone};
+use proto::etcdserverpb::{self as pb, alarm_request::AlarmAction};
+
+#[derive(Debug, Default)]
+pub struct Maintenance {
+    hashes: Hashes,
+    backups: Backups,
+    transfers: Transfers,
+    /// The calls that wait for the running defragmentation.
+    defragment_calls: Vec<CallId>,
+}
+
+impl Maintenance {
+    pub fn hash_kv(&mut self, mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
+        let pb::HashKvRequest { revision } = call.decode()?;
+        self.hashes.request(call.id.into(), HashTarget::Keys { revision }, env);
+        Ok(())
+    }
+
+    pub fn hash_kv_for_peer(&mut self, id: RequestId, revision: i64, env: &mut Env<'_>) {
+        self.hashes.request(id.into(), HashTarget::Keys { revision }, env);
+    }
+
+    pub fn move_leader(&mut self, call: Call, env: &mut Env<'_>) -> Result<(), Status> {
+        self.transfers.start(call, env)
+    }
+
+    /// Starts a defragmentation, or joins the one that another client has started.
+    pub fn defragment(
+        &mut self,
+        mut call: Call,
+        health: &mut Health,
+        env: &mut Env<'_>,
+    ) -> Result<(), Status> {
+        let _: pb::DefragmentRequest = call.decode()?;
+        if !self.is_defragmenting() {
+            env.out.defragment = true;
+            health.set_defragmenting(true, env);
+        }
+        self.defragment_calls.push(call.id);
+        Ok(())
+    }
+
+    pub fn is_defragmenting(&self) -> bool {
+        !self.defragment_calls.is_empty()
+    }
+
+    pub fn on_defragmented(&mut self, outcome: &Result<(), String>, env: &mut Env<'_>) {
+        for id in self.defragment_calls.drain(..) {
+            match outcome {
+                Ok(()) => env.reply(id, &pb::DefragmentResponse { header: None }),
+                Err(reason) => env.fail(id, &status::new(status::UNKNOWN, reason)),
+            }
+        }
+    }
+
+    /// Continues after [`wait_for_commit`].
+    pub fn resume(&mut self, id: CallId, step: &MaintenanceStep, env: &mut Env<'_>) {
+        match step {
+            MaintenanceStep::Hash => self.hashes.request(id.into(), HashTarget::File, env),
+            MaintenanceStep::StartBackup => self.backups.start(id, env),
+            _ => unreachable!("{step:?} does not wait for a commit"),
+        }
+    }
+
+    pub fn on_job_finished(&mut self, ticket: Ticket, env: &mut Env<'_>) {
+        self.hashes.on_job_finished(ticket, env);
+    }
+
+    pub fn on_read(
+        &mut self,
+        requester: Requester,
+        step: MaintenanceStep,
+        done: ReadDone,
+        env: &mut Env<'_>,
+    ) {
+        match (step, done) {
+            (MaintenanceStep::Hash, ReadDone::HashKv { hash, .. }) => {
+                hashes::send_kv_hash(requester, hash, env)
+            }
+            (MaintenanceStep::Hash, ReadDone::Hash { hash, .. }) => {
+                env.reply(
+                    requester.client(),
+                    &pb::HashResponse { header: headers::current(env.member), hash },
+                );
+            }
+            (MaintenanceStep::SendBackup { version }, ReadDone::Image { image, chunks, .. }) => {
+                self.backups.send(requester.client(), version, image, chunks, env);
+            }
+            (step, done) => unreachable!("{step:?} does not expect {done:?}"),
+        }
+    }
+
+    pub fn advance(&mut self, env: &mut Env<'_>) {
+        self.backups.advance(env);
+        self.transfers.advance(env);
+    }
+
+    pub fn cancel(&mut self, id: CallId) {
+        self.backups.cancel(id);
+        self.hashes.cancel(id);
+    }
+
+    pub fn is_idle(&self) -> bool {
+        self.backups.is_empty() && self.hashes.is_empty() && !self.is_defragmenting()
+    }
+}
+
+pub fn alarm(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
+    let request: pb::AlarmRequest = call.decode()?;
+    match request.action() {
+        AlarmAction::Get => access::require_user(&call.credentials, env)?,
+        AlarmAction::Activate | AlarmAction::Deactivate => access::require_root(&call.credentials, env)?,
+    }
+    env.propose(&call, Payload::Alarm(&request))
+}
+
+pub fn hash(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
+    let _: pb::HashRequest = call.decode()?;
+    wait_for_commit(call.id, MaintenanceStep::Hash, env);
+    Ok(())
+}
+
+pub fn snapshot(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
+    let _: pb::SnapshotRequest = call.decode_for_stream()?;
+    env.backlogs.open(call.id);
+    wait_for_commit(call.id, MaintenanceStep::StartBackup, env);
+    Ok(())
+}
+
+/// Resumes the call when the database file contains everything that is applied now.
+fn wait_for_commit(id: CallId, next: MaintenanceStep, env: &mut Env<'_>) {
+    let batch = env.member.force_commit(env.out);
+    env.wait(id, WaitFor::Commit(batch), next, Deadline::NONE);
+}
+
+pub fn report_status(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
+    let _: pb::StatusRequest = call.decode()?;
+    env.reply(call.id, &status_response(env));
+    Ok(())
+}
+
+fn status_response(env: &Env<'_>) -> pb::StatusResponse {
+    let (member, state) = (&*env.member, env.member.state());
+    let standing = member.consensus().standing();
+    let mut errors = Vec::new();
+    if standing.leader == 0 {
+        errors.push("etcdserver: no leader".to_owned());
+    }
+    errors.extend(state.alarms().list(pb::AlarmType::None as i32).iter().map(alarm_text));
+    let downgrade = state.members().downgrade();
+    pb::StatusResponse {
+        header: headers::current(member),
+        version: env.config.version.clone(),
+        db_size: state.root().size() as i64,
+        leader: standing.leader,
+        raft_index: standing.commit,
+        raft_term: state.applied_term(),
+        raft_applied_index: member.applied_index(),
+        errors,
+        db_size_in_use: state.root().size_in_use() as i64,
+        is_learner: state.members().get(member.settings().member_id).is_some_and(|m| m.is_learner),
+        storage_version: state.storage_version().map(|v| v.to_string()).unwrap_or_default(),
+        db_size_quota: env.config.quota_shown,
+        downgrade_info: Some(pb::DowngradeInfo {
+            enabled: downgrade.enabled,
+            target_version: downgrade.target.clone(),
+        }),
+    }
+}
+
+/// Formats an alarm in the protobuf text format.
+fn alarm_text(alarm: &pb::AlarmMember) -> String {
+    let kind = pb::AlarmType::try_from(alarm.alarm).map_or("UNKNOWN", |k| k.as_str_name());
+    match alarm.member_id {
+        0 => format!("alarm:{kind}"),
+        id => format!("memberID:{id} alarm:{kind}"),
+    }
+}

@@ -1,0 +1,61 @@
+//! The MoveLeader method: the leader transfers its leadership, and the call ends when the target leads.
+
+use crate::{
+    continuation::MaintenanceStep,
+    env::Env,
+    request::Call,
+    status,
+    waits::{Ticket, WaitFor},
+};
+use call::Status;
+use notation::{GoDuration, hex};
+use proto::etcdserverpb as pb;
+use std::time::Duration;
+
+#[derive(Debug, Default)]
+pub struct Transfers {
+    /// The waiting calls, each with the ID of its target.
+    pending: Vec<(Ticket, u64)>,
+}
+
+impl Transfers {
+    pub fn start(&mut self, mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
+        let pb::MoveLeaderRequest { target_id } = call.decode()?;
+        let local_id = env.member.settings().member_id;
+        if env.leader_id() != local_id {
+            return Err(status::not_leader());
+        }
+        if env.member.state().members().get(target_id).is_none_or(|member| member.is_learner) {
+            return Err(status::bad_transferee());
+        }
+        log::info!(
+            "local-member-id":% = hex(local_id), "current-leader-member-id":% = hex(local_id),
+            "transferee-member-id":% = hex(target_id); "leadership transfer starting"
+        );
+        env.member.transfer_leader(target_id);
+        let ticket =
+            env.wait(call.id, WaitFor::Transfer, MaintenanceStep::MoveLeader, call.deadline.client_only());
+        self.pending.push((ticket, target_id));
+        self.advance(env);
+        Ok(())
+    }
+
+    /// Responds to the calls whose target leads, and forgets those that have expired or were canceled.
+    pub fn advance(&mut self, env: &mut Env<'_>) {
+        self.pending.retain(|&(ticket, target_id)| {
+            if target_id == env.leader_id()
+                && let Some(wait) = env.waits.take(ticket)
+            {
+                let local_id = env.member.settings().member_id;
+                log::info!(
+                    "local-member-id":% = hex(local_id), "old-leader-member-id":% = hex(local_id),
+                    "new-leader-member-id":% = hex(target_id),
+                    took:% = GoDuration::from(Duration::from_millis(env.now_ms - wait.since_ms));
+                    "leadership transfer finished"
+                );
+                env.reply(wait.requester.client(), &pb::MoveLeaderResponse { header: None });
+            }
+            env.waits.contains(ticket)
+        });
+    }
+}

@@ -1,0 +1,473 @@
+//! Reads of the key space: Range, RangeStream, read-only transactions, and the values that writes return.
+//!
+//! A short read is answered at once. A long one scans the index in slices over several turns, a reader thread then fetches its
+//! values, and [`chunked`] sends a large response as fast as its client reads. A scan pins a revision, so every path that drops
+//! one must end it in the state.
+
+mod chunked;
+
+use self::chunked::ChunkedResponses;
+use crate::{
+    auth::{access, credentials::Credentials},
+    backlog::Backlogs,
+    continuation::{Continuation, FetchStep, ReadStep},
+    env::Env,
+    headers,
+    request::Call,
+    slow::CallTiming,
+    status,
+    waits::{Deadline, Ticket, Wait, WaitFor},
+};
+use call::{CallId, Charge, Status};
+use member::reader::{LARGE_ROWS, ReadDone, ReadJob};
+use prost::encoding::{WireType, encode_key, encode_varint};
+use proto::etcdserverpb as pb;
+use rustc_hash::FxHashMap;
+use state::{
+    Bounds, Failure, Fetched, KvAnswer, KvReply, RangeAnswer, RangeFetch, RangeStep, RangeTask,
+    auth::Refusal,
+    kv::{Invalid, RangeStream, StreamStep, check},
+};
+use std::collections::VecDeque;
+
+/// Bytes of responses after which further reads wait for the next turn, so that a turn stays short.
+pub const READ_BYTES_PER_TURN: usize = 256 << 10;
+
+/// The largest message that Go's gRPC sends.
+const MESSAGE_BYTES_MAX: usize = i32::MAX as usize;
+
+/// Index slices scanned per turn by all unary calls together, and as many by all streams.
+const SLICES_PER_TURN: usize = 4;
+
+/// A unary read that scans the index over several turns.
+#[derive(Debug)]
+struct Scan {
+    id: CallId,
+    task: Box<RangeTask>,
+    timing: CallTiming,
+    /// The memory of the keys found so far.
+    charge: Charge,
+}
+
+/// A large response whose values have not been read yet.
+#[derive(Debug)]
+struct QueuedFetch {
+    id: CallId,
+    step: FetchStep,
+    fetch: Box<RangeFetch>,
+    timing: CallTiming,
+    charge: Charge,
+}
+
+/// The reads in progress. Each collection is bounded by the number of open calls.
+#[derive(Debug, Default)]
+pub struct Ranges {
+    scans: Vec<Scan>,
+    /// The round-robin position in `scans`.
+    cursor: usize,
+    /// A stream is absent while a reader thread builds its next message.
+    streams: FxHashMap<CallId, Box<RangeStream>>,
+    queued_fetches: VecDeque<QueuedFetch>,
+    /// Only one large response is built at a time.
+    running_fetch: Option<(Ticket, Charge)>,
+    chunked: ChunkedResponses,
+    fault: Option<state::Error>,
+}
+
+impl Ranges {
+    pub fn range(&mut self, mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
+        let request: pb::RangeRequest = call.decode()?;
+        check::range(&request).map_err(status::of_invalid)?;
+        let serializable = request.serializable;
+        if !serializable {
+            env.member.state().mvcc().fetch_recent(&request.key);
+        }
+        self.schedule(call.id, ReadStep::Range(request, call.credentials), serializable, call.deadline, env);
+        Ok(())
+    }
+
+    pub fn range_stream(&mut self, mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
+        let request: pb::RangeRequest = call.decode_for_stream()?;
+        check::range_stream(&request).map_err(status::of_invalid)?;
+        let serializable = request.serializable;
+        let step = ReadStep::Stream(request, call.credentials);
+        match serializable {
+            true => self.read(call.id, step, env),
+            false => env.wait_for_read_index(call.id, step, call.deadline),
+        }
+        Ok(())
+    }
+
+    /// Runs a read as soon as its consistency and the output limit of the turn allow.
+    #[inline]
+    pub fn schedule(
+        &mut self,
+        id: CallId,
+        step: ReadStep,
+        serializable: bool,
+        deadline: Deadline,
+        env: &mut Env<'_>,
+    ) {
+        if !serializable {
+            env.wait_for_read_index(id, step, deadline);
+        } else if env.outbox.bytes() < READ_BYTES_PER_TURN {
+            self.read(id, step, env);
+        } else {
+            let ticket = env.wait(id, WaitFor::Read, step, deadline);
+            env.waits.mark_readable([ticket]);
+        }
+    }
+
+    /// Checks the caller's permissions and starts the read on the current state.
+    #[inline]
+    pub fn read(&mut self, id: CallId, step: ReadStep, env: &mut Env<'_>) {
+        let allowed = match step {
+            ReadStep::Range(request, credentials) => self.read_range(id, request, &credentials, env),
+            ReadStep::Stream(request, credentials) => self.open_stream(id, request, &credentials, env),
+            ReadStep::Txn(request, credentials) => self.read_txn(id, request, &credentials, env),
+        };
+        if let Err(refusal) = allowed {
+            env.fail(id, &status::of_auth(refusal));
+        }
+    }
+
+    fn read_range(
+        &mut self,
+        id: CallId,
+        request: pb::RangeRequest,
+        credentials: &Credentials,
+        env: &mut Env<'_>,
+    ) -> Result<(), Refusal> {
+        access::check_read(credentials, &request.key, &request.range_end, env)?;
+        let is_slow = env.timer.is_slow_read(env.now_ms);
+        let header = headers::fields(env.member);
+        if !is_slow && let Some(row) = env.member.state_mut().range_recent(&request) {
+            env.outbox.reply(id, |out| row.encode(header, out));
+            env.timer.count_read(false, env.member, env.now_ms);
+            return Ok(());
+        }
+        let logged_request = is_slow.then(|| request.clone());
+        self.respond_or_scan(id, logged_request, env.member.state_mut().range(request), env);
+        Ok(())
+    }
+
+    fn read_txn(
+        &mut self,
+        id: CallId,
+        request: pb::TxnRequest,
+        credentials: &Credentials,
+        env: &mut Env<'_>,
+    ) -> Result<(), Refusal> {
+        let caller = env.caller(credentials)?;
+        let state = env.member.state_mut();
+        state.auth().check_txn(&caller, state.leases(), &request)?;
+        self.respond_or_scan(id, None, state.txn_read(request), env);
+        Ok(())
+    }
+
+    fn open_stream(
+        &mut self,
+        id: CallId,
+        request: pb::RangeRequest,
+        credentials: &Credentials,
+        env: &mut Env<'_>,
+    ) -> Result<(), Refusal> {
+        access::check_read(credentials, &request.key, &request.range_end, env)?;
+        let message_bytes = env.config.request_bytes_max;
+        match env.member.state_mut().begin_stream(request, message_bytes) {
+            Ok(stream) => {
+                env.backlogs.open(id);
+                self.streams.insert(id, Box::new(stream));
+            }
+            Err(failure) => self.fail(id, failure, env),
+        }
+        Ok(())
+    }
+
+    fn respond_or_scan(
+        &mut self,
+        id: CallId,
+        logged_request: Option<pb::RangeRequest>,
+        answer: Result<RangeAnswer, Failure>,
+        env: &mut Env<'_>,
+    ) {
+        match answer {
+            Ok(RangeAnswer::Reply(reply)) => {
+                env.reply_kv(id, &reply);
+                env.timer.record_read(logged_request, &reply, false, env.member, env.now_ms);
+            }
+            Ok(RangeAnswer::Task(task)) => self.start_scan(id, task, env),
+            Err(failure) => self.fail(id, failure, env),
+        }
+    }
+
+    /// Responds to an applied write, after fetching the values that it returns if they are not in memory.
+    #[inline]
+    pub fn respond_to_write(&mut self, id: CallId, answer: KvAnswer, env: &mut Env<'_>) {
+        match answer {
+            KvAnswer::Reply(reply) => env.reply_kv(id, &reply),
+            KvAnswer::Fetch(fetch) => self.fetch(id, FetchStep::Response(None), fetch, env),
+        }
+    }
+
+    pub fn start_scan(&mut self, id: CallId, task: Box<RangeTask>, env: &Env<'_>) {
+        let charge = env.budget.charge(task.bytes());
+        self.scans.push(Scan { id, task, timing: env.timer.current, charge });
+    }
+
+    /// Does one turn's share of the pending work.
+    pub fn advance(&mut self, env: &mut Env<'_>) {
+        self.advance_scans(env);
+        let ready: Vec<CallId> = self.streams_with_room(env.backlogs).take(SLICES_PER_TURN).collect();
+        for id in ready {
+            self.advance_stream(id, env);
+        }
+        self.start_queued_fetch(env);
+        self.chunked.advance(env);
+    }
+
+    fn advance_scans(&mut self, env: &mut Env<'_>) {
+        let bytes_max = env.outbox.bytes() + READ_BYTES_PER_TURN;
+        for _ in 0..SLICES_PER_TURN.min(self.scans.len()) {
+            if self.scans.is_empty() || env.outbox.bytes() >= bytes_max {
+                break;
+            }
+            self.cursor = (self.cursor + 1) % self.scans.len();
+            let mut scan = self.scans.swap_remove(self.cursor);
+            env.timer.current = scan.timing;
+            let (id, task) = (scan.id, &mut scan.task);
+            match env.member.state_mut().step_range(task) {
+                Ok(RangeStep::Again) => self.requeue(scan, env),
+                Ok(RangeStep::Reply(reply)) => {
+                    env.reply_kv(id, &reply);
+                    env.timer.record_read(task.take_request(), &reply, true, env.member, env.now_ms);
+                }
+                Ok(RangeStep::Fetch(fetch)) => {
+                    self.fetch(id, FetchStep::Response(task.take_request()), fetch, env)
+                }
+                Err(failure) => self.fail(id, failure, env),
+            }
+        }
+    }
+
+    /// Charges an unfinished scan for its growth. While the budget does not cover that, the largest scan is evicted.
+    fn requeue(&mut self, mut scan: Scan, env: &mut Env<'_>) {
+        let bytes = scan.task.bytes();
+        while !scan.charge.try_set(bytes) {
+            let sizes = self.scans.iter().map(|other| other.charge.bytes()).enumerate();
+            match sizes.max_by_key(|(_, size)| *size) {
+                Some((index, size)) if size > bytes => evict(self.scans.swap_remove(index), size, env),
+                _ => return evict(scan, bytes, env),
+            }
+        }
+        self.scans.push(scan);
+    }
+
+    fn streams_with_room(&self, backlogs: &Backlogs) -> impl Iterator<Item = CallId> {
+        self.streams.keys().copied().filter(|id| backlogs.has_room(*id))
+    }
+
+    fn advance_stream(&mut self, id: CallId, env: &mut Env<'_>) {
+        let Some(mut stream) = self.streams.remove(&id) else { return };
+        match env.member.state_mut().step_stream(&mut stream) {
+            Ok(StreamStep::Again) => drop(self.streams.insert(id, stream)),
+            Ok(StreamStep::Chunk { reply, last }) => self.send_stream_message(id, stream, &reply, last, env),
+            Ok(StreamStep::Fetch { fetch, last }) => {
+                self.fetch(id, FetchStep::StreamMessage { stream, is_last: last }, fetch, env)
+            }
+            Ok(StreamStep::TooManyToSort) => env.fail(id, &status::of_invalid(Invalid::StreamSortOrder)),
+            Err(failure) => self.fail(id, failure, env),
+        }
+    }
+
+    /// Only the last message of a stream has a header and a count.
+    fn send_stream_message(
+        &mut self,
+        id: CallId,
+        mut stream: Box<RangeStream>,
+        reply: &KvReply,
+        is_last: bool,
+        env: &mut Env<'_>,
+    ) {
+        let header = headers::fields(env.member);
+        let len = if is_last { reply.encoded_len(header) } else { reply.body_len() };
+        let sent = env.outbox.send(id, |out| {
+            encode_key(1, WireType::LengthDelimited, out);
+            encode_varint(len as u64, out);
+            if is_last { reply.encode(header, out) } else { reply.encode_body(out) }
+        });
+        if is_last {
+            return env.finish(id);
+        }
+        stream.sent_bytes(len);
+        env.backlogs.add(id, sent);
+        self.streams.insert(id, stream);
+    }
+
+    /// Has a reader thread read the values and build the response. A large response is queued first.
+    fn fetch(&mut self, id: CallId, step: FetchStep, fetch: Box<RangeFetch>, env: &mut Env<'_>) {
+        if fetch.len() < LARGE_ROWS {
+            start_fetch(id, step, fetch, env);
+            return;
+        }
+        let charge = env.budget.charge(fetch.bytes());
+        self.queued_fetches.push_back(QueuedFetch { id, step, fetch, timing: env.timer.current, charge });
+        self.start_queued_fetch(env);
+    }
+
+    /// Starts the next large fetch if none is running and half of the budget is free.
+    fn start_queued_fetch(&mut self, env: &mut Env<'_>) {
+        if self.running_fetch.is_some() || self.queued_fetches.is_empty() {
+            return;
+        }
+        // Scans and queued fetches release their memory only by being fetched, so counting them could deadlock.
+        let charges = self
+            .scans
+            .iter()
+            .map(|scan| &scan.charge)
+            .chain(self.queued_fetches.iter().map(|queued| &queued.charge));
+        let used_by_others = env.budget.used().saturating_sub(charges.map(Charge::bytes).sum());
+        if used_by_others <= env.budget.limit() / 2
+            && let Some(QueuedFetch { id, step, fetch, timing, charge }) = self.queued_fetches.pop_front()
+        {
+            env.timer.current = timing;
+            self.running_fetch = Some((start_fetch(id, step, fetch, env), charge));
+        }
+    }
+
+    /// Lets the next large fetch start if `ticket` names the running one.
+    pub fn on_job_finished(&mut self, ticket: Ticket) {
+        self.running_fetch.take_if(|(running, _)| *running == ticket);
+    }
+
+    pub fn on_fetched(&mut self, id: CallId, step: FetchStep, done: ReadDone, env: &mut Env<'_>) {
+        let fetched = match done {
+            ReadDone::Range { fetched, .. } => fetched,
+            ReadDone::Piece { rest, piece, .. } => return self.chunked.send_next(id, rest, &piece, env),
+            _ => unreachable!("{step:?} does not expect {done:?}"),
+        };
+        let (reply, request) = match (fetched, step) {
+            (Fetched::Reply(reply), FetchStep::Response(request)) => {
+                env.reply_kv(id, &reply);
+                (reply, request)
+            }
+            (Fetched::Pieces { first, rest }, FetchStep::Response(request)) => {
+                self.chunked.send_first(id, &first, rest, env);
+                (first, request)
+            }
+            (Fetched::Reply(reply), FetchStep::StreamMessage { stream, is_last }) => {
+                return self.send_stream_message(id, stream, &reply, is_last, env);
+            }
+            (Fetched::TooLarge { bytes }, step) => {
+                let in_stream = matches!(step, FetchStep::StreamMessage { .. });
+                return env.fail(id, &status::response_too_large(bytes, unchunked_bytes_max(env), in_stream));
+            }
+            (fetched, step) => unreachable!("{step:?} does not expect {fetched:?}"),
+        };
+        if request.is_some() {
+            env.timer.record_read(request, &reply, true, env.member, env.now_ms);
+        }
+    }
+
+    pub fn on_room(&mut self, id: CallId) {
+        self.chunked.on_room(id);
+    }
+
+    pub fn tick(&mut self, env: &mut Env<'_>) {
+        self.chunked.release_old_views(env);
+    }
+
+    /// Drops the read of a canceled call. `wait` is the call's wait, if it had one, which may hold its stream.
+    pub fn cancel(&mut self, id: CallId, wait: Option<Wait>, env: &mut Env<'_>) {
+        let state = env.member.state_mut();
+        for mut scan in self.scans.extract_if(.., |scan| scan.id == id) {
+            state.end_range(&mut scan.task);
+        }
+        if let Some(mut stream) = self.streams.remove(&id) {
+            state.end_stream(&mut stream);
+        }
+        let queued = self
+            .queued_fetches
+            .iter()
+            .position(|queued| queued.id == id)
+            .and_then(|index| self.queued_fetches.remove(index));
+        let next = queued.map(|queued| queued.step.into()).or(wait.map(|wait| wait.next));
+        if let Some(Continuation::Fetch(FetchStep::StreamMessage { mut stream, .. })) = next {
+            state.end_stream(&mut stream);
+        }
+        self.chunked.cancel(id);
+    }
+
+    /// Fails all scans. Their pins have gone with the old state.
+    pub fn on_state_replaced(&mut self, env: &mut Env<'_>) {
+        for id in self.scans.drain(..).map(|scan| scan.id).chain(self.streams.drain().map(|(id, _)| id)) {
+            env.fail(id, &status::leader_changed());
+        }
+    }
+
+    fn fail(&mut self, id: CallId, failure: Failure, env: &mut Env<'_>) {
+        env.timer.count_failed_read(env.member, env.now_ms);
+        match failure {
+            Failure::Reject(reject) => env.fail(id, &status::of_reject(&reject)),
+            Failure::Fault(fault) => self.fault = Some(fault),
+        }
+    }
+
+    pub fn take_fault(&mut self) -> Option<state::Error> {
+        self.fault.take()
+    }
+
+    pub fn has_work(&self, backlogs: &Backlogs) -> bool {
+        !self.scans.is_empty() || self.streams_with_room(backlogs).next().is_some() || self.chunked.has_work()
+    }
+
+    pub fn is_idle(&self) -> bool {
+        self.scans.is_empty()
+            && self.streams.is_empty()
+            && self.queued_fetches.is_empty()
+            && self.chunked.is_empty()
+    }
+}
+
+fn evict(mut scan: Scan, bytes: usize, env: &mut Env<'_>) {
+    env.timer.current = scan.timing;
+    env.timer.count_failed_read(env.member, env.now_ms);
+    env.member.state_mut().end_range(&mut scan.task);
+    env.fail(scan.id, &status::response_too_large(bytes, env.budget.left(), false));
+}
+
+fn start_fetch(id: CallId, step: FetchStep, fetch: Box<RangeFetch>, env: &mut Env<'_>) -> Ticket {
+    let may_chunk = matches!(step, FetchStep::Response(_)) && env.outbox.takes_pieces(id);
+    let bounds = Bounds { whole: unchunked_bytes_max(env), pieces: may_chunk.then_some(MESSAGE_BYTES_MAX) };
+    env.run_on_reader(id, step, |tag| ReadJob::Range { tag, fetch, bounds })
+}
+
+fn unchunked_bytes_max(env: &Env<'_>) -> usize {
+    MESSAGE_BYTES_MAX.min(env.budget.limit())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use disk::sim::SimDisk;
+    use std::{path::Path, sync::Arc};
+
+    #[test]
+    fn a_stream_is_work_while_its_client_has_room() {
+        let disk = Arc::new(SimDisk::new());
+        let committer = backend::Committer::open(disk, Path::new("db"), bolt::Options::default());
+        let root = committer.expect("a new file").reader();
+        let mut state = state::State::open(root, state::Options::default()).expect("an empty state");
+        let (mut ranges, mut backlogs) = (Ranges::default(), Backlogs::new(1000));
+        assert!(!ranges.has_work(&backlogs));
+        let id = CallId { connection: 1, stream: 1 };
+        let stream = state.begin_stream(pb::RangeRequest::default(), 1024).expect("a stream");
+        backlogs.open(id);
+        ranges.streams.insert(id, Box::new(stream));
+        assert!(ranges.has_work(&backlogs), "nothing else would wake the loop for the next message");
+        backlogs.add(id, 500);
+        assert!(!ranges.has_work(&backlogs), "its client must read first");
+        backlogs.subtract(id, 1);
+        assert!(ranges.has_work(&backlogs));
+    }
+}

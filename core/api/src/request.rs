@@ -1,0 +1,26 @@
+//! The arguments of a call that has a single request message.
+
+use crate::{auth::credentials::Credentials, status, waits::Deadline};
+use bytes::Bytes;
+use call::{CallId, Status};
+use prost::Message;
+use std::mem;
+
+pub struct Call {
+    pub id: CallId,
+    /// The encoded request. Decoding takes it out.
+    pub body: Bytes,
+    pub credentials: Credentials,
+    pub deadline: Deadline,
+}
+
+impl Call {
+    pub fn decode<M: Message + Default>(&mut self) -> Result<M, Status> {
+        M::decode(mem::take(&mut self.body)).map_err(|error| status::undecodable(&error))
+    }
+
+    /// Decodes the request of a server-streaming method, for which Go words the error differently.
+    pub fn decode_for_stream<M: Message + Default>(&mut self) -> Result<M, Status> {
+        M::decode(mem::take(&mut self.body)).map_err(|error| status::undecodable_in_stream(&error))
+    }
+}

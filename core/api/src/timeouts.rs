@@ -1,0 +1,82 @@
+//! Chooses the status with which an expired call ends.
+//!
+//! clientv3 repeats any call that ends with `DEADLINE_EXCEEDED` while its own deadline has not passed. Only reads, proposals
+//! that are withdrawn here, and lock or election calls that have not written may therefore end with that code.
+
+use crate::{
+    connected::quorum,
+    env::Env,
+    status,
+    waits::{Expired, Wait, WaitFor},
+};
+use call::Status;
+use rustc_hash::FxHashSet;
+
+#[derive(Debug, Default)]
+pub struct Timeouts {
+    was_leader: bool,
+    /// The last time at which this member became the leader.
+    elected_ms: Option<u64>,
+    expired_reads: u64,
+}
+
+impl Timeouts {
+    pub fn observe_leadership(&mut self, env: &Env<'_>) {
+        let is_leader = env.is_leader();
+        if is_leader && !self.was_leader {
+            self.elected_ms = Some(env.now_ms);
+        }
+        self.was_leader = is_leader;
+    }
+
+    pub fn expired_reads(&self) -> u64 {
+        self.expired_reads
+    }
+
+    /// Removes the expired waits, and withdraws their proposals if those are still queued.
+    pub fn take_expired(&mut self, env: &mut Env<'_>) -> Vec<(Wait, Status)> {
+        let expired = env.waits.take_expired(env.now_ms);
+        if expired.is_empty() {
+            return Vec::new();
+        }
+        let unproposed: FxHashSet<u64> = env.member.consensus().unproposed().collect();
+        env.member.forget(|_| false, |id| !env.waits.contains(id));
+        let with_status = |Expired { ticket, wait, by_client }| {
+            self.expired_reads += u64::from(wait.reason == WaitFor::Read);
+            let status = match wait.reason {
+                WaitFor::Proposal if unproposed.contains(&ticket) => status::deadline_exceeded(),
+                WaitFor::Proposal => self.proposal_timeout(wait.since_ms, env),
+                WaitFor::Read if by_client => status::deadline_exceeded(),
+                WaitFor::Recipe => status::deadline_exceeded(),
+                WaitFor::Transfer if by_client => status::transfer_timeout(),
+                WaitFor::Applied(_) => status::timeout_applied(),
+                WaitFor::Leader if env.member.state().members().get(env.leader_id()).is_none() => {
+                    status::no_leader()
+                }
+                _ => status::timeout(),
+            };
+            (wait, status)
+        };
+        expired.into_iter().map(with_status).collect()
+    }
+
+    /// Names the likely cause, as etcd does: the leader was replaced, or a connection was lost.
+    fn proposal_timeout(&self, proposed_ms: u64, env: &Env<'_>) -> Status {
+        let settings = env.member.settings();
+        if let Some(elected_ms) = self.elected_ms {
+            let lost_ms = elected_ms.saturating_sub(2 * settings.election_ms);
+            if lost_ms < proposed_ms && proposed_ms < elected_ms {
+                return status::timeout_leader_lost();
+            }
+        }
+        let was_connected = match env.leader_id() {
+            0 => true,
+            leader if leader == settings.member_id => {
+                let members: Vec<u64> = env.member.state().members().iter().map(|m| m.id).collect();
+                env.connected.connected_since(leader, &members, proposed_ms) >= quorum(members.len())
+            }
+            leader => env.connected.is_connected_since(leader, proposed_ms),
+        };
+        if was_connected { status::timeout() } else { status::timeout_connection_lost() }
+    }
+}
