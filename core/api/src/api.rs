@@ -1,8 +1,8 @@
 //! The public interface of the crate. It joins the services with their shared state and passes each input on.
 
 use crate::{
-    ClientCalls, Config, Probe, Promotions, ProposalFigures,
-    auth::secret::{Revealed, SecretJob},
+    ClientCalls, Config, Probe, Promotions, ProposalCounts,
+    auth::secret::{SecretJob, SecretResult},
     connected::Connected,
     dispatch::Services,
     env::{Context, Shared},
@@ -15,7 +15,7 @@ use call::{
 use member::reader::ReadDone;
 
 /// The token of reads, and the tag of reader jobs, that the server starts without the API. No ticket has this value.
-pub const FOREIGN: u64 = 1 << 63;
+pub const SERVER_TOKEN: u64 = 1 << 63;
 
 /// The client API of one member, with all its open calls.
 #[derive(Debug)]
@@ -43,7 +43,7 @@ impl Api {
     }
 
     /// Handles the outcome of a request from [`call::Outbox::requests`].
-    pub fn answered(&mut self, ticket: u64, result: Result<Answer, RequestError>, cx: &mut Context<'_>) {
+    pub fn peer_response(&mut self, ticket: u64, result: Result<Answer, RequestError>, cx: &mut Context<'_>) {
         self.services.on_leader_response(ticket, result.ok(), &mut self.shared.env(cx));
     }
 
@@ -52,12 +52,12 @@ impl Api {
         self.services.on_reader_result(done, &mut self.shared.env(cx));
     }
 
-    /// Returns the password and token jobs to run. Report each with [`Api::revealed`].
+    /// Returns the password and token jobs to run. Report each with [`Api::secret_done`].
     pub fn take_secrets(&mut self) -> Vec<SecretJob> {
         self.services.auth.take_jobs()
     }
 
-    pub fn revealed(&mut self, ticket: u64, result: Revealed, cx: &mut Context<'_>) {
+    pub fn secret_done(&mut self, ticket: u64, result: SecretResult, cx: &mut Context<'_>) {
         self.services.auth.on_job_result(ticket, result, &mut self.shared.env(cx));
     }
 
@@ -74,7 +74,7 @@ impl Api {
     }
 
     /// Resumes the calls that the member's turn has unblocked. Call it after every turn.
-    pub fn settle(&mut self, cx: &mut Context<'_>) {
+    pub fn after_turn(&mut self, cx: &mut Context<'_>) {
         self.services.after_turn(&mut self.shared.env(cx));
     }
 
@@ -82,7 +82,7 @@ impl Api {
     pub fn tick(&mut self, cx: &mut Context<'_>) {
         self.services.tick(&mut self.shared.env(cx));
         let waits = &self.shared.waits;
-        cx.member.forget(|token| token != FOREIGN && !waits.contains(token), |id| !waits.contains(id));
+        cx.member.forget(|token| token != SERVER_TOKEN && !waits.contains(token), |id| !waits.contains(id));
     }
 
     /// Fails expired calls without running the other timers.
@@ -154,8 +154,8 @@ impl Api {
         self.services.clients.calls()
     }
 
-    pub fn proposal_figures(&self) -> ProposalFigures {
-        self.shared.waits.proposal_figures()
+    pub fn proposal_counts(&self) -> ProposalCounts {
+        self.shared.waits.proposal_counts()
     }
 
     pub fn promotions(&self) -> &Promotions {
@@ -177,7 +177,6 @@ mod tests {
         let config = Config {
             txn_ops_max: 128,
             request_bytes_max: 1024,
-            request_timeout_ms: 7000,
             heartbeat_ms: 100,
             slow_read_ms: 100,
             slow_request_ms: 300,
@@ -185,9 +184,9 @@ mod tests {
             healthy_after_ms: 5000,
             backlog_bytes_max: 1000,
             progress_interval_ms: 1000,
-            renews_at_once: true,
+            renews_before_apply: true,
             serves_while_defragmenting: true,
-            quota_shown: 0,
+            reported_quota: 0,
             version: "3.7.0".to_owned(),
             unix_origin_ms: 0,
             tokens: crate::auth::tokens::Kind::None,

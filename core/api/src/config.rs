@@ -6,7 +6,6 @@ use crate::auth::tokens;
 pub struct Config {
     pub txn_ops_max: usize,
     pub request_bytes_max: usize,
-    pub request_timeout_ms: u64,
     pub heartbeat_ms: u64,
     /// Reads that take longer are reported by [`crate::Api::take_slow`].
     pub slow_read_ms: u64,
@@ -19,11 +18,11 @@ pub struct Config {
     pub backlog_bytes_max: usize,
     pub progress_interval_ms: u64,
     /// The leader renews an existing lease without first applying all committed entries.
-    pub renews_at_once: bool,
+    pub renews_before_apply: bool,
     /// The gRPC health service reports SERVING during a requested defragmentation.
     pub serves_while_defragmenting: bool,
     /// The quota that `Status` reports. As in etcd, it can be zero or negative.
-    pub quota_shown: i64,
+    pub reported_quota: i64,
     /// The release that `Status` reports.
     pub version: String,
     /// The Unix time at which the member's clock was 0.

@@ -146,7 +146,7 @@ impl Env<'_> {
 
     /// The server's request timeout, counted from now.
     pub fn server_deadline(&self) -> Deadline {
-        Deadline::at(self.now_ms + self.config.request_timeout_ms)
+        Deadline::at(self.now_ms + self.member.settings().request_timeout_ms)
     }
 
     /// Proposes a request in the name of its caller. The result becomes the response.

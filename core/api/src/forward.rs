@@ -33,7 +33,8 @@ pub fn send_due(env: &mut Env<'_>) -> Vec<Wait> {
         let is_renewal = matches!(wait.next, Continuation::Lease(LeaseStep::Renew { .. }));
         match env.member.state().members().get(env.leader_id()) {
             Some(leader) if !env.is_leader() => {
-                let left_ms = (wait.since_ms + env.config.request_timeout_ms).saturating_sub(env.now_ms);
+                let left_ms =
+                    (wait.since_ms + env.member.settings().request_timeout_ms).saturating_sub(env.now_ms);
                 env.outbox.requests.push(request(ticket, &wait.next, leader.peer_urls.clone(), left_ms));
             }
             // A new leader can renew only after it has taken over the lease deadlines.

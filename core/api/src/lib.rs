@@ -39,11 +39,11 @@ mod status;
 mod timeouts;
 mod waits;
 
-pub use api::{Api, FOREIGN};
+pub use api::{Api, SERVER_TOKEN};
 pub use clients::ClientCalls;
 pub use cluster::Promotions;
 pub use config::Config;
 pub use env::Context;
 pub use health::Probe;
 pub use methods::table;
-pub use waits::ProposalFigures;
+pub use waits::ProposalCounts;

@@ -21,14 +21,14 @@ pub struct SlowCall {
     pub remote: Option<SocketAddr>,
     pub since_ms: u64,
     pub took_ms: u64,
-    pub asked: Asked,
+    pub request: SlowRequest,
     pub response_bytes: usize,
     /// The number of keys in a range response, unless it is too large to count them.
     pub response_rows: Option<i64>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub enum Asked {
+pub enum SlowRequest {
     /// Both fields are `None` if the entry is no longer in memory.
     Write {
         entry: Option<raftpb::Entry>,
@@ -36,11 +36,11 @@ pub enum Asked {
     },
     Range {
         request: Option<RangeRequest>,
-        agreed_ms: u64,
+        read_index_ms: u64,
     },
     /// A read-only transaction.
     Txn {
-        agreed_ms: u64,
+        read_index_ms: u64,
     },
 }
 
@@ -51,12 +51,12 @@ pub(crate) struct CallTiming {
     pub remote: Option<SocketAddr>,
     pub since_ms: u64,
     /// Milliseconds until the ReadIndex round confirmed that the read is linearizable.
-    pub agreed_ms: u64,
+    pub read_index_ms: u64,
 }
 
 impl CallTiming {
     pub fn start(route: Route, remote: Option<SocketAddr>, now_ms: u64) -> CallTiming {
-        CallTiming { route: Some(route), remote, since_ms: now_ms, agreed_ms: 0 }
+        CallTiming { route: Some(route), remote, since_ms: now_ms, read_index_ms: 0 }
     }
 
     pub fn read_op(&self) -> Option<Op> {
@@ -134,7 +134,7 @@ impl CallTimer {
             },
             _ => 0,
         };
-        self.keep(route, Asked::Write { entry, steps }, response_bytes, None, now_ms);
+        self.keep(route, SlowRequest::Write { entry, steps }, response_bytes, None, now_ms);
     }
 
     /// Records a successful read. `spans_turns` is true if it finished in a later turn than it started in.
@@ -160,7 +160,7 @@ impl CallTimer {
         times.requested(op, true, took_ms);
         match (op, spans_turns) {
             (Op::Range, false) => times.ranged(true),
-            (Op::Range, true) => times.ranged_in(took_ms - self.current.agreed_ms),
+            (Op::Range, true) => times.ranged_in(took_ms - self.current.read_index_ms),
             _ => {}
         }
     }
@@ -175,7 +175,7 @@ impl CallTimer {
 
     #[cold]
     fn keep_read(&mut self, request: Option<RangeRequest>, reply: &KvReply, member: &Member, now_ms: u64) {
-        let CallTiming { route: Some(route), since_ms, agreed_ms, .. } = self.current else { return };
+        let CallTiming { route: Some(route), since_ms, read_index_ms, .. } = self.current else { return };
         self.slow_reads += u64::from(now_ms - since_ms > self.slow_read_ms);
         if self.omit_if_full() {
             return;
@@ -184,8 +184,12 @@ impl CallTimer {
         let is_range = route == Route::Range;
         let response = (is_range && bytes <= COUNTED_BYTES_MAX).then(|| reply.message().ok()).flatten();
         let rows = response.map(|response: RangeResponse| response.kvs.len() as i64);
-        let asked = if is_range { Asked::Range { request, agreed_ms } } else { Asked::Txn { agreed_ms } };
-        self.keep(route, asked, bytes, rows, now_ms);
+        let request = if is_range {
+            SlowRequest::Range { request, read_index_ms }
+        } else {
+            SlowRequest::Txn { read_index_ms }
+        };
+        self.keep(route, request, bytes, rows, now_ms);
     }
 
     /// Counts the current call as omitted, and returns true, if no more slow calls can be kept.
@@ -198,7 +202,7 @@ impl CallTimer {
     fn keep(
         &mut self,
         route: Route,
-        asked: Asked,
+        request: SlowRequest,
         response_bytes: usize,
         response_rows: Option<i64>,
         now_ms: u64,
@@ -209,7 +213,7 @@ impl CallTimer {
             remote,
             since_ms,
             took_ms: now_ms - since_ms,
-            asked,
+            request,
             response_bytes,
             response_rows,
         });

@@ -103,7 +103,7 @@ pub struct Expired {
 
 /// The proposal counts that the metrics report.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct ProposalFigures {
+pub struct ProposalCounts {
     pub pending: usize,
     /// Counts the proposals that expired or were canceled.
     pub failed: u64,
@@ -126,7 +126,7 @@ pub struct Waits {
     readable: VecDeque<Ticket>,
     /// Requests to send to the leader, each with the time of its next attempt.
     forwards: Vec<(u64, Ticket)>,
-    proposals: ProposalFigures,
+    proposals: ProposalCounts,
 }
 
 impl Waits {
@@ -251,7 +251,7 @@ impl Waits {
         }
     }
 
-    pub fn proposal_figures(&self) -> ProposalFigures {
+    pub fn proposal_counts(&self) -> ProposalCounts {
         self.proposals
     }
 
@@ -306,15 +306,15 @@ mod tests {
         for (ticket, server_ms) in [(1, 100), (2, 200), (3, u64::MAX), (4, 300)] {
             waits.add(ticket, Deadline::at(server_ms), wait(ticket as u32, WaitFor::Proposal));
         }
-        let figures = |pending, failed| ProposalFigures { pending, failed };
-        assert_eq!(waits.proposal_figures(), figures(4, 0));
+        let counts = |pending, failed| ProposalCounts { pending, failed };
+        assert_eq!(waits.proposal_counts(), counts(4, 0));
         assert!(waits.take(1).is_some() && waits.take(1).is_none());
-        assert_eq!(waits.proposal_figures(), figures(3, 0));
+        assert_eq!(waits.proposal_counts(), counts(3, 0));
         let expired = waits.take_expired(250);
         assert_eq!(expired.iter().map(|e| (e.ticket, e.by_client)).collect::<Vec<_>>(), [(2, false)]);
         assert!(waits.cancel(call(3)).is_some(), "nothing else would end it");
         assert!(waits.cancel(call(4)).is_none(), "its deadline ends it");
-        assert_eq!(waits.proposal_figures(), figures(1, 2));
+        assert_eq!(waits.proposal_counts(), counts(1, 2));
     }
 
     #[test]

@@ -49,7 +49,6 @@ impl Config {
         let api = api::Config {
             txn_ops_max: 128,
             request_bytes_max: member.request_bytes_max,
-            request_timeout_ms: member.request_timeout_ms,
             heartbeat_ms: 100,
             slow_read_ms: 100,
             slow_request_ms: 300,
@@ -57,10 +56,10 @@ impl Config {
             healthy_after_ms: 5000,
             backlog_bytes_max: 8 << 20,
             progress_interval_ms: 600_000,
-            renews_at_once: true,
+            renews_before_apply: true,
             serves_while_defragmenting: true,
             tokens: api::auth::tokens::Kind::None,
-            quota_shown: 0,
+            reported_quota: 0,
             version: member.release.to_string(),
             unix_origin_ms: 0,
         };

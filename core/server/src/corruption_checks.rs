@@ -10,7 +10,7 @@ use mvcc::{HashJob, HashKv};
 use notation::hex;
 
 /// Identifies a check's linearizable read and its hash job. The API never uses this value.
-pub const TOKEN: u64 = api::FOREIGN;
+pub const TOKEN: u64 = api::SERVER_TOKEN;
 
 /// The state of the checks, together with the parts of the server that they use.
 pub struct CorruptionChecks<'a> {

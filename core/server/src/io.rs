@@ -1,6 +1,6 @@
 //! The values that pass between a server and its driver.
 
-use api::auth::secret::{Revealed, SecretJob};
+use api::auth::secret::{SecretJob, SecretResult};
 use backend::{Batch, ReadTx};
 use call::{
     HttpRequest, HttpResponse,
@@ -58,7 +58,7 @@ pub enum JobResult {
     Read(ReadDone),
     Secret {
         ticket: u64,
-        revealed: Revealed,
+        result: SecretResult,
     },
     /// The driver has handled the result of one of its own jobs. It counts towards the limits of the turn.
     HandledByDriver,

@@ -216,7 +216,7 @@ impl Server {
 
     fn answer(&mut self, driver: &mut impl Driver) -> Result<(), Fault> {
         let calls = self.out.replies.len() + self.out.readable.len();
-        self.with_api(Api::settle);
+        self.with_api(Api::after_turn);
         driver.observe(Phase::Answered { calls }, self);
         self.api.take_fault().map_or(Ok(()), |fault| Err(fault.into()))
     }

@@ -45,7 +45,7 @@ impl Boot {
                 backlog_bytes_max: BACKLOG_BYTES_MAX,
                 progress_interval_ms: 700,
                 // With either value, a lease must live as long as promised.
-                renews_at_once: member_id.is_multiple_of(2),
+                renews_before_apply: member_id.is_multiple_of(2),
                 ..defaults.api
             },
             raft: member::raft::NodeConfig { seed, ..defaults.raft },

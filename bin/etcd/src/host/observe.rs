@@ -62,7 +62,7 @@ pub fn calls(metrics: &Metrics, api: &Api, slow_applies: u64) {
     for (reason, count) in &api.promotions().failed {
         raise(&metrics.learner_promote_failures.with([reason]), *count);
     }
-    let figures = api.proposal_figures();
+    let figures = api.proposal_counts();
     metrics.proposals_pending.set(figures.pending as i64);
     raise(&metrics.proposals_failed, figures.failed);
 }

@@ -6,7 +6,7 @@ use super::{
     jwt::Keys,
     stages::{Done, Signal},
 };
-use api::auth::secret::{Revealed, Secret, SecretJob, TOKEN_LETTERS};
+use api::auth::secret::{Secret, SecretJob, SecretResult, TOKEN_LETTERS};
 use aws_lc_rs::{digest::SHA256_OUTPUT_LEN, hmac};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use std::{
@@ -108,25 +108,25 @@ fn work(queue: &Mutex<mpsc::Receiver<SecretJob>>, known: &Known, means: &Means, 
         let Ok(queue) = queue.lock() else { return };
         let Ok(SecretJob { ticket, secret }) = queue.recv() else { return };
         drop(queue);
-        let revealed = reveal(secret, known, means).unwrap_or_else(Revealed::Failed);
-        signal.send(Done::Secret { ticket, revealed });
+        let result = reveal(secret, known, means).unwrap_or_else(SecretResult::Failed);
+        signal.send(Done::Secret { ticket, result });
     }
 }
 
-fn reveal(secret: Secret, known: &Known, means: &Means) -> Result<Revealed, String> {
+fn reveal(secret: Secret, known: &Known, means: &Means) -> Result<SecretResult, String> {
     match secret {
         Secret::Hash { password } => {
             let hash = bcrypt::hash_with_result(password, means.bcrypt_cost).map_err(|e| e.to_string())?;
-            Ok(Revealed::Hash(STANDARD.encode(hash.format_for_version(bcrypt::Version::TwoA))))
+            Ok(SecretResult::Hash(STANDARD.encode(hash.format_for_version(bcrypt::Version::TwoA))))
         }
         Secret::Compare { password, hash } => {
             // What is no hash is nobody's password.
             let right = std::str::from_utf8(&hash).is_ok_and(|hash| known.is_right(&password, hash));
-            if right { Ok(Revealed::Right(letters()?)) } else { Ok(Revealed::Wrong) }
+            if right { Ok(SecretResult::Match(letters()?)) } else { Ok(SecretResult::Mismatch) }
         }
         Secret::Sign { user, revision } => {
             let keys = means.keys.as_ref().ok_or("no keys")?;
-            keys.sign(&user, revision).map(Revealed::Token)
+            keys.sign(&user, revision).map(SecretResult::Token)
         }
     }
 }
@@ -153,16 +153,21 @@ mod tests {
     fn a_hash_is_of_its_password_only() {
         let (known, means) = (Known::default(), Means { bcrypt_cost: 4, keys: None });
         let reveal = |secret| reveal(secret, &known, &means).unwrap();
-        let Revealed::Hash(hash) = reveal(Secret::Hash { password: "pw".into() }) else { panic!("no hash") };
+        let SecretResult::Hash(hash) = reveal(Secret::Hash { password: "pw".into() }) else {
+            panic!("no hash")
+        };
         let hash: bytes::Bytes = STANDARD.decode(hash).unwrap().into();
         assert!(hash.starts_with(b"$2a$04$"), "as Go writes it: {hash:?}");
         let compare =
             |password: &str| reveal(Secret::Compare { password: password.into(), hash: hash.clone() });
-        let Revealed::Right(token) = compare("pw") else { panic!("the right password") };
+        let SecretResult::Match(token) = compare("pw") else { panic!("the right password") };
         assert!(token.len() == TOKEN_LETTERS && token.bytes().all(|b| b.is_ascii_alphabetic()), "{token}");
-        assert_ne!(compare("pw"), Revealed::Right(token));
-        assert_eq!(compare("pv"), Revealed::Wrong);
-        assert_eq!(reveal(Secret::Compare { password: String::new(), hash: "".into() }), Revealed::Wrong);
+        assert_ne!(compare("pw"), SecretResult::Match(token));
+        assert_eq!(compare("pv"), SecretResult::Mismatch);
+        assert_eq!(
+            reveal(Secret::Compare { password: String::new(), hash: "".into() }),
+            SecretResult::Mismatch
+        );
         let marks = known.marks.lock().unwrap();
         assert_eq!(*marks, [known.mark("pw", std::str::from_utf8(&hash).unwrap()).unwrap()].into());
     }

@@ -10,7 +10,7 @@ use crate::{
 };
 use api::{
     Api,
-    slow::{Asked, SlowCall},
+    slow::{SlowCall, SlowRequest},
 };
 use member::{Member, timeline::Steps};
 use nix::time::{ClockId, clock_gettime};
@@ -126,7 +126,7 @@ pub fn calls(api: &mut Api, clock: &Clock, config: &Config) {
     let unix_origin_ms = clock.unix_ms().saturating_sub(clock.now_ms());
     for call in slow {
         let took = Duration::from_millis(call.took_ms);
-        if took > config.observe.slow_apply && !matches!(call.asked, Asked::Write { .. }) {
+        if took > config.observe.slow_apply && !matches!(call.request, SlowRequest::Write { .. }) {
             slow_read(&call, took, config.observe.slow_apply);
         }
         if took > config.observe.slow_request {
@@ -140,23 +140,25 @@ pub fn calls(api: &mut Api, clock: &Clock, config: &Config) {
 
 fn slow_read(call: &SlowCall, took: Duration, expected: Duration) {
     let size = call.response_bytes;
-    let (prefix, request, response, agreed_ms) = match &call.asked {
-        Asked::Range { request, agreed_ms } => {
+    let (prefix, request, response, read_index_ms) = match &call.request {
+        SlowRequest::Range { request, read_index_ms } => {
             let count = call.response_rows.map(|rows| format!("range_response_count:{rows} "));
             let response = format!("{}size:{size}", count.unwrap_or_default());
             (
                 "read-only range ",
                 request.as_ref().map(requests::range).unwrap_or_default(),
                 response,
-                *agreed_ms,
+                *read_index_ms,
             )
         }
-        Asked::Txn { agreed_ms } => ("read-only txn ", String::new(), format!("size:{size}"), *agreed_ms),
-        Asked::Write { .. } => return,
+        SlowRequest::Txn { read_index_ms } => {
+            ("read-only txn ", String::new(), format!("size:{size}"), *read_index_ms)
+        }
+        SlowRequest::Write { .. } => return,
     };
     log::warn!(
         took:% = GoDuration::from(took), "expected-duration":% = GoDuration::from(expected), prefix, request,
-        response, steps = steps_text(&[("read-index", agreed_ms), ("read", call.took_ms - agreed_ms)]);
+        response, steps = steps_text(&[("read-index", read_index_ms), ("read", call.took_ms - read_index_ms)]);
         "apply request took too long"
     );
 }
@@ -165,8 +167,8 @@ fn request_stats(call: &SlowCall, took: Duration, unix_origin_ms: u64) {
     let start = logging::time_text(unix_origin_ms + call.since_ms);
     let remote = call.remote.map_or_else(|| "No remote client info.".into(), |remote| remote.to_string());
     let (mut request, mut size, mut count, mut steps) = (String::new(), -1, -1, String::new());
-    match &call.asked {
-        Asked::Write { entry, steps: way } => {
+    match &call.request {
+        SlowRequest::Write { entry, steps: way } => {
             if let Some(Ok(read)) = entry.as_ref().and_then(|e| e.data.as_ref()).map(state::command::read) {
                 request = requests::content(&read.command);
                 (count, size) = requests::size(&read.command);
@@ -177,15 +179,15 @@ fn request_stats(call: &SlowCall, took: Duration, unix_origin_ms: u64) {
                 steps = steps_text(&way);
             }
         }
-        Asked::Range { request: asked, agreed_ms } => {
+        SlowRequest::Range { request: asked, read_index_ms } => {
             if let Some(asked) = asked {
                 request = requests::range(asked);
                 (size, count) = (proto::Message::encoded_len(asked) as i64, 0);
             }
-            steps = steps_text(&[("read-index", *agreed_ms), ("read", call.took_ms - agreed_ms)]);
+            steps = steps_text(&[("read-index", *read_index_ms), ("read", call.took_ms - read_index_ms)]);
         }
-        Asked::Txn { agreed_ms } => {
-            steps = steps_text(&[("read-index", *agreed_ms), ("read", call.took_ms - agreed_ms)]);
+        SlowRequest::Txn { read_index_ms } => {
+            steps = steps_text(&[("read-index", *read_index_ms), ("read", call.took_ms - read_index_ms)]);
         }
     }
     log::warn!(

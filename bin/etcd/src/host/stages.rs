@@ -7,7 +7,7 @@ mod commit;
 
 pub use commit::Backend;
 
-use api::auth::secret::Revealed;
+use api::auth::secret::SecretResult;
 use backend::{Batch, ReadTx};
 use call::{CallId, HttpResponse};
 use disk::Disk;
@@ -53,7 +53,7 @@ pub enum Done {
     },
     Secret {
         ticket: u64,
-        revealed: Revealed,
+        result: SecretResult,
     },
     Gateway(::gateway::Turn),
     /// A request beside gRPC that somebody had to have time for.

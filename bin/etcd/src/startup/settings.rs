@@ -202,7 +202,6 @@ pub fn of_api(config: &Config, tokens: Kind, unix_origin_ms: u64) -> api::Config
         unix_origin_ms,
         txn_ops_max: config.limits.txn_ops_max,
         request_bytes_max: config.limits.request_bytes_max,
-        request_timeout_ms: config.timing.request_timeout().as_millis() as u64,
         heartbeat_ms: config.timing.heartbeat.as_millis() as u64,
         slow_read_ms: config.observe.slow_apply.as_millis() as u64,
         slow_request_ms: config.observe.slow_request.as_millis() as u64,
@@ -210,9 +209,9 @@ pub fn of_api(config: &Config, tokens: Kind, unix_origin_ms: u64) -> api::Config
         healthy_after_ms: HEALTHY_AFTER_MS,
         backlog_bytes_max: BACKLOG_BYTES_MAX,
         progress_interval_ms: config.observe.progress_notify_interval.as_millis() as u64,
-        renews_at_once: config.features.fast_lease_keep_alive,
+        renews_before_apply: config.features.fast_lease_keep_alive,
         serves_while_defragmenting: !config.features.stop_grpc_service_on_defrag,
-        quota_shown: config.storage.quota_reported,
+        reported_quota: config.storage.quota_reported,
         version: config.cluster.release.to_string(),
     }
 }

@@ -11,7 +11,7 @@ pub mod tokens;
 use self::{
     credentials::Credentials,
     deferred::{DeferredCalls, Intercepted},
-    secret::{Revealed, Secret, SecretJob},
+    secret::{Secret, SecretJob, SecretResult},
     tokens::Kind,
 };
 use crate::{
@@ -163,7 +163,7 @@ impl Auth {
         mem::take(&mut self.new_jobs)
     }
 
-    pub fn on_job_result(&mut self, ticket: Ticket, result: Revealed, env: &mut Env<'_>) {
+    pub fn on_job_result(&mut self, ticket: Ticket, result: SecretResult, env: &mut Env<'_>) {
         self.jobs_in_flight -= 1;
         let Some(Wait { requester, next: Continuation::Auth(step), timing, .. }) = env.waits.take(ticket)
         else {
@@ -235,10 +235,15 @@ fn take_password_to_hash(request: &mut Request, env: &Env<'_>) -> Option<String>
     (!is_hashed_at_apply).then(|| mem::take(password))
 }
 
-fn continue_after_job(id: CallId, step: AuthStep, result: Revealed, env: &mut Env<'_>) -> Result<(), Status> {
+fn continue_after_job(
+    id: CallId,
+    step: AuthStep,
+    result: SecretResult,
+    env: &mut Env<'_>,
+) -> Result<(), Status> {
     let deadline = env.server_deadline();
     match (step, result) {
-        (AuthStep::Login(login), Revealed::Right(simple_token)) => {
+        (AuthStep::Login(login), SecretResult::Match(simple_token)) => {
             let name = login.request.name.clone();
             let request = Request::Authenticate(pb::InternalAuthenticateRequest {
                 name,
@@ -249,11 +254,11 @@ fn continue_after_job(id: CallId, step: AuthStep, result: Revealed, env: &mut En
             env.wait_for_proposal(request_id, id, AuthStep::Login(login), deadline);
             Ok(())
         }
-        (AuthStep::Login(login), Revealed::Wrong) => {
+        (AuthStep::Login(login), SecretResult::Mismatch) => {
             log::info!("user-name" = login.request.name.as_str(); "invalid password");
             Err(refuse_login(&login, Refusal::Failed))
         }
-        (AuthStep::ProposeWithHash(pending), Revealed::Hash(hash)) => {
+        (AuthStep::ProposeWithHash(pending), SecretResult::Hash(hash)) => {
             let (mut request, credentials) = *pending;
             match &mut request {
                 Request::UserAdd(request) => request.hashed_password = hash,
@@ -262,11 +267,11 @@ fn continue_after_job(id: CallId, step: AuthStep, result: Revealed, env: &mut En
             }
             env.propose(&Call { id, body: Bytes::new(), credentials, deadline }, Payload::Auth(&request))
         }
-        (AuthStep::SendSignedToken, Revealed::Token(token)) => {
+        (AuthStep::SendSignedToken, SecretResult::Token(token)) => {
             env.reply(id, &pb::AuthenticateResponse { header: headers::current(env.member), token });
             Ok(())
         }
-        (_, Revealed::Failed(reason)) => Err(status::new(status::UNKNOWN, &reason)),
+        (_, SecretResult::Failed(reason)) => Err(status::new(status::UNKNOWN, &reason)),
         (step, result) => unreachable!("{step:?} does not expect {result:?}"),
     }
 }

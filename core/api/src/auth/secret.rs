@@ -25,12 +25,12 @@ pub enum Secret {
 }
 
 #[derive(Clone, PartialEq, Eq)]
-pub enum Revealed {
+pub enum SecretResult {
     /// The hash in base64, as a request carries it.
     Hash(String),
     /// The password is correct. The string has [`TOKEN_LETTERS`] random letters for a simple token.
-    Right(String),
-    Wrong,
+    Match(String),
+    Mismatch,
     Token(String),
     /// The job failed with this error text.
     Failed(String),
@@ -53,14 +53,14 @@ impl std::fmt::Debug for Secret {
     }
 }
 
-impl std::fmt::Debug for Revealed {
+impl std::fmt::Debug for SecretResult {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
-            Revealed::Hash(_) => "Hash",
-            Revealed::Right(_) => "Right",
-            Revealed::Wrong => "Wrong",
-            Revealed::Token(_) => "Token",
-            Revealed::Failed(reason) => reason,
+            SecretResult::Hash(_) => "Hash",
+            SecretResult::Match(_) => "Match",
+            SecretResult::Mismatch => "Mismatch",
+            SecretResult::Token(_) => "Token",
+            SecretResult::Failed(reason) => reason,
         })
     }
 }

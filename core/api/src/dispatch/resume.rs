@@ -75,7 +75,7 @@ impl Services {
     /// Continues after a wait that has no result: for a read index, an applied index or a backend commit.
     fn resume(&mut self, wait: Wait, env: &mut Env<'_>) {
         let Wait { requester, reason, next, since_ms, timing } = wait;
-        env.timer.current = CallTiming { agreed_ms: env.now_ms - since_ms, ..timing };
+        env.timer.current = CallTiming { read_index_ms: env.now_ms - since_ms, ..timing };
         match next {
             Continuation::Read(step) => self.ranges.read(requester.client(), step, env),
             Continuation::Lease(step) => self.leases.resume(requester, step, reason, env),

@@ -136,7 +136,7 @@ impl Stream {
             env.wait_for_read_index(self.id, LeaseStep::Renew { lease }, env.server_deadline());
         } else if is_leader
             && !self.is_caught_up(env)
-            && (!env.config.renews_at_once || needs_current_keys(env))
+            && (!env.config.renews_before_apply || needs_current_keys(env))
         {
             env.wait_for_apply(self.id, LeaseStep::Renew { lease });
         } else if !is_leader && !has_read_index && needs_current_keys(env) {

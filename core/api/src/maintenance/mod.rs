@@ -184,7 +184,7 @@ fn status_response(env: &Env<'_>) -> pb::StatusResponse {
         db_size_in_use: state.root().size_in_use() as i64,
         is_learner: state.members().get(member.settings().member_id).is_some_and(|m| m.is_learner),
         storage_version: state.storage_version().map(|v| v.to_string()).unwrap_or_default(),
-        db_size_quota: env.config.quota_shown,
+        db_size_quota: env.config.reported_quota,
         downgrade_info: Some(pb::DowngradeInfo {
             enabled: downgrade.enabled,
             target_version: downgrade.target.clone(),

@@ -72,8 +72,8 @@ impl Server {
                 self.corruption_checks().on_local_hash(hash);
             }
             JobResult::Read(done) => self.with_api(|api, cx| api.read_done(done, cx)),
-            JobResult::Secret { ticket, revealed } => {
-                self.with_api(|api, cx| api.revealed(ticket, revealed, cx))
+            JobResult::Secret { ticket, result } => {
+                self.with_api(|api, cx| api.secret_done(ticket, result, cx))
             }
             JobResult::HandledByDriver => {}
         }
@@ -110,7 +110,7 @@ impl Server {
                 Some(Completed::Versions(versions)) => self.member.versions_known(versions),
                 Some(Completed::Hashes(hashes)) => self.corruption_checks().on_peer_hashes(hashes),
                 Some(Completed::Api { token, result }) => {
-                    self.with_api(|api, cx| api.answered(token, result, cx))
+                    self.with_api(|api, cx| api.peer_response(token, result, cx))
                 }
                 None => {}
             },

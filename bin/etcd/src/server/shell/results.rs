@@ -35,7 +35,7 @@ impl Shell {
                 observe::read(&self.metrics, &done, took);
                 JobResult::Read(done)
             }
-            Done::Secret { ticket, revealed } => JobResult::Secret { ticket, revealed },
+            Done::Secret { ticket, result } => JobResult::Secret { ticket, result },
             Done::Purged(names) => {
                 notices::purged(&names);
                 JobResult::HandledByDriver
