@@ -64,8 +64,8 @@ pub(crate) struct Connection {
     listener_tag: u8,
     /// Input that does not yet form a complete frame or request.
     tail: BytesMut,
-    /// Start of the current timeout: when the connection was accepted, completed an HTTP/1.1 request, or began to
-    /// close.
+    /// Start of the current timeout: when the connection was accepted, was last seen between two HTTP/1.1 requests,
+    /// or began to close.
     since: Instant,
 }
 
@@ -339,6 +339,9 @@ impl Connection {
             Protocol::Unknown => age >= REQUEST_TIMEOUT,
             Protocol::Http(exchange) => {
                 let begun = exchange.in_body() || !exchange.has_request() && !self.tail.is_empty();
+                if !begun {
+                    self.since = now;
+                }
                 begun && age >= REQUEST_TIMEOUT
             }
             Protocol::Lingering => age >= LINGER_TIMEOUT,

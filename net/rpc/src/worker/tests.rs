@@ -1,4 +1,4 @@
-//! Eviction of connections that do not read. The tests supply the timestamps and never wait.
+//! Eviction and timeouts of connections. The tests supply the timestamps and never wait.
 
 use super::*;
 use crate::{HttpResponse, Protocols, fuzz};
@@ -115,4 +115,21 @@ fn an_overdrawn_budget_shortens_the_stall_timeout_to_a_second() {
     assert_eq!(harness.sweep_at(1000), [], "the budget is not overdrawn");
     harness.set_excess(0);
     assert_eq!(harness.sweep_at(1000), [stalled]);
+}
+
+#[test]
+fn idle_time_does_not_count_towards_the_timeout_of_the_next_request() {
+    let mut harness = Harness::new();
+    let id = harness.request(0);
+    let mut outbox = Outbox::new(1);
+    outbox.http(id, HttpResponse { status: 200, ..HttpResponse::default() });
+    harness.worker.deliver(&mut outbox.batches_mut()[0]);
+    harness.worker.flush();
+    harness.sweep_at(600_000);
+    harness.clients[0].write_all(b"GET / HT").unwrap();
+    harness.poll_with_excess(0);
+    harness.sweep_at(601_000);
+    assert_eq!(harness.worker.service.open(), 1);
+    harness.sweep_at(720_000);
+    assert_eq!(harness.worker.service.open(), 0);
 }
