@@ -365,7 +365,11 @@ fn resume(
     if learners > state.options().learners_max {
         return Err(Error::TooManyLearners);
     }
-    let commit = replay.hard_state.commit().max(implied_commit(&replay.entries));
+    // An applied entry is committed. The term shows that the log holds that very entry: Go etcd may apply before it logs.
+    let applied = (state.consistent_index(), state.consistent_term());
+    let applied = replay.entries.iter().find(|entry| (entry.index(), entry.term()) == applied);
+    let known = implied_commit(&replay.entries).max(applied.map_or(0, |entry| entry.index()));
+    let commit = replay.hard_state.commit().max(known);
     let log = NodeLog {
         index: snapshot.index(),
         term: snapshot.term(),

@@ -245,10 +245,29 @@ impl Node {
         if ignored {
             return Ok(());
         }
+        self.adopt_commit_of_candidate(&mut message);
         // Errors here mean "from a member we do not know" or "proposal dropped": both are for the sender to notice.
         let _ = self.raw.step(message);
         self.redraw_election_timeout();
         Ok(())
+    }
+
+    /// Lets a learner take the commit index from a vote request.
+    ///
+    /// A learner may hold its own promotion without knowing that it is committed. If it also has the longest log, it refuses its vote
+    /// and never campaigns, so a cluster that needs its vote stays without a leader. The raft crate adopts the commit index only
+    /// together with its term, for which etcd's messages have no field. If this log holds the candidate's last entry, both logs
+    /// are equal up to there, and the term can be looked up here.
+    fn adopt_commit_of_candidate(&self, request: &mut eraftpb::Message) {
+        use eraftpb::MessageType::{MsgRequestPreVote, MsgRequestVote};
+        let log = &self.raw.raft.raft_log;
+        if matches!(request.msg_type, MsgRequestVote | MsgRequestPreVote)
+            && !self.raw.raft.promotable()
+            && (request.commit..=log.last_index()).contains(&request.index)
+            && log.match_term(request.index, request.log_term)
+        {
+            request.commit_term = log.term(request.commit).unwrap_or(0);
+        }
     }
 
     fn place(&self) -> guard::Place {

@@ -82,3 +82,17 @@ fn a_log_that_lost_its_end_is_refused() {
     write(&disk, &whole);
     assert!(reopen(&disk).is_ok());
 }
+
+/// The commit index is logged only together with the next entry, so the backend can be ahead of it.
+#[test]
+fn applied_entries_count_as_committed_after_a_restart() {
+    let disk = SimDisk::new();
+    let mut world = World::start(Arc::new(disk.clone()), 0);
+    world.until(|w| {
+        w.member.state().members().version() == Some(V3_7) && w.member.state().buffer_pending() == 0
+    });
+    world.turn();
+    let applied = world.member.applied_index();
+    drop(world);
+    assert_eq!(reopen(&disk).unwrap().log.hard_state.commit(), applied);
+}

@@ -221,3 +221,32 @@ fn a_read_index_comes_back_with_its_context() {
     let (_, reads) = drive(&mut node);
     assert_eq!(reads, [ReadIndex { context: 77, index: node.standing().commit }]);
 }
+
+#[test]
+fn a_learner_with_a_longer_log_learns_the_commit_index_from_a_candidate() {
+    let commit_after_request = |log_term| {
+        let entry = |index| raftpb::Entry::new(raftpb::EntryType::EntryNormal, 2, index, Bytes::new());
+        let log = NodeLog {
+            conf_state: raftpb::ConfState::simple(vec![1], vec![2]),
+            hard_state: raftpb::HardState::new(2, 0, 1),
+            entries: (1..=5).map(entry).collect(),
+            ..NodeLog::default()
+        };
+        let mut node =
+            Node::new(&NodeConfig { id: 2, election_ticks: 10, pre_vote: true, seed: 3 }, log).unwrap();
+        let request = raftpb::Message {
+            r#type: Some(raftpb::MessageType::MsgPreVote as i32),
+            from: Some(1),
+            to: Some(2),
+            term: Some(3),
+            index: Some(4),
+            log_term: Some(log_term),
+            commit: Some(3),
+            ..Default::default()
+        };
+        node.step(&request).unwrap();
+        node.standing().commit
+    };
+    assert_eq!(commit_after_request(2), 3);
+    assert_eq!(commit_after_request(1), 1, "the logs differ");
+}
