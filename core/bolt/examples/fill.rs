@@ -30,7 +30,7 @@ fn put_rows(store: &mut Store, first: u64, rows: u64) -> bolt::Result<()> {
 
 fn main() -> Result<(), Box<dyn Error>> {
     let args: Vec<String> = env::args().collect();
-    let [_, path, load, rows, rest @ ..] = &args[..] else { return Err("load PATH LOAD ROWS [sync]".into()) };
+    let [_, path, load, rows, rest @ ..] = &args[..] else { return Err("fill PATH LOAD ROWS [sync]".into()) };
     let rows: u64 = rows.parse()?;
     let no_sync = rest.first().is_none_or(|word| word != "sync");
     let mut store =

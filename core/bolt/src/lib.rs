@@ -10,7 +10,7 @@
 
 mod cache;
 mod check;
-mod defragment;
+mod edit;
 mod file;
 mod freelist;
 mod meta;
@@ -21,14 +21,15 @@ mod root;
 mod runs;
 mod scan;
 mod store;
-mod write;
 
 pub use check::PROBLEMS_MAX;
-pub use defragment::{Copied, Progress, Replaced, Rewrite};
 pub use page::KEY_MAX;
 pub use read::{Cursor, Image, ReadTx};
-pub use store::Store;
-pub use write::{Phase, WriteTx};
+pub use store::{
+    Store,
+    defragment::{Copied, Progress, Replaced, Rewrite},
+    write::{Phase, WriteTx},
+};
 
 /// Why a store could not be opened or used. Every variant is a fault: the process must not go on writing.
 #[derive(Debug, thiserror::Error)]

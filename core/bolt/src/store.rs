@@ -3,6 +3,9 @@
 //! It never changes a page that an open root reaches, and never goes on after a failed commit: what is on disk then is
 //! known only after reopening.
 
+pub mod defragment;
+pub mod write;
+
 use crate::{
     Error, Options, ReadTx, Result,
     cache::PageCache,
@@ -33,9 +36,9 @@ const CREATED_PAGES: u64 = 4;
 /// The writing side of an open file. One owner; readers are taken with [`Store::reader`] and may move to other threads.
 #[derive(Debug)]
 pub struct Store {
-    pub(crate) disk: Arc<dyn Disk>,
-    pub(crate) path: PathBuf,
-    pub(crate) options: Options,
+    disk: Arc<dyn Disk>,
+    path: PathBuf,
+    options: Options,
     /// The last committed root.
     root: Arc<Root>,
     /// Former roots that a reader may still hold.
@@ -120,12 +123,12 @@ impl Store {
     }
 
     /// Takes note of readers that have ended since: their pages may be reused.
-    pub(crate) fn unblock(&mut self) {
+    fn unblock(&mut self) {
         let open = self.open_txids();
         self.free.unblock(&open);
     }
 
-    pub(crate) fn root(&self) -> &Arc<Root> {
+    fn root(&self) -> &Arc<Root> {
         &self.root
     }
 
@@ -140,7 +143,7 @@ impl Store {
         open
     }
 
-    pub(crate) fn placement<'a>(&'a mut self, open: &'a [u64]) -> Placement<'a> {
+    fn placement<'a>(&'a mut self, open: &'a [u64]) -> Placement<'a> {
         let meta = self.root.meta;
         Placement {
             free: &mut self.free,
@@ -152,7 +155,7 @@ impl Store {
     }
 
     /// Runs a step after whose failure the store refuses all further ones.
-    pub(crate) fn attempt(&mut self, step: impl FnOnce(&mut Store) -> Result<()>) -> Result<()> {
+    fn attempt(&mut self, step: impl FnOnce(&mut Store) -> Result<()>) -> Result<()> {
         if self.failed {
             return Err(Error::Invalid("an earlier commit failed".into()));
         }
@@ -163,7 +166,7 @@ impl Store {
     }
 
     /// Commits encoded pages: their order, and the two syncs, are what makes a crash harmless.
-    pub(crate) fn write(
+    fn write(
         &mut self,
         root: u64,
         high_water: u64,
@@ -202,7 +205,7 @@ impl Store {
     }
 
     /// Takes the room for a file of so many bytes, if others keep as much.
-    pub(crate) fn reserve(&mut self, bytes: u64) -> Result<()> {
+    fn reserve(&mut self, bytes: u64) -> Result<()> {
         if bytes > self.file_bytes {
             self.root.file.file.allocate(bytes)?;
             self.file_bytes = bytes;
@@ -218,7 +221,7 @@ impl Store {
     }
 
     /// Goes on with another file, which has the same content.
-    pub(crate) fn replace(&mut self, other: Store) {
+    fn replace(&mut self, other: Store) {
         let Store { root, former, free, freelist, file_bytes, .. } = other;
         (self.root, self.former, self.free) = (root, former, free);
         (self.freelist, self.file_bytes) = (freelist, file_bytes);
@@ -226,7 +229,7 @@ impl Store {
 }
 
 /// The directory that holds `path`.
-pub(crate) fn parent(path: &Path) -> &Path {
+fn parent(path: &Path) -> &Path {
     match path.parent() {
         Some(dir) if !dir.as_os_str().is_empty() => dir,
         _ => Path::new("."),

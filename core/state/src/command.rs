@@ -6,6 +6,7 @@
 //! cannot be read as a field. Source of the numbers: `raft_internal.proto`, etcd's v2 `Request`.
 
 use crate::{
+    Op,
     auth::request::{self, Caller},
     member::Attributes,
 };
@@ -89,6 +90,27 @@ pub enum Command<'a> {
     Auth(request::Request),
     /// No effect: a read, a test marker, a v2 request that changes nothing.
     Nothing,
+}
+
+impl Command<'_> {
+    /// `None` for what does nothing.
+    pub fn op(&self) -> Option<Op> {
+        Some(match self {
+            Command::Put(_) => Op::Put,
+            Command::DeleteRange(_) => Op::DeleteRange,
+            Command::Txn(_) => Op::Txn,
+            Command::Compaction(_) => Op::Compaction,
+            Command::LeaseGrant(_) => Op::LeaseGrant,
+            Command::LeaseRevoke(_) => Op::LeaseRevoke,
+            Command::LeaseCheckpoint(_) => Op::LeaseCheckpoint,
+            Command::Alarm(_) => Op::Alarm,
+            Command::ClusterVersion(_) => Op::ClusterVersionSet,
+            Command::MemberAttributes { .. } => Op::ClusterMemberAttrSet,
+            Command::Downgrade(_) => Op::DowngradeInfoSet,
+            Command::Auth(request) => request.op(),
+            Command::Nothing => return None,
+        })
+    }
 }
 
 /// Why bytes are no request. The text goes into a fault.

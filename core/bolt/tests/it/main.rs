@@ -5,9 +5,9 @@
 mod conformance;
 mod crash;
 mod damage;
+mod defragment;
 mod golden;
 mod history;
 mod layout;
 mod model;
-mod rewrite;
 mod threads;

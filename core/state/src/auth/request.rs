@@ -1,5 +1,6 @@
 //! Who asks, what entries ask of users and roles, and what they are answered.
 
+use crate::Op;
 use prost::DecodeError;
 use proto::{Message, etcdserverpb as pb};
 
@@ -78,6 +79,28 @@ impl Request {
             Request::RoleGet(request) => (1202, request.encode_to_vec()),
             Request::RoleGrantPermission(request) => (1203, request.encode_to_vec()),
             Request::RoleRevokePermission(request) => (1204, request.encode_to_vec()),
+        }
+    }
+
+    pub(crate) fn op(&self) -> Op {
+        match self {
+            Request::Enable => Op::AuthEnable,
+            Request::Disable => Op::AuthDisable,
+            Request::Status => Op::AuthStatus,
+            Request::Authenticate(_) => Op::Authenticate,
+            Request::UserAdd(_) => Op::AuthUserAdd,
+            Request::UserDelete(_) => Op::AuthUserDelete,
+            Request::UserGet(_) => Op::AuthUserGet,
+            Request::UserChangePassword(_) => Op::AuthUserChangePassword,
+            Request::UserGrantRole(_) => Op::AuthUserGrantRole,
+            Request::UserRevokeRole(_) => Op::AuthUserRevokeRole,
+            Request::UserList => Op::AuthUserList,
+            Request::RoleList => Op::AuthRoleList,
+            Request::RoleAdd(_) => Op::AuthRoleAdd,
+            Request::RoleDelete(_) => Op::AuthRoleDelete,
+            Request::RoleGet(_) => Op::AuthRoleGet,
+            Request::RoleGrantPermission(_) => Op::AuthRoleGrantPermission,
+            Request::RoleRevokePermission(_) => Op::AuthRoleRevokePermission,
         }
     }
 

@@ -4,9 +4,9 @@
 //! It never decides anything itself. Compares of values or leases look into rows, and so do puts that keep a value or
 //! a lease; all other entries are applied without one.
 
-use super::{compare, txn::ops};
+use super::{KvStore, compare, txn::ops};
 use crate::{
-    Error, State,
+    Error,
     command::{Command, Put},
 };
 use backend::View;
@@ -42,7 +42,7 @@ impl ColdRows {
     }
 }
 
-impl State {
+impl KvStore {
     /// What a command would have to read from the file before it can write.
     pub(crate) fn cold_rows(&mut self, command: &Command<'_>) -> Result<Option<ColdRows>, Error> {
         let mut rows = Vec::new();

@@ -1,11 +1,14 @@
 //! Deletes: a tombstone per key, in key order.
 
-use super::draft::{Draft, Part};
-use crate::{Failure, Leases, Reply, State};
+use super::{
+    KvStore,
+    draft::{Draft, Part},
+};
+use crate::{Failure, Leases, Reply};
 use mvcc::{KeyRange, Write};
 use proto::etcdserverpb as pb;
 
-impl State {
+impl KvStore {
     pub(crate) fn delete_range(&mut self, request: pb::DeleteRangeRequest) -> Result<Reply, Failure> {
         let mut write = self.mvcc.write(&mut self.buffer);
         let draft = execute(&mut write, &mut self.leases, request);

@@ -118,4 +118,24 @@ impl Draft {
             Part::Unread(..) | Part::Range { .. } | Part::Put { .. } | Part::DeleteRange { .. } => {}
         }
     }
+
+    /// The ranges that are to be read, in order.
+    pub fn each_unread(&self, see: &mut impl FnMut(&RangeRequest, Revision)) {
+        match &self.part {
+            Part::Unread(request, before) => see(request, *before),
+            Part::Txn { responses, .. } => {
+                responses.iter().flatten().for_each(|draft| draft.each_unread(see))
+            }
+            _ => {}
+        }
+    }
+
+    /// Puts what was found in their places, in the same order.
+    pub fn fill(&mut self, found: &mut impl Iterator<Item = Part>) {
+        match &mut self.part {
+            Part::Unread(..) => self.part = found.next().expect("all ranges were read"),
+            Part::Txn { responses, .. } => responses.iter_mut().flatten().for_each(|draft| draft.fill(found)),
+            _ => {}
+        }
+    }
 }

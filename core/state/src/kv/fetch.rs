@@ -1,11 +1,11 @@
 //! Answers whose values are long or not in memory: a reader thread builds them, at once or piece by piece.
 
 use super::{
+    chunked::{LongAnswer, PIECE_BYTES},
     draft::{Draft, Part, Rows},
-    long::{LongAnswer, PIECE_BYTES},
     reply::{KvReply, Unfinished},
     stored_row,
-    writer::{Bounds, Writer},
+    writer::{self, Bounds, Writer},
 };
 use crate::Error;
 use backend::View;
@@ -48,8 +48,8 @@ impl RangeFetch {
                 let draft = Draft { part, ..draft };
                 let short = if pieces.is_some() { PIECE_BYTES } else { SHORT_BYTES };
                 let row = |at| Ok(stored_row(&view, at)?);
-                match draft.finish(bounds.whole.min(short), &row) {
-                    Err(Unfinished::TooLarge(_)) => draft.long(view, bounds),
+                match writer::encode(&draft, bounds.whole.min(short), &row) {
+                    Err(Unfinished::TooLarge(_)) => encode_large(&draft, view, bounds),
                     finished => finished.map(|reply| (reply, None)),
                 }
             }
@@ -78,16 +78,18 @@ impl RangeFetch {
     }
 }
 
-impl Draft {
-    /// The same for what is too long to be built before it is known whether it fits.
-    fn long(&self, view: View, bounds: Bounds) -> Result<(KvReply, Option<LongAnswer>), Unfinished> {
-        let row = |at| Ok(stored_row(&view, at)?);
-        let (text, sections, len) = Writer::new(bounds, &row).apart().write(&self.part)?;
-        let mut answer = LongAnswer::new(view, text, sections, len);
-        if bounds.pieces.is_none() {
-            answer.at_once();
-        }
-        let first = KvReply::new(self.revision, vec![answer.next_piece()?]);
-        Ok((first, Some(answer).filter(|rest| rest.remaining() > 0)))
+/// The same for what is too long to be built before it is known whether it fits.
+fn encode_large(
+    draft: &Draft,
+    view: View,
+    bounds: Bounds,
+) -> Result<(KvReply, Option<LongAnswer>), Unfinished> {
+    let row = |at| Ok(stored_row(&view, at)?);
+    let (text, sections, len) = Writer::new(bounds, &row).apart().write(&draft.part)?;
+    let mut answer = LongAnswer::new(view, text, sections, len);
+    if bounds.pieces.is_none() {
+        answer.at_once();
     }
+    let first = KvReply::new(draft.revision, vec![answer.next_piece()?]);
+    Ok((first, Some(answer).filter(|rest| rest.remaining() > 0)))
 }

@@ -3,16 +3,17 @@
 //! It never encodes a stored value again: a KeyValue in a reply is the row's bytes wherever the request allows it.
 
 mod backward;
-mod breadth;
 pub mod check;
+mod chunked;
 mod cold;
 mod compare;
+mod deferred;
 mod delete;
 mod draft;
 mod duplicates;
 mod fetch;
 mod invalid;
-mod long;
+mod key_count;
 mod put;
 mod range;
 mod reply;
@@ -20,26 +21,34 @@ mod select;
 mod stream;
 mod task;
 mod txn;
-mod unread;
 mod writer;
 
+pub use chunked::LongAnswer;
 pub use cold::{ColdRows, Stop};
+pub use deferred::Unread;
 pub use fetch::{Fetched, RangeFetch};
 pub use invalid::Invalid;
-pub use long::LongAnswer;
 pub use range::{ANSWER_INLINE_MAX, KvAnswer, RangeAnswer};
 pub use reply::{HeaderFields, KvReply, RecentRow};
 pub use stream::{RangeStream, StreamStep};
 pub use task::{KEYS_PER_TURN_MAX, RangeStep, RangeTask};
 pub use txn::{is_read_only, is_serializable};
-pub use unread::Unread;
 pub use writer::Bounds;
 
-use crate::Error;
-use backend::View;
+use crate::{Error, Leases};
+use backend::{Buffer, View};
 use bytes::Bytes;
-use mvcc::Revision;
+use mvcc::{Mvcc, Revision};
 use proto::{Message, mvccpb::KeyValue};
+
+/// The part of the state that KV requests read and write.
+#[derive(Debug)]
+pub(crate) struct KvStore {
+    /// Also receives the rows of members, alarms and users, so that one batch holds all changes of an entry.
+    pub buffer: Buffer,
+    pub mvcc: Mvcc,
+    pub leases: Leases,
+}
 
 /// A row that is there, wherever that is.
 pub(super) fn stored_row(view: &View, at: Revision) -> Result<Bytes, Error> {

@@ -1,14 +1,14 @@
 //! Puts: one row, one index entry, one lease attachment.
 
 use super::{
-    decode_row,
+    KvStore, decode_row,
     draft::{Draft, Part},
 };
-use crate::{Error, Failure, Leases, Reject, Reply, State, command::Put};
+use crate::{Error, Failure, Leases, Reject, Reply, command::Put};
 use mvcc::Write;
 use proto::mvccpb::KeyValue;
 
-impl State {
+impl KvStore {
     pub(crate) fn put(&mut self, request: Put<'_>) -> Result<Reply, Failure> {
         check(&self.leases, request, |key| self.mvcc.row(key, self.mvcc.revision()).is_some())?;
         let mut write = self.mvcc.write(&mut self.buffer);

@@ -4,14 +4,16 @@
 //! long answer come from an immutable [`backend::View`], in which no compaction can remove a row.
 
 use super::{
+    KvStore,
     draft::{Draft, Part},
     fetch::RangeFetch,
     reply::{KvReply, RecentRow, Unfinished},
     select,
     task::{RangeStep, RangeTask},
     txn::is_read_only,
+    writer,
 };
-use crate::{Error, Failure, State};
+use crate::{Error, Failure};
 use bytes::Bytes;
 use mvcc::{Revision, Scan};
 use proto::etcdserverpb::{RangeRequest, TxnRequest};
@@ -46,8 +48,7 @@ impl From<KvAnswer> for RangeStep {
     }
 }
 
-impl State {
-    /// The hot path of a read: one key, whose row was read lately. `None`: [`State::range`] answers.
+impl KvStore {
     pub fn range_recent(&mut self, request: &RangeRequest) -> Option<RecentRow<'_>> {
         let revision = self.mvcc.revision();
         if !select::is_one_row(request) || (request.revision > 0 && request.revision != revision) {
@@ -56,7 +57,6 @@ impl State {
         Some(RecentRow { revision, row: self.mvcc.read_recent(&request.key)? })
     }
 
-    /// Begins a range. What needs but one turn and values in memory is answered at once.
     pub fn range(&mut self, request: RangeRequest) -> Result<RangeAnswer, Failure> {
         if let Some(reply) = self.range_one(&request)? {
             self.mvcc.count_read(1);
@@ -66,7 +66,6 @@ impl State {
         self.begin(task)
     }
 
-    /// Begins a transaction that [`is_read_only`] on the current state, outside the log.
     pub fn txn_read(&mut self, request: TxnRequest) -> Result<RangeAnswer, Failure> {
         assert!(is_read_only(&request), "a transaction that writes goes through the log");
         let task = RangeTask::of_txn(self, request)?;
@@ -122,7 +121,7 @@ impl State {
         if draft.len() <= ANSWER_INLINE_MAX {
             draft.select();
             let row = |at| self.row_in_memory(at)?.ok_or(Unfinished::Cold);
-            match draft.finish(ANSWER_INLINE_BYTES_MAX, &row) {
+            match writer::encode(&draft, ANSWER_INLINE_BYTES_MAX, &row) {
                 Ok(reply) => return Ok(KvAnswer::Reply(reply)),
                 Err(Unfinished::Fault(fault)) => return Err(fault),
                 Err(Unfinished::TooLarge(_) | Unfinished::Cold) => {}

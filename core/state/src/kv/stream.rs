@@ -5,6 +5,7 @@
 //! A range that is not in key order cannot be resumed at a key, so it is sent as a single chunk.
 
 use super::{
+    KvStore,
     draft::{Draft, Part, Rows},
     fetch::RangeFetch,
     range::KvAnswer,
@@ -12,7 +13,7 @@ use super::{
     select,
     task::KEYS_PER_TURN_MAX,
 };
-use crate::{Failure, State};
+use crate::Failure;
 use bytes::{BufMut, Bytes, BytesMut};
 use mvcc::{KeyInfo, KeyRange, Note, Scan};
 use proto::etcdserverpb::RangeRequest;
@@ -68,8 +69,7 @@ impl StreamStep {
     }
 }
 
-impl State {
-    /// Begins a stream of a request that [`super::check::range_stream`] let through.
+impl KvStore {
     pub fn begin_stream(
         &mut self,
         mut request: RangeRequest,
@@ -89,7 +89,6 @@ impl State {
         })
     }
 
-    /// The next message, or a turn towards it. The last one says so.
     pub fn step_stream(&mut self, stream: &mut RangeStream) -> Result<StreamStep, Failure> {
         match std::mem::replace(&mut stream.phase, Phase::Over) {
             Phase::Chunk(scan) => self.step_chunk(stream, scan),
@@ -98,7 +97,6 @@ impl State {
         }
     }
 
-    /// Gives a stream up.
     pub fn end_stream(&mut self, stream: &mut RangeStream) {
         match std::mem::replace(&mut stream.phase, Phase::Over) {
             Phase::Chunk(Some(scan)) | Phase::Count(scan, _) => self.mvcc.unpin(scan.revision),

@@ -4,14 +4,14 @@
 //! reader thread.
 
 use super::{
-    compare,
+    KvStore, compare,
     draft::{Draft, Part},
     fetch::RangeFetch,
     reply::KvReply,
     select,
     txn::check_revision,
 };
-use crate::{Failure, Reject, State};
+use crate::{Failure, Reject};
 use mvcc::{KeyRange, Note, Revision, Scan};
 use proto::etcdserverpb::{Compare, RangeRequest, RequestOp, TxnRequest, request_op::Request};
 use std::collections::VecDeque;
@@ -74,16 +74,16 @@ pub enum RangeStep {
 }
 
 impl RangeTask {
-    pub(super) fn of_range(state: &mut State, request: RangeRequest) -> Result<RangeTask, Reject> {
-        let pinned = state.mvcc.pin(request.revision)?;
+    pub(super) fn of_range(store: &mut KvStore, request: RangeRequest) -> Result<RangeTask, Reject> {
+        let pinned = store.mvcc.pin(request.revision)?;
         let asked = Some(request.clone());
         let ranges = VecDeque::from([Asked { request, before: None }]);
-        Ok(RangeTask { request: asked, ..RangeTask::new(state, pinned, None, ranges) })
+        Ok(RangeTask { request: asked, ..RangeTask::new(store, pinned, None, ranges) })
     }
 
     /// `request` has but ranges in both branches.
-    pub(super) fn of_txn(state: &mut State, request: TxnRequest) -> Result<RangeTask, Reject> {
-        let (current, compacted) = (state.mvcc.revision(), state.mvcc.compact_revision());
+    pub(super) fn of_txn(store: &mut KvStore, request: TxnRequest) -> Result<RangeTask, Reject> {
+        let (current, compacted) = (store.mvcc.revision(), store.mvcc.compact_revision());
         let TxnRequest { compare, success, failure } = request;
         let revisions = success.iter().chain(&failure).filter_map(|op| match &op.request {
             Some(Request::RequestRange(range)) => Some(range.revision),
@@ -91,18 +91,18 @@ impl RangeTask {
         });
         // What cannot be read is refused when its branch is chosen.
         let lowest = revisions.filter(|at| (compacted.max(1)..current).contains(at)).min();
-        let pinned = state.mvcc.pin(lowest.unwrap_or(current))?;
+        let pinned = store.mvcc.pin(lowest.unwrap_or(current))?;
         let txn = Txn { compacted, compares: compare.into(), success, failure, succeeded: None };
-        Ok(RangeTask::new(state, pinned, Some(txn), VecDeque::new()))
+        Ok(RangeTask::new(store, pinned, Some(txn), VecDeque::new()))
     }
 
     /// What a transaction has left to be read.
-    pub(super) fn of_rest(state: &State, pinned: i64, ranges: Vec<Asked>, written: Draft) -> RangeTask {
-        RangeTask { written: Some(written), ..RangeTask::new(state, pinned, None, ranges.into()) }
+    pub(super) fn of_rest(store: &KvStore, pinned: i64, ranges: Vec<Asked>, written: Draft) -> RangeTask {
+        RangeTask { written: Some(written), ..RangeTask::new(store, pinned, None, ranges.into()) }
     }
 
-    fn new(state: &State, pinned: i64, txn: Option<Txn>, ranges: VecDeque<Asked>) -> RangeTask {
-        let revision = state.mvcc.revision();
+    fn new(store: &KvStore, pinned: i64, txn: Option<Txn>, ranges: VecDeque<Asked>) -> RangeTask {
+        let revision = store.mvcc.revision();
         RangeTask {
             request: None,
             revision,
@@ -164,8 +164,7 @@ impl RangeTask {
     }
 }
 
-impl State {
-    /// One turn. After anything but [`RangeStep::Again`], a failure too, the task is over.
+impl KvStore {
     pub fn step_range(&mut self, task: &mut RangeTask) -> Result<RangeStep, Failure> {
         if let Some(fetch) = task.fetch.take() {
             return Ok(RangeStep::Fetch(fetch));
@@ -177,7 +176,6 @@ impl State {
         step
     }
 
-    /// Gives a task up (its client is gone), or does nothing if it is over.
     pub fn end_range(&mut self, task: &mut RangeTask) {
         if let Some(pinned) = task.pinned.take() {
             self.mvcc.unpin(pinned);

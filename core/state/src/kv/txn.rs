@@ -6,11 +6,11 @@
 //! `--max-txn-ops`.
 
 use super::{
-    compare, delete,
+    KvStore, compare, delete,
     draft::{Draft, Part},
     put, select,
 };
-use crate::{Error, Failure, Leases, Reject, Reply, State};
+use crate::{Error, Failure, Leases, Reject, Reply};
 use mvcc::{KeyRange, Write};
 use proto::etcdserverpb::{self as pb, RequestOp, TxnRequest, request_op::Request};
 
@@ -31,10 +31,10 @@ pub(super) fn ops(request: &TxnRequest) -> impl Iterator<Item = &RequestOp> {
     request.success.iter().chain(&request.failure)
 }
 
-impl State {
-    pub(crate) fn txn(&mut self, request: TxnRequest) -> Result<Reply, Failure> {
+impl KvStore {
+    pub(crate) fn txn(&mut self, request: TxnRequest, range_keys_max: usize) -> Result<Reply, Failure> {
         let compacted = self.mvcc.compact_revision();
-        let mut left = self.options.txn_keys_max.max(1);
+        let mut left = range_keys_max.max(1);
         let mut write = self.mvcc.write(&mut self.buffer);
         let done = run(&mut write, &mut self.leases, compacted, request, &mut left);
         let changed = write.changed();

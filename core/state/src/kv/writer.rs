@@ -4,9 +4,9 @@
 
 use super::{
     backward::{Backward, Tag},
+    chunked::Section,
     decode_row,
     draft::{Draft, Part, Rows},
-    long::Section,
     reply::{KVS, KvReply, Unfinished, key_only, row_len},
     select,
 };
@@ -180,14 +180,12 @@ impl<'a> Writer<'a> {
     }
 }
 
-impl Draft {
-    /// Looks up the rows and encodes; [`Draft::select`] has been called.
-    pub fn finish(
-        &self,
-        bytes_max: usize,
-        row: &dyn Fn(Revision) -> Result<Bytes, Unfinished>,
-    ) -> Result<KvReply, Unfinished> {
-        let (text, ..) = Writer::new(Bounds::whole(bytes_max), row).write(&self.part)?;
-        Ok(KvReply::new(self.revision, text))
-    }
+/// Looks up the rows and encodes; [`Draft::select`] has been called.
+pub(super) fn encode(
+    draft: &Draft,
+    bytes_max: usize,
+    row: &dyn Fn(Revision) -> Result<Bytes, Unfinished>,
+) -> Result<KvReply, Unfinished> {
+    let (text, ..) = Writer::new(Bounds::whole(bytes_max), row).write(&draft.part)?;
+    Ok(KvReply::new(draft.revision, text))
 }

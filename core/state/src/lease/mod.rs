@@ -5,7 +5,6 @@
 //! keys and the map back agree. Attachments are not rows of their own: they are rebuilt from the keys.
 
 mod deadlines;
-mod deletion;
 
 pub use deadlines::{CheckpointPlan, Deadlines, Renewal, Timing};
 
@@ -121,7 +120,7 @@ impl Leases {
     }
 
     /// Removes a lease's row and itself; its keys, ascending, are the caller's to delete in the same batch.
-    fn remove(&mut self, buffer: &mut Buffer, id: i64) -> Result<BTreeSet<Bytes>, Reject> {
+    pub(crate) fn remove(&mut self, buffer: &mut Buffer, id: i64) -> Result<BTreeSet<Bytes>, Reject> {
         let lease = self.by_id.remove(&id).ok_or(Reject::LeaseNotFound)?;
         for key in &lease.keys {
             self.by_key.remove(key);

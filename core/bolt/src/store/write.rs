@@ -3,19 +3,16 @@
 //! It never writes before `commit` and never keeps an unchanged page: of each tree it holds the nodes on the paths to
 //! what changed. Dropped without `commit`, it leaves no trace.
 
-mod edit;
-mod node;
-mod rebalance;
-mod spill;
-
 use crate::{
     Error, Result, Store,
+    edit::{
+        Edit,
+        node::{Leaf, Node},
+    },
     page::{BUCKET_FLAG, BUCKET_HEADER, BucketValue},
     root::Bucket,
 };
 use bytes::Bytes;
-use edit::Edit;
-use node::{Leaf, Node};
 
 /// The write transaction. Reads see its own changes.
 #[derive(Debug)]

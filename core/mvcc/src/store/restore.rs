@@ -1,13 +1,12 @@
 //! Rebuilding the index from the rows at start.
 
+use super::{compact::Compactor, hash::CompactionHashes};
 use crate::{
     Error, Mvcc, Operations,
-    compact::Compactor,
-    hash::CompactionHashes,
     index::Index,
     key::Key,
-    recent::Recent,
     row::{KeyValueRef, RowWriter},
+    row_cache::Recent,
     versions::KeyState,
 };
 use backend::{Bucket, ReadTx, meta, row_key::RowKey};

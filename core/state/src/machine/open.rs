@@ -1,6 +1,6 @@
 //! The state as a database holds it, and the few rows a database must have before its first entry.
 
-use crate::{Alarms, Auth, Error, Leases, Membership, State, Version, rows, version};
+use crate::{Alarms, Auth, Error, Leases, Membership, State, Version, kv::KvStore, rows, version};
 use backend::{Bucket, Buffer, ReadTx, meta};
 use bytes::Bytes;
 use mvcc::{Indexer, Mvcc, Restored};
@@ -75,9 +75,7 @@ impl State {
         let mut state = State {
             alarms: Alarms::restore(&root)?,
             auth,
-            buffer,
-            mvcc,
-            leases,
+            store: KvStore { buffer, mvcc, leases },
             members,
             storage_version,
             options,
@@ -90,8 +88,9 @@ impl State {
         };
         if let Some(revision) = resume_compaction {
             state
+                .store
                 .mvcc
-                .compact(&mut state.buffer, revision)
+                .compact(&mut state.store.buffer, revision)
                 .map_err(|reject| Error::Inconsistent(format!("scheduled compaction: {reject}")))?;
         }
         Ok(state)

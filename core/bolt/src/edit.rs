@@ -1,6 +1,10 @@
 //! Putting, removing and finding keys in a tree under change.
 
-use super::node::{Branch, Child, Item, Leaf, Node, Sources};
+pub mod node;
+mod rebalance;
+mod spill;
+
+use self::node::{Branch, Child, Item, Leaf, Node, Sources};
 use crate::{
     Error, Result,
     file::corrupt,

@@ -4,10 +4,10 @@
 //! were when the range's turn came in the transaction.
 
 use super::{
-    draft::{Draft, Part},
+    KvStore,
+    draft::Draft,
     task::{Asked, RangeTask},
 };
-use crate::State;
 use proto::etcdserverpb::RangeRequest;
 
 /// A transaction that is done, and whose ranges are still to be read. It pins its revision until [`State::read_rest`] or
@@ -18,29 +18,7 @@ pub struct Unread {
     pinned: i64,
 }
 
-impl Draft {
-    /// The ranges that are to be read, in order.
-    fn each_unread(&self, see: &mut impl FnMut(&RangeRequest, mvcc::Revision)) {
-        match &self.part {
-            Part::Unread(request, before) => see(request, *before),
-            Part::Txn { responses, .. } => {
-                responses.iter().flatten().for_each(|draft| draft.each_unread(see))
-            }
-            _ => {}
-        }
-    }
-
-    /// Puts what was found in their places, in the same order.
-    pub(super) fn fill(&mut self, found: &mut impl Iterator<Item = Part>) {
-        match &mut self.part {
-            Part::Unread(..) => self.part = found.next().expect("all ranges were read"),
-            Part::Txn { responses, .. } => responses.iter_mut().flatten().for_each(|draft| draft.fill(found)),
-            _ => {}
-        }
-    }
-}
-
-impl State {
+impl KvStore {
     /// Of a transaction that has just been done.
     pub(super) fn unread(&mut self, draft: Draft) -> Unread {
         let mut lowest = self.mvcc.revision();
@@ -49,7 +27,6 @@ impl State {
         Unread { draft, pinned }
     }
 
-    /// Begins to read the ranges.
     pub fn read_rest(&mut self, unread: Unread) -> Box<RangeTask> {
         let mut ranges = Vec::new();
         unread.draft.each_unread(&mut |request, before| {
@@ -58,7 +35,6 @@ impl State {
         Box::new(RangeTask::of_rest(self, unread.pinned, ranges, unread.draft))
     }
 
-    /// Nobody asks for them.
     pub fn forget_rest(&mut self, unread: &Unread) {
         self.mvcc.unpin(unread.pinned);
     }

@@ -2,13 +2,13 @@
 //!
 //! It never reads a row. Ranges are counted as they are before the entry; of a transaction both branches count.
 
-use super::txn::ops;
-use crate::{State, command::Command};
+use super::{KvStore, txn::ops};
+use crate::command::Command;
 use bytes::Bytes;
 use mvcc::KeyRange;
 use proto::etcdserverpb::{TxnRequest, request_op::Request};
 
-impl State {
+impl KvStore {
     /// Keys of the ranges that a command compares or deletes, and of the lease that it revokes; none of the ranges' are counted beyond `max`.
     pub(crate) fn breadth(&self, command: &Command<'_>, max: usize) -> usize {
         match command {

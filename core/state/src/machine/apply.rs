@@ -82,7 +82,7 @@ impl State {
             return Err(Error::Entry { index, reason }.into());
         }
         self.applied_term = entry.term();
-        self.mvcc.forget_changes();
+        self.store.mvcc.forget_changes();
         let (request_id, outcome) = match entry.r#type() {
             raftpb::EntryType::EntryNormal => self.apply_normal(entry, fresh, context, keys_max)?,
             raftpb::EntryType::EntryConfChange => self.apply_conf_change(entry, fresh)?,
@@ -95,7 +95,7 @@ impl State {
             self.term = entry.term();
         }
         let Outcome { op, result, effect, lease } = outcome;
-        Ok(Applied { request_id, op, result, revision: self.mvcc.revision(), effect, lease, fresh })
+        Ok(Applied { request_id, op, result, revision: self.store.mvcc.revision(), effect, lease, fresh })
     }
 
     fn apply_normal(
@@ -120,17 +120,17 @@ impl State {
             Command::ClusterVersion(text) => self.set_cluster_version(index, text)?,
             Command::MemberAttributes { member, attributes } => {
                 self.members
-                    .set_attributes(&mut self.buffer, member, attributes)
+                    .set_attributes(&mut self.store.buffer, member, attributes)
                     .map_err(|reason| Error::Entry { index, reason })?;
                 done
             }
             _ if !fresh => done,
             command => {
                 if let Some(keys_max) = keys_max {
-                    if self.breadth(&command, keys_max) >= keys_max {
+                    if self.store.breadth(&command, keys_max) >= keys_max {
                         return Err(Stop::LongEntry);
                     }
-                    if let Some(rows) = self.cold_rows(&command)? {
+                    if let Some(rows) = self.store.cold_rows(&command)? {
                         return Err(Stop::Cold(rows));
                     }
                 }
@@ -149,7 +149,7 @@ impl State {
         if by_alarm.is_some() || !self.auth.is_enabled() {
             return by_alarm;
         }
-        let (auth, leases) = (&self.auth, &self.leases);
+        let (auth, leases) = (&self.auth, &self.store.leases);
         let checked = match command {
             Command::Put(request) => auth.check_put(caller, leases, *request),
             Command::DeleteRange(request) => auth.check_delete(caller, request),
@@ -208,12 +208,12 @@ impl State {
         Ok(match command {
             Command::Put(request) => {
                 let cost = space::put_cost(request.key, request.value);
-                let outcome = Outcome::of(self.put(request))?;
+                let outcome = Outcome::of(self.store.put(request))?;
                 self.within_quota(cost, context, outcome)
             }
             Command::Txn(request) => {
                 let cost = context.quota_bytes.map_or(0, |_| space::txn_cost(&request));
-                let outcome = Outcome::of(self.txn(request))?;
+                let outcome = Outcome::of(self.store.txn(request, self.options.txn_keys_max))?;
                 self.within_quota(cost, context, outcome)
             }
             Command::LeaseGrant(request) => {
@@ -223,7 +223,7 @@ impl State {
                 };
                 self.within_quota(space::lease_grant_cost(), context, outcome)
             }
-            Command::DeleteRange(request) => Outcome::of(self.delete_range(request))?,
+            Command::DeleteRange(request) => Outcome::of(self.store.delete_range(request))?,
             Command::Compaction(request) => self.compact(&request),
             Command::LeaseRevoke(request) => match self.lease_revoke(request) {
                 Ok((reply, event)) => Outcome { lease: Some(event), ..Outcome::reply(reply) },
@@ -238,7 +238,7 @@ impl State {
             Command::Downgrade(request) => {
                 let target = if request.enabled { request.ver } else { String::new() };
                 let downgrade = Downgrade { enabled: request.enabled, target };
-                self.members.set_downgrade(&mut self.buffer, downgrade);
+                self.members.set_downgrade(&mut self.store.buffer, downgrade);
                 Outcome::reply(Reply::Done)
             }
             Command::Auth(request) => self.change_auth(index, caller, request),
@@ -249,9 +249,9 @@ impl State {
     }
 
     fn change_auth(&mut self, index: u64, caller: &Caller, request: auth::Request) -> Outcome {
-        match self.auth.apply(&mut self.buffer, (index, self.members.version()), caller, request) {
+        match self.auth.apply(&mut self.store.buffer, (index, self.members.version()), caller, request) {
             Ok((answer, event)) => {
-                let reply = Reply::Auth { revision: self.mvcc.revision(), answer };
+                let reply = Reply::Auth { revision: self.store.mvcc.revision(), answer };
                 Outcome { effect: event.map(Effect::Auth), ..Outcome::reply(reply) }
             }
             Err(refusal) => Outcome::refused(refusal.into()),
@@ -271,11 +271,11 @@ impl State {
     }
 
     fn compact(&mut self, request: &pb::CompactionRequest) -> Outcome {
-        let result = self.mvcc.compact(&mut self.buffer, request.revision);
+        let result = self.store.mvcc.compact(&mut self.store.buffer, request.revision);
         let scheduled = result.is_ok();
         let effect = (scheduled || (request.physical && result == Err(mvcc::Reject::Compacted)))
             .then_some(Effect::Compaction { physical: request.physical });
-        let response = pb::CompactionResponse { header: header(self.mvcc.revision()) };
+        let response = pb::CompactionResponse { header: header(self.store.mvcc.revision()) };
         let result = result.map(|()| Reply::Compaction(response)).map_err(Reject::from);
         Outcome { op: None, result, effect, lease: None }
     }
@@ -287,16 +287,18 @@ impl State {
             Ok(AlarmAction::Get) => self.alarms.list(alarm),
             Ok(AlarmAction::Activate) if alarm == AlarmType::None as i32 => Vec::new(),
             Ok(AlarmAction::Activate) => {
-                self.alarms.activate(&mut self.buffer, member_id, alarm);
+                self.alarms.activate(&mut self.store.buffer, member_id, alarm);
                 this()
             }
-            Ok(AlarmAction::Deactivate) if self.alarms.deactivate(&mut self.buffer, member_id, alarm) => {
+            Ok(AlarmAction::Deactivate)
+                if self.alarms.deactivate(&mut self.store.buffer, member_id, alarm) =>
+            {
                 this()
             }
             Ok(AlarmAction::Deactivate) => Vec::new(),
             Err(_) => return Outcome::refused(Reject::UnknownAlarmAction),
         };
-        Outcome::reply(Reply::Alarm(pb::AlarmResponse { header: header(self.mvcc.revision()), alarms }))
+        Outcome::reply(Reply::Alarm(pb::AlarmResponse { header: header(self.store.mvcc.revision()), alarms }))
     }
 
     fn set_cluster_version(&mut self, index: u64, text: String) -> Result<Outcome, Error> {
@@ -306,7 +308,7 @@ impl State {
             return Err(Error::ClusterNewer { server, cluster: version });
         }
         let from = self.members.version().map(|before| before.to_string());
-        self.members.set_version(&mut self.buffer, version);
+        self.members.set_version(&mut self.store.buffer, version);
         let effect = Some(Effect::ClusterVersion { from, to: version.to_string() });
         Ok(Outcome { effect, ..Outcome::reply(Reply::Done) })
     }
@@ -320,7 +322,7 @@ impl State {
             let change = Change::read(&conf_change).map_err(fault)?;
             let valid = self.members.validate(&change);
             if valid.is_ok() {
-                self.members.change(&mut self.buffer, change);
+                self.members.change(&mut self.store.buffer, change);
                 self.conf_state_changed = true;
             }
             valid

@@ -1,7 +1,7 @@
 //! Before a commit: empty nodes go, small ones merge with a neighbour, a root with one child gives way to it.
 
 use super::{
-    edit::{Edit, Opened},
+    Edit, Opened,
     node::{Branch, Child, Leaf, Node},
 };
 use crate::{Result, file::corrupt};

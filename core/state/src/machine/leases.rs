@@ -1,27 +1,30 @@
 //! The apply side of lease requests.
 
-use super::Event;
-use crate::{Error, Failure, Reject, Reply, State, header::header};
+use crate::{Error, Failure, Reject, Reply, State, header::header, lease::Event};
 use mvcc::{KeyRange, RangeEnd};
 use proto::etcdserverpb as pb;
 
 impl State {
-    pub(crate) fn lease_grant(&mut self, request: pb::LeaseGrantRequest) -> Result<(Reply, Event), Reject> {
+    pub(super) fn lease_grant(&mut self, request: pb::LeaseGrantRequest) -> Result<(Reply, Event), Reject> {
         let id = request.id;
-        let ttl = self.leases.grant(&mut self.buffer, id, request.ttl)?;
-        let response =
-            pb::LeaseGrantResponse { header: header(self.mvcc.revision()), id, ttl, error: String::new() };
+        let ttl = self.store.leases.grant(&mut self.store.buffer, id, request.ttl)?;
+        let response = pb::LeaseGrantResponse {
+            header: header(self.store.mvcc.revision()),
+            id,
+            ttl,
+            error: String::new(),
+        };
         Ok((Reply::LeaseGrant(response), Event::Granted { id, ttl }))
     }
 
     /// Deletes the lease and its keys: ascending, one revision, in the batch that removes the lease's row.
-    pub(crate) fn lease_revoke(
+    pub(super) fn lease_revoke(
         &mut self,
         request: pb::LeaseRevokeRequest,
     ) -> Result<(Reply, Event), Failure> {
         let id = request.id;
-        let keys = self.leases.remove(&mut self.buffer, id)?;
-        let mut write = self.mvcc.write(&mut self.buffer);
+        let keys = self.store.leases.remove(&mut self.store.buffer, id)?;
+        let mut write = self.store.mvcc.write(&mut self.store.buffer);
         let mut deleted = 0;
         for key in &keys {
             deleted += write.delete_range(&KeyRange { key: key.clone(), end: RangeEnd::Single }, |_, _| {});
@@ -31,20 +34,25 @@ impl State {
             let reason = format!("{} keys of lease {id:x}, {deleted} of them alive", keys.len());
             return Err(Error::Inconsistent(reason).into());
         }
-        let response = pb::LeaseRevokeResponse { header: header(self.mvcc.revision()) };
+        let response = pb::LeaseRevokeResponse { header: header(self.store.mvcc.revision()) };
         Ok((Reply::LeaseRevoke(response), Event::Revoked { id }))
     }
 
     /// Remaining TTLs as the leader saw them. Rows are written from cluster version 3.6 on.
-    pub(crate) fn lease_checkpoint(&mut self, request: pb::LeaseCheckpointRequest) -> (Reply, Event) {
+    pub(super) fn lease_checkpoint(&mut self, request: pb::LeaseCheckpointRequest) -> (Reply, Event) {
         let persist = self.options.checkpoint_persist
             || self.members.version().is_some_and(|version| version >= crate::version::V3_6);
         let mut ids = Vec::with_capacity(request.checkpoints.len());
         for checkpoint in request.checkpoints {
-            self.leases.checkpoint(&mut self.buffer, checkpoint.id, checkpoint.remaining_ttl, persist);
+            self.store.leases.checkpoint(
+                &mut self.store.buffer,
+                checkpoint.id,
+                checkpoint.remaining_ttl,
+                persist,
+            );
             ids.push(checkpoint.id);
         }
-        let response = pb::LeaseCheckpointResponse { header: header(self.mvcc.revision()) };
+        let response = pb::LeaseCheckpointResponse { header: header(self.store.mvcc.revision()) };
         (Reply::LeaseCheckpoint(response), Event::Checkpointed { ids })
     }
 }

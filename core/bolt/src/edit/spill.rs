@@ -1,7 +1,7 @@
 //! Turns changed nodes into pages: children first, each node cut where a page is full enough.
 
 use super::{
-    edit::{Edit, KEYS_PER_PAGE_MIN},
+    Edit, KEYS_PER_PAGE_MIN,
     node::{At, Branch, Child, Leaf, Node},
 };
 use crate::{

@@ -8,11 +8,8 @@
 //! dropped its revision and only once it is committed; the mark of a finished compaction commits with its last
 //! deletes or after them, so that after a crash the compaction is done again.
 
-use crate::{
-    Error, Mvcc, Reject, Revision,
-    hash::{CompactionHash, RowHasher},
-    key::Key,
-};
+use super::hash::{CompactionHash, RowHasher};
+use crate::{Error, Mvcc, Reject, Revision, key::Key};
 use backend::{Bucket, Buffer, ReadTx, Ticket, meta, row_key::RowKey};
 use bytes::Bytes;
 use std::{
