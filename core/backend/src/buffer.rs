@@ -135,7 +135,7 @@ impl Buffer {
     }
 
     /// The file was rewritten (defragmentation): `root` holds what the present root holds.
-    pub fn rewritten(&mut self, root: ReadTx) {
+    pub fn defragmented(&mut self, root: ReadTx) {
         self.root = root;
     }
 

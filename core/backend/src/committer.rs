@@ -1,7 +1,7 @@
 //! Turns batches into bolt transactions.
 
 use crate::{Batch, Bucket, Error, Op, ReadTx, Result, row_key::TOMBSTONE_BYTES};
-use bolt::{Progress, Replaced, Rewrite, Store, WriteTx};
+use bolt::{Defragmentation, Progress, ReplacedFile, Store, WriteTx};
 use disk::Disk;
 use std::{path::Path, sync::Arc};
 
@@ -10,15 +10,15 @@ use std::{path::Path, sync::Arc};
 pub struct Committer {
     store: Store,
     /// While the file is being rewritten.
-    rewrite: Option<Rewrite>,
+    defragmentation: Option<Defragmentation>,
     /// The file before, until [`Committer::release`] has given back its space.
-    replaced: Option<Replaced>,
+    replaced: Option<ReplacedFile>,
 }
 
 impl Committer {
     /// Opens or creates the file and makes sure all buckets exist.
     pub fn open(disk: Arc<dyn Disk>, path: &Path, options: bolt::Options) -> Result<Committer> {
-        Committer::on(Store::open(disk, path, options)?)
+        Committer::from_store(Store::open(disk, path, options)?)
     }
 
     /// As [`Committer::open`], and gives every row of the `key` bucket on the way, in order.
@@ -28,10 +28,10 @@ impl Committer {
         options: bolt::Options,
         row: &mut dyn FnMut(&[u8], &[u8]),
     ) -> Result<Committer> {
-        Committer::on(Store::open_reading(disk, path, options, Bucket::Key.name(), row)?)
+        Committer::from_store(Store::open_reading(disk, path, options, Bucket::Key.name(), row)?)
     }
 
-    fn on(mut store: Store) -> Result<Committer> {
+    fn from_store(mut store: Store) -> Result<Committer> {
         let present = store.reader().buckets()?;
         let missing: Vec<_> =
             Bucket::ALL.into_iter().filter(|b| !present.iter().any(|p| p == b.name())).collect();
@@ -42,7 +42,7 @@ impl Committer {
             }
             tx.commit()?;
         }
-        Ok(Committer { store, rewrite: None, replaced: None })
+        Ok(Committer { store, defragmentation: None, replaced: None })
     }
 
     /// The last committed state.
@@ -61,12 +61,16 @@ impl Committer {
     }
 
     /// As [`Committer::commit`]; `begins` is called before each phase, for a caller that has a clock.
-    pub fn commit_observed(&mut self, batch: &Batch, begins: &mut dyn FnMut(bolt::Phase)) -> Result<ReadTx> {
+    pub fn commit_observed(
+        &mut self,
+        batch: &Batch,
+        on_phase: &mut dyn FnMut(bolt::Phase),
+    ) -> Result<ReadTx> {
         let mut tx = self.store.begin();
         write(batch, &mut tx, |_, _| true)?;
-        tx.commit_observed(begins)?;
-        if let Some(rewrite) = &mut self.rewrite {
-            rewrite.follow(|tx, copied| write(batch, tx, |bucket, key| copied.covers(bucket, key)));
+        tx.commit_observed(on_phase)?;
+        if let Some(defragmentation) = &mut self.defragmentation {
+            defragmentation.mirror(|tx, copied| write(batch, tx, |bucket, key| copied.covers(bucket, key)));
         }
         Ok(self.store.reader())
     }
@@ -78,28 +82,28 @@ impl Committer {
 
     /// Begins to rewrite the file while commits go on: [`Committer::go_on`] does it. Begins anew if that is under way.
     /// `careful`: only if that leaves others as much of the disk as it takes.
-    pub fn begin_defragmentation(&mut self, careful: bool) {
+    pub fn begin_defragmentation(&mut self, reserve_space: bool) {
         self.abandon_defragmentation();
-        self.rewrite = Some(Rewrite::begin(&self.store, careful));
+        self.defragmentation = Some(Defragmentation::begin(&self.store, reserve_space));
     }
 
     pub fn is_defragmenting(&self) -> bool {
-        self.rewrite.is_some()
+        self.defragmentation.is_some()
     }
 
     /// Rewrites the next piece of the file. At the end gives the new file's state, or why there is none: then nothing has
     /// changed. An error is fatal.
     pub fn go_on(&mut self) -> Result<Option<std::result::Result<ReadTx, Error>>> {
-        let Some(rewrite) = &mut self.rewrite else { return Ok(None) };
-        let end = match rewrite.go_on(&mut self.store)? {
-            Progress::UnderWay => return Ok(None),
+        let Some(defragmentation) = &mut self.defragmentation else { return Ok(None) };
+        let end = match defragmentation.step(&mut self.store)? {
+            Progress::InProgress => return Ok(None),
             Progress::Done(replaced) => {
                 self.replaced = Some(replaced);
                 Ok(self.store.reader())
             }
-            Progress::GivenUp(reason) => Err(reason),
+            Progress::Abandoned(reason) => Err(reason),
         };
-        self.rewrite = None;
+        self.defragmentation = None;
         Ok(Some(end))
     }
 
@@ -112,8 +116,8 @@ impl Committer {
 
     /// Leaves the file as it is.
     pub fn abandon_defragmentation(&mut self) {
-        if let Some(mut rewrite) = self.rewrite.take() {
-            rewrite.abandon();
+        if let Some(mut defragmentation) = self.defragmentation.take() {
+            defragmentation.abandon();
         }
     }
 }

@@ -116,7 +116,7 @@ fn a_meta_key_is_written_once_per_batch() {
 }
 
 #[test]
-fn a_file_has_all_buckets_and_keeps_its_rows_when_rewritten() {
+fn defragmentation_keeps_all_buckets_and_rows() {
     let mut committer = committer();
     let buckets = committer.reader().buckets().unwrap();
     assert!(buckets.iter().map(|b| &b[..]).eq(Bucket::ALL.map(Bucket::name)));
@@ -135,7 +135,7 @@ fn a_file_has_all_buckets_and_keeps_its_rows_when_rewritten() {
     let batch = buffer.seal().unwrap();
     buffer.committed(committer.commit(&batch).unwrap());
     let before = backend::hash(buffer.root(), backend::HashScope::Everything).unwrap();
-    buffer.rewritten(committer.defragment().unwrap().unwrap());
+    buffer.defragmented(committer.defragment().unwrap().unwrap());
     assert_eq!(backend::hash(buffer.root(), backend::HashScope::Everything).unwrap(), before);
     assert_eq!(
         mains(&buffer.view(), 0),

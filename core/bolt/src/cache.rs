@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn a_scan_does_not_push_out_what_is_used() {
+    fn a_scan_does_not_evict_pages_in_use() {
         let cache = PageCache::new(20 * (1024 + ENTRY_BYTES));
         cache.insert_read(1, &page(1, 1));
         cache.insert_written(2, &page(2, 1));
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn no_room_at_all() {
+    fn a_cache_of_zero_bytes_stores_nothing() {
         let cache = PageCache::new(0);
         cache.insert_written(1, &page(1, 1));
         assert!(cache.get(1).is_none());

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Pages whose allocating transaction is remembered, at most. Beyond, a page counts as old as the file, which only
 /// delays its reuse.
-const BIRTHS_MAX: usize = 1 << 20;
+const TRACKED_ALLOCATIONS_MAX: usize = 1 << 20;
 
 /// Neighbouring pages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,7 +23,7 @@ pub struct Extent {
 #[derive(Clone, Copy, Debug)]
 struct Blocked {
     extent: Extent,
-    born: u64,
+    allocated_txid: u64,
     freed: u64,
 }
 
@@ -39,8 +39,8 @@ pub struct FreePages {
     free: u64,
     waiting: u64,
     /// First page of an allocation, to the transaction that made it; kept only while an older root is open.
-    births: FxHashMap<u64, u64>,
-    births_newest: u64,
+    allocated_by: FxHashMap<u64, u64>,
+    newest_allocation: u64,
 }
 
 impl FreePages {
@@ -56,18 +56,18 @@ impl FreePages {
         if let Some((&before, &before_len)) = self.extents.range(..start).next_back() {
             assert!(before + before_len <= start, "page {start} is freed twice");
             if before + before_len == start {
-                self.forget(before, before_len);
+                self.remove_extent(before, before_len);
                 (start, len) = (before, before_len + len);
             }
         }
         if let Some((&after, &after_len)) = self.extents.range(start..).next() {
             assert!(start + len <= after, "page {after} is freed twice");
             if start + len == after {
-                self.forget(after, after_len);
+                self.remove_extent(after, after_len);
                 len += after_len;
             }
         }
-        self.remember(start, len);
+        self.add_extent(start, len);
     }
 
     /// Takes `pages` neighbouring pages: of singles the lowest, of runs the shortest that suffices.
@@ -77,20 +77,20 @@ impl FreePages {
         } else {
             self.by_len.range((pages, 0)..).next().map(|(len, start)| (*start, *len))?
         };
-        self.forget(start, len);
+        self.remove_extent(start, len);
         if len > pages {
-            self.remember(start + pages, len - pages);
+            self.add_extent(start + pages, len - pages);
         }
         self.free -= pages;
         Some(start)
     }
 
-    fn forget(&mut self, start: u64, len: u64) {
+    fn remove_extent(&mut self, start: u64, len: u64) {
         self.extents.remove(&start);
         self.by_len.remove(&(len, start));
     }
 
-    fn remember(&mut self, start: u64, len: u64) {
+    fn add_extent(&mut self, start: u64, len: u64) {
         self.extents.insert(start, len);
         self.by_len.insert((len, start));
     }
@@ -100,12 +100,12 @@ impl FreePages {
     pub fn allocated(&mut self, start: u64, txid: u64, open: &[u64]) {
         // Only a root older than the newest can be so old that it does not reach the page.
         let matters = open.first().is_some_and(|oldest| oldest + 1 < txid);
-        if matters && self.births.len() < BIRTHS_MAX {
-            self.births.insert(start, txid);
-            self.births_newest = txid;
+        if matters && self.allocated_by.len() < TRACKED_ALLOCATIONS_MAX {
+            self.allocated_by.insert(start, txid);
+            self.newest_allocation = txid;
         } else {
             // An earlier life of the page says nothing any more.
-            self.births.remove(&start);
+            self.allocated_by.remove(&start);
         }
     }
 
@@ -113,8 +113,8 @@ impl FreePages {
     /// before it, ascending.
     pub fn release(&mut self, freed: impl IntoIterator<Item = Extent>, txid: u64, open: &[u64]) {
         for extent in freed {
-            let born = self.births.remove(&extent.start).unwrap_or(0);
-            self.settle(Blocked { extent, born, freed: txid }, open);
+            let allocated_txid = self.allocated_by.remove(&extent.start).unwrap_or(0);
+            self.free_or_block(Blocked { extent, allocated_txid, freed: txid }, open);
         }
     }
 
@@ -125,17 +125,17 @@ impl FreePages {
         for txid in closed {
             for blocked in self.blocked.remove(&txid).unwrap_or_default() {
                 self.waiting -= blocked.extent.len;
-                self.settle(blocked, open);
+                self.free_or_block(blocked, open);
             }
         }
-        if open.first().is_none_or(|oldest| *oldest >= self.births_newest) {
-            self.births.clear();
+        if open.first().is_none_or(|oldest| *oldest >= self.newest_allocation) {
+            self.allocated_by.clear();
         }
     }
 
-    fn settle(&mut self, blocked: Blocked, open: &[u64]) {
+    fn free_or_block(&mut self, blocked: Blocked, open: &[u64]) {
         // The oldest root that may reach it: likely the one that stays open longest, so it is looked at least often.
-        let at = open.partition_point(|txid| *txid < blocked.born);
+        let at = open.partition_point(|txid| *txid < blocked.allocated_txid);
         match open.get(at) {
             Some(txid) if *txid < blocked.freed => {
                 self.waiting += blocked.extent.len;
@@ -178,7 +178,7 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "freed twice")]
-    fn freeing_twice_is_a_mistake() {
+    fn a_double_free_panics() {
         let mut free = FreePages::default();
         free.insert(extent(10, 5));
         free.insert(extent(12, 1));
@@ -197,11 +197,11 @@ mod tests {
         free.unblock(&[6, 7]);
         assert_eq!(free.pages(), [50, 100, 101]);
         assert_eq!(free.count(), 3);
-        assert!(free.births.is_empty() && free.blocked.is_empty());
+        assert!(free.allocated_by.is_empty() && free.blocked.is_empty());
     }
 
     #[test]
-    fn a_page_born_again_is_not_taken_for_its_former_self() {
+    fn a_reallocated_page_forgets_its_earlier_allocation() {
         let mut free = FreePages::default();
         free.allocated(100, 9, &[3]);
         free.allocated(100, 10, &[9]);

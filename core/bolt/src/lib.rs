@@ -27,7 +27,7 @@ pub use page::KEY_MAX;
 pub use read::{Cursor, Image, ReadTx};
 pub use store::{
     Store,
-    defragment::{Copied, Progress, Replaced, Rewrite},
+    defragment::{Copied, Defragmentation, Progress, ReplacedFile},
     write::{Phase, WriteTx},
 };
 

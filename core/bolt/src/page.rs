@@ -377,7 +377,7 @@ mod tests {
 
     /// Every way in which one element can point outside the page, and every bad header.
     #[test]
-    fn refuses_what_lies_outside() {
+    fn rejects_malformed_pages() {
         let good = leaf(&[(b"key", b"value")]);
         let parse = |at: usize, bytes: &[u8]| {
             let mut bad = good.clone();

@@ -5,7 +5,7 @@
 use crate::{
     Error, Result, check,
     page::{Element, Page},
-    root::{Bucket, Root, Toward, Walk},
+    root::{Bucket, Root, Seek, Walk},
     runs::Sweep,
 };
 use bytes::Bytes;
@@ -20,7 +20,7 @@ pub struct ReadTx {
 impl ReadTx {
     /// The value shares the page that holds it: copy it to keep it long.
     pub fn get(&self, bucket: &[u8], key: &[u8]) -> Result<Option<Bytes>> {
-        let found = match self.root.held(bucket) {
+        let found = match self.root.cached(bucket) {
             Some(bucket) => self.root.lookup(&bucket.page, key)?,
             None => match self.root.bucket(bucket)? {
                 Some(bucket) => self.root.lookup(&bucket.page, key)?,
@@ -35,7 +35,7 @@ impl ReadTx {
 
     /// As [`ReadTx::get`], but `None` if a page would have to be read.
     pub fn get_in_memory(&self, bucket: &[u8], key: &[u8]) -> Option<Option<Bytes>> {
-        let found = self.root.lookup_in_memory(&self.root.held(bucket)?.page, key)?;
+        let found = self.root.lookup_in_memory(&self.root.cached(bucket)?.page, key)?;
         Some(
             found
                 .filter(|(_, element)| !element.is_bucket())
@@ -48,7 +48,7 @@ impl ReadTx {
         let walk = match self.root.bucket(bucket)? {
             Some(Bucket { page, .. }) => {
                 let mut walk = Walk::new(page);
-                walk.descend(&self.root, Toward::First)?;
+                walk.descend(&self.root, Seek::First)?;
                 Some(walk)
             }
             None => None,
@@ -67,7 +67,7 @@ impl ReadTx {
     /// The top-level bucket names in byte order.
     pub fn buckets(&self) -> Result<Vec<Bytes>> {
         let mut walk = Walk::new(self.root.page(self.root.meta.root)?);
-        walk.descend(&self.root, Toward::First)?;
+        walk.descend(&self.root, Seek::First)?;
         let mut names = Vec::new();
         while let Some((page, element)) = walk.next(&self.root)? {
             if element.is_bucket() {
@@ -118,22 +118,22 @@ pub struct Cursor {
 impl Cursor {
     /// Moves to the first key `>= key`. The next call of `next` returns it.
     pub fn seek(&mut self, key: &[u8]) -> Result<()> {
-        self.descend(Toward::Key(key))
+        self.descend(Seek::Key(key))
     }
 
     /// Moves to the last key. The next call of `next` returns it.
     pub fn seek_last(&mut self) -> Result<()> {
-        self.descend(Toward::Last)
+        self.descend(Seek::Last)
     }
 
     /// Moves behind the last key. The next call of `previous` returns it.
     pub fn seek_end(&mut self) -> Result<()> {
-        self.descend(Toward::End)
+        self.descend(Seek::End)
     }
 
-    fn descend(&mut self, toward: Toward<'_>) -> Result<()> {
+    fn descend(&mut self, target: Seek<'_>) -> Result<()> {
         match &mut self.walk {
-            Some(walk) => walk.descend(&self.root, toward),
+            Some(walk) => walk.descend(&self.root, target),
             None => Ok(()),
         }
     }

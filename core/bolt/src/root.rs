@@ -15,7 +15,7 @@ use std::sync::Arc;
 /// Levels of a tree, at most: more than any file of at least two keys a branch can have.
 pub const DEPTH_MAX: usize = 64;
 /// Buckets whose root page is held by the root itself, so that a lookup starts one level below.
-const BUCKETS_HELD_MAX: usize = 16;
+const CACHED_BUCKETS_MAX: usize = 16;
 
 /// A bucket with its first page at hand.
 #[derive(Clone, Debug)]
@@ -34,9 +34,9 @@ pub struct Root {
     /// Pages below the high-water mark that this root does not reach. `None`: nobody will write, so nobody has looked.
     pub free_pages: Option<u64>,
     /// The first buckets of the file, in order.
-    held: Vec<Bucket>,
+    cached: Vec<Bucket>,
     /// Whether `held` has all buckets.
-    all_held: bool,
+    all_cached: bool,
 }
 
 impl Root {
@@ -47,20 +47,20 @@ impl Root {
         free_pages: Option<u64>,
         before: Option<&Root>,
     ) -> Result<Root> {
-        let mut root = Root { file, meta, free_pages, held: Vec::new(), all_held: false };
-        let mut held = Vec::new();
+        let mut root = Root { file, meta, free_pages, cached: Vec::new(), all_cached: false };
+        let mut cached = Vec::new();
         let mut walk = Walk::new(root.page(root.meta.root)?);
-        walk.descend(&root, Toward::First)?;
-        while held.len() < BUCKETS_HELD_MAX {
+        walk.descend(&root, Seek::First)?;
+        while cached.len() < CACHED_BUCKETS_MAX {
             let Some((page, element)) = walk.next(&root)? else {
-                root.all_held = true;
+                root.all_cached = true;
                 break;
             };
             if element.is_bucket() {
-                held.push(root.open_bucket(page, element, before)?);
+                cached.push(root.open_bucket(page, element, before)?);
             }
         }
-        root.held = held;
+        root.cached = cached;
         Ok(root)
     }
 
@@ -69,10 +69,10 @@ impl Root {
     }
 
     pub fn bucket(&self, name: &[u8]) -> Result<Option<Bucket>> {
-        if let Some(bucket) = self.held(name) {
+        if let Some(bucket) = self.cached(name) {
             return Ok(Some(bucket.clone()));
         }
-        if self.all_held {
+        if self.all_cached {
             return Ok(None);
         }
         match self.lookup(&self.page(self.meta.root)?, name)? {
@@ -82,8 +82,8 @@ impl Root {
     }
 
     /// The bucket, if it is among those held: no I/O, no copy.
-    pub fn held(&self, name: &[u8]) -> Option<&Bucket> {
-        self.held.iter().find(|bucket| bucket.name == name)
+    pub fn cached(&self, name: &[u8]) -> Option<&Bucket> {
+        self.cached.iter().find(|bucket| bucket.name == name)
     }
 
     fn open_bucket(&self, page: &Page, element: Element, before: Option<&Root>) -> Result<Bucket> {
@@ -94,7 +94,7 @@ impl Root {
             BucketRoot::Inline(page) => (None, page),
             BucketRoot::Page(id) => {
                 let unchanged =
-                    before.and_then(|root| root.held(&name)).filter(|bucket| bucket.id == Some(id));
+                    before.and_then(|root| root.cached(&name)).filter(|bucket| bucket.id == Some(id));
                 (Some(id), unchanged.map_or_else(|| self.page(id), |bucket| Ok(bucket.page.clone()))?)
             }
         };
@@ -138,7 +138,7 @@ fn find_in_leaf(page: &Page, key: &[u8]) -> Option<Element> {
 
 /// Which way a [`Walk`] goes down.
 #[derive(Clone, Copy, Debug)]
-pub enum Toward<'a> {
+pub enum Seek<'a> {
     First,
     Last,
     /// Behind the last element.
@@ -161,24 +161,24 @@ impl Walk {
     }
 
     /// Starts again at the top.
-    pub fn descend(&mut self, root: &Root, toward: Toward<'_>) -> Result<()> {
+    pub fn descend(&mut self, root: &Root, target: Seek<'_>) -> Result<()> {
         self.path.clear();
-        self.go_down(root, self.top.clone(), toward)
+        self.go_down(root, self.top.clone(), target)
     }
 
-    fn go_down(&mut self, root: &Root, mut page: Page, toward: Toward<'_>) -> Result<()> {
+    fn go_down(&mut self, root: &Root, mut page: Page, target: Seek<'_>) -> Result<()> {
         loop {
             if self.path.len() == DEPTH_MAX {
                 return Err(corrupt(root.meta.root, "the tree is too deep"));
             }
             let last = page.count().saturating_sub(1);
             let leaf = page.is_leaf();
-            let index = match toward {
-                Toward::First => 0,
-                Toward::End if leaf => page.count(),
-                Toward::Last | Toward::End => last,
-                Toward::Key(key) if leaf => page.lower_bound(key).0,
-                Toward::Key(key) => page.child_for(key),
+            let index = match target {
+                Seek::First => 0,
+                Seek::End if leaf => page.count(),
+                Seek::Last | Seek::End => last,
+                Seek::Key(key) if leaf => page.lower_bound(key).0,
+                Seek::Key(key) => page.child_for(key),
             };
             let child = (!leaf).then(|| page.child(index).1);
             self.path.push((page, index));
@@ -213,7 +213,7 @@ impl Walk {
                 break;
             }
             let (_, child) = page.child(*index);
-            self.go_down(root, root.page(child)?, Toward::End)?;
+            self.go_down(root, root.page(child)?, Seek::End)?;
         }
         Ok(self.path.last().map(|(page, index)| (page, page.element(*index))))
     }
@@ -227,7 +227,7 @@ impl Walk {
             if !page.is_leaf() && *index + 1 < page.count() {
                 *index += 1;
                 let (_, child) = page.child(*index);
-                self.go_down(root, root.page(child)?, Toward::First)?;
+                self.go_down(root, root.page(child)?, Seek::First)?;
                 continue;
             }
             self.path.pop();

@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// A bucket whose rows are wanted, and who gets them.
-pub struct Wanted<'a> {
+pub struct RowVisitor<'a> {
     pub bucket: &'a [u8],
     pub row: &'a mut dyn FnMut(&[u8], &[u8]),
 }
@@ -25,7 +25,7 @@ pub struct Wanted<'a> {
 pub fn free_pages(
     file: &PagedFile,
     meta: &Meta,
-    wanted: Option<Wanted<'_>>,
+    visitor: Option<RowVisitor<'_>>,
 ) -> Result<(FreePages, Option<Extent>)> {
     let mut used = Used::new(meta.high_water);
     used.mark(0, 2)?;
@@ -34,10 +34,10 @@ pub fn free_pages(
         used.mark(extent.start, extent.len)?;
     }
     check_number(meta.root, meta.high_water)?;
-    let apart = wanted.as_ref().map(|wanted| wanted.bucket);
-    let mut scan = Scan { file, meta, used, below: vec![meta.root], apart, found: None };
+    let skipped_bucket = visitor.as_ref().map(|visitor| visitor.bucket);
+    let mut scan = Scan { file, meta, used, below: vec![meta.root], skipped_bucket, found: None };
     scan.levels()?;
-    if let (Some(wanted), Some(root)) = (wanted, scan.found.take()) {
+    if let (Some(visitor), Some(root)) = (visitor, scan.found.take()) {
         let top = match root {
             BucketRoot::Inline(page) => page,
             BucketRoot::Page(id) => {
@@ -47,7 +47,7 @@ pub fn free_pages(
             }
         };
         let used = &mut scan.used;
-        Sweep { file, meta, row: wanted.row, page: &mut |id, pages| used.mark(id, pages) }.below(&top)?;
+        Sweep { file, meta, row: visitor.row, page: &mut |id, pages| used.mark(id, pages) }.below(&top)?;
     }
     Ok((scan.used.free(), freelist))
 }
@@ -74,7 +74,7 @@ struct Scan<'a> {
     /// Pages of the next level.
     below: Vec<u64>,
     /// A bucket that is not gone into, and its root once that is found.
-    apart: Option<&'a [u8]>,
+    skipped_bucket: Option<&'a [u8]>,
     found: Option<BucketRoot>,
 }
 
@@ -140,7 +140,7 @@ impl Scan<'_> {
             return Ok(None);
         }
         let root = BucketValue::parse(page.bytes().slice(element.value()))?.root;
-        if self.found.is_none() && self.apart == Some(page.key(index)) {
+        if self.found.is_none() && self.skipped_bucket == Some(page.key(index)) {
             self.found = Some(root);
             return Ok(None);
         }

@@ -15,7 +15,7 @@ use crate::{
     page::{Encoder, FREELIST_FLAG, Header, PAGE_SIZES, Page},
     placement::Placement,
     root::Root,
-    scan::{self, Wanted},
+    scan::{self, RowVisitor},
 };
 use disk::{Disk, File, LockKind, OpenMode};
 use std::{
@@ -67,14 +67,14 @@ impl Store {
         bucket: &[u8],
         row: &mut dyn FnMut(&[u8], &[u8]),
     ) -> Result<Store> {
-        Store::open_with(disk, path, options, Some(Wanted { bucket, row }))
+        Store::open_with(disk, path, options, Some(RowVisitor { bucket, row }))
     }
 
     fn open_with(
         disk: Arc<dyn Disk>,
         path: &Path,
         options: Options,
-        wanted: Option<Wanted<'_>>,
+        visitor: Option<RowVisitor<'_>>,
     ) -> Result<Store> {
         if !options.page_size.is_power_of_two() || !PAGE_SIZES.contains(&options.page_size) {
             return Err(Error::Invalid(format!("page size {}", options.page_size)));
@@ -95,10 +95,10 @@ impl Store {
         let (meta, file_bytes) = checked_meta(&*file)?;
         let cache = PageCache::new(options.cache_bytes);
         let file = Arc::new(PagedFile { file, page_size: meta.page_size, cache });
-        if wanted.is_some() {
+        if visitor.is_some() {
             file.file.expect_reads();
         }
-        let (free, freelist) = scan::free_pages(&file, &meta, wanted)?;
+        let (free, freelist) = scan::free_pages(&file, &meta, visitor)?;
         let root = Arc::new(Root::load(file, meta, Some(free.count()), None)?);
         let path = path.to_owned();
         Ok(Store { disk, path, options, root, former: Vec::new(), free, freelist, file_bytes, failed: false })

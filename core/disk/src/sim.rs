@@ -367,9 +367,9 @@ impl File for SimFile {
 
 /// A deterministic stream of numbers from a seed (splitmix64).
 #[derive(Debug)]
-struct Draw(u64);
+struct Rng(u64);
 
-impl Draw {
+impl Rng {
     fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;

@@ -7,7 +7,7 @@ use crate::{
     KeyRange, Revision,
     key::Key,
     key_map::KeyMap,
-    versions::{Earlier, Found, KeyState},
+    versions::{EarlierVersions, Found, KeyState},
 };
 use bytes::Bytes;
 use std::ops::{Bound, ControlFlow};
@@ -30,7 +30,7 @@ pub struct KeyInfo {
 #[derive(Debug, Default)]
 pub(crate) struct Index {
     keys: KeyMap<KeyState>,
-    earlier: Earlier,
+    earlier: EarlierVersions,
     /// Keys that exist at the current revision.
     live: usize,
 }
@@ -106,13 +106,13 @@ impl Index {
         mut visit: impl FnMut(&Key, Option<Found>),
     ) -> Option<Key> {
         let (begin, end) = range.bounds()?;
-        let mut slice = Slice::new(budget, resume);
+        let mut step_budget = StepBudget::new(budget, resume);
         self.keys.each((resume.map_or(begin, after), end), |key, now| {
-            slice.step(key)?;
+            step_budget.step(key)?;
             visit(key, self.earlier.find(now, before));
             ControlFlow::Continue(())
         });
-        slice.resume()
+        step_budget.resume()
     }
 
     /// Compacts at most `budget` keys at `revision`, from after `resume`. `keep` is told the revisions `<= revision`
@@ -127,9 +127,9 @@ impl Index {
         // The room is asked for at once, though little of it may be needed: at a request this large glibc merges the small
         // chunks freed before. It is to do so at each slice; for the chunks of a whole index it takes 0.1 s and more.
         let mut empty = Vec::with_capacity(budget);
-        let mut slice = Slice::new(budget, resume);
+        let mut step_budget = StepBudget::new(budget, resume);
         self.keys.each_mut((resume.map_or(Bound::Unbounded, after), Bound::Unbounded), |key, now| {
-            slice.step(key)?;
+            step_budget.step(key)?;
             if self.earlier.compact(now, revision, &mut keep) {
                 empty.push(key.clone());
             }
@@ -138,7 +138,7 @@ impl Index {
         for key in empty {
             self.keys.remove(key.as_slice());
         }
-        slice.resume()
+        step_budget.resume()
     }
 }
 
@@ -147,15 +147,15 @@ fn after(key: &Key) -> Bound<&[u8]> {
 }
 
 /// How much of a walk is done at a time.
-struct Slice {
+struct StepBudget {
     left: usize,
     last: Option<Key>,
     more: bool,
 }
 
-impl Slice {
-    fn new(budget: usize, resume: Option<&Key>) -> Slice {
-        Slice { left: budget, last: resume.cloned(), more: false }
+impl StepBudget {
+    fn new(budget: usize, resume: Option<&Key>) -> StepBudget {
+        StepBudget { left: budget, last: resume.cloned(), more: false }
     }
 
     /// Breaks before the first key that is too many.
@@ -245,7 +245,7 @@ mod tests {
 
         /// Inserts, deletes and sliced compactions against an ordered map; ranges in slices of any size.
         #[test]
-        fn slices_add_up_to_the_whole(
+        fn stepwise_walks_match_an_ordered_map(
             rounds in prop::collection::vec((any::<u32>(), 1..600u32, 0..4u32, 1..300usize), 1..12),
             bounds in (any::<u32>(), any::<u32>()),
         ) {

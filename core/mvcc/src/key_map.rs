@@ -29,11 +29,11 @@ pub(crate) struct KeyMap<V> {
 #[derive(Debug)]
 struct Node<V> {
     keys: Keys,
-    below: Below<V>,
+    entries: Entries<V>,
 }
 
 #[derive(Debug)]
-enum Below<V> {
+enum Entries<V> {
     Values(Vec<V>),
     /// Keys from `keys[n]` on, and before the next, are in the n-th; in the first one also all before it.
     Nodes(Vec<Node<V>>),
@@ -51,7 +51,7 @@ struct Keys {
 
 impl<V> Default for KeyMap<V> {
     fn default() -> Self {
-        KeyMap { root: Node { keys: Keys::default(), below: Below::Values(Vec::new()) }, len: 0 }
+        KeyMap { root: Node { keys: Keys::default(), entries: Entries::Values(Vec::new()) }, len: 0 }
     }
 }
 
@@ -63,9 +63,9 @@ impl<V> KeyMap<V> {
     pub fn get(&self, key: &[u8]) -> Option<&V> {
         let mut node = &self.root;
         loop {
-            node = match &node.below {
-                Below::Nodes(nodes) => &nodes[node.keys.child(key)],
-                Below::Values(values) => return node.keys.find(key, values).map(|at| &values[at]),
+            node = match &node.entries {
+                Entries::Nodes(nodes) => &nodes[node.keys.child(key)],
+                Entries::Values(values) => return node.keys.find(key, values).map(|at| &values[at]),
             };
         }
     }
@@ -75,16 +75,16 @@ impl<V> KeyMap<V> {
         let (added, split) = self.root.update(key, change);
         self.len += usize::from(added);
         if let Some(right) = split {
-            let above = Node { keys: Keys::default(), below: Below::Nodes(Vec::new()) };
+            let above = Node { keys: Keys::default(), entries: Entries::Nodes(Vec::new()) };
             let left = std::mem::replace(&mut self.root, above);
-            self.root.adopt(0, left);
-            self.root.adopt(1, right);
+            self.root.insert_child(0, left);
+            self.root.insert_child(1, right);
         }
     }
 
     pub fn remove(&mut self, key: &[u8]) {
         self.len -= usize::from(self.root.remove(key));
-        while let Below::Nodes(nodes) = &mut self.root.below
+        while let Entries::Nodes(nodes) = &mut self.root.entries
             && nodes.len() == 1
             && let Some(only) = nodes.pop()
         {
@@ -109,9 +109,9 @@ impl<V> KeyMap<V> {
 
 impl<V> Node<V> {
     fn is_empty(&self) -> bool {
-        match &self.below {
-            Below::Values(values) => values.is_empty(),
-            Below::Nodes(nodes) => nodes.iter().all(Node::is_empty),
+        match &self.entries {
+            Entries::Values(values) => values.is_empty(),
+            Entries::Nodes(nodes) => nodes.iter().all(Node::is_empty),
         }
     }
 
@@ -121,13 +121,13 @@ impl<V> Node<V> {
         key: &[u8],
         change: impl FnOnce(Option<&mut V>) -> Option<V>,
     ) -> (bool, Option<Node<V>>) {
-        match &mut self.below {
-            Below::Nodes(nodes) => {
+        match &mut self.entries {
+            Entries::Nodes(nodes) => {
                 let at = self.keys.child(key);
                 let (added, split) = nodes[at].update(key, change);
-                (added, split.and_then(|right| self.adopt(at + 1, right)))
+                (added, split.and_then(|right| self.insert_child(at + 1, right)))
             }
-            Below::Values(values) => {
+            Entries::Values(values) => {
                 if let Some(at) = self.keys.find(key, values) {
                     change(Some(&mut values[at]));
                     return (false, None);
@@ -142,8 +142,8 @@ impl<V> Node<V> {
     }
 
     /// Takes a node as its child.
-    fn adopt(&mut self, at: usize, child: Node<V>) -> Option<Node<V>> {
-        if let Below::Nodes(nodes) = &mut self.below {
+    fn insert_child(&mut self, at: usize, child: Node<V>) -> Option<Node<V>> {
+        if let Entries::Nodes(nodes) = &mut self.entries {
             if at == 1 && nodes[0].keys.all[0] < self.keys.all[0] {
                 // Keys before the first have come, and the new child may begin with one.
                 self.keys.remove(0);
@@ -163,22 +163,22 @@ impl<V> Node<V> {
             return None;
         }
         let at = if added == len - 1 { added } else { len / 2 };
-        let below = match &mut self.below {
-            Below::Values(values) => Below::Values(split_off(values, at)),
-            Below::Nodes(nodes) => Below::Nodes(split_off(nodes, at)),
+        let entries = match &mut self.entries {
+            Entries::Values(values) => Entries::Values(split_off(values, at)),
+            Entries::Nodes(nodes) => Entries::Nodes(split_off(nodes, at)),
         };
-        Some(Node { keys: self.keys.split_off(at), below })
+        Some(Node { keys: self.keys.split_off(at), entries })
     }
 
     /// False if the key is not there.
     fn remove(&mut self, key: &[u8]) -> bool {
-        match &mut self.below {
-            Below::Values(values) => {
+        match &mut self.entries {
+            Entries::Values(values) => {
                 let Some(at) = self.keys.find(key, values) else { return false };
                 self.keys.remove(at);
                 remove(values, at);
             }
-            Below::Nodes(nodes) => {
+            Entries::Nodes(nodes) => {
                 let at = self.keys.child(key);
                 if !nodes[at].remove(key) {
                     return false;
@@ -186,7 +186,8 @@ impl<V> Node<V> {
                 if nodes.len() > 1 && nodes[at].is_empty() {
                     self.keys.remove(at);
                     remove(nodes, at);
-                } else if let Some(left) = [at.wrapping_sub(1), at].into_iter().find(|left| fit(nodes, *left))
+                } else if let Some(left) =
+                    [at.wrapping_sub(1), at].into_iter().find(|left| can_merge(nodes, *left))
                 {
                     let first = self.keys.remove(left + 1);
                     let right = remove(nodes, left + 1);
@@ -199,16 +200,16 @@ impl<V> Node<V> {
 
     /// Takes the entries of the next node, whose keys begin with `first`.
     fn append(&mut self, first: Key, mut right: Node<V>) {
-        match (&mut self.below, &mut right.below) {
-            (Below::Values(values), Below::Values(others)) => values.append(others),
-            (Below::Nodes(nodes), Below::Nodes(others)) => {
+        match (&mut self.entries, &mut right.entries) {
+            (Entries::Values(values), Entries::Values(others)) => values.append(others),
+            (Entries::Nodes(nodes), Entries::Nodes(others)) => {
                 right.keys.all[0] = first;
                 nodes.append(others);
             }
             _ => unreachable!("neighbours are of one level"),
         }
         self.keys.all.append(&mut right.keys.all);
-        self.keys.arrange();
+        self.keys.rebuild_heads();
     }
 
     fn each(
@@ -217,13 +218,13 @@ impl<V> Node<V> {
         end: Bound<&[u8]>,
         visit: &mut impl FnMut(&Key, &V) -> ControlFlow<()>,
     ) -> ControlFlow<()> {
-        match &self.below {
-            Below::Nodes(nodes) => {
+        match &self.entries {
+            Entries::Nodes(nodes) => {
                 let first = self.keys.child_from(begin);
                 nodes[first].each(begin, end, visit)?;
                 nodes[first + 1..].iter().try_for_each(|node| node.each(Bound::Unbounded, end, visit))
             }
-            Below::Values(values) => {
+            Entries::Values(values) => {
                 let (range, next) = self.keys.within(begin, end);
                 self.keys.all[range.clone()].iter().zip(&values[range]).try_for_each(|(k, v)| visit(k, v))?;
                 next
@@ -237,13 +238,13 @@ impl<V> Node<V> {
         end: Bound<&[u8]>,
         visit: &mut impl FnMut(&Key, &mut V) -> ControlFlow<()>,
     ) -> ControlFlow<()> {
-        match &mut self.below {
-            Below::Nodes(nodes) => {
+        match &mut self.entries {
+            Entries::Nodes(nodes) => {
                 let first = self.keys.child_from(begin);
                 nodes[first].each_mut(begin, end, visit)?;
                 nodes[first + 1..].iter_mut().try_for_each(|node| node.each_mut(Bound::Unbounded, end, visit))
             }
-            Below::Values(values) => {
+            Entries::Values(values) => {
                 let (range, next) = self.keys.within(begin, end);
                 let values = values[range.clone()].iter_mut();
                 self.keys.all[range].iter().zip(values).try_for_each(|(k, v)| visit(k, v))?;
@@ -259,9 +260,9 @@ impl Keys {
         if key.len() < self.shared {
             return None;
         }
-        let alike = self.alike(key);
-        prefetch_index(values, alike.start);
-        self.compare(key, alike).ok()
+        let same_head = self.same_head(key);
+        prefetch_index(values, same_head.start);
+        self.compare(key, same_head).ok()
     }
 
     /// Where a key is, or where it belongs.
@@ -269,14 +270,14 @@ impl Keys {
         let Some(first) = self.all.first() else { return Err(0) };
         let shared = &first.as_slice()[..self.shared];
         if key.starts_with(shared) {
-            self.compare(key, self.alike(key))
+            self.compare(key, self.same_head(key))
         } else {
             Err(if key < shared { 0 } else { self.all.len() })
         }
     }
 
     /// The keys whose heads are that of a key which begins as all of them do; if there is none, where it would be.
-    fn alike(&self, key: &[u8]) -> Range<usize> {
+    fn same_head(&self, key: &[u8]) -> Range<usize> {
         let head = head(key, self.shared);
         // Keys often come in order.
         if self.heads.last().is_some_and(|last| *last < head) {
@@ -289,9 +290,9 @@ impl Keys {
     }
 
     /// As [`Keys::search`], among some.
-    fn compare(&self, key: &[u8], some: Range<usize>) -> Result<usize, usize> {
-        let before = some.start;
-        let found = self.all[some].binary_search_by(|other| other.as_slice().cmp(key));
+    fn compare(&self, key: &[u8], candidates: Range<usize>) -> Result<usize, usize> {
+        let before = candidates.start;
+        let found = self.all[candidates].binary_search_by(|other| other.as_slice().cmp(key));
         found.map(|at| before + at).map_err(|at| before + at)
     }
 
@@ -331,8 +332,10 @@ impl Keys {
 
     fn insert(&mut self, at: usize, key: Key) {
         let bytes = key.as_slice();
-        let shared =
-            self.all.first().map_or(bytes.len(), |first| common(&first.as_slice()[..self.shared], bytes));
+        let shared = self
+            .all
+            .first()
+            .map_or(bytes.len(), |first| common_prefix_len(&first.as_slice()[..self.shared], bytes));
         insert(&mut self.heads, at, head(bytes, shared));
         insert(&mut self.all, at, key);
         if shared != self.shared {
@@ -347,15 +350,15 @@ impl Keys {
 
     fn split_off(&mut self, at: usize) -> Keys {
         let mut right = Keys { all: split_off(&mut self.all, at), ..Keys::default() };
-        self.arrange();
-        right.arrange();
+        self.rebuild_heads();
+        right.rebuild_heads();
         right
     }
 
     /// Makes the heads anew.
-    fn arrange(&mut self) {
+    fn rebuild_heads(&mut self) {
         if let [first, .., last] = &self.all[..] {
-            self.set_shared(common(first.as_slice(), last.as_slice()));
+            self.set_shared(common_prefix_len(first.as_slice(), last.as_slice()));
         } else {
             self.set_shared(self.all.first().map_or(0, |only| only.as_slice().len()));
         }
@@ -381,12 +384,12 @@ fn head(key: &[u8], shared: usize) -> u32 {
 }
 
 /// Bytes with which both begin.
-fn common(a: &[u8], b: &[u8]) -> usize {
+fn common_prefix_len(a: &[u8], b: &[u8]) -> usize {
     a.iter().zip(b).take_while(|(a, b)| a == b).count()
 }
 
 /// Whether two neighbours have room in one node.
-fn fit<V>(nodes: &[Node<V>], left: usize) -> bool {
+fn can_merge<V>(nodes: &[Node<V>], left: usize) -> bool {
     let len = |node: &Node<V>| node.keys.all.len();
     matches!(nodes.get(left..).and_then(|rest| rest.first_chunk()), Some([a, b]) if len(a) + len(b) <= MERGED_MAX)
 }
@@ -432,9 +435,9 @@ mod tests {
             keys.all.iter().map(|key| head(key.as_slice(), keys.shared)).collect::<Vec<_>>(),
             keys.heads
         );
-        match &node.below {
-            Below::Values(values) => assert_eq!(values.len(), keys.all.len()),
-            Below::Nodes(nodes) => {
+        match &node.entries {
+            Entries::Values(values) => assert_eq!(values.len(), keys.all.len()),
+            Entries::Nodes(nodes) => {
                 assert_eq!(nodes.len(), keys.all.len());
                 let depths: Vec<usize> = nodes.iter().map(|node| check(node, depth + 1)).collect();
                 assert!(depths.iter().all(|depth| *depth == depths[0]));
@@ -485,14 +488,14 @@ mod tests {
                 let bounds = (bound(*begin, low), bound(*end, high));
                 let expected: Vec<_> = map.range::<[u8], _>(bounds).take(*count + 1).map(|(k, v)| (k.clone(), *v)).collect();
                 let (mut shown, mut changed) = (Vec::new(), Vec::new());
-                let go_on = |len| if len > *count { Break(()) } else { Continue(()) };
+                let flow = |len| if len > *count { Break(()) } else { Continue(()) };
                 tree.each(bounds, |key, value| {
                     shown.push((key.as_slice().to_vec(), *value));
-                    go_on(shown.len())
+                    flow(shown.len())
                 });
                 tree.each_mut(bounds, |key, value| {
                     changed.push((key.as_slice().to_vec(), *value));
-                    go_on(changed.len())
+                    flow(changed.len())
                 });
                 prop_assert_eq!(&shown, &expected);
                 prop_assert_eq!(&changed, &expected);
@@ -502,7 +505,7 @@ mod tests {
 
     /// Enough for three levels, whose nodes split, empty and merge again.
     #[test]
-    fn keys_come_and_go_in_any_order() {
+    fn inserts_and_removes_in_any_order() {
         const KEYS: u32 = 70_000;
         // Upwards, downwards, and both in turns.
         for order in [0, u32::MAX, 511, 0xf0f0] {
@@ -524,11 +527,11 @@ mod tests {
 
     /// What is written in order fills its nodes, and what is deleted leaves none behind.
     #[test]
-    fn nodes_are_as_many_as_are_needed() {
+    fn nodes_stay_densely_filled() {
         fn leaves(node: &Node<u32>) -> usize {
-            match &node.below {
-                Below::Values(_) => 1,
-                Below::Nodes(nodes) => nodes.iter().map(leaves).sum(),
+            match &node.entries {
+                Entries::Values(_) => 1,
+                Entries::Nodes(nodes) => nodes.iter().map(leaves).sum(),
             }
         }
         let key = |n: u32| format!("key-{n:06}").into_bytes();
@@ -539,6 +542,8 @@ mod tests {
         assert_eq!(tree.len(), 1000);
         assert!(leaves(&tree.root) <= 1000 * 2 / MERGED_MAX + 1, "{}", leaves(&tree.root));
         (0..100_000).for_each(|n| tree.remove(&key(n)));
-        assert!(tree.len() == 0 && matches!(&tree.root.below, Below::Values(values) if values.is_empty()));
+        assert!(
+            tree.len() == 0 && matches!(&tree.root.entries, Entries::Values(values) if values.is_empty())
+        );
     }
 }

@@ -33,6 +33,6 @@ pub use store::{
     compact::{CompactionRead, CompactionStep},
     hash::{COMPACTION_HASHES_MAX, CompactionHash, HashJob, HashKv, HashWork},
     restore::{Beside, Indexer, Restored},
-    scan::{Hits, Note, Scan},
+    scan::{Collect, Hits, Scan},
     write::{Change, Operations, Write},
 };

@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_are_given_again_and_lists_stay_where_they_are() {
+    fn numbers_are_reused_and_other_lists_are_unaffected() {
         let mut lists = Lists::default();
         let numbers: Vec<usize> = (0..3 * CHUNK).map(|_| lists.insert()).collect();
         assert_eq!(numbers, (0..3 * CHUNK).collect::<Vec<_>>());

@@ -16,7 +16,7 @@ const SETS: usize = 1 << 14;
 /// Keys that may have the same place.
 const WAYS: usize = 4;
 /// So much of a row is fetched ahead; the processor guesses the rest.
-const FETCHED_BYTES: usize = 320;
+const PREFETCH_BYTES: usize = 320;
 const CACHE_LINE_BYTES: usize = 64;
 /// Longer rows are not worth pushing out others.
 const ROW_BYTES_MAX: usize = 64 << 10;
@@ -25,7 +25,7 @@ const ROW_BYTES_MAX: usize = 64 << 10;
 type Slot = [u64; 2];
 
 #[derive(Debug)]
-pub(crate) struct Recent {
+pub(crate) struct RowCache {
     sets: Vec<[Slot; WAYS]>,
     /// Rows as `length, bytes`; none is cut in two by the ring's end.
     ring: Vec<u8>,
@@ -34,25 +34,25 @@ pub(crate) struct Recent {
     end: usize,
 }
 
-impl Default for Recent {
-    fn default() -> Recent {
-        Recent::new(SETS, RING_BYTES)
+impl Default for RowCache {
+    fn default() -> RowCache {
+        RowCache::new(SETS, RING_BYTES)
     }
 }
 
 /// Bytes before a row that say how long it is.
 const LENGTH_BYTES: usize = 4;
 
-impl Recent {
+impl RowCache {
     /// `sets` is a power of two.
-    fn new(sets: usize, ring_bytes: usize) -> Recent {
-        Recent { sets: vec![[[0; 2]; WAYS]; sets], ring: vec![0; ring_bytes], written: 0, end: 0 }
+    fn new(sets: usize, ring_bytes: usize) -> RowCache {
+        RowCache { sets: vec![[[0; 2]; WAYS]; sets], ring: vec![0; ring_bytes], written: 0, end: 0 }
     }
 
     /// Has the processor bring a key's row near, for a [`Recent::get`] that comes soon.
-    pub fn fetch(&self, key: &[u8]) {
+    pub fn prefetch(&self, key: &[u8]) {
         if let Some(row) = self.slot(hash(key)).and_then(|slot| self.offset(slot[0])) {
-            (row..row + FETCHED_BYTES)
+            (row..row + PREFETCH_BYTES)
                 .step_by(CACHE_LINE_BYTES)
                 .for_each(|at| prefetch_index(&self.ring, at));
         }
@@ -91,7 +91,7 @@ impl Recent {
         self.end += bytes;
     }
 
-    pub fn forget(&mut self, key: &[u8]) {
+    pub fn evict(&mut self, key: &[u8]) {
         // A server that is only written to does not look further.
         if self.written == 0 {
             return;
@@ -135,24 +135,24 @@ mod tests {
     proptest! {
         /// With few slots and a short ring, what is found is always the last row put.
         #[test]
-        fn finds_what_a_key_is_or_nothing(ops in prop::collection::vec((0..12u8, 0..40usize, any::<bool>()), 1..200)) {
-            let mut recent = Recent::new(2, 150);
+        fn a_hit_is_the_latest_row(ops in prop::collection::vec((0..12u8, 0..40usize, any::<bool>()), 1..200)) {
+            let mut row_cache = RowCache::new(2, 150);
             let mut rows = HashMap::new();
             for (n, (key, value_len, changes)) in ops.into_iter().enumerate() {
                 let key = [key];
                 if changes {
-                    recent.forget(&key);
+                    row_cache.evict(&key);
                     rows.remove(&key);
-                    prop_assert_eq!(recent.get(&key), None);
+                    prop_assert_eq!(row_cache.get(&key), None);
                 } else {
                     let row = rows.entry(key).or_insert_with(|| row(&key, &vec![n as u8; value_len]));
-                    if recent.get(&key).is_none() {
-                        recent.put(row);
+                    if row_cache.get(&key).is_none() {
+                        row_cache.put(row);
                     }
-                    prop_assert_eq!(recent.get(&key), Some(&row[..]));
+                    prop_assert_eq!(row_cache.get(&key), Some(&row[..]));
                 }
                 for key in (0..12u8).map(|key| [key]) {
-                    let found = recent.get(&key);
+                    let found = row_cache.get(&key);
                     prop_assert!(found.is_none() || found == rows.get(&key).map(|row| &row[..]));
                 }
             }
@@ -161,13 +161,13 @@ mod tests {
 
     #[test]
     fn holds_as_much_as_the_ring_and_nothing_larger() {
-        let mut recent = Recent::new(1 << 10, 1000);
+        let mut row_cache = RowCache::new(1 << 10, 1000);
         let rows: Vec<_> = (0..100u8).map(|key| row(&[key], &[key; 20])).collect();
-        rows.iter().for_each(|row| recent.put(row));
-        let held = (0..100u8).filter(|key| recent.get(&[*key]).is_some()).count();
+        rows.iter().for_each(|row| row_cache.put(row));
+        let held = (0..100u8).filter(|key| row_cache.get(&[*key]).is_some()).count();
         assert!((1000 / (rows[0].len() + LENGTH_BYTES) - 2..).contains(&held), "{held}");
-        recent.put(&row(b"long", &[0; 1000]));
-        assert_eq!(recent.get(b"long"), None);
-        assert!(recent.get(&[99]).is_some());
+        row_cache.put(&row(b"long", &[0; 1000]));
+        assert_eq!(row_cache.get(b"long"), None);
+        assert!(row_cache.get(&[99]).is_some());
     }
 }

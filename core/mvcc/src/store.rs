@@ -11,7 +11,7 @@ use self::{
     hash::CompactionHashes,
     write::{Change, Operations},
 };
-use crate::{Reject, index::Index, row::RowWriter, row_cache::Recent};
+use crate::{Reject, index::Index, row::RowWriter, row_cache::RowCache};
 use std::collections::BTreeMap;
 
 /// The key space.
@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 pub struct Mvcc {
     index: Index,
     rows: RowWriter,
-    recent: Recent,
+    row_cache: RowCache,
     /// Of the last write.
     changes: Vec<Change>,
     /// Revision of the last write; 1 in a fresh store.

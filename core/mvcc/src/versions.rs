@@ -9,7 +9,7 @@ use prefetch_index::prefetch_index;
 
 /// States that wait for their lists. Those are scattered over memory: for the ends of many the processor waits at once, not for one
 /// after the other.
-const FRESH_MAX: usize = 64;
+const PENDING_MAX: usize = 64;
 
 /// [`KeyState::version`] of a tombstone.
 const DELETED: i64 = -1;
@@ -96,23 +96,23 @@ fn sub(at: Revision) -> u32 {
 
 /// What keys were, oldest first.
 #[derive(Debug, Default)]
-pub(crate) struct Earlier {
+pub(crate) struct EarlierVersions {
     lists: Lists<KeyState>,
     /// Newer than what is in their lists.
-    fresh: Vec<KeyState>,
+    pending: Vec<KeyState>,
 }
 
-impl Earlier {
+impl EarlierVersions {
     /// Replaces what a key is.
     pub fn replace(&mut self, now: &mut KeyState, by: KeyState) {
         assert!((now.main, now.sub) < (by.main, by.sub), "revision {}.{} does not ascend", by.main, by.sub);
         if now.list == NO_LIST {
             now.list = self.lists.insert() as u32;
         }
-        self.fresh.push(*now);
+        self.pending.push(*now);
         *now = KeyState { list: now.list, ..by };
-        if self.fresh.len() == FRESH_MAX {
-            self.settle();
+        if self.pending.len() == PENDING_MAX {
+            self.flush_pending();
         }
     }
 
@@ -123,11 +123,11 @@ impl Earlier {
         }
     }
 
-    fn settle(&mut self) {
-        for list in self.fresh.iter().filter_map(|state| self.lists.get(state.list as usize)) {
+    fn flush_pending(&mut self) {
+        for list in self.pending.iter().filter_map(|state| self.lists.get(state.list as usize)) {
             prefetch_index(list, list.len());
         }
-        for state in self.fresh.drain(..) {
+        for state in self.pending.drain(..) {
             self.lists.get_mut(state.list as usize).expect("a key has its list").push(state);
         }
     }
@@ -139,7 +139,7 @@ impl Earlier {
         }
         let list = self.lists.get(now.list as usize)?;
         let is_it = |state: &&KeyState| state.list == now.list && state.is_before(before);
-        if let Some(state) = self.fresh.iter().rfind(is_it) {
+        if let Some(state) = self.pending.iter().rfind(is_it) {
             return state.found();
         }
         list[list.partition_point(|state| state.is_before(before)).checked_sub(1)?].found()
@@ -152,7 +152,7 @@ impl Earlier {
     /// there. Unlike etcd it also keeps rows when one transaction deletes a key and puts it again at exactly `revision`:
     /// etcd's index goes on naming the new row, but its compaction deletes it.
     pub fn compact(&mut self, now: &mut KeyState, revision: i64, mut keep: impl FnMut(Revision)) -> bool {
-        self.settle();
+        self.flush_pending();
         if now.main < revision {
             self.forget(now);
             if let Some(found) = now.found() {
@@ -202,8 +202,8 @@ mod tests {
     use super::*;
 
     /// `2 3 5t 8`: puts, and tombstones marked `t`; a sub-revision after a dot.
-    fn key(script: &str) -> (KeyState, Earlier) {
-        let mut earlier = Earlier::default();
+    fn key(script: &str) -> (KeyState, EarlierVersions) {
+        let mut earlier = EarlierVersions::default();
         let mut now: Option<KeyState> = None;
         for word in script.split(' ') {
             let (number, tombstone) = word.strip_suffix('t').map_or((word, false), |n| (n, true));
@@ -226,7 +226,7 @@ mod tests {
         if at.sub == 0 { format!("{}", at.main) } else { format!("{}.{}", at.main, at.sub) }
     }
 
-    fn show(now: &KeyState, earlier: &Earlier) -> String {
+    fn show(now: &KeyState, earlier: &EarlierVersions) -> String {
         let list = earlier.lists.get(now.list as usize).into_iter().flatten();
         let one = |state: &KeyState| name(state.at()) + if state.is_live() { "" } else { "t" };
         list.chain([now]).map(one).collect::<Vec<_>>().join(" ")
@@ -258,7 +258,7 @@ mod tests {
                 let found = found.map(|f| (f.modified.main, f.modified.sub, f.created, f.version));
                 assert_eq!(found, state, "at {revision}");
             }
-            earlier.settle();
+            earlier.flush_pending();
         }
     }
 
@@ -311,7 +311,7 @@ mod tests {
 
     /// No request makes a number this large, but a file may hold it.
     #[test]
-    fn a_change_too_far_behind_in_its_revision_is_refused() {
+    fn a_sub_revision_above_32_bits_is_rejected() {
         for (sub, fits) in [(i64::from(u32::MAX), true), (i64::from(u32::MAX) + 1, false)] {
             let row = RowKey { main: 9, sub, tombstone: false };
             let read = KeyState::read(row, 3, 1 << 40).ok().and_then(|state| state.found());
@@ -324,7 +324,7 @@ mod tests {
     fn a_second_tombstone_changes_nothing() {
         let (mut now, mut earlier) = key("2 5t");
         earlier.restore(&mut now, KeyState::tombstone(Revision { main: 6, sub: 0 }));
-        earlier.settle();
+        earlier.flush_pending();
         assert_eq!(show(&now, &earlier), "2 5t");
     }
 }

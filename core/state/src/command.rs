@@ -380,7 +380,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_request() {
+    fn malformed_entries_are_rejected() {
         for data in [
             v2("PUT", "/1/user", "x"),
             v2("DELETE", "/0/version", ""),

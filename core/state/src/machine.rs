@@ -82,7 +82,7 @@ impl State {
 
     /// The file was rewritten (defragmentation): `root` holds what the present root holds.
     pub fn rewritten(&mut self, root: ReadTx) {
-        self.store.buffer.rewritten(root);
+        self.store.buffer.defragmented(root);
     }
 
     /// Names the open batch, to ask later whether it is committed.

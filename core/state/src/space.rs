@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn a_txn_costs_its_dearer_branch() {
+    fn a_txn_costs_its_more_expensive_branch() {
         let nested = TxnRequest { failure: vec![put("k", "12345")], ..TxnRequest::default() };
         let txn = TxnRequest {
             success: vec![put("a", "bc")],
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn the_quota_itself_is_out_of_reach() {
+    fn the_quota_is_an_exclusive_bound() {
         assert!(available(9, 90, Some(100)));
         assert!(!available(10, 90, Some(100)));
         assert!(available(0, 200, Some(100)));

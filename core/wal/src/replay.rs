@@ -30,7 +30,7 @@ pub struct Replay {
 
 /// A [`Replay`] in the making, and what else the writer needs to go on.
 #[derive(Debug)]
-pub(crate) struct Fold<'a> {
+pub(crate) struct Replayer<'a> {
     start: &'a walpb::Snapshot,
     pub(crate) replay: Replay,
     /// As on the disk: later segments repeat these very bytes.
@@ -43,9 +43,9 @@ pub(crate) struct Fold<'a> {
     start_term: Option<u64>,
 }
 
-impl<'a> Fold<'a> {
+impl<'a> Replayer<'a> {
     pub(crate) fn new(start: &'a walpb::Snapshot) -> Self {
-        Fold {
+        Replayer {
             start,
             replay: Replay::default(),
             metadata: None,
@@ -147,15 +147,15 @@ pub(crate) fn open_for_reading(disk: &dyn Disk, dir: &Path, names: Vec<SegmentNa
 pub(crate) fn read(disk: &dyn Disk, dir: &Path, snapshot: &walpb::Snapshot) -> Result<Replay> {
     let names = segment::select(segment::list(disk, dir)?, snapshot.index())?;
     let segments = open_for_reading(disk, dir, names)?;
-    let mut fold = Fold::new(snapshot);
-    match fold.read(&mut Decoder::new(&segments)?) {
+    let mut replayer = Replayer::new(snapshot);
+    match replayer.read(&mut Decoder::new(&segments)?) {
         Ok(()) | Err(Stop::Torn(_)) => {}
         Err(Stop::Fault(error)) => return Err(error),
     }
-    if !fold.matched {
+    if !replayer.matched {
         return Err(Error::SnapshotNotFound);
     }
-    Ok(fold.replay)
+    Ok(replayer.replay)
 }
 
 /// Snapshot records not above the last hard state's commit, oldest first.

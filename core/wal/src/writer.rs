@@ -8,7 +8,7 @@ use crate::{
     Error, Result,
     decoder::{Decoder, Segment, Stop},
     encoder::{Encoder, Kind, PENDING_MAX_BYTES, Written},
-    replay::{self, Fold, Replay},
+    replay::{self, Replay, Replayer},
     segment::{self, SEGMENT_BYTES, SegmentName, prepare_segment_sized},
     tail,
 };
@@ -54,7 +54,7 @@ struct Spare {
     number: u8,
     ready: bool,
     /// It could not be made ready; that is tried again for the next segment.
-    given_up: bool,
+    failed: bool,
 }
 
 impl Spare {
@@ -93,7 +93,7 @@ impl Wal {
         if Wal::exists(&*disk, dir)? {
             return Err(Error::Io(io::ErrorKind::AlreadyExists.into()));
         }
-        let building = beside(dir, ".tmp");
+        let building = with_suffix(dir, ".tmp");
         if disk.exists(&building)? {
             disk.remove_dir_all(&building)?;
         }
@@ -182,19 +182,19 @@ impl Wal {
                 disk.remove_file(&path)?;
             }
         }
-        let mut fold = Fold::new(snapshot);
+        let mut replayer = Replayer::new(snapshot);
         let mut decoder = Decoder::new(&segments)?;
-        match fold.read(&mut decoder) {
+        match replayer.read(&mut decoder) {
             Ok(()) => {}
-            Err(Stop::Torn(_)) if decoder.in_last_segment() => fold.replay.repaired = true,
+            Err(Stop::Torn(_)) if decoder.in_last_segment() => replayer.replay.repaired = true,
             // A short write ends the log; here the log goes on after it, so it is something else.
             Err(Stop::Torn(what)) => return Err(Error::Corrupt(what)),
             Err(Stop::Fault(error)) => return Err(error),
         }
-        fold.check()?;
+        replayer.check()?;
         let (crc, offset) = (decoder.crc(), decoder.offset());
         let last = segments.last().expect("selection is never empty");
-        if fold.replay.repaired {
+        if replayer.replay.repaired {
             tail::repair(&*disk, dir, last, offset, segment_bytes)?;
         } else {
             tail::zero(&*last.file, offset, segment_bytes)?;
@@ -207,9 +207,9 @@ impl Wal {
             disk,
             dir: dir.to_path_buf(),
             segment_bytes,
-            metadata: fold.metadata.unwrap_or_default(),
-            state: fold.replay.hard_state,
-            last_index: fold.last_index,
+            metadata: replayer.metadata.unwrap_or_default(),
+            state: replayer.replay.hard_state,
+            last_index: replayer.last_index,
             encoder: Encoder::new(crc),
             segments,
             offset,
@@ -217,7 +217,7 @@ impl Wal {
             spare: Spare::default(),
             failure: None,
         };
-        Ok((wal, fold.replay))
+        Ok((wal, replayer.replay))
     }
 
     /// Reads a log that another process may be writing: without locks and without repair.
@@ -299,7 +299,7 @@ impl Wal {
     ///
     /// [`prepare_segment`]: crate::prepare_segment
     pub fn wants_segment(&self) -> Option<PathBuf> {
-        let wanted = !self.spare.ready && !self.spare.given_up;
+        let wanted = !self.spare.ready && !self.spare.failed;
         wanted.then(|| Spare::path(&self.dir, self.spare.number))
     }
 
@@ -311,7 +311,7 @@ impl Wal {
     /// Tells the log that this file could not be made. It goes on: the next segment is made when it is needed, with
     /// the room there is then.
     pub fn segment_failed(&mut self) {
-        self.spare.given_up = true;
+        self.spare.failed = true;
     }
 
     /// Unlocks the segments that hold no entry above `index` (all but the newest such), so that purging may take them.
@@ -420,7 +420,7 @@ impl Wal {
             self.spare = Spare { number: other, ..Spare::default() };
             return Ok(path);
         }
-        self.spare.given_up = false;
+        self.spare.failed = false;
         let path = Spare::path(&self.dir, other);
         segment::reserve(&*self.disk.open(&path, OpenMode::Truncate)?, self.segment_bytes)?;
         Ok(path)
@@ -437,7 +437,7 @@ fn lock(disk: &dyn Disk, path: &Path, name: SegmentName) -> Result<Segment> {
 }
 
 /// `dir` with `suffix` added to its last component.
-fn beside(dir: &Path, suffix: &str) -> PathBuf {
+fn with_suffix(dir: &Path, suffix: &str) -> PathBuf {
     let mut path = dir.components().as_path().as_os_str().to_owned();
     path.push(suffix);
     PathBuf::from(path)

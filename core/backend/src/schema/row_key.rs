@@ -50,9 +50,9 @@ impl RowKey {
     }
 
     /// The bytes of the key, written into `room`.
-    pub fn encode(self, room: &mut [u8; TOMBSTONE_BYTES]) -> &[u8] {
-        *room = encode_tombstone(self.main, self.sub);
-        &room[..if self.tombstone { TOMBSTONE_BYTES } else { PUT_BYTES }]
+    pub fn encode(self, buf: &mut [u8; TOMBSTONE_BYTES]) -> &[u8] {
+        *buf = encode_tombstone(self.main, self.sub);
+        &buf[..if self.tombstone { TOMBSTONE_BYTES } else { PUT_BYTES }]
     }
 }
 
@@ -88,9 +88,9 @@ mod tests {
         let tombstone = RowKey { tombstone: true, ..put };
         assert_eq!(RowKey::decode(&encode_tombstone(put.main, put.sub)), Some(tombstone));
         assert!(put < tombstone);
-        let mut room = [0; TOMBSTONE_BYTES];
-        assert_eq!(put.encode(&mut room), encode_put(put.main, put.sub));
-        assert_eq!(tombstone.encode(&mut room), encode_tombstone(put.main, put.sub));
+        let mut buf = [0; TOMBSTONE_BYTES];
+        assert_eq!(put.encode(&mut buf), encode_put(put.main, put.sub));
+        assert_eq!(tombstone.encode(&mut buf), encode_tombstone(put.main, put.sub));
         for bad in
             [&b""[..], &[0; 17], b"\xff\0\0\0\0\0\0\x02_\0\0\0\0\0\0\0\0", b"\0\0\0\0\0\0\0\x04_\0\0\0\0"]
         {

@@ -42,7 +42,8 @@ impl Edit {
         match node {
             Node::Page(_) => unreachable!("an unchanged page keeps its place"),
             Node::Leaf(leaf) => {
-                for range in self.cut(leaf.items.len(), leaf.size, append, |index| leaf.items[index].size()) {
+                for range in self.split(leaf.items.len(), leaf.size, append, |index| leaf.items[index].size())
+                {
                     let (at, key_len) = leaf
                         .items
                         .get(range.start)
@@ -61,7 +62,7 @@ impl Edit {
                 }
                 let branch = Branch { children, shrunk: false };
                 for range in
-                    self.cut(branch.children.len(), branch.size(), append, |i| branch.children[i].size())
+                    self.split(branch.children.len(), branch.size(), append, |i| branch.children[i].size())
                 {
                     let Child { at, key_len, .. } = branch.children[range.start];
                     let id = self.spill_branch(&branch, range, placement)?;
@@ -74,7 +75,7 @@ impl Edit {
 
     /// Cuts `count` elements of `size` bytes with page header into pages. A page is closed when the next element would
     /// fill it beyond the fill mark; what fits one page, or is too little to share out, is not cut.
-    fn cut(
+    fn split(
         &self,
         count: usize,
         mut size: usize,

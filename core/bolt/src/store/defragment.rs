@@ -23,7 +23,7 @@ const ROW_BYTES: usize = 100;
 
 /// A new file that grows until it holds all that the store holds. Every commit meanwhile is told to it.
 #[derive(Debug)]
-pub struct Rewrite {
+pub struct Defragmentation {
     disk: Arc<dyn Disk>,
     target: PathBuf,
     /// Or why there is none any more.
@@ -40,9 +40,9 @@ pub struct Copied {
 
 /// The file that a rewritten one has replaced. It has no name any more, but holds its space until nobody reads it.
 #[derive(Debug)]
-pub struct Replaced(ReadTx);
+pub struct ReplacedFile(ReadTx);
 
-impl Replaced {
+impl ReplacedFile {
     /// Gives a part of its space back to the system: all at once would hold up whoever syncs a file meanwhile. True when
     /// nothing is left.
     pub fn shrink(&self) -> Result<bool> {
@@ -59,11 +59,11 @@ impl Replaced {
 
 #[derive(Debug)]
 pub enum Progress {
-    UnderWay,
+    InProgress,
     /// The store has gone on with the new file; readers taken before keep the old one.
-    Done(Replaced),
+    Done(ReplacedFile),
     /// Nothing has changed.
-    GivenUp(Error),
+    Abandoned(Error),
 }
 
 impl Copied {
@@ -76,42 +76,42 @@ impl Copied {
 impl Store {
     /// Rewrites the file at one go. False when there is no room for the copy: then nothing has changed.
     pub fn defragment(&mut self) -> Result<bool> {
-        let mut rewrite = Rewrite::begin(self, false);
+        let mut defragmentation = Defragmentation::begin(self, false);
         loop {
-            match rewrite.go_on(self)? {
-                Progress::UnderWay => {}
+            match defragmentation.step(self)? {
+                Progress::InProgress => {}
                 Progress::Done(_) => return Ok(true),
-                Progress::GivenUp(Error::Io(error)) if error.kind() == ErrorKind::StorageFull => {
+                Progress::Abandoned(Error::Io(error)) if error.kind() == ErrorKind::StorageFull => {
                     return Ok(false);
                 }
-                Progress::GivenUp(error) => return Err(error),
+                Progress::Abandoned(error) => return Err(error),
             }
         }
     }
 }
 
-impl Rewrite {
+impl Defragmentation {
     /// `careful`: only if that leaves others as much room as it takes; without it, whatever there is may be used up.
-    pub fn begin(store: &Store, careful: bool) -> Rewrite {
+    pub fn begin(store: &Store, reserve_space: bool) -> Defragmentation {
         let mut name = store.path.clone().into_os_string();
         name.push(TARGET_SUFFIX);
         let target = PathBuf::from(name);
-        let copy = create(store, &target, careful);
-        Rewrite { disk: store.disk.clone(), target, copy, copied: Copied::default() }
+        let copy = create(store, &target, reserve_space);
+        Defragmentation { disk: store.disk.clone(), target, copy, copied: Copied::default() }
     }
 
     /// Copies the next piece; after the last one the new file takes the old one's place. An error is one of the store: it can
     /// not be used any more.
-    pub fn go_on(&mut self, store: &mut Store) -> Result<Progress> {
+    pub fn step(&mut self, store: &mut Store) -> Result<Progress> {
         let step = match &mut self.copy {
-            Ok(copy) => copy_piece(store, copy, &mut self.copied),
+            Ok(copy) => copy_chunk(store, copy, &mut self.copied),
             Err(error) => Err(mem::replace(error, ended())),
         };
         match step {
-            Ok(false) => Ok(Progress::UnderWay),
+            Ok(false) => Ok(Progress::InProgress),
             Ok(true) => {
                 let copy = mem::replace(&mut self.copy, Err(ended()))?;
-                let replaced = Replaced(store.reader());
+                let replaced = ReplacedFile(store.reader());
                 store.attempt(|store| {
                     store.disk.rename(&self.target, &store.path)?;
                     store.disk.sync_dir(parent(&store.path))?;
@@ -122,17 +122,17 @@ impl Rewrite {
             }
             Err(error) => {
                 self.abandon();
-                Ok(Progress::GivenUp(error))
+                Ok(Progress::Abandoned(error))
             }
         }
     }
 
     /// The store has committed a change: `change` makes it in the copy, as far as that has got.
-    pub fn follow(&mut self, change: impl FnOnce(&mut WriteTx<'_>, &Copied) -> Result<()>) {
+    pub fn mirror(&mut self, change: impl FnOnce(&mut WriteTx<'_>, &Copied) -> Result<()>) {
         let Ok(copy) = &mut self.copy else { return };
         let mut tx = copy.begin();
-        let followed = change(&mut tx, &self.copied).and_then(|()| tx.commit());
-        if let Err(error) = followed {
+        let mirrored = change(&mut tx, &self.copied).and_then(|()| tx.commit());
+        if let Err(error) = mirrored {
             self.copy = Err(error);
         }
     }
@@ -149,7 +149,7 @@ fn ended() -> Error {
 }
 
 /// An empty file. It takes the lock that holds once it has its final name.
-fn create(store: &Store, target: &Path, careful: bool) -> Result<Store> {
+fn create(store: &Store, target: &Path, reserve_space: bool) -> Result<Store> {
     let emptied = store.disk.open(target, OpenMode::Truncate)?;
     if !emptied.try_lock(LockKind::Flock)? {
         return Err(Error::Locked(target.display().to_string()));
@@ -159,25 +159,25 @@ fn create(store: &Store, target: &Path, careful: bool) -> Result<Store> {
     let options =
         crate::Options { no_sync: true, page_size: store.root().meta.page_size, ..store.options.clone() };
     let mut copy = Store::open(store.disk.clone(), target, options)?;
-    if careful {
+    if reserve_space {
         copy.reserve(store.reader().size_in_use())?;
     }
     Ok(copy)
 }
 
 /// Of what the store holds now; true if that was the rest of it.
-fn copy_piece(store: &Store, copy: &mut Store, copied: &mut Copied) -> Result<bool> {
+fn copy_chunk(store: &Store, copy: &mut Store, copied: &mut Copied) -> Result<bool> {
     let buckets = store.reader().buckets()?;
     if !buckets.is_sorted() {
-        return Err(disorder());
+        return Err(order_error());
     }
-    let mut room = store.options.piece_bytes;
+    let mut bytes_left = store.options.piece_bytes;
     let mut tx = copy.begin();
     for name in &buckets {
         if name[..] > copied.bucket[..] {
             *copied = Copied { bucket: name.to_vec(), key: Vec::new() };
         }
-        if name[..] == copied.bucket[..] && !copy_bucket(store, &mut tx, copied, &mut room)? {
+        if name[..] == copied.bucket[..] && !copy_bucket(store, &mut tx, copied, &mut bytes_left)? {
             break;
         }
     }
@@ -185,33 +185,38 @@ fn copy_piece(store: &Store, copy: &mut Store, copied: &mut Copied) -> Result<bo
     if !store.options.no_sync {
         copy.root().file.file.sync_data()?;
     }
-    Ok(room > 0)
+    Ok(bytes_left > 0)
 }
 
 /// The keys behind the last one that was copied, as long as there is room for more; true if there was.
-fn copy_bucket(store: &Store, tx: &mut WriteTx<'_>, copied: &mut Copied, room: &mut usize) -> Result<bool> {
+fn copy_bucket(
+    store: &Store,
+    tx: &mut WriteTx<'_>,
+    copied: &mut Copied,
+    bytes_left: &mut usize,
+) -> Result<bool> {
     let name = &copied.bucket;
     let sequence = store.root().bucket(name)?.map_or(0, |bucket| bucket.sequence);
     tx.create_bucket_with(name, sequence)?;
     let mut cursor = store.reader().cursor(name)?;
     cursor.seek(&copied.key)?;
     let mut last = Bytes::copy_from_slice(&copied.key);
-    while *room > 0
+    while *bytes_left > 0
         && let Some((key, value)) = cursor.next_plain()?
     {
         match key.cmp(&last) {
-            Ordering::Less => return Err(disorder()),
+            Ordering::Less => return Err(order_error()),
             Ordering::Equal => continue,
             Ordering::Greater => {}
         }
         tx.put(name, &key, &value, true)?;
-        *room = room.saturating_sub(key.len() + value.len() + ROW_BYTES);
+        *bytes_left = bytes_left.saturating_sub(key.len() + value.len() + ROW_BYTES);
         last = key;
     }
     copied.key = last.to_vec();
-    Ok(*room > 0)
+    Ok(*bytes_left > 0)
 }
 
-fn disorder() -> Error {
+fn order_error() -> Error {
     Error::Invalid("keys do not ascend".into())
 }

@@ -106,9 +106,9 @@ impl<'a> WriteTx<'a> {
     }
 
     /// As [`WriteTx::commit`]; `begins` is called before each phase.
-    pub fn commit_observed(self, begins: &mut dyn FnMut(Phase)) -> Result<()> {
+    pub fn commit_observed(self, on_phase: &mut dyn FnMut(Phase)) -> Result<()> {
         let WriteTx { store, edit, root, trees, .. } = self;
-        store.attempt(|store| write_out(store, edit, root, trees, begins))
+        store.attempt(|store| write_out(store, edit, root, trees, on_phase))
     }
 
     /// The index of a bucket in `trees`; `None` if there is no such bucket.
@@ -151,12 +151,12 @@ fn write_out(
     mut edit: Edit,
     mut root: Node,
     mut trees: Vec<Tree>,
-    begins: &mut dyn FnMut(Phase),
+    on_phase: &mut dyn FnMut(Phase),
 ) -> Result<()> {
-    begins(Phase::Rebalance);
+    on_phase(Phase::Rebalance);
     trees.retain(|tree| tree.changed);
     trees.iter_mut().try_for_each(|tree| edit.rebalance(&mut tree.root))?;
-    begins(Phase::Spill);
+    on_phase(Phase::Spill);
     let open = store.open_txids();
     let mut placement = store.placement(&open);
     for tree in trees {
@@ -174,7 +174,7 @@ fn write_out(
     let unchanged = matches!(root, Node::Page(_));
     let root = edit.spill_root(root, false, &mut placement)?;
     let (pages, high_water) = (placement.pages, placement.high_water);
-    begins(Phase::Write);
+    on_phase(Phase::Write);
     if unchanged {
         return Ok(());
     }

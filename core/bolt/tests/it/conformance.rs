@@ -1,7 +1,7 @@
 //! Go's bbolt as judge of our files, and as the other writer of one file. Needs Go: `cargo test -- --ignored`.
 use crate::{
     golden::{hex, parse},
-    history::{BUCKETS, Model, apply, assert_sound, content, histories},
+    history::{BUCKETS, Model, apply, assert_consistent, content, histories},
 };
 use bolt::{Options, Store};
 use disk::RealDisk;
@@ -72,7 +72,7 @@ fn go_accepts_our_files_and_we_accept_its_changes() {
             let options = Options { page_size, no_sync: true, ..Options::default() };
             let mut store = Store::open(Arc::new(RealDisk), &path, options).unwrap();
             assert_eq!(content(&store.reader()), model);
-            assert_sound(&store.reader());
+            assert_consistent(&store.reader());
             let mut tx = store.begin();
             for bucket in BUCKETS {
                 tx.create_bucket_if_missing(bucket).unwrap();

@@ -1,6 +1,6 @@
 //! Crashes at every write and sync, and failing calls: afterwards the file holds the last commit or the one under way,
 //! whole, and can be written again.
-use crate::history::{After, Change, Model, Step, assert_sound, content, histories, open, transact};
+use crate::history::{After, Change, Model, Step, assert_consistent, content, histories, open, transact};
 use disk::{
     Disk,
     sim::{Crash, Fault, FaultOn, SimDisk},
@@ -37,7 +37,7 @@ fn run(disk: &SimDisk, history: &[Step]) -> bolt::Result<Vec<(u64, Model)>> {
 fn reopened(disk: &SimDisk) -> Model {
     let mut store = open(disk, CACHE_BYTES).unwrap();
     let found = content(&store.reader());
-    assert_sound(&store.reader());
+    assert_consistent(&store.reader());
     let change = Change::PutMany { bucket: 1, first: 100, count: 60, len: 30, append: false };
     let step = Step { changes: vec![change], commit: true, after: After::Nothing };
     let mut model = found.clone();
@@ -45,7 +45,7 @@ fn reopened(disk: &SimDisk) -> Model {
     drop(store);
     let store = open(disk, CACHE_BYTES).unwrap();
     assert_eq!(content(&store.reader()), model);
-    assert_sound(&store.reader());
+    assert_consistent(&store.reader());
     found
 }
 
@@ -163,7 +163,7 @@ fn a_full_disk_ends_a_defragmentation_and_nothing_else() {
 }
 
 #[test]
-fn a_store_refuses_to_go_on_after_a_failed_commit() {
+fn a_store_refuses_writes_after_a_failed_commit() {
     let disk = SimDisk::new();
     let mut store = open(&disk, CACHE_BYTES).unwrap();
     let mut model = Model::new();

@@ -41,7 +41,7 @@ proptest! {
     #![proptest_config(Config { cases: 3000, failure_persistence: None, ..Config::default() })]
 
     #[test]
-    fn no_damage_panics(name in prop::sample::select(vec!["unsynced", "synced", "page1k", "etcd371"]), damage in damage()) {
+    fn damage_never_causes_a_panic(name in prop::sample::select(vec!["unsynced", "synced", "page1k", "etcd371"]), damage in damage()) {
         let mut bytes = load(name);
         let page_size = if name == "page1k" { 1024 } else { 4096 };
         let pages = bytes.len() / page_size;
@@ -77,7 +77,7 @@ fn a_lost_meta_falls_back_to_the_other() {
 }
 
 #[test]
-fn what_is_no_database_is_refused_and_left_alone() {
+fn an_invalid_file_is_rejected_and_left_unchanged() {
     for bytes in [&b"x"[..], &[7; 5000], &[0; 40_000]] {
         let disk = disk_with(bytes);
         assert!(matches!(open(&disk), Err(bolt::Error::Invalid(_))), "{} bytes", bytes.len());

@@ -1,7 +1,7 @@
 //! A file that is rewritten while commits go on: whatever they change, the new file holds it.
 
-use crate::history::{BUCKETS, Model, assert_sound, content, histories, open, transact};
-use bolt::{Copied, Progress, Result, Rewrite, WriteTx};
+use crate::history::{BUCKETS, Model, assert_consistent, content, histories, open, transact};
+use bolt::{Copied, Defragmentation, Progress, Result, WriteTx};
 use disk::{
     Disk,
     sim::{Fault, FaultOn, SimDisk},
@@ -12,7 +12,7 @@ use std::{io::ErrorKind, path::Path};
 const CACHE_BYTES: usize = 64 << 10;
 
 /// What leads from one state to the next, where the copy has got to.
-fn follow(tx: &mut WriteTx<'_>, copied: &Copied, before: &Model, after: &Model) -> Result<()> {
+fn mirror(tx: &mut WriteTx<'_>, copied: &Copied, before: &Model, after: &Model) -> Result<()> {
     for bucket in BUCKETS {
         let (before, after) = (before.get(bucket), after.get(bucket));
         let keys = before.into_iter().chain(after).flat_map(|rows| rows.keys());
@@ -30,33 +30,33 @@ proptest! {
     #![proptest_config(Config { cases: 300, failure_persistence: None, ..Config::default() })]
 
     #[test]
-    fn commits_go_on_meanwhile(history in histories(1..40)) {
+    fn commits_during_a_defragmentation_reach_the_copy(history in histories(1..40)) {
         let disk = SimDisk::new();
         let mut store = open(&disk, CACHE_BYTES).unwrap();
-        let (mut model, mut rewrite) = (Model::new(), None);
+        let (mut model, mut defragmentation) = (Model::new(), None);
         for (salt, step) in history.iter().enumerate() {
             let before = model.clone();
             transact(&mut store, &mut model, step, salt).unwrap();
-            let under_way = rewrite.get_or_insert_with(|| Rewrite::begin(&store, salt % 2 == 0));
-            under_way.follow(|tx, copied| follow(tx, copied, &before, &model));
-            match under_way.go_on(&mut store).unwrap() {
-                Progress::UnderWay => {}
+            let running = defragmentation.get_or_insert_with(|| Defragmentation::begin(&store, salt % 2 == 0));
+            running.mirror(|tx, copied| mirror(tx, copied, &before, &model));
+            match running.step(&mut store).unwrap() {
+                Progress::InProgress => {}
                 Progress::Done(replaced) => {
-                    rewrite = None;
+                    defragmentation = None;
                     prop_assert!((0..3).any(|_| replaced.shrink().unwrap()), "nobody reads it");
                 }
-                Progress::GivenUp(reason) => panic!("{reason}"),
+                Progress::Abandoned(reason) => panic!("{reason}"),
             }
             prop_assert_eq!(&content(&store.reader()), &model);
         }
-        assert_sound(&store.reader());
+        assert_consistent(&store.reader());
         drop(store);
         prop_assert_eq!(&content(&open(&disk, CACHE_BYTES).unwrap().reader()), &model);
     }
 }
 
 #[test]
-fn what_befalls_the_copy_does_not_befall_the_file() {
+fn an_error_in_the_copy_leaves_the_store_usable() {
     for (on, after) in [(FaultOn::Write, 0), (FaultOn::Write, 2), (FaultOn::Sync, 0)] {
         let disk = SimDisk::new();
         let mut store = open(&disk, CACHE_BYTES).unwrap();
@@ -68,12 +68,12 @@ fn what_befalls_the_copy_does_not_befall_the_file() {
         tx.commit().unwrap();
         let before = content(&store.reader());
         disk.inject(Fault { on, after, error: ErrorKind::Other, lasting: false });
-        let mut rewrite = Rewrite::begin(&store, false);
+        let mut defragmentation = Defragmentation::begin(&store, false);
         let reason = loop {
-            match rewrite.go_on(&mut store).unwrap() {
-                Progress::UnderWay => {}
+            match defragmentation.step(&mut store).unwrap() {
+                Progress::InProgress => {}
                 Progress::Done(_) => panic!("it was to fail"),
-                Progress::GivenUp(reason) => break reason,
+                Progress::Abandoned(reason) => break reason,
             }
         };
         assert!(matches!(reason, bolt::Error::Io(error) if error.kind() == ErrorKind::Other));

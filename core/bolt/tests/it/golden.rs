@@ -1,5 +1,5 @@
 //! Files that Go wrote (`golden/`): read, streamed, written to.
-use crate::history::{Model, assert_sound, content};
+use crate::history::{Model, assert_consistent, content};
 use bolt::{Options, ReadTx, Store};
 use disk::{Disk, OpenMode, sim::SimDisk};
 use sha2::{Digest, Sha256};
@@ -85,7 +85,7 @@ fn reads_what_go_wrote() {
         let reader = store.reader();
         let wanted = described(name);
         assert_eq!(content(&reader), wanted.model, "{name}");
-        assert_sound(&reader);
+        assert_consistent(&reader);
         assert_eq!(hex(&Sha256::digest(image(&reader))), wanted.image_sum, "{name}: image");
         let free = (reader.size() - reader.size_in_use()) / reader.page_size() as u64;
         assert_eq!((reader.size(), free), (wanted.bytes, wanted.free_pages), "{name}");
@@ -93,7 +93,7 @@ fn reads_what_go_wrote() {
 }
 
 #[test]
-fn goes_on_with_what_go_wrote() {
+fn modifies_files_that_go_wrote() {
     for name in FILES {
         let disk = disk_with(&load(name));
         let mut store = open(&disk).unwrap();
@@ -115,7 +115,7 @@ fn goes_on_with_what_go_wrote() {
             tx.commit().unwrap();
             assert_eq!(content(&before.0), before.1, "{name}: an older reader");
             assert_eq!(content(&store.reader()), model, "{name}");
-            assert_sound(&store.reader());
+            assert_consistent(&store.reader());
         }
         drop(store);
         let mut store = open(&disk).unwrap();

@@ -114,7 +114,7 @@ pub fn content(reader: &ReadTx) -> Model {
     model
 }
 
-pub fn assert_sound(reader: &ReadTx) {
+pub fn assert_consistent(reader: &ReadTx) {
     assert_eq!(reader.check().unwrap(), Vec::<String>::new());
     assert!(reader.size_in_use() <= reader.size());
 }

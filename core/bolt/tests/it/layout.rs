@@ -156,7 +156,7 @@ fn metas_alternate() {
 
 /// Two writes and two syncs: neighbouring pages in one call, then the meta.
 #[test]
-fn a_batch_is_few_calls() {
+fn a_commit_makes_few_disk_calls() {
     let disk = SimDisk::new();
     let mut store = open(&disk);
     put(&mut store, 0..1, true);

@@ -1,6 +1,6 @@
 //! The store against an ordered map, over random histories with readers held open.
 use crate::history::{
-    After, BUCKETS, Model, Step, assert_sound, content, histories, key, open, open_reading, transact,
+    After, BUCKETS, Model, Step, assert_consistent, content, histories, key, open, open_reading, transact,
 };
 use bolt::{ReadTx, Store};
 use disk::sim::SimDisk;
@@ -36,9 +36,9 @@ impl World {
         }
         for (reader, seen) in &self.readers {
             assert_eq!(&content(reader), seen, "a reader no longer sees what it saw");
-            assert_sound(reader);
+            assert_consistent(reader);
         }
-        assert_sound(&self.store().reader());
+        assert_consistent(&self.store().reader());
     }
 
     fn after(&mut self, after: After) {
@@ -58,7 +58,7 @@ impl World {
                             .into_iter()
                             .flatten())
                     );
-                    assert_sound(&store.reader());
+                    assert_consistent(&store.reader());
                     self.store = Some(store);
                 }
             }

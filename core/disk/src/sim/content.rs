@@ -79,7 +79,7 @@ impl Content {
 
     pub(super) fn read_at(&self, buf: &mut [u8], offset: u64) -> usize {
         let wanted = (buf.len() as u64).min(self.len.saturating_sub(offset)) as usize;
-        for (block, within, range) in pieces(offset, wanted) {
+        for (block, within, range) in block_spans(offset, wanted) {
             let size = range.len();
             match self.blocks.get(&block) {
                 Some(data) => buf[range].copy_from_slice(&data[within..within + size]),
@@ -90,7 +90,7 @@ impl Content {
     }
 
     fn write_at(&mut self, data: &[u8], offset: u64) {
-        for (block, within, range) in pieces(offset, data.len()) {
+        for (block, within, range) in block_spans(offset, data.len()) {
             let target = self.blocks.entry(block).or_insert_with(|| Arc::new([0; BLOCK_BYTES]));
             Arc::make_mut(target)[within..within + range.len()].copy_from_slice(&data[range]);
         }
@@ -147,7 +147,7 @@ fn blocks(len: u64) -> u64 {
 }
 
 /// Cuts `len` bytes at `offset` at block borders: block, offset within the block, range within the buffer.
-fn pieces(offset: u64, len: usize) -> impl Iterator<Item = (u64, usize, std::ops::Range<usize>)> {
+fn block_spans(offset: u64, len: usize) -> impl Iterator<Item = (u64, usize, std::ops::Range<usize>)> {
     let mut done = 0;
     std::iter::from_fn(move || {
         if done == len {
@@ -156,9 +156,9 @@ fn pieces(offset: u64, len: usize) -> impl Iterator<Item = (u64, usize, std::ops
         let at = offset + done as u64;
         let within = (at % BLOCK_BYTES as u64) as usize;
         let size = (BLOCK_BYTES - within).min(len - done);
-        let piece = (block_of(at), within, done..done + size);
+        let span = (block_of(at), within, done..done + size);
         done += size;
-        Some(piece)
+        Some(span)
     })
 }
 
@@ -169,15 +169,15 @@ mod tests {
     /// Content against a plain vector, over a fixed walk of writes, zeroes and lengths.
     #[test]
     fn follows_a_plain_vector() {
-        let mut draw = super::super::Draw(7);
+        let mut rng = super::super::Rng(7);
         let (mut content, mut plain) = (Content::default(), Vec::<u8>::new());
         for _ in 0..2000 {
-            let (offset, len) = (draw.below(20_000), draw.below(9_000));
-            let change = match draw.below(5) {
+            let (offset, len) = (rng.below(20_000), rng.below(9_000));
+            let change = match rng.below(5) {
                 0 => Change::SetLen(offset),
                 4 => Change::Reserve(offset),
                 1 => Change::Zeroes { offset, len },
-                _ => Change::write(&vec![draw.next() as u8; len as usize], offset),
+                _ => Change::write(&vec![rng.next() as u8; len as usize], offset),
             };
             let end = (offset + len) as usize;
             match &change {

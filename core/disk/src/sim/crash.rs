@@ -27,13 +27,13 @@ pub(super) fn apply(tree: &mut Tree, crash: Crash) {
             tree.files_mut().for_each(FileNode::sync);
         }
         Crash::Torn { seed } => {
-            let mut draw = Draw(seed);
+            let mut rng = Rng(seed);
             let mut names = std::mem::take(&mut tree.unsynced);
-            names.retain(|_| draw.below(2) == 0);
+            names.retain(|_| rng.below(2) == 0);
             tree.make_durable(&names);
             for file in tree.files_mut() {
                 for change in std::mem::take(&mut file.unsynced) {
-                    tear(&mut file.durable, &change, &mut draw);
+                    tear(&mut file.durable, &change, &mut rng);
                 }
             }
         }
@@ -41,21 +41,21 @@ pub(super) fn apply(tree: &mut Tree, crash: Crash) {
     tree.restart();
 }
 
-fn tear(durable: &mut Content, change: &Change, draw: &mut Draw) {
-    match draw.below(4) {
+fn tear(durable: &mut Content, change: &Change, rng: &mut Rng) {
+    match rng.below(4) {
         0 => {}
         1 => durable.apply(change),
-        way => match change {
-            Change::SetLen(_) | Change::Reserve(_) | Change::Zeroes { .. } if way == 2 => {
+        tear_mode => match change {
+            Change::SetLen(_) | Change::Reserve(_) | Change::Zeroes { .. } if tear_mode == 2 => {
                 durable.apply(change)
             }
             Change::SetLen(_) | Change::Reserve(_) | Change::Zeroes { .. } => {}
             Change::Write { offset, data } => {
                 let sectors = sectors_of(*offset, data.len());
                 // Way 2 keeps a prefix, way 3 any of the sectors.
-                let prefix = draw.below(sectors.len() as u64 + 1) as usize;
+                let prefix = rng.below(sectors.len() as u64 + 1) as usize;
                 for (index, range) in sectors.into_iter().enumerate() {
-                    if if way == 2 { index < prefix } else { draw.below(2) == 0 } {
+                    if if tear_mode == 2 { index < prefix } else { rng.below(2) == 0 } {
                         durable.apply(&Change::write(&data[range.clone()], offset + range.start as u64));
                     }
                 }

@@ -69,17 +69,17 @@ impl Calls {
     /// A changing call of the given kind (never `Read`).
     pub(super) fn call(&mut self, on: FaultOn) -> Verdict {
         self.count += 1;
-        self.strike(|fault| fault.on == on || fault.on == FaultOn::Change)
+        self.apply_faults(|fault| fault.on == on || fault.on == FaultOn::Change)
     }
 
     pub(super) fn read(&mut self) -> Verdict {
         if self.halted {
             return Verdict::Fail(io::ErrorKind::ConnectionAborted);
         }
-        self.strike(|fault| fault.on == FaultOn::Read)
+        self.apply_faults(|fault| fault.on == FaultOn::Read)
     }
 
-    fn strike(&mut self, matches: impl Fn(&Fault) -> bool) -> Verdict {
+    fn apply_faults(&mut self, matches: impl Fn(&Fault) -> bool) -> Verdict {
         let mut verdict = Verdict::Proceed;
         self.faults.retain_mut(|fault| {
             if !matches(fault) {

@@ -13,7 +13,7 @@ const ROOT: u64 = 0;
 const UNSYNCED_MAX: usize = 8192;
 
 /// A directory's number and a name in it.
-pub(super) type Place = (u64, OsString);
+pub(super) type DirEntry = (u64, OsString);
 
 #[derive(Clone, Debug)]
 pub(super) struct Tree {
@@ -48,14 +48,14 @@ struct DirNode {
 /// One change of names; it happens whole or not at all.
 #[derive(Clone, Debug)]
 pub(super) struct NameChange {
-    remove: Option<Place>,
-    add: Option<(Place, u64)>,
+    remove: Option<DirEntry>,
+    add: Option<(DirEntry, u64)>,
 }
 
 impl NameChange {
     fn touches(&self, dir: u64) -> bool {
-        self.remove.as_ref().is_some_and(|place| place.0 == dir)
-            || self.add.as_ref().is_some_and(|(place, _)| place.0 == dir)
+        self.remove.as_ref().is_some_and(|dir_entry| dir_entry.0 == dir)
+            || self.add.as_ref().is_some_and(|(dir_entry, _)| dir_entry.0 == dir)
     }
 }
 
@@ -128,7 +128,7 @@ impl Tree {
     }
 
     /// The directory that holds `path`, which must exist, and its last name.
-    pub(super) fn parent_of(&self, path: &Path) -> io::Result<Place> {
+    pub(super) fn parent_of(&self, path: &Path) -> io::Result<DirEntry> {
         let name = path.file_name().ok_or(io::ErrorKind::InvalidInput)?;
         Ok((self.find_dir(path.parent().unwrap_or(Path::new("")))?, name.to_owned()))
     }
@@ -190,7 +190,7 @@ impl Tree {
         inode
     }
 
-    pub(super) fn rename(&mut self, source: Place, target: Place, inode: u64) {
+    pub(super) fn rename(&mut self, source: DirEntry, target: DirEntry, inode: u64) {
         if source != target {
             self.alter(NameChange { remove: Some(source), add: Some((target, inode)) });
         }

@@ -111,7 +111,7 @@ fn torn_writes_follow_the_seed() {
 }
 
 #[test]
-fn faults_strike_the_call_they_name() {
+fn faults_fail_the_selected_call() {
     let disk = SimDisk::new();
     let file = disk.open(Path::new("f"), OpenMode::Create).unwrap();
     disk.inject(Fault { on: FaultOn::Sync, after: 1, error: io::ErrorKind::Other, lasting: false });

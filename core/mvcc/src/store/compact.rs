@@ -18,7 +18,7 @@ use std::{
 };
 
 /// Index keys walked in one slice.
-const SLICE_KEYS: usize = 500;
+const STEP_KEYS: usize = 500;
 /// Rows removed after one walk of a reader thread.
 const WALK_REMOVED_MAX: usize = 1000;
 /// Bytes of rows walked at once.
@@ -73,9 +73,9 @@ enum Phase {
     },
     Rows(RowWalk),
     /// A reader thread walks rows; the job that has this claim is the one.
-    Away(Arc<()>),
+    Reading(Arc<()>),
     /// All is put into the buffer; waits for it to be committed.
-    Settle {
+    Committing {
         marked: Ticket,
         removed: u64,
         hash: u32,
@@ -141,11 +141,11 @@ impl Mvcc {
             Phase::Rows(_) if buffer.first_uncommitted().is_some_and(|main| main <= job.revision) => {
                 (phase, CompactionStep::NeedsCommit)
             }
-            Phase::Rows(_) | Phase::Away(_) => (phase, CompactionStep::Read),
-            Phase::Settle { marked, removed, hash } if buffer.is_committed(marked) => {
+            Phase::Rows(_) | Phase::Reading(_) => (phase, CompactionStep::Read),
+            Phase::Committing { marked, removed, hash } if buffer.is_committed(marked) => {
                 return self.finish(job, removed, hash);
             }
-            phase @ Phase::Settle { .. } => (phase, CompactionStep::NeedsCommit),
+            phase @ Phase::Committing { .. } => (phase, CompactionStep::NeedsCommit),
         };
         self.compactor.running = Some((job, phase));
         step
@@ -161,7 +161,7 @@ impl Mvcc {
         if self.pins.first_key_value().is_some_and(|(pinned, _)| *pinned < job.revision) {
             return (Phase::Index { resume, keep }, CompactionStep::Pause);
         }
-        let resume = self.index.compact(resume.as_ref(), SLICE_KEYS, job.revision, |at| _ = keep.insert(at));
+        let resume = self.index.compact(resume.as_ref(), STEP_KEYS, job.revision, |at| _ = keep.insert(at));
         if resume.is_some() {
             return (Phase::Index { resume, keep }, CompactionStep::Again);
         }
@@ -176,11 +176,11 @@ impl Mvcc {
         if !matches!(phase, Phase::Rows(_)) {
             return None;
         }
-        let claim = Arc::new(());
-        let Phase::Rows(walk) = std::mem::replace(phase, Phase::Away(claim.clone())) else { return None };
+        let token = Arc::new(());
+        let Phase::Rows(walk) = std::mem::replace(phase, Phase::Reading(token.clone())) else { return None };
         let removed_max = self.compactor.batch_rows - walk.removed_since_pause;
         Some(CompactionRead {
-            claim,
+            token,
             root: buffer.root().clone(),
             revision: job.revision,
             walk,
@@ -192,9 +192,9 @@ impl Mvcc {
 
     /// Rows were walked: removes what is not kept, and says what is needed next.
     pub fn compaction_walked(&mut self, buffer: &mut Buffer, read: CompactionRead) -> CompactionStep {
-        let CompactionRead { claim, mut walk, removed, ended, .. } = read;
+        let CompactionRead { token, mut walk, removed, ended, .. } = read;
         let Some((job, phase)) = &mut self.compactor.running else { return CompactionStep::Again };
-        if !matches!(phase, Phase::Away(awaited) if Arc::ptr_eq(awaited, &claim)) {
+        if !matches!(phase, Phase::Reading(awaited) if Arc::ptr_eq(awaited, &token)) {
             // Of a store that was replaced since.
             return CompactionStep::Again;
         }
@@ -207,7 +207,7 @@ impl Mvcc {
             meta::put_compaction_mark(buffer, meta::FINISHED_COMPACT, job.revision);
             self.compactor.finished = Some(job.revision);
             let (removed, hash) = (walk.removed, walk.hasher.finish());
-            *phase = Phase::Settle { marked: buffer.ticket(), removed, hash };
+            *phase = Phase::Committing { marked: buffer.ticket(), removed, hash };
             return CompactionStep::NeedsCommit;
         }
         let pause = walk.removed_since_pause >= self.compactor.batch_rows;
@@ -230,7 +230,7 @@ impl Mvcc {
 /// Committed rows to be walked on any thread. Give it back with [`Mvcc::compaction_walked`].
 #[derive(Debug)]
 pub struct CompactionRead {
-    claim: Arc<()>,
+    token: Arc<()>,
     root: ReadTx,
     /// The compaction's.
     revision: i64,

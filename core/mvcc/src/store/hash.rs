@@ -216,8 +216,8 @@ impl RowHasher {
         if row.main > self.revision || compacted || compacted_tombstone {
             return;
         }
-        let mut room = [0; TOMBSTONE_BYTES];
-        self.hash = crc32c_append(crc32c_append(self.hash, row.encode(&mut room)), value);
+        let mut buf = [0; TOMBSTONE_BYTES];
+        self.hash = crc32c_append(crc32c_append(self.hash, row.encode(&mut buf)), value);
     }
 
     pub fn finish(&self) -> u32 {
@@ -233,14 +233,14 @@ mod tests {
     proptest! {
         /// The newest row of a key and its last tombstone, however the rows are cut into pieces.
         #[test]
-        fn rows_are_added_in_pieces(rows in prop::collection::vec((0..5u8, any::<bool>()), 0..40), piece in 1..20usize) {
+        fn rows_can_be_added_in_chunks(rows in prop::collection::vec((0..5u8, any::<bool>()), 0..40), chunk in 1..20usize) {
             let row = |(main, (key, tombstone)): (usize, &(u8, bool))| {
                 (Key::new(&[*key]), RowKey { main: main as i64, sub: 0, tombstone: *tombstone })
             };
             let rows: Vec<_> = rows.iter().enumerate().map(row).collect();
             let mut keys = BTreeMap::new();
-            for piece in rows.chunks(piece) {
-                add_rows(&mut keys, &mut piece.to_vec());
+            for chunk in rows.chunks(chunk) {
+                add_rows(&mut keys, &mut chunk.to_vec());
             }
             for key in (0..5).map(|key| Key::new(&[key])) {
                 let of_key = || rows.iter().rev().filter(|row| row.0 == key).map(|row| row.1);

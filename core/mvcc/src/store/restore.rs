@@ -6,7 +6,7 @@ use crate::{
     index::Index,
     key::Key,
     row::{KeyValueRef, RowWriter},
-    row_cache::Recent,
+    row_cache::RowCache,
     versions::KeyState,
 };
 use backend::{Bucket, ReadTx, meta, row_key::RowKey};
@@ -37,15 +37,15 @@ pub type Beside = fn(Box<dyn FnOnce() + Send>);
 /// Rows that are handed on at once.
 const BATCH_ROWS: usize = 4096;
 /// Rows from which on they are read by one thread and put into the index by another, if there may be two.
-const BESIDE_ROWS: usize = 8 * BATCH_ROWS;
+const SPAWN_THRESHOLD_ROWS: usize = 8 * BATCH_ROWS;
 /// Batches that may wait in between.
 const BATCHES_MAX: usize = 8;
 
 /// Makes the index of rows that are read from a file, one after the other.
 #[derive(Debug)]
 pub struct Indexer {
-    work: Work,
-    beside: Option<Beside>,
+    work: Builder,
+    spawn: Option<Beside>,
     batch: Batch,
     rows: usize,
     /// Revision of the last row.
@@ -56,9 +56,9 @@ pub struct Indexer {
 
 /// Who puts rows into the index.
 #[derive(Debug)]
-enum Work {
-    Here(Built),
-    Beside { batches: SyncSender<Batch>, built: Receiver<Built> },
+enum Builder {
+    Inline(Built),
+    Thread { batches: SyncSender<Batch>, built: Receiver<Built> },
 }
 
 /// What rows have come to.
@@ -95,9 +95,9 @@ impl Default for Indexer {
 
 impl Indexer {
     /// `beside`: for long work, if there may be a second thread.
-    pub fn new(beside: Option<Beside>) -> Indexer {
-        let (work, batch) = (Work::Here(Built::default()), Batch::default());
-        Indexer { work, beside, batch, rows: 0, current: FIRST_REVISION, fault: None }
+    pub fn new(spawn: Option<Beside>) -> Indexer {
+        let (work, batch) = (Builder::Inline(Built::default()), Batch::default());
+        Indexer { work, spawn, batch, rows: 0, current: FIRST_REVISION, fault: None }
     }
 
     /// Reads all that a database has.
@@ -126,38 +126,38 @@ impl Indexer {
         self.batch.keys.extend_from_slice(kv.key);
         self.batch.rows.push((self.batch.keys.len(), state, lease));
         if self.batch.rows.len() == BATCH_ROWS {
-            self.hand_on();
+            self.flush_batch();
         }
         Ok(())
     }
 
-    fn hand_on(&mut self) {
+    fn flush_batch(&mut self) {
         self.rows += self.batch.rows.len();
         match &mut self.work {
-            Work::Here(built) => {
+            Builder::Inline(built) => {
                 built.add(&self.batch);
                 self.batch.keys.clear();
                 self.batch.rows.clear();
-                if self.rows >= BESIDE_ROWS
-                    && let Some(beside) = self.beside
+                if self.rows >= SPAWN_THRESHOLD_ROWS
+                    && let Some(spawn) = self.spawn
                 {
-                    self.work = Work::begin(std::mem::take(built), beside);
+                    self.work = Builder::begin(std::mem::take(built), spawn);
                 }
             }
             // It ends only when this sender is dropped.
-            Work::Beside { batches, .. } => _ = batches.send(std::mem::take(&mut self.batch)),
+            Builder::Thread { batches, .. } => _ = batches.send(std::mem::take(&mut self.batch)),
         }
     }
 
     /// All rows were added.
     fn finish(mut self) -> Result<(Built, i64), Error> {
-        self.hand_on();
+        self.flush_batch();
         if let Some(fault) = self.fault {
             return Err(fault);
         }
         let built = match self.work {
-            Work::Here(built) => built,
-            Work::Beside { batches, built } => {
+            Builder::Inline(built) => built,
+            Builder::Thread { batches, built } => {
                 drop(batches);
                 built.recv().expect("the thread gives what it has built")
             }
@@ -166,17 +166,17 @@ impl Indexer {
     }
 }
 
-impl Work {
+impl Builder {
     /// Goes on with what was built so far on another thread.
-    fn begin(mut built: Built, beside: Beside) -> Work {
+    fn begin(mut built: Built, spawn: Beside) -> Builder {
         let (batches, queue) = mpsc::sync_channel::<Batch>(BATCHES_MAX);
         let (done, result) = mpsc::sync_channel(1);
-        beside(Box::new(move || {
+        spawn(Box::new(move || {
             queue.iter().for_each(|batch| built.add(&batch));
             // Nobody wants it if a row was none.
             let _ = done.send(built);
         }));
-        Work::Beside { batches, built: result }
+        Builder::Thread { batches, built: result }
     }
 }
 
@@ -193,7 +193,7 @@ impl Mvcc {
         let mvcc = Mvcc {
             index,
             rows: RowWriter::default(),
-            recent: Recent::default(),
+            row_cache: RowCache::default(),
             changes: Vec::new(),
             current,
             compacted,
@@ -238,8 +238,8 @@ mod tests {
     use crate::Revision;
 
     /// A row in nine is a tombstone; the last one is no row if there is to be a `fault`.
-    fn indexer(beside: Option<Beside>, rows: usize, fault: bool) -> Indexer {
-        let (mut indexer, mut writer) = (Indexer::new(beside), RowWriter::default());
+    fn indexer(spawn: Option<Beside>, rows: usize, fault: bool) -> Indexer {
+        let (mut indexer, mut writer) = (Indexer::new(spawn), RowWriter::default());
         for n in 0..rows {
             let key = format!("{:06}", n * 7919 % 20_000);
             let main = n as i64 + 2;
@@ -262,20 +262,21 @@ mod tests {
 
     #[test]
     fn a_second_thread_builds_the_same() {
-        fn beside(work: Box<dyn FnOnce() + Send>) {
+        fn spawn(work: Box<dyn FnOnce() + Send>) {
             #[expect(clippy::disallowed_methods, reason = "the test is the shell")]
             std::thread::spawn(work);
         }
-        let rows = BESIDE_ROWS + 2 * BATCH_ROWS + 5;
-        let [(here, revision), (there, other)] =
-            [None, Some(beside as Beside)].map(|beside| indexer(beside, rows, false).finish().unwrap());
+        let rows = SPAWN_THRESHOLD_ROWS + 2 * BATCH_ROWS + 5;
+        let [(inline, revision), (threaded, other)] =
+            [None, Some(spawn as Beside)].map(|spawn| indexer(spawn, rows, false).finish().unwrap());
         assert_eq!((revision, revision), (other, rows as i64 + 1));
-        assert_eq!((here.index.len(), here.index.live()), (there.index.len(), there.index.live()));
+        assert_eq!((inline.index.len(), inline.index.live()), (threaded.index.len(), threaded.index.live()));
         for key in (0..20_000).map(|n| format!("{n:06}")) {
-            let [here, there] = [&here, &there].map(|built| built.index.find(key.as_bytes(), revision));
-            assert_eq!(here, there, "{key}");
+            let [inline, threaded] =
+                [&inline, &threaded].map(|built| built.index.find(key.as_bytes(), revision));
+            assert_eq!(inline, threaded, "{key}");
         }
-        assert_eq!(here.leases.sorted(), there.leases.sorted());
-        assert!(indexer(Some(beside), rows, true).finish().is_err());
+        assert_eq!(inline.leases.sorted(), threaded.leases.sorted());
+        assert!(indexer(Some(spawn), rows, true).finish().is_err());
     }
 }

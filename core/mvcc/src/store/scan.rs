@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 /// What is noted of the keys a scan finds: of so many at most, the first in key order. `usize::MAX`: of all.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Note {
+pub enum Collect {
     #[default]
     Nothing,
     /// Where their rows are: all that is needed to answer with these.
@@ -40,20 +40,20 @@ pub struct Hits {
     pub keys: Vec<KeyInfo>,
     /// By [`Note::Rows`], in key order.
     pub rows: Vec<Revision>,
-    note: Note,
+    collect: Collect,
     key_bytes: usize,
 }
 
 impl Scan {
     /// A scan at a revision that is pinned, or readable until the scan is done. Walks nothing yet.
-    pub fn new(range: KeyRange, revision: i64, note: Note) -> Scan {
-        Scan::before(range, Revision::after(revision), note)
+    pub fn new(range: KeyRange, revision: i64, collect: Collect) -> Scan {
+        Scan::before(range, Revision::after(revision), collect)
     }
 
     /// The same as keys were just before a change, which may be one of several in an entry. The revision before the change's is
     /// pinned.
-    pub fn before(range: KeyRange, change: Revision, note: Note) -> Scan {
-        let hits = Hits { note, ..Hits::default() };
+    pub fn before(range: KeyRange, change: Revision, collect: Collect) -> Scan {
+        let hits = Hits { collect, ..Hits::default() };
         Scan { revision: change.main - 1, before: change, hits, done: false, range, resume: None }
     }
 }
@@ -66,14 +66,14 @@ impl Hits {
             + self.rows.capacity() * size_of::<Revision>()
     }
 
-    fn note(&mut self, key: &[u8], found: Found) {
-        match self.note {
-            Note::Keys(limit) if (self.count as usize) < limit => {
+    fn collect(&mut self, key: &[u8], found: Found) {
+        match self.collect {
+            Collect::Keys(limit) if (self.count as usize) < limit => {
                 self.key_bytes += key.len();
                 self.keys.push(KeyInfo::new(Bytes::copy_from_slice(key), found));
             }
-            Note::Rows(limit) if (self.count as usize) < limit => self.rows.push(found.modified),
-            Note::Nothing | Note::Rows(_) | Note::Keys(_) => {}
+            Collect::Rows(limit) if (self.count as usize) < limit => self.rows.push(found.modified),
+            Collect::Nothing | Collect::Rows(_) | Collect::Keys(_) => {}
         }
         self.count += 1;
     }
@@ -107,7 +107,7 @@ impl Mvcc {
         let mut visit = |key: &[u8], found: Option<Found>| {
             walked += 1;
             if let Some(found) = found {
-                hits.note(key, found);
+                hits.collect(key, found);
             }
         };
         if range.end == RangeEnd::Single {
@@ -141,20 +141,20 @@ impl Mvcc {
     }
 
     /// Reads the row of what a key is now, if it was read lately: [`Mvcc::remember`].
-    pub fn read_recent(&mut self, key: &[u8]) -> Option<&[u8]> {
-        let row = self.recent.get(key)?;
+    pub fn read_cached(&mut self, key: &[u8]) -> Option<&[u8]> {
+        let row = self.row_cache.get(key)?;
         self.operations.count_read(1);
         Some(row)
     }
 
     /// For a [`Mvcc::read_recent`] that comes soon.
     pub fn fetch_recent(&self, key: &[u8]) {
-        self.recent.fetch(key);
+        self.row_cache.prefetch(key);
     }
 
     /// Keeps a copy of a row at hand that holds what a key is now.
-    pub fn remember(&mut self, row: &[u8]) {
-        self.recent.put(row);
+    pub fn cache_row(&mut self, row: &[u8]) {
+        self.row_cache.put(row);
     }
 
     /// The encoded `mvccpb.KeyValue` of a row that the index named.

@@ -1,7 +1,7 @@
 //! The changes of one entry.
 
 use crate::{
-    Error, Hits, KeyInfo, KeyRange, Mvcc, Note, Revision, Scan,
+    Collect, Error, Hits, KeyInfo, KeyRange, Mvcc, Revision, Scan,
     row::{self, KeyValueRef},
 };
 use backend::{Buffer, row_key::RowKey};
@@ -76,7 +76,7 @@ pub struct Write<'a> {
     mvcc: &'a mut Mvcc,
     buffer: &'a mut Buffer,
     /// Changes made; the sub-revision of the next.
-    made: i64,
+    next_sub: i64,
     /// Operations that are not counted yet.
     ranges: Cell<u64>,
     puts: u64,
@@ -87,7 +87,7 @@ impl Mvcc {
     /// Begins the one write of an entry.
     pub fn write<'a>(&'a mut self, buffer: &'a mut Buffer) -> Write<'a> {
         self.forget_changes();
-        Write { mvcc: self, buffer, made: 0, ranges: Cell::new(0), puts: 0, deletes: 0 }
+        Write { mvcc: self, buffer, next_sub: 0, ranges: Cell::new(0), puts: 0, deletes: 0 }
     }
 
     /// Counts a read of so many ranges.
@@ -126,7 +126,7 @@ impl Write<'_> {
             value,
             lease,
         });
-        self.mvcc.recent.forget(key);
+        self.mvcc.row_cache.evict(key);
         self.buffer.put_row(at.into(), kv.clone());
         self.mvcc.changes.push(Change {
             revision: at,
@@ -134,26 +134,26 @@ impl Write<'_> {
             kv,
             created: now.created == at.main,
         });
-        self.made += 1;
+        self.next_sub += 1;
     }
 
     /// Deletes every live key of the range in key order; `see` is told each, and where its last row is. Returns how many.
-    pub fn delete_range(&mut self, range: &KeyRange, mut see: impl FnMut(&[u8], Revision)) -> usize {
+    pub fn delete_range(&mut self, range: &KeyRange, mut on_delete: impl FnMut(&[u8], Revision)) -> usize {
         self.deletes += 1;
         let mut at = self.next();
-        let Mvcc { index, rows, recent, changes, .. } = &mut *self.mvcc;
+        let Mvcc { index, rows, row_cache, changes, .. } = &mut *self.mvcc;
         let before = at.sub;
         index.delete_range(range, |key, last| {
             let kv = rows.tombstone(key);
-            recent.forget(key);
+            row_cache.evict(key);
             self.buffer.put_row(RowKey { tombstone: true, ..at.into() }, kv.clone());
-            see(key, last.modified);
+            on_delete(key, last.modified);
             changes.push(Change { revision: at, tombstone: true, kv, created: false });
             let tombstone = at;
             at.sub += 1;
             tombstone
         });
-        self.made = at.sub;
+        self.next_sub = at.sub;
         (at.sub - before) as usize
     }
 
@@ -163,7 +163,7 @@ impl Write<'_> {
     }
 
     pub fn changed(&self) -> bool {
-        self.made > 0
+        self.next_sub > 0
     }
 
     pub fn find(&self, key: &[u8]) -> Option<KeyInfo> {
@@ -176,10 +176,10 @@ impl Write<'_> {
     }
 
     /// Keys of the range as this write sees them at `revision` (`<= 0`: with its own changes).
-    pub fn range(&self, range: KeyRange, revision: i64, note: Note) -> Hits {
+    pub fn range(&self, range: KeyRange, revision: i64, collect: Collect) -> Hits {
         let revision = if revision <= 0 { self.revision() } else { revision };
         self.count_range();
-        let mut scan = Scan::new(range, revision, note);
+        let mut scan = Scan::new(range, revision, collect);
         self.mvcc.step_scan(&mut scan, usize::MAX);
         scan.hits
     }
@@ -208,12 +208,12 @@ impl Write<'_> {
     pub fn end(mut self) {
         self.count();
         self.mvcc.current += i64::from(self.changed());
-        self.made = 0;
+        self.next_sub = 0;
     }
 
     /// Of the next change, if there is one.
     pub fn next(&self) -> Revision {
-        Revision { main: self.mvcc.current + 1, sub: self.made }
+        Revision { main: self.mvcc.current + 1, sub: self.next_sub }
     }
 }
 

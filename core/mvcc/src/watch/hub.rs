@@ -157,14 +157,14 @@ struct Stream {
 
 impl Stream {
     /// Nothing more may be queued for it until the edge has taken what is.
-    fn has_enough(&self, taken: u64) -> bool {
-        self.queued.0 == taken && self.queued.1 >= QUEUED_BYTES_MAX
+    fn is_full(&self, epoch: u64) -> bool {
+        self.queued.0 == epoch && self.queued.1 >= QUEUED_BYTES_MAX
     }
 
     /// Counts what is queued for it, and says how much that is.
-    fn queue(&mut self, taken: u64, events: &[Event]) -> usize {
-        if self.queued.0 != taken {
-            self.queued = (taken, 0);
+    fn queue(&mut self, epoch: u64, events: &[Event]) -> usize {
+        if self.queued.0 != epoch {
+            self.queued = (epoch, 0);
         }
         let bytes = DELIVERY_BYTES + events.iter().map(Event::encoded_len).sum::<usize>();
         self.queued.1 += bytes;
@@ -221,7 +221,7 @@ pub struct Hub {
     next_key: usize,
     out: Vec<Delivery>,
     /// How often that was taken.
-    taken: u64,
+    epoch: u64,
     /// Bytes of events in it.
     queued: usize,
     matched: Vec<(usize, usize)>,
@@ -279,7 +279,7 @@ impl Hub {
 
     /// The deliveries queued since the last call, in order.
     pub fn take(&mut self) -> Vec<Delivery> {
-        self.taken += 1;
+        self.epoch += 1;
         self.queued = 0;
         std::mem::take(&mut self.out)
     }
@@ -409,10 +409,7 @@ impl Hub {
         let key = group[0].0;
         let Some(watcher) = self.watchers.get_mut(&key) else { return Ok(()) };
         let Some(stream) = self.streams.get_mut(&watcher.stream) else { return Ok(()) };
-        if self.paused
-            || stream.blocked
-            || stream.has_enough(self.taken)
-            || self.queued >= ALL_QUEUED_BYTES_MAX
+        if self.paused || stream.blocked || stream.is_full(self.epoch) || self.queued >= ALL_QUEUED_BYTES_MAX
         {
             watcher.state = WatcherState::Behind;
             watcher.next = watcher.next.max(revision);
@@ -433,7 +430,7 @@ impl Hub {
         }
         watcher.next = revision + 1;
         watcher.sent = true;
-        self.queued += stream.queue(self.taken, &events);
+        self.queued += stream.queue(self.epoch, &events);
         self.out.push(Delivery::Events {
             stream: watcher.stream,
             watch_id: watcher.watch_id,
@@ -511,7 +508,7 @@ impl Hub {
             by_key.entry(change.key()).or_default().push(at);
         }
         let mut encoded: Vec<Option<(Event, Option<Event>)>> = vec![None; changes.len()];
-        let enough = ALL_QUEUED_BYTES_MAX.min(self.queued + PASS_QUEUED_BYTES_MAX);
+        let queued_max = ALL_QUEUED_BYTES_MAX.min(self.queued + PASS_QUEUED_BYTES_MAX);
         for key in pass.watchers {
             let Some(watcher) = self.watchers.get_mut(&key) else { continue };
             let Some(stream) = self.streams.get_mut(&watcher.stream) else { continue };
@@ -523,7 +520,7 @@ impl Hub {
                 .flat_map(|(_, places)| places.iter().copied())
                 .filter(|at| watcher.wants(&changes[*at]))
                 .peekable();
-            if wanted.peek().is_some() && (stream.has_enough(self.taken) || self.queued >= enough) {
+            if wanted.peek().is_some() && (stream.is_full(self.epoch) || self.queued >= queued_max) {
                 // It reads the same again later.
                 watcher.state = WatcherState::Behind;
                 self.behind.add(watcher.next, key, stream.blocked);
@@ -538,7 +535,7 @@ impl Hub {
             }
             if !events.is_empty() {
                 watcher.sent = true;
-                self.queued += stream.queue(self.taken, &events);
+                self.queued += stream.queue(self.epoch, &events);
                 let (stream, watch_id, fragment) = (watcher.stream, watcher.watch_id, watcher.fragment);
                 self.out.push(Delivery::Events { stream, watch_id, revision: pass.to, fragment, events });
             }

@@ -86,7 +86,7 @@ fn a_restored_file_reads_as_its_member_did() {
 }
 
 #[test]
-fn our_compaction_leaves_the_rows_and_the_hash_that_gos_left() {
+fn compaction_gives_the_same_rows_and_hash_as_go() {
     let mut world = before();
     assert!(world.mvcc.compact_revision() < status("compacted"));
     world.mvcc.compact(&mut world.buffer, status("compacted")).unwrap();

@@ -4,7 +4,7 @@ use crate::{
     model::Model,
     world::{World, range},
 };
-use mvcc::{CompactionStep, KeyRange, Note, Reject, Scan};
+use mvcc::{Collect, CompactionStep, KeyRange, Reject, Scan};
 use proptest::{prelude::*, sample::select};
 
 const KEYS: [&str; 7] = ["a", "aa", "ab", "b", "b\0", "c", "a key that is too long to be kept inline"];
@@ -263,7 +263,7 @@ impl Pair {
     fn begin_scan(&mut self, range: KeyRange, revision: i64) {
         let expected =
             if revision > 0 && revision < self.model.compacted { Err(Reject::Compacted) } else { Ok(()) };
-        let scan = self.world().begin_scan(range.clone(), revision, Note::Keys(3));
+        let scan = self.world().begin_scan(range.clone(), revision, Collect::Keys(3));
         assert_eq!(scan.as_ref().map(|_| ()).map_err(|e| *e), expected);
         self.scans.extend(scan.ok().map(|scan| (scan, range)));
     }

@@ -2,7 +2,7 @@
 
 use crate::world::{World, range};
 use bytes::Bytes;
-use mvcc::{CompactionStep, HashJob, KeyInfo, Mvcc, Note, Operations, Reject, Scan};
+use mvcc::{Collect, CompactionStep, HashJob, KeyInfo, Mvcc, Operations, Reject, Scan};
 
 /// The list in the description of the hash: answers of a Go member (3.4.23) to the same commands.
 #[test]
@@ -91,7 +91,7 @@ fn a_scan_holds_back_the_removal_but_not_the_compaction() {
     world.put("a", "1");
     world.put("a", "2");
     world.put("b", "1");
-    let mut scan = world.begin_scan(range("a", "\0"), 2, Note::Keys(9)).unwrap();
+    let mut scan = world.begin_scan(range("a", "\0"), 2, Collect::Keys(9)).unwrap();
     world.mvcc.compact(&mut world.buffer, 3).unwrap();
     assert_eq!(world.mvcc.readable(2), Err(Reject::Compacted));
     assert_eq!(world.step(), CompactionStep::Pause);
@@ -173,18 +173,19 @@ fn a_compaction_of_many_rows_pauses_between_batches() {
 }
 
 #[test]
-fn counting_stops_at_no_limit() {
+fn the_count_ignores_the_limit() {
     let mut world = World::new();
     for n in 0..10 {
         world.put(&format!("k{n}"), "v");
         world.put(&format!("k{n}"), "w");
     }
-    for note in [Note::Nothing, Note::Rows(3), Note::Keys(3), Note::Rows(0), Note::Keys(0)] {
-        let mut scan = Scan::new(range("k1", "l"), 21, note);
-        let (keys, rows) = match note {
-            Note::Nothing => (0, 0),
-            Note::Rows(limit) => (0, limit),
-            Note::Keys(limit) => (limit, 0),
+    for collect in [Collect::Nothing, Collect::Rows(3), Collect::Keys(3), Collect::Rows(0), Collect::Keys(0)]
+    {
+        let mut scan = Scan::new(range("k1", "l"), 21, collect);
+        let (keys, rows) = match collect {
+            Collect::Nothing => (0, 0),
+            Collect::Rows(limit) => (0, limit),
+            Collect::Keys(limit) => (limit, 0),
         };
         for (walked, count, done) in [(5, 5, false), (4, 9, true), (0, 9, true)] {
             assert_eq!(world.mvcc.step_scan(&mut scan, 5), walked);
@@ -232,7 +233,7 @@ fn operations_are_counted_as_etcd_counts_them() {
     let mut write = world.mvcc.write(&mut world.buffer);
     // A transaction within one, and what follows it.
     write.put(b"a", b"b", 0);
-    write.range(range("a", "z"), 0, Note::Keys(1));
+    write.range(range("a", "z"), 0, Collect::Keys(1));
     write.count();
     write.delete_range(&range("a", "b"), |_, _| {});
     write.end();

@@ -130,7 +130,7 @@ fn the_memory_of_watchers_is_known() {
 }
 
 #[test]
-fn progress_is_told_before_the_first_write() {
+fn progress_is_reported_before_the_first_write() {
     let mut watched = Watched::new();
     watched.hub.create(STREAM, create("a", "", 0), 1).unwrap();
     watched.hub.progress(STREAM, 1);
@@ -139,7 +139,7 @@ fn progress_is_told_before_the_first_write() {
 }
 
 #[test]
-fn progress_is_not_told_before_the_revision_asked_for() {
+fn progress_is_not_reported_before_the_start_revision() {
     let mut watched = Watched::new();
     watched.hub.create(STREAM, create("a", "", 3), 1).unwrap();
     watched.sent();
@@ -153,7 +153,7 @@ fn progress_is_not_told_before_the_revision_asked_for() {
 }
 
 #[test]
-fn a_tick_passes_over_who_had_events() {
+fn a_progress_tick_skips_watchers_with_recent_events() {
     let mut watched = Watched::new();
     watched.hub.create(STREAM, create("a", "", 0), 1).unwrap();
     watched.hub.create(STREAM, Create { progress_notify: false, ..create("b", "", 0) }, 1).unwrap();
@@ -199,7 +199,7 @@ fn a_pause_delays_events_and_loses_none() {
 }
 
 #[test]
-fn what_a_blocked_stream_missed_is_read_from_history() {
+fn a_blocked_stream_catches_up_from_history() {
     let mut watched = Watched::new();
     watched.hub.create(STREAM, create("a", "c", 0), 1).unwrap();
     watched.put("a", "1");
@@ -219,7 +219,7 @@ fn what_a_blocked_stream_missed_is_read_from_history() {
 
 /// Guards against a turn whose changes are queued for thousands of watchers before anybody sees that they do not read.
 #[test]
-fn what_is_too_much_for_a_stream_is_read_from_history() {
+fn events_beyond_the_stream_limit_come_from_history() {
     let mut watched = Watched::new();
     watched.hub.create(STREAM, create("a", "", 0), 1).unwrap();
     let value = "v".repeat(QUEUED_BYTES_MAX / 2);
@@ -236,7 +236,7 @@ fn what_is_too_much_for_a_stream_is_read_from_history() {
 
 /// Guards against history that is queued for every watcher of one stream at once.
 #[test]
-fn history_leaves_as_much_as_a_stream_can_hold() {
+fn a_history_pass_respects_the_stream_limit() {
     let mut watched = Watched::new();
     watched.put("a", &"v".repeat(QUEUED_BYTES_MAX));
     for _ in 0..2 {
@@ -253,7 +253,7 @@ fn history_leaves_as_much_as_a_stream_can_hold() {
 
 /// Guards against a turn, or a pass, that queues a megabyte for each of thousands of streams.
 #[test]
-fn what_is_too_much_for_all_streams_together_comes_in_parts() {
+fn events_beyond_the_total_limit_come_in_several_passes() {
     let mut watched = Watched::new();
     let streams = 2 * ALL_QUEUED_BYTES_MAX / QUEUED_BYTES_MAX;
     for stream in 0..streams as u64 {
@@ -275,7 +275,7 @@ fn what_is_too_much_for_all_streams_together_comes_in_parts() {
 
 /// The state is replaced by a later one, whose history nobody has seen.
 #[test]
-fn who_was_up_to_date_reads_what_a_new_store_has_more() {
+fn synced_watchers_catch_up_after_a_snapshot() {
     let mut watched = Watched::new();
     watched.hub.create(STREAM, create("k", "", 0), watched.revision()).unwrap();
     watched.put("k", "seen");
@@ -405,7 +405,7 @@ struct Client {
 
 impl Client {
     /// What it is owed of the changes up to `revision`.
-    fn owed(&self, changes: &[Change], revision: i64) -> Vec<(i64, String)> {
+    fn expected_events(&self, changes: &[Change], revision: i64) -> Vec<(i64, String)> {
         let Create { range, filters, .. } = &self.request;
         let wants = |c: &&Change| {
             (self.from..=revision).contains(&c.revision.main)
@@ -441,7 +441,7 @@ impl Clients {
                 }
                 Delivery::Progress { stream, watch_id: -1, revision } => {
                     for client in self.open.range((stream, 0)..(stream + 1, 0)).map(|(_, client)| client) {
-                        assert_eq!(client.got, client.owed(&self.changes, revision), "{client:?}");
+                        assert_eq!(client.got, client.expected_events(&self.changes, revision), "{client:?}");
                     }
                 }
                 _ => {}
@@ -497,11 +497,11 @@ fn run(ops: &[Op]) {
     clients.take(&mut watched.hub);
     let revision = watched.revision();
     for client in clients.open.values() {
-        let owed = client.owed(&clients.changes, revision);
+        let expected_events = client.expected_events(&clients.changes, revision);
         if client.compacted {
-            assert_eq!(client.got, owed[..client.got.len()]);
+            assert_eq!(client.got, expected_events[..client.got.len()]);
         } else {
-            assert_eq!(client.got, owed, "{client:?}");
+            assert_eq!(client.got, expected_events, "{client:?}");
         }
     }
 }

@@ -3,12 +3,13 @@
 use backend::{Batch, Bucket, Buffer, Committer};
 use bytes::Bytes;
 use mvcc::{
-    Change, CompactionStep, HashJob, HashKv, Indexer, KeyInfo, KeyRange, Mvcc, Note, Reject, Restored, Scan,
+    Change, Collect, CompactionStep, HashJob, HashKv, Indexer, KeyInfo, KeyRange, Mvcc, Reject, Restored,
+    Scan,
 };
 use std::{collections::VecDeque, path::Path, sync::Arc};
 
 /// Slices after which a compaction must have ended in a test.
-const SLICES_MAX: usize = 10_000;
+const STEPS_MAX: usize = 10_000;
 
 pub struct World {
     pub committer: Committer,
@@ -83,12 +84,12 @@ impl World {
         self.mvcc.changes().to_vec()
     }
 
-    pub fn begin_scan(&mut self, range: KeyRange, revision: i64, note: Note) -> Result<Scan, Reject> {
-        Ok(Scan::new(range, self.mvcc.pin(revision)?, note))
+    pub fn begin_scan(&mut self, range: KeyRange, revision: i64, collect: Collect) -> Result<Scan, Reject> {
+        Ok(Scan::new(range, self.mvcc.pin(revision)?, collect))
     }
 
     pub fn range(&mut self, range: &KeyRange, revision: i64) -> Result<Vec<KeyInfo>, Reject> {
-        let mut scan = self.begin_scan(range.clone(), revision, Note::Keys(usize::MAX))?;
+        let mut scan = self.begin_scan(range.clone(), revision, Collect::Keys(usize::MAX))?;
         while !scan.done {
             assert!(self.mvcc.step_scan(&mut scan, 2) <= 2);
         }
@@ -118,7 +119,7 @@ impl World {
 
     /// Steps until the running compaction is finished, committing when it asks for it.
     pub fn finish_compaction(&mut self) -> Option<CompactionStep> {
-        for _ in 0..SLICES_MAX {
+        for _ in 0..STEPS_MAX {
             match self.step() {
                 CompactionStep::Idle => return None,
                 CompactionStep::Again | CompactionStep::Pause | CompactionStep::Read => {}

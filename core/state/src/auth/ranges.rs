@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn pieces_allow_the_whole() {
+    fn adjacent_permissions_cover_their_union() {
         let all = ranges(&[("c", "e"), ("a", "c"), ("b", "b1"), ("x", ""), ("x\0", "y")]);
         assert_eq!(all, ranges(&[("a", "e"), ("x", "y")]));
         for (key, range_end, covered) in [
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_permission_can_be_for() {
+    fn permission_ranges_are_validated() {
         for (key, range_end, valid) in
             [("", "", false), ("a", "", true), ("a", "b", true), ("b", "a", false), ("b", "\0", true)]
         {

@@ -38,7 +38,7 @@ pub(super) struct Backward {
     free: usize,
     len: usize,
     /// Bytes that were left out.
-    left: usize,
+    skipped: usize,
 }
 
 impl Backward {
@@ -48,14 +48,14 @@ impl Backward {
     }
 
     /// Bytes written.
-    pub fn held(&self) -> usize {
-        self.len - self.left
+    pub fn stored_len(&self) -> usize {
+        self.len - self.skipped
     }
 
     /// Leaves out so many bytes, which stand before those written so far.
-    pub fn leave(&mut self, bytes: usize) {
+    pub fn skip(&mut self, bytes: usize) {
         self.len += bytes;
-        self.left += bytes;
+        self.skipped += bytes;
     }
 
     /// Puts bytes before those written so far.
@@ -110,7 +110,8 @@ impl Backward {
     fn begin_chunk(&mut self, needed: usize) {
         self.end_chunk();
         // Room for a tag and a length too, so that one row is one chunk.
-        let room = (needed + 2 * VARINT_BYTES_MAX).max(self.held()).clamp(CHUNK_BYTES_MIN, CHUNK_BYTES_MAX);
+        let room =
+            (needed + 2 * VARINT_BYTES_MAX).max(self.stored_len()).clamp(CHUNK_BYTES_MIN, CHUNK_BYTES_MAX);
         self.chunk = vec![0; room];
         self.free = room;
     }
@@ -129,11 +130,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pieces_of_any_size_stand_in_order() {
-        let piece = |n: usize| vec![n as u8; n * n % 3000];
+    fn writes_of_any_size_keep_their_order() {
+        let chunk = |n: usize| vec![n as u8; n * n % 3000];
         let mut out = Backward::default();
-        (0..100).rev().for_each(|n| out.put(&piece(n)));
-        let expected: Vec<u8> = (0..100).flat_map(piece).collect();
+        (0..100).rev().for_each(|n| out.put(&chunk(n)));
+        let expected: Vec<u8> = (0..100).flat_map(chunk).collect();
         assert_eq!(out.len(), expected.len());
         assert_eq!(out.finish().concat(), expected);
         assert!(Backward::default().finish().is_empty());

@@ -52,12 +52,12 @@ pub fn txn(request: &TxnRequest, ops_max: usize) -> Result<(), Invalid> {
     shape(request, ops_max)?;
     duplicates::check(&request.success)?;
     duplicates::check(&request.failure)?;
-    kept_keys(request)
+    ignore_flags(request)
 }
 
 /// Refuses a put with `ignore_value` or `ignore_lease` after a delete "from a key on" that covers its key. There is nothing left
 /// to keep, and Go etcd crashes on the entry. The rule about duplicates covers every other kind of delete.
-pub(crate) fn kept_keys(request: &TxnRequest) -> Result<(), Invalid> {
+pub(crate) fn ignore_flags(request: &TxnRequest) -> Result<(), Invalid> {
     deleted_from(request, None).map(drop)
 }
 

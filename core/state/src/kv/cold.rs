@@ -10,7 +10,7 @@ use crate::{
     command::{Command, Put},
 };
 use backend::View;
-use mvcc::{Note, Revision, Scan};
+use mvcc::{Collect, Revision, Scan};
 use proto::etcdserverpb::{TxnRequest, request_op::Request};
 
 /// Why an entry was not applied. Nothing has changed.
@@ -47,42 +47,43 @@ impl KvStore {
     pub(crate) fn cold_rows(&mut self, command: &Command<'_>) -> Result<Option<ColdRows>, Error> {
         let mut rows = Vec::new();
         match command {
-            Command::Put(request) => self.kept(*request, &mut rows)?,
-            Command::Txn(request) => self.looked_into(request, &mut rows)?,
+            Command::Put(request) => self.cold_row_of_put(*request, &mut rows)?,
+            Command::Txn(request) => self.cold_rows_of_txn(request, &mut rows)?,
             _ => {}
         }
         Ok((!rows.is_empty()).then(|| ColdRows { view: self.buffer.view(), rows }))
     }
 
-    fn kept(&self, request: Put<'_>, rows: &mut Vec<Revision>) -> Result<(), Error> {
+    fn cold_row_of_put(&self, request: Put<'_>, rows: &mut Vec<Revision>) -> Result<(), Error> {
         if (request.ignore_value || request.ignore_lease)
             && let Some(at) = self.mvcc.row(request.key, self.mvcc.revision())
         {
-            self.note_if_cold(at, rows)?;
+            self.push_if_cold(at, rows)?;
         }
         Ok(())
     }
 
     /// Of both branches: which is taken, the rows decide.
-    fn looked_into(&self, request: &TxnRequest, rows: &mut Vec<Revision>) -> Result<(), Error> {
-        for compare in request.compare.iter().filter(|compare| compare::opens_rows(compare)) {
-            let mut scan = Scan::new(compare::range(compare), self.mvcc.revision(), Note::Rows(usize::MAX));
+    fn cold_rows_of_txn(&self, request: &TxnRequest, rows: &mut Vec<Revision>) -> Result<(), Error> {
+        for compare in request.compare.iter().filter(|compare| compare::needs_rows(compare)) {
+            let mut scan =
+                Scan::new(compare::range(compare), self.mvcc.revision(), Collect::Rows(usize::MAX));
             self.mvcc.step_scan(&mut scan, usize::MAX);
             for at in scan.hits.rows {
-                self.note_if_cold(at, rows)?;
+                self.push_if_cold(at, rows)?;
             }
         }
         for op in ops(request) {
             match &op.request {
-                Some(Request::RequestPut(request)) => self.kept(request.into(), rows)?,
-                Some(Request::RequestTxn(nested)) => self.looked_into(nested, rows)?,
+                Some(Request::RequestPut(request)) => self.cold_row_of_put(request.into(), rows)?,
+                Some(Request::RequestTxn(nested)) => self.cold_rows_of_txn(nested, rows)?,
                 Some(Request::RequestRange(_) | Request::RequestDeleteRange(_)) | None => {}
             }
         }
         Ok(())
     }
 
-    fn note_if_cold(&self, at: Revision, rows: &mut Vec<Revision>) -> Result<(), Error> {
+    fn push_if_cold(&self, at: Revision, rows: &mut Vec<Revision>) -> Result<(), Error> {
         if self.row_in_memory(at)?.is_none() {
             rows.push(at);
         }

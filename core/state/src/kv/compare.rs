@@ -4,7 +4,7 @@
 use super::decode_row;
 use crate::Error;
 use bytes::Bytes;
-use mvcc::{KeyInfo, KeyRange, Note, Revision, Write};
+use mvcc::{Collect, KeyInfo, KeyRange, Revision, Write};
 use proto::etcdserverpb::{
     Compare,
     compare::{CompareResult, CompareTarget, TargetUnion},
@@ -14,7 +14,7 @@ use std::cmp::Ordering;
 /// True when all hold; an empty list holds.
 pub(super) fn all(write: &Write<'_>, compares: &[Compare]) -> Result<bool, Error> {
     for compare in compares {
-        let keys = write.range(range(compare), 0, Note::Keys(usize::MAX)).keys;
+        let keys = write.range(range(compare), 0, Collect::Keys(usize::MAX)).keys;
         let row = |at| write.value(at).map_err(Error::from_mvcc);
         if !(if keys.is_empty() { absent_holds(compare) } else { keys_hold(compare, &keys, &row)? }) {
             return Ok(false);
@@ -28,7 +28,7 @@ pub(super) fn range(compare: &Compare) -> KeyRange {
 }
 
 /// Whether stored values must be looked at: the index knows neither them nor leases.
-pub(super) fn opens_rows(compare: &Compare) -> bool {
+pub(super) fn needs_rows(compare: &Compare) -> bool {
     [CompareTarget::Value as i32, CompareTarget::Lease as i32].contains(&compare.target)
 }
 

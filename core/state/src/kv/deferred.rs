@@ -6,7 +6,7 @@
 use super::{
     KvStore,
     draft::Draft,
-    task::{Asked, RangeTask},
+    task::{PendingRange, RangeTask},
 };
 use proto::etcdserverpb::RangeRequest;
 
@@ -20,23 +20,23 @@ pub struct Unread {
 
 impl KvStore {
     /// Of a transaction that has just been done.
-    pub(super) fn unread(&mut self, draft: Draft) -> Unread {
+    pub(super) fn defer_ranges(&mut self, draft: Draft) -> Unread {
         let mut lowest = self.mvcc.revision();
-        draft.each_unread(&mut |request, before| lowest = lowest.min(revision(request, before)));
+        draft.each_deferred(&mut |request, before| lowest = lowest.min(revision(request, before)));
         let pinned = self.mvcc.pin(lowest).expect("it was readable when the transaction began");
         Unread { draft, pinned }
     }
 
-    pub fn read_rest(&mut self, unread: Unread) -> Box<RangeTask> {
+    pub fn read_rest(&mut self, deferred: Unread) -> Box<RangeTask> {
         let mut ranges = Vec::new();
-        unread.draft.each_unread(&mut |request, before| {
-            ranges.push(Asked { request: request.clone(), before: Some(before) });
+        deferred.draft.each_deferred(&mut |request, before| {
+            ranges.push(PendingRange { request: request.clone(), before: Some(before) });
         });
-        Box::new(RangeTask::of_rest(self, unread.pinned, ranges, unread.draft))
+        Box::new(RangeTask::of_deferred(self, deferred.pinned, ranges, deferred.draft))
     }
 
-    pub fn forget_rest(&mut self, unread: &Unread) {
-        self.mvcc.unpin(unread.pinned);
+    pub fn forget_rest(&mut self, deferred: &Unread) {
+        self.mvcc.unpin(deferred.pinned);
     }
 }
 

@@ -18,7 +18,7 @@ pub(super) struct Draft {
 #[derive(Clone, Debug)]
 pub(super) enum Part {
     /// A range that is still to be read, as the keys were before this change: see [`super::unread`].
-    Unread(Box<RangeRequest>, Revision),
+    Deferred(Box<RangeRequest>, Revision),
     /// What a range has found, not filtered, sorted and cut yet.
     Found(Box<RangeRequest>, Hits),
     Range {
@@ -46,7 +46,7 @@ pub(super) enum Rows {
     Keys(Vec<KeyInfo>),
     Stored(Vec<Revision>),
     /// Values decide the order, or are taken out.
-    Opened(Box<RangeRequest>, Vec<Revision>),
+    Decoded(Box<RangeRequest>, Vec<Revision>),
 }
 
 impl Part {
@@ -54,7 +54,7 @@ impl Part {
     fn of(request: RangeRequest, hits: Hits) -> Part {
         let Hits { count, mut keys, mut rows, .. } = hits;
         if keys.is_empty() {
-            let more = select::cut(&request, &mut rows);
+            let more = select::apply_limit(&request, &mut rows);
             return Part::Range { rows: Rows::stored(request, rows), more, count };
         }
         let more = select::select(&request, &mut keys);
@@ -73,7 +73,7 @@ impl Rows {
 
     fn stored(request: RangeRequest, rows: Vec<Revision>) -> Rows {
         if request.keys_only || select::sorts_by_value(&request) {
-            Rows::Opened(Box::new(request), rows)
+            Rows::Decoded(Box::new(request), rows)
         } else {
             Rows::Stored(rows)
         }
@@ -88,10 +88,10 @@ impl Draft {
     /// Keys and rows the answer is made of.
     pub fn len(&self) -> usize {
         match &self.part {
-            Part::Unread(..) => 0,
+            Part::Deferred(..) => 0,
             Part::Found(_, hits) => hits.keys.len() + hits.rows.len(),
             Part::Range { rows: Rows::Keys(keys), .. } => keys.len(),
-            Part::Range { rows: Rows::Stored(rows) | Rows::Opened(_, rows), .. } => rows.len(),
+            Part::Range { rows: Rows::Stored(rows) | Rows::Decoded(_, rows), .. } => rows.len(),
             Part::Put { previous } => usize::from(previous.is_some()),
             Part::DeleteRange { previous, .. } => previous.len(),
             Part::Txn { responses, .. } => responses.iter().flatten().map(Draft::len).sum(),
@@ -115,16 +115,16 @@ impl Draft {
                 self.part = Part::of(std::mem::take(&mut **request), std::mem::take(hits));
             }
             Part::Txn { responses, .. } => responses.iter_mut().flatten().for_each(Draft::select),
-            Part::Unread(..) | Part::Range { .. } | Part::Put { .. } | Part::DeleteRange { .. } => {}
+            Part::Deferred(..) | Part::Range { .. } | Part::Put { .. } | Part::DeleteRange { .. } => {}
         }
     }
 
     /// The ranges that are to be read, in order.
-    pub fn each_unread(&self, see: &mut impl FnMut(&RangeRequest, Revision)) {
+    pub fn each_deferred(&self, visit: &mut impl FnMut(&RangeRequest, Revision)) {
         match &self.part {
-            Part::Unread(request, before) => see(request, *before),
+            Part::Deferred(request, before) => visit(request, *before),
             Part::Txn { responses, .. } => {
-                responses.iter().flatten().for_each(|draft| draft.each_unread(see))
+                responses.iter().flatten().for_each(|draft| draft.each_deferred(visit))
             }
             _ => {}
         }
@@ -133,7 +133,7 @@ impl Draft {
     /// Puts what was found in their places, in the same order.
     pub fn fill(&mut self, found: &mut impl Iterator<Item = Part>) {
         match &mut self.part {
-            Part::Unread(..) => self.part = found.next().expect("all ranges were read"),
+            Part::Deferred(..) => self.part = found.next().expect("all ranges were read"),
             Part::Txn { responses, .. } => responses.iter_mut().flatten().for_each(|draft| draft.fill(found)),
             _ => {}
         }

@@ -1,9 +1,9 @@
 //! Answers whose values are long or not in memory: a reader thread builds them, at once or piece by piece.
 
 use super::{
-    chunked::{LongAnswer, PIECE_BYTES},
+    chunked::{CHUNK_BYTES, LongAnswer},
     draft::{Draft, Part, Rows},
-    reply::{KvReply, Unfinished},
+    reply::{EncodeError, KvReply},
     stored_row,
     writer::{self, Bounds, Writer},
 };
@@ -40,26 +40,26 @@ impl RangeFetch {
     pub fn run(self, bounds: Bounds) -> Result<Fetched, Error> {
         let RangeFetch { mut draft, view } = self;
         draft.select();
-        let answer = match (draft.part, bounds.pieces) {
+        let response = match (draft.part, bounds.pieces) {
             (Part::Range { rows: Rows::Stored(rows), more, count }, Some(bytes_max)) => {
                 LongAnswer::begin(view, draft.revision, rows, (more, count), bytes_max)
             }
             (part, pieces) => {
                 let draft = Draft { part, ..draft };
-                let short = if pieces.is_some() { PIECE_BYTES } else { SHORT_BYTES };
+                let short = if pieces.is_some() { CHUNK_BYTES } else { SHORT_BYTES };
                 let row = |at| Ok(stored_row(&view, at)?);
                 match writer::encode(&draft, bounds.whole.min(short), &row) {
-                    Err(Unfinished::TooLarge(_)) => encode_large(&draft, view, bounds),
+                    Err(EncodeError::TooLarge(_)) => encode_large(&draft, view, bounds),
                     finished => finished.map(|reply| (reply, None)),
                 }
             }
         };
-        match answer {
+        match response {
             Ok((reply, None)) => Ok(Fetched::Reply(reply)),
             Ok((first, Some(rest))) => Ok(Fetched::Pieces { first, rest: Box::new(rest) }),
-            Err(Unfinished::TooLarge(bytes)) => Ok(Fetched::TooLarge { bytes }),
-            Err(Unfinished::Cold) => unreachable!("a view reads what is not in memory"),
-            Err(Unfinished::Fault(fault)) => Err(fault),
+            Err(EncodeError::TooLarge(bytes)) => Ok(Fetched::TooLarge { bytes }),
+            Err(EncodeError::Cold) => unreachable!("a view reads what is not in memory"),
+            Err(EncodeError::Fault(fault)) => Err(fault),
         }
     }
 
@@ -83,13 +83,13 @@ fn encode_large(
     draft: &Draft,
     view: View,
     bounds: Bounds,
-) -> Result<(KvReply, Option<LongAnswer>), Unfinished> {
+) -> Result<(KvReply, Option<LongAnswer>), EncodeError> {
     let row = |at| Ok(stored_row(&view, at)?);
-    let (text, sections, len) = Writer::new(bounds, &row).apart().write(&draft.part)?;
-    let mut answer = LongAnswer::new(view, text, sections, len);
+    let (skeleton, sections, len) = Writer::new(bounds, &row).skip_rows().write(&draft.part)?;
+    let mut response = LongAnswer::new(view, skeleton, sections, len);
     if bounds.pieces.is_none() {
-        answer.at_once();
+        response.at_once();
     }
-    let first = KvReply::new(draft.revision, vec![answer.next_piece()?]);
-    Ok((first, Some(answer).filter(|rest| rest.remaining() > 0)))
+    let first = KvReply::new(draft.revision, vec![response.next_piece()?]);
+    Ok((first, Some(response).filter(|rest| rest.remaining() > 0)))
 }

@@ -7,7 +7,7 @@ use super::{
     KvStore,
     draft::{Draft, Part},
     fetch::RangeFetch,
-    reply::{KvReply, RecentRow, Unfinished},
+    reply::{CachedRow, EncodeError, KvReply},
     select,
     task::{RangeStep, RangeTask},
     txn::is_read_only,
@@ -19,9 +19,9 @@ use mvcc::{Revision, Scan};
 use proto::etcdserverpb::{RangeRequest, TxnRequest};
 
 /// Keys and rows of an answer that the owner of the state encodes; more go to a reader thread.
-pub const ANSWER_INLINE_MAX: usize = 1000;
+pub const INLINE_ROWS_MAX: usize = 1000;
 /// Bytes of such an answer.
-const ANSWER_INLINE_BYTES_MAX: usize = 512 << 10;
+const INLINE_BYTES_MAX: usize = 512 << 10;
 
 /// A read that was answered at once, or one that is long.
 #[derive(Debug)]
@@ -40,8 +40,8 @@ pub enum KvAnswer {
 }
 
 impl From<KvAnswer> for RangeStep {
-    fn from(answer: KvAnswer) -> RangeStep {
-        match answer {
+    fn from(respond: KvAnswer) -> RangeStep {
+        match respond {
             KvAnswer::Reply(reply) => RangeStep::Reply(reply),
             KvAnswer::Fetch(fetch) => RangeStep::Fetch(fetch),
         }
@@ -49,12 +49,12 @@ impl From<KvAnswer> for RangeStep {
 }
 
 impl KvStore {
-    pub fn range_recent(&mut self, request: &RangeRequest) -> Option<RecentRow<'_>> {
+    pub fn range_recent(&mut self, request: &RangeRequest) -> Option<CachedRow<'_>> {
         let revision = self.mvcc.revision();
         if !select::is_one_row(request) || (request.revision > 0 && request.revision != revision) {
             return None;
         }
-        Some(RecentRow { revision, row: self.mvcc.read_recent(&request.key)? })
+        Some(CachedRow { revision, row: self.mvcc.read_cached(&request.key)? })
     }
 
     pub fn range(&mut self, request: RangeRequest) -> Result<RangeAnswer, Failure> {
@@ -95,7 +95,7 @@ impl KvStore {
         if at == revision
             && let Some(row) = &row
         {
-            self.mvcc.remember(row);
+            self.mvcc.cache_row(row);
         }
         Ok(row.map(|row| KvReply::one(revision, row)))
     }
@@ -114,17 +114,17 @@ impl KvStore {
     }
 
     /// The answer itself if it is short and its values are in memory.
-    pub(super) fn answer(&mut self, mut draft: Draft) -> Result<KvAnswer, Error> {
+    pub(super) fn respond(&mut self, mut draft: Draft) -> Result<KvAnswer, Error> {
         if let Part::Put { previous: None } = draft.part {
             return Ok(KvAnswer::Reply(KvReply::new(draft.revision, Vec::new())));
         }
-        if draft.len() <= ANSWER_INLINE_MAX {
+        if draft.len() <= INLINE_ROWS_MAX {
             draft.select();
-            let row = |at| self.row_in_memory(at)?.ok_or(Unfinished::Cold);
-            match writer::encode(&draft, ANSWER_INLINE_BYTES_MAX, &row) {
+            let row = |at| self.row_in_memory(at)?.ok_or(EncodeError::Cold);
+            match writer::encode(&draft, INLINE_BYTES_MAX, &row) {
                 Ok(reply) => return Ok(KvAnswer::Reply(reply)),
-                Err(Unfinished::Fault(fault)) => return Err(fault),
-                Err(Unfinished::TooLarge(_) | Unfinished::Cold) => {}
+                Err(EncodeError::Fault(fault)) => return Err(fault),
+                Err(EncodeError::TooLarge(_) | EncodeError::Cold) => {}
             }
         }
         Ok(KvAnswer::Fetch(Box::new(RangeFetch { draft, view: self.buffer.view() })))

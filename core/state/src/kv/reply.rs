@@ -40,12 +40,12 @@ enum Body {
 
 /// The answer to a range of one key, as [`KvReply`] has it, while its row is borrowed: it is copied once, to where the answer goes.
 #[derive(Clone, Copy, Debug)]
-pub struct RecentRow<'a> {
+pub struct CachedRow<'a> {
     pub(super) revision: i64,
     pub(super) row: &'a [u8],
 }
 
-impl RecentRow<'_> {
+impl CachedRow<'_> {
     /// Appends the response.
     pub fn encode(self, header: HeaderFields, out: &mut BytesMut) {
         begin(header.with_revision(self.revision), row_len(self.row) + TAIL_OF_ONE, out);
@@ -141,7 +141,7 @@ pub(super) fn put_tail(more: bool, count: i64, out: &mut impl BufMut) {
 
 /// Why an answer is not finished.
 #[derive(Debug)]
-pub(super) enum Unfinished {
+pub(super) enum EncodeError {
     /// It has this many bytes and more.
     TooLarge(usize),
     /// A row is not in memory.
@@ -149,9 +149,9 @@ pub(super) enum Unfinished {
     Fault(Error),
 }
 
-impl From<Error> for Unfinished {
-    fn from(fault: Error) -> Unfinished {
-        Unfinished::Fault(fault)
+impl From<Error> for EncodeError {
+    fn from(fault: Error) -> EncodeError {
+        EncodeError::Fault(fault)
     }
 }
 

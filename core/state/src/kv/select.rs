@@ -1,7 +1,7 @@
 //! Which of the keys found a range answers, and in what order. Everything but sorting by value is decided from the
 //! index.
 
-use mvcc::{KeyInfo, Note};
+use mvcc::{Collect, KeyInfo};
 use proto::etcdserverpb::{
     RangeRequest,
     range_request::{SortOrder, SortTarget},
@@ -27,18 +27,18 @@ pub(super) fn is_one_row(request: &RangeRequest) -> bool {
 
 /// What a scan must note for an answer. One key more than the answer may hold tells whether there are more; orders and
 /// filters need all of them.
-pub(super) fn note(request: &RangeRequest) -> Note {
+pub(super) fn collect(request: &RangeRequest) -> Collect {
     let filtered = has_filters(request);
     let limit = match usize::try_from(request.limit) {
         Ok(limit) if limit > 0 && is_in_key_order(request) && !filtered => limit.saturating_add(1),
         _ => usize::MAX,
     };
     if request.count_only {
-        Note::Nothing
+        Collect::Nothing
     } else if needs_rows(request) && is_in_key_order(request) && !filtered {
-        Note::Rows(limit)
+        Collect::Rows(limit)
     } else {
-        Note::Keys(limit)
+        Collect::Keys(limit)
     }
 }
 
@@ -82,7 +82,7 @@ pub(super) fn select(request: &RangeRequest, found: &mut Vec<KeyInfo>) -> bool {
             Ok(SortTarget::Value) | Err(_) => {}
         }
     }
-    cut(request, found)
+    apply_limit(request, found)
 }
 
 /// Sorts and cuts rows with their values, for [`sorts_by_value`].
@@ -96,7 +96,7 @@ pub(super) fn sort_by_value<T>(
     } else {
         rows.sort_by(|a, b| value(a).cmp(value(b)));
     }
-    cut(request, rows)
+    apply_limit(request, rows)
 }
 
 fn sort(found: &mut [KeyInfo], descending: bool, by: impl Fn(&KeyInfo) -> i64) {
@@ -119,7 +119,7 @@ fn filter(request: &RangeRequest, found: &mut Vec<KeyInfo>) {
     });
 }
 
-pub(super) fn cut<T>(request: &RangeRequest, rows: &mut Vec<T>) -> bool {
+pub(super) fn apply_limit<T>(request: &RangeRequest, rows: &mut Vec<T>) -> bool {
     let limit = usize::try_from(request.limit).unwrap_or(0);
     let more = request.limit > 0 && rows.len() > limit;
     if more {

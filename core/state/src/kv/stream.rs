@@ -15,7 +15,7 @@ use super::{
 };
 use crate::Failure;
 use bytes::{BufMut, Bytes, BytesMut};
-use mvcc::{KeyInfo, KeyRange, Note, Scan};
+use mvcc::{Collect, KeyInfo, KeyRange, Scan};
 use proto::etcdserverpb::RangeRequest;
 
 /// Keys of the first chunk.
@@ -44,7 +44,7 @@ enum Phase {
     Chunk(Option<Scan>),
     /// The limit is reached: counting what is left, then the last chunk.
     Count(Scan, Vec<KeyInfo>),
-    Over,
+    Done,
 }
 
 /// What a step gave.
@@ -61,8 +61,8 @@ pub enum StreamStep {
 }
 
 impl StreamStep {
-    fn of(answer: KvAnswer, last: bool) -> StreamStep {
-        match answer {
+    fn of(respond: KvAnswer, last: bool) -> StreamStep {
+        match respond {
             KvAnswer::Reply(reply) => StreamStep::Chunk { reply, last },
             KvAnswer::Fetch(fetch) => StreamStep::Fetch { fetch, last },
         }
@@ -90,17 +90,17 @@ impl KvStore {
     }
 
     pub fn step_stream(&mut self, stream: &mut RangeStream) -> Result<StreamStep, Failure> {
-        match std::mem::replace(&mut stream.phase, Phase::Over) {
+        match std::mem::replace(&mut stream.phase, Phase::Done) {
             Phase::Chunk(scan) => self.step_chunk(stream, scan),
             Phase::Count(scan, found) => self.step_count(stream, scan, found),
-            Phase::Over => panic!("a stream is not stepped after its last message"),
+            Phase::Done => panic!("a stream is not stepped after its last message"),
         }
     }
 
     pub fn end_stream(&mut self, stream: &mut RangeStream) {
-        match std::mem::replace(&mut stream.phase, Phase::Over) {
+        match std::mem::replace(&mut stream.phase, Phase::Done) {
             Phase::Chunk(Some(scan)) | Phase::Count(scan, _) => self.mvcc.unpin(scan.revision),
-            Phase::Chunk(None) | Phase::Over => {}
+            Phase::Chunk(None) | Phase::Done => {}
         }
     }
 
@@ -112,9 +112,12 @@ impl KvStore {
             Some(scan) => scan,
             None => {
                 // One key beyond the chunk tells whether it is the last.
-                let note =
-                    if request.count_only { Note::Nothing } else { Note::Keys(wanted.saturating_add(1)) };
-                Scan::new(stream.rest(), self.mvcc.pin(request.revision)?, note)
+                let collect = if request.count_only {
+                    Collect::Nothing
+                } else {
+                    Collect::Keys(wanted.saturating_add(1))
+                };
+                Scan::new(stream.rest(), self.mvcc.pin(request.revision)?, collect)
             }
         };
         // Many of the keys walked may be deleted ones: a turn is as long however few are wanted.
@@ -130,7 +133,7 @@ impl KvStore {
         }
         if sorts {
             let draft = Draft::range(stream.header_revision, request.clone(), scan.hits);
-            return Ok(StreamStep::of(self.answer(draft)?, true));
+            return Ok(StreamStep::of(self.respond(draft)?, true));
         }
         let mut keys = scan.hits.keys;
         keys.truncate(wanted);
@@ -144,7 +147,7 @@ impl KvStore {
             return self.chunk(stream, keys, None);
         }
         let rest = stream.after(keys.last().map(|info| &info.key));
-        let counting = Scan::new(rest, self.mvcc.pin(request.revision)?, Note::Nothing);
+        let counting = Scan::new(rest, self.mvcc.pin(request.revision)?, Collect::Nothing);
         stream.phase = Phase::Count(counting, keys);
         Ok(StreamStep::Again)
     }
@@ -180,7 +183,7 @@ impl KvStore {
             stream.phase = Phase::Chunk(None);
         }
         let part = Part::Range { rows: Rows::of(stream.request.clone(), keys), more, count };
-        Ok(StreamStep::of(self.answer(Draft { revision: stream.header_revision, part })?, last))
+        Ok(StreamStep::of(self.respond(Draft { revision: stream.header_revision, part })?, last))
     }
 }
 

@@ -12,7 +12,7 @@ use super::{
     txn::check_revision,
 };
 use crate::{Failure, Reject};
-use mvcc::{KeyRange, Note, Revision, Scan};
+use mvcc::{Collect, KeyRange, Revision, Scan};
 use proto::etcdserverpb::{Compare, RangeRequest, RequestOp, TxnRequest, request_op::Request};
 use std::collections::VecDeque;
 
@@ -34,7 +34,7 @@ pub struct RangeTask {
     /// `None` for a range alone.
     txn: Option<Txn>,
     /// Of the chosen branch, still to be walked.
-    ranges: VecDeque<Asked>,
+    ranges: VecDeque<PendingRange>,
     scan: Option<Scan>,
     found: Vec<Option<Draft>>,
     /// Ranges read, compares' too.
@@ -47,7 +47,7 @@ pub struct RangeTask {
 
 /// A range to be walked.
 #[derive(Debug)]
-pub(super) struct Asked {
+pub(super) struct PendingRange {
     pub request: RangeRequest,
     /// Unless it names a revision itself, it sees the keys as they were before this change; `None`: as when the task began.
     pub before: Option<Revision>,
@@ -76,9 +76,9 @@ pub enum RangeStep {
 impl RangeTask {
     pub(super) fn of_range(store: &mut KvStore, request: RangeRequest) -> Result<RangeTask, Reject> {
         let pinned = store.mvcc.pin(request.revision)?;
-        let asked = Some(request.clone());
-        let ranges = VecDeque::from([Asked { request, before: None }]);
-        Ok(RangeTask { request: asked, ..RangeTask::new(store, pinned, None, ranges) })
+        let pending = Some(request.clone());
+        let ranges = VecDeque::from([PendingRange { request, before: None }]);
+        Ok(RangeTask { request: pending, ..RangeTask::new(store, pinned, None, ranges) })
     }
 
     /// `request` has but ranges in both branches.
@@ -97,11 +97,16 @@ impl RangeTask {
     }
 
     /// What a transaction has left to be read.
-    pub(super) fn of_rest(store: &KvStore, pinned: i64, ranges: Vec<Asked>, written: Draft) -> RangeTask {
+    pub(super) fn of_deferred(
+        store: &KvStore,
+        pinned: i64,
+        ranges: Vec<PendingRange>,
+        written: Draft,
+    ) -> RangeTask {
         RangeTask { written: Some(written), ..RangeTask::new(store, pinned, None, ranges.into()) }
     }
 
-    fn new(store: &KvStore, pinned: i64, txn: Option<Txn>, ranges: VecDeque<Asked>) -> RangeTask {
+    fn new(store: &KvStore, pinned: i64, txn: Option<Txn>, ranges: VecDeque<PendingRange>) -> RangeTask {
         let revision = store.mvcc.revision();
         RangeTask {
             request: None,
@@ -142,7 +147,7 @@ impl RangeTask {
         for op in branch {
             if let Some(Request::RequestRange(range)) = op.request {
                 check_revision(&range, self.revision, txn.compacted)?;
-                self.ranges.push_back(Asked { request: range, before: None });
+                self.ranges.push_back(PendingRange { request: range, before: None });
             }
         }
         Ok(())
@@ -194,7 +199,7 @@ impl KvStore {
             } else {
                 let draft = task.draft();
                 self.mvcc.count_read(task.walked);
-                return Ok(self.answer(draft)?.into());
+                return Ok(self.respond(draft)?.into());
             };
             left = left.saturating_sub(cost);
         }
@@ -203,22 +208,25 @@ impl KvStore {
 
     /// Walks some keys of the first range; what it cost in keys.
     fn walk(&mut self, task: &mut RangeTask, keys: usize) -> usize {
-        let Some(Asked { request, before }) = task.ranges.front() else { return 0 };
+        let Some(PendingRange { request, before }) = task.ranges.front() else { return 0 };
         let scan = task.scan.get_or_insert_with(|| {
             let range = KeyRange::new(request.key.clone(), request.range_end.clone());
             match before {
-                Some(before) if request.revision <= 0 => Scan::before(range, *before, select::note(request)),
+                Some(before) if request.revision <= 0 => {
+                    Scan::before(range, *before, select::collect(request))
+                }
                 _ => {
                     let revision = if request.revision > 0 { request.revision } else { task.revision };
-                    Scan::new(range, revision, select::note(request))
+                    Scan::new(range, revision, select::collect(request))
                 }
             }
         });
         let walked = self.scan_for(request, scan, keys);
         if scan.done {
             let hits = std::mem::take(&mut scan.hits);
-            let asked = task.ranges.pop_front();
-            task.found.extend(asked.map(|asked| Some(Draft::range(task.revision, asked.request, hits))));
+            let pending = task.ranges.pop_front();
+            task.found
+                .extend(pending.map(|pending| Some(Draft::range(task.revision, pending.request, hits))));
             task.scan = None;
             // Those of a transaction that writes are counted with it.
             task.walked += u64::from(task.written.is_none());
@@ -232,10 +240,10 @@ impl KvStore {
             task.choose(true)?;
             return Ok(0);
         };
-        let price = if compare::opens_rows(compare) { KEYS_PER_TURN_MAX / VALUES_PER_TURN_MAX } else { 1 };
-        let scan = task
-            .scan
-            .get_or_insert_with(|| Scan::new(compare::range(compare), task.revision, Note::Keys(usize::MAX)));
+        let price = if compare::needs_rows(compare) { KEYS_PER_TURN_MAX / VALUES_PER_TURN_MAX } else { 1 };
+        let scan = task.scan.get_or_insert_with(|| {
+            Scan::new(compare::range(compare), task.revision, Collect::Keys(usize::MAX))
+        });
         let walked = self.mvcc.step_scan(scan, keys.div_ceil(price));
         let found = std::mem::take(&mut scan.hits.keys);
         let holds = if scan.done && scan.hits.count == 0 {

@@ -43,9 +43,9 @@ impl KvStore {
         let draft = done?;
         // Nothing is left when a range was left out.
         if left == 0 {
-            return Ok(Reply::Unread(Box::new(self.unread(draft))));
+            return Ok(Reply::Unread(Box::new(self.defer_ranges(draft))));
         }
-        Ok(Reply::Txn(self.answer(draft)?))
+        Ok(Reply::Txn(self.respond(draft)?))
     }
 }
 
@@ -156,9 +156,12 @@ fn range(write: &Write<'_>, request: pb::RangeRequest, keys_left: &mut usize) ->
         *keys_left -= write.keys_within(&keys, *keys_left);
         if *keys_left == 0 {
             write.count_range();
-            return Draft { revision: write.revision(), part: Part::Unread(Box::new(request), write.next()) };
+            return Draft {
+                revision: write.revision(),
+                part: Part::Deferred(Box::new(request), write.next()),
+            };
         }
     }
-    let hits = write.range(keys, request.revision, select::note(&request));
+    let hits = write.range(keys, request.revision, select::collect(&request));
     Draft::range(write.revision(), request, hits)
 }

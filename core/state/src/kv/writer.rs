@@ -7,7 +7,7 @@ use super::{
     chunked::Section,
     decode_row,
     draft::{Draft, Part, Rows},
-    reply::{KVS, KvReply, Unfinished, key_only, row_len},
+    reply::{EncodeError, KVS, KvReply, key_only, row_len},
     select,
 };
 use bytes::Bytes;
@@ -34,34 +34,34 @@ impl Bounds {
 pub(super) struct Writer<'a> {
     out: Backward,
     bounds: Bounds,
-    row: &'a dyn Fn(Revision) -> Result<Bytes, Unfinished>,
+    row: &'a dyn Fn(Revision) -> Result<Bytes, EncodeError>,
     /// Rows that are left where they are, the message's last ones first; `None`: they are written.
-    apart: Option<Vec<Section>>,
+    skipped_rows: Option<Vec<Section>>,
 }
 
 impl<'a> Writer<'a> {
-    pub fn new(bounds: Bounds, row: &'a dyn Fn(Revision) -> Result<Bytes, Unfinished>) -> Writer<'a> {
-        Writer { out: Backward::default(), bounds, row, apart: None }
+    pub fn new(bounds: Bounds, row: &'a dyn Fn(Revision) -> Result<Bytes, EncodeError>) -> Writer<'a> {
+        Writer { out: Backward::default(), bounds, row, skipped_rows: None }
     }
 
     /// Leaves stored rows where they are.
-    pub fn apart(self) -> Writer<'a> {
-        Writer { apart: Some(Vec::new()), ..self }
+    pub fn skip_rows(self) -> Writer<'a> {
+        Writer { skipped_rows: Some(Vec::new()), ..self }
     }
 
     /// What was written, in chunks, the rows that were not, and the bytes of both.
-    pub fn write(mut self, part: &Part) -> Result<(Vec<Bytes>, Vec<Section>, usize), Unfinished> {
+    pub fn write(mut self, part: &Part) -> Result<(Vec<Bytes>, Vec<Section>, usize), EncodeError> {
         self.part(part)?;
         self.check()?;
         let len = self.out.len();
-        let mut sections = self.apart.unwrap_or_default();
+        let mut sections = self.skipped_rows.unwrap_or_default();
         sections.reverse();
         Ok((self.out.finish(), sections, len))
     }
 
-    fn part(&mut self, part: &Part) -> Result<(), Unfinished> {
+    fn part(&mut self, part: &Part) -> Result<(), EncodeError> {
         match part {
-            Part::Unread(..) | Part::Found(..) => unreachable!("read and selected before it is encoded"),
+            Part::Deferred(..) | Part::Found(..) => unreachable!("read and selected before it is encoded"),
             Part::Range { rows, more, count } => self.range(rows, *more, *count),
             Part::Put { previous } => self.stored(Tag::bytes(2), previous.as_slice()),
             Part::DeleteRange { deleted, previous } => {
@@ -84,14 +84,14 @@ impl<'a> Writer<'a> {
     }
 
     /// A response within a transaction's, with its header.
-    fn nested(&mut self, draft: &Draft) -> Result<(), Unfinished> {
+    fn nested(&mut self, draft: &Draft) -> Result<(), EncodeError> {
         let end = self.out.len();
         self.part(&draft.part)?;
         let header = self.out.len();
         self.out.number(Tag::varint(3), draft.revision as u64);
         self.out.wrap(Tag::bytes(1), header);
         let field = match draft.part {
-            Part::Unread(..) | Part::Found(..) | Part::Range { .. } => 1,
+            Part::Deferred(..) | Part::Found(..) | Part::Range { .. } => 1,
             Part::Put { .. } => 2,
             Part::DeleteRange { .. } => 3,
             Part::Txn { .. } => 4,
@@ -100,7 +100,7 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    fn range(&mut self, rows: &Rows, mut more: bool, count: i64) -> Result<(), Unfinished> {
+    fn range(&mut self, rows: &Rows, mut more: bool, count: i64) -> Result<(), EncodeError> {
         self.out.number(Tag::varint(4), count as u64);
         match rows {
             Rows::Keys(keys) => {
@@ -117,7 +117,7 @@ impl<'a> Writer<'a> {
                 self.out.number(Tag::varint(3), u64::from(more));
                 self.stored(KVS, rows)
             }
-            Rows::Opened(request, rows) => {
+            Rows::Decoded(request, rows) => {
                 let mut rows = rows.clone();
                 if select::sorts_by_value(request) {
                     (rows, more) = self.sort(request, &rows)?;
@@ -135,43 +135,43 @@ impl<'a> Writer<'a> {
         }
     }
 
-    fn stored(&mut self, tag: Tag, rows: &[Revision]) -> Result<(), Unfinished> {
-        let text_behind = self.out.held();
+    fn stored(&mut self, tag: Tag, rows: &[Revision]) -> Result<(), EncodeError> {
+        let skeleton_after = self.out.stored_len();
         for at in rows.iter().rev() {
             let row = (self.row)(*at)?;
-            if self.apart.is_some() {
-                self.out.leave(row_len(&row));
+            if self.skipped_rows.is_some() {
+                self.out.skip(row_len(&row));
                 self.check()?;
             } else {
                 self.row(tag, &row)?;
             }
         }
-        if let Some(sections) = &mut self.apart {
-            sections.push(Section { tag, rows: rows.to_vec(), text_behind });
+        if let Some(sections) = &mut self.skipped_rows {
+            sections.push(Section { tag, rows: rows.to_vec(), skeleton_after });
         }
         Ok(())
     }
 
-    fn row(&mut self, tag: Tag, row: &[u8]) -> Result<(), Unfinished> {
+    fn row(&mut self, tag: Tag, row: &[u8]) -> Result<(), EncodeError> {
         self.out.bytes(tag, row);
         self.check()
     }
 
-    fn check(&self) -> Result<(), Unfinished> {
+    fn check(&self) -> Result<(), EncodeError> {
         let Bounds { whole, pieces } = self.bounds;
-        let fits = self.out.len() <= pieces.unwrap_or(whole) && self.out.held() <= whole;
-        if fits { Ok(()) } else { Err(Unfinished::TooLarge(self.out.len())) }
+        let fits = self.out.len() <= pieces.unwrap_or(whole) && self.out.stored_len() <= whole;
+        if fits { Ok(()) } else { Err(EncodeError::TooLarge(self.out.len())) }
     }
 
     /// The order and the cut that values decide, and whether more would follow.
-    fn sort(&self, request: &RangeRequest, rows: &[Revision]) -> Result<(Vec<Revision>, bool), Unfinished> {
+    fn sort(&self, request: &RangeRequest, rows: &[Revision]) -> Result<(Vec<Revision>, bool), EncodeError> {
         let mut values = Vec::with_capacity(rows.len());
         let mut bytes = 0;
         for at in rows {
             let row = (self.row)(*at)?;
             bytes += row.len();
             if bytes > self.bounds.whole {
-                return Err(Unfinished::TooLarge(bytes));
+                return Err(EncodeError::TooLarge(bytes));
             }
             values.push((*at, decode_row(row)?.value));
         }
@@ -184,8 +184,8 @@ impl<'a> Writer<'a> {
 pub(super) fn encode(
     draft: &Draft,
     bytes_max: usize,
-    row: &dyn Fn(Revision) -> Result<Bytes, Unfinished>,
-) -> Result<KvReply, Unfinished> {
-    let (text, ..) = Writer::new(Bounds::whole(bytes_max), row).write(&draft.part)?;
-    Ok(KvReply::new(draft.revision, text))
+    row: &dyn Fn(Revision) -> Result<Bytes, EncodeError>,
+) -> Result<KvReply, EncodeError> {
+    let (skeleton, ..) = Writer::new(Bounds::whole(bytes_max), row).write(&draft.part)?;
+    Ok(KvReply::new(draft.revision, skeleton))
 }

@@ -51,7 +51,7 @@ impl State {
             Command::Auth(request) if !self.auth.may_propose(&request) => {
                 return Err("a user or role that is too large for the database".into());
             }
-            Command::Txn(request) if check::kept_keys(&request).is_err() => {
+            Command::Txn(request) if check::ignore_flags(&request).is_err() => {
                 return Err("a transaction that keeps the value or lease of a key that it has deleted".into());
             }
             // Not all of these are read to the end by `command`.

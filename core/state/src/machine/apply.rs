@@ -127,7 +127,7 @@ impl State {
             _ if !fresh => done,
             command => {
                 if let Some(keys_max) = keys_max {
-                    if self.store.breadth(&command, keys_max) >= keys_max {
+                    if self.store.keys_visited(&command, keys_max) >= keys_max {
                         return Err(Stop::LongEntry);
                     }
                     if let Some(rows) = self.store.cold_rows(&command)? {
@@ -261,8 +261,8 @@ impl State {
     /// Refuses what was done over the quota; the first to see it asks for the alarm.
     fn within_quota(&mut self, cost: u64, context: &Context, mut outcome: Outcome) -> Outcome {
         if outcome.result.is_ok() && !space::available(cost, context.backend_bytes, context.quota_bytes) {
-            if let Ok(Reply::Unread(unread)) = &outcome.result {
-                self.forget_rest(unread);
+            if let Ok(Reply::Unread(deferred)) = &outcome.result {
+                self.forget_rest(deferred);
             }
             outcome.result = Err(Reject::NoSpace);
             outcome.effect = (!self.alarms.any(AlarmType::Nospace)).then_some(Effect::RaiseNoSpace);

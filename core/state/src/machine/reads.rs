@@ -3,13 +3,13 @@
 use super::State;
 use crate::{
     Failure,
-    kv::{RangeAnswer, RangeStep, RangeStream, RangeTask, RecentRow, StreamStep, Unread},
+    kv::{CachedRow, RangeAnswer, RangeStep, RangeStream, RangeTask, StreamStep, Unread},
 };
 use proto::etcdserverpb::{RangeRequest, TxnRequest};
 
 impl State {
     /// The hot path of a read: one key, whose row was read lately. `None`: [`State::range`] answers.
-    pub fn range_recent(&mut self, request: &RangeRequest) -> Option<RecentRow<'_>> {
+    pub fn range_recent(&mut self, request: &RangeRequest) -> Option<CachedRow<'_>> {
         self.store.range_recent(request)
     }
 
@@ -53,12 +53,12 @@ impl State {
     }
 
     /// Begins to read the ranges.
-    pub fn read_rest(&mut self, unread: Unread) -> Box<RangeTask> {
-        self.store.read_rest(unread)
+    pub fn read_rest(&mut self, deferred: Unread) -> Box<RangeTask> {
+        self.store.read_rest(deferred)
     }
 
     /// Nobody asks for them.
-    pub fn forget_rest(&mut self, unread: &Unread) {
-        self.store.forget_rest(unread);
+    pub fn forget_rest(&mut self, deferred: &Unread) {
+        self.store.forget_rest(deferred);
     }
 }

@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_leader_proposes() {
+    fn the_leader_decides_the_cluster_version() {
         for (cluster, downgrade, servers, expected) in [
             ("", "", "3.7.1 3.6.4", Ok(Some("3.6.0"))),
             ("", "", "3.7.1 ?", Ok(Some("3.0.0"))),

@@ -25,7 +25,7 @@ fn change(kind: i32, node_id: u64, context: &str) -> Vec<u8> {
 
 /// Each of these would stop every member that applies it.
 #[test]
-fn what_no_member_could_apply_is_refused() {
+fn entries_that_cannot_be_applied_are_refused() {
     let world = World::new(Options::default());
     let version = |ver: &str| {
         let set = membershippb::ClusterVersionSetRequest { ver: ver.into() };
@@ -211,7 +211,7 @@ fn any_proposal() -> impl Strategy<Value = (EntryType, Vec<u8>)> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(300))]
     #[test]
-    fn what_is_admitted_can_be_applied(proposals in vec(any_proposal(), 1..20)) {
+    fn admitted_entries_can_be_applied(proposals in vec(any_proposal(), 1..20)) {
         let mut world = World::new(Options::default());
         for (kind, data) in proposals {
             if world.state.admits(&entry(kind, data.clone())).is_ok() {

@@ -17,7 +17,7 @@ use state::{
 const HASH: &str = "JDJhJDA0JA==";
 
 /// Applies a request of this user, as of this auth revision.
-fn ask(
+fn apply_as(
     world: &mut World,
     caller: (&str, u64),
     build: impl FnOnce(&mut pb::InternalRaftRequest),
@@ -91,7 +91,7 @@ fn a_put_is_checked_when_it_is_applied() {
         (("bob", 8), put("b", false, 0), Some(Refusal::Denied)),
         (("", 0), put("b", false, 0), Some(Refusal::UserEmpty)),
     ] {
-        let (result, _) = ask(&mut world, caller, |r| r.put = Some(request.clone()));
+        let (result, _) = apply_as(&mut world, caller, |r| r.put = Some(request.clone()));
         assert_eq!(result.err(), refusal.map(Reject::Auth), "{caller:?} {request:?}");
     }
 }
@@ -111,24 +111,24 @@ fn both_branches_of_a_transaction_are_checked_on_every_level() {
     for (request, allowed) in
         [(nested("b"), true), (nested("a"), false), (compare("a"), true), (compare("c"), false)]
     {
-        let (result, _) = ask(&mut world, ("alice", 8), |r| r.txn = Some(request.clone()));
+        let (result, _) = apply_as(&mut world, ("alice", 8), |r| r.txn = Some(request.clone()));
         assert_eq!(result.is_ok(), allowed, "{request:?}");
     }
 }
 
 #[test]
-fn a_lease_is_ended_by_whoever_may_write_its_keys() {
+fn revoking_a_lease_needs_write_access_to_its_keys() {
     let mut world = world();
     for id in [5, 6] {
         let grant = pb::LeaseGrantRequest { id, ttl: 100 };
-        assert!(ask(&mut world, ("alice", 8), |r| r.lease_grant = Some(grant)).0.is_ok());
+        assert!(apply_as(&mut world, ("alice", 8), |r| r.lease_grant = Some(grant)).0.is_ok());
     }
-    assert!(ask(&mut world, ("root", 8), |r| r.put = Some(put("a", false, 5))).0.is_ok());
-    assert!(ask(&mut world, ("alice", 8), |r| r.put = Some(put("b", false, 6))).0.is_ok());
+    assert!(apply_as(&mut world, ("root", 8), |r| r.put = Some(put("a", false, 5))).0.is_ok());
+    assert!(apply_as(&mut world, ("alice", 8), |r| r.put = Some(put("b", false, 6))).0.is_ok());
     let denied = Some(Reject::Auth(Refusal::Denied));
-    assert_eq!(ask(&mut world, ("alice", 8), |r| r.put = Some(put("b", false, 5))).0.err(), denied);
+    assert_eq!(apply_as(&mut world, ("alice", 8), |r| r.put = Some(put("b", false, 5))).0.err(), denied);
     let mut revoke = |caller, id| {
-        ask(&mut world, caller, |r| r.lease_revoke = Some(pb::LeaseRevokeRequest { id })).0.err()
+        apply_as(&mut world, caller, |r| r.lease_revoke = Some(pb::LeaseRevokeRequest { id })).0.err()
     };
     assert_eq!(revoke(("alice", 8), 5), denied);
     assert_eq!(revoke(("alice", 8), 6), None);
@@ -136,7 +136,7 @@ fn a_lease_is_ended_by_whoever_may_write_its_keys() {
 }
 
 #[test]
-fn tokens_are_told_who_comes_and_goes() {
+fn auth_changes_emit_token_events() {
     let mut world = world();
     let log_in = pb::InternalAuthenticateRequest {
         name: "alice".into(),
@@ -144,16 +144,16 @@ fn tokens_are_told_who_comes_and_goes() {
         ..Default::default()
     };
     let index = world.state.consistent_index();
-    let (result, effect) = ask(&mut world, ("", 0), |r| r.authenticate = Some(log_in));
+    let (result, effect) = apply_as(&mut world, ("", 0), |r| r.authenticate = Some(log_in));
     let token = format!("abc.{index}");
     let logged_in = Answer::LoggedIn { user: "alice".into(), token: Some(token.clone()) };
     assert!(matches!(result, Ok(Reply::Auth { answer, .. }) if answer == logged_in));
     assert_eq!(effect, Some(Effect::Auth(Event::LoggedIn { user: "alice".into(), token })));
     let delete = pb::AuthUserDeleteRequest { name: "alice".into() };
-    let (_, effect) = ask(&mut world, ("root", 1), |r| r.auth_user_delete = Some(delete));
+    let (_, effect) = apply_as(&mut world, ("root", 1), |r| r.auth_user_delete = Some(delete));
     assert_eq!(effect, Some(Effect::Auth(Event::LoggedOut { user: "alice".into() })));
     let disable = pb::AuthDisableRequest {};
-    let (_, effect) = ask(&mut world, ("root", 1), |r| r.auth_disable = Some(disable));
+    let (_, effect) = apply_as(&mut world, ("root", 1), |r| r.auth_disable = Some(disable));
     assert_eq!(effect, Some(Effect::Auth(Event::Disabled)));
 }
 
@@ -162,13 +162,13 @@ fn tokens_are_told_who_comes_and_goes() {
 fn a_token_of_a_cluster_of_3_4_names_its_entry() {
     let mut world = world();
     let ver = proto::membershippb::ClusterVersionSetRequest { ver: "3.4.0".into() };
-    assert!(ask(&mut world, ("", 0), |r| r.cluster_version_set = Some(ver)).0.is_ok());
+    assert!(apply_as(&mut world, ("", 0), |r| r.cluster_version_set = Some(ver)).0.is_ok());
     let log_in = pb::InternalAuthenticateRequest {
         name: "alice".into(),
         simple_token: "abc".into(),
         ..Default::default()
     };
-    let (result, _) = ask(&mut world, ("", 0), |r| r.authenticate = Some(log_in));
+    let (result, _) = apply_as(&mut world, ("", 0), |r| r.authenticate = Some(log_in));
     let token = Some(format!("abc.{}", world.state.consistent_index()));
     let logged_in = Answer::LoggedIn { user: "alice".into(), token };
     assert!(matches!(result, Ok(Reply::Auth { answer, .. }) if answer == logged_in));
@@ -240,7 +240,7 @@ fn a_database_with_authentication_is_served() {
 
 /// What takes rights away, and where the user and the role `root` are kept from harm.
 #[test]
-fn rights_are_taken_back_and_roots_are_kept() {
+fn permissions_are_revoked_and_root_is_protected() {
     let mut world = world();
     let revoke = |user: &str, role: &str| {
         Request::UserRevokeRole(pb::AuthUserRevokeRoleRequest { name: user.into(), role: role.into() })
@@ -318,7 +318,7 @@ fn a_deletion_is_checked_as_a_put_is() {
         (delete("b", "c", true), true),
         (delete("a", "c", false), false),
     ] {
-        let (result, _) = ask(&mut world, ("alice", 8), |r| r.delete_range = Some(request.clone()));
+        let (result, _) = apply_as(&mut world, ("alice", 8), |r| r.delete_range = Some(request.clone()));
         assert_eq!(result.is_ok(), allowed, "{request:?}");
     }
 }

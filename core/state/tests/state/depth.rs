@@ -35,7 +35,7 @@ fn the_deepest_transaction_that_go_reads_is_applied() {
         let applied = world.apply_data(EntryType::EntryNormal, field(6, &body).into()).unwrap();
         let Ok(Reply::Txn(response)) = applied.result else { panic!("a transaction was applied") };
         assert_eq!((applied.revision, world.state.changes().len()), (2, 1));
-        assert!(crate::world::answered(&response).body_len() > 5 * deepest);
+        assert!(crate::world::resolve(&response).body_len() > 5 * deepest);
     };
     let thread = std::thread::Builder::new().stack_size(state::STACK_BYTES);
     thread.spawn(work).unwrap().join().unwrap();

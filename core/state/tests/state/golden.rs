@@ -8,7 +8,7 @@ use state::{Error, Options, State, Version};
 use std::{path::Path, sync::Arc};
 
 /// Slices after which a compaction must have ended in a test.
-const SLICES_MAX: usize = 1000;
+const STEPS_MAX: usize = 1000;
 
 fn open(image: &[u8]) -> Committer {
     let disk: Arc<dyn disk::Disk> = Arc::new(disk::sim::SimDisk::new());
@@ -51,7 +51,7 @@ fn apply(world: &mut World, entries: &[raftpb::Entry]) {
             world.state.migrate_storage(target, None).unwrap();
         }
     }
-    for _ in 0..SLICES_MAX {
+    for _ in 0..STEPS_MAX {
         if world.compaction_step() == mvcc::CompactionStep::Idle {
             break;
         }

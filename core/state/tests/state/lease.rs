@@ -7,7 +7,7 @@ use state::Options;
 
 /// Without a cluster version nothing newer than 3.5 may be in the file, unless it is asked for.
 #[test]
-fn checkpoints_are_kept_in_older_clusters_if_they_shall_be() {
+fn checkpoint_persist_stores_checkpoints_in_older_clusters() {
     for (checkpoint_persist, kept) in [(false, 0), (true, 300)] {
         let mut world = World::new(Options { checkpoint_persist, ..Options::default() });
         let grant = pb::LeaseGrantRequest { id: 5, ttl: 600 };

@@ -10,7 +10,7 @@ use proto::{
 };
 use state::{
     Bounds, Failure, Fetched, KvAnswer, KvReply, LongAnswer, Options, RangeAnswer, RangeStep, Reject, Reply,
-    kv::{ANSWER_INLINE_MAX, KEYS_PER_TURN_MAX, StreamStep},
+    kv::{INLINE_ROWS_MAX, KEYS_PER_TURN_MAX, StreamStep},
 };
 
 /// More than two turns, and more than is fetched inline.
@@ -48,7 +48,7 @@ fn steps(world: &mut World, text: &str) -> (usize, bool, pb::RangeResponse) {
             RangeStep::Again => {}
             RangeStep::Reply(reply) => return (turn, false, reply.message().unwrap()),
             RangeStep::Fetch(fetch) => {
-                assert!(fetch.len() > ANSWER_INLINE_MAX);
+                assert!(fetch.len() > INLINE_ROWS_MAX);
                 return (turn, true, fetched(*fetch).message().unwrap());
             }
         }
@@ -57,7 +57,7 @@ fn steps(world: &mut World, text: &str) -> (usize, bool, pb::RangeResponse) {
 }
 
 #[test]
-fn a_long_range_takes_turns_and_its_values_a_reader() {
+fn a_long_range_needs_several_turns_and_a_reader() {
     let mut world = filled(KEYS);
     let (turns, fetched, reply) = steps(&mut world, "k 0");
     assert_eq!((turns, fetched, reply.kvs.len(), reply.count), (2, true, KEYS, KEYS as i64));
@@ -104,7 +104,7 @@ fn a_range_sees_one_state() {
 }
 
 #[test]
-fn a_task_that_is_given_up_pins_nothing() {
+fn an_abandoned_task_pins_nothing() {
     let mut world = filled(KEYS);
     let RangeAnswer::Task(mut task) = world.state.range(parse::range("k 0")).unwrap() else {
         panic!("answered at once")
@@ -201,7 +201,7 @@ fn a_stream_sorts_a_bounded_number_of_keys() {
 }
 
 #[test]
-fn chunks_are_steered_by_their_size() {
+fn chunks_adapt_to_their_encoded_size() {
     let mut world = filled(100);
     let sizes = |messages: Vec<pb::RangeResponse>| messages.iter().map(|m| m.kvs.len()).collect::<Vec<_>>();
     assert_eq!(sizes(stream(&mut world, "k 0", 499).unwrap()), [10, 20, 40, 30]);
@@ -222,7 +222,7 @@ fn deleted_keys_do_not_hold_a_stream_up() {
 }
 
 #[test]
-fn a_compaction_cuts_a_stream() {
+fn a_compaction_fails_a_stream() {
     let mut world = filled(100);
     let revision = world.state.revision();
     let mut stream = world.state.begin_stream(parse::range("k 0"), 1000).unwrap();
@@ -242,7 +242,7 @@ fn a_compaction_cuts_a_stream() {
 
 /// The same bytes as when it is built at once.
 #[test]
-fn a_long_answer_comes_in_pieces() {
+fn a_large_response_is_chunked() {
     let mut world = World::new(Options::default());
     let value = "x".repeat(1000);
     (0..3500).for_each(|n| put(&mut world, &format!("k{n:04} {value}")));
@@ -265,11 +265,11 @@ fn a_long_answer_comes_in_pieces() {
         };
         // What changes meanwhile is not in it.
         put(&mut world, "k0002 new");
-        assert_pieces(&first, *rest, &whole);
+        assert_chunks(&first, *rest, &whole);
     }
 }
 
-fn assert_pieces(first: &KvReply, mut rest: LongAnswer, whole: &KvReply) {
+fn assert_chunks(first: &KvReply, mut rest: LongAnswer, whole: &KvReply) {
     let (mut bytes, mut expected) = (bytes::BytesMut::new(), bytes::BytesMut::new());
     first.encode_body(&mut bytes);
     whole.encode_body(&mut expected);
@@ -278,15 +278,15 @@ fn assert_pieces(first: &KvReply, mut rest: LongAnswer, whole: &KvReply) {
     assert!(late.next_piece().unwrap() == expected[bytes.len()..] && late.remaining() == 0);
     while rest.remaining() > 0 {
         assert_eq!(bytes.len() + rest.remaining(), expected.len());
-        let piece = rest.next_piece().unwrap();
-        assert!(piece.len() < 300_000);
-        bytes.extend_from_slice(&piece);
+        let chunk = rest.next_piece().unwrap();
+        assert!(chunk.len() < 300_000);
+        bytes.extend_from_slice(&chunk);
     }
     assert!(bytes == expected, "other bytes");
 }
 
 #[test]
-fn a_transaction_of_long_answers_comes_in_pieces() {
+fn a_large_transaction_response_is_chunked() {
     let mut world = World::new(Options { txn_keys_max: usize::MAX, ..Options::default() });
     let value = "x".repeat(1000);
     (0..1000).for_each(|n| put(&mut world, &format!("k{n:04} {}{value}", n * 7 % 10)));
@@ -331,5 +331,5 @@ fn a_transaction_of_long_answers_comes_in_pieces() {
         panic!("as a whole")
     };
     assert!(rest.bytes() < 100_000, "{} bytes held", rest.bytes());
-    assert_pieces(&first, *rest, &whole);
+    assert_chunks(&first, *rest, &whole);
 }

@@ -1,6 +1,6 @@
 //! Replies and changes as script output.
 
-use crate::world::answered;
+use crate::world::resolve;
 use proto::{
     etcdserverpb::{self as pb, AlarmType, response_op::Response},
     mvccpb::KeyValue,
@@ -33,10 +33,10 @@ pub fn applied(applied: &Applied, changes: &[mvcc::Change]) -> String {
 
 fn reply(reply: &Reply) -> String {
     match reply {
-        Reply::Put(answer) => put(&answered(answer).message().unwrap()),
-        Reply::DeleteRange(answer) => delete(&answered(answer).message().unwrap()),
+        Reply::Put(answer) => put(&resolve(answer).message().unwrap()),
+        Reply::DeleteRange(answer) => delete(&resolve(answer).message().unwrap()),
         Reply::Txn(answer) => {
-            let response: pb::TxnResponse = answered(answer).message().unwrap();
+            let response: pb::TxnResponse = resolve(answer).message().unwrap();
             format!("r{} {}", revision(&response.header), txn(&response))
         }
         Reply::Unread(_) => panic!("ranges of more keys than scripts have"),

@@ -2,7 +2,7 @@
 
 use crate::{
     parse,
-    world::{World, answered, fetched},
+    world::{World, fetched, resolve},
 };
 use proptest::{prelude::*, sample::select};
 use proto::etcdserverpb as pb;
@@ -83,7 +83,7 @@ fn values_that_are_not_in_memory_are_left_to_a_reader() {
 
 /// What decides an entry is read before it is applied, and what does not decide anything is not.
 #[test]
-fn an_entry_that_needs_cold_rows_is_not_applied_in_memory() {
+fn try_apply_stops_at_cold_rows() {
     let cases = [
         ("put k0001 new ignore-lease", 1),
         ("put k0001 new prev", 0),
@@ -123,7 +123,7 @@ fn an_entry_that_needs_cold_rows_is_not_applied_in_memory() {
 
 /// Ranges, not keys, make an entry broad; both branches count, and all levels.
 #[test]
-fn an_entry_that_looks_at_many_keys_is_not_applied_soon() {
+fn try_apply_leaves_a_long_entry_unapplied() {
     let cases = [
         ("put k0001 new", 0),
         ("del k0001", 0),
@@ -149,7 +149,7 @@ fn an_entry_that_looks_at_many_keys_is_not_applied_soon() {
 }
 
 #[test]
-fn an_answer_above_the_limit_is_not_built() {
+fn a_response_above_the_limit_is_not_built() {
     let mut world = cold(200);
     let range = || parse::range("k 0");
     let answer = world.state.range(range()).unwrap();
@@ -173,7 +173,7 @@ fn an_answer_above_the_limit_is_not_built() {
 }
 
 #[test]
-fn a_task_says_what_it_holds() {
+fn a_task_reports_its_memory() {
     let mut world = World::new(Options::default());
     for n in 0..3000 {
         apply(&mut world, &format!("put k{n:04} x"));
@@ -314,7 +314,7 @@ proptest! {
             let request = pb::InternalRaftRequest { txn: Some(txn.clone()), ..Default::default() };
             let applied = world.apply(request).unwrap();
             match (applied.result, world.txn_read(txn)) {
-                (Ok(Reply::Txn(answer)), Ok(reply)) => prop_assert_eq!(answered(&answer), reply, "{}", text),
+                (Ok(Reply::Txn(answer)), Ok(reply)) => prop_assert_eq!(resolve(&answer), reply, "{}", text),
                 (Err(applied), Err(Failure::Reject(read))) => prop_assert_eq!(applied, read, "{}", text),
                 (applied, read) => prop_assert!(false, "{}: {:?}, {:?}", text, applied, read),
             }
@@ -341,7 +341,7 @@ proptest! {
             let changes = (within.state.changes().to_vec(), after.state.changes().to_vec());
             prop_assert_eq!(changes.0, changes.1);
             let expected = match expected {
-                Ok(Reply::Txn(answer)) => answered(&answer),
+                Ok(Reply::Txn(answer)) => resolve(&answer),
                 Ok(_) => continue,
                 Err(reject) => {
                     prop_assert_eq!(applied.err(), Some(reject));
@@ -349,8 +349,8 @@ proptest! {
                 }
             };
             let answer = match applied {
-                Ok(Reply::Txn(answer)) => answered(&answer),
-                Ok(Reply::Unread(unread)) => {
+                Ok(Reply::Txn(answer)) => resolve(&answer),
+                Ok(Reply::Unread(deferred)) => {
                     for world in [&mut within, &mut after] {
                         apply(world, "put a later");
                         apply(world, "del b 0");
@@ -360,7 +360,7 @@ proptest! {
                             world.compaction_step();
                         }
                     }
-                    let mut task = after.state.read_rest(*unread);
+                    let mut task = after.state.read_rest(*deferred);
                     loop {
                         match after.state.step_range(&mut task).unwrap() {
                             RangeStep::Again => {}

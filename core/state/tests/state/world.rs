@@ -143,7 +143,7 @@ pub fn fetched(fetch: RangeFetch) -> KvReply {
     }
 }
 
-pub fn answered(answer: &KvAnswer) -> KvReply {
+pub fn resolve(answer: &KvAnswer) -> KvReply {
     match answer.clone() {
         KvAnswer::Reply(reply) => reply,
         KvAnswer::Fetch(fetch) => fetched(*fetch),

@@ -160,7 +160,7 @@ proptest! {
 
     /// A process killed at every call; the next one reads its log; then power is lost. What was read is still there.
     #[test]
-    fn what_a_killed_process_left_is_durable_once_read(steps in steps()) {
+    fn opening_syncs_the_records_of_a_killed_process(steps in steps()) {
         let disk = empty_disk();
         disk.record_crash_points(CRASH_POINTS_MAX);
         let created = play(&disk, &steps).syncs[0].1;

@@ -74,7 +74,7 @@ fn a_record_cut_short_by_the_files_end_is_torn() {
 }
 
 #[test]
-fn a_file_that_ends_at_a_frame_is_whole() {
+fn a_file_that_ends_at_a_frame_needs_no_repair() {
     let dir = scratch("no-tail").join("wal");
     let ends = ten_entries(&dir);
     change(&dir, |bytes| bytes.truncate(ends[9]));
@@ -148,7 +148,7 @@ fn segments_that_do_not_fit_together_are_refused() {
 }
 
 #[test]
-fn the_snapshot_must_be_the_logs() {
+fn the_starting_snapshot_must_be_in_the_log() {
     let dir = scratch("snapshot");
     copy_golden("steps-3.7.1/wal", &dir);
     let open = |index, term| Wal::open_sized(real(), &dir, &snapshot(index, term), 4096).map(|_| ());
@@ -162,7 +162,7 @@ fn the_snapshot_must_be_the_logs() {
 }
 
 #[test]
-fn a_log_that_does_not_say_whose_it_is_is_refused() {
+fn a_log_without_metadata_is_refused() {
     let dir = scratch("nobody").join("wal");
     ten_entries(&dir);
     change(&dir, |bytes| bytes.clear());

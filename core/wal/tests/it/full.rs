@@ -30,14 +30,14 @@ fn fill(disk: &SimDisk) -> u64 {
 }
 
 #[test]
-fn a_disk_smaller_than_a_segment_will_do() {
+fn works_on_a_disk_smaller_than_a_segment() {
     let disk = SimDisk::new();
     disk.set_capacity(Some(SEGMENT - BLOCK));
     assert_eq!(fill(&disk), 13, "all of it is used");
 }
 
 #[test]
-fn a_little_room_is_enough_to_come_back() {
+fn recovers_from_a_full_disk_with_little_free_space() {
     for blocks in 1..30 {
         for crash in [Crash::Killed, Crash::DropUnsynced, Crash::KeepUnsynced, Crash::Torn { seed: blocks }] {
             let disk = SimDisk::new();

@@ -168,7 +168,7 @@ fn the_newest_snapshot_is_looked_for_from_the_end() {
 
 /// Raft's own commit index may come later, or, if all is quiet, never.
 #[test]
-fn a_snapshot_counts_as_soon_as_it_is_logged() {
+fn a_snapshot_is_valid_as_soon_as_it_is_logged() {
     let dir = scratch("marker").join("wal");
     let mut wal = full(&dir, 1);
     wal.append_state(&HardState::new(1, 7, 3));
@@ -189,7 +189,7 @@ fn replayed(dir: &Path, index: u64, term: u64) -> Vec<(u64, u64)> {
 /// What a member gave up for a leader's log or snapshot must not come back with a restart: the tail of an older term
 /// behind a newer one would let it vote for a leader that lacks what is committed.
 #[test]
-fn a_tail_that_was_given_up_stays_away() {
+fn overwritten_entries_are_not_replayed() {
     let dir = scratch("tail");
     let received = dir.join("received");
     let mut wal = Wal::create(real(), &received, &metadata()).unwrap();

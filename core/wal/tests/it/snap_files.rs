@@ -16,7 +16,7 @@ fn save(dir: &Path, term: u64, index: u64) -> raftpb::Snapshot {
 }
 
 #[test]
-fn the_newest_that_the_log_names_is_taken() {
+fn loads_the_newest_snapshot_that_the_log_records() {
     let dir = scratch("newest");
     let old = save(&dir, 2, 0x10);
     let new = save(&dir, 2, 0x20);
@@ -32,7 +32,7 @@ fn the_newest_that_the_log_names_is_taken() {
 }
 
 #[test]
-fn unreadable_ones_are_set_aside() {
+fn unreadable_files_are_renamed() {
     let dir = scratch("broken");
     let good = save(&dir, 1, 1);
     save(&dir, 1, 2);

@@ -168,13 +168,13 @@ fn any_ops() -> impl Strategy<Value = Vec<RequestOp>> {
 
 proptest! {
     #[test]
-    fn agrees_with_the_rule_told_slowly(ops in any_ops()) {
+    fn agrees_with_the_naive_implementation(ops in any_ops()) {
         prop_assert_eq!(check(&ops).is_ok(), naive(&ops).is_some());
     }
 }
 
 #[test]
-fn nothing_is_kept_of_a_deleted_key() {
+fn ignore_flags_are_rejected_after_a_delete() {
     let check = |text| crate::kv::check::txn(&TxnRequest { failure: ops(text), ..Default::default() }, 128);
     for text in [
         "d:a-0 v:a",

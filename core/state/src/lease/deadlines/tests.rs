@@ -17,7 +17,7 @@ fn granted(id: i64) -> Event {
 }
 
 #[test]
-fn only_the_leader_ends_leases() {
+fn only_the_leader_expires_leases() {
     let leases = leases(&[(1, 10)]);
     let mut deadlines = Deadlines::new(Timing::default());
     deadlines.observe(&granted(1), &leases, 0);
@@ -32,7 +32,7 @@ fn only_the_leader_ends_leases() {
 }
 
 #[test]
-fn an_expired_lease_is_given_out_again_until_it_is_gone() {
+fn an_expired_lease_is_reported_until_it_is_revoked() {
     let leases = leases(&[(-5, 2)]);
     let mut deadlines = Deadlines::new(Timing::default());
     deadlines.promote(&leases, 0, 0);
@@ -47,7 +47,7 @@ fn an_expired_lease_is_given_out_again_until_it_is_gone() {
 }
 
 #[test]
-fn renewal_starts_the_ttl_anew() {
+fn renewal_restarts_the_ttl() {
     let leases = leases(&[(1, 10), (2, 5)]);
     let mut deadlines = Deadlines::new(Timing::default());
     deadlines.promote(&leases, 0, 0);
@@ -60,7 +60,7 @@ fn renewal_starts_the_ttl_anew() {
 }
 
 #[test]
-fn at_most_500_are_given_out_at_once() {
+fn at_most_500_leases_expire_per_call() {
     let all: Vec<(i64, i64)> = (1..=900).map(|id| (id, 2)).collect();
     let leases = leases(&all);
     let mut deadlines = Deadlines::new(Timing::default());
@@ -90,7 +90,7 @@ fn a_new_leader_spreads_many_deadlines() {
 }
 
 #[test]
-fn checkpoints_note_what_is_left() {
+fn checkpoints_record_the_remaining_ttl() {
     let mut leases = leases(&[(1, 3600), (2, 300), (3, 3600)]);
     let mut deadlines = Deadlines::new(CHECKPOINTS);
     deadlines.promote(&leases, 0, 1000);
@@ -111,7 +111,7 @@ fn checkpoints_note_what_is_left() {
 }
 
 #[test]
-fn what_revoked_leases_leave_behind() {
+fn a_revoked_lease_leaves_no_deadline() {
     let all = leases(&[(1, 3600)]);
     let mut deadlines = Deadlines::new(CHECKPOINTS);
     deadlines.promote(&all, 0, 0);

@@ -44,7 +44,7 @@ fn changes_are_read() {
 }
 
 #[test]
-fn what_does_not_hold_any_more() {
+fn changes_are_validated_against_the_members() {
     let mut members = Membership::new(1);
     for member in [member(1, "a", false), member(2, "b", true)] {
         members.members.insert(member.id, member);
