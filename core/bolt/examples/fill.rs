@@ -1,8 +1,10 @@
-//! Loads to be timed from outside (`time`): `load PATH append|scan|get|small ROWS [sync]`.
+//! Workloads to measure with `time`: `fill PATH LOAD ROWS [sync]`.
 //!
-//! `append` puts ROWS rows (17-byte ascending keys, 256-byte values) in transactions of 10,000; `small` puts one row in
-//! each of ROWS transactions; `scan` and `get` read what `append` left, `get` ROWS times at scattered keys; `compact`
-//! deletes every second of the first ROWS rows in transactions of 1,000; `check` and `defragment` take all there is.
+//! - `append` puts ROWS rows (17-byte ascending keys, 256-byte values) in transactions of 10,000.
+//! - `small` puts one row in each of ROWS transactions.
+//! - `scan` reads all rows that `append` wrote; `get` reads ROWS scattered ones.
+//! - `compact` deletes every other one of the first ROWS rows, in transactions of 1,000.
+//! - `check` and `defragment` process the whole file.
 
 use bolt::{Options, Store};
 use disk::RealDisk;

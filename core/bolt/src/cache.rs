@@ -1,26 +1,26 @@
-//! Clean pages in memory, shared by the writer and all readers of one file.
+//! The cache of clean pages, shared by the writer and all readers of one file.
 //!
-//! It never reads the file and never holds a lock while anyone does: a miss is filled by its caller. Pages are spread
-//! over shards; each shard evicts by the clock rule. A page enters unreferenced when it was read (so one long scan
-//! cannot push out what is used again) and referenced when it was just written.
+//! The caller fills a miss, so no lock is held during I/O. Pages are spread over shards, and each shard evicts with the
+//! CLOCK algorithm. A page that was read enters unreferenced, so that one long scan cannot evict pages in regular use;
+//! a page that was just written enters referenced.
 //!
-//! Invariant: an entry equals the committed page of that number that any open root can reach. It holds because a page
-//! is rewritten only when no open root reaches it, and the rewrite replaces the entry.
+//! Invariant: an entry equals the committed page with that ID for every open root that can reach it. This holds because
+//! a page is overwritten only when no open root reaches it, and the write replaces the entry.
 
 use crate::page::Page;
 use rustc_hash::FxHashMap;
 use std::sync::{Mutex, MutexGuard};
 
-/// Shards are at most this many; a power of two.
+/// Maximum number of shards; a power of two.
 const SHARDS_MAX: usize = 16;
-/// Bytes a shard has at least, unless there is but one.
+/// Minimum capacity of a shard in bytes, unless the cache has only one.
 const SHARD_BYTES_MIN: usize = 1 << 20;
-/// Bytes counted for each entry beside its page.
+/// Bookkeeping bytes charged to each entry in addition to its page.
 const ENTRY_BYTES: usize = 96;
 
 #[derive(Debug)]
 pub struct PageCache {
-    /// A power of two. The locks are held for a map operation and the moving of the clock hand.
+    /// The length is a power of two. A lock is held only for a map operation and for eviction.
     shards: Vec<Mutex<Shard>>,
 }
 
@@ -61,18 +61,18 @@ impl PageCache {
         slot.page.clone()
     }
 
-    /// Keeps a page that was read.
+    /// Caches a page that was read from the file.
     pub fn insert_read(&self, id: u64, page: &Page) {
         self.shard(id).insert(id, page, false);
     }
 
-    /// Replaces the page by what is about to be committed.
+    /// Caches a page that a commit wrote, replacing any older version.
     pub fn insert_written(&self, id: u64, page: &Page) {
         self.shard(id).insert(id, page, true);
     }
 
     fn shard(&self, id: u64) -> MutexGuard<'_, Shard> {
-        // Neighbours go to different shards, whatever the stride in which pages are used.
+        // Hash the ID, so that pages spread over the shards whatever the stride of the accesses.
         let spread = id.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
         let shard = &self.shards[spread as usize & (self.shards.len() - 1)];
         shard.lock().expect("no panic while held")
@@ -93,7 +93,7 @@ impl Shard {
         if let Some(slot) = self.index.remove(&id) {
             self.vacate(slot);
         }
-        // A page that would push out most of the others is not worth it.
+        // Do not cache a page that would evict most of the others.
         if cost(page) > self.bytes_max / 2 {
             return;
         }
@@ -115,7 +115,7 @@ impl Shard {
         self.index.insert(id, at);
     }
 
-    /// Frees one entry; at least one exists.
+    /// Evicts one entry. The shard must not be empty.
     fn evict(&mut self) {
         loop {
             let at = self.hand;

@@ -1,6 +1,6 @@
-//! The integrity check: what bbolt's `check` tests, over one committed root.
+//! The integrity check of one committed root, equivalent to bbolt's `check`.
 //!
-//! It never repairs. Every page of every tree is read; pages it had to read are not kept in the cache.
+//! It reads every page of every tree without adding to the cache, and repairs nothing.
 
 use crate::{
     Error, Result,
@@ -11,7 +11,7 @@ use crate::{
     scan::Used,
 };
 
-/// Lines reported, at most.
+/// Maximum number of problems that a check reports.
 pub const PROBLEMS_MAX: usize = 1000;
 
 /// One line per problem; an `Err` only if the file cannot be read.
@@ -42,7 +42,7 @@ impl Check<'_> {
         }
     }
 
-    /// False if a page of the span was reached before.
+    /// Marks pages as reachable. Reports a problem and returns false if one was already marked.
     fn mark(&mut self, start: u64, len: u64) -> bool {
         match self.used.mark(start, len) {
             Ok(()) => true,
@@ -60,7 +60,7 @@ impl Check<'_> {
         Ok(())
     }
 
-    /// The page, unless it cannot be used, which is then reported.
+    /// Reads and marks a page. Reports a problem and returns `None` if the page is unusable.
     fn page(&mut self, id: u64) -> Result<Option<Page>> {
         let high_water = self.root.meta.high_water;
         match check_number(id, high_water).and_then(|()| self.root.file.page(id, high_water, Keep::No)) {
@@ -123,7 +123,7 @@ impl Check<'_> {
         }
     }
 
-    /// The buckets in a leaf.
+    /// Checks the buckets that a leaf contains.
     fn nested(&mut self, id: u64, page: &Page, depth: usize) -> Result<()> {
         for index in 0..page.count() {
             let element = page.element(index);

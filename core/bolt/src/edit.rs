@@ -1,4 +1,4 @@
-//! Putting, removing and finding keys in a tree under change.
+//! Inserts, deletes and finds keys in the trees of a write transaction.
 
 pub mod node;
 mod rebalance;
@@ -15,14 +15,14 @@ use crate::{
 use bytes::Bytes;
 use std::sync::Arc;
 
-/// Items of a leaf in memory before it is halved: inserting into a longer one would move too much.
+/// An in-memory leaf with more items than this is split in half, which bounds the cost of an insertion.
 const LEAF_ITEMS_MAX: usize = 512;
-/// Children of a branch in memory before it is halved.
+/// An in-memory branch with more children than this is split in half.
 const BRANCH_CHILDREN_MAX: usize = 1024;
-/// Keys on a page at least, when a node is cut into pages.
+/// Minimum number of keys per page when a node is split into pages.
 pub const KEYS_PER_PAGE_MIN: usize = 2;
 
-/// What the trees of one transaction share.
+/// State shared by all trees of one write transaction.
 #[derive(Debug)]
 pub struct Edit {
     pub base: Arc<Root>,
@@ -31,11 +31,11 @@ pub struct Edit {
     pub freed: Vec<Extent>,
 }
 
-/// A key on its way into a tree.
+/// The arguments of an insertion.
 struct Put<'a> {
     key: &'a [u8],
     item: Item,
-    /// Leaf size in bytes at which a greater key begins a new leaf, if keys mostly grow.
+    /// With the append hint: the leaf size in bytes above which an appended key starts a new leaf.
     append_at: Option<usize>,
 }
 
@@ -53,12 +53,12 @@ impl Edit {
         self.base.meta.page_size
     }
 
-    /// Bytes at which a leaf of growing keys is full.
+    /// Bytes to which a page is filled when a node is split.
     pub fn fill(&self, append: bool) -> usize {
         if append { self.page_size() * 9 / 10 } else { self.page_size() / 2 }
     }
 
-    /// Makes a page ready for change; its old place is free once the transaction commits.
+    /// Loads a page as a mutable node. The old page is freed when the transaction commits.
     pub fn open<'a>(&mut self, node: &'a mut Node) -> Result<Opened<'a>> {
         if let Node::Page(id) = *node {
             let page = self.base.page(id)?;
@@ -149,7 +149,7 @@ impl Edit {
 
     /// The first item whose key is not below `key`, and whether it equals it.
     fn find_in_leaf(&self, leaf: &Leaf, key: &[u8]) -> (usize, bool) {
-        // Growing keys go to the end.
+        // Fast path for appends.
         match leaf.items.last() {
             Some(last) if self.sources.key(*last) < key => return (leaf.items.len(), false),
             Some(_) => {}

@@ -1,6 +1,4 @@
-//! A file of pages: reads through the cache, writes in long runs.
-//!
-//! It never decides which page to read or write, and holds no lock during I/O.
+//! Page I/O: reads go through the cache, and writes of adjacent pages are coalesced. No lock is held during I/O.
 
 use crate::{
     Error, Result,
@@ -11,10 +9,10 @@ use bytes::Bytes;
 use disk::File;
 use std::sync::Arc;
 
-/// Bytes of adjacent pages written in one call, about.
+/// Approximate maximum bytes of adjacent pages in one write call.
 const WRITE_RUN_BYTES: usize = 1 << 20;
 
-/// Whether a page that had to be read is kept.
+/// Whether a page that is read from the file is added to the cache.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Keep {
     Yes,
@@ -60,7 +58,7 @@ impl PagedFile {
         Ok(bytes.into())
     }
 
-    /// An error unless the page with its overflow lies below `high_water` and may be held in memory.
+    /// Fails unless the page and its overflow pages are below `high_water` and within `PAGE_BYTES_MAX`.
     pub fn check_span(&self, id: u64, header: Header, high_water: u64) -> Result<()> {
         if header.pages() > high_water - id {
             return Err(corrupt(id, format!("overflow {} reaches beyond the file", header.overflow)));

@@ -1,19 +1,19 @@
-//! Pages that hold nothing reachable: free ones, and ones an open root may still reach.
+//! The freelist: pages that are free, and freed pages that are pending because an open root may still reach them.
 //!
-//! It never looks at page contents. A page freed by transaction T that was allocated by transaction A is visible to the
-//! roots of transactions A..T (T excluded), so it is free once none of those is open, even while an older one is.
+//! A page allocated by transaction A and freed by transaction T is visible to the roots of transactions A..T (excluding
+//! T). It is reusable once none of those is open, even if an older root is.
 //!
-//! Invariants: extents do not overlap or touch; a blocked page is in exactly one list, that of an open root that may
-//! reach it.
+//! Invariants: free extents neither overlap nor touch; a blocked page is in exactly one list, that of an open root that
+//! may reach it.
 
 use rustc_hash::FxHashMap;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Pages whose allocating transaction is remembered, at most. Beyond, a page counts as old as the file, which only
-/// delays its reuse.
+/// Maximum number of pages whose allocating transaction is tracked. Further pages count as allocated by transaction 0,
+/// which only delays their reuse.
 const TRACKED_ALLOCATIONS_MAX: usize = 1 << 20;
 
-/// Neighbouring pages.
+/// A run of consecutive pages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Extent {
     pub start: u64,
@@ -29,16 +29,16 @@ struct Blocked {
 
 #[derive(Debug, Default)]
 pub struct FreePages {
-    /// Start to length.
+    /// Maps the first page of each free extent to its length.
     extents: BTreeMap<u64, u64>,
-    /// The same, as (length, start).
+    /// The free extents as (length, start), for best-fit allocation.
     by_len: BTreeSet<(u64, u64)>,
-    /// By the transaction of an open root that may reach them.
+    /// Freed extents, keyed by the transaction ID of an open root that may reach them.
     blocked: BTreeMap<u64, Vec<Blocked>>,
-    /// Pages in `extents` and in `blocked`.
+    /// `free` counts the pages in `extents`, `waiting` those in `blocked`.
     free: u64,
     waiting: u64,
-    /// First page of an allocation, to the transaction that made it; kept only while an older root is open.
+    /// Maps the first page of an allocation to its transaction ID; kept only while an older root is open.
     allocated_by: FxHashMap<u64, u64>,
     newest_allocation: u64,
 }
@@ -70,7 +70,7 @@ impl FreePages {
         self.add_extent(start, len);
     }
 
-    /// Takes `pages` neighbouring pages: of singles the lowest, of runs the shortest that suffices.
+    /// Allocates `pages` consecutive pages: the lowest free page for one, the shortest sufficient extent for several.
     pub fn allocate(&mut self, pages: u64) -> Option<u64> {
         let (start, len) = if pages == 1 {
             self.extents.first_key_value().map(|(start, len)| (*start, *len))?
@@ -98,19 +98,19 @@ impl FreePages {
     /// Notes that transaction `txid` allocated the page or run at `start`. `open` are the transactions of open roots,
     /// ascending.
     pub fn allocated(&mut self, start: u64, txid: u64, open: &[u64]) {
-        // Only a root older than the newest can be so old that it does not reach the page.
+        // Tracking pays only while a reader holds a root older than the last committed one.
         let matters = open.first().is_some_and(|oldest| oldest + 1 < txid);
         if matters && self.allocated_by.len() < TRACKED_ALLOCATIONS_MAX {
             self.allocated_by.insert(start, txid);
             self.newest_allocation = txid;
         } else {
-            // An earlier life of the page says nothing any more.
+            // Drop any stale record of an earlier allocation of this page.
             self.allocated_by.remove(&start);
         }
     }
 
-    /// Pages that transaction `txid`, now committed, no longer reaches. `open` are the transactions of open roots
-    /// before it, ascending.
+    /// Frees the pages that the committed transaction `txid` no longer reaches, as soon as readers allow. `open` lists
+    /// the transaction IDs of the earlier open roots, ascending.
     pub fn release(&mut self, freed: impl IntoIterator<Item = Extent>, txid: u64, open: &[u64]) {
         for extent in freed {
             let allocated_txid = self.allocated_by.remove(&extent.start).unwrap_or(0);
@@ -118,7 +118,7 @@ impl FreePages {
         }
     }
 
-    /// Frees what waited for roots that are no longer among `open`.
+    /// Re-examines the extents that were blocked by roots no longer in `open`, and frees those that no root reaches.
     pub fn unblock(&mut self, open: &[u64]) {
         let closed: Vec<u64> =
             self.blocked.keys().copied().filter(|txid| open.binary_search(txid).is_err()).collect();
@@ -134,7 +134,8 @@ impl FreePages {
     }
 
     fn free_or_block(&mut self, blocked: Blocked, open: &[u64]) {
-        // The oldest root that may reach it: likely the one that stays open longest, so it is looked at least often.
+        // Block on the oldest root that may reach the extent. That root probably stays open longest, so the extent is
+        // re-examined least often.
         let at = open.partition_point(|txid| *txid < blocked.allocated_txid);
         match open.get(at) {
             Some(txid) if *txid < blocked.freed => {
@@ -184,7 +185,7 @@ mod tests {
         free.insert(extent(12, 1));
     }
 
-    /// Root 3 stays open. Pages it reaches wait for it; pages born and freed after it wait for younger roots only.
+    /// Root 3 stays open and blocks the pages it reaches. Pages allocated after it are blocked by newer roots only.
     #[test]
     fn reuse_waits_for_the_roots_that_reach_the_page() {
         let mut free = FreePages::default();

@@ -1,12 +1,11 @@
-//! The bolt-format B+tree file: what etcd keeps as `member/snap/db`.
+//! The B+tree file that etcd keeps as `member/snap/db`, in bbolt's format. Start at [`Store`].
 //!
-//! It never knows what a bucket holds, never waits on a timer and never maps memory: pages are read with positional
-//! reads through a bounded cache, so a bad page is an `Err`, not a signal. The format is bbolt's (page, meta, inline
-//! buckets; freelist not synced, as etcd runs it). One writer; any number of readers, each on the root that was
-//! committed when it began. Start at [`Store`].
+//! Pages are read with positional reads through a bounded cache instead of mmap, so a bad page is an `Err` and not a
+//! signal. As in etcd, the freelist is not written. There is one writer and any number of readers; each reader sees the
+//! last root committed before it began.
 //!
-//! Invariants: a page reachable from a root that an open [`ReadTx`] holds is never overwritten; the meta page is
-//! written only after every other dirty page is durable.
+//! Invariants: a page that an open [`ReadTx`] can reach is never overwritten; the meta page is written only after every
+//! other dirty page is durable.
 
 mod cache;
 mod check;
@@ -31,12 +30,12 @@ pub use store::{
     write::{Phase, WriteTx},
 };
 
-/// Why a store could not be opened or used. Every variant is a fault: the process must not go on writing.
+/// Why a store could not be opened or used. Every variant is fatal: the process must stop writing.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("{0}")]
     Io(#[from] std::io::Error),
-    /// The path.
+    /// Another process has locked the file at this path.
     #[error("{0} is flocked by another process: an etcd is running on this data directory")]
     Locked(String),
     #[error("invalid database: {0}")]
@@ -49,7 +48,7 @@ pub enum Error {
 
 pub type Result<T> = std::result::Result<T, Error>;
 
-/// Choices made at opening.
+/// Settings for [`Store::open`].
 #[derive(Clone, Debug)]
 pub struct Options {
     /// Bytes of pages kept in memory (clean pages; shared by all readers).
@@ -58,7 +57,7 @@ pub struct Options {
     pub page_size: usize,
     /// Skips both fdatasyncs of a commit (`--unsafe-no-fsync`).
     pub no_sync: bool,
-    /// Bytes copied at a time while the file is rewritten, about: this long other commits wait.
+    /// Approximate bytes copied per defragmentation step. Commits wait while a step runs.
     pub piece_bytes: usize,
 }
 

@@ -1,8 +1,9 @@
-//! The meta pages: where a commit begins to exist.
+//! The meta pages. A commit takes effect when its meta page is written.
 //!
 //! ```text
 //! after the page header: magic u32 | version u32 | page size u32 | flags u32
-//!   | root page u64 | root sequence u64 | freelist page u64 | high-water mark u64 | txid u64 | FNV-1a of all before u64
+//!   | root page u64 | root sequence u64 | freelist page u64 | high-water mark u64 | txid u64
+//!   | FNV-1a of the preceding fields u64
 //! ```
 
 use crate::page::{Header, META_FLAG, PAGE_HEADER, PAGE_SIZES, u32_at, u64_at};
@@ -11,7 +12,7 @@ const MAGIC: u32 = 0xED0C_DAED;
 const VERSION: u32 = 2;
 /// Bytes that the checksum covers.
 const SUMMED: usize = 56;
-/// Bytes of a meta page that matter.
+/// Bytes used at the start of a meta page.
 pub const META_BYTES: usize = PAGE_HEADER + SUMMED + 8;
 /// Freelist page number of a file whose free pages are found by walking the tree.
 pub const NO_FREELIST: u64 = u64::MAX;
@@ -30,7 +31,7 @@ pub struct Meta {
 }
 
 impl Meta {
-    /// Decodes a page that begins with `bytes`; the reason if it is no meta page.
+    /// Decodes the start of a meta page, or returns why it is invalid.
     pub fn decode(bytes: &[u8]) -> Result<Meta, String> {
         if bytes.len() < META_BYTES {
             return Err("too short for a meta page".into());

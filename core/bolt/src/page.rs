@@ -1,6 +1,6 @@
 //! Pages: layout, a checked view for reading, and the encoder.
 //!
-//! It never trusts a length or position it reads: [`Page::parse`] checks every element once, when a page enters
+//! Stored lengths and offsets are untrusted: [`Page::parse`] checks every element once, when a page enters
 //! memory, so that the accessors cannot leave the page afterwards. All integers are little-endian.
 //!
 //! ```text
@@ -30,9 +30,9 @@ pub const BUCKET_FLAG: u32 = 0x01;
 pub const KEY_MAX: usize = 32768;
 /// Bytes of the longest value.
 pub const VALUE_MAX: usize = (1 << 31) - 2;
-/// Elements a page may hold are below this.
+/// Exclusive upper bound on the number of elements in a page.
 pub const COUNT_MAX: usize = 0xffff;
-/// Bytes one page with its overflow may have, so that offsets within it fit 32 bits.
+/// Maximum bytes of a page with its overflow, so that offsets within it fit in 32 bits.
 pub const PAGE_BYTES_MAX: u64 = u32::MAX as u64;
 
 /// Page sizes accepted: powers of two in this range.
@@ -139,7 +139,7 @@ impl Page {
         if page.leaf { Ok(page) } else { Err("an inline bucket's page is not a leaf".into()) }
     }
 
-    /// Takes a page that this program encoded.
+    /// Wraps a page that this program encoded, without validating it.
     pub fn trusted(bytes: Bytes) -> Page {
         let header = Header::decode(&bytes);
         Page { leaf: header.flags == LEAF_FLAG, count: header.count, bytes }
@@ -171,7 +171,7 @@ impl Page {
         Ok(())
     }
 
-    /// Searches rely on the order, so it is made sure of once.
+    /// Binary searches rely on the key order, so it is validated once here.
     fn check_order(&self) -> Result<(), String> {
         match (1..self.count()).find(|index| self.key(index - 1) >= self.key(*index)) {
             Some(index) => Err(format!("key {index} is not above the one before")),
@@ -204,7 +204,7 @@ impl Page {
         }
     }
 
-    /// Where the key of the branch element at `index` lies, and its child.
+    /// The byte range of the key, and the child page, of the branch element at `index`.
     pub fn child(&self, index: usize) -> (Range<usize>, u64) {
         debug_assert!(!self.leaf && index < self.count());
         let at = PAGE_HEADER + index * ELEMENT;
@@ -233,7 +233,7 @@ impl Page {
         (low, false)
     }
 
-    /// Of a branch: the child under which `key` lies, or would.
+    /// The index of the child whose subtree covers `key`. The page must be a branch.
     pub fn child_for(&self, key: &[u8]) -> usize {
         match self.lower_bound(key) {
             (index, true) => index,
@@ -275,7 +275,7 @@ impl BucketValue {
     }
 }
 
-/// Encodes one page: elements are announced first, then their bytes, in the same order.
+/// Encodes one page. Add all element headers first, then their data in the same order.
 pub struct Encoder {
     out: Vec<u8>,
     /// Offset of the next element's data.

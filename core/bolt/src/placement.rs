@@ -1,8 +1,8 @@
-//! Where the pages of a commit go. It never looks into them.
+//! Page allocation during a commit.
 
 use crate::{freelist::FreePages, page::Page};
 
-/// Where the pages of a commit go.
+/// Assigns page IDs and collects the encoded pages of one commit.
 #[derive(Debug)]
 pub struct Placement<'a> {
     pub free: &'a mut FreePages,
@@ -15,7 +15,7 @@ pub struct Placement<'a> {
 }
 
 impl Placement<'_> {
-    /// Numbers for `pages` neighbouring pages: free ones, or new ones at the end.
+    /// Allocates `pages` consecutive pages, from the freelist or at the end of the file, and returns the first ID.
     pub fn place(&mut self, pages: u64) -> u64 {
         let id = self.free.allocate(pages).unwrap_or_else(|| {
             let id = self.high_water;

@@ -18,7 +18,7 @@ pub struct ReadTx {
 }
 
 impl ReadTx {
-    /// The value shares the page that holds it: copy it to keep it long.
+    /// The returned value keeps its whole page in memory; copy it if it is to live long.
     pub fn get(&self, bucket: &[u8], key: &[u8]) -> Result<Option<Bytes>> {
         let found = match self.root.cached(bucket) {
             Some(bucket) => self.root.lookup(&bucket.page, key)?,
@@ -33,7 +33,7 @@ impl ReadTx {
         })
     }
 
-    /// As [`ReadTx::get`], but `None` if a page would have to be read.
+    /// Like [`ReadTx::get`], but `None` if a page would have to be read.
     pub fn get_in_memory(&self, bucket: &[u8], key: &[u8]) -> Option<Option<Bytes>> {
         let found = self.root.lookup_in_memory(&self.root.cached(bucket)?.page, key)?;
         Some(
@@ -56,8 +56,8 @@ impl ReadTx {
         Ok(Cursor { root: self.root.clone(), walk })
     }
 
-    /// Gives every key and value of one bucket, in key order. Reads long pieces of the file and keeps nothing: for whoever needs
-    /// all of a large bucket.
+    /// Calls `row` for every key and value of a bucket, in key order. Uses large reads and bypasses the cache, which
+    /// suits reading all of a large bucket.
     pub fn for_each(&self, bucket: &[u8], mut row: impl FnMut(&[u8], &[u8])) -> Result<()> {
         let Some(bucket) = self.root.bucket(bucket)? else { return Ok(()) };
         let Root { file, meta, .. } = &*self.root;
@@ -82,7 +82,8 @@ impl ReadTx {
         self.root.meta.bytes()
     }
 
-    /// [`ReadTx::size`] less free (and pending-free) pages, if those are known: [`crate::Store::read`] does not look.
+    /// [`ReadTx::size`] minus free and pending pages. A reader from [`crate::Store::read`] does not count free pages,
+    /// and returns the full size.
     pub fn size_in_use(&self) -> u64 {
         self.size() - self.root.free_pages.unwrap_or(0) * self.root.meta.page_size as u64
     }
@@ -91,8 +92,8 @@ impl ReadTx {
         self.root.meta.page_size
     }
 
-    /// A position for reading this commit's image in chunks: both metas rewritten as bolt's `WriteTo` does (meta 0
-    /// with this txid, meta 1 with txid - 1), then pages as they are.
+    /// Starts streaming this commit's image: both meta pages as bbolt's `WriteTo` writes them (meta 0 with this txid,
+    /// meta 1 with txid - 1), then the other pages unchanged.
     pub fn image(&self) -> Image {
         let meta = self.root.meta;
         let mut metas = meta.encode(0);
@@ -100,8 +101,8 @@ impl ReadTx {
         Image { root: self.root.clone(), metas: metas.into(), at: 0 }
     }
 
-    /// Reachability, order, double references, bounds. One line per problem found (at most
-    /// [`crate::PROBLEMS_MAX`]); empty when sound.
+    /// Checks reachability, key order, double references and bounds. Returns one line per problem, at most
+    /// [`crate::PROBLEMS_MAX`].
     pub fn check(&self) -> Result<Vec<String>> {
         check::check(&self.root)
     }
@@ -126,7 +127,7 @@ impl Cursor {
         self.descend(Seek::Last)
     }
 
-    /// Moves behind the last key. The next call of `previous` returns it.
+    /// Moves past the last key. The next call of `previous` returns that key.
     pub fn seek_end(&mut self) -> Result<()> {
         self.descend(Seek::End)
     }
@@ -145,13 +146,13 @@ impl Cursor {
         Ok(walk.next(&self.root)?.map(shared))
     }
 
-    /// As `next`, but backwards: the key and value before the position.
+    /// Like `next`, but backwards: the key and value before the position.
     pub fn previous(&mut self) -> Result<Option<(Bytes, Bytes)>> {
         let Some(walk) = &mut self.walk else { return Ok(None) };
         Ok(walk.previous(&self.root)?.map(shared))
     }
 
-    /// As `next`, but a nested bucket is an error.
+    /// Like `next`, but a nested bucket is an error.
     pub(crate) fn next_plain(&mut self) -> Result<Option<(Bytes, Bytes)>> {
         let Some(walk) = &mut self.walk else { return Ok(None) };
         match walk.next(&self.root)? {
@@ -185,7 +186,7 @@ impl Image {
         self.root.meta.bytes() - self.at
     }
 
-    /// The next at most `max` bytes; empty at the end.
+    /// Reads up to `max` bytes; returns none at the end.
     pub fn read(&mut self, max: usize) -> Result<Bytes> {
         let want = self.remaining().min(max as u64) as usize;
         let metas = self.metas.len() as u64;

@@ -1,7 +1,7 @@
 //! A committed root: everything a reader needs to see the file as of one commit.
 //!
-//! Immutable and shared. While any [`Root`] lives, the pages it reaches are not rewritten (the store watches roots
-//! through weak references), so dropping the last share is what frees its pages for reuse.
+//! Roots are immutable and shared. The store tracks them through weak references and does not overwrite the pages that
+//! a live [`Root`] reaches, so dropping the last reference makes those pages reusable.
 
 use crate::{
     Result,
@@ -12,12 +12,12 @@ use crate::{
 use bytes::Bytes;
 use std::sync::Arc;
 
-/// Levels of a tree, at most: more than any file of at least two keys a branch can have.
+/// Maximum depth of a tree. No file whose branches have at least two keys can reach it.
 pub const DEPTH_MAX: usize = 64;
-/// Buckets whose root page is held by the root itself, so that a lookup starts one level below.
+/// Maximum number of buckets whose root page a [`Root`] caches, so that a lookup starts one level lower.
 const CACHED_BUCKETS_MAX: usize = 16;
 
-/// A bucket with its first page at hand.
+/// A bucket with its root page in memory.
 #[derive(Clone, Debug)]
 pub struct Bucket {
     pub name: Bytes,
@@ -31,16 +31,16 @@ pub struct Bucket {
 pub struct Root {
     pub file: Arc<PagedFile>,
     pub meta: Meta,
-    /// Pages below the high-water mark that this root does not reach. `None`: nobody will write, so nobody has looked.
+    /// Number of pages below the high-water mark that this root does not reach. `None` for a file opened read-only.
     pub free_pages: Option<u64>,
     /// The first buckets of the file, in order.
     cached: Vec<Bucket>,
-    /// Whether `held` has all buckets.
+    /// Whether `cached` contains all buckets.
     all_cached: bool,
 }
 
 impl Root {
-    /// Reads the buckets of a committed meta. `before` may lend pages that did not change.
+    /// Loads the buckets of a committed meta, reusing unchanged pages of the previous root `before`.
     pub fn load(
         file: Arc<PagedFile>,
         meta: Meta,
@@ -81,7 +81,7 @@ impl Root {
         }
     }
 
-    /// The bucket, if it is among those held: no I/O, no copy.
+    /// Looks a bucket up among the cached ones, without I/O.
     pub fn cached(&self, name: &[u8]) -> Option<&Bucket> {
         self.cached.iter().find(|bucket| bucket.name == name)
     }
@@ -116,7 +116,7 @@ impl Root {
         Err(corrupt(self.meta.root, "the tree is too deep"))
     }
 
-    /// As [`Root::lookup`], but `None` if a page would have to be read.
+    /// Like [`Root::lookup`], but `None` if a page would have to be read.
     pub fn lookup_in_memory(&self, top: &Page, key: &[u8]) -> Option<Option<(Page, Element)>> {
         let mut page = top.clone();
         for _ in 0..DEPTH_MAX {
@@ -136,12 +136,12 @@ fn find_in_leaf(page: &Page, key: &[u8]) -> Option<Element> {
     }
 }
 
-/// Which way a [`Walk`] goes down.
+/// The position to which a [`Walk`] descends.
 #[derive(Clone, Copy, Debug)]
 pub enum Seek<'a> {
     First,
     Last,
-    /// Behind the last element.
+    /// Past the last element.
     End,
     Key(&'a [u8]),
 }
@@ -151,7 +151,8 @@ pub enum Seek<'a> {
 #[derive(Debug)]
 pub struct Walk {
     top: Page,
-    /// Pages from the top down, each with the index of the child gone into; at the leaf, of the next element.
+    /// Pages from the top down. The index is that of the current child in a branch, and of the next element in the
+    /// leaf.
     path: Vec<(Page, usize)>,
 }
 
@@ -189,7 +190,7 @@ impl Walk {
         }
     }
 
-    /// The element at the position, which then moves on; `None` at the end.
+    /// Returns the element at the current position and advances; `None` at the end.
     pub fn next(&mut self, root: &Root) -> Result<Option<(&Page, Element)>> {
         if !self.reach_element(root)? {
             return Ok(None);
@@ -201,7 +202,7 @@ impl Walk {
         }))
     }
 
-    /// The element before the position, which then moves there; `None` at the beginning.
+    /// Steps back and returns the element there; `None` at the beginning.
     pub fn previous(&mut self, root: &Root) -> Result<Option<(&Page, Element)>> {
         while let Some((page, index)) = self.path.last_mut() {
             if *index == 0 {

@@ -1,6 +1,7 @@
-//! Long reads for whoever goes through most of a file: pages that lie close together come in one call.
+//! Bulk reads for scans of most of a file: a run of nearby pages is read in one call.
 //!
-//! It neither asks the cache nor fills it: what a root reaches is in the file, and never rewritten while it does.
+//! These reads bypass the cache. That is safe because every page that a root reaches is in the file, and is not
+//! overwritten while the root is open.
 
 use crate::{
     Error, Result,
@@ -11,12 +12,12 @@ use crate::{
 };
 use bytes::{Bytes, BytesMut};
 
-/// Bytes read in one call, at most (one page at least).
+/// Maximum bytes per read call, unless a single page is larger.
 const READ_BYTES_MAX: usize = 256 << 10;
-/// Unneeded pages that are read along rather than skipped.
+/// Maximum distance between successive pages of a run. The pages in the gap are read too.
 const GAP_PAGES_MAX: u64 = 4;
 
-/// Cuts page numbers where the next is no later one, or too far away to read it along.
+/// Splits page IDs into runs. A run ends where the next ID does not ascend or is too far away.
 pub fn runs(pages: &[u64], page_size: usize) -> impl Iterator<Item = &[u64]> {
     let span_max = (READ_BYTES_MAX / page_size).max(1) as u64;
     let mut rest = pages;
@@ -50,7 +51,7 @@ impl Run {
         &self.bytes[self.offset(id)..][..self.page_size]
     }
 
-    /// A branch or leaf page of the run, with its overflow, which may lie behind the run.
+    /// Parses a branch or leaf page of the run, reading any overflow pages that extend past the run.
     fn page(&self, file: &PagedFile, meta: &Meta, id: u64) -> Result<Page> {
         let header = Header::decode(self.head(id));
         file.check_span(id, header, meta.high_water)?;
@@ -68,7 +69,7 @@ impl Run {
     }
 }
 
-/// Reads runs into memory that is used again and again.
+/// Reads runs into reusable buffers.
 #[derive(Debug, Default)]
 pub struct RunReader {
     spare: Vec<BytesMut>,
@@ -83,24 +84,24 @@ impl RunReader {
         Ok(Run { first, page_size: file.page_size, bytes: bytes.freeze() })
     }
 
-    /// Takes back the memory of a run that nobody needs any more.
+    /// Recycles the buffer of a run, unless a page still refers to it.
     pub fn reuse(&mut self, run: Run) {
         self.spare.extend(run.bytes.try_into_mut());
     }
 }
 
-/// Goes through a bucket in key order.
+/// Visits all rows of a bucket in key order.
 pub struct Sweep<'a> {
     pub file: &'a PagedFile,
     pub meta: &'a Meta,
-    /// Is given every key and value.
+    /// Called with every key and value.
     pub row: &'a mut dyn FnMut(&[u8], &[u8]),
-    /// Is told every page that is read, and how many it spans.
+    /// Called with the ID of every page that is read, and the number of pages it spans.
     pub page: &'a mut dyn FnMut(u64, u64) -> Result<()>,
 }
 
 impl Sweep<'_> {
-    /// All below a page, which is in memory.
+    /// Visits the subtree of `top`.
     pub fn below(&mut self, top: &Page) -> Result<()> {
         self.descend(top, &mut RunReader::default(), 0)
     }

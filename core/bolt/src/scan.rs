@@ -1,8 +1,8 @@
-//! Finds the free pages of a file at opening, by walking every tree in it.
+//! Finds the free pages when a file is opened, by walking every tree in it.
 //!
-//! It reads level by level in page order, neighbouring pages in one call, so that a large file is read nearly
-//! front to back. It looks at headers, children and buckets only: keys and values are not touched. But for one bucket, if its
-//! rows are wanted: that is read in their order, so that nothing is read twice.
+//! The scan reads each level in page order, nearby pages in one call, so that a large file is read almost sequentially.
+//! It examines only headers, children and buckets. If the caller wants the rows of one bucket, that bucket is read in
+//! key order instead, so that no page is read twice.
 
 use crate::{
     Result,
@@ -14,7 +14,7 @@ use crate::{
     runs::{RunReader, Sweep, runs},
 };
 
-/// A bucket whose rows are wanted, and who gets them.
+/// A bucket whose rows the scan passes to a callback.
 pub struct RowVisitor<'a> {
     pub bucket: &'a [u8],
     pub row: &'a mut dyn FnMut(&[u8], &[u8]),
@@ -73,7 +73,7 @@ struct Scan<'a> {
     used: Used,
     /// Pages of the next level.
     below: Vec<u64>,
-    /// A bucket that is not gone into, and its root once that is found.
+    /// The bucket that the level-order walk skips. `found` receives its root.
     skipped_bucket: Option<&'a [u8]>,
     found: Option<BucketRoot>,
 }
@@ -81,7 +81,7 @@ struct Scan<'a> {
 impl Scan<'_> {
     fn levels(&mut self) -> Result<()> {
         let mut reader = RunReader::default();
-        // Nested buckets may hang a tree below a tree's leaves.
+        // The limit includes the levels of buckets, whose trees start at the leaves of other trees.
         for _ in 0..DEPTH_MAX {
             let mut level = std::mem::take(&mut self.below);
             if level.is_empty() {

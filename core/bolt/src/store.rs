@@ -1,7 +1,7 @@
-//! The open file: opening, committing, and which pages may be reused.
+//! The open file: opening, committing, and deciding which pages may be reused.
 //!
-//! It never changes a page that an open root reaches, and never goes on after a failed commit: what is on disk then is
-//! known only after reopening.
+//! A page that an open root reaches is never overwritten. After a failed commit the store refuses further ones, because
+//! the state on disk is unknown until the file is reopened.
 
 pub mod defragment;
 pub mod write;
@@ -26,9 +26,9 @@ use std::{
     },
 };
 
-/// Bytes the file grows by beyond what is needed, as bbolt grows etcd's.
+/// Extra bytes added whenever the file grows, as bbolt does for etcd.
 const GROWTH_BYTES: u64 = 16 << 20;
-/// The greatest transaction number that is taken for true.
+/// A file with a higher transaction ID is rejected as invalid.
 const TXID_MAX: u64 = 1 << 63;
 /// Pages of a file that was just created: two metas, an empty freelist, an empty leaf.
 const CREATED_PAGES: u64 = 4;
@@ -47,7 +47,7 @@ pub struct Store {
     /// The freelist page of a file that was last written by a program that keeps one.
     freelist: Option<Extent>,
     file_bytes: u64,
-    /// Set while a commit is under way, and for good if it fails.
+    /// Set during a commit, and left set if the commit fails.
     failed: bool,
 }
 
@@ -58,8 +58,8 @@ impl Store {
         Store::open_with(disk, path, options, None)
     }
 
-    /// As [`Store::open`], and gives every key and value of one bucket, in key order: who needs all of them saves another walk
-    /// through the file.
+    /// Like [`Store::open`], and also passes every key and value of `bucket` to `row`, in key order. This saves the
+    /// caller a second pass over the file.
     pub fn open_reading(
         disk: Arc<dyn Disk>,
         path: &Path,
@@ -86,8 +86,8 @@ impl Store {
         if is_unfinished(&*file, options.page_size)? {
             file.write_at(&created(options.page_size), 0)?;
         }
-        // A process that was killed may have left what only memory holds, a meta page above all. It must not be built
-        // upon before it is durable: the next commit writes over pages of the root before it.
+        // A killed process may have left unsynced writes, notably a meta page. Make them durable first, because the
+        // next commit overwrites pages of the root before that meta.
         if !options.no_sync {
             file.sync_data()?;
             disk.sync_dir(parent(path))?;
@@ -104,8 +104,8 @@ impl Store {
         Ok(Store { disk, path, options, root, former: Vec::new(), free, freelist, file_bytes, failed: false })
     }
 
-    /// The last committed state of a file that is not to be changed; what follows its last page does not matter. `Err(Locked)`
-    /// while a process has it open for writing. A shared lock is held as long as there is a reader.
+    /// Opens the last committed state read-only, ignoring any bytes after the last page. Fails with `Locked` while a
+    /// process has the file open for writing. A shared lock is held as long as a reader exists.
     pub fn read(disk: &dyn Disk, path: &Path, cache_bytes: usize) -> Result<ReadTx> {
         let file = disk.open(path, OpenMode::Read)?;
         if !file.try_lock(LockKind::SharedFlock)? {
@@ -122,7 +122,7 @@ impl Store {
         ReadTx { root: self.root.clone() }
     }
 
-    /// Takes note of readers that have ended since: their pages may be reused.
+    /// Makes the pages of dropped readers reusable.
     fn unblock(&mut self) {
         let open = self.open_txids();
         self.free.unblock(&open);
@@ -135,7 +135,7 @@ impl Store {
     /// The transactions of all roots that can still be read, ascending; the last is the current one.
     pub fn open_txids(&mut self) -> Vec<u64> {
         self.former.retain(|root| root.strong_count() > 0);
-        // What the last reader of a root did happened before its pages are written.
+        // Orders the last reads of a dropped root before any write to its pages.
         fence(Ordering::Acquire);
         let mut open: Vec<u64> =
             self.former.iter().filter_map(Weak::upgrade).map(|root| root.meta.txid).collect();
@@ -154,7 +154,7 @@ impl Store {
         }
     }
 
-    /// Runs a step after whose failure the store refuses all further ones.
+    /// Runs `step`. If it fails, the store refuses all further writes.
     fn attempt(&mut self, step: impl FnOnce(&mut Store) -> Result<()>) -> Result<()> {
         if self.failed {
             return Err(Error::Invalid("an earlier commit failed".into()));
@@ -165,7 +165,7 @@ impl Store {
         Ok(())
     }
 
-    /// Commits encoded pages: their order, and the two syncs, are what makes a crash harmless.
+    /// Commits encoded pages. Crash safety depends on the order: pages, sync, meta, sync.
     fn write(
         &mut self,
         root: u64,
@@ -204,7 +204,7 @@ impl Store {
         Ok(())
     }
 
-    /// Takes the room for a file of so many bytes, if others keep as much.
+    /// Preallocates the file to `bytes`. Fails unless as much disk space again stays free.
     fn reserve(&mut self, bytes: u64) -> Result<()> {
         if bytes > self.file_bytes {
             self.root.file.file.allocate(bytes)?;
@@ -220,7 +220,7 @@ impl Store {
         Ok(file.file.sync_data()?)
     }
 
-    /// Goes on with another file, which has the same content.
+    /// Switches to the file of `other`, which has the same contents.
     fn replace(&mut self, other: Store) {
         let Store { root, former, free, freelist, file_bytes, .. } = other;
         (self.root, self.former, self.free) = (root, former, free);
@@ -247,8 +247,8 @@ fn created(page_size: usize) -> Vec<u8> {
     bytes
 }
 
-/// Whether the file is empty, or its creation was cut short: then every byte is as created or zero, but not all are as
-/// created. A file that was ever committed to is longer.
+/// Whether the file is empty or its creation was interrupted: it differs from a new file only by zero or missing bytes.
+/// A file that has had a commit is longer.
 fn is_unfinished(file: &dyn File, page_size: usize) -> Result<bool> {
     let created = created(page_size);
     if file.len()? > created.len() as u64 {
@@ -260,7 +260,7 @@ fn is_unfinished(file: &dyn File, page_size: usize) -> Result<bool> {
     Ok(torn && (read < created.len() || bytes != created))
 }
 
-/// The meta to go by, if the file can be what it says, and the file's length.
+/// Returns the current meta, validated against the file's length, and that length.
 fn checked_meta(file: &dyn File) -> Result<(Meta, u64)> {
     let file_bytes = file.len()?;
     let meta = read_meta(file, file_bytes)?;

@@ -1,10 +1,10 @@
-//! The part of a tree that a write transaction has changed.
+//! In-memory nodes: the part of a tree that a write transaction has changed.
 //!
-//! A node holds no bytes: its items say where their key and value lie, in a page that was read or in the arena of what
-//! was put. So a changed leaf costs 16 bytes an item, and values are copied once in and once out.
+//! Items do not own their keys and values; they point into a page that was read or into an arena of inserted data. A
+//! changed leaf therefore costs 16 bytes per item, and a value is copied once into the arena and once into its page.
 //!
-//! Invariants: items and children are in strictly ascending order of their keys, except that the key of a branch's
-//! first child may be above the least key under it; all children of a branch are at the same depth.
+//! Invariants: items and children are in strictly ascending key order, except that the key of a branch's first child
+//! may be above the least key under it; all children of a branch are at the same depth.
 
 use crate::page::{BUCKET_FLAG, ELEMENT, PAGE_HEADER, Page};
 use bytes::Bytes;
@@ -14,11 +14,11 @@ const CHUNK_MIN: usize = 4 << 10;
 /// Bytes of an arena chunk, unless a single item needs more.
 const CHUNK_MAX: usize = 1 << 20;
 
-/// Where the bytes of nodes lie.
+/// The pages and arena chunks that hold the keys and values of nodes.
 #[derive(Debug, Default)]
 pub struct Sources {
     list: Vec<Source>,
-    /// Index of the chunk that has room.
+    /// Index of the arena chunk that is being filled.
     chunk: Option<u32>,
     next_chunk_bytes: usize,
 }
@@ -46,7 +46,7 @@ pub struct Item {
 }
 
 impl Item {
-    /// Bytes it takes in a page.
+    /// Encoded size in bytes.
     pub fn size(self) -> usize {
         ELEMENT + usize::from(self.key_len) + self.value_len as usize
     }
@@ -62,7 +62,7 @@ impl Sources {
         u32::try_from(self.list.len() - 1).expect("fewer than 2^32 pages change in a transaction")
     }
 
-    /// Copies a key and its value. Their lengths were checked.
+    /// Copies a key and its value into the arena. The caller has validated their lengths.
     pub fn copy(&mut self, key: &[u8], value: &[u8], flags: u32) -> Item {
         let len = key.len() + value.len();
         let source = match self.chunk {
@@ -119,7 +119,7 @@ impl Sources {
         }
     }
 
-    /// Makes a node of a page.
+    /// Converts a page into a mutable node.
     pub fn node(&mut self, page: &Page) -> Node {
         let source = self.add(Source::Page(page.bytes().clone()));
         if !page.is_leaf() {
@@ -156,9 +156,9 @@ pub enum Node {
 #[derive(Debug, Default)]
 pub struct Leaf {
     pub items: Vec<Item>,
-    /// Bytes it takes as one page.
+    /// Encoded size in bytes, as a single page.
     pub size: usize,
-    /// Whether something was removed, so that it may have to merge.
+    /// Whether an item was removed, which makes the leaf a candidate for merging.
     pub shrunk: bool,
 }
 
@@ -191,14 +191,14 @@ impl Leaf {
 }
 
 impl Branch {
-    /// Bytes it takes as one page.
+    /// Encoded size in bytes, as a single page.
     pub fn size(&self) -> usize {
         PAGE_HEADER + self.children.iter().map(Child::size).sum::<usize>()
     }
 }
 
 impl Child {
-    /// Bytes it takes in a page.
+    /// Encoded size in bytes.
     pub fn size(&self) -> usize {
         ELEMENT + usize::from(self.key_len)
     }

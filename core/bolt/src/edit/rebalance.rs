@@ -1,4 +1,5 @@
-//! Before a commit: empty nodes go, small ones merge with a neighbour, a root with one child gives way to it.
+//! Rebalancing before a commit: removes empty nodes, merges small ones with a sibling, and replaces a root that has one
+//! child by that child.
 
 use super::{
     Edit, Opened,
@@ -6,7 +7,7 @@ use super::{
 };
 use crate::{Result, file::corrupt};
 
-/// Children of a branch at least, unless it cannot be helped.
+/// A branch that shrinks to fewer children than this is merged with a sibling, if it has one.
 const CHILDREN_MIN: usize = 2;
 
 impl Edit {
@@ -47,7 +48,7 @@ impl Edit {
                 index += 1;
                 continue;
             }
-            // To the left, if there is a left; what comes of it is looked at again.
+            // Merge with the left sibling if there is one, otherwise with the right; then check the result again.
             index = index.saturating_sub(1);
             let right = branch.children.remove(index + 1);
             self.merge(&mut branch.children[index], right)?;
@@ -56,7 +57,7 @@ impl Edit {
         Ok(())
     }
 
-    /// Whether a changed node should merge: what was removed left it at a quarter page or less.
+    /// Whether deletions have shrunk a node to a quarter of a page or less, or a branch to a single child.
     fn is_small(&self, node: &Node) -> bool {
         let small = self.page_size() / 4;
         match node {

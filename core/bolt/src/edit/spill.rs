@@ -1,4 +1,4 @@
-//! Turns changed nodes into pages: children first, each node cut where a page is full enough.
+//! Encodes changed nodes as pages, children first, splitting each node at the fill threshold.
 
 use super::{
     Edit, KEYS_PER_PAGE_MIN,
@@ -12,7 +12,7 @@ use crate::{
 use std::ops::Range;
 
 impl Edit {
-    /// Places a whole tree and returns its root page. `append` as for puts.
+    /// Spills a whole tree and returns its root page. `append` is the append hint of its puts.
     pub fn spill_root(&self, root: Node, append: bool, placement: &mut Placement<'_>) -> Result<u64> {
         let mut node = root;
         loop {
@@ -31,7 +31,7 @@ impl Edit {
         }
     }
 
-    /// Places one node and what is below it, and adds its pages to `above`.
+    /// Spills a node and its descendants, and appends the node's pages to `above`.
     fn spill(
         &self,
         node: Node,
@@ -73,8 +73,8 @@ impl Edit {
         Ok(())
     }
 
-    /// Cuts `count` elements of `size` bytes with page header into pages. A page is closed when the next element would
-    /// fill it beyond the fill mark; what fits one page, or is too little to share out, is not cut.
+    /// Splits `count` elements, `size` bytes including one page header, into pages. A page ends where the next element
+    /// would exceed the fill threshold. A remainder that fits one page, or has too few keys for two, is not split.
     fn split(
         &self,
         count: usize,

@@ -1,7 +1,10 @@
-//! Rewrites the file without free pages, a piece at a time, while commits go on.
+//! Defragmentation: copies the file without its free pages, one chunk at a time, while commits continue.
 //!
-//! It never touches the old file, so a crash at any moment leaves the old or the new one whole under its name. What goes
-//! wrong with the copy ends the copy and nothing else.
+//! The caller commits between chunks, so a commit waits for at most one chunk. Changes to keys that were already copied
+//! are mirrored into the copy. The complete copy is renamed over the old file, whose space is then freed in steps.
+//!
+//! The old file is not modified before the rename, so a crash leaves one complete file under the name. An error in the
+//! copy only abandons the defragmentation.
 
 use crate::{Error, ReadTx, Result, Store, WriteTx, store::parent};
 use bytes::Bytes;
@@ -14,37 +17,38 @@ use std::{
     sync::Arc,
 };
 
-/// Added to the file's name for the new file; at startup such a file is an orphan.
+/// Suffix of the copy's file name. Such a file found at startup is an orphan.
 const TARGET_SUFFIX: &str = ".tmp.defrag";
-/// Bytes of a replaced file that are given back at a time.
+/// Bytes truncated from a replaced file in one step.
 const SHRINK_BYTES: u64 = 16 << 20;
-/// What a row costs beside its bytes, as far as the size of a piece is concerned.
+/// Bytes that each row counts towards the size of a chunk in addition to its key and value.
 const ROW_BYTES: usize = 100;
 
-/// A new file that grows until it holds all that the store holds. Every commit meanwhile is told to it.
+/// A defragmentation in progress. Every commit to the store must also be passed to [`Defragmentation::mirror`].
 #[derive(Debug)]
 pub struct Defragmentation {
     disk: Arc<dyn Disk>,
     target: PathBuf,
-    /// Or why there is none any more.
+    /// The new file, or the error that ended the copy.
     copy: Result<Store>,
     copied: Copied,
 }
 
-/// How far a copy has got: all buckets before this one, and of this one the keys up to `key`. No key is empty.
+/// The copied part of the database: all buckets before `bucket`, and its keys up to and including `key`. Keys are never
+/// empty, so an empty `key` means none.
 #[derive(Debug, Default)]
 pub struct Copied {
     bucket: Vec<u8>,
     key: Vec<u8>,
 }
 
-/// The file that a rewritten one has replaced. It has no name any more, but holds its space until nobody reads it.
+/// The file that a defragmentation replaced. It is unlinked, but occupies disk space while it is open.
 #[derive(Debug)]
 pub struct ReplacedFile(ReadTx);
 
 impl ReplacedFile {
-    /// Gives a part of its space back to the system: all at once would hold up whoever syncs a file meanwhile. True when
-    /// nothing is left.
+    /// Truncates the file by one step, unless a reader still uses it. Returns true once it is empty. Freeing all of it
+    /// at once would stall concurrent syncs of other files.
     pub fn shrink(&self) -> Result<bool> {
         let root = &self.0.root;
         if Arc::strong_count(root) > 1 || Arc::strong_count(&root.file) > 1 {
@@ -60,21 +64,21 @@ impl ReplacedFile {
 #[derive(Debug)]
 pub enum Progress {
     InProgress,
-    /// The store has gone on with the new file; readers taken before keep the old one.
+    /// The store now uses the new file. Existing readers keep the old one.
     Done(ReplacedFile),
-    /// Nothing has changed.
+    /// The copy failed; the store is unchanged.
     Abandoned(Error),
 }
 
 impl Copied {
-    /// Whether the place of this key has been passed, so that a change of it must be made in the copy, too.
+    /// Whether copying has passed this key, so that a change to it must be mirrored into the copy.
     pub fn covers(&self, bucket: &[u8], key: &[u8]) -> bool {
         (bucket, key) <= (&self.bucket[..], &self.key[..])
     }
 }
 
 impl Store {
-    /// Rewrites the file at one go. False when there is no room for the copy: then nothing has changed.
+    /// Defragments the file in one call. Returns false, with the file unchanged, if the disk has no space for the copy.
     pub fn defragment(&mut self) -> Result<bool> {
         let mut defragmentation = Defragmentation::begin(self, false);
         loop {
@@ -91,7 +95,8 @@ impl Store {
 }
 
 impl Defragmentation {
-    /// `careful`: only if that leaves others as much room as it takes; without it, whatever there is may be used up.
+    /// With `reserve_space`, the copy is preallocated, which fails unless the disk has twice that space free. Otherwise
+    /// the copy may fill the disk.
     pub fn begin(store: &Store, reserve_space: bool) -> Defragmentation {
         let mut name = store.path.clone().into_os_string();
         name.push(TARGET_SUFFIX);
@@ -100,8 +105,7 @@ impl Defragmentation {
         Defragmentation { disk: store.disk.clone(), target, copy, copied: Copied::default() }
     }
 
-    /// Copies the next piece; after the last one the new file takes the old one's place. An error is one of the store: it can
-    /// not be used any more.
+    /// Copies the next chunk, and after the last one replaces the store's file. After an error the store is unusable.
     pub fn step(&mut self, store: &mut Store) -> Result<Progress> {
         let step = match &mut self.copy {
             Ok(copy) => copy_chunk(store, copy, &mut self.copied),
@@ -127,7 +131,7 @@ impl Defragmentation {
         }
     }
 
-    /// The store has committed a change: `change` makes it in the copy, as far as that has got.
+    /// Repeats a commit of the store in the copy. `change` must apply the changes that [`Copied::covers`].
     pub fn mirror(&mut self, change: impl FnOnce(&mut WriteTx<'_>, &Copied) -> Result<()>) {
         let Ok(copy) = &mut self.copy else { return };
         let mut tx = copy.begin();
@@ -148,14 +152,14 @@ fn ended() -> Error {
     Error::Invalid("the rewriting of the file has ended".into())
 }
 
-/// An empty file. It takes the lock that holds once it has its final name.
+/// Creates the empty copy. Its file lock stays in force after the rename.
 fn create(store: &Store, target: &Path, reserve_space: bool) -> Result<Store> {
     let emptied = store.disk.open(target, OpenMode::Truncate)?;
     if !emptied.try_lock(LockKind::Flock)? {
         return Err(Error::Locked(target.display().to_string()));
     }
     drop(emptied);
-    // Each piece is made durable as a whole.
+    // `copy_chunk` syncs once per chunk instead.
     let options =
         crate::Options { no_sync: true, page_size: store.root().meta.page_size, ..store.options.clone() };
     let mut copy = Store::open(store.disk.clone(), target, options)?;
@@ -165,7 +169,7 @@ fn create(store: &Store, target: &Path, reserve_space: bool) -> Result<Store> {
     Ok(copy)
 }
 
-/// Of what the store holds now; true if that was the rest of it.
+/// Copies the next chunk of the store's current contents. Returns true if it was the last.
 fn copy_chunk(store: &Store, copy: &mut Store, copied: &mut Copied) -> Result<bool> {
     let buckets = store.reader().buckets()?;
     if !buckets.is_sorted() {
@@ -188,7 +192,7 @@ fn copy_chunk(store: &Store, copy: &mut Store, copied: &mut Copied) -> Result<bo
     Ok(bytes_left > 0)
 }
 
-/// The keys behind the last one that was copied, as long as there is room for more; true if there was.
+/// Copies the rows after `copied.key` until `bytes_left` is used up. Returns true if the bucket ended first.
 fn copy_bucket(
     store: &Store,
     tx: &mut WriteTx<'_>,

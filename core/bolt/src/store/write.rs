@@ -1,7 +1,6 @@
 //! The write transaction.
 //!
-//! It never writes before `commit` and never keeps an unchanged page: of each tree it holds the nodes on the paths to
-//! what changed. Dropped without `commit`, it leaves no trace.
+//! It keeps in memory only the nodes on the paths to changed keys, and writes nothing before `commit`.
 
 use crate::{
     Error, Result, Store,
@@ -23,7 +22,7 @@ pub struct WriteTx<'a> {
     root: Node,
     /// Buckets used so far.
     trees: Vec<Tree>,
-    /// Index in `trees` of the last used.
+    /// Index in `trees` of the most recently used bucket.
     last: usize,
 }
 
@@ -34,7 +33,7 @@ struct Tree {
     sequence: u64,
     root: Node,
     changed: bool,
-    /// Whether any put said that keys mostly grow.
+    /// Whether any put passed the append hint.
     append: bool,
 }
 
@@ -57,7 +56,7 @@ impl<'a> WriteTx<'a> {
         self.create_bucket_with(name, 0)
     }
 
-    /// A bucket that exists keeps its sequence.
+    /// Creates a bucket with the given sequence number. An existing bucket is left unchanged.
     pub(crate) fn create_bucket_with(&mut self, name: &[u8], sequence: u64) -> Result<()> {
         if self.tree(name)?.is_some() {
             return Ok(());
@@ -65,7 +64,7 @@ impl<'a> WriteTx<'a> {
         if self.edit.find(&self.root, name)?.is_some() {
             return Err(Error::Invalid("a bucket and a value under one key".into()));
         }
-        // An empty place for it now, so that a bad name is refused here and not at the commit.
+        // Insert a placeholder now, so that an invalid name fails here and not at the commit.
         let mut value = Vec::with_capacity(BUCKET_HEADER);
         BucketValue::encode_header(0, 0, &mut value);
         self.edit.put(&mut self.root, name, &value, BUCKET_FLAG, false)?;
@@ -99,13 +98,13 @@ impl<'a> WriteTx<'a> {
         Ok(found.and_then(|(value, is_bucket)| (!is_bucket).then_some(value)))
     }
 
-    /// Dirty pages, fdatasync, meta, fdatasync; then the new root is what [`Store::reader`] gives. A transaction that
-    /// changed nothing does nothing.
+    /// Writes and syncs the dirty pages, then the meta. Afterwards [`Store::reader`] returns the new root. A
+    /// transaction without changes writes nothing.
     pub fn commit(self) -> Result<()> {
         self.commit_observed(&mut |_| {})
     }
 
-    /// As [`WriteTx::commit`]; `begins` is called before each phase.
+    /// Like [`WriteTx::commit`], and calls `on_phase` before each phase.
     pub fn commit_observed(self, on_phase: &mut dyn FnMut(Phase)) -> Result<()> {
         let WriteTx { store, edit, root, trees, .. } = self;
         store.attempt(|store| write_out(store, edit, root, trees, on_phase))
@@ -145,7 +144,7 @@ fn no_bucket(name: &[u8]) -> Error {
     Error::NoBucket(String::from_utf8_lossy(name).into_owned())
 }
 
-/// Makes pages of the changed trees, and commits them.
+/// Encodes the changed trees as pages and commits them.
 fn write_out(
     store: &mut Store,
     mut edit: Edit,

@@ -1,4 +1,4 @@
-//! Go's bbolt as judge of our files, and as the other writer of one file. Needs Go: `cargo test -- --ignored`.
+//! Go's bbolt checks our files and alternates with us in writing to them. Needs Go: `cargo test -- --ignored`.
 use crate::{
     golden::{hex, parse},
     history::{BUCKETS, Model, apply, assert_consistent, content, histories},

@@ -1,5 +1,5 @@
-//! Crashes at every write and sync, and failing calls: afterwards the file holds the last commit or the one under way,
-//! whole, and can be written again.
+//! Crashes at every write and sync, and injected I/O errors. Afterwards the file must hold exactly the last commit or
+//! the one in progress, and be writable.
 use crate::history::{After, Change, Model, Step, assert_consistent, content, histories, open, transact};
 use disk::{
     Disk,
@@ -11,7 +11,7 @@ use std::{io, path::Path};
 const CRASH_POINTS_MAX: usize = 4000;
 const CACHE_BYTES: usize = 64 << 10;
 
-/// The state after each commit, with the changing calls made until then.
+/// Returns the contents after each commit, with the number of mutating disk calls made until then.
 fn run(disk: &SimDisk, history: &[Step]) -> bolt::Result<Vec<(u64, Model)>> {
     let mut states = vec![(0, Model::new())];
     let mut model = Model::new();
@@ -33,7 +33,7 @@ fn run(disk: &SimDisk, history: &[Step]) -> bolt::Result<Vec<(u64, Model)>> {
     Ok(states)
 }
 
-/// Reopens after a crash and returns what is there, having shown that it is sound and can be written.
+/// Reopens the file after a crash, asserts that it is consistent and writable, and returns its contents.
 fn reopened(disk: &SimDisk) -> Model {
     let mut store = open(disk, CACHE_BYTES).unwrap();
     let found = content(&store.reader());
@@ -56,7 +56,7 @@ fn crash_everywhere(history: &[Step], seed: u64) {
     let points = disk.take_crash_points();
     assert_eq!(points.len() as u64, disk.changes(), "every changing call is a crash point");
     for (made, point) in points {
-        // Commits finished at this moment, and the one under way.
+        // Either the last finished commit or the one in progress may survive.
         let last = states.iter().rposition(|(until, _)| *until <= made).unwrap();
         let allowed = &states[last..states.len().min(last + 2)];
         for crash in [
@@ -76,7 +76,7 @@ fn crash_everywhere(history: &[Step], seed: u64) {
     }
 }
 
-/// A process is killed at every call; the next one opens what is in memory and commits; power is lost meanwhile.
+/// Kills the process at every call. Its successor opens the unsynced file, and loses power while it commits.
 fn killed_everywhere(history: &[Step], seed: u64) {
     let disk = SimDisk::new();
     disk.record_crash_points(CRASH_POINTS_MAX);
@@ -118,8 +118,7 @@ proptest! {
         crash_everywhere(&history, seed);
     }
 
-    /// A disk that fails once, or stays full, at some call: the commit is refused, so are later ones, and a restart
-    /// finds a whole state.
+    /// The disk fails at some call, once or permanently. A restart must find the complete state of some commit.
     #[test]
     fn failing_calls(history in histories(1..8), after in 0u64..60, full: bool, lasting: bool) {
         let disk = SimDisk::new();
@@ -132,7 +131,7 @@ proptest! {
         let states = run(&sound, &history).unwrap();
         disk.inject(Fault { on, after, error, lasting });
         match run(&disk, &history) {
-            // A defragmentation may have been given up.
+            // The fault may only have aborted a defragmentation.
             Ok(reached) => prop_assert_eq!(&reached.last().unwrap().1, &states.last().unwrap().1),
             Err(bolt::Error::Io(reason)) => {
                 prop_assert_eq!(reason.kind(), error);

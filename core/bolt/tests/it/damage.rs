@@ -1,11 +1,11 @@
-//! Damaged and hostile files: an error or a wrong answer, never a panic or an endless walk.
+//! Damaged and malicious files may cause an error or a wrong result, but never a panic or an endless loop.
 use crate::golden::{disk_with, load, open};
 use bolt::Store;
 use disk::{Disk, OpenMode, sim::SimDisk};
 use proptest::{prelude::*, test_runner::Config};
 use std::path::Path;
 
-/// Everything that can be done with a store; errors are fine.
+/// Runs every kind of operation on the store; errors are allowed.
 fn exercise(store: &mut Store) -> bolt::Result<()> {
     let reader = store.reader();
     reader.check()?;
@@ -31,7 +31,7 @@ fn exercise(store: &mut Store) -> bolt::Result<()> {
     store.defragment().map(drop)
 }
 
-/// What to damage: mostly headers and elements, where the structure is.
+/// Generates (page, offset, new byte), mostly within page and element headers.
 fn damage() -> impl Strategy<Value = Vec<(usize, usize, u8)>> {
     let byte = prop_oneof![Just(0u8), Just(1), Just(2), Just(0xff), any::<u8>()];
     prop::collection::vec((0usize..200, prop_oneof![4 => 0usize..128, 1 => 0usize..4096], byte), 1..6)
@@ -46,7 +46,7 @@ proptest! {
         let page_size = if name == "page1k" { 1024 } else { 4096 };
         let pages = bytes.len() / page_size;
         for (page, at, byte) in damage {
-            // The metas are protected by checksums; spare them, so that the damage behind is reached.
+            // Skip the meta pages: their checksums would reject the file before any other damage is reached.
             let at = (2 + page % (pages - 2)) * page_size + at % page_size;
             bytes[at] = byte;
         }

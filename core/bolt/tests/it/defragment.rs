@@ -1,4 +1,4 @@
-//! A file that is rewritten while commits go on: whatever they change, the new file holds it.
+//! Defragmentation interleaved with commits: the new file must contain all their changes.
 
 use crate::history::{BUCKETS, Model, assert_consistent, content, histories, open, transact};
 use bolt::{Copied, Defragmentation, Progress, Result, WriteTx};
@@ -11,7 +11,7 @@ use std::{io::ErrorKind, path::Path};
 
 const CACHE_BYTES: usize = 64 << 10;
 
-/// What leads from one state to the next, where the copy has got to.
+/// Applies the difference between `before` and `after` to the keys that were already copied.
 fn mirror(tx: &mut WriteTx<'_>, copied: &Copied, before: &Model, after: &Model) -> Result<()> {
     for bucket in BUCKETS {
         let (before, after) = (before.get(bucket), after.get(bucket));

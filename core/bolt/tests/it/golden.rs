@@ -1,4 +1,4 @@
-//! Files that Go wrote (`golden/`): read, streamed, written to.
+//! Reads, streams and modifies the files that Go wrote (`golden/`).
 use crate::history::{Model, assert_consistent, content};
 use bolt::{Options, ReadTx, Store};
 use disk::{Disk, OpenMode, sim::SimDisk};
@@ -21,7 +21,7 @@ pub fn open(disk: &SimDisk) -> bolt::Result<Store> {
     Store::open(Arc::new(disk.clone()), Path::new("db"), Options::default())
 }
 
-/// What a description says of a file.
+/// The expected properties of a golden file, from its `.txt`.
 struct Described {
     image_sum: String,
     bytes: u64,
@@ -122,7 +122,7 @@ fn modifies_files_that_go_wrote() {
         assert_eq!(content(&store.reader()), model, "{name}: reopened");
         store.defragment().unwrap();
         assert_eq!(content(&store.reader()), model, "{name}: defragmented");
-        // All but the few pages that the last transactions of the copy replaced.
+        // Only the few pages that the copy's last transactions replaced are free.
         let slack = store.reader().size() - store.reader().size_in_use();
         assert!(slack <= 12 * store.reader().page_size() as u64, "{name}: {slack} bytes are free");
     }

@@ -4,7 +4,7 @@ use disk::Disk;
 use proptest::prelude::*;
 use std::{collections::BTreeMap, path::Path, sync::Arc};
 
-/// What a file should hold: buckets, keys, values.
+/// The expected contents of a file: bucket name to key to value.
 pub type Model = BTreeMap<Vec<u8>, BTreeMap<Vec<u8>, Vec<u8>>>;
 
 pub const PATH: &str = "db";
@@ -91,7 +91,7 @@ pub fn open(disk: &(impl Disk + Clone + 'static), cache_bytes: usize) -> Result<
     Store::open(Arc::new(disk.clone()), Path::new(PATH), options(cache_bytes))
 }
 
-/// As [`open`], and gives the rows of a bucket.
+/// Like [`open`], and also passes the rows of `bucket` to `row`.
 pub fn open_reading(
     disk: &(impl Disk + Clone + 'static),
     cache_bytes: usize,

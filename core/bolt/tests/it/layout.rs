@@ -1,4 +1,4 @@
-//! How full pages are, and when they are used again.
+//! Page fill and page reuse.
 use bolt::{Options, Store};
 use disk::{Disk, OpenMode, sim::SimDisk};
 use std::{path::Path, sync::Arc};
@@ -26,7 +26,7 @@ fn put(store: &mut Store, numbers: impl IntoIterator<Item = u64>, append: bool) 
     tx.commit().unwrap();
 }
 
-/// Rows per leaf if every leaf is filled to a tenth of `tenths`.
+/// Number of leaves for `rows` rows if each is filled to `tenths` tenths of a page.
 fn leaves(rows: u64, tenths: u64) -> u64 {
     rows.div_ceil((PAGE_SIZE * tenths / 10 - 16) / ROW)
 }
@@ -62,7 +62,7 @@ fn other_keys_fill_pages_at_least_by_half() {
     assert!((leaves(rows, 10)..most + most / 20 + 8).contains(&used), "{used}, at most {most} leaves");
 }
 
-/// However many there are, rows that fit a page never share one with overflow.
+/// Rows smaller than a page never cause overflow pages, whatever their number.
 #[test]
 fn small_rows_need_no_overflow() {
     for rows in 1..500 {
@@ -104,7 +104,7 @@ fn free_pages_are_used_again() {
     assert!(store.reader().size() <= size + 20 * PAGE_SIZE);
 }
 
-/// An old reader keeps what it can reach, not what came and went after it.
+/// An old reader pins the pages it can reach, but not pages allocated and freed after it began.
 #[test]
 fn an_old_reader_does_not_stop_reuse() {
     let mut store = open(&SimDisk::new());
