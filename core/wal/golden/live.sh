@@ -1,5 +1,5 @@
 #!/bin/bash
-# live.sh VERSION ETCD ETCDCTL PORT: golden/live-VERSION from a short life of a Go etcd, ended by SIGKILL.
+# live.sh VERSION ETCD ETCDCTL PORT: creates golden/live-VERSION from a short run of Go etcd that ends with SIGKILL.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 scratch=$(mktemp -d)

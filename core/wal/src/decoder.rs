@@ -1,7 +1,6 @@
-//! Reading records back: frames, the CRC chain, and what counts as a torn write.
+//! Decodes records: parses frames, verifies the CRC chain, and detects torn writes.
 //!
-//! It never changes a file, and holds at most one window of a segment ([`WINDOW_BYTES`], or one record if that is
-//! longer) in memory.
+//! At most one window of a segment is in memory: [`WINDOW_BYTES`], or one record if that is longer.
 
 use crate::{
     Error,
@@ -16,7 +15,7 @@ use std::{io, sync::Arc};
 
 /// Bytes of a segment read at once.
 const WINDOW_BYTES: usize = 256 << 10;
-/// What a disk writes whole or not at all.
+/// Bytes that a disk writes atomically.
 const SECTOR_BYTES: u64 = 512;
 
 /// A segment open for reading (and, for the log's owner, locked for writing).
@@ -26,19 +25,19 @@ pub(crate) struct Segment {
     pub(crate) file: Arc<dyn File>,
 }
 
-/// A record whose CRC was right.
+/// A record with a valid CRC.
 #[derive(Debug)]
 pub(crate) struct Record {
-    /// As on the disk: [`Kind`] may not know it.
+    /// The raw record type, which may not be a known [`Kind`].
     pub(crate) kind: i64,
-    /// An allocation of its own, no longer than the data.
+    /// A separate allocation, so that it does not keep the read window in memory.
     pub(crate) data: Bytes,
 }
 
 /// Why there is no next record.
 #[derive(Debug)]
 pub(crate) enum Stop {
-    /// The log's last write did not reach the disk whole: what was read so far is the log.
+    /// The last write reached the disk only in part. The records read so far are the whole log.
     Torn(String),
     Fault(Error),
 }
@@ -52,7 +51,7 @@ impl From<io::Error> for Stop {
 /// Reads the records of consecutive segments.
 #[derive(Debug)]
 pub(crate) struct Decoder<'a> {
-    /// Not yet read to their end; the first is the current one.
+    /// The remaining segments, starting with the current one.
     segments: &'a [Segment],
     window: Window,
     /// Running CRC after the last good record.
@@ -73,7 +72,7 @@ impl<'a> Decoder<'a> {
         self.crc
     }
 
-    /// Where the last good record ends in the current segment, bytes.
+    /// The byte offset in the current segment at which the last valid record ends.
     pub(crate) fn offset(&self) -> u64 {
         self.window.offset
     }
@@ -83,7 +82,7 @@ impl<'a> Decoder<'a> {
         self.segments.len() == 1
     }
 
-    /// The next record, or `None` at the clean end of the log. CRC records are dealt with here and not handed out.
+    /// The next record, or `None` at the clean end of the log. CRC records are verified and skipped.
     pub(crate) fn next(&mut self) -> Result<Option<Record>, Stop> {
         loop {
             match self.next_of_any_kind()? {
@@ -93,7 +92,7 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// The next record, CRC records included; [`Decoder::crc`] tells what one says.
+    /// The next record, including CRC records, whose value [`Decoder::crc`] then returns.
     pub(crate) fn next_of_any_kind(&mut self) -> Result<Option<Record>, Stop> {
         loop {
             if let Some(record) = self.next_in_segment()? {
@@ -182,7 +181,7 @@ fn decode(bytes: &[u8], crc: u32) -> Result<(Record, u32), Error> {
     Ok((Record { kind, data }, after))
 }
 
-/// True when the part of `frame` (which lies at `offset` in its file) in some sector is all zero.
+/// True if `frame`, which starts at file offset `offset`, is all zero within any one sector.
 fn has_zero_sector(frame: &[u8], offset: u64) -> bool {
     let first = (SECTOR_BYTES - offset % SECTOR_BYTES) as usize;
     let (head, rest) = frame.split_at(first.min(frame.len()));
@@ -197,14 +196,14 @@ struct Window {
     bytes: Vec<u8>,
     /// Consumed bytes of `bytes`.
     start: usize,
-    /// Place of `bytes[start]` in the file.
+    /// File offset of `bytes[start]`.
     offset: u64,
     /// Length of the file.
     len: u64,
 }
 
 impl Window {
-    /// At the beginning of `file`, with the memory of an earlier window.
+    /// A window at the start of `file` that reuses the buffer `bytes`.
     fn new(file: &dyn File, mut bytes: Vec<u8>) -> io::Result<Self> {
         bytes.clear();
         bytes.shrink_to(WINDOW_BYTES);

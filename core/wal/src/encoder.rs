@@ -1,6 +1,6 @@
 //! The pending buffer: records framed and checksummed, waiting to be written.
 //!
-//! It never touches a file. A message is encoded once, at its final place in the buffer; only its frame header,
+//! A message is encoded once, at its final place in the buffer; only its frame header,
 //! whose length depends on the CRC, is filled in afterwards. No allocation per record once the buffer has grown.
 //!
 //! ```text
@@ -82,13 +82,13 @@ impl Encoder {
         &self.pending
     }
 
-    /// Forgets the pending bytes, and the memory of an unusually large batch.
+    /// Discards the pending bytes, and shrinks the buffer after an unusually large batch.
     pub(crate) fn clear(&mut self) {
         self.pending.clear();
         self.pending.shrink_to(PENDING_KEEP_BYTES);
     }
 
-    /// A record whose data is `message`.
+    /// Appends a record whose data is `message`.
     pub(crate) fn message<M: Message>(&mut self, kind: Kind, message: &M) {
         let data_len = message.encoded_len();
         let start = self.begin(data_len);
@@ -96,14 +96,14 @@ impl Encoder {
         self.finish(start, kind, data_len);
     }
 
-    /// A record whose data is already encoded.
+    /// Appends a record whose data is already encoded.
     pub(crate) fn bytes(&mut self, kind: Kind, data: &[u8]) {
         let start = self.begin(data.len());
         self.pending.extend_from_slice(data);
         self.finish(start, kind, data.len());
     }
 
-    /// The record that begins a segment: the running CRC, and no data.
+    /// Appends the record that begins a segment: the running CRC, without data.
     pub(crate) fn crc_mark(&mut self) {
         let start = self.pending.len();
         self.pending.resize(start + PREFIX_MAX, 0);
@@ -217,7 +217,7 @@ mod tests {
         assert!(encoder.pending.capacity() <= PENDING_KEEP_BYTES);
     }
 
-    /// The same frame, the plain way: through `walpb.Record`.
+    /// Reference implementation: encodes a frame through `walpb.Record`.
     fn plain(crc: u32, kind: Kind, data: &[u8]) -> (Vec<u8>, u32) {
         let crc = crc32c::crc32c_append(crc, data);
         let record = walpb::Record {
@@ -252,7 +252,7 @@ mod tests {
             prop_assert_eq!(encoder.pending(), &expected[..]);
         }
 
-        /// Every CRC length, so that every width of the gap is closed.
+        /// Covers every varint length of the CRC, and so every width of the gap that `finish` closes.
         #[test]
         fn short_crcs_leave_no_gap(bits in 0u32..33, data in prop::collection::vec(any::<u8>(), 1..40)) {
             let wanted = if bits == 0 { 0 } else { u32::MAX >> (32 - bits) };

@@ -1,22 +1,18 @@
-//! The write-ahead log: `member/wal/*.wal` segments, and the `.snap` files beside the backend.
+//! The write-ahead log: the `member/wal/*.wal` segments, and the `.snap` files next to the backend. Start at [`Wal`];
+//! [`snap`] handles the snapshot files.
 //!
-//! It never decides what to log or when to snapshot, never starts a thread and never continues after a failed sync.
-//!
-//! Format (etcd's): a segment `<seq>-<index>.wal` (16 hex digits each; `index` = first entry index it may hold) is a
-//! run of 8-aligned frames, each a `walpb.Record`, ended by a zero length or the end of the file. Every record's CRC
-//! continues the one before it, across segments, over the records' data alone. A segment begins with the running
-//! CRC, the metadata and (but for the first) the hard state.
+//! The format is etcd's. A segment `<seq>-<index>.wal` (16 hex digits each; `index` is the first entry index it may
+//! hold) is a sequence of 8-byte aligned frames, each a `walpb.Record`, ended by a zero length or the end of the file.
+//! Each record's CRC covers only its data and continues the previous record's, across segments. A segment begins with
+//! the running CRC, the metadata and, except in the first segment, the hard state.
 //!
 //! Invariants:
-//! - what [`Wal::sync`] has returned for is on the disk; what comes after it is, once reopened, a prefix of what was
-//!   appended;
-//! - beyond the last record of the tail segment there are only zeroes, so a later torn write cannot join old bytes;
-//! - entry indexes may step back (a new leader overwrites), never leave a gap.
+//! - Records are durable once [`Wal::sync`] returns. A crash preserves a prefix of the records appended after that.
+//! - Only zeroes follow the last record of the tail segment, so a later torn write cannot combine with old bytes.
+//! - Entry indexes may step back, when a new leader overwrites entries, but never leave a gap.
 //!
-//! Limits: segments of [`SEGMENT_BYTES`]; records bounded by the segment they were read from; at most
-//! [`PENDING_MAX_BYTES`] wait in memory before they are written.
-//!
-//! Start at [`Wal`]; [`snap`] has the snapshot files.
+//! Limits: segments have [`SEGMENT_BYTES`]; a decoded record is no larger than its segment; at most
+//! [`PENDING_MAX_BYTES`] are buffered before they are written.
 
 mod decoder;
 mod encoder;
@@ -35,7 +31,7 @@ pub use replay::Replay;
 pub use segment::{SEGMENT_BYTES, prepare_segment, prepare_segment_sized};
 pub use writer::Wal;
 
-/// Why a log could not be made, opened or written. All of them are faults: the process must not go on with this log.
+/// Why a log could not be created, opened or written. Every variant is fatal: the process must stop using the log.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("{0}")]

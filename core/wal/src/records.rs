@@ -1,6 +1,4 @@
-//! The log's records as they stand in the files, for tools that show them.
-//!
-//! It never changes a file, and leaves out nothing: what later records have replaced comes, too.
+//! Read-only access to the raw records, including overwritten entries, for tools that display the log.
 
 use crate::{
     Error, Result,
@@ -19,15 +17,15 @@ pub enum Record {
     Metadata(etcdserverpb::Metadata),
     Entry(raftpb::Entry),
     State(raftpb::HardState),
-    /// The checksum of all before it.
+    /// The running CRC of all earlier records.
     Crc(u32),
     Snapshot(walpb::Snapshot),
 }
 
-/// Shows every record of the log in `dir` to `visit`, oldest first; a torn one ends it.
+/// Calls `visit` for every record of the log in `dir`, oldest first, up to the end or a torn record.
 ///
 /// # Errors
-/// Those of `visit`, and of a log that cannot be read.
+/// Fails if `visit` fails or the log cannot be read.
 pub fn visit_records<E: From<Error>>(
     disk: &dyn Disk,
     dir: &Path,

@@ -1,8 +1,7 @@
-//! What a log says: its records folded into metadata, hard state and entries.
+//! Replays a log's records into metadata, hard state and entries, without modifying any file.
 //!
-//! It never changes a file. An entry overwritten by a later record of the same or a lower index is dropped as soon as
-//! that record is read, and entries at or below the snapshot are never kept; nor are entries beyond it that an
-//! earlier entry, or a snapshot of another member's log, has replaced.
+//! Only entries after the starting snapshot are kept. An entry is dropped when a later record overwrites it: an entry
+//! with the same or a lower index, even one that the snapshot covers, or a snapshot received from a leader.
 
 use crate::{
     Error, Result,
@@ -16,30 +15,30 @@ use prost::Message;
 use proto::{etcdserverpb, raftpb, walpb};
 use std::path::Path;
 
-/// What a log held after the snapshot it was opened at.
+/// The contents of a log after the snapshot at which it was opened.
 #[derive(Debug, Default)]
 pub struct Replay {
     pub metadata: etcdserverpb::Metadata,
     pub hard_state: raftpb::HardState,
-    /// Contiguous, first index = snapshot index + 1. Each entry's `data` is an allocation of its own, so that no
-    /// entry keeps more than itself in memory.
+    /// Contiguous, starting at the snapshot index + 1. Each entry's `data` is a separate allocation, so that it keeps
+    /// no larger buffer alive.
     pub entries: Vec<raftpb::Entry>,
     /// True when a torn tail was cut off (and kept as `*.broken`).
     pub repaired: bool,
 }
 
-/// A [`Replay`] in the making, and what else the writer needs to go on.
+/// Builds a [`Replay`], and collects the state that the writer needs to continue the log.
 #[derive(Debug)]
 pub(crate) struct Replayer<'a> {
     start: &'a walpb::Snapshot,
     pub(crate) replay: Replay,
-    /// As on the disk: later segments repeat these very bytes.
+    /// The encoded metadata, which later segments must repeat byte for byte.
     pub(crate) metadata: Option<Bytes>,
-    /// Highest entry index that the next segment's name must exceed.
+    /// Index of the last entry or of a snapshot above it. The next segment is named after the following index.
     pub(crate) last_index: u64,
-    /// The snapshot record of `start` was met.
+    /// Whether the snapshot record for `start` was found.
     matched: bool,
-    /// Term of the entry that `start` ends with, as last written.
+    /// Term of the entry last written at the index of `start`.
     start_term: Option<u64>,
 }
 
@@ -55,7 +54,7 @@ impl<'a> Replayer<'a> {
         }
     }
 
-    /// Reads to the log's end; `Stop::Torn` leaves all that was whole folded in.
+    /// Reads to the end of the log. After `Stop::Torn`, all complete records have been replayed.
     pub(crate) fn read(&mut self, decoder: &mut Decoder<'_>) -> Result<(), Stop> {
         while let Some(record) = decoder.next()? {
             self.record(record).map_err(Stop::Fault)?;
@@ -63,8 +62,8 @@ impl<'a> Replayer<'a> {
         Ok(())
     }
 
-    /// Whether the log may be used from the snapshot. Its record may be absent at index 0 only: a log that
-    /// was begun by another tool need not name the empty snapshot.
+    /// Checks that the log has metadata and contains the starting snapshot. The snapshot record may be absent only at
+    /// index 0, because a log created by another tool need not record the empty snapshot.
     pub(crate) fn check(&self) -> Result<()> {
         if self.replay.metadata.node_id() == 0 {
             return Err(Error::NoMetadata);
@@ -101,7 +100,7 @@ impl<'a> Replayer<'a> {
         let index = entry.index();
         self.last_index = index;
         if index <= self.start.index() {
-            // It replaces what was written at its index before, and everything after that.
+            // This entry overwrites all entries from its index on.
             self.replay.entries.clear();
             self.start_term = (index == self.start.index()).then(|| entry.term());
             return Ok(());
@@ -122,7 +121,7 @@ impl<'a> Replayer<'a> {
                 return Err(Error::SnapshotMismatch);
             }
             self.matched = true;
-            // Received from a leader, not taken of this log: what the log held beyond it was given up.
+            // The log has no matching entry, so the snapshot came from a leader and replaced the entries after it.
             if self.start_term != Some(self.start.term()) {
                 self.replay.entries.clear();
             }
@@ -178,7 +177,7 @@ pub(crate) fn newest_snapshot(disk: &dyn Disk, dir: &Path) -> Result<Option<walp
             return Ok(Some(later.swap_remove(at)));
         }
     }
-    // Nothing was ever committed, as far as this log knows.
+    // A log without a hard state has commit index 0.
     let commit = commit.unwrap_or(0);
     Ok(later.into_iter().rfind(|snapshot| snapshot.index() <= commit))
 }

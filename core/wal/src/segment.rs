@@ -1,6 +1,4 @@
-//! Segment files: their names, and making the next one ready.
-//!
-//! It never reads or writes a record.
+//! Names, selects and preallocates segment files.
 
 use crate::{Error, Result};
 use disk::{Disk, File, OpenMode};
@@ -9,7 +7,7 @@ use std::{fmt, io, path::Path};
 /// Bytes a segment is preallocated to; a segment is cut when the write offset has reached it.
 pub const SEGMENT_BYTES: u64 = 64 * 1000 * 1000;
 
-/// Bytes written, read or compared in one go where whole files pass by.
+/// Bytes per read or write call when a whole file is zeroed, scanned or copied.
 pub(crate) const CHUNK_BYTES: usize = 1 << 20;
 
 const DIGITS: usize = 16;
@@ -65,7 +63,8 @@ pub(crate) fn list(disk: &dyn Disk, dir: &Path) -> Result<Vec<SegmentName>> {
     Ok(segments)
 }
 
-/// The segments needed to read on from a snapshot at `index`: from the last that begins at or below it, to the newest.
+/// Selects the segments needed to replay from a snapshot at `index`: the last one that begins at or below it, and all
+/// newer ones.
 ///
 /// # Errors
 /// [`Error::Corrupt`] when no segment reaches back that far or one is missing.
@@ -90,11 +89,11 @@ pub(crate) fn check_sequence(segments: &[SegmentName]) -> Result<()> {
     Ok(())
 }
 
-/// Creates (or truncates) `path`, preallocates and zero-fills [`SEGMENT_BYTES`], and syncs it. Slow: call it from a
-/// background thread. The log goes on without it, if it must.
+/// Creates or truncates `path`, fills it with [`SEGMENT_BYTES`] of zeroes, and syncs it. This is slow, so call it on a
+/// background thread. The log also works without prepared segments.
 ///
 /// # Errors
-/// Those of the disk; a full disk is one. Nothing is left of the file then.
+/// Any I/O error, including a full disk. The file is then removed.
 pub fn prepare_segment(disk: &dyn Disk, path: &Path) -> Result<()> {
     prepare_segment_sized(disk, path, SEGMENT_BYTES)
 }
@@ -106,7 +105,7 @@ pub fn prepare_segment(disk: &dyn Disk, path: &Path) -> Result<()> {
 pub fn prepare_segment_sized(disk: &dyn Disk, path: &Path, bytes: u64) -> Result<()> {
     let outcome = fill_with_zeroes(&*disk.open(path, OpenMode::Truncate)?, bytes);
     if outcome.is_err() {
-        // Whoever else writes needs the room more.
+        // Remove the partly written file, so that its space is free for other writers.
         disk.remove_file(path)?;
     }
     Ok(outcome?)
@@ -114,7 +113,7 @@ pub fn prepare_segment_sized(disk: &dyn Disk, path: &Path, bytes: u64) -> Result
 
 fn fill_with_zeroes(file: &dyn File, bytes: u64) -> io::Result<()> {
     file.allocate(bytes)?;
-    // Reserved blocks are not enough: the first write into one converts it, and each fdatasync would pay for that.
+    // `fallocate` is not enough: the first write to an unwritten extent converts it, which slows each fdatasync.
     let zeroes = vec![0; CHUNK_BYTES];
     let mut offset = 0;
     while offset < bytes {
@@ -123,12 +122,12 @@ fn fill_with_zeroes(file: &dyn File, bytes: u64) -> io::Result<()> {
         offset += count;
     }
     file.sync_data()?;
-    // The kernel holds the zeroes in pieces of up to a megabyte, and counts a whole piece as written at each sync.
+    // The kernel caches the zeroes in units of up to a megabyte, and counts a whole unit as written at each sync.
     file.uncache()
 }
 
-/// Reserves room up to `bytes`. A disk that has not so much gives none: the file grows as it is written, and what is
-/// left serves the database too.
+/// Preallocates the file to `bytes` if the disk has the space. Otherwise the file grows as it is written, and shares
+/// the remaining space with the database.
 pub(crate) fn reserve(file: &dyn File, bytes: u64) -> io::Result<()> {
     match file.allocate(bytes) {
         Err(error) if error.kind() == io::ErrorKind::StorageFull => {

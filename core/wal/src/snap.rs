@@ -1,9 +1,7 @@
-//! `.snap` files: a CRC-guarded `raftpb.Snapshot` whose data is the v2 store as JSON.
+//! `.snap` files: a CRC-protected `raftpb.Snapshot` whose data, opaque here, is the v2 store as JSON.
 //!
-//! It never looks into that data, and never deletes a file: an unreadable one is renamed.
-//!
-//! Format: `<term>-<index>.snap` (16 hex digits each) holds a `snappb.Snapshot`: the CRC-32C, from 0, of the encoded
-//! `raftpb.Snapshot`, and that encoding.
+//! `<term>-<index>.snap` (16 hex digits each) holds a `snappb.Snapshot`: the encoded `raftpb.Snapshot` and its CRC-32C
+//! with seed 0.
 
 use crate::Result;
 use disk::{Disk, OpenMode};
@@ -13,10 +11,10 @@ use std::{io, path::Path};
 
 const SUFFIX: &str = ".snap";
 
-/// Writes `<term>-<index>.snap` durably. A snapshot at index 0 says nothing and is not written.
+/// Writes `<term>-<index>.snap` durably. A snapshot at index 0 is empty and is not written.
 ///
 /// # Errors
-/// Those of the disk; the incomplete file is removed.
+/// Any I/O error. An incomplete file is removed.
 pub fn save(disk: &dyn Disk, dir: &Path, snapshot: &raftpb::Snapshot) -> Result<()> {
     save_encoded(disk, dir, snapshot, &encode(snapshot))
 }
@@ -27,7 +25,7 @@ pub fn encode(snapshot: &raftpb::Snapshot) -> Vec<u8> {
     snappb::Snapshot { crc: Some(crc32c::crc32c(&data)), data: Some(data) }.encode_to_vec()
 }
 
-/// As [`save`], with the `content` that [`encode`] has made.
+/// Like [`save`], with the `content` that [`encode`] has made.
 pub fn save_encoded(disk: &dyn Disk, dir: &Path, snapshot: &raftpb::Snapshot, content: &[u8]) -> Result<()> {
     let (term, index) = position(snapshot);
     if index == 0 {
@@ -51,10 +49,11 @@ fn write(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> io::Result<()> {
     file.sync_data()
 }
 
-/// The newest readable snapshot that matches one of `records`; unreadable files are renamed `*.broken`.
+/// Loads the newest readable snapshot that matches one of `records`. Unreadable files are renamed to `*.broken` and
+/// skipped.
 ///
 /// # Errors
-/// Those of listing and renaming. A file that cannot be read or parsed is passed over.
+/// Fails if the directory cannot be listed or a file cannot be renamed.
 pub fn load_newest(
     disk: &dyn Disk,
     dir: &Path,
@@ -83,7 +82,7 @@ pub fn load_newest(
     Ok(None)
 }
 
-/// The snapshot in the file at `path`, or why it is not one.
+/// Reads and verifies the snapshot file at `path`.
 fn read(disk: &dyn Disk, path: &Path) -> Result<raftpb::Snapshot, String> {
     let bytes = read_file(disk, path).map_err(|error| error.to_string())?;
     if bytes.is_empty() {

@@ -1,6 +1,4 @@
-//! The last segment made fit for appending: a torn record cut off, old bytes beyond the end zeroed.
-//!
-//! It never reads records; the decoder says where the last good one ends.
+//! Prepares the last segment for appending, by zeroing everything after its last valid record.
 
 use crate::{
     Result,
@@ -10,8 +8,8 @@ use crate::{
 use disk::{Disk, File, OpenMode};
 use std::{io, path::Path};
 
-/// Keeps a copy of the torn segment as `<name>.broken` if there is room, and cuts the segment off at `end` (by zeroes,
-/// so that its blocks stay).
+/// Copies the torn segment to `<name>.broken` if the disk has space, and zeroes it from `end` on. Unlike truncation,
+/// zeroing keeps its blocks allocated.
 pub(crate) fn repair(
     disk: &dyn Disk,
     dir: &Path,
@@ -42,10 +40,10 @@ fn copy(from: &dyn File, to: &dyn File) -> io::Result<()> {
     to.sync_data()
 }
 
-/// Makes everything from `end` on zero, and the file `segment_bytes` long if there is room; the caller syncs.
+/// Zeroes the file from `end` on, and extends it to `segment_bytes` if the disk has space. The caller syncs.
 ///
-/// Bytes of a torn write may follow the zero length that ends the log. They were never acknowledged; but a later
-/// write that reached only some of them would leave a mixture that looks like corruption.
+/// Unacknowledged bytes of a torn write may follow the zero length that ends the log. If a later write overwrote only
+/// some of them, the mixture would look like corruption.
 pub(crate) fn zero(file: &dyn File, end: u64, segment_bytes: u64) -> Result<()> {
     let len = file.len()?;
     let zeroes = vec![0; CHUNK_BYTES];

@@ -1,8 +1,7 @@
-//! The open log: appending, syncing, and moving from segment to segment.
+//! The open log: appending, syncing, and cutting segments.
 //!
-//! It never prepares a segment by itself unless it must: the shell has one made ready in the background
-//! ([`Wal::wants_segment`]), because that takes tens of milliseconds. After the first failed write or sync every
-//! further [`Wal::sync`] fails.
+//! Preparing a segment takes tens of milliseconds, so the shell does it in the background ([`Wal::wants_segment`]); the
+//! log creates one itself only if none is ready. After a failed write or sync, every later [`Wal::sync`] fails.
 
 use crate::{
     Error, Result,
@@ -30,30 +29,30 @@ pub struct Wal {
     segment_bytes: u64,
     /// Repeated in every segment, byte for byte.
     metadata: Bytes,
-    /// The last one appended; repeated in every new segment.
+    /// The last hard state appended; repeated in every new segment.
     state: raftpb::HardState,
     /// Index of the last entry appended, or of a snapshot record above it.
     last_index: u64,
     encoder: Encoder,
     /// Locked, oldest first, never empty; the last is written to.
     segments: Vec<Segment>,
-    /// Where the pending bytes go in the last segment.
+    /// The offset in the last segment at which the pending bytes will be written.
     offset: u64,
-    /// Written since the last fdatasync.
+    /// Whether anything was written since the last fdatasync.
     unsynced: bool,
     spare: Spare,
-    /// The first failure: what is on the disk is unknown since.
+    /// The first failure, after which the state on disk is unknown.
     failure: Option<(io::ErrorKind, String)>,
 }
 
-/// The file that becomes the next segment: `0.tmp` and `1.tmp` in turn, so that one being made ready is never the one
-/// just taken into use.
+/// The file that becomes the next segment. Its name alternates between `0.tmp` and `1.tmp`, so that the file being
+/// prepared is never the one that was just put to use.
 #[derive(Debug, Default)]
 struct Spare {
     /// 0 or 1.
     number: u8,
     ready: bool,
-    /// It could not be made ready; that is tried again for the next segment.
+    /// Preparation failed; it is retried after the next cut.
     failed: bool,
 }
 
@@ -64,18 +63,16 @@ impl Spare {
 }
 
 impl Wal {
-    /// True when `dir` holds at least one segment.
-    ///
-    /// # Errors
-    /// Those of the disk. A missing directory is none.
+    /// True if `dir` exists and holds at least one segment.
     pub fn exists(disk: &dyn Disk, dir: &Path) -> Result<bool> {
         Ok(disk.exists(dir)? && disk.list(dir)?.iter().any(|name| name.ends_with(".wal")))
     }
 
-    /// Makes a new log: built in `<dir>.tmp`, renamed, parent synced. First records: crc(0), metadata, snapshot{0,0}.
+    /// Creates a log atomically, by building it in `<dir>.tmp` and renaming that. Its first records are CRC 0, the
+    /// metadata and an empty snapshot.
     ///
     /// # Errors
-    /// `AlreadyExists` when `dir` holds a log, [`Error::Locked`], or those of the disk.
+    /// `AlreadyExists` when `dir` holds a log, [`Error::Locked`], or any I/O error.
     pub fn create(disk: Arc<dyn Disk>, dir: &Path, metadata: &etcdserverpb::Metadata) -> Result<Wal> {
         Wal::create_sized(disk, dir, metadata, SEGMENT_BYTES)
     }
@@ -98,7 +95,7 @@ impl Wal {
             disk.remove_dir_all(&building)?;
         }
         Wal::build(disk.clone(), &building, dir, metadata, segment_bytes).inspect_err(|_| {
-            // It may not be there any more; the first error is the one to tell.
+            // The directory may be gone already; report the original error.
             let _missing = disk.remove_dir_all(&building);
         })
     }
@@ -160,7 +157,7 @@ impl Wal {
         Wal::open_sized(disk, dir, snapshot, SEGMENT_BYTES)
     }
 
-    /// [`Wal::open`] that goes on with segments of another size.
+    /// [`Wal::open`] with another segment size.
     ///
     /// # Errors
     /// As [`Wal::open`].
@@ -175,7 +172,7 @@ impl Wal {
         for name in names {
             segments.push(lock(&*disk, &dir.join(name.to_string()), name)?);
         }
-        // What an earlier process had made ready may be all the room there is.
+        // Remove an earlier process's spare segments, which may occupy the last free space on the disk.
         for number in 0..=1 {
             let path = Spare::path(dir, number);
             if disk.exists(&path)? {
@@ -187,7 +184,7 @@ impl Wal {
         match replayer.read(&mut decoder) {
             Ok(()) => {}
             Err(Stop::Torn(_)) if decoder.in_last_segment() => replayer.replay.repaired = true,
-            // A short write ends the log; here the log goes on after it, so it is something else.
+            // A torn write can only be at the end of the log, so this is corruption.
             Err(Stop::Torn(what)) => return Err(Error::Corrupt(what)),
             Err(Stop::Fault(error)) => return Err(error),
         }
@@ -199,7 +196,7 @@ impl Wal {
         } else {
             tail::zero(&*last.file, offset, segment_bytes)?;
         }
-        // A process that was killed may have left records and names that only memory holds. From now on they count.
+        // A killed process may have left unsynced records and file names. Make them durable before relying on them.
         last.file.sync_data()?;
         disk.sync_dir(dir)?;
         disk.sync_dir(parent(dir))?;
@@ -223,7 +220,7 @@ impl Wal {
     /// Reads a log that another process may be writing: without locks and without repair.
     ///
     /// # Errors
-    /// As [`Wal::open`], but a torn tail is only left out.
+    /// Like [`Wal::open`], but a torn tail is only left out.
     pub fn read(disk: &dyn Disk, dir: &Path, snapshot: &walpb::Snapshot) -> Result<Replay> {
         replay::read(disk, dir, snapshot)
     }
@@ -236,7 +233,7 @@ impl Wal {
         replay::valid_snapshots(disk, dir)
     }
 
-    /// The last of them, if there is one: the log is read from its end, and only as far back.
+    /// The last of [`Wal::valid_snapshots`], if any. Reads segments from the newest back, only as far as needed.
     ///
     /// # Errors
     /// As [`Wal::read`].
@@ -244,7 +241,7 @@ impl Wal {
         replay::newest_snapshot(disk, dir)
     }
 
-    /// What was appended since the log was opened.
+    /// Counts of the records and bytes appended since the log was opened.
     pub fn written(&self) -> Written {
         self.encoder.written
     }
@@ -271,18 +268,18 @@ impl Wal {
         self.encoder.message(Kind::Snapshot, snapshot);
         self.last_index = self.last_index.max(snapshot.index());
         self.spill();
-        // What it covers is committed, but raft may not have said so yet, and a record above the commit index does not
-        // count when the log is read.
+        // A restart ignores snapshot records above the logged commit index. The snapshot covers only committed entries,
+        // but raft may not have emitted that hard state yet, so log it here.
         let state = self.state;
         if !state.is_empty() && state.commit() < snapshot.index() {
             self.append_state(&raftpb::HardState::new(state.term(), state.vote(), snapshot.index()));
         }
     }
 
-    /// Writes the pending buffer in one call, and makes it durable with one fdatasync; cuts the segment if it is full.
+    /// Writes the pending buffer in one call and makes it durable with one fdatasync. Cuts the segment if it is full.
     ///
     /// # Errors
-    /// Those of the disk. The first one is final: this log is not to be used any more.
+    /// Any I/O error. The log is unusable afterwards.
     pub fn sync(&mut self) -> Result<()> {
         if let Some((kind, message)) = &self.failure {
             return Err(Error::Io(io::Error::new(*kind, message.clone())));
@@ -294,8 +291,8 @@ impl Wal {
         outcome
     }
 
-    /// The path of the next segment file that a background job should make ready with [`prepare_segment`], when none
-    /// is ready yet. The job's outcome is told by [`Wal::segment_ready`] or [`Wal::segment_failed`].
+    /// The path that a background job should pass to [`prepare_segment`], if a spare segment is needed. Report the
+    /// job's result with [`Wal::segment_ready`] or [`Wal::segment_failed`].
     ///
     /// [`prepare_segment`]: crate::prepare_segment
     pub fn wants_segment(&self) -> Option<PathBuf> {
@@ -308,16 +305,15 @@ impl Wal {
         self.spare.ready = true;
     }
 
-    /// Tells the log that this file could not be made. It goes on: the next segment is made when it is needed, with
-    /// the room there is then.
+    /// Reports that the spare segment could not be prepared. The log then creates the next segment when it needs one.
     pub fn segment_failed(&mut self) {
         self.spare.failed = true;
     }
 
-    /// Unlocks the segments that hold no entry above `index` (all but the newest such), so that purging may take them.
+    /// Unlocks, for purging, all segments before the last one that begins below `index`.
     ///
     /// # Errors
-    /// None today; the signature leaves room for a disk whose unlocking can fail.
+    /// None at present; the signature allows for a disk on which unlocking can fail.
     pub fn release_to(&mut self, index: u64) -> Result<()> {
         let at_or_above = self.segments.iter().position(|segment| segment.name.index >= index);
         let keep = at_or_above.unwrap_or(self.segments.len()).saturating_sub(1);
@@ -325,10 +321,7 @@ impl Wal {
         Ok(())
     }
 
-    /// Makes everything durable, and removes the spare segment. No background job may be making one ready.
-    ///
-    /// # Errors
-    /// Those of [`Wal::sync`] and of the removal.
+    /// Syncs the log and removes the spare segment. No background job may still be preparing one.
     pub fn close(mut self) -> Result<()> {
         self.sync()?;
         if self.spare.ready {
@@ -349,7 +342,7 @@ impl Wal {
         self.failure = Some((kind, format!("an earlier write of the log failed: {error}")));
     }
 
-    /// Keeps the pending buffer bounded. A failure is reported by the next sync, which nobody can do without.
+    /// Writes the pending buffer out when it is full. The next [`Wal::sync`] reports a failure.
     fn spill(&mut self) {
         if self.encoder.pending().len() < PENDING_MAX_BYTES || self.failure.is_some() {
             return;
@@ -381,7 +374,7 @@ impl Wal {
         if self.offset >= self.segment_bytes { self.cut() } else { Ok(()) }
     }
 
-    /// Ends the current segment at its exact length and goes on in the next.
+    /// Truncates the current segment to its exact length and starts the next.
     fn cut(&mut self) -> Result<()> {
         assert!(self.encoder.pending().is_empty() && !self.unsynced, "a segment is cut after a sync");
         let old = self.tail();
@@ -411,8 +404,8 @@ impl Wal {
         Ok(())
     }
 
-    /// A file for the next segment. If none is ready the background job may be at work on its file this very moment,
-    /// so the other number is taken; it is only reserved, not zero-filled, to keep the pause short.
+    /// Returns the file for the next segment. If no spare is ready, the background job may still be writing its file,
+    /// so the other name is used. That file is preallocated but not zero-filled, to keep the pause short.
     fn take_spare(&mut self) -> Result<PathBuf> {
         let other = self.spare.number ^ 1;
         if self.spare.ready {

@@ -1,6 +1,7 @@
 // Plays steps.txt through Go etcd's own wal and snap packages: generate <steps> <new directory>.
 //
-// Data of a length and a seed: byte i is (seed + 7*i) mod 256. Segments are 4096 bytes, so that a few steps fill several.
+// Data of a length and a seed: byte i is (seed + 7*i) mod 256. Segments are 4096 bytes, so that a few steps fill
+// several.
 package main
 
 import (

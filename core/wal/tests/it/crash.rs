@@ -1,4 +1,4 @@
-//! Power lost at every moment: what was synced is there, and what follows is a prefix of what was appended.
+//! Power loss at every disk call: the synced records survive, followed by a prefix of the unsynced ones.
 
 use super::*;
 use disk::sim::{Crash, Fault, FaultOn, SimDisk};
@@ -8,10 +8,10 @@ use wal::{Error, PENDING_MAX_BYTES, Wal, prepare_segment_sized};
 
 const SEGMENT: u64 = 8192;
 const DIR: &str = "member/wal";
-/// More than any run makes.
+/// More crash points than any run produces.
 const CRASH_POINTS_MAX: usize = 2000;
 
-/// A disk with the log's parent directory, durably.
+/// A disk on which the log's parent directory is durable.
 fn empty_disk() -> SimDisk {
     let disk = SimDisk::new();
     disk.create_dir_all(Path::new("member")).unwrap();
@@ -19,7 +19,7 @@ fn empty_disk() -> SimDisk {
     disk
 }
 
-/// What a user of the log does.
+/// An operation on the log.
 #[derive(Clone, Debug)]
 enum Step {
     /// An entry `back` indexes below the next one (a new leader overwrites), and its data.
@@ -29,12 +29,12 @@ enum Step {
     },
     State,
     Sync,
-    /// The background job is done.
+    /// The background job prepares a spare segment.
     Prepare,
 }
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
-    // Zeroes matter: what a lost sector holds looks like them.
+    // Include runs of zeroes, because they look like lost sectors.
     let byte = prop_oneof![Just(0u8), any::<u8>()];
     let data = prop_oneof![
         prop::collection::vec(any::<u8>(), 0..200),
@@ -51,7 +51,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     prop::collection::vec(step, 1..50)
 }
 
-/// What a log must hold after some number of appends.
+/// The expected contents of the log after some number of appends.
 #[derive(Clone, Debug, Default, PartialEq)]
 struct Model {
     entries: Vec<Entry>,
@@ -61,7 +61,7 @@ struct Model {
 /// A run: the model after each append (the first is the empty log), and the progress at each sync.
 struct Run {
     models: Vec<Model>,
-    /// Changing calls of the disk when a sync began, when it had returned, and appends by then.
+    /// For each sync: the disk's mutating calls before it, those after it, and the number of appends it covers.
     syncs: Vec<(u64, u64, usize)>,
 }
 
@@ -102,14 +102,14 @@ fn play(disk: &SimDisk, steps: &[Step]) -> Run {
 }
 
 impl Run {
-    /// How many appends must be, and may be, in a log that lost power after `changes` changing calls.
+    /// The minimum and maximum number of appends that survive a power loss after `changes` mutating calls.
     fn bounds(&self, changes: u64) -> (usize, usize) {
         let done = self.syncs.iter().rev().find(|(_, end, _)| *end <= changes).map_or(0, |sync| sync.2);
         let begun = self.syncs.iter().rev().find(|(begin, _, _)| *begin <= changes).map_or(0, |sync| sync.2);
         (done, begun)
     }
 
-    /// Opens what is left on `disk`, and says what is wrong with it.
+    /// Opens the log on the crashed `disk` and compares it with the models.
     fn check(&self, disk: &SimDisk, changes: u64) -> Result<(), TestCaseError> {
         let shared: Arc<dyn Disk> = Arc::new(disk.clone());
         let dir = Path::new(DIR);
@@ -122,7 +122,7 @@ impl Run {
         prop_assert!(at.is_some(), "after {changes} calls: none of prefixes {must}..={may} but {found:?}");
         prop_assert_eq!(replay.metadata, metadata());
 
-        // And it goes on from there, even if power is lost again.
+        // The recovered log accepts appends and survives a second power loss.
         let next = entry(99, found.entries.len() as u64 + 1, vec![0xab; 700]);
         wal.append_entry(&next);
         wal.sync().unwrap();
@@ -158,7 +158,7 @@ proptest! {
         }
     }
 
-    /// A process killed at every call; the next one reads its log; then power is lost. What was read is still there.
+    /// Kills the process at every call. All that its successor reads from the log must survive a power loss.
     #[test]
     fn opening_syncs_the_records_of_a_killed_process(steps in steps()) {
         let disk = empty_disk();
@@ -194,7 +194,7 @@ proptest! {
     }
 }
 
-/// A log that is being made is there whole or can be made again.
+/// After a crash during creation, the log is either complete or can be created again.
 #[test]
 fn creation_is_atomic() {
     let disk = empty_disk();
@@ -218,7 +218,7 @@ fn creation_is_atomic() {
     }
 }
 
-/// However names that were not synced get lost, no segment is missing between two others.
+/// No segment is missing between two others, whichever unsynced removals a crash loses.
 #[test]
 fn a_purge_leaves_no_hole() {
     let disk = empty_disk();
@@ -252,14 +252,14 @@ fn nothing_is_acknowledged_after_a_failure() {
         assert!(
             matches!(wal.sync(), Err(Error::Io(error)) if error.kind() == std::io::ErrorKind::StorageFull)
         );
-        // The disk would work again; what it holds is unknown, so nothing may be promised.
+        // The disk works again, but its contents are unknown, so the sync must still fail.
         wal.append_entry(&entry(1, 2, vec![]));
         let again = wal.sync().unwrap_err().to_string();
         assert!(again.contains("an earlier write of the log failed"), "{again}");
     }
 }
 
-/// Entries that nobody syncs do not fill the memory; a failure to write them is not lost.
+/// Unsynced entries use bounded memory, and the next sync reports a failure to write them.
 #[test]
 fn a_large_batch_is_written_before_its_sync() {
     let disk = empty_disk();

@@ -1,4 +1,4 @@
-//! Damaged logs: a torn last write is cut off and kept, anything else is refused.
+//! Damaged logs: a torn last write is repaired and backed up; any other damage is an error.
 
 use super::*;
 use wal::{Error, Wal};

@@ -1,4 +1,4 @@
-//! Disks without room: the log does with what there is, and what was synced is there once there is a little more.
+//! Full disks: the log uses all available space, and recovers every synced entry once a little is freed.
 
 use super::*;
 use disk::sim::{Crash, SimDisk};
@@ -8,7 +8,7 @@ const SEGMENT: u64 = 16384;
 const BLOCK: u64 = 4096;
 const DIR: &str = "wal";
 
-/// Appends until there is no room; how many entries were synced.
+/// Appends until the disk is full, and returns the number of entries synced.
 fn fill(disk: &SimDisk) -> u64 {
     let mut synced = 0;
     let mut run = || -> wal::Result<()> {

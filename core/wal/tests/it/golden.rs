@@ -127,7 +127,6 @@ fn data(length: u64, seed: u64) -> Vec<u8> {
     (0..length).map(|i| (seed + 7 * i) as u8).collect()
 }
 
-/// Opening Go's log of several segments, and going on in it.
 #[test]
 fn a_log_of_several_segments_is_continued() {
     let dir = scratch("continued");

@@ -1,4 +1,4 @@
-//! The log as its users see it: Go's files read and written, damage, crashes, and full disks.
+//! Integration tests of the log: compatibility with Go's files, damage, crashes and full disks.
 
 mod crash;
 mod damage;

@@ -1,4 +1,4 @@
-//! Segments come and go: cut, locked, released, purged.
+//! The life cycle of segments: cutting, locking, releasing and purging.
 
 use super::*;
 use disk::LockKind;
@@ -76,7 +76,7 @@ fn the_spare_alternates_and_is_taken_only_when_ready() {
     };
     let wanted = wal.wants_segment().unwrap();
     assert_eq!(wanted, dir.join("0.tmp"));
-    // A background job has begun, and is overtaken by a cut: its file must stay its own.
+    // A cut happens while the background job is still writing; it must not take the job's file.
     write(&RealDisk, &wanted, b"half zeroed");
     cut(&mut wal);
     assert_eq!(read(&RealDisk, &wanted), b"half zeroed");
@@ -148,7 +148,7 @@ fn a_snapshot_moves_the_next_segments_name() {
     assert_eq!(replay.entries.len(), 1);
 }
 
-/// However many segments came after it.
+/// The snapshot is found however many segments follow it.
 #[test]
 fn the_newest_snapshot_is_looked_for_from_the_end() {
     let dir = scratch("newest").join("wal");
@@ -166,7 +166,7 @@ fn the_newest_snapshot_is_looked_for_from_the_end() {
     assert!(names(&dir).len() > 4);
 }
 
-/// Raft's own commit index may come later, or, if all is quiet, never.
+/// Raft may log its commit index later or, in an idle cluster, never.
 #[test]
 fn a_snapshot_is_valid_as_soon_as_it_is_logged() {
     let dir = scratch("marker").join("wal");
@@ -180,14 +180,14 @@ fn a_snapshot_is_valid_as_soon_as_it_is_logged() {
     assert_eq!(replay.hard_state, HardState::new(1, 7, 5));
 }
 
-/// Indexes and terms that a log gives back when it is opened at (`index`, `term`).
+/// The indexes and terms of the entries replayed from the snapshot (`index`, `term`).
 fn replayed(dir: &Path, index: u64, term: u64) -> Vec<(u64, u64)> {
     let (_, replay) = Wal::open(real(), dir, &snapshot(index, term)).unwrap();
     replay.entries.iter().map(|entry| (entry.index(), entry.term())).collect()
 }
 
-/// What a member gave up for a leader's log or snapshot must not come back with a restart: the tail of an older term
-/// behind a newer one would let it vote for a leader that lacks what is committed.
+/// Entries that a leader's log or snapshot replaced must not reappear after a restart. A log that ends in an older term
+/// would let the member vote for a candidate that lacks committed entries.
 #[test]
 fn overwritten_entries_are_not_replayed() {
     let dir = scratch("tail");

@@ -1,4 +1,4 @@
-//! `.snap` files: which one is taken, and what happens to those that are no good.
+//! Selection of `.snap` files, and handling of unreadable ones.
 
 use super::*;
 use proto::raftpb::{self, ConfState, SnapshotMetadata};
@@ -42,7 +42,7 @@ fn unreadable_files_are_renamed() {
     let cases: [(&str, &[u8]); 5] = [
         ("0000000000000002-0000000000000001.snap", b""),
         ("0000000000000002-0000000000000002.snap", b"\xff\xff\xff\xff\xff"),
-        // CRC 0, then data: etcd takes a zero CRC for a missing one.
+        // Data with CRC 0, which etcd treats as a missing CRC.
         ("0000000000000002-0000000000000003.snap", b"\x08\x00\x12\x01\x00"),
         ("0000000000000002-0000000000000004.snap", &flipped),
         ("0000000000000002-0000000000000005.snap", &bytes[..bytes.len() - 1]),
