@@ -1,9 +1,9 @@
-//! What one bolt transaction will do.
+//! A batch: the changes that one bolt transaction commits.
 
 use crate::{Bucket, rows::Segment};
 use bytes::Bytes;
 
-/// Changes after which a batch is sealed without waiting for the commit interval.
+/// Number of changes at which a batch is sealed without waiting for the commit interval.
 pub const BATCH_CHANGES_MAX: usize = 10_000;
 
 /// One change.
@@ -18,7 +18,7 @@ pub enum Op {
 pub struct Batch {
     /// New rows of the `key` bucket, which the buffer keeps readable until they are committed.
     pub(crate) rows: Vec<Segment>,
-    /// Everything else, oldest first.
+    /// All other changes, oldest first.
     pub ops: Vec<Op>,
     /// True when a delete is among the changes: such a batch is sealed at the end of the apply turn.
     pub has_delete: bool,

@@ -1,4 +1,7 @@
-//! What applied entries changed and the committer has not made durable yet.
+//! Buffers the changes of applied entries until the committer has made them durable.
+//!
+//! A row is encoded once, into the buffer. By default the member seals the open batch, together with the consistent
+//! index, every 100 ms, 10,000 changes or 16 MB.
 
 use crate::{
     Batch, Bucket, Op, ReadTx, Result, View,
@@ -8,23 +11,25 @@ use crate::{
 use bytes::Bytes;
 use std::collections::VecDeque;
 
-/// Names a batch, to ask later whether it has been committed.
+/// Identifies a batch for [`Buffer::is_committed`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Ticket(u64);
 
-/// Uncommitted changes and the committed root beneath them: all that reads and writes of applied state go through.
-/// Owned by the state machine. Rows of the `key` bucket stay readable here until the root that holds them arrives;
-/// other buckets are only written through it, since their owners keep them in memory.
+/// Uncommitted changes on top of the last committed root. The state machine owns the buffer, and reads and writes the
+/// backend only through it.
+///
+/// Rows of the `key` bucket stay readable here until they are committed. The other buckets are write-only here, because
+/// their owners keep the contents in memory.
 #[derive(Debug)]
 pub struct Buffer {
     root: ReadTx,
     open: Batch,
-    /// Where the open batch last put each `meta` key, so that a key put with every entry is written once per batch.
-    /// Bounded by the keys of that bucket.
+    /// Positions in `open.ops` of the last put of each `meta` key, so that a key that every entry updates is written
+    /// once per batch. Bounded by the number of keys in that bucket.
     meta_ops: Vec<usize>,
     /// Rows not in `root`.
     rows: Rows,
-    /// Segments of `rows` per sealed batch, oldest first.
+    /// Number of segments of `rows` in each sealed batch, oldest batch first.
     sealed: VecDeque<usize>,
     committed_batches: u64,
 }
@@ -41,12 +46,12 @@ impl Buffer {
         }
     }
 
-    /// A new row of the `key` bucket. They must ascend.
+    /// Adds a row to the `key` bucket. Panics unless row keys ascend.
     pub fn put_row(&mut self, at: RowKey, value: Bytes) {
         self.rows.push(at, value);
     }
 
-    /// A row of any other bucket.
+    /// Puts a row into any bucket except `key`.
     pub fn put(&mut self, bucket: Bucket, key: Bytes, value: Bytes) {
         match bucket {
             Bucket::Key => panic!("rows of the key bucket are put by their revision"),
@@ -55,7 +60,7 @@ impl Buffer {
         }
     }
 
-    /// Of the `key` bucket only committed rows may be deleted.
+    /// Deletes a row. Panics for a row of the `key` bucket that is not committed yet.
     pub fn delete(&mut self, bucket: Bucket, key: Bytes) {
         match bucket {
             Bucket::Key => {
@@ -76,7 +81,7 @@ impl Buffer {
         }
     }
 
-    /// As [`Buffer::row`], but `None` if the file would have to be read.
+    /// Like [`Buffer::row`], but `None` if the file would have to be read.
     pub fn row_in_memory(&self, at: RowKey) -> Option<Option<Bytes>> {
         match self.rows.get(at) {
             Some(value) => Some(Some(value.clone())),
@@ -89,7 +94,7 @@ impl Buffer {
         self.rows.first_main()
     }
 
-    /// Changes in the open batch.
+    /// Number of changes in the open batch.
     pub fn pending(&self) -> usize {
         self.open.ops.len() + self.rows.open()
     }
@@ -99,12 +104,12 @@ impl Buffer {
         self.open.has_delete
     }
 
-    /// Batches sealed and not yet committed.
+    /// Number of batches that are sealed and not yet committed.
     pub fn sealed(&self) -> usize {
         self.sealed.len()
     }
 
-    /// The open batch.
+    /// The ticket of the open batch.
     pub fn ticket(&self) -> Ticket {
         Ticket(self.committed_batches + self.sealed.len() as u64)
     }
@@ -126,7 +131,7 @@ impl Buffer {
         Some(Batch { rows, ..std::mem::take(&mut self.open) })
     }
 
-    /// The oldest sealed batch is now part of `root`.
+    /// Records that the oldest sealed batch was committed, with `root` as the result.
     pub fn committed(&mut self, root: ReadTx) {
         let segments = self.sealed.pop_front().expect("a commit answers a sealed batch");
         self.rows.drop_front(segments);
@@ -134,7 +139,7 @@ impl Buffer {
         self.root = root;
     }
 
-    /// The file was rewritten (defragmentation): `root` holds what the present root holds.
+    /// Switches to the root of the defragmented file, which has the same contents as the current root.
     pub fn defragmented(&mut self, root: ReadTx) {
         self.root = root;
     }
@@ -161,7 +166,7 @@ impl Buffer {
         self.open.put(Bucket::Meta, key, value);
     }
 
-    /// A put after a delete must not move before it.
+    /// Stops later puts of `key` from overwriting the earlier put in place, which would order them before a delete.
     fn forget_meta(&mut self, key: &Bytes) {
         let ops = &self.open.ops;
         self.meta_ops.retain(|&index| !matches!(&ops[index], Op::Put { key: known, .. } if known == key));

@@ -9,9 +9,9 @@ use std::{path::Path, sync::Arc};
 #[derive(Debug)]
 pub struct Committer {
     store: Store,
-    /// While the file is being rewritten.
+    /// The defragmentation in progress, if any.
     defragmentation: Option<Defragmentation>,
-    /// The file before, until [`Committer::release`] has given back its space.
+    /// The file that a defragmentation replaced, until [`Committer::shrink_replaced_file`] has freed its space.
     replaced: Option<ReplacedFile>,
 }
 
@@ -21,7 +21,7 @@ impl Committer {
         Committer::from_store(Store::open(disk, path, options)?)
     }
 
-    /// As [`Committer::open`], and gives every row of the `key` bucket on the way, in order.
+    /// Like [`Committer::open`], and also passes every row of the `key` bucket to `row`, in order.
     pub fn open_reading(
         disk: Arc<dyn Disk>,
         path: &Path,
@@ -50,17 +50,17 @@ impl Committer {
         self.store.reader()
     }
 
-    /// One bolt transaction; the new committed state on success. An error is fatal.
+    /// Commits `batch` in one bolt transaction and returns the new root. An error is fatal.
     pub fn commit(&mut self, batch: &Batch) -> Result<ReadTx> {
         self.commit_observed(batch, &mut |_| {})
     }
 
-    /// Versions of the database that readers hold, the newest included.
+    /// Number of committed roots that readers still hold, including the newest.
     pub fn open_roots(&mut self) -> usize {
         self.store.open_txids().len()
     }
 
-    /// As [`Committer::commit`]; `begins` is called before each phase, for a caller that has a clock.
+    /// Like [`Committer::commit`], and calls `on_phase` before each phase so that the caller can time it.
     pub fn commit_observed(
         &mut self,
         batch: &Batch,
@@ -75,13 +75,14 @@ impl Committer {
         Ok(self.store.reader())
     }
 
-    /// Rewrites the file without free pages at one go; `None` when there is no room for that, and nothing has changed.
+    /// Defragments the file in one call. Returns `None`, with the file unchanged, if the disk has no space for the
+    /// copy.
     pub fn defragment(&mut self) -> Result<Option<ReadTx>> {
         Ok(self.store.defragment()?.then(|| self.store.reader()))
     }
 
-    /// Begins to rewrite the file while commits go on: [`Committer::go_on`] does it. Begins anew if that is under way.
-    /// `careful`: only if that leaves others as much of the disk as it takes.
+    /// Starts or restarts an incremental defragmentation, which the caller advances with [`Committer::defragment_step`]
+    /// between commits. With `reserve_space`, it is abandoned unless the disk has twice the space that the copy needs.
     pub fn begin_defragmentation(&mut self, reserve_space: bool) {
         self.abandon_defragmentation();
         self.defragmentation = Some(Defragmentation::begin(&self.store, reserve_space));
@@ -91,8 +92,8 @@ impl Committer {
         self.defragmentation.is_some()
     }
 
-    /// Rewrites the next piece of the file. At the end gives the new file's state, or why there is none: then nothing has
-    /// changed. An error is fatal.
+    /// Copies the next chunk of the defragmentation. Returns `Some` when it ends: the root of the new file, or the
+    /// reason why it was abandoned with the old file unchanged. The outer error is fatal.
     pub fn go_on(&mut self) -> Result<Option<std::result::Result<ReadTx, Error>>> {
         let Some(defragmentation) = &mut self.defragmentation else { return Ok(None) };
         let end = match defragmentation.step(&mut self.store)? {
@@ -107,14 +108,14 @@ impl Committer {
         Ok(Some(end))
     }
 
-    /// Gives back a part of the space of the file that was there before a rewriting; true while there is more.
+    /// Frees a part of the file that a defragmentation replaced. Returns true while some of it remains.
     pub fn release(&mut self) -> bool {
-        // What cannot be given back in parts goes at once, when the file is closed.
+        // If truncation fails, close the file, which frees all of its space at once.
         self.replaced.take_if(|replaced| replaced.shrink().unwrap_or(true));
         self.replaced.is_some()
     }
 
-    /// Leaves the file as it is.
+    /// Removes the partial copy; the database file stays unchanged.
     pub fn abandon_defragmentation(&mut self) {
         if let Some(mut defragmentation) = self.defragmentation.take() {
             defragmentation.abandon();
@@ -122,13 +123,13 @@ impl Committer {
     }
 }
 
-/// The changes of a batch whose bucket and key are wanted.
+/// Applies the changes of `batch` for which `wanted(bucket, key)` is true.
 fn write(batch: &Batch, tx: &mut WriteTx<'_>, wanted: impl Fn(&[u8], &[u8]) -> bool) -> Result<()> {
     for row in batch.rows.iter().flat_map(|segment| segment.iter()) {
         let mut bytes = [0; TOMBSTONE_BYTES];
         let (bucket, key) = (Bucket::Key.name(), row.at.encode(&mut bytes));
         if wanted(bucket, key) {
-            // Revisions grow, so the leaves can be filled.
+            // Revisions only grow, so the append hint applies.
             tx.put(bucket, key, &row.value, true)?;
         }
     }

@@ -1,12 +1,12 @@
-//! The hash of a whole file: what `Maintenance.Hash` and `snapshot status` answer.
+//! The hash of a whole database, as `Maintenance.Hash` and `snapshot status` report it.
 //!
-//! CRC-32C, seed 0, over every bucket in order: its name, then each key and value. Not comparable between releases,
-//! since it covers the configuration state's JSON.
+//! CRC-32C with seed 0 over every bucket in order: its name, then each key and value. Hashes from different releases
+//! are not comparable, because they cover the JSON encoding of the conf state.
 
 use crate::{Bucket, ReadTx, Result, meta};
 use crc32c::crc32c_append;
 
-/// What the hash leaves out.
+/// Selects the keys that the hash covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HashScope {
     /// `Maintenance.Hash`: the `meta` keys that differ between healthy members are skipped.
@@ -15,7 +15,7 @@ pub enum HashScope {
     Everything,
 }
 
-/// Walks the whole file, so it belongs on a reader thread. Uncommitted changes are not covered: commit before.
+/// Hashes the committed contents only. Reads the whole file, so call it on a reader thread.
 pub fn hash(root: &ReadTx, scope: HashScope) -> Result<u32> {
     let mut hash = 0;
     for bucket in root.buckets()? {

@@ -1,12 +1,13 @@
 //! The backend: the bolt file with etcd's ten buckets, written in batches by one committer.
 //!
-//! It never interprets values, never reads a clock. [`Batch`] collects the changes of applied entries in order;
-//! [`Committer`] (its own thread in the shell) turns a sealed batch into one bolt transaction, together with the
-//! consistent index. Formats: [`meta`] and [`row_key`]. Start at [`Buffer`].
+//! Start at [`Buffer`], which collects the changes of applied entries into a [`Batch`]. The [`Committer`], which the
+//! shell runs on the thread `commit`, writes each sealed batch as one bolt transaction. [`meta`] and [`row_key`] define
+//! the shared formats; all other values are opaque here.
 //!
-//! Invariants: everything an entry changed and the consistent index that covers it are in one batch; batches commit
-//! in the order they were sealed; rows of the `key` bucket are put in ascending order, so every uncommitted row is
-//! greater than every committed one.
+//! Invariants:
+//! - An entry's changes and the consistent index that covers them are in the same batch.
+//! - Batches commit in the order in which they were sealed.
+//! - Rows of the `key` bucket are put in ascending order, so every uncommitted row is greater than every committed one.
 
 mod batch;
 mod bucket;

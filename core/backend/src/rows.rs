@@ -1,14 +1,14 @@
-//! Rows of the `key` bucket that are not in the committed root yet, ascending.
+//! The uncommitted rows of the `key` bucket, in ascending order.
 //!
-//! Rows sit in immutable segments, which views share, and one growing tail. A segment belongs to one batch, so that
-//! whole segments leave when their batch is committed. It never holds deletes: compaction deletes only committed rows.
+//! Rows are stored in immutable segments, which views share, and one growing tail. A segment belongs to one batch, so a
+//! commit drops whole segments. Deletes are not represented, because compaction deletes only committed rows.
 
 use crate::row_key::RowKey;
 use bytes::Bytes;
 use std::{collections::VecDeque, sync::Arc};
 
-/// Segments of the open batch above which they are merged into one, so that lookups and views stay cheap however
-/// many views are taken between two commits.
+/// When the open batch has more segments than this, they are merged into one. Every view creates a segment, so this
+/// keeps lookups and views cheap however many views are taken between two commits.
 const OPEN_SEGMENTS_MAX: usize = 64;
 
 #[derive(Clone, Debug)]
@@ -21,13 +21,13 @@ pub(crate) type Segment = Arc<Vec<Row>>;
 
 #[derive(Debug, Default)]
 pub(crate) struct Rows {
-    /// None is empty; ascending, and ascending within.
+    /// Non-empty segments. Rows ascend within and across them.
     segments: VecDeque<Segment>,
     /// How many of the last segments belong to the open batch.
     open_segments: usize,
     /// Rows of the open batch after its segments.
     tail: Vec<Row>,
-    /// Rows of the open batch.
+    /// Number of rows in the open batch.
     open: usize,
 }
 
@@ -48,7 +48,7 @@ impl Rows {
         find(front, at).or_else(|| find(back, at))
     }
 
-    /// Rows of the open batch.
+    /// Number of rows in the open batch.
     pub fn open(&self) -> usize {
         self.open
     }
@@ -59,7 +59,7 @@ impl Rows {
         first.map(|row| row.at.main)
     }
 
-    /// Ends the open batch: its segments.
+    /// Closes the open batch and returns its segments.
     pub fn seal(&mut self) -> Vec<Segment> {
         self.freeze();
         self.open = 0;
@@ -67,7 +67,7 @@ impl Rows {
         self.segments.range(first..).cloned().collect()
     }
 
-    /// The oldest `segments` are committed.
+    /// Drops the oldest `segments` segments after their batch was committed.
     pub fn drop_front(&mut self, segments: usize) {
         assert!(segments <= self.segments.len() - self.open_segments, "a batch commits after it is sealed");
         self.segments.drain(..segments);
@@ -100,14 +100,14 @@ pub(crate) fn find(segments: &[Segment], at: RowKey) -> Option<&Bytes> {
     find_in(&segments[segment], at)
 }
 
-/// The place of the first row not before `at`: segment and index in it.
+/// The position of the first row at or after `at`, as (segment, index in the segment).
 pub(crate) fn lower_bound(segments: &[Segment], at: RowKey) -> (usize, usize) {
     let Some(segment) = segments.partition_point(|s| s[0].at <= at).checked_sub(1) else { return (0, 0) };
     (segment, segments[segment].partition_point(|row| row.at < at))
 }
 
-/// `rows` begins with `at` or before. Each revision has a row and most have just one, so the row is looked for first
-/// where that would put it.
+/// Finds `at` in `rows`, whose first row must be at or before it. Most revisions have exactly one row, so the position
+/// that this implies is tried before a binary search.
 fn find_in(rows: &[Row], at: RowKey) -> Option<&Bytes> {
     let distance = usize::try_from(at.main - rows[0].at.main).ok()?;
     let likely = &rows[distance.min(rows.len() - 1)];

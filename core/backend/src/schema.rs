@@ -1,4 +1,4 @@
-//! Layouts the backend and the key space share: one file per bucket.
+//! Bucket formats that the backend shares with the crates above it, one module per bucket.
 
 pub mod meta;
 pub mod row_key;

@@ -1,4 +1,4 @@
-//! A consistent picture of the `key` bucket for reader threads.
+//! A consistent view of the `key` bucket for reader threads.
 
 use crate::{
     Bucket, ReadTx, Result,
@@ -7,7 +7,7 @@ use crate::{
 };
 use bytes::Bytes;
 
-/// What [`crate::Buffer::view`] gives: may be read on any thread. Cheap to clone.
+/// An immutable view from [`crate::Buffer::view`], readable on any thread and cheap to clone.
 #[derive(Clone, Debug)]
 pub struct View {
     pub root: ReadTx,
@@ -28,8 +28,7 @@ impl View {
         self.root.get(Bucket::Key.name(), at.encode(&mut [0; TOMBSTONE_BYTES]))
     }
 
-    /// All rows of the `key` bucket from the one at `main`, `sub` on, ascending: those of the root, then those not in
-    /// it.
+    /// A cursor over the `key` bucket from revision (`main`, `sub`) upwards: committed rows, then uncommitted ones.
     pub fn rows(&self, main: i64, sub: i64) -> Result<RowCursor> {
         let from = RowKey { main, sub, tombstone: false };
         let mut root = self.root.cursor(Bucket::Key.name())?;
@@ -42,7 +41,7 @@ impl View {
 /// Walks the rows of a [`View`].
 #[derive(Debug)]
 pub struct RowCursor {
-    /// `None` once the root's rows are walked.
+    /// `None` once the committed rows are exhausted.
     root: Option<bolt::Cursor>,
     segments: Vec<Segment>,
     segment: usize,

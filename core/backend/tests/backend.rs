@@ -30,7 +30,7 @@ fn mains(view: &View, from: i64) -> Vec<i64> {
     mains
 }
 
-/// Rows in the root, in a sealed batch, in segments that views froze, and in the tail: all are found, all in order.
+/// Covers rows in the root, in a sealed batch, in segments that views froze, and in the tail.
 #[test]
 fn rows_are_readable_from_put_to_commit_and_after() {
     let mut committer = committer();

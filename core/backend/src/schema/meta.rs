@@ -1,7 +1,7 @@
-//! The `meta` bucket: where replication and compaction stand.
+//! The `meta` bucket, which records the progress of apply and compaction.
 //!
-//! Values: indexes and terms are eight bytes big endian; compaction marks are a put's row key with sub 0; the
-//! configuration state is JSON and the storage version text, both left to their owners.
+//! Indexes and terms are eight bytes, big-endian. A compaction mark is the row key of a put with sub revision 0. The
+//! conf state (JSON) and the storage version (text) are encoded by their owners.
 
 use crate::{
     Bucket, Buffer, Error, ReadTx, Result,
@@ -11,7 +11,7 @@ use bytes::Bytes;
 
 /// Index of the last entry whose changes are in the file; never written as 0.
 pub const CONSISTENT_INDEX: &[u8] = b"consistent_index";
-/// Term of that entry; absent if 0 or written by a release before 3.5.
+/// Term of the entry at the consistent index; absent if it is 0 or a release before 3.5 wrote the file.
 pub const TERM: &[u8] = b"term";
 pub const CONF_STATE: &[u8] = b"confState";
 /// `major.minor.0`; since 3.6.

@@ -15,7 +15,7 @@ const SUB_OFFSET: usize = SEPARATOR_OFFSET + 1;
 const SEPARATOR: u8 = b'_';
 const TOMBSTONE_MARK: u8 = b't';
 
-/// A decoded row key. Order is that of the encoded bytes (so the fields stand in this order).
+/// A decoded row key. The field order makes the derived `Ord` match the order of the encoded bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RowKey {
     /// Never negative.
@@ -43,13 +43,13 @@ impl RowKey {
         })
     }
 
-    /// The key of a row from a file. An error is a fault: the file is corrupt.
+    /// Decodes a row key that was read from the file. An error means that the file is corrupt.
     pub fn read(bytes: &[u8]) -> Result<RowKey, crate::Error> {
         let invalid = || crate::Error::Invalid(format!("key bucket: {bytes:02x?} is not a revision"));
         RowKey::decode(bytes).ok_or_else(invalid)
     }
 
-    /// The bytes of the key, written into `room`.
+    /// Encodes the key into `buf` and returns the part used.
     pub fn encode(self, buf: &mut [u8; TOMBSTONE_BYTES]) -> &[u8] {
         *buf = encode_tombstone(self.main, self.sub);
         &buf[..if self.tombstone { TOMBSTONE_BYTES } else { PUT_BYTES }]
