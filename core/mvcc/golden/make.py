@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Makes the golden files of this directory with a Go etcd 3.7.1: a random history, and what the Go member said of it.
+"""Makes the golden files of this directory with a Go etcd 3.7.1: a random history, and the responses of the Go member.
 
     make.py DIRECTORY_OF_GO_BINARIES OUTPUT_DIRECTORY PORT [SEED [OPERATIONS]]
 

@@ -1,4 +1,4 @@
-//! Rejections, which become replies, and faults, which stop the process.
+//! Rejections, which are returned to the client, and faults, which stop the process.
 
 /// Why a read or a compaction is refused. Deterministic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -9,7 +9,7 @@ pub enum Reject {
     FutureRevision,
 }
 
-/// Either a rejection, which becomes a reply, or a fault, which stops the process.
+/// Either a rejection, which is returned to the client, or a fault, which stops the process.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error(transparent)]
@@ -18,7 +18,7 @@ pub enum Error {
     Fault(#[from] backend::Error),
 }
 
-/// The `key` bucket does not hold what the index or the format promises.
+/// The error for a `key` bucket that is malformed or disagrees with the index.
 pub(crate) fn corrupt(what: impl std::fmt::Display) -> backend::Error {
     backend::Error::Invalid(format!("key bucket: {what}"))
 }

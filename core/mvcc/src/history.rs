@@ -4,14 +4,14 @@ use crate::{Change, Error, Revision, row::KeyValueRef};
 use backend::{View, row_key::RowKey};
 use bytes::Bytes;
 
-/// Rows beyond which a pass over history ends with the revision it is at, in bytes: it is sent to many watchers at once,
-/// of whom some may not read.
+/// After this many bytes of rows, a pass ends at the next revision boundary. Its events are queued for many watchers at
+/// once, and some of their clients may not be reading.
 const BYTES_MAX: usize = 256 << 10;
 
-/// All changes with `from <= main < to`, in order, but of at most `revisions_max` distinct main revisions and no more
-/// than some [`BYTES_MAX`]; and the main revision to go on from: `to` when all are returned. Runs on any thread.
+/// Returns the changes with `from <= main < to` in order, and the revision at which to continue (`to` when done). Stops
+/// after `revisions_max` main revisions or about [`BYTES_MAX`] bytes. Runs on any thread.
 ///
-/// `from` must not be below the compacted revision of when the view was taken: what compaction removed is not seen.
+/// `from` must not be below the revision that was compacted when the view was taken; removed rows are silently missed.
 pub fn history(view: &View, from: i64, to: i64, revisions_max: usize) -> Result<(Vec<Change>, i64), Error> {
     let mut rows = view.rows(from.max(0), 0)?;
     let mut changes: Vec<Change> = Vec::new();

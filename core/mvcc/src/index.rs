@@ -1,7 +1,7 @@
-//! The key index: every key with its kept revisions, in key order.
+//! The in-memory key index: every key with its uncompacted revisions, in key order.
 //!
-//! It never reads rows. Everything that may walk many keys takes a budget and says where to go on, so that its owner
-//! can do something else in between; changes made in between are seen by what is walked later.
+//! Scans and compactions take a budget of keys and return a resume position, so that the caller can do other work in
+//! between. A resumed walk sees the changes made meanwhile.
 
 use crate::{
     KeyRange, Revision,
@@ -12,7 +12,7 @@ use crate::{
 use bytes::Bytes;
 use std::ops::{Bound, ControlFlow};
 
-/// What the index knows of one key at one revision.
+/// The index's metadata for one key at one revision.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyInfo {
     pub key: Bytes,
@@ -31,12 +31,12 @@ pub struct KeyInfo {
 pub(crate) struct Index {
     keys: KeyMap<KeyState>,
     earlier: EarlierVersions,
-    /// Keys that exist at the current revision.
+    /// Number of keys that exist at the current revision.
     live: usize,
 }
 
 impl Index {
-    /// Keys, deleted ones that are not compacted yet included.
+    /// Number of keys, including deleted ones that are not compacted yet.
     pub fn len(&self) -> usize {
         self.keys.len()
     }
@@ -45,17 +45,17 @@ impl Index {
         self.live
     }
 
-    /// What a key was at `revision`; `None` if it did not exist.
+    /// The state of a key at `revision`; `None` if it did not exist.
     pub fn find(&self, key: &[u8], revision: i64) -> Option<Found> {
         self.find_before(key, Revision::after(revision))
     }
 
-    /// What a key was before a change; `None` if it did not exist.
+    /// The state of a key just before `change`; `None` if it did not exist.
     pub fn find_before(&self, key: &[u8], change: Revision) -> Option<Found> {
         self.earlier.find(self.keys.get(key)?, change)
     }
 
-    /// Adds a put at a new revision: what the key is now.
+    /// Records a put at a new revision and returns the key's new state.
     pub fn put(&mut self, key: &[u8], at: Revision) -> KeyState {
         let mut now = KeyState::first(at);
         self.keys.update(key, |known| {
@@ -68,7 +68,7 @@ impl Index {
         now
     }
 
-    /// Adds what a row says, at restart. Those of one key ascend.
+    /// Adds a row read at restart. The rows of a key must arrive in ascending order.
     pub fn restore(&mut self, key: &[u8], state: KeyState) {
         self.keys.update(key, |known| {
             let Some(known) = known else {
@@ -82,7 +82,7 @@ impl Index {
         });
     }
 
-    /// Deletes every live key of the range, in key order. `write` is told each key and what it was, and returns the
+    /// Deletes every live key of the range, in key order. `write` receives each key and its last state, and returns the
     /// revision of its tombstone.
     pub fn delete_range(&mut self, range: &KeyRange, mut write: impl FnMut(&[u8], Found) -> Revision) {
         let Some(bounds) = range.bounds() else { return };
@@ -95,8 +95,8 @@ impl Index {
         });
     }
 
-    /// Walks the range in key order, from after `resume` if given, at most `budget` keys, and gives what each was before a
-    /// change. Returns where to resume, or `None` when the range is walked to its end.
+    /// Visits up to `budget` keys of the range in order, starting after `resume`, each with its state just before
+    /// `before`. Returns the resume position, or `None` at the end of the range.
     pub fn walk(
         &self,
         range: &KeyRange,
@@ -115,8 +115,8 @@ impl Index {
         step_budget.resume()
     }
 
-    /// Compacts at most `budget` keys at `revision`, from after `resume`. `keep` is told the revisions `<= revision`
-    /// that stay. Returns where to resume, or `None` when all keys are done.
+    /// Compacts up to `budget` keys at `revision`, starting after `resume`. `keep` receives the remaining revisions
+    /// `<= revision`. Returns the resume position, or `None` when all keys are done.
     pub fn compact(
         &mut self,
         resume: Option<&Key>,
@@ -124,8 +124,9 @@ impl Index {
         revision: i64,
         mut keep: impl FnMut(Revision),
     ) -> Option<Key> {
-        // The room is asked for at once, though little of it may be needed: at a request this large glibc merges the small
-        // chunks freed before. It is to do so at each slice; for the chunks of a whole index it takes 0.1 s and more.
+        // Allocate the full capacity although little may be needed: a request this large makes glibc consolidate the
+        // small chunks freed so far. That should happen at every step, because for a whole index it takes 0.1 s or
+        // more.
         let mut empty = Vec::with_capacity(budget);
         let mut step_budget = StepBudget::new(budget, resume);
         self.keys.each_mut((resume.map_or(Bound::Unbounded, after), Bound::Unbounded), |key, now| {
@@ -146,7 +147,7 @@ fn after(key: &Key) -> Bound<&[u8]> {
     Bound::Excluded(key.as_slice())
 }
 
-/// How much of a walk is done at a time.
+/// Limits the number of keys in one step of a walk, and tracks the resume position.
 struct StepBudget {
     left: usize,
     last: Option<Key>,
@@ -158,7 +159,7 @@ impl StepBudget {
         StepBudget { left: budget, last: resume.cloned(), more: false }
     }
 
-    /// Breaks before the first key that is too many.
+    /// Counts `key`, or breaks if the budget is used up.
     fn step(&mut self, key: &Key) -> ControlFlow<()> {
         if self.left == 0 {
             self.more = true;
@@ -171,7 +172,7 @@ impl StepBudget {
         ControlFlow::Continue(())
     }
 
-    /// The last key that was done, if there are more.
+    /// The last key visited, if more remain.
     fn resume(self) -> Option<Key> {
         self.last.filter(|_| self.more)
     }
@@ -215,7 +216,7 @@ mod tests {
     }
 
     proptest! {
-        /// The index of a file's rows is the one their writing made.
+        /// Restoring the index from rows gives the index that writing them built.
         #[test]
         fn rows_are_restored(rows in prop::collection::vec((0..9u32, any::<bool>()), 0..60)) {
             let (mut written, mut restored) = (Index::default(), Index::default());
@@ -243,7 +244,7 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig { cases: 30, ..ProptestConfig::default() })]
 
-        /// Inserts, deletes and sliced compactions against an ordered map; ranges in slices of any size.
+        /// Compares inserts, deletes, compactions and range walks with an ordered map, for any step budget.
         #[test]
         fn stepwise_walks_match_an_ordered_map(
             rounds in prop::collection::vec((any::<u32>(), 1..600u32, 0..4u32, 1..300usize), 1..12),

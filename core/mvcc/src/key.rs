@@ -1,8 +1,8 @@
-//! A user's key as the index keeps it: once, and without an allocation if it is short.
+//! An owned user key that needs no allocation if it is short.
 
 use std::{borrow::Borrow, cmp::Ordering, fmt};
 
-/// Longest key kept inline: what makes [`Key`] 24 bytes.
+/// Maximum bytes of an inline key, chosen so that [`Key`] has 24 bytes.
 const INLINE_BYTES_MAX: usize = 22;
 
 #[derive(Clone)]
@@ -52,7 +52,7 @@ impl PartialOrd for Key {
 impl Ord for Key {
     #[inline]
     fn cmp(&self, other: &Key) -> Ordering {
-        // Behind a short key there are zeroes, so whole words compare as the bytes do. The first decides most often.
+        // Inline keys are zero-padded, so their first eight bytes compare as one integer, which usually decides.
         if let (Key::Inline { bytes, .. }, Key::Inline { bytes: others, .. }) = (self, other)
             && let (Some(word), Some(other)) = (bytes.first_chunk(), others.first_chunk())
             && word != other

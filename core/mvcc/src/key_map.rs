@@ -1,8 +1,8 @@
-//! The ordered map of the key index: a B+tree made for more keys than the processor's caches hold.
+//! The ordered map of the key index: a B+tree designed for more keys than fit in the CPU caches.
 //!
-//! A node has up to 64 keys, and beside them four bytes of each, from where they begin to differ. Those are searched, all at once;
-//! most often no other key is touched than the one looked for. A change moves the entries of one node, or splits it, so none takes
-//! longer because the map is large.
+//! A node has up to 64 keys and an array of their *heads*: the four bytes after the prefix that all its keys share. A
+//! lookup scans the heads, and usually compares only one full key. The map grows by small nodes and is never copied as
+//! a whole, so no single change stalls a turn, however large the map is.
 
 use crate::{key::Key, key_range::Bounds};
 use prefetch_index::prefetch_index;
@@ -12,14 +12,14 @@ use std::ops::{
     Range,
 };
 
-/// Entries of a node, at most.
+/// Maximum number of entries in a node.
 const NODE_MAX: usize = 64;
-/// Neighbours that have no more than this together become one.
+/// Two neighbouring nodes are merged when they hold at most this many entries in total.
 const MERGED_MAX: usize = NODE_MAX / 2;
-/// Nodes grow by this: with room for [`NODE_MAX`] at once, a third of the memory would be empty.
+/// A node's capacity grows by this many entries. Allocating [`NODE_MAX`] at once would waste a third of the memory.
 const GROWTH: usize = 8;
 
-/// Keys to values. Each key is there once.
+/// An ordered map from byte-string keys to values.
 #[derive(Debug)]
 pub(crate) struct KeyMap<V> {
     root: Node<V>,
@@ -35,7 +35,7 @@ struct Node<V> {
 #[derive(Debug)]
 enum Entries<V> {
     Values(Vec<V>),
-    /// Keys from `keys[n]` on, and before the next, are in the n-th; in the first one also all before it.
+    /// Child `n` holds the keys in `keys[n]..keys[n + 1]`; the first child also holds all smaller keys.
     Nodes(Vec<Node<V>>),
 }
 
@@ -43,9 +43,9 @@ enum Entries<V> {
 #[derive(Debug, Default)]
 struct Keys {
     all: Vec<Key>,
-    /// Of each key the bytes behind `shared`; zeroes behind a short one.
+    /// For each key, the four bytes after the shared prefix, zero-padded.
     heads: Vec<u32>,
-    /// So many bytes at the beginning are the same in all keys.
+    /// Length of a prefix that all keys share.
     shared: usize,
 }
 
@@ -70,7 +70,8 @@ impl<V> KeyMap<V> {
         }
     }
 
-    /// Gives `change` the value of a key, or `None` for one that is not there: then the key is added, with what that returns.
+    /// Calls `change` with the key's value. If the key is absent, `change` gets `None` and may return a value to
+    /// insert.
     pub fn update(&mut self, key: &[u8], change: impl FnOnce(Option<&mut V>) -> Option<V>) {
         let (added, split) = self.root.update(key, change);
         self.len += usize::from(added);
@@ -92,12 +93,12 @@ impl<V> KeyMap<V> {
         }
     }
 
-    /// Shows what is in a range, in order, until `visit` breaks.
+    /// Visits the entries of a range in order, until `visit` breaks.
     pub fn each(&self, (begin, end): Bounds<'_>, mut visit: impl FnMut(&Key, &V) -> ControlFlow<()>) {
         let _ = self.root.each(begin, end, &mut visit);
     }
 
-    /// As [`KeyMap::each`], with values that may be changed.
+    /// Like [`KeyMap::each`], with values that may be changed.
     pub fn each_mut(
         &mut self,
         (begin, end): Bounds<'_>,
@@ -115,7 +116,7 @@ impl<V> Node<V> {
         }
     }
 
-    /// Whether the key was added, and a new node behind this one if that was one too many.
+    /// Returns whether the key was added, and the new right sibling if this node split.
     fn update(
         &mut self,
         key: &[u8],
@@ -141,11 +142,12 @@ impl<V> Node<V> {
         }
     }
 
-    /// Takes a node as its child.
+    /// Inserts a child at `at`. Returns the new right sibling if this node split.
     fn insert_child(&mut self, at: usize, child: Node<V>) -> Option<Node<V>> {
         if let Entries::Nodes(nodes) = &mut self.entries {
             if at == 1 && nodes[0].keys.all[0] < self.keys.all[0] {
-                // Keys before the first have come, and the new child may begin with one.
+                // The first child has gained keys below its separator. Lower the separator, so that it precedes the new
+                // one.
                 self.keys.remove(0);
                 self.keys.insert(0, nodes[0].keys.all[0].clone());
             }
@@ -155,8 +157,8 @@ impl<V> Node<V> {
         self.split_full(at)
     }
 
-    /// Moves the later ones of too many entries to a new node: half of them, or but one if the last was `added`, since more
-    /// such keys will come.
+    /// Splits an overfull node and returns the right part. That is half of the entries, or only the last one if it was
+    /// just `added`, because more ascending keys are then likely.
     fn split_full(&mut self, added: usize) -> Option<Node<V>> {
         let len = self.keys.all.len();
         if len <= NODE_MAX {
@@ -198,7 +200,7 @@ impl<V> Node<V> {
         true
     }
 
-    /// Takes the entries of the next node, whose keys begin with `first`.
+    /// Merges the right sibling, whose separator in the parent was `first`, into this node.
     fn append(&mut self, first: Key, mut right: Node<V>) {
         match (&mut self.entries, &mut right.entries) {
             (Entries::Values(values), Entries::Values(others)) => values.append(others),
@@ -255,7 +257,7 @@ impl<V> Node<V> {
 }
 
 impl Keys {
-    /// Where a key is, if it is there. It is compared only with those that may be it. Meanwhile the processor fetches its value.
+    /// The position of `key`, if present. Prefetches its value while the candidate keys are compared.
     fn find<V>(&self, key: &[u8], values: &[V]) -> Option<usize> {
         if key.len() < self.shared {
             return None;
@@ -265,7 +267,7 @@ impl Keys {
         self.compare(key, same_head).ok()
     }
 
-    /// Where a key is, or where it belongs.
+    /// The position of `key`, or `Err` with the position at which to insert it.
     fn search(&self, key: &[u8]) -> Result<usize, usize> {
         let Some(first) = self.all.first() else { return Err(0) };
         let shared = &first.as_slice()[..self.shared];
@@ -276,20 +278,21 @@ impl Keys {
         }
     }
 
-    /// The keys whose heads are that of a key which begins as all of them do; if there is none, where it would be.
+    /// The positions of the keys with the same head as `key`, which is assumed to have the shared prefix. An empty
+    /// range marks the insertion point.
     fn same_head(&self, key: &[u8]) -> Range<usize> {
         let head = head(key, self.shared);
-        // Keys often come in order.
+        // Fast path for ascending inserts.
         if self.heads.last().is_some_and(|last| *last < head) {
             return self.heads.len()..self.heads.len();
         }
-        // Without a branch: the processor compares several at a time.
+        // Branch-free, so that the compiler can vectorize it.
         let before = self.heads.iter().map(|other| u32::from(*other < head)).sum::<u32>() as usize;
         let same = self.heads[before..].iter().take_while(|other| **other == head).count();
         before..before + same
     }
 
-    /// As [`Keys::search`], among some.
+    /// Like [`Keys::search`], restricted to `candidates`.
     fn compare(&self, key: &[u8], candidates: Range<usize>) -> Result<usize, usize> {
         let before = candidates.start;
         let found = self.all[candidates].binary_search_by(|other| other.as_slice().cmp(key));
@@ -311,7 +314,7 @@ impl Keys {
         }
     }
 
-    /// The keys of a range, and whether there may be more of them behind these.
+    /// The positions of the keys within the bounds, and `Continue` if the range may extend into the next node.
     fn within(&self, begin: Bound<&[u8]>, end: Bound<&[u8]>) -> (Range<usize>, ControlFlow<()>) {
         let before = |key, inclusive| match self.search(key) {
             Ok(at) => at + usize::from(inclusive),
@@ -355,7 +358,7 @@ impl Keys {
         right
     }
 
-    /// Makes the heads anew.
+    /// Recomputes the shared prefix and the heads.
     fn rebuild_heads(&mut self) {
         if let [first, .., last] = &self.all[..] {
             self.set_shared(common_prefix_len(first.as_slice(), last.as_slice()));
@@ -383,12 +386,11 @@ fn head(key: &[u8], shared: usize) -> u32 {
     u32::from_be_bytes(head)
 }
 
-/// Bytes with which both begin.
 fn common_prefix_len(a: &[u8], b: &[u8]) -> usize {
     a.iter().zip(b).take_while(|(a, b)| a == b).count()
 }
 
-/// Whether two neighbours have room in one node.
+/// Whether the nodes at `left` and `left + 1` are small enough to merge.
 fn can_merge<V>(nodes: &[Node<V>], left: usize) -> bool {
     let len = |node: &Node<V>| node.keys.all.len();
     matches!(nodes.get(left..).and_then(|rest| rest.first_chunk()), Some([a, b]) if len(a) + len(b) <= MERGED_MAX)
@@ -421,7 +423,8 @@ mod tests {
     use proptest::prelude::*;
     use std::collections::BTreeMap;
 
-    /// Few bytes, so that keys are equal, begin alike, or differ in a zero at their end; some too long to be kept inline.
+    /// A small alphabet, so that keys collide, share prefixes or differ by a trailing zero. Some are too long to be
+    /// inline.
     fn key() -> impl Strategy<Value = Vec<u8>> {
         let short = prop::collection::vec(0..3u8, 0..7);
         (prop::sample::select(vec!["", "/registry/", "/registry/pods/namespace-1/"]), short)
@@ -454,7 +457,7 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig { cases: 300, ..ProptestConfig::default() })]
 
-        /// Whatever is done to it, it is what the standard library's map is.
+        /// Behaves like `BTreeMap` for any sequence of operations.
         #[test]
         fn is_an_ordered_map(
             steps in prop::collection::vec((key(), 0..5u8), 0..1500),
@@ -503,18 +506,18 @@ mod tests {
         }
     }
 
-    /// Enough for three levels, whose nodes split, empty and merge again.
+    /// Uses enough keys for three levels, whose nodes split, empty and merge again.
     #[test]
     fn inserts_and_removes_in_any_order() {
         const KEYS: u32 = 70_000;
-        // Upwards, downwards, and both in turns.
+        // Ascending, descending, and two mixed orders.
         for order in [0, u32::MAX, 511, 0xf0f0] {
             let mut tree = KeyMap::default();
             let key = |n: u32| (n ^ order).to_be_bytes();
             (0..KEYS).for_each(|n| tree.update(&key(n), |_| Some(n)));
             check(&tree.root, 0);
             assert!((0..KEYS).all(|n| tree.get(&key(n)) == Some(&n)));
-            // All over them; a few stay.
+            // Remove most keys, in scattered order.
             let gone = |n: &u32| !n.is_multiple_of(50);
             (0..KEYS).map(|n| n * 30_011 % KEYS).filter(gone).for_each(|n| tree.remove(&key(n)));
             check(&tree.root, 0);
@@ -525,7 +528,7 @@ mod tests {
         }
     }
 
-    /// What is written in order fills its nodes, and what is deleted leaves none behind.
+    /// Ascending inserts fill their nodes, and deletes free them.
     #[test]
     fn nodes_stay_densely_filled() {
         fn leaves(node: &Node<u32>) -> usize {

@@ -10,14 +10,14 @@ pub struct KeyRange {
     pub end: RangeEnd,
 }
 
-/// Where a range begins and where it ends, for maps by key.
+/// The bounds of a key range, in the form that ordered maps take.
 pub(crate) type Bounds<'a> = (Bound<&'a [u8]>, Bound<&'a [u8]>);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RangeEnd {
     /// Just the one key.
     Single,
-    /// Exclusive. Not after `key`: the interval is empty.
+    /// An exclusive end. The interval is empty unless it is greater than `key`.
     Before(Bytes),
     /// Every key `>= key`.
     Open,

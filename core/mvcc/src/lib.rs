@@ -1,12 +1,11 @@
-//! Multi-version key space: the key index, reads at a revision, writes, compaction and hashes.
+//! The multi-version key space: the key index, reads at a revision, writes, compaction and hashes. Start at [`Mvcc`].
 //!
-//! It never does replication, leases or permissions, and never reads a clock. Rows are etcd's: key = revision,
-//! value = encoded `mvccpb.KeyValue`, kept as bytes and never re-encoded. Long work comes in slices: ranges
-//! ([`Scan`]), compaction ([`CompactionStep`]); what reads many rows runs on reader threads ([`HashWork`],
-//! [`CompactionRead`], [`history()`]).
+//! Rows have etcd's format: the key is a revision, and the value an encoded `mvccpb.KeyValue` that is never re-encoded.
+//! Long work is done in steps ([`Scan`], [`CompactionStep`]), and jobs that read many rows run on reader threads
+//! ([`HashWork`], [`CompactionRead`], [`history()`]).
 //!
-//! Invariants: all changes of one [`Write`] share one main revision; a row, once written, only disappears by
-//! compaction; the index never names a row that compaction has removed. Start at [`Mvcc`].
+//! Invariants: all changes of one [`Write`] share one main revision; only compaction removes rows; the index never
+//! refers to a removed row.
 
 mod error;
 mod history;

@@ -1,9 +1,9 @@
-//! Lists by number, in chunks that are never moved: one large table would be copied whenever it grows, and whoever changes a key
-//! would wait for that.
+//! A slab of lists, stored in bounded chunks. A single table would be copied whenever it grows, which would stall the
+//! write that triggers it.
 
 use slab::Slab;
 
-/// Lists of a chunk.
+/// Maximum number of lists per chunk.
 const CHUNK: usize = 4096;
 
 #[derive(Debug)]
@@ -20,7 +20,7 @@ impl<T> Default for Lists<T> {
 }
 
 impl<T> Lists<T> {
-    /// Makes room for an empty list and gives its number.
+    /// Adds an empty list and returns its number.
     pub fn insert(&mut self) -> usize {
         let at = match self.open.last() {
             Some(at) => *at,

@@ -1,4 +1,4 @@
-//! A place in the history of the key space.
+//! Revisions: positions in the history of the key space.
 
 use backend::row_key::{self, RowKey};
 
@@ -10,7 +10,7 @@ pub struct Revision {
 }
 
 impl Revision {
-    /// The first change of the entry after `main`.
+    /// The first revision after all changes of `main`.
     pub fn after(main: i64) -> Revision {
         Revision { main: main.saturating_add(1), sub: 0 }
     }

@@ -1,7 +1,7 @@
-//! Rows of the `key` bucket: `mvccpb.KeyValue` written and read without a message in between.
+//! Encodes and decodes rows of the `key` bucket directly, without building an `mvccpb.KeyValue`.
 //!
-//! Fields in ascending order, zero values omitted, as every proto3 encoder writes them; a tombstone's value holds only
-//! the key. The bytes are hashed and compared between members, so they must be exactly these.
+//! Fields are in ascending order and zero values are omitted, as every proto3 encoder writes them; a tombstone holds
+//! only the key. Members compare hashes of these bytes, so the encoding must match exactly.
 //!
 //! ```text
 //! 1 key LEN | 2 create_revision | 3 mod_revision | 4 version | 5 value LEN | 6 lease      (2, 3, 4, 6 varint)
@@ -31,7 +31,7 @@ pub struct KeyValueRef<'a> {
 }
 
 impl<'a> KeyValueRef<'a> {
-    /// Reads a row's value. Zero bytes are an empty state. An error is a fault: the file is corrupt.
+    /// Decodes a row's value; an empty one gives the default state. An error means that the file is corrupt.
     pub fn decode(row: &'a [u8]) -> Result<KeyValueRef<'a>, backend::Error> {
         let mut state = KeyValueRef::default();
         let mut rest = row;
@@ -144,7 +144,7 @@ mod tests {
     use proto::mvccpb::KeyValue;
 
     proptest! {
-        /// Our bytes are those of a generic encoder, our reading that of a generic decoder.
+        /// Encoding and decoding agree with prost.
         #[test]
         fn rows_are_protobuf(
             key in prop::collection::vec(any::<u8>(), 0..300),

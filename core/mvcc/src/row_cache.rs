@@ -1,33 +1,32 @@
-//! Copies of rows read lately, by key: a read finds its answer in one place instead of walking the index and the pages
-//! of the file.
+//! The row cache: copies of recently read rows by user key, so that a repeated read skips the index and the file.
 //!
-//! Rows are copied into a ring, the newest over the oldest, so its memory is bounded and never allocated again. It
-//! never holds anything but what a key is now: whoever changes a key has it forgotten.
+//! Rows are copied into a fixed ring buffer, where new rows overwrite the oldest, and are found through a
+//! set-associative hash table. Invariant: only the current version of a key is cached; every write evicts its key.
 
 use crate::row::user_key;
 use prefetch_index::prefetch_index;
 use rustc_hash::FxHasher;
 use std::hash::Hasher;
 
-/// Bytes of rows. Memory is taken as they are written.
+/// Bytes of the ring. Its pages become resident only as they are written.
 const RING_BYTES: usize = 32 << 20;
-/// Places that keys are spread over by their hash.
+/// Number of sets in the hash table.
 const SETS: usize = 1 << 14;
-/// Keys that may have the same place.
+/// Number of slots per set.
 const WAYS: usize = 4;
-/// So much of a row is fetched ahead; the processor guesses the rest.
+/// Bytes of a row to prefetch; the hardware prefetcher handles the rest.
 const PREFETCH_BYTES: usize = 320;
 const CACHE_LINE_BYTES: usize = 64;
-/// Longer rows are not worth pushing out others.
+/// A row of more bytes than this is not cached, because it would evict too many others.
 const ROW_BYTES_MAX: usize = 64 << 10;
 
-/// Where a row begins, counted in bytes ever written, and the key's hash; 0: none.
+/// The row's start, as a value of `written`, and the key's hash. A hash of 0 marks an empty slot.
 type Slot = [u64; 2];
 
 #[derive(Debug)]
 pub(crate) struct RowCache {
     sets: Vec<[Slot; WAYS]>,
-    /// Rows as `length, bytes`; none is cut in two by the ring's end.
+    /// Length-prefixed rows. No row wraps around the end.
     ring: Vec<u8>,
     written: u64,
     /// Where in the ring the next row begins, if there is room for it.
@@ -40,7 +39,7 @@ impl Default for RowCache {
     }
 }
 
-/// Bytes before a row that say how long it is.
+/// Bytes of a row's length prefix.
 const LENGTH_BYTES: usize = 4;
 
 impl RowCache {
@@ -49,7 +48,7 @@ impl RowCache {
         RowCache { sets: vec![[[0; 2]; WAYS]; sets], ring: vec![0; ring_bytes], written: 0, end: 0 }
     }
 
-    /// Has the processor bring a key's row near, for a [`Recent::get`] that comes soon.
+    /// Prefetches a key's row into the CPU cache, ahead of a [`RowCache::get`].
     pub fn prefetch(&self, key: &[u8]) {
         if let Some(row) = self.slot(hash(key)).and_then(|slot| self.offset(slot[0])) {
             (row..row + PREFETCH_BYTES)
@@ -81,7 +80,7 @@ impl RowCache {
         }
         let hash = hash(user_key(row));
         let set = self.set(hash);
-        // The key may have a slot of which the row is overwritten; else the oldest goes.
+        // Reuse the key's slot if it has one, otherwise evict the oldest.
         let slot = self.sets[set].iter_mut().min_by_key(|slot| (slot[1] != hash, slot[0]));
         *slot.expect("a set has slots") = [self.written, hash];
         let at = self.end;
@@ -92,7 +91,7 @@ impl RowCache {
     }
 
     pub fn evict(&mut self, key: &[u8]) {
-        // A server that is only written to does not look further.
+        // A write-only workload skips the hashing.
         if self.written == 0 {
             return;
         }
@@ -103,7 +102,7 @@ impl RowCache {
         }
     }
 
-    /// Where in the ring a row is, unless others were written over it.
+    /// The ring offset of the row that starts at `begin`; `None` if it was overwritten.
     fn offset(&self, begin: u64) -> Option<usize> {
         let back = usize::try_from(self.written - begin).ok().filter(|back| *back <= self.ring.len())?;
         Some(if back <= self.end { self.end - back } else { self.end + self.ring.len() - back })
@@ -114,7 +113,7 @@ impl RowCache {
     }
 }
 
-/// Never 0.
+/// Never returns 0, which marks an empty slot.
 fn hash(key: &[u8]) -> u64 {
     let mut hasher = FxHasher::default();
     hasher.write(key);
@@ -133,7 +132,7 @@ mod tests {
     }
 
     proptest! {
-        /// With few slots and a short ring, what is found is always the last row put.
+        /// Even with few slots and a small ring, a hit is always the key's latest row.
         #[test]
         fn a_hit_is_the_latest_row(ops in prop::collection::vec((0..12u8, 0..40usize, any::<bool>()), 1..200)) {
             let mut row_cache = RowCache::new(2, 150);

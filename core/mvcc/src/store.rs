@@ -20,14 +20,14 @@ pub struct Mvcc {
     index: Index,
     rows: RowWriter,
     row_cache: RowCache,
-    /// Of the last write.
+    /// The changes of the last write.
     changes: Vec<Change>,
     /// Revision of the last write; 1 in a fresh store.
     current: i64,
-    /// The last compacted revision, its rows removed or not; -1 before the first compaction.
+    /// The last compacted revision, whether or not its rows are removed yet; -1 before the first compaction.
     compacted: i64,
-    /// Revisions of open scans, each with their number. None is below the revision of a compaction that began its
-    /// physical work.
+    /// The number of open scans at each revision. A physical compaction does not start while a lower revision is
+    /// pinned.
     pins: BTreeMap<i64, usize>,
     compactor: Compactor,
     hashes: CompactionHashes,
@@ -45,12 +45,12 @@ impl Mvcc {
         self.compacted
     }
 
-    /// Keys in the index, tombstoned ones included.
+    /// Number of keys in the index, including deleted ones that are not compacted yet.
     pub fn index_len(&self) -> usize {
         self.index.len()
     }
 
-    /// Keys that exist at the current revision.
+    /// Number of keys that exist at the current revision.
     pub fn keys_live(&self) -> usize {
         self.index.live()
     }

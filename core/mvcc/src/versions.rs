@@ -1,14 +1,14 @@
-//! What a key is, and what it was as far as compaction has left it.
+//! The current and the earlier, uncompacted versions of keys.
 //!
-//! What it is stands in the index itself. What it was is in lists beside it, which only reads of old revisions and
-//! compaction look into. It never touches rows. Invariant: revisions of a key ascend.
+//! The current version is stored in the index itself. Earlier versions are in separate lists, which only historical
+//! reads and compaction access. Invariant: the revisions of a key ascend.
 
 use crate::{Error, Revision, error::corrupt, lists::Lists};
 use backend::row_key::RowKey;
 use prefetch_index::prefetch_index;
 
-/// States that wait for their lists. Those are scattered over memory: for the ends of many the processor waits at once, not for one
-/// after the other.
+/// Number of replaced states that are buffered before they are appended to their lists. The lists are scattered in
+/// memory, and a batch lets their cache misses overlap.
 const PENDING_MAX: usize = 64;
 
 /// [`KeyState::version`] of a tombstone.
@@ -16,20 +16,20 @@ const DELETED: i64 = -1;
 
 const NO_LIST: u32 = u32::MAX;
 
-/// A key as one of its rows left it.
+/// One version of a key, corresponding to one row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct KeyState {
     main: i64,
     /// Main revision of the put that created the key.
     pub created: i64,
-    /// Puts since then.
+    /// Number of puts since the creation, including that one.
     pub version: i64,
     sub: u32,
-    /// Of what a key is now: where its earlier states are.
+    /// The number of the key's list of earlier versions, or `NO_LIST`.
     list: u32,
 }
 
-/// What a key was at a revision.
+/// The version of a key that is visible at some revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Found {
     pub modified: Revision,
@@ -41,7 +41,7 @@ pub(crate) struct Found {
 }
 
 impl KeyState {
-    /// What a row says. An error is a fault: the file is corrupt.
+    /// The state that a stored row describes. An error means that the file is corrupt.
     pub fn read(row: RowKey, created: i64, version: i64) -> Result<KeyState, Error> {
         let sub = u32::try_from(row.sub).map_err(|_| corrupt(format!("change {} of a revision", row.sub)))?;
         let (created, version) = if row.tombstone { (0, DELETED) } else { (created, version) };
@@ -53,7 +53,7 @@ impl KeyState {
         KeyState { main: at.main, created: at.main, version: 1, sub: sub(at), list: NO_LIST }
     }
 
-    /// After a further put.
+    /// The state after a further put at `at`.
     pub fn put(&self, at: Revision) -> KeyState {
         let first = KeyState::first(at);
         if self.is_live() {
@@ -94,16 +94,16 @@ fn sub(at: Revision) -> u32 {
     at.sub.try_into().expect("an entry changes fewer keys than that")
 }
 
-/// What keys were, oldest first.
+/// The earlier versions of all keys, one list per key, oldest first.
 #[derive(Debug, Default)]
 pub(crate) struct EarlierVersions {
     lists: Lists<KeyState>,
-    /// Newer than what is in their lists.
+    /// States not yet appended to their lists; they are newer than the listed ones.
     pending: Vec<KeyState>,
 }
 
 impl EarlierVersions {
-    /// Replaces what a key is.
+    /// Makes `by` the current state, and keeps `now` as an earlier version.
     pub fn replace(&mut self, now: &mut KeyState, by: KeyState) {
         assert!((now.main, now.sub) < (by.main, by.sub), "revision {}.{} does not ascend", by.main, by.sub);
         if now.list == NO_LIST {
@@ -116,7 +116,7 @@ impl EarlierVersions {
         }
     }
 
-    /// As [`Earlier::replace`], by a row read at restart: a tombstone of a deleted key means nothing.
+    /// Like [`EarlierVersions::replace`], for a row read at restart. A tombstone of a deleted key is ignored.
     pub fn restore(&mut self, now: &mut KeyState, by: KeyState) {
         if now.is_live() || by.is_live() {
             self.replace(now, by);
@@ -132,7 +132,7 @@ impl EarlierVersions {
         }
     }
 
-    /// What a key was before a change; `None` if it did not exist.
+    /// The key's state just before the revision `before`; `None` if it did not exist.
     pub fn find(&self, now: &KeyState, before: Revision) -> Option<Found> {
         if now.is_before(before) {
             return now.found().map(|found| Found { is_latest: true, ..found });
@@ -145,12 +145,12 @@ impl EarlierVersions {
         list[list.partition_point(|state| state.is_before(before)).checked_sub(1)?].found()
     }
 
-    /// Drops what a compaction at `revision` makes unreachable, and names every revision `<=` it that stays (normally
-    /// one at most). True if nothing is left of the key.
+    /// Drops the versions that a compaction at `revision` makes unreachable, and passes the remaining revisions up to
+    /// `revision` (normally at most one) to `keep`. Returns true if no version is left.
     ///
-    /// Which stays is etcd's rule (3.5.16 and later): the newest put up to `revision`, and a tombstone only if it is exactly
-    /// there. Unlike etcd it also keeps rows when one transaction deletes a key and puts it again at exactly `revision`:
-    /// etcd's index goes on naming the new row, but its compaction deletes it.
+    /// The rule is that of etcd 3.5.16 and later: keep the newest put up to `revision`, and a tombstone only if it is
+    /// exactly at `revision`. Unlike etcd, this also keeps the rows when one transaction deletes a key and puts it
+    /// again at exactly `revision`; etcd's compaction deletes the new row although its index still refers to it.
     pub fn compact(&mut self, now: &mut KeyState, revision: i64, mut keep: impl FnMut(Revision)) -> bool {
         self.flush_pending();
         if now.main < revision {
@@ -188,7 +188,7 @@ impl EarlierVersions {
     }
 }
 
-/// How many states no read at `revision` or later finds.
+/// The number of leading states that no read at `revision` or later can see.
 fn unreachable(states: &[KeyState], revision: i64) -> usize {
     let before = states.partition_point(|state| state.main < revision);
     let until = states.partition_point(|state| state.main <= revision);
@@ -251,7 +251,7 @@ mod tests {
             (9, Some((9, 1, 9, 1))),
             (99, Some((9, 1, 9, 1))),
         ];
-        // Whether all are in their lists yet, or none.
+        // First with all states pending, then with all in their list.
         for _ in 0..2 {
             for (revision, state) in expected {
                 let found = earlier.find(&now, Revision::after(revision));
@@ -262,7 +262,8 @@ mod tests {
         }
     }
 
-    /// The second and third columns are the list etcd's documentation and its tests agree on.
+    /// Columns: history, compaction revision, remaining history, kept revisions. The rule is the one in etcd's
+    /// documentation and tests.
     #[test]
     fn compaction_keeps_what_etcd_keeps() {
         let table = [

@@ -1,12 +1,14 @@
-//! Compaction: forgetting what no read at or above a revision can see.
+//! Compaction: removes the versions that no read at or above a revision can see.
 //!
-//! Logically a compaction is done at once: reads below are refused from then on. The physical work is queued and done
-//! in slices, first over the index, which tells the revisions to keep, then over the committed rows, which reader
-//! threads walk ([`CompactionRead`]). One at a time, in order.
+//! The logical compaction happens at apply: reads below the revision fail from then on. The physical work is queued,
+//! and compactions run one at a time, in steps between turns. The first phase compacts the index, 500 keys per step,
+//! and collects the revisions to keep. In the second, reader threads walk the committed rows ([`CompactionRead`]) and
+//! the other rows are deleted, with a pause after each batch as in etcd.
 //!
-//! Invariants: the index drops a revision only when no open scan needs it; a row is deleted only after the index has
-//! dropped its revision and only once it is committed; the mark of a finished compaction commits with its last
-//! deletes or after them, so that after a crash the compaction is done again.
+//! Invariants:
+//! - The index drops a revision only when no open scan needs it.
+//! - A row is deleted only after it is committed and the index has dropped its revision.
+//! - The "finished" mark commits with the last deletes or after them, so a restart resumes an interrupted compaction.
 
 use super::hash::{CompactionHash, RowHasher};
 use crate::{Error, Mvcc, Reject, Revision, key::Key};
@@ -17,38 +19,37 @@ use std::{
     sync::Arc,
 };
 
-/// Index keys walked in one slice.
+/// Number of index keys compacted in one step.
 const STEP_KEYS: usize = 500;
-/// Rows removed after one walk of a reader thread.
+/// Maximum number of rows that one [`CompactionRead`] selects for deletion.
 const WALK_REMOVED_MAX: usize = 1000;
-/// Bytes of rows walked at once.
+/// Approximate maximum bytes of rows that one [`CompactionRead`] reads.
 const WALK_BYTES_MAX: usize = 8 << 20;
 /// Rows deleted between two pauses, unless configured (`--compaction-batch-limit`).
 const BATCH_ROWS: usize = 1000;
 
-/// What a slice of compaction achieved.
+/// Tells the caller how to continue after a compaction step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CompactionStep {
     /// Nothing queued.
     Idle,
-    /// More to do now.
+    /// Call again without delay.
     Again,
-    /// More to do after the pause between batches (10 ms by default; the caller keeps the time). Also while an open
-    /// scan still needs what is to be removed.
+    /// Call again after the pause between batches (10 ms by default, timed by the caller). Also returned while an open
+    /// scan pins an older revision.
     Pause,
-    /// Waits for the open batch and those before it to be committed: seal it, and call again when
-    /// [`Buffer::committed`] has been told.
+    /// Seal the open batch, and call again after [`Buffer::committed`] has reported its commit.
     NeedsCommit,
-    /// Rows are to be read: take the job with [`Mvcc::compaction_read`], or wait for the one taken before.
+    /// Run the job from [`Mvcc::compaction_read`], or wait for the one in flight.
     Read,
     /// The compaction at `revision` is finished and committed; `removed` rows were deleted.
     Finished { revision: i64, removed: u64, hash: u32 },
 }
 
-/// The physical side: what is queued and how far it is.
+/// The queue and the progress of physical compactions.
 #[derive(Debug)]
 pub(crate) struct Compactor {
-    /// Revision of the last compaction begun and of the last one finished, as the file's marks have them.
+    /// Revisions of the last scheduled and the last finished compaction, as in the `meta` bucket.
     scheduled: Option<i64>,
     finished: Option<i64>,
     batch_rows: usize,
@@ -72,9 +73,9 @@ enum Phase {
         keep: BTreeSet<Revision>,
     },
     Rows(RowWalk),
-    /// A reader thread walks rows; the job that has this claim is the one.
+    /// A reader thread is walking rows. The token identifies its [`CompactionRead`].
     Reading(Arc<()>),
-    /// All is put into the buffer; waits for it to be committed.
+    /// All deletes and the "finished" mark are in the buffer, waiting to be committed.
     Committing {
         marked: Ticket,
         removed: u64,
@@ -87,14 +88,14 @@ struct RowWalk {
     /// Revisions to keep that the walk has not passed yet.
     keep: BTreeSet<Revision>,
     hasher: RowHasher,
-    /// Where the next slice begins.
+    /// The revision at which the next read starts.
     next: Revision,
     removed: u64,
     removed_since_pause: usize,
 }
 
 impl Compactor {
-    /// From the marks in the file.
+    /// Takes the compaction marks of the `meta` bucket.
     pub fn new(scheduled: Option<i64>, finished: Option<i64>) -> Compactor {
         Compactor { scheduled, finished, batch_rows: BATCH_ROWS, queue: VecDeque::new(), running: None }
     }
@@ -118,7 +119,7 @@ impl Mvcc {
         Ok(())
     }
 
-    /// Compactions whose physical work is not finished.
+    /// Number of compactions whose physical work is unfinished.
     pub fn compactions_queued(&self) -> usize {
         self.compactor.queue.len() + usize::from(self.compactor.running.is_some())
     }
@@ -128,7 +129,7 @@ impl Mvcc {
         self.compactor.batch_rows = if rows == 0 { BATCH_ROWS } else { rows };
     }
 
-    /// Does a slice of the queued physical work (about a millisecond at most), and says what it needs next.
+    /// Does one step of the queued physical work, about a millisecond at most.
     pub fn compaction_step(&mut self, buffer: &Buffer) -> CompactionStep {
         let begin = || Phase::Index { resume: None, keep: BTreeSet::new() };
         let running = self.compactor.running.take();
@@ -157,7 +158,7 @@ impl Mvcc {
         resume: Option<Key>,
         mut keep: BTreeSet<Revision>,
     ) -> (Phase, CompactionStep) {
-        // Reads below were refused from the moment the compaction was queued, so this waits for old ones only.
+        // New reads below the revision already fail, so this waits only for scans that began earlier.
         if self.pins.first_key_value().is_some_and(|(pinned, _)| *pinned < job.revision) {
             return (Phase::Index { resume, keep }, CompactionStep::Pause);
         }
@@ -170,7 +171,7 @@ impl Mvcc {
         (Phase::Rows(walk), CompactionStep::Again)
     }
 
-    /// The rows to be walked next; `None` if a reader thread is at them already.
+    /// The next job for a reader thread; `None` if one is in flight or no rows need reading.
     pub fn compaction_read(&mut self, buffer: &Buffer) -> Option<CompactionRead> {
         let (job, phase) = self.compactor.running.as_mut()?;
         if !matches!(phase, Phase::Rows(_)) {
@@ -190,12 +191,12 @@ impl Mvcc {
         })
     }
 
-    /// Rows were walked: removes what is not kept, and says what is needed next.
+    /// Completes a [`CompactionRead`]: deletes the rows that it selected, and returns the next step.
     pub fn compaction_walked(&mut self, buffer: &mut Buffer, read: CompactionRead) -> CompactionStep {
         let CompactionRead { token, mut walk, removed, ended, .. } = read;
         let Some((job, phase)) = &mut self.compactor.running else { return CompactionStep::Again };
         if !matches!(phase, Phase::Reading(awaited) if Arc::ptr_eq(awaited, &token)) {
-            // Of a store that was replaced since.
+            // The read belongs to a store that has since been replaced.
             return CompactionStep::Again;
         }
         walk.removed += removed.len() as u64;
@@ -227,23 +228,23 @@ impl Mvcc {
     }
 }
 
-/// Committed rows to be walked on any thread. Give it back with [`Mvcc::compaction_walked`].
+/// A walk over committed rows that can run on any thread. Pass the result to [`Mvcc::compaction_walked`].
 #[derive(Debug)]
 pub struct CompactionRead {
     token: Arc<()>,
     root: ReadTx,
-    /// The compaction's.
+    /// The revision being compacted.
     revision: i64,
     walk: RowWalk,
     removed_max: usize,
     /// Keys of rows that are not kept.
     removed: Vec<Bytes>,
-    /// No row up to the revision is left to be walked.
+    /// Whether the walk has passed all rows up to `revision`.
     ended: bool,
 }
 
 impl CompactionRead {
-    /// Hashes rows, and notes which are not kept.
+    /// Hashes rows and selects the ones to delete.
     pub fn run(mut self) -> Result<CompactionRead, Error> {
         let mut cursor = self.root.cursor(Bucket::Key.name())?;
         cursor.seek(&self.walk.next.row_key())?;
@@ -274,7 +275,7 @@ impl CompactionRead {
 }
 
 impl RowWalk {
-    /// Both sides ascend, so what the walk has passed can go.
+    /// Whether the row `at` is kept. Rows arrive in ascending order, so earlier entries of `keep` are dropped.
     fn keeps(&mut self, at: Revision) -> bool {
         while self.keep.first().is_some_and(|first| *first < at) {
             self.keep.pop_first();

@@ -2,7 +2,7 @@
 //!
 //! CRC-32C, seed 0, over `key` (the bucket's name) and then, for every row up to a revision that compaction may not
 //! remove, the raw key and value. Which rows count depends on the compacted revision as well, so both are part of the
-//! answer:
+//! result:
 //!
 //! ```text
 //! skip a row if   main > revision
@@ -10,7 +10,7 @@
 //!            or   main == compacted and it is a tombstone     (releases before 3.5.16 deleted those)
 //! ```
 //!
-//! Kept is what a compaction at the hashed revision would keep, less tombstones.
+//! A row is "kept" if a compaction at the hashed revision would keep it and it is not a tombstone.
 
 use crate::{Error, Mvcc, Reject, key::Key, row::KeyValueRef};
 use backend::{
@@ -20,13 +20,13 @@ use backend::{
 use crc32c::{crc32c, crc32c_append};
 use std::collections::BTreeMap;
 
-/// Hashes of compactions that are remembered.
+/// Number of recent compaction hashes that are kept.
 pub const COMPACTION_HASHES_MAX: usize = 10;
 
-/// Rows gathered before they are added to a keep set together: 48 MB at most, long keys aside.
+/// Number of rows collected before they are merged into the keep set: 48 MB, not counting long keys.
 const ROWS_GATHERED_MAX: usize = 1_000_000;
 
-/// HashKV and its answer.
+/// The result of a HashKV request, or the work that computes it.
 #[derive(Debug)]
 pub enum HashJob {
     Done(HashKv),
@@ -39,20 +39,20 @@ pub struct HashKv {
     pub hash: u32,
     pub hash_revision: i64,
     pub compact_revision: i64,
-    /// The store's revision when asked.
+    /// The store's revision at the time of the request.
     pub current_revision: i64,
 }
 
-/// What a compaction hashed on its way.
+/// The hash that a compaction computed over the rows it walked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CompactionHash {
     pub hash: u32,
     pub revision: i64,
-    /// The compaction before it.
+    /// The revision of the previous compaction.
     pub compact_revision: i64,
 }
 
-/// The last [`COMPACTION_HASHES_MAX`] of them, oldest first.
+/// The last [`COMPACTION_HASHES_MAX`] compaction hashes, oldest first.
 #[derive(Debug, Default)]
 pub(crate) struct CompactionHashes {
     hashes: Vec<CompactionHash>,
@@ -68,8 +68,8 @@ impl CompactionHashes {
 }
 
 impl Mvcc {
-    /// A HashKV to be computed on any thread; 0 = current revision. A revision that one of the last ten local
-    /// compactions hashed is answered at once.
+    /// Starts a HashKV at `revision` (0 for the current one). If one of the last ten local compactions hashed that
+    /// revision, its hash is returned at once.
     pub fn hash_kv(&mut self, buffer: &mut Buffer, revision: i64) -> Result<HashJob, Reject> {
         let current_revision = self.current;
         if let Some(known) = self.hashes.hashes.iter().find(|h| h.revision == revision) {
@@ -130,16 +130,18 @@ impl HashWork {
     }
 }
 
-/// What a compaction at the hashed revision would keep, less tombstones. Read from the rows: the index belongs to
-/// another thread, and what compaction has already dropped from it and not from the rows is never newest of its key.
+/// The rows that a compaction at the hashed revision would keep, without tombstones.
+///
+/// It is built from the rows, because the index belongs to another thread. The result is the same: a row that
+/// compaction has dropped from the index but not yet deleted is never the newest of its key.
 #[derive(Debug, Default)]
 struct KeepSet {
     nothing_kept: bool,
-    /// Those up to the compacted revision, ascending. Above it every row counts.
+    /// The kept rows up to the compacted revision, ascending. All rows above that revision are hashed anyway.
     compacted: Vec<RowKey>,
 }
 
-/// What a key's rows up to the hashed revision end with.
+/// The newest row of a key up to the hashed revision.
 #[derive(Clone, Copy, Debug)]
 struct Newest {
     row: RowKey,
@@ -172,7 +174,7 @@ impl KeepSet {
     }
 }
 
-/// Adds later rows, in key order: that is several times faster than in theirs.
+/// Merges newer rows into `keys`. Sorting them by key first is several times faster than using revision order.
 fn add_rows(keys: &mut BTreeMap<Key, Newest>, rows: &mut Vec<(Key, RowKey)>) {
     rows.sort_by(|a, b| a.0.cmp(&b.0));
     let mut added = Vec::new();
@@ -195,7 +197,7 @@ fn add_rows(keys: &mut BTreeMap<Key, Newest>, rows: &mut Vec<(Key, RowKey)>) {
     }
 }
 
-/// Applies the rule at the top to rows in order.
+/// Hashes rows in ascending order, skipping those that the module's rule excludes.
 #[derive(Debug)]
 pub(crate) struct RowHasher {
     hash: u32,
@@ -231,7 +233,7 @@ mod tests {
     use proptest::prelude::*;
 
     proptest! {
-        /// The newest row of a key and its last tombstone, however the rows are cut into pieces.
+        /// The newest row and last tombstone of a key do not depend on how the rows are chunked.
         #[test]
         fn rows_can_be_added_in_chunks(rows in prop::collection::vec((0..5u8, any::<bool>()), 0..40), chunk in 1..20usize) {
             let row = |(main, (key, tombstone)): (usize, &(u8, bool))| {

@@ -1,4 +1,7 @@
-//! Rebuilding the index from the rows at start.
+//! Rebuilds the index from the rows at startup.
+//!
+//! The rows can come from the same pass over the file that finds its free pages. For a large file, a second thread
+//! builds the index meanwhile.
 
 use super::{compact::Compactor, hash::CompactionHashes};
 use crate::{
@@ -21,7 +24,7 @@ const FIRST_REVISION: i64 = 1;
 /// Compacted revision of a store that was never compacted.
 const NEVER_COMPACTED: i64 = -1;
 
-/// What [`Mvcc::restore`] found.
+/// The result of [`Mvcc::restore`].
 #[derive(Debug)]
 pub struct Restored {
     pub mvcc: Mvcc,
@@ -31,17 +34,17 @@ pub struct Restored {
     pub resume_compaction: Option<i64>,
 }
 
-/// Runs something on a thread of its own, which the shell has.
+/// Runs a closure on a new thread. The shell supplies it, because the core starts no threads.
 pub type Beside = fn(Box<dyn FnOnce() + Send>);
 
-/// Rows that are handed on at once.
+/// Number of rows passed to the index builder at once.
 const BATCH_ROWS: usize = 4096;
-/// Rows from which on they are read by one thread and put into the index by another, if there may be two.
+/// After this many rows, index building moves to a second thread, if one can be spawned.
 const SPAWN_THRESHOLD_ROWS: usize = 8 * BATCH_ROWS;
-/// Batches that may wait in between.
+/// Maximum number of batches queued for the second thread.
 const BATCHES_MAX: usize = 8;
 
-/// Makes the index of rows that are read from a file, one after the other.
+/// Builds the index from the rows of the `key` bucket, which must be added in order.
 #[derive(Debug)]
 pub struct Indexer {
     work: Builder,
@@ -50,25 +53,25 @@ pub struct Indexer {
     rows: usize,
     /// Revision of the last row.
     current: i64,
-    /// The first row that is none.
+    /// The error of the first malformed row.
     fault: Option<Error>,
 }
 
-/// Who puts rows into the index.
+/// The thread on which the index is built.
 #[derive(Debug)]
 enum Builder {
     Inline(Built),
     Thread { batches: SyncSender<Batch>, built: Receiver<Built> },
 }
 
-/// What rows have come to.
+/// The index and lease attachments built so far.
 #[derive(Debug, Default)]
 struct Built {
     index: Index,
     leases: Leases,
 }
 
-/// Some rows: their keys, one behind the other, and for each where its key ends, its state and its lease.
+/// A batch of rows: the concatenated user keys, and for each row the end offset of its key, its state and its lease.
 #[derive(Debug, Default)]
 struct Batch {
     keys: Vec<u8>,
@@ -94,20 +97,20 @@ impl Default for Indexer {
 }
 
 impl Indexer {
-    /// `beside`: for long work, if there may be a second thread.
+    /// With `spawn`, a large index is built on a second thread.
     pub fn new(spawn: Option<Beside>) -> Indexer {
         let (work, batch) = (Builder::Inline(Built::default()), Batch::default());
         Indexer { work, spawn, batch, rows: 0, current: FIRST_REVISION, fault: None }
     }
 
-    /// Reads all that a database has.
+    /// Adds all rows of a database.
     pub fn read(root: &ReadTx) -> Result<Indexer, Error> {
         let mut rows = Indexer::default();
         root.for_each(Bucket::Key.name(), |key, value| rows.add(key, value))?;
         Ok(rows)
     }
 
-    /// Adds the next row of the `key` bucket. What is wrong with one, [`Mvcc::restore`] tells.
+    /// Adds the next row of the `key` bucket. [`Mvcc::restore`] reports a malformed row.
     pub fn add(&mut self, key: &[u8], value: &[u8]) {
         if self.fault.is_none() {
             self.fault = self.try_add(key, value).err();
@@ -144,12 +147,12 @@ impl Indexer {
                     self.work = Builder::begin(std::mem::take(built), spawn);
                 }
             }
-            // It ends only when this sender is dropped.
+            // The receiving thread runs until this sender is dropped.
             Builder::Thread { batches, .. } => _ = batches.send(std::mem::take(&mut self.batch)),
         }
     }
 
-    /// All rows were added.
+    /// Returns the index and the revision of the last row.
     fn finish(mut self) -> Result<(Built, i64), Error> {
         self.flush_batch();
         if let Some(fault) = self.fault {
@@ -167,13 +170,13 @@ impl Indexer {
 }
 
 impl Builder {
-    /// Goes on with what was built so far on another thread.
+    /// Moves the partly built index to a second thread.
     fn begin(mut built: Built, spawn: Beside) -> Builder {
         let (batches, queue) = mpsc::sync_channel::<Batch>(BATCHES_MAX);
         let (done, result) = mpsc::sync_channel(1);
         spawn(Box::new(move || {
             queue.iter().for_each(|batch| built.add(&batch));
-            // Nobody wants it if a row was none.
+            // The receiver is gone if a row was malformed.
             let _ = done.send(built);
         }));
         Builder::Thread { batches, built: result }
@@ -181,7 +184,7 @@ impl Builder {
 }
 
 impl Mvcc {
-    /// The key space of a database that has these rows, and no others.
+    /// Restores the key space of `root`. `rows` must have received exactly the rows of its `key` bucket.
     pub fn restore(root: &ReadTx, rows: Indexer) -> Result<Restored, Error> {
         let (Built { index, leases }, current) = rows.finish()?;
         let finished = meta::compaction_mark(root, meta::FINISHED_COMPACT)?;
@@ -207,7 +210,7 @@ impl Mvcc {
     }
 }
 
-/// The lease of every key by its last row.
+/// The lease of every key, according to its last row.
 #[derive(Debug, Default)]
 struct Leases {
     attached: BTreeMap<Key, i64>,
@@ -237,7 +240,7 @@ mod tests {
     use super::*;
     use crate::Revision;
 
-    /// A row in nine is a tombstone; the last one is no row if there is to be a `fault`.
+    /// Every ninth row is a tombstone. With `fault`, a malformed row follows at the end.
     fn indexer(spawn: Option<Beside>, rows: usize, fault: bool) -> Indexer {
         let (mut indexer, mut writer) = (Indexer::new(spawn), RowWriter::default());
         for n in 0..rows {

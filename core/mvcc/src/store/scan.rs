@@ -1,4 +1,6 @@
-//! Reads over the index that may be taken in turns, so that a long one never holds up applies.
+//! Reads of the index. A long scan is spread over several turns, so that it does not delay applies.
+//!
+//! Revisions are immutable, so a scan needs no copy of the index; it only pins its revision against compaction.
 
 use crate::{
     Error, KeyInfo, KeyRange, Mvcc, RangeEnd, Reject, Revision, error::corrupt, key::Key, versions::Found,
@@ -6,22 +8,22 @@ use crate::{
 use backend::Buffer;
 use bytes::Bytes;
 
-/// What is noted of the keys a scan finds: of so many at most, the first in key order. `usize::MAX`: of all.
+/// Selects the data that a scan collects, and for how many of the first keys (`usize::MAX` for all).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Collect {
     #[default]
     Nothing,
-    /// Where their rows are: all that is needed to answer with these.
+    /// Only the revisions of their rows, which is enough to build a response.
     Rows(usize),
     Keys(usize),
 }
 
-/// A range over the index.
+/// A resumable scan of a key range.
 #[derive(Debug)]
 pub struct Scan {
-    /// The revision read at; fixed when the scan begins, so turns see one state.
+    /// The revision being read. It is fixed at the start, so that all steps see the same state.
     pub revision: i64,
-    /// What comes first of all that it does not see.
+    /// The first revision that this scan does not see (exclusive upper bound).
     before: Revision,
     pub hits: Hits,
     /// True when the range has been walked to its end.
@@ -31,27 +33,27 @@ pub struct Scan {
     resume: Option<Key>,
 }
 
-/// What a scan has found so far. Keys and rows may be taken out between turns.
+/// The results of a scan so far. The caller may drain `keys` and `rows` between steps.
 #[derive(Clone, Debug, Default)]
 pub struct Hits {
-    /// Keys in the range, noted or not.
+    /// Number of keys found, whether collected or not.
     pub count: i64,
-    /// By [`Note::Keys`], ascending.
+    /// Filled by [`Collect::Keys`], in key order.
     pub keys: Vec<KeyInfo>,
-    /// By [`Note::Rows`], in key order.
+    /// Filled by [`Collect::Rows`], in key order.
     pub rows: Vec<Revision>,
     collect: Collect,
     key_bytes: usize,
 }
 
 impl Scan {
-    /// A scan at a revision that is pinned, or readable until the scan is done. Walks nothing yet.
+    /// Prepares a scan. `revision` must be pinned or otherwise stay readable until the scan is done.
     pub fn new(range: KeyRange, revision: i64, collect: Collect) -> Scan {
         Scan::before(range, Revision::after(revision), collect)
     }
 
-    /// The same as keys were just before a change, which may be one of several in an entry. The revision before the change's is
-    /// pinned.
+    /// Prepares a scan of the state just before `change`, which may be in the middle of a transaction. The revision
+    /// `change.main - 1` must be pinned.
     pub fn before(range: KeyRange, change: Revision, collect: Collect) -> Scan {
         let hits = Hits { collect, ..Hits::default() };
         Scan { revision: change.main - 1, before: change, hits, done: false, range, resume: None }
@@ -59,7 +61,7 @@ impl Scan {
 }
 
 impl Hits {
-    /// Memory it holds, about.
+    /// Approximate heap memory in bytes.
     pub fn bytes(&self) -> usize {
         self.keys.capacity() * size_of::<KeyInfo>()
             + self.key_bytes
@@ -80,7 +82,7 @@ impl Hits {
 }
 
 impl Mvcc {
-    /// Resolves a requested revision as [`Mvcc::readable`] does, and has compaction keep what reads at it need, until
+    /// Resolves a requested revision like [`Mvcc::readable`], and protects it from physical compaction until
     /// [`Mvcc::unpin`].
     pub fn pin(&mut self, revision: i64) -> Result<i64, Reject> {
         let revision = self.readable(revision)?;
@@ -88,7 +90,7 @@ impl Mvcc {
         Ok(revision)
     }
 
-    /// Once for each pin. Values found are fetched before, or from a view taken before.
+    /// Releases one pin. Fetch the scan's values, or take a view, before this call.
     pub fn unpin(&mut self, revision: i64) {
         let pins = self.pins.get_mut(&revision).expect("a pin is taken back once");
         *pins -= 1;
@@ -97,7 +99,7 @@ impl Mvcc {
         }
     }
 
-    /// Walks at most `keys` index keys of the scan; the number it walked.
+    /// Advances the scan by up to `keys` index keys, and returns how many it visited.
     pub fn step_scan(&self, scan: &mut Scan, keys: usize) -> usize {
         let Scan { before, hits, done, range, resume, .. } = scan;
         if *done {
@@ -122,7 +124,7 @@ impl Mvcc {
         walked
     }
 
-    /// How many keys of the index a walk of the range meets, deleted ones too; none are counted beyond `max`.
+    /// Counts the index keys in a range, including deleted ones, up to `max`.
     pub fn keys_within(&self, range: &KeyRange, max: usize) -> usize {
         let mut keys = 0;
         self.index.walk(range, None, max, Revision::after(self.current), |_, _| keys += 1);
@@ -140,29 +142,29 @@ impl Mvcc {
         Some(self.index.find(key, revision)?.modified)
     }
 
-    /// Reads the row of what a key is now, if it was read lately: [`Mvcc::remember`].
+    /// The key's current row, if it is in the row cache. A hit counts as a read in the metrics.
     pub fn read_cached(&mut self, key: &[u8]) -> Option<&[u8]> {
         let row = self.row_cache.get(key)?;
         self.operations.count_read(1);
         Some(row)
     }
 
-    /// For a [`Mvcc::read_recent`] that comes soon.
+    /// Prefetches the key's cached row, ahead of a [`Mvcc::read_cached`].
     pub fn fetch_recent(&self, key: &[u8]) {
         self.row_cache.prefetch(key);
     }
 
-    /// Keeps a copy of a row at hand that holds what a key is now.
+    /// Adds a row to the row cache. It must be the current version of its key.
     pub fn cache_row(&mut self, row: &[u8]) {
         self.row_cache.put(row);
     }
 
-    /// The encoded `mvccpb.KeyValue` of a row that the index named.
+    /// The encoded `mvccpb.KeyValue` at a revision obtained from the index.
     pub fn value(&self, buffer: &Buffer, revision: Revision) -> Result<Bytes, Error> {
         Ok(buffer.row(revision.into())?.ok_or_else(|| missing(revision))?)
     }
 
-    /// As [`Mvcc::value`], but `None` if the file would have to be read.
+    /// Like [`Mvcc::value`], but `None` if the file would have to be read.
     pub fn value_in_memory(&self, buffer: &Buffer, revision: Revision) -> Result<Option<Bytes>, Error> {
         match buffer.row_in_memory(revision.into()) {
             Some(None) => Err(missing(revision).into()),

@@ -1,4 +1,4 @@
-//! The changes of one entry.
+//! The write transaction of one log entry.
 
 use crate::{
     Collect, Error, Hits, KeyInfo, KeyRange, Mvcc, Revision, Scan,
@@ -26,14 +26,14 @@ impl Change {
     }
 }
 
-/// What was asked of the key space since the start, as etcd counts it.
+/// Operation counters since the store was opened, counted as for etcd's metrics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Operations {
     pub ranges: u64,
     pub puts: u64,
     /// Bytes of the keys and values put.
     pub put_bytes: u64,
-    /// Ranges deleted, empty ones too.
+    /// Delete operations, including those that matched no key.
     pub deletes: u64,
     /// Transactions of more than one operation.
     pub txns: u64,
@@ -57,7 +57,7 @@ impl Operations {
         self.count(ranges, 0, 0);
     }
 
-    /// What one transaction did.
+    /// Adds the operations of one transaction.
     fn count(&mut self, ranges: u64, puts: u64, deletes: u64) {
         self.ranges += ranges;
         self.puts += puts;
@@ -66,16 +66,17 @@ impl Operations {
     }
 }
 
-/// Room for changes that is kept from one entry to the next.
+/// Capacity of the list of changes that is retained from one entry to the next.
 const CHANGES_KEPT_MAX: usize = 1024;
 
-/// The changes of one entry, which [`Mvcc::changes`] gives afterwards. Reads through it see them. Dropping it with changes
-/// but without [`Write::end`] is a bug (asserted): check everything that can fail first.
+/// The write transaction of one entry. Its reads see its own changes, which [`Mvcc::changes`] returns afterwards.
+///
+/// There is no rollback, so validate everything first: dropping a write with changes without [`Write::end`] panics.
 #[derive(Debug)]
 pub struct Write<'a> {
     mvcc: &'a mut Mvcc,
     buffer: &'a mut Buffer,
-    /// Changes made; the sub-revision of the next.
+    /// Number of changes so far, which is also the next sub-revision.
     next_sub: i64,
     /// Operations that are not counted yet.
     ranges: Cell<u64>,
@@ -90,7 +91,7 @@ impl Mvcc {
         Write { mvcc: self, buffer, next_sub: 0, ranges: Cell::new(0), puts: 0, deletes: 0 }
     }
 
-    /// Counts a read of so many ranges.
+    /// Counts a read-only transaction of `ranges` range operations.
     pub fn count_read(&mut self, ranges: u64) {
         self.operations.count_read(ranges);
     }
@@ -99,12 +100,12 @@ impl Mvcc {
         self.operations
     }
 
-    /// What the last write changed, in sub-revision order.
+    /// The changes of the last write, in sub-revision order.
     pub fn changes(&self) -> &[Change] {
         &self.changes
     }
 
-    /// Before an entry that may not write.
+    /// Clears [`Mvcc::changes`]. Call it before an entry that might not begin a write.
     pub fn forget_changes(&mut self) {
         self.changes.clear();
         self.changes.shrink_to(CHANGES_KEPT_MAX);
@@ -112,7 +113,7 @@ impl Mvcc {
 }
 
 impl Write<'_> {
-    /// Puts at the next sub-revision. The previous state of the key comes from `find` before the call.
+    /// Puts a key at the next sub-revision. To get its previous state, call `find` first.
     pub fn put(&mut self, key: &[u8], value: &[u8], lease: i64) {
         self.puts += 1;
         self.mvcc.operations.put_bytes += (key.len() + value.len()) as u64;
@@ -137,7 +138,8 @@ impl Write<'_> {
         self.next_sub += 1;
     }
 
-    /// Deletes every live key of the range in key order; `see` is told each, and where its last row is. Returns how many.
+    /// Deletes every live key of the range in key order, and returns their number. `on_delete` receives each key and
+    /// the revision of its last row.
     pub fn delete_range(&mut self, range: &KeyRange, mut on_delete: impl FnMut(&[u8], Revision)) -> usize {
         self.deletes += 1;
         let mut at = self.next();
@@ -198,7 +200,7 @@ impl Write<'_> {
         self.ranges.set(self.ranges.get() + 1);
     }
 
-    /// What was done so far counts as a transaction of its own.
+    /// Adds the operations so far to the counters, as a separate transaction.
     pub fn count(&mut self) {
         let (puts, deletes) = (std::mem::take(&mut self.puts), std::mem::take(&mut self.deletes));
         self.mvcc.operations.count(self.ranges.take(), puts, deletes);
@@ -211,7 +213,7 @@ impl Write<'_> {
         self.next_sub = 0;
     }
 
-    /// Of the next change, if there is one.
+    /// The revision that the next change will get.
     pub fn next(&self) -> Revision {
         Revision { main: self.mvcc.current + 1, sub: self.next_sub }
     }

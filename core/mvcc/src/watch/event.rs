@@ -1,7 +1,7 @@
-//! One event, encoded once and shared by all who watch it.
+//! A watch event, encoded once and shared by all watchers that receive it.
 //!
-//! The bytes are the body of an `mvccpb.Event`: field 1 type (absent for PUT), field 2 the stored `KeyValue`, and,
-//! kept apart because only some watchers ask for it, field 3 the previous one.
+//! The bytes are the body of an `mvccpb.Event`: the type (field 1, absent for PUT) and the stored `KeyValue` (field 2).
+//! The previous `KeyValue` (field 3) is kept separately, because only some watchers request it.
 
 use crate::Change;
 use bytes::{BufMut, Bytes, BytesMut};
@@ -44,7 +44,7 @@ impl Event {
         Event { head: head.freeze(), prev: None }
     }
 
-    /// The same event with the key's previous `KeyValue` (encoded).
+    /// A copy of the event with the key's previous `KeyValue`, which is already encoded.
     pub fn with_prev(&self, prev: Option<Bytes>) -> Event {
         Event { head: self.head.clone(), prev }
     }

@@ -1,4 +1,4 @@
-//! The watcher groups and what they are sent.
+//! The watch hub: tracks synced and lagging watchers, and queues their responses.
 
 use super::{Event, ranges::Ranges};
 use crate::{Change, Error, KeyRange, Mvcc, RangeEnd};
@@ -7,29 +7,29 @@ use bytes::Bytes;
 use rustc_hash::FxHashMap;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A watch stream, named by the edge.
+/// Identifies a watch stream; assigned by the caller.
 pub type StreamId = u64;
 
-/// Watchers that one pass over history serves.
+/// Maximum number of watchers that one pass over history serves.
 pub const WATCHERS_PER_PASS_MAX: usize = 512;
 
-/// Distinct revisions one pass over history reads.
+/// Maximum number of main revisions that one pass over history reads.
 pub const REVISIONS_PER_PASS_MAX: usize = 1000;
 
-/// Bytes of events that may wait for a stream until the edge takes them. Thousands of watchers on one stream could each want
-/// every change of a turn; what is beyond this they read from history.
+/// Bytes of events queued for one stream between two calls of [`Hub::take`], beyond which its watchers fall back to
+/// history. Thousands of watchers on a stream could each match every change of a turn.
 pub const QUEUED_BYTES_MAX: usize = 1 << 20;
 
-/// The same for all streams together: thousands of them could each want every change of a turn, too.
+/// Like [`QUEUED_BYTES_MAX`], for all streams together, of which there may also be thousands.
 pub const ALL_QUEUED_BYTES_MAX: usize = 16 << 20;
 
-/// The same for what one pass over history gives all its watchers: sending it takes its owner a few milliseconds.
+/// Bytes of events that one pass over history queues for all its watchers. Sending them takes a few milliseconds.
 pub const PASS_QUEUED_BYTES_MAX: usize = 2 << 20;
 
-/// Memory of a watcher beside its range.
+/// Estimated bytes of memory per watcher, excluding its range.
 const WATCHER_BYTES: usize = 400;
 
-/// What a delivery costs beside its events.
+/// Estimated bytes of memory per delivery, excluding its events.
 const DELIVERY_BYTES: usize = 100;
 
 /// Which events a watcher does not want.
@@ -39,13 +39,13 @@ pub struct Filters {
     pub no_delete: bool,
 }
 
-/// A checked request for a watcher.
+/// A validated request to create a watcher.
 #[derive(Clone, Debug)]
 pub struct Create {
     pub range: KeyRange,
     /// 0: from the next revision on.
     pub start_revision: i64,
-    /// 0: the hub picks the smallest free one.
+    /// 0 makes the hub assign the stream's next unused ID.
     pub watch_id: i64,
     pub prev_kv: bool,
     pub fragment: bool,
@@ -75,7 +75,7 @@ pub enum Delivery {
         watch_id: i64,
         revision: i64,
     },
-    /// The watcher's next revision is gone. It stays on the stream until the client cancels it.
+    /// The watcher's next revision was compacted. The watcher stays on the stream until the client cancels it.
     Compacted {
         stream: StreamId,
         watch_id: i64,
@@ -88,7 +88,7 @@ pub enum Delivery {
         fragment: bool,
         events: Vec<Event>,
     },
-    /// `watch_id` -1: for the whole stream.
+    /// A `watch_id` of -1 addresses the whole stream.
     Progress {
         stream: StreamId,
         watch_id: i64,
@@ -102,9 +102,9 @@ enum WatcherState {
     Synced,
     /// Waits for history from `next` on.
     Behind,
-    /// A pass over history that will serve it is under way.
+    /// Belongs to a pass over history that is in flight.
     Reading,
-    /// Its history is compacted away and it has been told so.
+    /// Was sent [`Delivery::Compacted`], and gets no more events.
     Compacted,
 }
 
@@ -115,7 +115,7 @@ struct Watcher {
     range: KeyRange,
     /// The first revision it has not seen.
     next: i64,
-    /// The revision that was asked for, 0 if none was: the first it may be told progress about.
+    /// The requested start revision, or 0. No progress is reported below it.
     start: i64,
     prev_kv: bool,
     fragment: bool,
@@ -127,7 +127,7 @@ struct Watcher {
 }
 
 impl Create {
-    /// Memory that the watcher will take, about.
+    /// Approximate bytes of memory that the watcher will use.
     pub fn bytes(&self) -> usize {
         bytes(&self.range)
     }
@@ -151,17 +151,17 @@ struct Stream {
     watchers: BTreeMap<i64, usize>,
     next_id: i64,
     blocked: bool,
-    /// Bytes of events queued for it, as of a number of [`Hub::take`].
+    /// A value of [`Hub::epoch`], and the bytes of events queued for this stream in that epoch.
     queued: (u64, usize),
 }
 
 impl Stream {
-    /// Nothing more may be queued for it until the edge has taken what is.
+    /// Whether the stream has reached its limit until the next [`Hub::take`].
     fn is_full(&self, epoch: u64) -> bool {
         self.queued.0 == epoch && self.queued.1 >= QUEUED_BYTES_MAX
     }
 
-    /// Counts what is queued for it, and says how much that is.
+    /// Adds a delivery of `events` to the stream's queued bytes, and returns its size.
     fn queue(&mut self, epoch: u64, events: &[Event]) -> usize {
         if self.queued.0 != epoch {
             self.queued = (epoch, 0);
@@ -185,9 +185,9 @@ pub struct CatchUp {
 /// Watchers waiting for history.
 #[derive(Debug, Default)]
 struct Behind {
-    /// By the revision they need next; not those of blocked streams.
+    /// (next revision, watcher key) of the watchers whose streams are not blocked.
     due: BTreeSet<(i64, usize)>,
-    /// Those of blocked streams. Nothing is done for them, however many they are.
+    /// Number of watchers on blocked streams. They are only counted, so that they cost no work.
     parked: usize,
 }
 
@@ -209,20 +209,20 @@ impl Behind {
     }
 }
 
-/// All watchers of a member. Watcher keys are never reused, so a pass under way cannot hit a newcomer.
+/// All watchers of a member. Watcher keys are never reused, so a pass in flight cannot serve the wrong watcher.
 #[derive(Debug, Default)]
 pub struct Hub {
     watchers: FxHashMap<usize, Watcher>,
-    /// Their memory, about.
+    /// Approximate bytes of memory of all watchers.
     bytes: usize,
     streams: FxHashMap<StreamId, Stream>,
     synced: Ranges,
     behind: Behind,
     next_key: usize,
     out: Vec<Delivery>,
-    /// How often that was taken.
+    /// Number of [`Hub::take`] calls so far.
     epoch: u64,
-    /// Bytes of events in it.
+    /// Bytes of events in `out`.
     queued: usize,
     matched: Vec<(usize, usize)>,
     paused: bool,
@@ -245,7 +245,7 @@ impl Hub {
         self.paused = paused;
     }
 
-    /// Marks a stream that cannot take more for now (or again can). A blocked stream's watchers fall behind.
+    /// Sets whether a stream is blocked by backpressure. The watchers of a blocked stream fall behind.
     pub fn set_blocked(&mut self, stream: StreamId, blocked: bool) {
         let Some(stream) = self.streams.get_mut(&stream).filter(|stream| stream.blocked != blocked) else {
             return;
@@ -263,12 +263,12 @@ impl Hub {
         self.watchers.len()
     }
 
-    /// Memory of all watchers, about.
+    /// Approximate bytes of memory of all watchers.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Watchers that are not up to date.
+    /// Number of watchers that are waiting for a pass over history.
     pub fn slow_count(&self) -> usize {
         self.behind.due.len() + self.behind.parked
     }
@@ -350,7 +350,7 @@ impl Hub {
         }
     }
 
-    /// Answers a client's progress request, or forgets it when a watcher of the stream is not up to date.
+    /// Responds to a progress request. The request is dropped if the stream is blocked or has an unsynced watcher.
     pub fn progress(&mut self, stream_id: StreamId, revision: i64) {
         let Some(stream) = self.streams.get(&stream_id) else { return };
         let ready = |key: &usize| {
@@ -361,7 +361,8 @@ impl Hub {
         }
     }
 
-    /// The stream's periodic notification: to each watcher that asked for it and had nothing since the last one.
+    /// Queues the periodic progress notification for each synced watcher of the stream that requested it and has had no
+    /// events since the last tick.
     pub fn progress_tick(&mut self, stream_id: StreamId, revision: i64) {
         let Some(stream) = self.streams.get(&stream_id) else { return };
         for key in stream.watchers.values() {
@@ -376,7 +377,7 @@ impl Hub {
         }
     }
 
-    /// Queues the changes of one applied entry (all of one revision) for everyone up to date who watches them.
+    /// Queues the changes of one applied entry, which share a revision, for the synced watchers that match them.
     pub fn notify(&mut self, changes: &[Change], mvcc: &Mvcc, buffer: &Buffer) -> Result<(), Error> {
         let Some(revision) = changes.first().map(|c| c.revision.main) else { return Ok(()) };
         if self.synced.is_empty() {
@@ -396,7 +397,7 @@ impl Hub {
         Ok(())
     }
 
-    /// Delivers one watcher's share of a revision, or sends it back to history if its stream is blocked or has enough.
+    /// Queues one watcher's events of a revision. If they cannot be queued now, the watcher falls back to history.
     fn deliver(
         &mut self,
         group: &[(usize, usize)],
@@ -441,8 +442,7 @@ impl Hub {
         Ok(())
     }
 
-    /// The store was replaced by a later one: whoever was up to date, having seen all up to `seen`, now reads the rest
-    /// from history.
+    /// Called when a snapshot has replaced the store: all synced watchers read the revisions after `seen` from history.
     pub fn fall_behind(&mut self, seen: i64) {
         self.synced = Ranges::default();
         for (key, watcher) in &mut self.watchers {
@@ -455,7 +455,8 @@ impl Hub {
         }
     }
 
-    /// Begins a pass over history for those behind, cancelling first whose history is gone. `None`: nothing to do.
+    /// Starts a pass over history for lagging watchers, after notifying those whose next revision was compacted.
+    /// Returns `None` if nothing needs reading.
     pub fn catch_up(&mut self, revision: i64, compact_revision: i64) -> Option<CatchUp> {
         if self.paused {
             return None;
@@ -491,8 +492,8 @@ impl Hub {
         (!chosen.is_empty()).then_some(CatchUp { from, to: revision, watchers: chosen })
     }
 
-    /// Ends a pass: `changes` are all changes from the pass's `from` up to, not including, `next`. `revision` is the
-    /// store's current one; whoever has seen it all is up to date again.
+    /// Completes a pass. `changes` are all changes in `pass.from..next`, and `revision` is the store's current one.
+    /// Watchers that have reached it become synced.
     pub fn caught_up(
         &mut self,
         pass: CatchUp,
@@ -502,7 +503,7 @@ impl Hub {
         mvcc: &Mvcc,
         buffer: &Buffer,
     ) -> Result<(), Error> {
-        // By key, so that a watcher costs what it is sent, and one that must wait nothing.
+        // Index the changes by key, so that the work per watcher is proportional to the events it receives.
         let mut by_key: BTreeMap<&[u8], Vec<usize>> = BTreeMap::new();
         for (at, change) in changes.iter().enumerate() {
             by_key.entry(change.key()).or_default().push(at);
@@ -521,7 +522,7 @@ impl Hub {
                 .filter(|at| watcher.wants(&changes[*at]))
                 .peekable();
             if wanted.peek().is_some() && (stream.is_full(self.epoch) || self.queued >= queued_max) {
-                // It reads the same again later.
+                // The queue is full; a later pass reads these revisions again for this watcher.
                 watcher.state = WatcherState::Behind;
                 self.behind.add(watcher.next, key, stream.blocked);
                 continue;
@@ -552,7 +553,7 @@ impl Hub {
     }
 }
 
-/// The event as this watcher gets it: with the previous value if it asked and there is one.
+/// The event for this watcher, with the previous value if the watcher requested it and one exists.
 fn event_for(
     watcher: &Watcher,
     change: &Change,

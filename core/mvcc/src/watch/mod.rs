@@ -1,11 +1,12 @@
-//! Watchers: who wants which changes, and what each is sent.
+//! Watches: matches changes to watchers and queues their events. Start at [`Hub`].
 //!
-//! It never writes, never waits and never reads the clock: an apply hands its changes to [`Hub::notify`], which
-//! only queues deliveries. A stream that cannot take more is marked blocked; its watchers fall back to history and
-//! are served again from there ([`Hub::catch_up`]), so no event is lost and no apply waits.
+//! Apply passes its changes to [`Hub::notify`], which only queues deliveries, so apply never waits for a client. A
+//! watcher falls back to history if its stream is blocked because the client is behind, or if a turn has queued 1 MB
+//! for the stream or 16 MB in total. Reader threads then read the missed changes ([`Hub::catch_up`]) in passes of 256
+//! KB or 1,000 revisions, and each pass queues about 2 MB at most. No event is lost.
 //!
-//! Invariants: a watcher gets each revision at most once, in order; all events of one revision are in one delivery;
-//! a change is encoded once however many watch it. Start at [`Hub`].
+//! Invariants: a watcher gets each revision at most once, in order; its events of one revision are in one delivery; a
+//! change is encoded once for all watchers that receive it together.
 
 mod event;
 mod hub;

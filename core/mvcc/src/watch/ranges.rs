@@ -1,7 +1,7 @@
-//! Which watchers a key concerns: exact keys by hash, intervals by a search tree over distinct intervals.
+//! Finds the watchers of a key: single keys in a hash map, and ranges in an interval tree.
 //!
-//! The tree is an array sorted by start with the maximum end of every subrange; it is rebuilt on the first lookup
-//! after a change, since lookups come far more often than watchers come and go.
+//! The tree is an array of the distinct intervals, sorted by start, with the maximum end of every subrange. It is
+//! rebuilt on the first lookup after a change, because lookups are far more frequent than changes of watchers.
 
 use crate::{KeyRange, RangeEnd};
 use bytes::Bytes;

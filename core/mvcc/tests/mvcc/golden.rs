@@ -1,4 +1,4 @@
-//! A Go member's file: we answer from it what the Go member answered, and compact it as the Go member did.
+//! On a database written by Go etcd, reads, hashes and compaction must give the results that Go recorded.
 
 use crate::world::{World, open, range};
 use backend::HashScope;
@@ -58,7 +58,8 @@ fn check_ranges(world: &mut World) {
     assert_eq!(ours, RANGES);
 }
 
-/// The answers the Go member computed when asked. Those it kept from earlier compactions name another one.
+/// Checks the hashes that Go computed on request. Its cached compaction hashes have another compact revision and are
+/// skipped.
 fn check_hashes(world: &mut World) {
     let compacted = status("compacted");
     let mut checked = 0;

@@ -1,4 +1,4 @@
-//! What the key space must be: every version ever written, in a list, searched from end to end.
+//! The reference model of the key space: a list of every version ever written, searched linearly.
 
 use mvcc::{KeyRange, Revision};
 use std::collections::BTreeSet;
@@ -67,7 +67,7 @@ impl Model {
         self.rows.push(Row { at, key: key.to_owned(), state: None });
     }
 
-    /// The rows of the last compaction are removed.
+    /// Records that the compaction at `revision` has removed its rows.
     pub fn remove_compacted(&mut self, revision: i64) {
         self.removed.push(revision);
     }
@@ -88,7 +88,7 @@ impl Model {
         newest.is_some_and(|newest| newest.at == row.at)
     }
 
-    /// HashKV by the rules of the format's description; `None` where the answer depends on how far the removal is.
+    /// The expected HashKV; `None` if it depends on the progress of a physical compaction.
     pub fn hash(&self, revision: i64, compacted: i64, settled: bool) -> Option<u32> {
         let kept: BTreeSet<_> = self
             .rows
@@ -102,7 +102,7 @@ impl Model {
         Some(self.hash_rows(revision, compacted, &kept))
     }
 
-    /// What a compaction at `revision` after one at `previous` hashes.
+    /// The expected hash of a compaction at `revision` that follows one at `previous`.
     pub fn compaction_hash(&self, revision: i64, previous: i64) -> u32 {
         let kept: BTreeSet<_> = self.rows.iter().filter(|r| self.kept(r, revision)).map(|r| r.at).collect();
         self.hash_rows(revision, previous, &kept)

@@ -19,7 +19,7 @@ enum Change {
 #[derive(Clone, Debug)]
 enum Op {
     Write(Vec<Change>),
-    /// Revisions back from the current one.
+    /// Compacts this many revisions below the current one.
     Compact(i64),
     Step,
     Finish,
@@ -64,12 +64,12 @@ fn op() -> impl Strategy<Value = Op> {
 struct Pair {
     world: Option<World>,
     model: Model,
-    /// The model as of the last commit, with the number of the batch it belongs to.
+    /// The model as of each sealed batch, oldest first.
     sealed: Vec<Model>,
     durable: Model,
     scans: Vec<(Scan, KeyRange)>,
-    /// Whether one transaction may change a key twice. etcd forbids it but for corner cases, and its compaction
-    /// loses rows then, so there is nothing to compare the rows with.
+    /// Whether one transaction may change a key twice. etcd allows that only in corner cases, and its compaction then
+    /// loses rows, so rows and hashes are not compared.
     repeats: bool,
     previous_compactions: Vec<(i64, bool)>,
     finished: i64,
@@ -236,10 +236,10 @@ impl Pair {
         let world = self.world.as_ref().unwrap();
         self.previous_compactions.clear();
         if world.mvcc.compactions_queued() > 0 {
-            // Resumed: it stands for all that were queued, and is not hashed.
+            // One resumed compaction replaces all queued ones, and its hash is not stored.
             self.previous_compactions.push((-1, false));
         } else if self.finished != model.compacted {
-            // Its mark was committed before the end was told.
+            // The "finished" mark was committed before `Finished` was reported.
             self.finished = model.compacted;
             model.remove_compacted(model.compacted);
         }

@@ -1,10 +1,10 @@
-//! Single situations, with the answers etcd gives.
+//! Individual scenarios, checked against etcd's behaviour.
 
 use crate::world::{World, range};
 use bytes::Bytes;
 use mvcc::{Collect, CompactionStep, HashJob, KeyInfo, Mvcc, Operations, Reject, Scan};
 
-/// The list in the description of the hash: answers of a Go member (3.4.23) to the same commands.
+/// The expected hashes come from Go etcd 3.4.23 after the same commands.
 #[test]
 fn hash_kv_equals_gos_at_every_step() {
     let mut world = World::new();
@@ -23,7 +23,7 @@ fn hash_kv_equals_gos_at_every_step() {
     assert_eq!(hash(&mut world, 5), (1_967_179_850, -1, 5));
     world.mvcc.compact(&mut world.buffer, 3).unwrap();
     assert_eq!(hash(&mut world, 5), (3_151_081_578, 3, 5));
-    // Nothing is alive at 4, so the answer depends on what is removed already.
+    // No key exists at revision 4, so the hash depends on which rows are already removed.
     assert_eq!(hash(&mut world, 4), (3_153_096_970, 3, 4));
     assert!(matches!(
         world.finish_compaction(),
@@ -47,7 +47,7 @@ fn rows_are_gos_bytes() {
     assert_eq!(&keys[1][..], b"\0\0\0\0\0\0\0\x03_\0\0\0\0\0\0\0\0t");
 }
 
-/// `snapshot restore --bump-revision --mark-compacted` leaves a row whose value has no bytes.
+/// `snapshot restore --bump-revision --mark-compacted` leaves a row with an empty value.
 #[test]
 fn a_row_without_bytes_is_tolerated() {
     let mut world = World::new();
@@ -68,7 +68,7 @@ fn a_row_without_bytes_is_tolerated() {
     assert_eq!(world.put("foo", "baz")[0].revision.main, 1001);
 }
 
-/// A tombstone was the newest row and the compaction at it removed all: the revision must not fall back.
+/// The revision must not go back after compacting at a final tombstone and restarting.
 #[test]
 fn the_revision_survives_the_removal_of_the_newest_rows() {
     let mut world = World::new();
@@ -222,7 +222,7 @@ fn requested_revisions_are_resolved_or_refused() {
     assert_eq!(readable(&world.mvcc), [Ok(5), Ok(5), compacted, compacted, Ok(3), Ok(4), Ok(5), future]);
 }
 
-/// What a member shows as `etcd_debugging_mvcc_…_total`.
+/// The counters behind the `etcd_debugging_mvcc_…_total` metrics.
 #[test]
 fn operations_are_counted_as_etcd_counts_them() {
     let mut world = World::new();
@@ -231,7 +231,7 @@ fn operations_are_counted_as_etcd_counts_them() {
     world.delete("none", "nowhere");
     world.mvcc.count_read(1);
     let mut write = world.mvcc.write(&mut world.buffer);
-    // A transaction within one, and what follows it.
+    // A nested transaction, followed by an operation of the outer one.
     write.put(b"a", b"b", 0);
     write.range(range("a", "z"), 0, Collect::Keys(1));
     write.count();

@@ -1,4 +1,4 @@
-//! Watchers: what each is sent, however streams block, history is read and compactions come in between.
+//! Watch deliveries under any interleaving of blocked streams, history reads and compactions.
 
 use crate::world::{World, range};
 use bytes::BytesMut;
@@ -33,7 +33,7 @@ fn decode(event: &Event) -> mvccpb::Event {
     mvccpb::Event::decode(bytes.freeze()).unwrap()
 }
 
-/// A hub over a world, with the pass over history that is under way.
+/// A hub with its store, and the pass over history in flight, if any.
 struct Watched {
     world: World,
     hub: Hub,
@@ -110,8 +110,7 @@ impl Watched {
     }
 }
 
-/// etcd compares with the revision that was asked for: none is no reason to wait for the next write.
-/// Their keys count, which a client may make as long as a request.
+/// The estimate includes the keys, which a client can make as long as a request.
 #[test]
 fn the_memory_of_watchers_is_known() {
     let mut hub = Hub::default();
@@ -217,7 +216,7 @@ fn a_blocked_stream_catches_up_from_history() {
     assert_eq!(watched.sent(), ["0 r6: del a r6, del b r6"]);
 }
 
-/// Guards against a turn whose changes are queued for thousands of watchers before anybody sees that they do not read.
+/// A turn must not queue unbounded events for a stream before its client is found not to be reading.
 #[test]
 fn events_beyond_the_stream_limit_come_from_history() {
     let mut watched = Watched::new();
@@ -273,7 +272,7 @@ fn events_beyond_the_total_limit_come_in_several_passes() {
     assert_eq!(watched.hub.slow_count(), 0);
 }
 
-/// The state is replaced by a later one, whose history nobody has seen.
+/// A snapshot replaces the store with one whose newest changes the hub has not seen.
 #[test]
 fn synced_watchers_catch_up_after_a_snapshot() {
     let mut watched = Watched::new();
@@ -396,15 +395,15 @@ fn op() -> impl Strategy<Value = Op> {
 #[derive(Debug)]
 struct Client {
     request: Create,
-    /// First revision it is owed.
+    /// The first revision that it must receive.
     from: i64,
-    /// What it got: revision and number within it.
+    /// The events received, as (revision, key).
     got: Vec<(i64, String)>,
     compacted: bool,
 }
 
 impl Client {
-    /// What it is owed of the changes up to `revision`.
+    /// The events up to `revision` that it must receive.
     fn expected_events(&self, changes: &[Change], revision: i64) -> Vec<(i64, String)> {
         let Create { range, filters, .. } = &self.request;
         let wants = |c: &&Change| {
@@ -509,7 +508,7 @@ fn run(ops: &[Op]) {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 600, ..ProptestConfig::default() })]
 
-    /// Nothing is skipped, doubled or out of order, and progress is told only to who has seen everything.
+    /// No event is skipped, duplicated or reordered, and progress is reported only after all events up to it.
     #[test]
     fn every_watcher_sees_its_changes_once(ops in prop::collection::vec(op(), 1..60)) {
         run(&ops);

@@ -8,7 +8,7 @@ use mvcc::{
 };
 use std::{collections::VecDeque, path::Path, sync::Arc};
 
-/// Slices after which a compaction must have ended in a test.
+/// Number of steps within which a test's compaction must finish.
 const STEPS_MAX: usize = 10_000;
 
 pub struct World {
@@ -42,7 +42,7 @@ impl World {
         World::restored(self.committer)
     }
 
-    /// What was not committed is lost.
+    /// Restarts, losing all uncommitted changes.
     pub fn crash(self) -> World {
         World::restored(self.committer)
     }
