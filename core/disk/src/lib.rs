@@ -1,9 +1,10 @@
-//! The one seam to storage hardware: a [`Disk`] of named files and [`File`]s with positional I/O.
+//! The storage abstraction: a [`Disk`] of named files, and [`File`]s with positional I/O. It does not cache or retry.
 //!
-//! It never interprets bytes, never caches and never retries. Two implementations: [`real::RealDisk`], the operating
-//! system's files, and [`sim::SimDisk`], an in-memory disk that keeps *live* and *durable* bytes apart so that a test
-//! can crash it between any two calls. An error from `sync_data` or `sync_dir` is final for the caller: what was
-//! written before it may or may not be durable, so the process must stop.
+//! [`real::RealDisk`] uses the operating system's files. [`sim::SimDisk`] is in memory and tracks *live* and *durable*
+//! bytes separately, so that a test can crash it between any two calls.
+//!
+//! An error from `sync_data` or `sync_dir` is fatal: earlier writes may or may not be durable, so the process must
+//! stop.
 
 pub mod real;
 pub mod sim;
@@ -32,7 +33,8 @@ pub enum LockKind {
     OpenFileDescription,
     /// `flock(LOCK_EX)`: the backend's `db`.
     Flock,
-    /// `flock(LOCK_SH)`: a database that is only read. NFS refuses an exclusive lock on a file that is not open for writing.
+    /// `flock(LOCK_SH)`: a database that is only read. NFS refuses an exclusive lock on a file that is not open for
+    /// writing.
     SharedFlock,
 }
 
@@ -67,14 +69,14 @@ pub trait File: Send + Sync + Debug {
     }
     /// Truncates, or extends with zeroes.
     fn set_len(&self, len: u64) -> io::Result<()>;
-    /// Reserves blocks up to `len` and extends the file to it (`fallocate` mode 0; `set_len` where unsupported).
-    /// `StorageFull` also when little would be left for others.
+    /// Reserves blocks up to `len` and extends the file to it (`fallocate` mode 0; `set_len` where unsupported). The
+    /// real disk also returns `StorageFull` if that would take more than half of the free space.
     fn allocate(&self, len: u64) -> io::Result<()>;
-    /// Advice that all of the file will be read, in any order.
+    /// Advises the kernel that the whole file will be read, in any order.
     fn expect_reads(&self) {}
-    /// Advice to forget what is cached of the file. What is not yet synced stays; no bytes change.
+    /// Advises the kernel to evict the file from its page cache. Unsynced pages stay.
     fn uncache(&self) -> io::Result<()>;
-    /// Takes an exclusive lock without waiting; false if another open file description holds it.
-    /// The lock ends when the last `Arc` of this file is dropped.
+    /// Takes a lock without waiting; returns false if another open file description holds a conflicting one. The lock
+    /// is released when the last `Arc` of this file is dropped.
     fn try_lock(&self, kind: LockKind) -> io::Result<bool>;
 }

@@ -62,7 +62,7 @@ impl Disk for RealDisk {
             names.push(entry.map_err(failed("readdirent", dir))?.file_name());
         }
         names.sort_by(|a, b| a.as_bytes().cmp(b.as_bytes()));
-        // A name that is not UTF-8 is none of etcd's: callers only report it.
+        // etcd creates only UTF-8 names, and callers merely report others, so a lossy conversion is enough.
         Ok(names.into_iter().map(|name| name.to_string_lossy().into_owned()).collect())
     }
 
@@ -139,8 +139,8 @@ impl File for RealFile {
             return Ok(());
         }
         let bytes = i64::try_from(len).map_err(|_| self.error("fallocate", Errno::EFBIG))?;
-        // What is reserved is not needed yet; other writers may need the room now. The kernel would even take all there is
-        // before it finds that it is not enough.
+        // Reserve at most half of the free space, because other writers may need it sooner. Check first: the kernel
+        // would take all free space before it finds that there is not enough.
         let present = self.metadata()?.blocks() * STAT_BLOCK_BYTES;
         if len.saturating_sub(present) > self.free_bytes()? / 2 {
             return Err(self.error("fallocate", Errno::ENOSPC));
@@ -157,7 +157,7 @@ impl File for RealFile {
     }
 
     fn expect_reads(&self) {
-        // A file system that takes no advice is only slower.
+        // If the file system rejects the advice, reads are only slower.
         let _ = posix_fadvise(&self.file, 0, 0, PosixFadviseAdvice::POSIX_FADV_WILLNEED);
     }
 
@@ -176,7 +176,8 @@ impl File for RealFile {
 }
 
 impl RealFile {
-    /// Segments and defragmented databases are renamed while they are open, so the kernel is asked for the current path.
+    /// Segments and defragmented databases are renamed while they are open, so the kernel is asked for the current
+    /// path.
     #[cold]
     fn error(&self, operation: &str, cause: impl Into<io::Error>) -> io::Error {
         let current = fs::read_link(format!("/proc/self/fd/{}", self.file.as_raw_fd()));
@@ -190,7 +191,7 @@ impl RealFile {
     /// Bytes the file system has left.
     fn free_bytes(&self) -> io::Result<u64> {
         let file_system = fstatvfs(&self.file).map_err(|errno| self.error("statfs", errno))?;
-        // One that does not count has no limit.
+        // A file system that reports no blocks is treated as unlimited.
         let counts = file_system.blocks() > 0;
         Ok(if counts { file_system.blocks_available() * file_system.fragment_size() } else { u64::MAX })
     }

@@ -1,12 +1,12 @@
-//! An in-memory disk that can crash.
+//! An in-memory disk that can crash. Start at [`SimDisk`]; [`Crash`] selects what is lost, and [`Fault`] makes calls
+//! fail.
 //!
-//! It never touches the machine's disk and never draws a random number: what a crash loses follows from the seed it is
-//! given. Every file keeps its *live* bytes (what reads see) apart from its *durable* bytes (what the last `sync_data`
-//! promised), and every directory its live names apart from those `sync_dir` promised. A synced file whose name was
-//! never synced is lost, as POSIX allows. All paths start at one root: `a/b` and `/a/b` are the same file.
+//! Every file has *live* bytes, which reads see, and *durable* bytes, as of the last `sync_data`. Directories track
+//! their names in the same way, so a synced file whose directory was never synced can be lost, as POSIX allows. Crashes
+//! are deterministic for a given seed. All paths start at one root: `a/b` and `/a/b` are the same file.
 //!
-//! Invariants: live = durable + unsynced changes, in order; a handle opened before a crash answers only errors after
-//! it. Start at [`SimDisk`]; `crash` shows what is lost, [`Fault`] how to make calls fail.
+//! Invariants: live = durable + unsynced changes, in order; a handle opened before a crash only returns errors after
+//! it.
 
 mod content;
 mod crash;
@@ -37,12 +37,12 @@ pub struct SimDisk {
 struct State {
     tree: Tree,
     calls: Calls,
-    /// Raised by every crash; handles of an earlier epoch are dead.
+    /// Incremented by every crash; handles of an earlier epoch are invalid.
     epoch: u64,
     next_handle: u64,
-    /// Bytes of blocks all files may hold together; `None` for no limit.
+    /// Maximum bytes of blocks in all files together; `None` for no limit.
     capacity: Option<u64>,
-    /// Copies of the tree as it was before each changing call, while recording.
+    /// While recording: a copy of the tree from before each mutating call.
     crash_points: Option<Vec<(u64, Tree)>>,
     crash_points_max: usize,
 }
@@ -62,8 +62,8 @@ impl SimDisk {
         SimDisk { state: Arc::new(Mutex::new(State { tree, ..State::default() })) }
     }
 
-    /// Loses power: unsynced changes are lost as `crash` says, every open handle is dead, locks and faults are gone.
-    /// A process that is only killed leaves the faults.
+    /// Crashes the disk: unsynced changes are lost according to `crash`, open handles become invalid, and locks are
+    /// released. Injected faults are cleared, except by [`Crash::Killed`].
     pub fn crash(&self, crash: Crash) {
         let mut state = self.lock();
         state.epoch += 1;
@@ -85,7 +85,7 @@ impl SimDisk {
         self.lock().calls.clear();
     }
 
-    /// From the `calls`th changing call on (0: the next) everything fails, as if power were already gone; follow with
+    /// Lets `calls` more mutating calls succeed and then fails everything, as if power were lost. Follow with
     /// [`SimDisk::crash`].
     pub fn halt_after(&self, calls: u64) {
         self.inject(Fault {
@@ -96,25 +96,25 @@ impl SimDisk {
         });
     }
 
-    /// Limits the bytes all files may hold (counted in 4 KiB blocks that are reserved, or not all zero); what needs more
-    /// fails with `StorageFull`.
+    /// Limits the total bytes of all files, counted in 4 KiB blocks that are reserved or not all zero. A call that
+    /// needs more fails with `StorageFull`.
     pub fn set_capacity(&self, bytes: Option<u64>) {
         self.lock().capacity = bytes;
     }
 
-    /// Changing calls made so far: writes, `set_len`, `allocate`, syncs, and changes of names.
+    /// Number of mutating calls so far: writes, `set_len`, `allocate`, syncs, and directory changes.
     pub fn changes(&self) -> u64 {
         self.lock().calls.count()
     }
 
-    /// From now on keeps a copy of the disk as it was before each changing call, at most `max` of them.
+    /// Starts recording a copy of the disk before each mutating call, up to `max` copies.
     pub fn record_crash_points(&self, max: usize) {
         let mut state = self.lock();
         state.crash_points = Some(Vec::new());
         state.crash_points_max = max;
     }
 
-    /// Ends recording. Each item is the number of changing calls that had been made, and the disk at that moment.
+    /// Ends recording. Each item is a number of mutating calls and the disk after that many.
     pub fn take_crash_points(&self) -> Vec<(u64, SimDisk)> {
         let points = self.lock().crash_points.take().unwrap_or_default();
         points.into_iter().map(|(count, tree)| (count, SimDisk::from_tree(tree))).collect()
@@ -126,7 +126,7 @@ impl SimDisk {
 }
 
 impl State {
-    /// Counts a call that changes the disk, records the moment, and applies faults.
+    /// Counts a mutating call, records a crash point, and applies faults.
     fn change(&mut self, on: FaultOn) -> io::Result<()> {
         if let Some(points) = &mut self.crash_points
             && points.len() < self.crash_points_max

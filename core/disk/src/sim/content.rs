@@ -146,7 +146,7 @@ fn blocks(len: u64) -> u64 {
     len.div_ceil(BLOCK_BYTES as u64)
 }
 
-/// Cuts `len` bytes at `offset` at block borders: block, offset within the block, range within the buffer.
+/// Splits `len` bytes at `offset` at block boundaries into (block, offset in the block, range in the buffer).
 fn block_spans(offset: u64, len: usize) -> impl Iterator<Item = (u64, usize, std::ops::Range<usize>)> {
     let mut done = 0;
     std::iter::from_fn(move || {
@@ -166,7 +166,7 @@ fn block_spans(offset: u64, len: usize) -> impl Iterator<Item = (u64, usize, std
 mod tests {
     use super::*;
 
-    /// Content against a plain vector, over a fixed walk of writes, zeroes and lengths.
+    /// Compares `Content` with a `Vec` over a seeded sequence of changes.
     #[test]
     fn follows_a_plain_vector() {
         let mut rng = super::super::Rng(7);

@@ -1,19 +1,19 @@
-//! What a loss of power leaves of unsynced changes.
+//! Decides which unsynced changes survive a crash.
 use super::*;
 
-/// The unit in which a write reaches the disk: it is there whole or not at all.
+/// Bytes that reach the disk atomically.
 pub const SECTOR_BYTES: usize = 512;
 
 /// How a crash treats what was not synced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Crash {
-    /// Only the process is gone: all of it is there, and still not synced.
+    /// Only the process dies: the changes stay visible and unsynced.
     Killed,
-    /// All of it is lost.
+    /// All unsynced changes are lost.
     DropUnsynced,
-    /// All of it had just reached the disk.
+    /// All unsynced changes become durable.
     KeepUnsynced,
-    /// Each change is kept, lost, or (a write) torn at sector borders, independently of the others.
+    /// Each change is independently kept, lost or, if it is a write, torn at sector boundaries.
     Torn { seed: u64 },
 }
 
@@ -52,7 +52,7 @@ fn tear(durable: &mut Content, change: &Change, rng: &mut Rng) {
             Change::SetLen(_) | Change::Reserve(_) | Change::Zeroes { .. } => {}
             Change::Write { offset, data } => {
                 let sectors = sectors_of(*offset, data.len());
-                // Way 2 keeps a prefix, way 3 any of the sectors.
+                // Mode 2 keeps a prefix of the sectors, mode 3 a random subset.
                 let prefix = rng.below(sectors.len() as u64 + 1) as usize;
                 for (index, range) in sectors.into_iter().enumerate() {
                     if if tear_mode == 2 { index < prefix } else { rng.below(2) == 0 } {
@@ -64,7 +64,7 @@ fn tear(durable: &mut Content, change: &Change, rng: &mut Rng) {
     }
 }
 
-/// Cuts a write at the sector borders of the file.
+/// Splits a write at the file's sector boundaries.
 fn sectors_of(offset: u64, len: usize) -> Vec<std::ops::Range<usize>> {
     let first = SECTOR_BYTES - (offset % SECTOR_BYTES as u64) as usize;
     let mut cuts: Vec<usize> = (first..len).step_by(SECTOR_BYTES).collect();

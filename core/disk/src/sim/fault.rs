@@ -1,4 +1,4 @@
-//! Which calls of a simulated disk fail.
+//! Fault injection for the simulated disk.
 use std::io;
 
 /// Calls that a [`Fault`] counts.
@@ -16,16 +16,15 @@ pub enum FaultOn {
     Change,
 }
 
-/// A failure to come. A failed `write_at` leaves the first half of its sectors written; other failed calls change
-/// nothing.
+/// A scheduled failure. A failed `write_at` writes the first half of its sectors; other failed calls change nothing.
 #[derive(Clone, Copy, Debug)]
 pub struct Fault {
     pub on: FaultOn,
-    /// How many such calls succeed before.
+    /// Number of matching calls that succeed first.
     pub after: u64,
     /// `StorageFull` for a full disk.
     pub error: io::ErrorKind,
-    /// Whether every later such call fails too.
+    /// Whether every later matching call fails too.
     pub lasting: bool,
 }
 
@@ -34,7 +33,7 @@ pub(super) enum Verdict {
     Fail(io::ErrorKind),
 }
 
-/// Counts calls and holds the faults to come.
+/// Counts calls and holds the pending faults.
 #[derive(Debug, Default)]
 pub(super) struct Calls {
     count: u64,
@@ -47,12 +46,12 @@ impl Calls {
         Calls { count, ..Calls::default() }
     }
 
-    /// Changing calls so far, failed ones included.
+    /// Number of mutating calls so far, including failed ones.
     pub(super) fn count(&self) -> u64 {
         self.count
     }
 
-    /// True once a lasting fault on every change has struck: nothing reaches the disk any more, not even half a write.
+    /// True once a lasting `FaultOn::Change` fault has fired. From then on not even a partial write reaches the disk.
     pub(super) fn halted(&self) -> bool {
         self.halted
     }
@@ -66,7 +65,7 @@ impl Calls {
         self.halted = false;
     }
 
-    /// A changing call of the given kind (never `Read`).
+    /// Counts a mutating call (`on` is never `Read`) and decides whether it fails.
     pub(super) fn call(&mut self, on: FaultOn) -> Verdict {
         self.count += 1;
         self.apply_faults(|fault| fault.on == on || fault.on == FaultOn::Change)

@@ -9,17 +9,17 @@ use std::{
 
 /// The directory at which every path starts.
 const ROOT: u64 = 0;
-/// Unsynced changes one file may have; the oldest become durable beyond, as a kernel writes back what is old.
+/// Maximum number of unsynced changes per file. Older ones become durable, as with the kernel's writeback.
 const UNSYNCED_MAX: usize = 8192;
 
-/// A directory's number and a name in it.
+/// A directory's inode and a name in it.
 pub(super) type DirEntry = (u64, OsString);
 
 #[derive(Clone, Debug)]
 pub(super) struct Tree {
     nodes: BTreeMap<u64, Node>,
     next_inode: u64,
-    /// Changes of names not made durable, oldest first.
+    /// Directory changes that are not durable yet, oldest first.
     pub(super) unsynced: Vec<NameChange>,
 }
 
@@ -45,7 +45,7 @@ struct DirNode {
     durable: BTreeMap<OsString, u64>,
 }
 
-/// One change of names; it happens whole or not at all.
+/// An atomic creation, removal or rename.
 #[derive(Clone, Debug)]
 pub(super) struct NameChange {
     remove: Option<DirEntry>,
@@ -127,7 +127,7 @@ impl Tree {
         if self.is_dir(inode) { Ok(inode) } else { Err(io::ErrorKind::NotADirectory.into()) }
     }
 
-    /// The directory that holds `path`, which must exist, and its last name.
+    /// Splits `path` into its parent directory, which must exist, and its file name.
     pub(super) fn parent_of(&self, path: &Path) -> io::Result<DirEntry> {
         let name = path.file_name().ok_or(io::ErrorKind::InvalidInput)?;
         Ok((self.find_dir(path.parent().unwrap_or(Path::new("")))?, name.to_owned()))
@@ -158,7 +158,7 @@ impl Tree {
         }
     }
 
-    /// Bytes of blocks of the files that a live name or a handle leads to.
+    /// Bytes of blocks in all files that have a live name or an open handle.
     pub(super) fn bytes(&self) -> u64 {
         let (mut named, mut todo) = (BTreeSet::new(), vec![ROOT]);
         while let Some(inode) = todo.pop() {
@@ -252,7 +252,7 @@ impl Tree {
         self.sweep();
     }
 
-    /// Makes the durable state the live one; called when everything unsynced has been decided.
+    /// Resets the live state to the durable state, after a crash has decided which unsynced changes survive.
     pub(super) fn restart(&mut self) {
         self.unsynced.clear();
         for node in self.nodes.values_mut() {
@@ -267,7 +267,7 @@ impl Tree {
         self.sweep();
     }
 
-    /// Forgets files that no name, live, durable or on its way, and no handle leads to.
+    /// Drops the files that have no open handle and no live, durable or unsynced name.
     fn sweep(&mut self) {
         let mut reached = BTreeSet::from([ROOT]);
         let mut todo = vec![ROOT];

@@ -2,7 +2,7 @@
 use disk::{Disk, LockKind, OpenMode, RealDisk};
 use std::{fs, io, os::unix::fs::PermissionsExt, path::PathBuf};
 
-/// A fresh directory that is removed when the test ends well.
+/// A fresh directory that is removed on drop.
 struct Scratch(PathBuf);
 
 impl Scratch {
