@@ -1,6 +1,6 @@
 //! The messages of every etcd wire and disk format, generated from the `.proto` files beside this crate.
 //!
-//! It never does I/O and knows no semantics. Field numbers and types are those of `contract/api-messages.tsv`
+//! Field numbers and types are those of `contract/api-messages.tsv`
 //! (a test compares them). All `bytes` fields are [`bytes::Bytes`], so decoding from a `Bytes` copies nothing.
 //! Messages of proto2 packages (`raftpb`, `walpb`, `snappb`) keep explicit presence: etcd writes their scalars
 //! even when zero, so build them with the constructors here.
@@ -50,5 +50,5 @@ pub use prost::Message;
 pub use varint::put_varint;
 pub use writer::SharedWriter;
 
-/// All files above as one `FileDescriptorSet`, for who looks at messages by their descriptors.
+/// All `.proto` files as one encoded `FileDescriptorSet`, for code that uses reflection.
 pub const DESCRIPTORS: &[u8] = include_bytes!("generated/descriptors.binpb");

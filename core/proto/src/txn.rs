@@ -1,7 +1,7 @@
-//! Transactions read as deep as Go reads them; prost stops at 100 messages within one another.
+//! Decodes transactions nested as deeply as Go allows; prost stops at 100 nested messages.
 //!
-//! Only the way down is made here, all fields are left to prost. It goes down by recursion, as does whatever works on
-//! such a transaction or drops it: `state::STACK_BYTES` is what that takes.
+//! Only the nesting is decoded here; prost decodes all other fields. Decoding, executing and dropping such a
+//! transaction are recursive, and need a stack of `state::STACK_BYTES`.
 
 use crate::etcdserverpb::{RequestOp, TxnRequest, request_op::Request};
 use bytes::{Buf, Bytes};
@@ -10,13 +10,13 @@ use prost::{
     encoding::{self, DecodeContext, WireType, decode_key},
 };
 
-/// Messages within one another that Go's decoder takes. Transactions and operations alternate; the log entry's request
-/// is around them, and what an operation asks for within.
+/// Maximum message nesting that Go's decoder accepts. Each level of a transaction takes two (`TxnRequest` and
+/// `RequestOp`); the log entry's envelope and the innermost request take one each.
 const MESSAGES_MAX: usize = 10_000;
-/// Transactions within one another.
+/// Maximum nesting depth of transactions.
 pub const DEPTH_MAX: usize = (MESSAGES_MAX - 2) / 2;
 
-/// Why bytes are no transaction.
+/// Why a transaction could not be decoded.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error(transparent)]
@@ -25,14 +25,14 @@ pub enum Error {
     TooDeep,
 }
 
-/// Reads a whole transaction, of a request or of a log entry; its keys and values are slices of `body`.
+/// Decodes a transaction from a request or a log entry. Its keys and values are slices of `body`.
 pub fn decode(body: Bytes) -> Result<TxnRequest, Error> {
     let mut txn = TxnRequest::default();
     merge(&mut txn, body, DEPTH_MAX)?;
     Ok(txn)
 }
 
-/// `depth`: transactions that may be within one another, from this one on.
+/// `depth` is the remaining nesting allowance, including this transaction.
 fn merge(txn: &mut TxnRequest, mut body: Bytes, depth: usize) -> Result<(), Error> {
     let depth = depth.checked_sub(1).ok_or(Error::TooDeep)?;
     while body.has_remaining() {
@@ -45,13 +45,13 @@ fn merge(txn: &mut TxnRequest, mut body: Bytes, depth: usize) -> Result<(), Erro
     Ok(())
 }
 
-/// `depth`: transactions that may be within it.
+/// `depth` is the remaining nesting allowance for transactions inside this operation.
 fn operation(mut body: Bytes, depth: usize) -> Result<RequestOp, Error> {
     let mut operation = RequestOp::default();
     while body.has_remaining() {
         match decode_key(&mut body)? {
             (4, WireType::LengthDelimited) => {
-                // A second one adds to the first, as protobuf has it.
+                // Protobuf merges repeated occurrences of a singular message field.
                 let mut nested = match operation.request.take() {
                     Some(Request::RequestTxn(first)) => first,
                     _ => TxnRequest::default(),

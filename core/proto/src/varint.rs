@@ -1,12 +1,12 @@
-//! Numbers as protobuf writes them, for messages that are written by hand on hot paths.
+//! Protobuf varints, for messages that are encoded without prost on hot paths.
 
 use bytes::BufMut;
 use prost::encoding::encoded_len_varint;
 
-/// The bit of each byte that says that there are more.
+/// The continuation bit of each of eight bytes.
 const MORE: u64 = 0x8080_8080_8080_8080;
 
-/// Appends a number. `prost` does it byte by byte, and IDs have ten.
+/// Appends a varint, up to eight bytes at once. prost writes byte by byte, and IDs take ten bytes.
 pub fn put_varint(number: u64, out: &mut impl BufMut) {
     if number < 0x80 {
         return out.put_u8(number as u8);
@@ -28,7 +28,7 @@ pub fn put_varint(number: u64, out: &mut impl BufMut) {
     }
 }
 
-/// The lowest 56 bits, seven to a byte: halves move apart, then their halves, then theirs.
+/// Spreads the lowest 56 bits over eight bytes, by splitting them into groups of 28, then 14, then 7 bits.
 fn spread(number: u64) -> u64 {
     let halves = (number & 0x0fff_ffff) | (number & 0x00ff_ffff_f000_0000) << 4;
     let quarters = (halves & 0x0000_3fff_0000_3fff) | (halves & 0x0fff_c000_0fff_c000) << 2;

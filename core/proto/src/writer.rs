@@ -1,12 +1,11 @@
-//! Small encoded messages that share allocations: one costs copying its bytes, and an allocation per some hundred.
-//!
-//! It never knows what it writes. Whoever counts references to many of them counts in one place.
+//! Encodes small messages into shared buffers, so that hundreds of them need one allocation and share one reference
+//! count.
 
 use bytes::{Bytes, BytesMut};
 
-/// Bytes of a shared allocation. It is freed when the last message in it is.
+/// Bytes of a shared buffer. It is freed when the last message in it is dropped.
 const CHUNK_BYTES: usize = 64 << 10;
-/// Messages above this get their own, so that little of a chunk is wasted.
+/// A message of more bytes than this gets its own allocation, so that little of a shared buffer is wasted.
 const SHARED_BYTES_MAX: usize = 8 << 10;
 
 #[derive(Debug, Default)]
@@ -15,7 +14,7 @@ pub struct SharedWriter {
 }
 
 impl SharedWriter {
-    /// What `encode` appends: `len` bytes at most.
+    /// Returns the bytes that `encode` appends, which must be at most `len`.
     pub fn write(&mut self, len: usize, encode: impl FnOnce(&mut BytesMut)) -> Bytes {
         let mut own;
         let buffer = if len > SHARED_BYTES_MAX {

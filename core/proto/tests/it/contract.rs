@@ -37,7 +37,7 @@ fn files() -> Vec<FileDescriptorProto> {
 #[test]
 fn messages() {
     let mut contract = table("api-messages.tsv", 8);
-    // Options that annotate descriptors with the version they came in: never on the wire, and not ours to offer.
+    // `version.proto` only annotates descriptors with the release that added them; it never appears on the wire.
     contract.retain(|row| !row.starts_with("version.proto\t"));
     let mut ours = BTreeSet::new();
     for file in files().iter().filter(|file| file.name() != HEALTH) {
@@ -157,7 +157,7 @@ fn label(message: &DescriptorProto, field: &FieldDescriptorProto) -> String {
     }
 }
 
-/// What the wire or its readers can tell beyond type and label.
+/// The contract's note column: how a field is packed, or whether it has explicit presence.
 fn note(file: &FileDescriptorProto, field: &FieldDescriptorProto) -> &'static str {
     // protox leaves the syntax empty for proto2, as protoc does.
     let proto3 = file.syntax() == "proto3";

@@ -1,6 +1,6 @@
-//! The generated Rust is what the `.proto` files say.
+//! Checks that the generated Rust matches the `.proto` files.
 //!
-//! `QUORATE_REGENERATE=1 cargo test -p proto` rewrites `src/generated/`; without it the test compares.
+//! `QUORATE_REGENERATE=1 cargo test -p proto` regenerates `src/generated/`.
 
 use super::*;
 use proto::Message;
@@ -18,7 +18,7 @@ fn generated_code_is_current() {
         .compile_fds(descriptors())
         .expect("generate");
     let mut set = descriptors();
-    // Where things stand in the files, and comments.
+    // Strip source locations and comments.
     set.file.iter_mut().for_each(|file| file.source_code_info = None);
     fs::write(scratch.join("descriptors.binpb"), set.encode_to_vec()).unwrap();
     let checked_in = root().join("src/generated");

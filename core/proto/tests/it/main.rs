@@ -1,5 +1,5 @@
-//! The `.proto` files against the contract tables, the generated Rust against the `.proto` files, and the decoder of
-//! transactions against prost's.
+//! Compares the `.proto` files with the contract tables, the generated Rust with the `.proto` files, and the
+//! transaction decoder with prost's.
 
 #![expect(clippy::disallowed_methods, reason = "tests keep files of their own; the core does not")]
 

@@ -1,4 +1,4 @@
-//! The decoder of transactions against prost's, and how deep it goes.
+//! Compares the transaction decoder with prost's, and tests deep nesting.
 
 use bytes::Bytes;
 use proptest::{collection::vec, prelude::*};
@@ -13,8 +13,7 @@ fn field(tag: u8, content: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// Fields of a transaction, its operations' and their requests', in any order and number, some unknown or of another
-/// type, some repeated that may stand once.
+/// Generates encoded transactions with fields in any order, including unknown, mistyped and duplicated ones.
 fn transactions() -> impl Strategy<Value = Vec<u8>> {
     let leaf = vec((1..5u8, vec(any::<u8>(), 0..4)), 0..3).prop_map(|fields| {
         fields.iter().flat_map(|(tag, content)| field(*tag, content)).collect::<Vec<u8>>()
