@@ -1,7 +1,7 @@
 #!/bin/sh
-# Makes the files beside this script with Go's etcd: a member's log, the database it led to, and the HashKV of that
-# (printed; the tests know it). Usage: make.sh ETCD ETCDCTL NAME. Member and lease IDs differ with every run.
-# For 3.4.23: --snapshot-count 10, and only the commands that release has; the v2 store is the data of its .snap file.
+# Creates the files next to this script with Go etcd: a member's log and the resulting database. Prints the HashKV that
+# the tests expect. Usage: make.sh ETCD ETCDCTL NAME. Member and lease IDs differ with every run.
+# For 3.4.23, add --snapshot-count 10 and omit the commands that it lacks; the v2 store is the data of its .snap file.
 set -e
 etcd=$1 ctl="$2 --endpoints 127.0.0.1:21500" name=$3
 $etcd --data-dir "$name.etcd" --name default --listen-client-urls http://127.0.0.1:21500 \
@@ -36,4 +36,4 @@ $ctl endpoint hashkv -w json
 $ctl snapshot save "$name.image" && head -c -32 "$name.image" >"$name.db"
 kill $pid
 wait $pid || true
-# $name.log: the entries of member/wal, each behind its length as a varint.
+# $name.log holds the entries of member/wal, each prefixed with its length as a varint.

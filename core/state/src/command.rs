@@ -1,9 +1,9 @@
-//! What a normal entry asks for, read once from its bytes.
+//! Decodes the request in a normal log entry.
 //!
-//! It never decides anything. `InternalRaftRequest` is walked field by field, so a put copies and counts nothing (its key
-//! and value are slices of the entry) and builds no message. Members of 3.4 and 3.5 also propose bare v2
-//! requests; both encodings are told apart by trying the newer one first, because a v2 path starts with `/`, which
-//! cannot be read as a field. Source of the numbers: `raft_internal.proto`, etcd's v2 `Request`.
+//! `InternalRaftRequest` is decoded field by field, so that a put needs no copy or reference count: its key and value
+//! borrow from the entry. Members of 3.4 and 3.5 also propose bare v2 requests. The newer encoding is tried first; it
+//! fails on a v2 request, whose path starts with `/`, which is not a valid field tag. Field numbers come from
+//! `raft_internal.proto` and etcd's v2 `Request`.
 
 use crate::{
     Op,
@@ -14,7 +14,7 @@ use bytes::Bytes;
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 use proto::{Message, etcdserverpb as pb, membershippb, txn};
 
-/// A request, with the ID its proposer waits for and whoever asked him.
+/// A command, with its caller and the request ID that its proposer waits for.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Request<'a> {
     /// 0 when the proposer gave none.
@@ -23,7 +23,7 @@ pub struct Request<'a> {
     pub command: Command<'a>,
 }
 
-/// A [`pb::PutRequest`] whose bytes are in the entry.
+/// A [`pb::PutRequest`] that borrows its key and value from the entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Put<'a> {
     pub key: &'a [u8],
@@ -69,7 +69,7 @@ impl<'a> Put<'a> {
     }
 }
 
-/// The closed set of what a log can ask for.
+/// All commands that a normal entry can contain.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Command<'a> {
     Put(Put<'a>),
@@ -86,14 +86,14 @@ pub enum Command<'a> {
         attributes: Attributes,
     },
     Downgrade(membershippb::DowngradeInfoSetRequest),
-    /// Of users, roles, passwords, or of whether they count.
+    /// A request of the Auth service.
     Auth(request::Request),
     /// No effect: a read, a test marker, a v2 request that changes nothing.
     Nothing,
 }
 
 impl Command<'_> {
-    /// `None` for what does nothing.
+    /// The command's label for metrics; `None` if it has no effect.
     pub fn op(&self) -> Option<Op> {
         Some(match self {
             Command::Put(_) => Op::Put,
@@ -113,7 +113,7 @@ impl Command<'_> {
     }
 }
 
-/// Why bytes are no request. The text goes into a fault.
+/// Why an entry could not be decoded. The text becomes part of a fatal error.
 pub type Unreadable = String;
 
 /// Reads the data of a normal entry; it must not be empty (that is a leader's no-op).
@@ -124,7 +124,7 @@ pub fn read(data: &Bytes) -> Result<Request<'_>, Unreadable> {
     }
 }
 
-/// Whose entry this is: the request's number, without a look at what it asks for. `None` if it has none.
+/// Extracts an entry's request ID without decoding its command; `None` if it has none.
 pub fn request_id(mut data: &[u8]) -> Option<u64> {
     let mut id = 0;
     while !data.is_empty() {
@@ -230,7 +230,7 @@ fn text(error: prost::DecodeError) -> Unreadable {
     error.to_string()
 }
 
-/// The fields of etcd's v2 `Request` that matter here: how members below 3.5 are told names and the cluster version.
+/// The subset of etcd's v2 `Request` that sets member attributes and the cluster version for members before 3.5.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct RequestV2 {
     #[prost(uint64, optional, tag = "1")]
@@ -295,7 +295,7 @@ mod tests {
     }
 
     fn v2(method: &str, path: &str, val: &str) -> Bytes {
-        // Gogo writes every scalar of proto2, so the fields behind Val are there too.
+        // gogoproto writes every proto2 scalar, so the fields after `Val` are present too.
         let request = RequestV2 {
             id: Some(9),
             method: Some(method.into()),
@@ -319,7 +319,7 @@ mod tests {
         assert_eq!((put.key, put.value), (&b"k"[..], &b"value"[..]));
     }
 
-    /// As a generic decoder reads it, whatever the order of the fields and what else is there.
+    /// Decoding agrees with prost, also with unknown and repeated fields.
     #[test]
     fn a_put_has_all_its_fields() {
         let mut put = pb::PutRequest { key: "k".into(), value: "v".into(), lease: -5, ..Default::default() };

@@ -1,9 +1,9 @@
-//! What can go wrong: a fault stops the process, a rejection becomes a reply.
+//! Errors: a fault stops the process, and a rejection is returned to the client.
 
 use crate::Reject;
 use backend::Bucket;
 
-/// A fault: this member cannot go on.
+/// A fatal error: the member must stop.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error(transparent)]
@@ -14,7 +14,7 @@ pub enum Error {
     /// A row that no release of etcd writes.
     #[error("bucket {}: {reason}", String::from_utf8_lossy(.bucket.name()))]
     Row { bucket: Bucket, reason: String },
-    /// The state refused what it had checked: a bug here or a damaged database.
+    /// An operation failed although it had been validated: a bug or a damaged database.
     #[error("inconsistent state: {0}")]
     Inconsistent(String),
     /// The cluster is newer than this server.
@@ -25,7 +25,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// For calls that must not be refused: a rejection is then a fault.
+    /// Converts the error of an operation that must not be rejected; a rejection becomes a fault.
     pub(crate) fn from_mvcc(error: mvcc::Error) -> Error {
         match error {
             mvcc::Error::Reject(reject) => Error::Inconsistent(reject.to_string()),
@@ -41,7 +41,7 @@ impl Error {
 /// Why a request gave no result.
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {
-    /// Deterministic; becomes the reply.
+    /// Deterministic; returned to the client.
     #[error("{}", crate::status(.0).1)]
     Reject(Reject),
     #[error(transparent)]

@@ -2,7 +2,7 @@
 
 use proto::etcdserverpb::ResponseHeader;
 
-/// A header that carries the revision only: the edge fills in the rest where the protocol wants it.
+/// A header with only the revision. The API layer adds the other fields where the protocol requires them.
 pub(crate) fn header(revision: i64) -> Option<ResponseHeader> {
     Some(ResponseHeader { revision, ..ResponseHeader::default() })
 }

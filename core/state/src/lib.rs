@@ -1,17 +1,16 @@
-//! The replicated state machine: what a committed raft entry does.
+//! The replicated state machine, which applies committed raft entries. Start at [`State`].
 //!
-//! [`State::apply`] is a function of the log alone: it never asks the time, the leader or the disk size (those come
-//! as proposals or as [`Context`]). Only a deterministic rejection becomes a reply; a fault stops the process.
-//! It never waits: what is written goes into the open batch of the backend's buffer, and the owner takes it with
-//! [`State::seal`].
+//! The state is a function of the log alone. Time, leadership and disk size enter only through proposals or
+//! [`Context`]. A deterministic rejection is returned to the client; a fault stops the process. Writes go into the
+//! backend's open batch, which the owner takes with [`State::seal`].
 //!
-//! Invariants: every entry's changes and the consistent index that covers it are in the same sealed batch; a rejected
-//! request changes nothing (except that a write over the quota is done and refused all the same, as etcd does); two
-//! members that applied the same entries hold the same rows, except for lease TTLs raised to a local minimum.
+//! Invariants:
+//! - An entry's changes and the consistent index that covers them are in the same sealed batch.
+//! - A rejected request changes nothing, except that a write over the quota is applied anyway, as in etcd.
+//! - Members that applied the same entries hold the same rows, except for lease TTLs raised to a local minimum.
 //!
-//! Parts: [`command`] reads an entry; `apply` decides and dispatches; [`kv`] keys; [`lease`] leases and, outside the
-//! replicated state, their deadlines; [`member`] membership; [`auth`] users and roles; `alarm`, [`space`], [`version`]; `open`
-//! restores. Start at [`State`].
+//! [`command`] decodes an entry, and `machine/apply.rs` dispatches it to [`kv`], [`lease`], [`member`], [`auth`] or
+//! `alarm`. [`version`] has the rules for cluster and storage versions, and [`space`] those for the quota.
 
 mod alarm;
 pub mod auth;
@@ -45,8 +44,8 @@ pub use space::{lease_grant_cost, put_cost, txn_cost};
 pub use status::{Code, status};
 pub use version::Version;
 
-/// Stack of a thread that checks or applies requests: transactions may be nested [`proto::txn::DEPTH_MAX`] deep.
-/// A level takes 1.7 KB, without optimization 5 KB.
+/// Stack size for a thread that validates or applies requests. Transactions may be nested [`proto::txn::DEPTH_MAX`]
+/// deep, and a level takes 1.7 KB, or 5 KB without optimization.
 pub const STACK_BYTES: usize = 64 << 20;
 
 /// Deterministic refusals. [`status`] maps them to the gRPC code and etcd's text.
@@ -65,7 +64,7 @@ pub enum Reject {
     MemberNotFound,
     MemberNotLearner,
     TooManyLearners,
-    /// An alarm request whose action is none of etcd's.
+    /// An alarm request with an action that etcd does not define.
     UnknownAlarmAction,
     Auth(auth::Refusal),
 }
@@ -85,10 +84,10 @@ impl From<mvcc::Reject> for Reject {
     }
 }
 
-/// Local facts an apply may look at without changing the state: they decide replies and raised alarms only.
+/// Member-local inputs to an apply. They affect only responses and alarm proposals, never the replicated state.
 #[derive(Clone, Copy, Debug)]
 pub struct Context {
-    /// This member, for the alarm it raises.
+    /// This member's ID, for the alarm that it raises.
     pub member_id: u64,
     /// Bytes of the backend file as of the last commit.
     pub backend_bytes: u64,
@@ -96,44 +95,44 @@ pub struct Context {
     pub quota_bytes: Option<u64>,
 }
 
-/// A reply in the form the edge encodes. Headers carry the revision only; the edge adds cluster, member and term.
+/// The response to an applied request. Headers carry only the revision; the API layer adds cluster, member and term.
 #[derive(Clone, Debug)]
 pub enum Reply {
     Put(KvAnswer),
     DeleteRange(KvAnswer),
     Txn(KvAnswer),
-    /// A transaction whose ranges look at many keys, which are still to be read.
+    /// A transaction whose long ranges are still to be read.
     Unread(Box<Unread>),
     Compaction(pb::CompactionResponse),
     LeaseGrant(pb::LeaseGrantResponse),
     LeaseRevoke(pb::LeaseRevokeResponse),
     LeaseCheckpoint(pb::LeaseCheckpointResponse),
     Alarm(pb::AlarmResponse),
-    /// `revision`: of the keys.
+    /// `revision` is the key-value revision, not the auth revision.
     Auth {
         revision: i64,
         answer: auth::Answer,
     },
     /// The members after a configuration change, ascending by ID.
     Members(Vec<pb::Member>),
-    /// Cluster version, member attributes, downgrade info: nothing to say.
+    /// No response body: cluster version, member attributes, downgrade info and no-ops.
     Done,
 }
 
-/// What applying one entry gave.
+/// The result of applying one entry.
 #[derive(Debug)]
 pub struct Applied {
     /// ID of the request in the entry; 0 for entries without one.
     pub request_id: u64,
-    /// `None` for what is no request, or does nothing.
+    /// The operation's label for metrics; `None` for configuration changes and entries without effect.
     pub op: Option<Op>,
     pub result: Result<Reply, Reject>,
     /// The key-value revision after this entry.
     pub revision: i64,
     pub effect: Option<Effect>,
-    /// What [`Deadlines`] must be told.
+    /// To be passed to [`Deadlines::observe`].
     pub lease: Option<lease::Event>,
-    /// False: the entry was already in the backend (replay); nothing of the v3 state was touched.
+    /// False for a replayed entry, whose effects were already in the backend.
     pub fresh: bool,
 }
 
@@ -142,13 +141,13 @@ pub struct Applied {
 pub enum Effect {
     /// The quota was exceeded while applying: propose this alarm for this member.
     RaiseNoSpace,
-    /// The member set changed; `conf_change` is what raft must be told (node 0: rejected or no-op for raft).
+    /// The configuration change to pass to raft. Its node ID is 0 if it was rejected or is a no-op for raft.
     ConfChange(raftpb::ConfChange),
-    /// Decided (`from` is `None`) or changed.
+    /// The cluster version was set; `from` is `None` the first time.
     ClusterVersion { from: Option<String>, to: String },
-    /// Tokens begin or end to count.
+    /// Tokens became valid or invalid.
     Auth(auth::Event),
-    /// A compaction was scheduled: its physical steps can begin. `physical`: the client waits for them (also when
-    /// the compaction itself was refused as already done: then it waits for those queued before).
+    /// A compaction was scheduled. With `physical`, the client waits for its rows to be removed. A physical request for
+    /// an already compacted revision also has this effect, and waits for the compactions queued before it.
     Compaction { physical: bool },
 }

@@ -12,7 +12,7 @@ use crate::{Alarms, Auth, Leases, Membership, Reject, Version, kv::KvStore, rows
 use backend::{Batch, Bucket, Buffer, ReadTx, View, meta};
 use bytes::Bytes;
 
-/// The state machine of one member. One owner; nothing in it is shared.
+/// The state machine of one member.
 #[derive(Debug)]
 pub struct State {
     store: KvStore,
@@ -28,9 +28,9 @@ pub struct State {
     applied_term: u64,
     /// The consistent index of the last sealed batch.
     sealed_index: u64,
-    /// The configuration changed since the last sealed batch.
+    /// Whether the configuration has changed since the last sealed batch.
     conf_state_changed: bool,
-    /// Members come from a v2 store and the log: replayed entries change them.
+    /// Whether the membership is rebuilt from a v2 store and the log, so that replayed entries still change it.
     replay_members: bool,
 }
 
@@ -52,12 +52,12 @@ impl State {
         self.store.buffer.seal()
     }
 
-    /// The oldest sealed batch is part of `root` now.
+    /// Records that the oldest sealed batch was committed, with `root` as the result.
     pub fn committed(&mut self, root: ReadTx) {
         self.store.buffer.committed(root);
     }
 
-    /// Changes in the open batch: [`backend::BATCH_CHANGES_MAX`] of them are worth a seal, unless the flags say otherwise.
+    /// Number of changes in the open batch. By default, the owner seals it at [`backend::BATCH_CHANGES_MAX`].
     pub fn buffer_pending(&self) -> usize {
         self.store.buffer.pending()
     }
@@ -75,17 +75,17 @@ impl State {
         &self.store.buffer
     }
 
-    /// For reader threads.
+    /// An immutable view for reader threads.
     pub fn view(&mut self) -> View {
         self.store.buffer.view()
     }
 
-    /// The file was rewritten (defragmentation): `root` holds what the present root holds.
+    /// Switches to the root of the defragmented file, which has the same contents as the current root.
     pub fn rewritten(&mut self, root: ReadTx) {
         self.store.buffer.defragmented(root);
     }
 
-    /// Names the open batch, to ask later whether it is committed.
+    /// Identifies the open batch for [`State::is_committed`].
     pub fn ticket(&self) -> backend::Ticket {
         self.store.buffer.ticket()
     }
@@ -99,12 +99,12 @@ impl State {
         self.index
     }
 
-    /// Term of that entry; 0 if the backend never stored one.
+    /// Term of the entry at the consistent index; 0 if the backend never stored one.
     pub fn consistent_term(&self) -> u64 {
         self.term
     }
 
-    /// What response headers call `raft_term`: the term of the last entry this process applied.
+    /// The term of the last entry that this process applied, which response headers report as `raft_term`.
     pub fn applied_term(&self) -> u64 {
         self.applied_term
     }
@@ -117,12 +117,12 @@ impl State {
         &self.store.mvcc
     }
 
-    /// What the entry applied last changed of the key space, for watchers: all of one revision, in sub-revision order.
+    /// The key changes of the last applied entry, for watchers. They share one revision and are in sub-revision order.
     pub fn changes(&self) -> &[mvcc::Change] {
         self.store.mvcc.changes()
     }
 
-    /// Frees them; the next entry would.
+    /// Frees [`State::changes`] now instead of at the next apply.
     pub fn forget_changes(&mut self) {
         self.store.mvcc.forget_changes();
     }
@@ -147,7 +147,7 @@ impl State {
         &self.options
     }
 
-    /// A slice of queued compaction work; see [`mvcc::Mvcc::compaction_step`].
+    /// See [`mvcc::Mvcc::compaction_step`].
     pub fn compaction_step(&mut self) -> mvcc::CompactionStep {
         self.store.mvcc.compaction_step(&self.store.buffer)
     }
@@ -167,19 +167,18 @@ impl State {
         Ok(self.store.mvcc.hash_kv(&mut self.store.buffer, revision)?)
     }
 
-    /// Version of the storage schema as the backend says it.
+    /// The backend's storage schema version, if it can be detected.
     pub fn storage_version(&self) -> Option<Version> {
         version::detect_storage(self.storage_version, self.term)
     }
 
-    /// The schema version the backend must be brought to, if it is not there yet: the cluster version's, once that is
-    /// decided.
+    /// The schema version to migrate to: the cluster version, if that is decided and differs from the current schema.
     pub fn storage_target(&self) -> Option<Version> {
         version::storage_target(self.storage_version(), self.members.version())
     }
 
-    /// Brings the schema to `target`. `log_version`: the highest [`version::entry_version`] since the last snapshot,
-    /// which forbids going below it.
+    /// Migrates the schema to `target`. `log_version` is the highest [`version::entry_version`] since the last
+    /// snapshot; a downgrade below it fails.
     pub fn migrate_storage(&mut self, target: Version, log_version: Option<Version>) -> Result<(), String> {
         let current = self.storage_version().ok_or("cannot detect storage schema version")?;
         version::migration(current, target, log_version)?;

@@ -1,4 +1,4 @@
-//! The kinds of requests, as etcd's metrics name them. It never says what a request does.
+//! The kinds of requests, as etcd's metrics name them.
 
 macro_rules! ops {
     ($($op:ident,)*) => {

@@ -1,15 +1,15 @@
-//! Decisions about database space: what a request costs, whether it fits the quota, when the NOSPACE alarm is proposed, and when
-//! free pages are worth a defragmentation. Callers carry the decisions out.
+//! Decisions about database space: what a request costs, whether it fits the quota, when the NOSPACE alarm is proposed,
+//! and when free pages are worth a defragmentation. Callers carry the decisions out.
 //!
-//! Costs are etcd's estimates, in bytes, and are the same on every member. File sizes differ between members, so nothing that depends
-//! on them may change replicated state, except by proposing the alarm.
+//! Costs are etcd's estimates, in bytes, and are the same on every member. File sizes differ between members, so
+//! nothing that depends on them may change replicated state, except by proposing the alarm.
 
 use crate::command::Command;
 use proto::etcdserverpb::{RequestOp, TxnRequest, request_op::Request};
 
-/// Bytes a key's metadata is taken to cost.
+/// Estimated bytes of a key's metadata.
 const KEY_OVERHEAD_BYTES: u64 = 256;
-/// Bytes a lease is taken to cost.
+/// Estimated bytes of a lease.
 const LEASE_BYTES: u64 = 64;
 
 /// Free space from which a server defragments its database automatically. Less is not worth the copying.
@@ -48,7 +48,8 @@ impl Space {
         self.alarm_in_flight = false;
     }
 
-    /// True if the caller must defragment now: over a third of the file is free, and no compaction is about to free more.
+    /// True if the caller must defragment now: over a third of the file is free, and no compaction is about to free
+    /// more.
     pub fn begin_defragmentation(&mut self, size: u64, used: u64, compacting: bool, now_ms: u64) -> bool {
         let worthwhile = size - used > self.free_bytes_min.max(size / 3);
         let due = worthwhile && !compacting && now_ms >= self.next_defragmentation_ms;
@@ -82,7 +83,7 @@ pub fn lease_grant_cost() -> u64 {
     LEASE_BYTES
 }
 
-/// The dearer branch; nested transactions likewise.
+/// The cost of the more expensive branch, computed recursively.
 pub fn txn_cost(request: &TxnRequest) -> u64 {
     branch_cost(&request.success).max(branch_cost(&request.failure))
 }
@@ -97,7 +98,7 @@ fn branch_cost(ops: &[RequestOp]) -> u64 {
         .sum()
 }
 
-/// True when a request of this cost fits: free ones always do.
+/// True when a request of this cost fits the quota. A cost of 0 always does.
 pub(crate) fn available(cost: u64, backend_bytes: u64, quota_bytes: Option<u64>) -> bool {
     match quota_bytes {
         None => true,

@@ -2,7 +2,7 @@
 
 use crate::Reject;
 
-/// A gRPC status code; the number is the wire's.
+/// A gRPC status code, with its numeric value on the wire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Code {
@@ -17,7 +17,7 @@ pub enum Code {
     Unauthenticated = 16,
 }
 
-/// What the client is told. One text is not etcd's, because etcd crashes there.
+/// The gRPC code and message of a rejection. The messages are etcd's, except where etcd crashes instead.
 pub fn status(reject: &Reject) -> (Code, &'static str) {
     match reject {
         Reject::Compacted => (Code::OutOfRange, "etcdserver: mvcc: required revision has been compacted"),

@@ -1,13 +1,13 @@
-//! Versions: of the cluster, of the storage schema, and what an entry needs.
+//! Cluster versions, storage schema versions, and the minimum version that a log entry requires.
 //!
-//! The cluster version is the least that all members run (major.minor); the schema of each member's backend follows
-//! it. Schema steps known here: 3.5 to 3.6 adds `meta/storageVersion`; 3.6 to 3.7 changes nothing but its value.
+//! The cluster version is the lowest major.minor that any member runs, and each member's schema follows it. Migrating
+//! from 3.5 to 3.6 adds `meta/storageVersion`; from 3.6 to 3.7 only that value changes.
 
 use bytes::Bytes;
 use proto::{Message, etcdserverpb as pb, raftpb};
 use std::fmt;
 
-/// What this server is, as etcd counts.
+/// The etcd release that this server implements.
 pub const SERVER: Version = Version { major: 3, minor: 7, patch: 4 };
 /// Proposed as the cluster version while members' versions are unknown.
 pub const UNDECIDED: Version = Version::new(3, 0);
@@ -53,12 +53,12 @@ impl Version {
         Version::new(self.major, self.minor)
     }
 
-    /// `X.Y`, as Downgrade answers and logs print it.
+    /// `X.Y`, as in Downgrade responses and logs.
     pub fn short(self) -> String {
         format!("{}.{}", self.major, self.minor)
     }
 
-    /// The only version a cluster of this one may be downgraded to.
+    /// The only version to which a cluster at this version may be downgraded.
     pub fn downgrade_target(self) -> Option<Version> {
         Some(Version::new(self.major, self.minor.checked_sub(1)?))
     }
@@ -70,26 +70,26 @@ impl fmt::Display for Version {
     }
 }
 
-/// May the cluster version go from one to the other? Up within the major version, or one minor down.
+/// The cluster version may rise within its major version, or fall by one minor version.
 pub fn cluster_version_may_change(from: Version, to: Version) -> bool {
     let (from, to) = (from.minor_only(), to.minor_only());
     from.downgrade_target() == Some(to) || (from.major == to.major && from < to)
 }
 
-/// The schema's version: the row's; without a row 3.5, if the term is stored; else unknown (3.4, or 3.5 before its
-/// first snapshot).
+/// Detects the schema version. Without a `storageVersion` row it is 3.5 if a term is stored, and otherwise unknown
+/// (3.4, or 3.5 before its first snapshot).
 pub fn detect_storage(row: Option<Version>, term: u64) -> Option<Version> {
     row.or_else(|| (term != 0).then_some(V3_5))
 }
 
-/// What the schema must be brought to: the cluster version, once that is decided and if it differs.
+/// The schema version to migrate to: the cluster version, if that is decided and differs from `storage`.
 pub(crate) fn storage_target(storage: Option<Version>, cluster: Option<Version>) -> Option<Version> {
     let cluster = cluster.filter(|version| *version != UNDECIDED)?.minor_only();
     (storage.map(Version::minor_only) != Some(cluster)).then_some(cluster)
 }
 
-/// The versions through which a schema is brought from one to another. `log`: the highest [`entry_version`] since the last
-/// snapshot. The texts are etcd's.
+/// Plans a schema migration, and returns the version after each step. `log` is the highest [`entry_version`] since the
+/// last snapshot. The error messages are etcd's.
 pub fn migration(from: Version, to: Version, log: Option<Version>) -> Result<Vec<Version>, String> {
     let (from, to) = (from.minor_only(), to.minor_only());
     if from.major != to.major {
@@ -100,7 +100,7 @@ pub fn migration(from: Version, to: Version, log: Option<Version>) -> Result<Vec
     while at != to {
         let up = at < to;
         let next = Version::new(at.major, if up { at.minor + 1 } else { at.minor - 1 });
-        // What a step changes belongs to the later version.
+        // In either direction, a step's schema changes are defined by its newer version.
         let changed = at.max(next);
         if !(V3_6..=V3_7).contains(&changed) {
             return Err(format!("cannot create migration plan: version \"{changed}\" is not supported"));
@@ -117,13 +117,13 @@ pub fn migration(from: Version, to: Version, log: Option<Version>) -> Result<Vec
     }
 }
 
-/// What the backend says of a schema of this version; nothing before 3.6.
+/// The value of the `storageVersion` row; `None` before 3.6, which has no such row.
 pub fn storage_row(version: Version) -> Option<Bytes> {
     let version = version.minor_only();
     (version >= V3_6).then(|| version.to_string().into())
 }
 
-/// Can this server open a backend of this schema?
+/// Checks that this server can open a backend with this schema.
 pub(crate) fn storage_supported(storage: Version) -> Result<(), String> {
     if storage.minor_only() < V3_5 || storage.minor_only() > SERVER.minor_only() {
         return Err(format!("version \"{storage}\" is not supported"));

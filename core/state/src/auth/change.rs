@@ -1,6 +1,6 @@
-//! What entries do to users and roles.
+//! Applies auth requests to users and roles.
 //!
-//! Every change raises the auth revision by one, but for turning authentication on. A refused request changes nothing.
+//! Every change except enabling authentication increments the auth revision. A rejected request changes nothing.
 
 use super::{
     Account, Answer, Auth, Caller, ENABLED_KEY, Event, ROOT, Refusal, Request, has_no_password, has_role,
@@ -17,7 +17,7 @@ use proto::{
 };
 use sha1::{Digest, Sha1};
 
-/// Cost of hashing a password that an old member has put into the log: all members must take the same.
+/// bcrypt cost for a plaintext password that an old member put into the log. It must be the same on all members.
 const OLD_PASSWORD_COST: u32 = 10;
 
 type Done = Result<(Answer, Option<Event>), Refusal>;
@@ -25,7 +25,7 @@ type Done = Result<(Answer, Option<Event>), Refusal>;
 const DONE: Done = Ok((Answer::Done, None));
 
 impl Auth {
-    /// Does what entry `index` asks, in a cluster of this version.
+    /// Applies the request of entry `index`. `cluster` is the cluster version.
     pub(crate) fn apply(
         &mut self,
         buffer: &mut Buffer,
@@ -81,7 +81,7 @@ impl Auth {
         buffer.put(Bucket::Auth, Bytes::from_static(ENABLED_KEY), Bytes::from_static(row));
     }
 
-    /// Stores a user as the row says.
+    /// Stores a user, and recomputes its permissions.
     fn put_user(&mut self, buffer: &mut Buffer, row: User) {
         buffer.put(Bucket::AuthUsers, row.name.clone(), row.encode_to_vec().into());
         let name = String::from_utf8_lossy(&row.name).into_owned();
@@ -89,7 +89,7 @@ impl Auth {
         self.users.insert(name, account);
     }
 
-    /// Stores a role as the row says; those who have it may do what it allows now.
+    /// Stores a role, and recomputes the permissions of its users.
     fn put_role(&mut self, buffer: &mut Buffer, name: &str, row: Role) {
         buffer.put(Bucket::AuthRoles, row.name.clone(), row.encode_to_vec().into());
         self.roles.insert(name.to_owned(), row);
@@ -136,7 +136,7 @@ impl Auth {
             Refusal::NoPassword => Refusal::Failed,
             refusal => refusal,
         })?;
-        // All members must know the same token: etcd 3.4 names this entry in it, later ones the entry before.
+        // All members must derive the same token. etcd 3.4 uses this entry's index, later releases the previous one.
         let named = if cluster == Some(V3_4) { index } else { index - 1 };
         let token = (!simple_token.is_empty()).then(|| format!("{simple_token}.{named}"));
         let event = token.clone().map(|token| Event::LoggedIn { user: user.clone(), token });
@@ -299,7 +299,7 @@ impl Auth {
         }
         let mut role = self.roles.get(&request.name).ok_or(Refusal::RoleNotFound)?.clone();
         let permissions = &mut role.key_permission;
-        // Of several for one key, etcd looks at the first.
+        // etcd considers only the first of several permissions with the same key.
         let first = permissions.partition_point(|other| other.key < permission.key);
         match permissions.get_mut(first) {
             Some(same) if same.key == permission.key && same.range_end == permission.range_end => {
@@ -341,8 +341,8 @@ fn without_role(user: &User, role: &str) -> User {
     user
 }
 
-/// The hash that a request brings. Members below 3.5 put passwords into the log as they are: those are hashed here, and
-/// only those, with a salt that every member finds.
+/// The password hash to store for a request. Members before 3.5 log plaintext passwords; only those are hashed here,
+/// with a salt that every member derives identically.
 fn stored_password(index: u64, password: &str, hashed: &str) -> Result<Bytes, Refusal> {
     if password.is_empty() || !hashed.is_empty() {
         return STANDARD.decode(hashed).map(Bytes::from).map_err(|_| Refusal::NoPassword);

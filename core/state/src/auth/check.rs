@@ -1,13 +1,13 @@
-//! May he? Judged as of the caller's auth revision and the roles of now, before anything is done.
+//! Permission checks, based on the caller's auth revision and the current roles.
 //!
-//! It never changes anything. With authentication off everything is allowed.
+//! All checks pass while authentication is disabled.
 
 use super::{Auth, Caller, ROOT, Refusal, has_role};
 use crate::{Leases, command::Put};
 use bytes::Bytes;
 use proto::etcdserverpb::{DeleteRangeRequest, RequestOp, TxnRequest, request_op::Request};
 
-/// What is to be done with keys.
+/// The kind of access to keys that a request needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
     Read,
@@ -15,12 +15,12 @@ pub enum Access {
 }
 
 impl Auth {
-    /// Somebody must be known to ask, whoever it is.
+    /// Requires an authenticated caller, with any roles.
     pub fn check_known(&self, caller: &Caller) -> Result<(), Refusal> {
         if self.enabled && caller.revision == 0 { Err(Refusal::UserEmpty) } else { Ok(()) }
     }
 
-    /// Only a user with the role `root` may.
+    /// Requires a user with the role `root`.
     pub fn check_root(&self, caller: &Caller) -> Result<(), Refusal> {
         if !self.enabled {
             return Ok(());
@@ -32,7 +32,7 @@ impl Auth {
         if has_role(&account.row, ROOT) { Ok(()) } else { Err(Refusal::Denied) }
     }
 
-    /// A key, or a range as requests have it.
+    /// Requires `access` to a key or range, given as in a request.
     pub fn check(
         &self,
         caller: &Caller,
@@ -61,7 +61,7 @@ impl Auth {
         }
     }
 
-    /// All of these keys, or he is root.
+    /// Requires `access` to all of `keys`, or the role `root`.
     pub fn check_keys<'a>(
         &self,
         caller: &Caller,
@@ -74,7 +74,7 @@ impl Auth {
         keys.try_for_each(|key| self.check(caller, access, key, b""))
     }
 
-    /// What ends a lease deletes its keys; an unknown lease has none.
+    /// Requires write access to all keys of the lease, because revoking it deletes them. An unknown lease has no keys.
     pub fn check_lease(&self, caller: &Caller, leases: &Leases, lease: i64) -> Result<(), Refusal> {
         let keys = leases.get(lease).into_iter().flat_map(|lease| &lease.keys);
         self.check_keys(caller, Access::Write, keys)
@@ -100,7 +100,7 @@ impl Auth {
         }
     }
 
-    /// Both branches on every level, whichever will be taken.
+    /// Checks the compares and both branches at every nesting level, regardless of which branch will run.
     pub fn check_txn(&self, caller: &Caller, leases: &Leases, request: &TxnRequest) -> Result<(), Refusal> {
         if !self.enabled {
             return Ok(());

@@ -1,7 +1,7 @@
 //! Whether the database can store the user or role that a request creates or grows.
 //!
-//! A row that the database refuses would stop every member, at every start. No other row needs this check: its key has a fixed
-//! length, and its value comes from one or two requests.
+//! A row that the database refuses would stop every member, at every start. No other row needs this check: its key has
+//! a fixed length, and its value comes from one or two requests.
 
 use super::{Auth, Request};
 use proto::Message;

@@ -1,10 +1,10 @@
-//! Users, roles, and whether they count: replicated, rows in buckets `auth`, `authUsers` and `authRoles`.
+//! The replicated auth store: users, roles and the enabled flag, in the buckets `auth`, `authUsers` and `authRoles`.
 //!
-//! It never sees a token or the time, and never compares a password: who asks comes as a [`Caller`], in the header of a
-//! log entry or from the member's own edge. Invariants: names and rows agree; what a user may do is merged anew whenever
-//! the user or one of the roles changes; while authentication is off nothing is looked at but that.
+//! Tokens and password checks belong to the API layer, which identifies a client here as a [`Caller`], directly or in
+//! the header of a log entry.
 //!
-//! Parts: `change` does what entries ask; `check` judges key operations; `ranges` merges permissions; `refusal` words.
+//! Invariants: memory and rows agree; a user's permissions are recomputed whenever the user or one of its roles
+//! changes; while authentication is disabled, checks test only that flag.
 
 mod change;
 mod check;
@@ -34,21 +34,21 @@ const FIRST_REVISION: u64 = 1;
 /// The user that must exist, and the role that allows everything.
 pub const ROOT: &str = "root";
 
-/// What the tokens of a cluster must be told.
+/// A change that the member's token store must follow.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// Somebody has logged in; every member knows the token from now on.
+    /// A user has authenticated; every member now accepts the token.
     LoggedIn { user: String, token: String },
-    /// The user is gone or has a new password.
+    /// The user was deleted or has a new password, so its tokens are invalid.
     LoggedOut { user: String },
-    /// Authentication is off: no token counts any more.
+    /// Authentication was disabled, so all tokens are invalid.
     Disabled,
 }
 
 #[derive(Clone, Debug)]
 struct Account {
     row: User,
-    /// What all the roles allow together.
+    /// `reads` and `writes` are the union of the permissions of the user's roles.
     reads: Ranges,
     writes: Ranges,
 }
@@ -62,7 +62,7 @@ pub struct Auth {
 }
 
 impl Auth {
-    /// From the buckets' rows; gives a new store its revision.
+    /// Loads the auth store, and writes the first revision if it is new.
     pub(crate) fn restore(root: &ReadTx, buffer: &mut Buffer) -> Result<Auth, Error> {
         let enabled = root.get(Bucket::Auth.name(), ENABLED_KEY)?.is_some_and(|row| row[..] == [1]);
         let revision = match root.get(Bucket::Auth.name(), REVISION_KEY)? {
@@ -97,12 +97,12 @@ impl Auth {
         self.revision
     }
 
-    /// Who the member itself is, for what it proposes: it may do everything.
+    /// The caller for the member's internal proposals, which has full access.
     pub fn itself(&self) -> Caller {
         if self.enabled { Caller { name: ROOT.into(), revision: self.revision } } else { Caller::default() }
     }
 
-    /// The hash of a user's password, if one may log in with it.
+    /// The hash of a user's password, if the user can authenticate with one.
     pub fn password(&self, user: &str) -> Result<Bytes, Refusal> {
         if !self.enabled {
             return Err(Refusal::NotEnabled);
@@ -111,8 +111,8 @@ impl Auth {
         if has_no_password(row) { Err(Refusal::NoPassword) } else { Ok(row.password.clone()) }
     }
 
-    /// True if `role` holds `granted` beside another permission for the same range that allows more. Applying a grant updates
-    /// only the first permission with its key, as in Go, and otherwise adds a duplicate.
+    /// True if `role` holds `granted` beside another permission for the same range that allows more. Applying a grant
+    /// updates only the first permission with its key, as in Go, and otherwise adds a duplicate.
     pub fn is_overridden(&self, role: &str, granted: &Permission) -> bool {
         let Some(Role { key_permission: held, .. }) = self.roles.get(role) else { return false };
         let differs = |other: &Permission| {
@@ -127,7 +127,7 @@ impl Auth {
         buffer.put(Bucket::Auth, Bytes::from_static(REVISION_KEY), rows::be64(self.revision));
     }
 
-    /// With what the roles allow that there are.
+    /// Merges the permissions of the user's roles, skipping roles that do not exist.
     fn account(&self, row: User) -> Account {
         let permissions =
             || row.roles.iter().filter_map(|role| self.roles.get(role)).flat_map(|role| &role.key_permission);

@@ -1,25 +1,25 @@
-//! Ranges of keys, merged: what is allowed piece by piece is allowed as a whole.
+//! The union of permitted key ranges, so that a request may span several permissions.
 //!
-//! It never knows who may do what. Invariant: ranges are in order, and between two of them is a gap.
+//! Invariant: the ranges are sorted, and neither overlap nor touch.
 
 use bytes::Bytes;
 
-/// What a range end of one zero byte means: no end.
+/// A range end of one zero byte means that the range is unbounded.
 const OPEN: &[u8] = b"\0";
 
-/// From `begin` up to, not including, `end`; `None`: all that follow.
+/// An inclusive start and an exclusive end; `None` is unbounded.
 type Range = (Bytes, Option<Bytes>);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ranges(Vec<Range>);
 
-/// True if a permission may be given for it.
+/// True if a permission may be granted for this range.
 pub fn is_valid(key: &[u8], range_end: &[u8]) -> bool {
     !key.is_empty() && (range_end.is_empty() || key < range_end || range_end == OPEN)
 }
 
 impl Ranges {
-    /// From keys and range ends as requests have them.
+    /// Merges (key, range end) pairs, given as in requests.
     pub fn new<'a>(given: impl Iterator<Item = (&'a Bytes, &'a Bytes)>) -> Ranges {
         let mut ranges: Vec<Range> =
             given.map(|(key, range_end)| (key.clone(), end(key, range_end))).collect();
@@ -38,7 +38,7 @@ impl Ranges {
         Ranges(merged)
     }
 
-    /// True if all keys of a request's range are in these.
+    /// True if these ranges contain all keys of a request's range.
     pub fn cover(&self, key: &[u8], range_end: &[u8]) -> bool {
         let before = self.0.partition_point(|(begin, _)| begin[..] <= *key);
         let Some((_, last)) = before.checked_sub(1).map(|at| &self.0[at]) else { return false };
@@ -53,7 +53,7 @@ impl Ranges {
 
 fn end(key: &[u8], range_end: &Bytes) -> Option<Bytes> {
     match &range_end[..] {
-        // The next key there can be.
+        // A single key ends at its successor.
         [] => Some([key, OPEN].concat().into()),
         OPEN => None,
         _ => Some(range_end.clone()),

@@ -1,4 +1,4 @@
-//! Why users, roles and permissions refuse a request, in etcd's words (`contract/errors.tsv`).
+//! Auth errors, with etcd's codes and messages (`contract/errors.tsv`).
 
 use crate::Code;
 

@@ -1,10 +1,11 @@
-//! Who asks, what entries ask of users and roles, and what they are answered.
+//! Callers, auth requests as they appear in log entries, and their responses.
 
 use crate::Op;
 use prost::DecodeError;
 use proto::{Message, etcdserverpb as pb};
 
-/// Who asks, as of which auth revision. Without credentials: no name, and revision 0.
+/// The user who makes a request, and the auth revision of its credentials. Without credentials, the name is empty and
+/// the revision is 0.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Caller {
     pub name: String,
@@ -35,7 +36,7 @@ pub enum Request {
 }
 
 impl Request {
-    /// The request in this field of an `InternalRaftRequest`; `None`: it is of another kind.
+    /// Decodes field number `field` of an `InternalRaftRequest`; `None` if that is not an auth request.
     pub fn read(field: u32, body: &[u8]) -> Result<Option<Request>, DecodeError> {
         Ok(Some(match field {
             1000 => Request::Enable,
@@ -59,7 +60,7 @@ impl Request {
         }))
     }
 
-    /// Its field of an `InternalRaftRequest`, and what stands in it.
+    /// The request's field number in `InternalRaftRequest`, and its encoded body.
     pub fn write(&self) -> (u32, Vec<u8>) {
         match self {
             Request::Enable => (1000, Vec::new()),
@@ -104,7 +105,7 @@ impl Request {
         }
     }
 
-    /// True if only a user with the role `root` may ask it.
+    /// True if the request always requires the role `root`.
     pub(super) fn needs_root(&self) -> bool {
         !matches!(
             self,
@@ -113,13 +114,13 @@ impl Request {
     }
 }
 
-/// What is answered; the edge adds the header.
+/// The response to an auth request. The API layer adds the header.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Answer {
     /// Nothing but a header.
     Done,
     Status(pb::AuthStatusResponse),
-    /// The user may have a token; `token` is the simple one, if its proposer gave it a beginning.
+    /// Authentication succeeded. `token` is the simple token, if the proposer supplied a prefix for one.
     LoggedIn {
         user: String,
         token: Option<String>,

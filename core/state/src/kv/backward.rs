@@ -1,17 +1,17 @@
-//! Protobuf written from its end: a length stands before what it counts, so what it counts is written first.
+//! Encodes protobuf back to front, so that each length prefix is known when it is written.
 //!
-//! It never moves what it has written: the bytes are in chunks that grow with the message.
+//! Written bytes are never moved: they are stored in chunks whose size grows with the message.
 
 use bytes::Bytes;
 use prost::encoding::encode_varint;
 
-/// Bytes of a message's last chunk, the first to be filled, unless more are needed at once.
+/// Minimum bytes of a chunk.
 const CHUNK_BYTES_MIN: usize = 512;
 const CHUNK_BYTES_MAX: usize = 1 << 20;
 /// Bytes of the longest varint.
 const VARINT_BYTES_MAX: usize = 10;
 
-/// A field number with its wire type, of fields below 16.
+/// The one-byte tag of a field whose number is below 16.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Tag(u8);
 
@@ -37,28 +37,28 @@ pub(super) struct Backward {
     /// Bytes at the front of `chunk` that are not written yet.
     free: usize,
     len: usize,
-    /// Bytes that were left out.
+    /// Bytes counted by [`Backward::skip`] but not stored.
     skipped: usize,
 }
 
 impl Backward {
-    /// Bytes written or left out.
+    /// Length of the message so far, including skipped bytes.
     pub fn len(&self) -> usize {
         self.len
     }
 
-    /// Bytes written.
+    /// Number of bytes actually stored.
     pub fn stored_len(&self) -> usize {
         self.len - self.skipped
     }
 
-    /// Leaves out so many bytes, which stand before those written so far.
+    /// Counts `bytes` at the front of the message without storing them. The caller inserts them later.
     pub fn skip(&mut self, bytes: usize) {
         self.len += bytes;
         self.skipped += bytes;
     }
 
-    /// Puts bytes before those written so far.
+    /// Prepends bytes.
     pub fn put(&mut self, mut bytes: &[u8]) {
         self.len += bytes.len();
         while !bytes.is_empty() {
@@ -72,7 +72,7 @@ impl Backward {
         }
     }
 
-    /// A number or a flag; zero is left out.
+    /// Prepends a varint field, unless it is zero.
     pub fn number(&mut self, tag: Tag, number: u64) {
         if number != 0 {
             self.varint(number);
@@ -86,13 +86,13 @@ impl Backward {
         self.wrap(tag, end);
     }
 
-    /// Makes one field of what was written since the message had `end` bytes.
+    /// Turns everything written since the length was `end` into one length-delimited field.
     pub fn wrap(&mut self, tag: Tag, end: usize) {
         self.varint((self.len - end) as u64);
         self.put(&[tag.0]);
     }
 
-    /// What was written, in chunks.
+    /// Returns the stored bytes as chunks, in message order.
     pub fn finish(mut self) -> Vec<Bytes> {
         self.end_chunk();
         self.full.reverse();

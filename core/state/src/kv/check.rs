@@ -1,4 +1,4 @@
-//! What is wrong with a request, whatever the state: decided by the member that receives it, before proposing.
+//! Stateless validation of KV requests, which the receiving member runs before it proposes or serves them.
 
 use super::{duplicates, invalid::Invalid};
 use crate::command::Put;
@@ -47,7 +47,7 @@ pub fn delete_range(request: &DeleteRangeRequest) -> Result<(), Invalid> {
     if request.key.is_empty() { Err(Invalid::EmptyKey) } else { Ok(()) }
 }
 
-/// `ops_max`: `--max-txn-ops`. A nested transaction may use what its parents left.
+/// `ops_max` is `--max-txn-ops`. A nested transaction may use the part of it that its parents leave.
 pub fn txn(request: &TxnRequest, ops_max: usize) -> Result<(), Invalid> {
     shape(request, ops_max)?;
     duplicates::check(&request.success)?;
@@ -55,8 +55,8 @@ pub fn txn(request: &TxnRequest, ops_max: usize) -> Result<(), Invalid> {
     ignore_flags(request)
 }
 
-/// Refuses a put with `ignore_value` or `ignore_lease` after a delete "from a key on" that covers its key. There is nothing left
-/// to keep, and Go etcd crashes on the entry. The rule about duplicates covers every other kind of delete.
+/// Refuses a put with `ignore_value` or `ignore_lease` after an open-ended delete that covers its key. There is nothing
+/// left to keep, and Go etcd crashes on the entry. The rule about duplicates covers every other kind of delete.
 pub(crate) fn ignore_flags(request: &TxnRequest) -> Result<(), Invalid> {
     deleted_from(request, None).map(drop)
 }

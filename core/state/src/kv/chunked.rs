@@ -1,6 +1,7 @@
-//! A long answer: its length is found first, then it is encoded piece by piece.
+//! A large response is measured first, and then encoded one chunk at a time as the client reads it.
 //!
-//! It never holds more than one piece of its rows. All of them are read from one view, so together they are one answer.
+//! Only one chunk of its rows is in memory. All rows come from one view, which keeps the response consistent and pins
+//! the pages of its root until the response is dropped.
 
 use super::{
     backward::Tag,
@@ -13,46 +14,46 @@ use bytes::Bytes;
 use mvcc::Revision;
 use std::collections::VecDeque;
 
-/// Bytes of a piece, about; a longer row is one of its own. What waits behind it waits a fraction of a millisecond.
+/// Target bytes per chunk; rows are not split. A chunk delays the work queued behind it by less than a millisecond.
 pub(super) const CHUNK_BYTES: usize = 256 << 10;
 
-/// What is left of an answer: text, with rows in between.
+/// The remainder of a large response: a *skeleton* of already encoded bytes, and sections of rows to insert into it.
 #[derive(Clone, Debug)]
 pub struct LongAnswer {
     view: View,
     skeleton: VecDeque<Bytes>,
     skeleton_left: usize,
     sections: VecDeque<Section>,
-    /// Rows of the first section that were given.
+    /// Number of rows of the first section that are already encoded.
     encoded_rows: usize,
     remaining: usize,
-    /// The next piece is all of it.
+    /// Whether the next chunk contains the whole remainder.
     at_once: bool,
 }
 
-/// Rows that stand one behind the other.
+/// Consecutive rows of one repeated field.
 #[derive(Clone, Debug)]
 pub(super) struct Section {
     pub tag: Tag,
     pub rows: Vec<Revision>,
-    /// Bytes of the answer's text that come after them.
+    /// Number of skeleton bytes that follow this section.
     pub skeleton_after: usize,
 }
 
 impl LongAnswer {
-    /// An answer whose rows are not measured yet.
+    /// A response whose length is not known yet.
     fn unmeasured(view: View, skeleton: Vec<Bytes>, sections: Vec<Section>) -> LongAnswer {
         let skeleton_left = skeleton.iter().map(Bytes::len).sum();
         let (skeleton, sections) = (skeleton.into(), sections.into());
         LongAnswer { view, skeleton, skeleton_left, sections, encoded_rows: 0, remaining: 0, at_once: false }
     }
 
-    /// Of text and rows that have `len` bytes together.
+    /// `len` is the total encoded size of the skeleton and the rows.
     pub(super) fn new(view: View, skeleton: Vec<Bytes>, sections: Vec<Section>, len: usize) -> LongAnswer {
         LongAnswer { remaining: len, ..LongAnswer::unmeasured(view, skeleton, sections) }
     }
 
-    /// The first piece of a range's answer, and the rest if there is one. `revision` is the store's when the range began.
+    /// Returns the first chunk of a range response, and the remainder if any. `revision` goes into the header.
     pub(super) fn begin(
         view: View,
         revision: i64,
@@ -81,18 +82,18 @@ impl LongAnswer {
         self.remaining
     }
 
-    /// Memory it holds, about.
+    /// Approximate memory use in bytes.
     pub fn bytes(&self) -> usize {
         let rows: usize = self.sections.iter().map(|section| section.rows.capacity()).sum();
         size_of::<LongAnswer>() + self.skeleton_left + rows * size_of::<Revision>()
     }
 
-    /// What is left comes as one piece, after which the view is not needed any more.
+    /// Makes the next chunk contain the whole remainder, so that the view can be released.
     pub fn at_once(&mut self) {
         self.at_once = true;
     }
 
-    /// The next piece, as long as something remains.
+    /// Encodes the next chunk. Call it while `remaining` is above zero.
     pub fn next_piece(&mut self) -> Result<Bytes, Error> {
         let chunk = self.encode()?;
         self.remaining -= chunk.len();
@@ -105,7 +106,7 @@ impl LongAnswer {
         Ok(chunk.into())
     }
 
-    /// Appends a chunk of text or a row; false if there is none.
+    /// Appends the next part of the skeleton or the next row. Returns false at the end.
     fn encode_next(&mut self, chunk: &mut Vec<u8>) -> Result<bool, Error> {
         let section = self.sections.front();
         let before = self.skeleton_left - section.map_or(0, |section| section.skeleton_after);

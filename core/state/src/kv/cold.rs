@@ -1,8 +1,7 @@
-//! Rows that decide what an entry does, when they are not in memory: a reader thread brings them there, so that no apply
-//! waits for a disk.
+//! Finds the *cold* rows of an entry: rows that it needs and that are not in memory. A reader thread loads them first,
+//! so that the entry does not wait for the disk while it is applied.
 //!
-//! It never decides anything itself. Compares of values or leases look into rows, and so do puts that keep a value or
-//! a lease; all other entries are applied without one.
+//! Only compares of values or leases, and puts with `ignore_value` or `ignore_lease`, need rows.
 
 use super::{KvStore, compare, txn::ops};
 use crate::{
@@ -24,16 +23,16 @@ pub enum Stop {
     Fault(#[from] Error),
 }
 
-/// Rows an entry needs.
+/// The rows to load before an entry is applied.
 #[derive(Clone, Debug)]
 pub struct ColdRows {
     view: View,
-    /// At least one.
+    /// Never empty.
     pub rows: Vec<Revision>,
 }
 
 impl ColdRows {
-    /// Reads the rows, on any thread, so that their pages are in memory.
+    /// Reads the rows into the page cache. Runs on any thread.
     pub fn warm(&self) -> Result<(), Error> {
         for at in &self.rows {
             self.view.row((*at).into())?;
@@ -43,7 +42,7 @@ impl ColdRows {
 }
 
 impl KvStore {
-    /// What a command would have to read from the file before it can write.
+    /// The rows that a command would have to read from the file, if any.
     pub(crate) fn cold_rows(&mut self, command: &Command<'_>) -> Result<Option<ColdRows>, Error> {
         let mut rows = Vec::new();
         match command {
@@ -63,7 +62,7 @@ impl KvStore {
         Ok(())
     }
 
-    /// Of both branches: which is taken, the rows decide.
+    /// Covers both branches, because the choice between them may depend on the cold rows.
     fn cold_rows_of_txn(&self, request: &TxnRequest, rows: &mut Vec<Revision>) -> Result<(), Error> {
         for compare in request.compare.iter().filter(|compare| compare::needs_rows(compare)) {
             let mut scan =

@@ -1,5 +1,5 @@
-//! Compares of a transaction: is a stored field of every key in a range (equal, greater, less, not equal) to a given
-//! value? They see the state before the transaction.
+//! Evaluates a transaction's compares on the state before the transaction. A compare must hold for every key in its
+//! range.
 
 use super::decode_row;
 use crate::Error;
@@ -27,12 +27,12 @@ pub(super) fn range(compare: &Compare) -> KeyRange {
     KeyRange::new(compare.key.clone(), compare.range_end.clone())
 }
 
-/// Whether stored values must be looked at: the index knows neither them nor leases.
+/// Whether the compare must read rows. The index stores neither values nor leases.
 pub(super) fn needs_rows(compare: &Compare) -> bool {
     [CompareTarget::Value as i32, CompareTarget::Lease as i32].contains(&compare.target)
 }
 
-/// What a compare says if its range is empty. No value equals anything; numbers are zero.
+/// The result for a range without keys: a value compare fails, and numeric fields count as zero.
 pub(super) fn absent_holds(compare: &Compare) -> bool {
     compare.target != CompareTarget::Value as i32 && result_holds(compare, number(compare, |_| 0))
 }
@@ -81,8 +81,8 @@ fn key_holds(
     Ok(result_holds(compare, ordering))
 }
 
-/// The stored number against the given one, 0 if that is missing or of another kind. An unknown target compares as
-/// equal.
+/// Orders the stored number relative to the request's operand, which is 0 if it is missing or of another kind. An
+/// unknown target compares as equal.
 fn number(compare: &Compare, stored: impl FnOnce(CompareTarget) -> i64) -> Ordering {
     let Ok(target) = CompareTarget::try_from(compare.target) else {
         return Ordering::Equal;
@@ -97,7 +97,7 @@ fn number(compare: &Compare, stored: impl FnOnce(CompareTarget) -> i64) -> Order
     stored(target).cmp(&given)
 }
 
-/// An unknown result holds.
+/// An unknown operator is treated as true.
 fn result_holds(compare: &Compare, ordering: Ordering) -> bool {
     match CompareResult::try_from(compare.result) {
         Ok(CompareResult::Equal) => ordering.is_eq(),

@@ -1,7 +1,8 @@
-//! Ranges of a transaction that writes: those that look at many keys are read after it, in turns, by the member that answers.
+//! Deferred ranges: long ranges in a write transaction are read after the apply, over several turns, and only by the
+//! member that responds.
 //!
-//! All members apply the entry, and none of them waits for what one client wants to read. What is read is the same: keys as they
-//! were when the range's turn came in the transaction.
+//! So no member's apply waits for one client's read. The result is unchanged, because each range reads the state as of
+//! its position in the transaction.
 
 use super::{
     KvStore,
@@ -10,8 +11,8 @@ use super::{
 };
 use proto::etcdserverpb::RangeRequest;
 
-/// A transaction that is done, and whose ranges are still to be read. It pins its revision until [`State::read_rest`] or
-/// [`State::forget_rest`] takes it.
+/// An applied transaction whose long ranges are still to be read. It pins their revision, so it must be passed to
+/// [`crate::State::read_deferred`] or [`crate::State::discard_deferred`].
 #[derive(Clone, Debug)]
 pub struct Unread {
     draft: Draft,
@@ -19,7 +20,7 @@ pub struct Unread {
 }
 
 impl KvStore {
-    /// Of a transaction that has just been done.
+    /// Pins the lowest revision that the deferred ranges of a just applied transaction need.
     pub(super) fn defer_ranges(&mut self, draft: Draft) -> Unread {
         let mut lowest = self.mvcc.revision();
         draft.each_deferred(&mut |request, before| lowest = lowest.min(revision(request, before)));
@@ -40,7 +41,7 @@ impl KvStore {
     }
 }
 
-/// Which a range reads at.
+/// The revision that must stay readable for a deferred range.
 fn revision(request: &RangeRequest, before: mvcc::Revision) -> i64 {
     if request.revision > 0 { request.revision } else { before.main - 1 }
 }

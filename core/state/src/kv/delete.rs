@@ -17,7 +17,7 @@ impl KvStore {
     }
 }
 
-/// Deletes; every deleted key leaves its lease.
+/// Deletes the keys and detaches them from their leases.
 pub(super) fn execute(write: &mut Write<'_>, leases: &mut Leases, request: pb::DeleteRangeRequest) -> Draft {
     let pb::DeleteRangeRequest { key, range_end, prev_kv } = request;
     let mut previous = Vec::new();

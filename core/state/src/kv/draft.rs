@@ -1,25 +1,25 @@
-//! Answers before their values are looked up: rows are named by their revisions, which never change.
+//! Drafts: responses that refer to rows by their immutable revisions, before the values are read.
 //!
-//! So an apply never waits for an old value, and a reader thread can finish what is long or not in memory. It never
-//! decides what is answered, except for ranges sorted by value.
+//! An apply therefore does not wait for the previous values of a put or delete, and a reader thread can finish a
+//! response that is large or whose rows are not in memory.
 
 use super::select;
 use mvcc::{Hits, KeyInfo, Revision};
 use proto::etcdserverpb::RangeRequest;
 
-/// An answer, or one within a transaction's.
+/// The draft of a response, which may be nested in a transaction's.
 #[derive(Clone, Debug)]
 pub(super) struct Draft {
-    /// For the header; 0 leaves it empty.
+    /// The header's revision; 0 leaves the header empty.
     pub revision: i64,
     pub part: Part,
 }
 
 #[derive(Clone, Debug)]
 pub(super) enum Part {
-    /// A range that is still to be read, as the keys were before this change: see [`super::unread`].
+    /// A range to read after the apply, as of just before this revision; see [`super::deferred`].
     Deferred(Box<RangeRequest>, Revision),
-    /// What a range has found, not filtered, sorted and cut yet.
+    /// The hits of a range, before filters, sorting and the limit are applied.
     Found(Box<RangeRequest>, Hits),
     Range {
         rows: Rows,
@@ -45,12 +45,12 @@ pub(super) enum Rows {
     /// Keys without values. A row is read only where the lease is not filled in.
     Keys(Vec<KeyInfo>),
     Stored(Vec<Revision>),
-    /// Values decide the order, or are taken out.
+    /// Rows that must be decoded, to sort by value or to remove the values.
     Decoded(Box<RangeRequest>, Vec<Revision>),
 }
 
 impl Part {
-    /// The answer of what a scan has found by [`select::note`].
+    /// Applies filters, sorting and the limit to hits that were collected according to [`select::collect`].
     fn of(request: RangeRequest, hits: Hits) -> Part {
         let Hits { count, mut keys, mut rows, .. } = hits;
         if keys.is_empty() {
@@ -85,7 +85,7 @@ impl Draft {
         Draft { revision, part: Part::Found(Box::new(request), hits) }
     }
 
-    /// Keys and rows the answer is made of.
+    /// Number of keys and rows in the response.
     pub fn len(&self) -> usize {
         match &self.part {
             Part::Deferred(..) => 0,
@@ -98,7 +98,7 @@ impl Draft {
         }
     }
 
-    /// Memory it holds, about.
+    /// Approximate memory use in bytes.
     pub fn bytes(&self) -> usize {
         let within = match &self.part {
             Part::Found(_, hits) => hits.bytes(),
@@ -108,7 +108,7 @@ impl Draft {
         size_of::<Draft>() + within
     }
 
-    /// Filters, sorts and cuts what ranges have found.
+    /// Applies filters, sorting and limits to the hits of all ranges.
     pub fn select(&mut self) {
         match &mut self.part {
             Part::Found(request, hits) => {
@@ -119,7 +119,7 @@ impl Draft {
         }
     }
 
-    /// The ranges that are to be read, in order.
+    /// Visits the deferred ranges in order.
     pub fn each_deferred(&self, visit: &mut impl FnMut(&RangeRequest, Revision)) {
         match &self.part {
             Part::Deferred(request, before) => visit(request, *before),
@@ -130,7 +130,7 @@ impl Draft {
         }
     }
 
-    /// Puts what was found in their places, in the same order.
+    /// Replaces the deferred ranges with their results, given in the same order.
     pub fn fill(&mut self, found: &mut impl Iterator<Item = Part>) {
         match &mut self.part {
             Part::Deferred(..) => self.part = found.next().expect("all ranges were read"),

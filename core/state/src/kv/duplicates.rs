@@ -1,8 +1,8 @@
-//! The rule that one list of operations may write a key once: no two puts of a key, no put of a key that a delete
-//! covers. Deletes may overlap, and branches of one nested transaction exclude each other.
+//! etcd's duplicate-key rule for transactions: a branch must not put a key twice, or put a key that it also deletes.
+//! Deletes may overlap, and the two branches of a nested transaction do not conflict.
 //!
-//! etcd's exceptions are kept, because clients may rely on them: a delete whose end is one zero byte conflicts with
-//! nothing, and the puts of a nested transaction are not held against the deletes of a later one.
+//! etcd's exceptions are kept, because clients may rely on them: an open-ended delete conflicts with nothing, and the
+//! puts of a nested transaction are not checked against the deletes of a later one.
 
 use super::invalid::Invalid;
 use bytes::Bytes;
@@ -44,8 +44,7 @@ fn collect(ops: &[RequestOp]) -> Result<Writes<'_>, Invalid> {
             writes.put(key)?;
         }
         for key in &failure.puts {
-            // Put by the other branch of the same transaction: only one of the two runs. The deletes are checked
-            // already.
+            // Both branches may put the same key, because only one runs. It was already checked against the deletes.
             if !success.puts.contains(key) {
                 writes.put(key)?;
             }
@@ -86,7 +85,7 @@ impl Intervals {
         if begin >= end {
             return;
         }
-        // Swallow every interval that touches the new one; each is removed once, so this ends.
+        // Merge all intervals that overlap or touch the new one.
         while let Some((b, e)) = self.by_begin.range(..=end.clone()).next_back() {
             if *e < begin {
                 break;

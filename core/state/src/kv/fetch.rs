@@ -1,4 +1,4 @@
-//! Answers whose values are long or not in memory: a reader thread builds them, at once or piece by piece.
+//! Builds a response on a reader thread, whole or in chunks, when its values are large or not in memory.
 
 use super::{
     chunked::{CHUNK_BYTES, LongAnswer},
@@ -10,26 +10,26 @@ use super::{
 use crate::Error;
 use backend::View;
 
-/// Bytes up to which an answer that cannot be taken in pieces is built before its length is known.
+/// An unchunked response of up to this many bytes is encoded directly. A larger one is measured first.
 const SHORT_BYTES: usize = 4 << 20;
 
-/// An answer whose values are still to be read: run it on any thread.
+/// A job that reads the values of a response and encodes it. Runs on any thread.
 #[derive(Clone, Debug)]
 pub struct RangeFetch {
     pub(super) draft: Draft,
     pub(super) view: View,
 }
 
-/// What came of a fetch.
+/// The result of [`RangeFetch::run`].
 #[derive(Clone, Debug)]
 pub enum Fetched {
     Reply(KvReply),
-    /// Too long to be built at once: the beginning, with the header, and what gives the rest.
+    /// A large response: the first chunk, which gets the header, and the source of the remaining chunks.
     Pieces {
         first: KvReply,
         rest: Box<LongAnswer>,
     },
-    /// The answer is larger than allowed: `bytes` and more. It was not built.
+    /// The response has at least `bytes`, which exceeds the limit. It was not built.
     TooLarge {
         bytes: usize,
     },
@@ -63,7 +63,7 @@ impl RangeFetch {
         }
     }
 
-    /// Keys and rows the answer is made of.
+    /// Number of keys and rows in the response.
     pub fn len(&self) -> usize {
         self.draft.len()
     }
@@ -72,13 +72,13 @@ impl RangeFetch {
         self.draft.len() == 0
     }
 
-    /// Memory it holds, about; the answer itself comes on top.
+    /// Approximate memory use in bytes, excluding the encoded response.
     pub fn bytes(&self) -> usize {
         self.draft.bytes()
     }
 }
 
-/// The same for what is too long to be built before it is known whether it fits.
+/// Measures a large response against `bounds`, and only then encodes its first chunk.
 fn encode_large(
     draft: &Draft,
     view: View,

@@ -1,4 +1,4 @@
-//! Why a request is malformed, and what its client is told.
+//! Errors for malformed KV requests.
 
 /// Why a request is malformed. All but the last two are gRPC InvalidArgument.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -18,7 +18,7 @@ pub enum Invalid {
 }
 
 impl Invalid {
-    /// gRPC code (the wire's number) and etcd's text.
+    /// The numeric gRPC code and etcd's message.
     pub fn status(self) -> (u8, &'static str) {
         const INVALID_ARGUMENT: u8 = 3;
         const UNIMPLEMENTED: u8 = 12;

@@ -1,6 +1,7 @@
-//! How many keys an entry looks at: one that looks at many takes long to apply.
+//! Estimates how many keys an entry compares or deletes. Such work cannot be spread over turns, so the member applies a
+//! long entry on a separate thread.
 //!
-//! It never reads a row. Ranges are counted as they are before the entry; of a transaction both branches count.
+//! Ranges are counted in the index as it is before the entry, and both branches of a transaction count.
 
 use super::{KvStore, txn::ops};
 use crate::command::Command;
@@ -9,7 +10,8 @@ use mvcc::KeyRange;
 use proto::etcdserverpb::{TxnRequest, request_op::Request};
 
 impl KvStore {
-    /// Keys of the ranges that a command compares or deletes, and of the lease that it revokes; none of the ranges' are counted beyond `max`.
+    /// Counts the keys in the ranges that a command compares or deletes, up to `max`, or the keys of the lease that it
+    /// revokes.
     pub(crate) fn keys_visited(&self, command: &Command<'_>, max: usize) -> usize {
         match command {
             Command::DeleteRange(request) => self.keys(&request.key, &request.range_end, max),
@@ -28,7 +30,7 @@ impl KvStore {
             keys + match &op.request {
                 Some(Request::RequestDeleteRange(range)) => self.keys(&range.key, &range.range_end, max),
                 Some(Request::RequestTxn(nested)) => self.keys_visited_by_txn(nested, max),
-                // Long ranges are not read by the entry.
+                // Long range reads are deferred until after the apply.
                 Some(Request::RequestRange(_) | Request::RequestPut(_)) | None => 0,
             }
         })

@@ -1,6 +1,6 @@
-//! Keys: checks before proposing, writes at apply, reads on live state.
+//! KV requests: validation before proposing, writes at apply, and reads of the applied state.
 //!
-//! It never encodes a stored value again: a KeyValue in a reply is the row's bytes wherever the request allows it.
+//! Wherever the request allows it, a KeyValue in a response is the stored row's bytes, without re-encoding.
 
 mod backward;
 pub mod check;
@@ -50,7 +50,7 @@ pub(crate) struct KvStore {
     pub leases: Leases,
 }
 
-/// A row that is there, wherever that is.
+/// Reads a row that must exist, from memory or from the file.
 pub(super) fn stored_row(view: &View, at: Revision) -> Result<Bytes, Error> {
     let row = view.row(at.into())?;
     row.ok_or_else(|| Error::Inconsistent(format!("no row of revision {}.{}", at.main, at.sub)))

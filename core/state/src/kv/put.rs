@@ -18,7 +18,7 @@ impl KvStore {
     }
 }
 
-/// What can refuse a put: an unknown lease, or a missing key of which something is to be kept.
+/// Rejects a put whose lease is unknown, or that uses `ignore_value` or `ignore_lease` on a missing key.
 pub(super) fn check(
     leases: &Leases,
     request: Put<'_>,
@@ -33,7 +33,7 @@ pub(super) fn check(
     Ok(())
 }
 
-/// Puts what [`check`] let through.
+/// Executes a put that passed [`check`].
 pub(super) fn execute(write: &mut Write<'_>, leases: &mut Leases, request: Put<'_>) -> Result<Draft, Error> {
     let Put { key, mut value, mut lease, prev_kv, ignore_value, ignore_lease } = request;
     let previous = if prev_kv || ignore_value || ignore_lease {

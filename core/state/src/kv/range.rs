@@ -1,7 +1,10 @@
-//! Ranges on live state: found in the index now, values fetched now if they are few, else by a reader thread.
+//! Range requests on the applied state.
 //!
-//! A revision is resolved when the range begins, so an answer is of one state however long it takes. The values of a
-//! long answer come from an immutable [`backend::View`], in which no compaction can remove a row.
+//! A short range whose rows are in memory is served at once. A longer one walks the index over several turns
+//! ([`RangeTask`]). If the values are not in memory or exceed half a megabyte, a reader thread builds the response from
+//! an immutable [`backend::View`], which compaction does not affect.
+//!
+//! The revision is fixed when the range begins, so the response is consistent however long it takes.
 
 use super::{
     KvStore,
@@ -18,24 +21,24 @@ use bytes::Bytes;
 use mvcc::{Revision, Scan};
 use proto::etcdserverpb::{RangeRequest, TxnRequest};
 
-/// Keys and rows of an answer that the owner of the state encodes; more go to a reader thread.
+/// Maximum number of keys and rows in a response that is encoded inline. Larger ones go to a reader thread.
 pub const INLINE_ROWS_MAX: usize = 1000;
-/// Bytes of such an answer.
+/// Maximum bytes of a response that is encoded inline.
 const INLINE_BYTES_MAX: usize = 512 << 10;
 
-/// A read that was answered at once, or one that is long.
+/// The result of starting a read: its response, or a task that will produce it.
 #[derive(Debug)]
 pub enum RangeAnswer {
     Reply(KvReply),
-    /// Step it with [`State::step_range`].
+    /// Step it with [`crate::State::step_range`].
     Task(Box<RangeTask>),
 }
 
-/// The answer to a request that is done.
+/// The response to an executed KV request.
 #[derive(Clone, Debug)]
 pub enum KvAnswer {
     Reply(KvReply),
-    /// Its values are long or not in memory: run this on a reader thread for the reply.
+    /// The values are large or not in memory; run this on a reader thread to get the response.
     Fetch(Box<RangeFetch>),
 }
 
@@ -81,7 +84,7 @@ impl KvStore {
         Ok(RangeAnswer::Task(Box::new(task)))
     }
 
-    /// One key, whose row is in memory.
+    /// Serves a single-key range, unless its row is not in memory.
     fn range_one(&mut self, request: &RangeRequest) -> Result<Option<KvReply>, Failure> {
         if !select::is_one_row(request) {
             return Ok(None);
@@ -100,8 +103,8 @@ impl KvStore {
         Ok(row.map(|row| KvReply::one(revision, row)))
     }
 
-    /// Scans up to `keys_max` more keys for `request`, and returns how many it walked. For a keys-only request, keys that have not
-    /// changed since get their lease from the lease table, which saves reading their rows.
+    /// Scans up to `keys_max` more keys for `request`, and returns how many it walked. For a keys-only request, keys
+    /// that have not changed since get their lease from the lease table, which saves reading their rows.
     pub(super) fn scan_for(&mut self, request: &RangeRequest, scan: &mut Scan, keys_max: usize) -> usize {
         let found_before = scan.hits.keys.len();
         let walked = self.mvcc.step_scan(scan, keys_max);
@@ -113,7 +116,7 @@ impl KvStore {
         walked
     }
 
-    /// The answer itself if it is short and its values are in memory.
+    /// Encodes the response if it is small and its values are in memory; otherwise returns a job for a reader thread.
     pub(super) fn respond(&mut self, mut draft: Draft) -> Result<KvAnswer, Error> {
         if let Part::Put { previous: None } = draft.part {
             return Ok(KvAnswer::Reply(KvReply::new(draft.revision, Vec::new())));
@@ -134,7 +137,7 @@ impl KvStore {
         self.mvcc.value(&self.buffer, at).map_err(Error::from_mvcc)
     }
 
-    /// `None`: it would have to be read from the file.
+    /// `None` if the row would have to be read from the file.
     pub(super) fn row_in_memory(&self, at: Revision) -> Result<Option<Bytes>, Error> {
         self.mvcc.value_in_memory(&self.buffer, at).map_err(Error::from_mvcc)
     }

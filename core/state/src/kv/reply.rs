@@ -1,5 +1,5 @@
-//! Responses of hot requests as bytes, without a message tree: fields in ascending order, zero ones omitted, as
-//! prost and Go write them.
+//! Encodes KV responses directly, without building messages. As with prost and Go, fields are in ascending order and
+//! zero values are omitted.
 
 use super::backward::Tag;
 use crate::Error;
@@ -8,7 +8,7 @@ use mvcc::KeyInfo;
 use prost::{DecodeError, encoding::encoded_len_varint};
 use proto::{Message, etcdserverpb::ResponseHeader, mvccpb::KeyValue, put_varint};
 
-/// The header fields that the edge knows.
+/// The header fields that the API layer supplies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct HeaderFields {
     pub cluster_id: u64,
@@ -23,22 +23,23 @@ impl HeaderFields {
     }
 }
 
-/// The answer to a request on keys, encoded but for its header.
+/// A KV response, encoded except for its header.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KvReply {
-    /// The store's revision when the request was done; not the one asked for.
+    /// The store's revision when the request was executed, which may differ from the revision that it read.
     pub revision: i64,
     body: Body,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Body {
-    /// One key, found: its row as it is stored.
+    /// The stored row of a single-key range.
     Row(Bytes),
     Chunks(Vec<Bytes>),
 }
 
-/// The answer to a range of one key, as [`KvReply`] has it, while its row is borrowed: it is copied once, to where the answer goes.
+/// The response to a single-key range, borrowed from the row cache so that the row is copied only once, into the
+/// output.
 #[derive(Clone, Copy, Debug)]
 pub struct CachedRow<'a> {
     pub(super) revision: i64,
@@ -59,7 +60,7 @@ const HEADER_TAG: u8 = 1 << 3 | 2;
 pub(super) const KVS: Tag = Tag::bytes(2);
 const MORE_TAG: u8 = 3 << 3;
 const COUNT_TAG: u8 = 4 << 3;
-/// Bytes [`put_tail`] appends for one key, and no more of them.
+/// Bytes that [`put_tail`] appends for `count` 1 without `more`.
 const TAIL_OF_ONE: usize = 2;
 
 impl KvReply {
@@ -67,7 +68,7 @@ impl KvReply {
         KvReply { revision, body: Body::Chunks(chunks) }
     }
 
-    /// The answer to a range of one key that exists.
+    /// The response to a range of one existing key.
     pub(super) fn one(revision: i64, row: Bytes) -> KvReply {
         KvReply { revision, body: Body::Row(row) }
     }
@@ -78,7 +79,7 @@ impl KvReply {
         self.encode_body(out);
     }
 
-    /// Appends the response without its header, as all but the last message of a stream have it.
+    /// Appends the response without a header, as needed for all but the last message of a stream.
     pub fn encode_body(&self, out: &mut BytesMut) {
         match &self.body {
             Body::Row(row) => {
@@ -103,7 +104,7 @@ impl KvReply {
         }
     }
 
-    /// The response as a message. The caller knows which it is.
+    /// Decodes the response as the message type `M`, which must match the request.
     pub fn message<M: Message + Default>(&self) -> Result<M, DecodeError> {
         let mut bytes = BytesMut::new();
         self.encode(HeaderFields::default(), &mut bytes);
@@ -111,7 +112,7 @@ impl KvReply {
     }
 }
 
-/// Appends a stored KeyValue to a range's answer.
+/// Appends a stored KeyValue to a range response.
 fn put_row(row: &[u8], out: &mut impl BufMut) {
     put_field(KVS, row, out);
 }
@@ -128,7 +129,7 @@ pub(super) fn row_len(row: &[u8]) -> usize {
     1 + encoded_len_varint(row.len() as u64) + row.len()
 }
 
-/// Appends what stands behind the KeyValues.
+/// Appends the `more` and `count` fields, which follow the KeyValues.
 pub(super) fn put_tail(more: bool, count: i64, out: &mut impl BufMut) {
     if more {
         out.put_slice(&[MORE_TAG, 1]);
@@ -139,10 +140,10 @@ pub(super) fn put_tail(more: bool, count: i64, out: &mut impl BufMut) {
     }
 }
 
-/// Why an answer is not finished.
+/// Why a response could not be encoded.
 #[derive(Debug)]
 pub(super) enum EncodeError {
-    /// It has this many bytes and more.
+    /// The response has at least this many bytes, which exceeds the limit.
     TooLarge(usize),
     /// A row is not in memory.
     Cold,
@@ -155,7 +156,7 @@ impl From<Error> for EncodeError {
     }
 }
 
-/// Appends the header, and makes room for a body of so many bytes.
+/// Appends the header, and reserves `body_len` more bytes.
 fn begin(header: ResponseHeader, body_len: usize, out: &mut BytesMut) {
     let len = header.encoded_len();
     out.reserve(1 + encoded_len_varint(len as u64) + len + body_len);
@@ -170,7 +171,7 @@ fn begin(header: ResponseHeader, body_len: usize, out: &mut BytesMut) {
     }
 }
 
-/// What the index knows of a key, as a KeyValue.
+/// A KeyValue without a value, built from the index's metadata.
 pub(super) fn key_only(info: &KeyInfo, lease: i64) -> KeyValue {
     KeyValue {
         key: info.key.clone(),
@@ -187,7 +188,7 @@ mod tests {
     use super::*;
     use proto::etcdserverpb::RangeResponse;
 
-    /// A row alone and the same in chunks are the same bytes.
+    /// Both forms of `Body` encode to the same bytes as prost.
     #[test]
     fn bytes_equal_the_message() {
         let header = HeaderFields { cluster_id: u64::MAX, member_id: 1, raft_term: 300 };

@@ -1,5 +1,4 @@
-//! Which of the keys found a range answers, and in what order. Everything but sorting by value is decided from the
-//! index.
+//! Filters, sort orders and limits of ranges. Everything except sorting by value needs only the index.
 
 use mvcc::{Collect, KeyInfo};
 use proto::etcdserverpb::{
@@ -19,14 +18,14 @@ pub(super) fn has_filters(request: &RangeRequest) -> bool {
         || request.max_create_revision != 0
 }
 
-/// True when the answer is one key's row, as it is stored.
+/// True when the response is one key's row, unmodified.
 pub(super) fn is_one_row(request: &RangeRequest) -> bool {
     let whole = !request.count_only && !request.keys_only;
     request.range_end.is_empty() && whole && !has_filters(request)
 }
 
-/// What a scan must note for an answer. One key more than the answer may hold tells whether there are more; orders and
-/// filters need all of them.
+/// The data that a scan must collect for the request. One key beyond the limit determines `more`; sorting and filtering
+/// need all keys.
 pub(super) fn collect(request: &RangeRequest) -> Collect {
     let filtered = has_filters(request);
     let limit = match usize::try_from(request.limit) {
@@ -42,31 +41,30 @@ pub(super) fn collect(request: &RangeRequest) -> Collect {
     }
 }
 
-/// False when the index alone can answer: the request is keys-only and does not sort by value.
+/// False when the index has enough data: the request is keys-only and does not sort by value.
 pub(super) fn needs_rows(request: &RangeRequest) -> bool {
     !request.keys_only || request.sort_target == SortTarget::Value as i32
 }
 
-/// The order to sort by, `None` when the keys already are in it. No order with a target other than the key sorts
-/// ascending by it.
+/// The order to sort in; `None` for ascending key order. `NONE` with a target other than the key means ascending.
 fn sort_order(request: &RangeRequest) -> Option<SortOrder> {
     let by_key = request.sort_target == SortTarget::Key as i32;
     match SortOrder::try_from(request.sort_order) {
         Ok(SortOrder::Descend) => Some(SortOrder::Descend),
         Ok(SortOrder::Ascend | SortOrder::None) if by_key => None,
         Ok(SortOrder::Ascend | SortOrder::None) => Some(SortOrder::Ascend),
-        // The edge refuses other numbers; a log that holds one gets key order.
+        // Validation rejects other values. If the log contains one anyway, use key order.
         Err(_) => None,
     }
 }
 
-/// True when values must be fetched before the answer can be sorted and cut.
+/// True when the values must be read before the response can be sorted and limited.
 pub(super) fn sorts_by_value(request: &RangeRequest) -> bool {
     request.sort_target == SortTarget::Value as i32 && sort_order(request).is_some()
 }
 
-/// Filters, sorts and cuts the keys found. True: there are more than the limit. Not for [`sorts_by_value`], of which
-/// only the filters are done here.
+/// Filters, sorts and limits the keys, and returns whether the limit dropped any. If [`sorts_by_value`], it only
+/// filters.
 pub(super) fn select(request: &RangeRequest, found: &mut Vec<KeyInfo>) -> bool {
     filter(request, found);
     if sorts_by_value(request) {
@@ -85,7 +83,7 @@ pub(super) fn select(request: &RangeRequest, found: &mut Vec<KeyInfo>) -> bool {
     apply_limit(request, found)
 }
 
-/// Sorts and cuts rows with their values, for [`sorts_by_value`].
+/// Sorts rows by value and applies the limit. Returns whether the limit dropped any.
 pub(super) fn sort_by_value<T>(
     request: &RangeRequest,
     rows: &mut Vec<T>,

@@ -1,8 +1,8 @@
-//! RangeStream: the answer of a range in chunks whose size follows the encoded size of the one before.
+//! RangeStream: sends a range in chunks, adapting the number of keys to the encoded size of the previous chunk.
 //!
-//! Every chunk is found anew from the key behind the last one, at the revision the first chunk saw; a compaction in
-//! between refuses the rest. The index behind the limit is walked once, at the end, for the count.
-//! A range that is not in key order cannot be resumed at a key, so it is sent as a single chunk.
+//! Each chunk is a new scan that starts after the last key sent, at the first chunk's revision; compacting that
+//! revision fails the stream. Keys beyond the limit are walked once at the end, for the count. A range that is not in
+//! key order cannot be resumed at a key, so it is sent as a single chunk.
 
 use super::{
     KvStore,
@@ -18,21 +18,21 @@ use bytes::{BufMut, Bytes, BytesMut};
 use mvcc::{Collect, KeyInfo, KeyRange, Scan};
 use proto::etcdserverpb::RangeRequest;
 
-/// Keys of the first chunk.
+/// Number of keys in the first chunk.
 const FIRST_CHUNK_KEYS: usize = 10;
 /// Keys that a stream sorts. Bounds its memory, which is not charged to the clients' budget during the scan.
 const SORTED_KEYS_MAX: usize = 10_000;
 
-/// A stream that has begun. It pins nothing between steps but while [`StreamStep::Again`] is answered; one that is
-/// given up must be ended with [`State::end_stream`].
+/// A RangeStream in progress. It pins its revision only after a step that returned [`StreamStep::Again`]. End an
+/// abandoned stream with [`crate::State::end_stream`].
 #[derive(Debug)]
 pub struct RangeStream {
     request: RangeRequest,
     /// The store's revision when the stream began.
     header_revision: i64,
-    /// Keys of the next chunk, as far as the limit allows.
+    /// Number of keys in the next chunk, unless the limit is reached first.
     chunk_keys: usize,
-    /// `--max-request-bytes`: chunks are steered to between half and twice this.
+    /// `--max-request-bytes`. Chunks aim for between half and twice this size.
     target_bytes: usize,
     sent: i64,
     phase: Phase,
@@ -40,21 +40,21 @@ pub struct RangeStream {
 
 #[derive(Debug)]
 enum Phase {
-    /// Looking for the next chunk; the keys found so far in `scan`.
+    /// Collecting the keys of the next chunk; `None` until its scan starts.
     Chunk(Option<Scan>),
-    /// The limit is reached: counting what is left, then the last chunk.
+    /// The limit is reached. The remaining keys are counted before the last chunk, held here, is sent.
     Count(Scan, Vec<KeyInfo>),
     Done,
 }
 
-/// What a step gave.
+/// The result of one step of a stream.
 #[derive(Debug)]
 pub enum StreamStep {
-    /// Not through yet: step again.
+    /// No message is ready yet; step again.
     Again,
-    /// A message: [`KvReply::encode_body`] unless it is the last, which has the header.
+    /// A message. Only the last one has a header; encode the others with [`KvReply::encode_body`].
     Chunk { reply: KvReply, last: bool },
-    /// As [`StreamStep::Chunk`], values still to be fetched on a reader thread.
+    /// Like [`StreamStep::Chunk`], but a reader thread must fetch the values first.
     Fetch { fetch: Box<RangeFetch>, last: bool },
     /// The range has too many keys to be sorted. The stream is over.
     TooManyToSort,
@@ -77,7 +77,7 @@ impl KvStore {
     ) -> Result<RangeStream, Failure> {
         request.revision = self.mvcc.readable(request.revision)?;
         self.mvcc.count_read(1);
-        // A negative limit is none, and is not chunked.
+        // A negative limit means no limit and a single chunk.
         let chunk_keys = if request.limit < 0 || request.count_only { usize::MAX } else { FIRST_CHUNK_KEYS };
         Ok(RangeStream {
             request,
@@ -120,7 +120,7 @@ impl KvStore {
                 Scan::new(stream.rest(), self.mvcc.pin(request.revision)?, collect)
             }
         };
-        // Many of the keys walked may be deleted ones: a turn is as long however few are wanted.
+        // Walk a full turn's keys however few are wanted, because many of them may be deleted.
         self.scan_for(request, &mut scan, KEYS_PER_TURN_MAX);
         if !scan.done && (request.count_only || scan.hits.keys.len() <= wanted) {
             stream.phase = Phase::Chunk(Some(scan));
@@ -168,7 +168,7 @@ impl KvStore {
         self.chunk(stream, keys, Some((true, count)))
     }
 
-    /// Makes a message of found keys. `last`: more and count, for the message that ends the stream.
+    /// Builds a message from `keys`. For the final message, `last` holds its `more` and `count` fields.
     fn chunk(
         &mut self,
         stream: &mut RangeStream,
@@ -188,7 +188,7 @@ impl KvStore {
 }
 
 impl RangeStream {
-    /// Steers the next chunk by the size of the one just encoded.
+    /// Adapts the size of the next chunk to the encoded size of the previous one.
     pub fn sent_bytes(&mut self, bytes: usize) {
         if self.chunk_keys == usize::MAX {
             return;
@@ -200,7 +200,7 @@ impl RangeStream {
         }
     }
 
-    /// Keys of the next chunk.
+    /// Number of keys in the next chunk.
     fn wanted(&self) -> usize {
         if self.request.limit <= 0 {
             return self.chunk_keys;
@@ -213,7 +213,7 @@ impl RangeStream {
         KeyRange::new(self.request.key.clone(), self.request.range_end.clone())
     }
 
-    /// The range behind a key of it.
+    /// The part of the range after `key`.
     fn after(&self, key: Option<&Bytes>) -> KeyRange {
         match key {
             Some(key) => KeyRange::new(successor(key), self.request.range_end.clone()),

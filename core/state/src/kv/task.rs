@@ -1,7 +1,6 @@
-//! Reads taken in turns, so that a long one never holds up applies: a range, or a transaction of ranges.
+//! Runs a range or a read-only transaction over several turns, so that a long read does not delay applies.
 //!
-//! Everything in one is read as the state was when it began. Filtering, sorting and encoding what is long is left to a
-//! reader thread.
+//! A task sees the state as of its start. Filtering, sorting and encoding a large result is left to a reader thread.
 
 use super::{
     KvStore, compare,
@@ -16,32 +15,31 @@ use mvcc::{Collect, KeyRange, Revision, Scan};
 use proto::etcdserverpb::{Compare, RangeRequest, RequestOp, TxnRequest, request_op::Request};
 use std::collections::VecDeque;
 
-/// Index keys walked in one turn.
+/// Maximum number of index keys that a read walks in one turn.
 pub const KEYS_PER_TURN_MAX: usize = 1000;
-/// Keys whose values a transaction compares in one turn.
+/// Maximum number of rows that a transaction's compares read in one turn.
 const VALUES_PER_TURN_MAX: usize = 100;
 
-/// A read that has begun and is not answered yet. It pins its revision; a task that is given up must be ended with
-/// [`State::end_range`].
+/// A read in progress. It pins its revision, so end an abandoned task with [`crate::State::end_range`].
 #[derive(Debug)]
 pub struct RangeTask {
-    /// A range alone, as it was asked for.
+    /// The original request, for a plain range.
     request: Option<RangeRequest>,
-    /// The store's when the task began: in the header, and read at unless a range names another.
+    /// The store's revision when the task began: the header's revision, and the default one to read at.
     revision: i64,
     /// The lowest revision that is read; `None` when the task is over.
     pinned: Option<i64>,
-    /// `None` for a range alone.
+    /// Set only for a read-only transaction.
     txn: Option<Txn>,
-    /// Of the chosen branch, still to be walked.
+    /// The ranges still to be walked; for a transaction, those of the chosen branch.
     ranges: VecDeque<PendingRange>,
     scan: Option<Scan>,
     found: Vec<Option<Draft>>,
-    /// Ranges read, compares' too.
+    /// Number of ranges and compares read, for the metrics.
     walked: u64,
-    /// All is found, and waits to be taken by the next step.
+    /// The result of a finished scan, which the next step returns.
     fetch: Option<Box<RangeFetch>>,
-    /// Of a transaction that has written, whose ranges these are.
+    /// For deferred ranges: the draft of the write transaction that they belong to.
     written: Option<Draft>,
 }
 
@@ -49,7 +47,8 @@ pub struct RangeTask {
 #[derive(Debug)]
 pub(super) struct PendingRange {
     pub request: RangeRequest,
-    /// Unless it names a revision itself, it sees the keys as they were before this change; `None`: as when the task began.
+    /// Unless the request names a revision, read the state just before this change, or as of the task's start if
+    /// `None`.
     pub before: Option<Revision>,
 }
 
@@ -63,13 +62,13 @@ struct Txn {
     succeeded: Option<bool>,
 }
 
-/// What a turn achieved.
+/// The result of one step of a read.
 #[derive(Debug)]
 pub enum RangeStep {
-    /// Not through yet: step again.
+    /// Not finished; step again.
     Again,
     Reply(KvReply),
-    /// All keys are found: run this on a reader thread for the reply.
+    /// All keys are found; run this on a reader thread to get the response.
     Fetch(Box<RangeFetch>),
 }
 
@@ -81,7 +80,7 @@ impl RangeTask {
         Ok(RangeTask { request: pending, ..RangeTask::new(store, pinned, None, ranges) })
     }
 
-    /// `request` has but ranges in both branches.
+    /// Both branches of `request` must contain only ranges.
     pub(super) fn of_txn(store: &mut KvStore, request: TxnRequest) -> Result<RangeTask, Reject> {
         let (current, compacted) = (store.mvcc.revision(), store.mvcc.compact_revision());
         let TxnRequest { compare, success, failure } = request;
@@ -89,14 +88,14 @@ impl RangeTask {
             Some(Request::RequestRange(range)) => Some(range.revision),
             _ => None,
         });
-        // What cannot be read is refused when its branch is chosen.
+        // Ignore unreadable revisions here; they are rejected only if their branch is chosen.
         let lowest = revisions.filter(|at| (compacted.max(1)..current).contains(at)).min();
         let pinned = store.mvcc.pin(lowest.unwrap_or(current))?;
         let txn = Txn { compacted, compares: compare.into(), success, failure, succeeded: None };
         Ok(RangeTask::new(store, pinned, Some(txn), VecDeque::new()))
     }
 
-    /// What a transaction has left to be read.
+    /// A task for the deferred ranges of a write transaction.
     pub(super) fn of_deferred(
         store: &KvStore,
         pinned: i64,
@@ -126,19 +125,19 @@ impl RangeTask {
         self.fetch = Some(fetch);
     }
 
-    /// What a range was asked for, for whoever tells of it when it is over; `None` for a transaction.
+    /// Takes the original range request, so that it can be reported when the read ends; `None` for a transaction.
     pub fn take_request(&mut self) -> Option<RangeRequest> {
         self.request.take()
     }
 
-    /// Memory it holds, about.
+    /// Approximate memory use in bytes.
     pub fn bytes(&self) -> usize {
         let found: usize = self.found.iter().flatten().map(Draft::bytes).sum();
         let waiting = self.fetch.as_ref().map_or(0, |fetch| fetch.bytes());
         found + waiting + self.scan.as_ref().map_or(0, |scan| scan.hits.bytes())
     }
 
-    /// The compares have decided: the ranges of this branch are walked next, or one of them refuses all.
+    /// Queues the ranges of the chosen branch. An unreadable revision in any of them rejects the transaction.
     fn choose(&mut self, succeeded: bool) -> Result<(), Reject> {
         let Some(txn) = &mut self.txn else { return Ok(()) };
         txn.succeeded = Some(succeeded);
@@ -206,7 +205,7 @@ impl KvStore {
         Ok(RangeStep::Again)
     }
 
-    /// Walks some keys of the first range; what it cost in keys.
+    /// Advances the first pending range by up to `keys` keys, and returns the cost in keys.
     fn walk(&mut self, task: &mut RangeTask, keys: usize) -> usize {
         let Some(PendingRange { request, before }) = task.ranges.front() else { return 0 };
         let scan = task.scan.get_or_insert_with(|| {
@@ -228,13 +227,13 @@ impl KvStore {
             task.found
                 .extend(pending.map(|pending| Some(Draft::range(task.revision, pending.request, hits))));
             task.scan = None;
-            // Those of a transaction that writes are counted with it.
+            // Deferred ranges were already counted with their transaction.
             task.walked += u64::from(task.written.is_none());
         }
         walked + 1
     }
 
-    /// Looks at some keys of the first compare that is left; what it cost in keys.
+    /// Advances the first pending compare within a budget of `keys`, and returns the cost in keys.
     fn compare(&mut self, task: &mut RangeTask, keys: usize) -> Result<usize, Failure> {
         let Some(compare) = task.txn.as_ref().and_then(|txn| txn.compares.front()) else {
             task.choose(true)?;

@@ -1,9 +1,8 @@
-//! Transactions: compares choose a branch on every level, checks refuse, then the operations run in order.
+//! Applies transactions in three phases: evaluate the compares, validate the chosen branches, and run their operations.
 //!
-//! The whole path is decided before any write, on the state before the transaction, nested compares included. Checks
-//! look at the chosen path only. What passes them cannot be refused any more, so a transaction is done whole or not
-//! at all. Nesting is bounded by [`proto::txn::DEPTH_MAX`] (see [`crate::STACK_BYTES`]) and, at the edge, by
-//! `--max-txn-ops`.
+//! All compares, including nested ones, see the state before the transaction. Nothing can be rejected after validation,
+//! which makes transactions atomic without a rollback. Nesting is bounded by [`proto::txn::DEPTH_MAX`] (see
+//! [`crate::STACK_BYTES`]) and, in the API layer, by `--max-txn-ops`.
 
 use super::{
     KvStore, compare, delete,
@@ -20,7 +19,8 @@ pub fn is_read_only(request: &TxnRequest) -> bool {
     ops(request).all(|op| matches!(op.request, Some(Request::RequestRange(_))))
 }
 
-/// True when the client has asked for a read of local state: the transaction has operations, and each is a serializable range.
+/// True when the client has asked for a read of local state: the transaction has operations, and each is a serializable
+/// range.
 pub fn is_serializable(request: &TxnRequest) -> bool {
     ops(request).next().is_some()
         && ops(request)
@@ -41,7 +41,7 @@ impl KvStore {
         write.end();
         assert!(!changed || !matches!(done, Err(Failure::Reject(_))), "a refused transaction wrote");
         let draft = done?;
-        // Nothing is left when a range was left out.
+        // The key budget is used up exactly when a range was deferred.
         if left == 0 {
             return Ok(Reply::Unread(Box::new(self.defer_ranges(draft))));
         }
@@ -66,7 +66,7 @@ fn run(
     Ok(draft)
 }
 
-/// Appends the branch taken at every transaction on the way, outer before inner, in order.
+/// Evaluates the compares and appends each chosen branch to `path`, in pre-order.
 fn decide(write: &Write<'_>, request: &TxnRequest, path: &mut Vec<bool>) -> Result<(), Error> {
     let succeeded = compare::all(write, &request.compare)?;
     path.push(succeeded);
@@ -86,7 +86,7 @@ fn next(path: &mut dyn Iterator<Item = bool>) -> bool {
     path.next().expect("the path has a step for every transaction on it")
 }
 
-/// What may refuse a transaction, seen before its first write.
+/// Validates the chosen branches before the first write.
 struct Checks<'a, 'w> {
     write: &'a Write<'w>,
     leases: &'a Leases,
@@ -148,8 +148,8 @@ fn execute(
     Ok(Draft { revision: 0, part: Part::Txn { succeeded, responses } })
 }
 
-/// A range inside a transaction: sees what came before it. When the transaction's ranges have looked at enough keys, all further
-/// ones of several keys are read after it.
+/// Reads a range inside a transaction; it sees the earlier operations. Once `keys_left` is used up, ranges over more
+/// than a single key are deferred.
 fn range(write: &Write<'_>, request: pb::RangeRequest, keys_left: &mut usize) -> Draft {
     let keys = KeyRange::new(request.key.clone(), request.range_end.clone());
     if !request.range_end.is_empty() {

@@ -1,6 +1,6 @@
-//! Drafts encoded, from their end.
+//! Encodes drafts, back to front.
 //!
-//! What is long is not held: its rows are counted where they stand, and read again when their turn comes.
+//! For a large response, stored rows are only measured here; they are read again when their chunk is encoded.
 
 use super::{
     backward::{Backward, Tag},
@@ -14,17 +14,17 @@ use bytes::Bytes;
 use mvcc::Revision;
 use proto::{Message, etcdserverpb::RangeRequest};
 
-/// How long an answer may be, in bytes.
+/// Size limits for a response, in bytes.
 #[derive(Clone, Copy, Debug)]
 pub struct Bounds {
-    /// As a whole: what is held of it at once.
+    /// The limit on the bytes held in memory at once.
     pub whole: usize,
-    /// In pieces; `None` if whoever asked cannot take them.
+    /// The limit on the total size of a chunked response; `None` if the caller cannot accept chunks.
     pub pieces: Option<usize>,
 }
 
 impl Bounds {
-    /// For an answer that must be built as a whole.
+    /// Limits for a response that cannot be chunked.
     pub fn whole(whole: usize) -> Bounds {
         Bounds { whole, pieces: None }
     }
@@ -35,7 +35,7 @@ pub(super) struct Writer<'a> {
     out: Backward,
     bounds: Bounds,
     row: &'a dyn Fn(Revision) -> Result<Bytes, EncodeError>,
-    /// Rows that are left where they are, the message's last ones first; `None`: they are written.
+    /// The sections of skipped rows, last one first; `None` if rows are written inline.
     skipped_rows: Option<Vec<Section>>,
 }
 
@@ -44,12 +44,12 @@ impl<'a> Writer<'a> {
         Writer { out: Backward::default(), bounds, row, skipped_rows: None }
     }
 
-    /// Leaves stored rows where they are.
+    /// Makes the writer measure stored rows instead of copying them.
     pub fn skip_rows(self) -> Writer<'a> {
         Writer { skipped_rows: Some(Vec::new()), ..self }
     }
 
-    /// What was written, in chunks, the rows that were not, and the bytes of both.
+    /// Returns the written bytes, the sections of skipped rows, and the total length of both.
     pub fn write(mut self, part: &Part) -> Result<(Vec<Bytes>, Vec<Section>, usize), EncodeError> {
         self.part(part)?;
         self.check()?;
@@ -83,7 +83,7 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// A response within a transaction's, with its header.
+    /// Encodes a response nested in a transaction's, with its header.
     fn nested(&mut self, draft: &Draft) -> Result<(), EncodeError> {
         let end = self.out.len();
         self.part(&draft.part)?;
@@ -163,7 +163,7 @@ impl<'a> Writer<'a> {
         if fits { Ok(()) } else { Err(EncodeError::TooLarge(self.out.len())) }
     }
 
-    /// The order and the cut that values decide, and whether more would follow.
+    /// Sorts rows by value and applies the limit. Also returns whether the limit dropped any.
     fn sort(&self, request: &RangeRequest, rows: &[Revision]) -> Result<(Vec<Revision>, bool), EncodeError> {
         let mut values = Vec::with_capacity(rows.len());
         let mut bytes = 0;
@@ -180,7 +180,7 @@ impl<'a> Writer<'a> {
     }
 }
 
-/// Looks up the rows and encodes; [`Draft::select`] has been called.
+/// Reads the rows and encodes the whole response. [`Draft::select`] must have been called.
 pub(super) fn encode(
     draft: &Draft,
     bytes_max: usize,

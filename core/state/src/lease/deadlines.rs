@@ -1,39 +1,38 @@
-//! When leases end. Not replicated: only the leader keeps deadlines, and acts on them by proposing.
+//! Lease expiry. Deadlines are not replicated: only the leader tracks them, and it proposes the revocations.
 //!
-//! It never reads a clock: every call is told the time, in milliseconds of any monotonic clock. On a member that is
-//! not the leader no lease ends. Invariants: `by_time` holds exactly one item per deadline that is waited for; a
-//! deadline exists for every lease the leader knows.
+//! Callers pass the time in milliseconds of any monotonic clock. Invariants: on the leader every lease has a deadline;
+//! `by_time` has exactly one item per deadline.
 
 use super::{Event, Lease, Leases};
 use rustc_hash::FxHashMap;
 use std::collections::BTreeSet;
 
-/// Leases given out by one call of [`Deadlines::expired`].
+/// Maximum number of leases that one call of [`Deadlines::expired`] returns.
 pub const EXPIRED_MAX: usize = 500;
-/// Leases in one checkpoint entry.
+/// Maximum number of leases in one checkpoint entry.
 pub const CHECKPOINTS_PER_ENTRY_MAX: usize = 1000;
-/// From this many leases on, a new leader spreads deadlines.
+/// With at least this many leases, a new leader spreads their deadlines out.
 const SPREAD_FROM_LEASES: usize = 1000;
-/// Deadlines that may then fall into one second.
+/// Target number of expiries per second when deadlines are spread out.
 const SPREAD_PER_S: u64 = 750;
 
 /// Periods, in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timing {
-    /// An expired lease is given out again after this, if it is still there.
+    /// An expired lease that still exists is reported again after this long.
     pub retry_ms: u64,
-    /// `None`: no checkpoints (the gate `LeaseCheckpoint` is off).
+    /// The checkpoint interval; `None` if the feature gate `LeaseCheckpoint` is off.
     pub checkpoint_ms: Option<u64>,
 }
 
 impl Default for Timing {
-    /// Request timeout with etcd's default election timeout; no checkpoints.
+    /// Retries after the request timeout that etcd's default election timeout implies; no checkpoints.
     fn default() -> Self {
         Timing { retry_ms: 7000, checkpoint_ms: None }
     }
 }
 
-/// Answer to a keep-alive.
+/// The result of a keep-alive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Renewal {
     /// Renewed for this many seconds.
@@ -41,11 +40,11 @@ pub enum Renewal {
         ttl: i64,
     },
     NotFound,
-    /// This member is not the leader: ask it.
+    /// This member is not the leader; forward the request.
     NotPrimary,
-    /// It has ended, and its revoke is on its way: ask again when that is applied (or leadership is lost).
+    /// The lease has expired and its revocation is pending. Retry when that is applied or leadership is lost.
     Expired,
-    /// A stored remaining TTL must be cleared through the log first (a checkpoint with 0); then ask again.
+    /// The checkpointed TTL must first be cleared by proposing a checkpoint of 0. Retry afterwards.
     ClearCheckpoint,
 }
 
@@ -54,11 +53,11 @@ pub type CheckpointPlan = Vec<(i64, i64)>;
 
 #[derive(Clone, Copy, Debug)]
 struct Deadline {
-    /// When the lease ends.
+    /// When the lease expires.
     at_ms: u64,
-    /// When it is looked at next: its end, or a retry after it.
+    /// When `expired` next reports the lease: at its expiry, then at each retry.
     wake_ms: u64,
-    /// When its remaining TTL is due to be noted.
+    /// When its next checkpoint is due.
     checkpoint_ms: Option<u64>,
 }
 
@@ -67,9 +66,9 @@ pub struct Deadlines {
     timing: Timing,
     primary: bool,
     by_id: FxHashMap<i64, Deadline>,
-    /// (wake, lease).
+    /// (`wake_ms`, lease ID).
     by_time: BTreeSet<(u64, i64)>,
-    /// (due, lease).
+    /// (`checkpoint_ms`, lease ID).
     checkpoints: BTreeSet<(u64, i64)>,
 }
 
@@ -82,8 +81,8 @@ impl Deadlines {
         self.primary
     }
 
-    /// This member became leader: every lease ends after its full (or noted remaining) TTL and `extend_ms` (the
-    /// election timeout) more; where very many would end together, later.
+    /// Called on becoming leader. Every lease expires after its full or checkpointed TTL plus `extend_ms` (the election
+    /// timeout), or later if too many would expire together.
     pub fn promote(&mut self, leases: &Leases, now_ms: u64, extend_ms: u64) {
         self.demote();
         self.primary = true;
@@ -95,7 +94,7 @@ impl Deadlines {
         }
     }
 
-    /// This member is no longer leader: no lease ends here.
+    /// Called on losing leadership. Drops all deadlines.
     pub fn demote(&mut self) {
         self.primary = false;
         self.by_id.clear();
@@ -103,7 +102,7 @@ impl Deadlines {
         self.checkpoints.clear();
     }
 
-    /// An apply granted, revoked or checkpointed; `leases` are those after it.
+    /// Updates the deadlines for an applied grant, revocation or checkpoint. `leases` is the state after it.
     pub fn observe(&mut self, event: &Event, leases: &Leases, now_ms: u64) {
         match event {
             Event::Granted { id, .. } => {
@@ -122,7 +121,7 @@ impl Deadlines {
         }
     }
 
-    /// A keep-alive.
+    /// Handles a keep-alive.
     pub fn renew(&mut self, leases: &Leases, id: i64, now_ms: u64) -> Renewal {
         if !self.primary {
             return Renewal::NotPrimary;
@@ -140,19 +139,19 @@ impl Deadlines {
         Renewal::Renewed { ttl: lease.ttl }
     }
 
-    /// Seconds left, truncated toward zero, negative once it has ended. `None`: unknown, or not the leader.
+    /// Seconds left, truncated toward zero and negative after expiry. `None` for an unknown lease or on a non-leader.
     pub fn remaining(&self, id: i64, now_ms: u64) -> Option<i64> {
         self.by_id.get(&id).map(|deadline| (deadline.at_ms as i64 - now_ms as i64) / 1000)
     }
 
-    /// All leases, those that end first in front; in the order of their IDs when this member is not the leader.
+    /// All lease IDs, ordered by expiry on the leader and by ID elsewhere.
     pub fn by_remaining(&self, leases: &Leases) -> Vec<i64> {
         let mut ids: Vec<i64> = leases.iter().map(|lease| lease.id).collect();
         ids.sort_by_key(|id| self.by_id.get(id).map_or(u64::MAX, |deadline| deadline.at_ms));
         ids
     }
 
-    /// Leases that have ended and are to be revoked: at most [`EXPIRED_MAX`]; each again after the retry period.
+    /// Up to [`EXPIRED_MAX`] expired leases to revoke. Each is reported again after the retry period.
     pub fn expired(&mut self, now_ms: u64) -> Vec<i64> {
         let mut ids = Vec::new();
         while ids.len() < EXPIRED_MAX {
@@ -190,7 +189,7 @@ impl Deadlines {
         plan
     }
 
-    /// When [`Deadlines::expired`] or [`Deadlines::checkpoints_due`] has something next; `None`: never.
+    /// The next time at which [`Deadlines::expired`] or [`Deadlines::checkpoints_due`] has work, if any.
     pub fn next_ms(&self) -> Option<u64> {
         let expiry = self.by_time.first().map(|(at, _)| *at);
         let checkpoint = self.checkpoints.first().map(|(at, _)| *at);
@@ -234,8 +233,8 @@ impl Deadlines {
         }
     }
 
-    /// Moves deadlines apart so that at most about [`SPREAD_PER_S`] fall into one second. The n-th lease too many in
-    /// a window is extended by n / [`SPREAD_PER_S`] seconds, less its distance from the window's begin.
+    /// Delays deadlines so that about [`SPREAD_PER_S`] at most fall into one second. Beyond that number, the n-th lease
+    /// of a window is delayed by n / [`SPREAD_PER_S`] seconds minus its offset in the window.
     fn spread(&mut self, leases: &Leases, now_ms: u64, extend_ms: u64) {
         let order: Vec<(u64, i64)> = self.by_time.iter().copied().collect();
         let mut window_ms = order.first().map_or(0, |(at, _)| *at);
@@ -260,7 +259,7 @@ impl Deadlines {
     }
 }
 
-/// When a lease (re)started at `from_ms` ends.
+/// The expiry of a lease whose TTL starts at `from_ms`.
 fn end_of(lease: &Lease, from_ms: u64) -> u64 {
     from_ms.saturating_add(ms(lease.effective_ttl()))
 }

@@ -1,8 +1,8 @@
-//! Leases: granted TTLs and the keys attached to them. Replicated, rows in bucket `lease`.
+//! The replicated lease table: granted TTLs and attached keys, stored in the bucket `lease`. The leader tracks expiry
+//! separately, in [`Deadlines`].
 //!
-//! It never knows a time: when a lease ends is the business of [`Deadlines`], which only the leader uses and which
-//! acts by proposing a revoke. Invariants: a key is attached to at most one lease, and that lease exists; the sets of
-//! keys and the map back agree. Attachments are not rows of their own: they are rebuilt from the keys.
+//! Attachments have no rows; they are rebuilt from the keys at startup. Invariants: a key is attached to at most one
+//! lease, which exists; the leases' key sets agree with `by_key`.
 
 mod deadlines;
 
@@ -15,10 +15,10 @@ use proto::{Message, leasepb};
 use rustc_hash::FxHashMap;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Seconds; longer leases are refused.
+/// Maximum TTL of a lease in seconds.
 pub const TTL_MAX_S: i64 = 9_000_000_000;
 
-/// Something [`Deadlines`] must be told.
+/// An applied lease change, to be passed to [`Deadlines::observe`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
     Granted { id: i64, ttl: i64 },
@@ -32,14 +32,14 @@ pub struct Lease {
     pub id: i64,
     /// Seconds granted.
     pub ttl: i64,
-    /// Seconds left when the leader last said so; 0: it did not.
+    /// Seconds remaining at the last checkpoint; 0 if there is none.
     pub remaining_ttl: i64,
     /// Attached keys, ascending.
     pub keys: BTreeSet<Bytes>,
 }
 
 impl Lease {
-    /// Seconds a new leader gives it.
+    /// The TTL in seconds with which a new leader restarts the lease.
     pub fn effective_ttl(&self) -> i64 {
         if self.remaining_ttl > 0 { self.remaining_ttl } else { self.ttl }
     }
@@ -55,12 +55,12 @@ impl Lease {
 pub struct Leases {
     by_id: BTreeMap<i64, Lease>,
     by_key: FxHashMap<Bytes, i64>,
-    /// Seconds; shorter TTLs are raised to it.
+    /// Minimum TTL in seconds; shorter TTLs are raised to it.
     ttl_min_s: i64,
 }
 
 impl Leases {
-    /// From the bucket's rows and the attachments found among the keys. Stored TTLs are raised to the minimum too.
+    /// Loads the leases and attaches their keys. Stored TTLs are also raised to the minimum.
     pub(crate) fn restore(
         root: &ReadTx,
         ttl_min_s: i64,
@@ -101,7 +101,7 @@ impl Leases {
         self.by_id.values()
     }
 
-    /// Grants a lease; its effective TTL in seconds. ID 0 cannot be granted: the edge replaces it.
+    /// Grants a lease and returns its actual TTL in seconds. ID 0 is rejected; the API layer replaces it beforehand.
     pub(crate) fn grant(&mut self, buffer: &mut Buffer, id: i64, ttl: i64) -> Result<i64, Reject> {
         if id == 0 {
             return Err(Reject::LeaseNotFound);
@@ -119,7 +119,7 @@ impl Leases {
         Ok(ttl)
     }
 
-    /// Removes a lease's row and itself; its keys, ascending, are the caller's to delete in the same batch.
+    /// Removes a lease and returns its keys, which the caller must delete in the same batch.
     pub(crate) fn remove(&mut self, buffer: &mut Buffer, id: i64) -> Result<BTreeSet<Bytes>, Reject> {
         let lease = self.by_id.remove(&id).ok_or(Reject::LeaseNotFound)?;
         for key in &lease.keys {
@@ -129,7 +129,7 @@ impl Leases {
         Ok(lease.keys)
     }
 
-    /// Notes the remaining TTL (0: none). An unknown lease is no error. `persist`: also in the row.
+    /// Records the remaining TTL (0 clears it), with `persist` also in the row. An unknown lease is ignored.
     pub(crate) fn checkpoint(&mut self, buffer: &mut Buffer, id: i64, remaining_ttl: i64, persist: bool) {
         let Some(lease) = self.by_id.get_mut(&id) else { return };
         lease.remaining_ttl = remaining_ttl;
@@ -138,14 +138,14 @@ impl Leases {
         }
     }
 
-    /// Attaches a key to `lease`, away from the one before; 0 or an unknown lease: to none.
+    /// Moves a key to `lease`. With 0 or an unknown lease, the key is only detached.
     pub(crate) fn attach(&mut self, key: &[u8], lease: i64) {
         self.detach(key);
         if lease == 0 {
             return;
         }
         let Some(lease) = self.by_id.get_mut(&lease) else { return };
-        // A copy: the key at hand is a slice of the log entry, which must not live as long as the key.
+        // Copy the key, so that it does not keep its whole log entry in memory.
         let key = Bytes::copy_from_slice(key);
         self.by_key.insert(key.clone(), lease.id);
         lease.keys.insert(key);

@@ -1,7 +1,7 @@
-//! Whether all members could apply an entry that another one proposes. Asked before it enters the log: what cannot be
-//! applied there stops every member, at every start.
+//! Validates an entry that another member proposes, before it enters the log. A committed entry that cannot be applied
+//! would stop every member, again at every restart.
 //!
-//! It never changes the state, and never judges whether a request will be granted.
+//! An admitted request may still be rejected when it is applied.
 
 use crate::{
     State, Version, command,
@@ -12,11 +12,11 @@ use crate::{
 use bytes::Bytes;
 use proto::{Message, etcdserverpb as pb, raftpb};
 
-/// Bytes of one entry: half of what a message between members may have, so that each can be sent on.
+/// Maximum bytes of an entry: half the size limit of a peer message, so that every entry can be replicated.
 const ENTRY_BYTES_MAX: usize = 256 << 20;
 
 impl State {
-    /// `Err` for an entry that this release or any other of etcd cannot read or would stop at.
+    /// Fails for an entry that this or any other release of etcd cannot decode or would crash on.
     pub fn admits(&self, entry: &raftpb::Entry) -> Result<(), Unreadable> {
         let data = entry.data.clone().unwrap_or_default();
         if data.len() > ENTRY_BYTES_MAX {
@@ -54,7 +54,7 @@ impl State {
             Command::Txn(request) if check::ignore_flags(&request).is_err() => {
                 return Err("a transaction that keeps the value or lease of a key that it has deleted".into());
             }
-            // Not all of these are read to the end by `command`.
+            // `command::read` does not fully decode all requests that have no effect.
             Command::Nothing if !is_v2(data) => {
                 pb::InternalRaftRequest::decode(data.clone()).map_err(|error| error.to_string())?;
             }
@@ -75,7 +75,7 @@ impl State {
     }
 }
 
-/// Whether it is a bare request of a member below 3.6, which has a method and nothing but that to tell it.
+/// Whether `data` is a bare v2 request, as members before 3.6 propose. Only its method field identifies it.
 fn is_v2(data: &Bytes) -> bool {
     command::RequestV2::decode(data.clone()).is_ok_and(|request| request.method.is_some())
 }

@@ -1,9 +1,8 @@
-//! One committed entry: decided here, done by the parts.
+//! Applies one committed entry: runs the common checks and dispatches the command.
 //!
-//! Order of decisions: replayed or fresh; alarms (CORRUPT before NOSPACE); whether the
-//! caller may; the part's own checks; quota. An entry
-//! over the quota is done all the same, and refused afterwards: members must not disagree because their files differ
-//! in size.
+//! The checks run in this order: replayed or fresh; alarms (CORRUPT before NOSPACE); permissions; the command's own
+//! checks; quota. An entry over the quota is applied anyway and only its response is an error, because members must not
+//! diverge when their files differ in size.
 
 use crate::{
     Applied, Context, Effect, Error, Failure, Op, Reject, Reply, State, Stop, Version,
@@ -21,7 +20,7 @@ use proto::{
     raftpb,
 };
 
-/// What a command came to.
+/// The result and side effects of a command.
 struct Outcome {
     op: Option<Op>,
     result: Result<Reply, Reject>,
@@ -38,7 +37,7 @@ impl Outcome {
         Outcome { op: None, result: Err(reject), effect: None, lease: None }
     }
 
-    /// From a part that may refuse.
+    /// Turns a rejection into an outcome, and passes a fault on.
     fn of(done: Result<Reply, Failure>) -> Result<Outcome, Error> {
         match done {
             Ok(reply) => Ok(Outcome::reply(reply)),
@@ -49,8 +48,8 @@ impl Outcome {
 }
 
 impl State {
-    /// Applies a committed entry. Entries come in order, without gaps; those up to the consistent index are replayed:
-    /// they leave the keys, leases and alarms alone. An error is a fault: the process must stop.
+    /// Applies a committed entry. Entries must come in order, without gaps. Entries up to the consistent index are
+    /// replays, which do not change keys, leases or alarms. An error is fatal.
     pub fn apply(&mut self, entry: &raftpb::Entry, context: &Context) -> Result<Applied, Error> {
         self.attempt(entry, context, None).map_err(|stop| match stop {
             Stop::Fault(fault) => fault,
@@ -58,8 +57,8 @@ impl State {
         })
     }
 
-    /// As [`State::apply`], but never takes long: an entry that looks at `keys_max` keys or more, or that needs rows from the file,
-    /// is not applied.
+    /// Like [`State::apply`], but leaves the entry unapplied if it would be slow: if it compares or deletes `keys_max`
+    /// keys or more, or needs rows that are not in memory.
     pub fn apply_soon(
         &mut self,
         entry: &raftpb::Entry,
@@ -143,7 +142,7 @@ impl State {
         Ok((id, Outcome { op, ..outcome }))
     }
 
-    /// What alarms forbid, or the caller may not.
+    /// The rejection, if an alarm forbids the command or the caller lacks permission.
     fn refusal(&self, caller: &Caller, command: &Command<'_>) -> Option<Reject> {
         let by_alarm = self.alarm_refusal(command);
         if by_alarm.is_some() || !self.auth.is_enabled() {
@@ -155,7 +154,7 @@ impl State {
             Command::DeleteRange(request) => auth.check_delete(caller, request),
             Command::Txn(request) => auth.check_txn(caller, leases, request),
             Command::LeaseRevoke(request) => auth.check_lease(caller, leases, request.id),
-            // Checked by the member that proposed it, if at all; what `auth` is asked it checks itself.
+            // Any check of these is up to the proposing member, except that `Auth::apply` checks auth requests.
             Command::Compaction(_)
             | Command::LeaseGrant(_)
             | Command::LeaseCheckpoint(_)
@@ -169,7 +168,7 @@ impl State {
         checked.err().map(Reject::from)
     }
 
-    /// What active alarms forbid, whichever member they are for.
+    /// The rejection, if an alarm of any member forbids the command.
     fn alarm_refusal(&self, command: &Command<'_>) -> Option<Reject> {
         if self.alarms.is_empty() {
             return None;
@@ -258,7 +257,7 @@ impl State {
         }
     }
 
-    /// Refuses what was done over the quota; the first to see it asks for the alarm.
+    /// Turns the success of a write over the quota into `NoSpace`, and requests the alarm unless it is active.
     fn within_quota(&mut self, cost: u64, context: &Context, mut outcome: Outcome) -> Outcome {
         if outcome.result.is_ok() && !space::available(cost, context.backend_bytes, context.quota_bytes) {
             if let Ok(Reply::Unread(deferred)) = &outcome.result {
@@ -329,7 +328,7 @@ impl State {
         } else {
             Ok(())
         };
-        // A replayed change is in the members raft started with.
+        // Node ID 0 makes raft ignore the change: it was rejected, or raft's initial configuration already includes it.
         if result.is_err() || !(fresh || self.replay_members) {
             conf_change.node_id = Some(0);
         }

@@ -1,4 +1,4 @@
-//! The apply side of lease requests.
+//! Applies lease grants, revocations and checkpoints.
 
 use crate::{Error, Failure, Reject, Reply, State, header::header, lease::Event};
 use mvcc::{KeyRange, RangeEnd};
@@ -17,7 +17,7 @@ impl State {
         Ok((Reply::LeaseGrant(response), Event::Granted { id, ttl }))
     }
 
-    /// Deletes the lease and its keys: ascending, one revision, in the batch that removes the lease's row.
+    /// Removes the lease and, in the same batch, deletes its keys in ascending order at one revision.
     pub(super) fn lease_revoke(
         &mut self,
         request: pb::LeaseRevokeRequest,
@@ -38,7 +38,8 @@ impl State {
         Ok((Reply::LeaseRevoke(response), Event::Revoked { id }))
     }
 
-    /// Remaining TTLs as the leader saw them. Rows are written from cluster version 3.6 on.
+    /// Records the remaining TTLs that the leader reported. They are persisted from cluster version 3.6 on, or with
+    /// `checkpoint_persist`.
     pub(super) fn lease_checkpoint(&mut self, request: pb::LeaseCheckpointRequest) -> (Reply, Event) {
         let persist = self.options.checkpoint_persist
             || self.members.version().is_some_and(|version| version >= crate::version::V3_6);

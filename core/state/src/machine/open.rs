@@ -1,26 +1,26 @@
-//! The state as a database holds it, and the few rows a database must have before its first entry.
+//! Restores the state from a database, and adds the few rows that must exist before the first entry.
 
 use crate::{Alarms, Auth, Error, Leases, Membership, State, Version, kv::KvStore, rows, version};
 use backend::{Bucket, Buffer, ReadTx, meta};
 use bytes::Bytes;
 use mvcc::{Indexer, Mvcc, Restored};
 
-/// Choices of the member, and what it knows of the log.
+/// The member's settings, and the point from which its log is replayed.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The release this member says it is; a newer cluster is a fault.
+    /// The etcd release that this member announces. A newer cluster version is fatal.
     pub release: Version,
-    /// Seconds; shorter lease TTLs are raised to it: 1.5 election timeouts, rounded up.
+    /// Minimum lease TTL in seconds: 1.5 election timeouts, rounded up. Shorter TTLs are raised to it.
     pub lease_ttl_min_s: i64,
     /// `--max-learners`.
     pub learners_max: usize,
-    /// For what is long at start; `None`: there is but one thread.
+    /// Spawns a second thread to build a large index at startup; `None` keeps the work on one thread.
     pub beside: Option<mvcc::Beside>,
     /// `--compaction-batch-limit`: rows to delete between two pauses of a compaction; 0: the default.
     pub compaction_batch_rows: usize,
-    /// Keys that ranges of a transaction may look at while it is applied; further ones are read afterwards.
+    /// Number of keys that a transaction's ranges may visit during the apply. Further ranges are deferred.
     pub txn_keys_max: usize,
-    /// Gate `LeaseCheckpointPersist`: rows of checkpoints below cluster version 3.6 too.
+    /// The feature gate `LeaseCheckpointPersist`: persists checkpoints even below cluster version 3.6.
     pub checkpoint_persist: bool,
     /// The log is replayed from the entry after this one: the snapshot's index, 0 without one.
     pub replay_from: u64,
@@ -44,8 +44,8 @@ impl Default for Options {
     }
 }
 
-/// True for a database last written by a release up to 3.5, or a new one: its members are those of the v2 store and
-/// the log, not those of its own rows.
+/// True for a new database or one last written by a release up to 3.5. Its membership comes from the v2 store and the
+/// log, not from its own rows.
 pub fn is_legacy(root: &ReadTx) -> Result<bool, Error> {
     Ok(root.get(Bucket::Meta.name(), meta::STORAGE_VERSION)?.is_none())
 }
@@ -57,7 +57,7 @@ impl State {
         State::open_with(root, rows, options)
     }
 
-    /// As [`State::open`], with the rows of the `key` bucket, which have been read already.
+    /// Like [`State::open`], with the rows of the `key` bucket, which have been read already.
     pub fn open_with(root: ReadTx, rows: Indexer, options: Options) -> Result<State, Error> {
         let index = meta::number(&root, meta::CONSISTENT_INDEX)?;
         let term = meta::number(&root, meta::TERM)?;

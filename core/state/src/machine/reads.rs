@@ -8,32 +8,32 @@ use crate::{
 use proto::etcdserverpb::{RangeRequest, TxnRequest};
 
 impl State {
-    /// The hot path of a read: one key, whose row was read lately. `None`: [`State::range`] answers.
+    /// The hot path of a read: serves one key from the row cache. On `None`, use [`State::range`].
     pub fn range_recent(&mut self, request: &RangeRequest) -> Option<CachedRow<'_>> {
         self.store.range_recent(request)
     }
 
-    /// Begins a range. What needs but one turn and values in memory is answered at once.
+    /// Starts a range. It completes at once if it needs only one step and its values are in memory.
     pub fn range(&mut self, request: RangeRequest) -> Result<RangeAnswer, Failure> {
         self.store.range(request)
     }
 
-    /// Begins a transaction that [`is_read_only`] on the current state, outside the log.
+    /// Begins a transaction that [`crate::kv::is_read_only`] on the current state, outside the log.
     pub fn txn_read(&mut self, request: TxnRequest) -> Result<RangeAnswer, Failure> {
         self.store.txn_read(request)
     }
 
-    /// One turn. After anything but [`RangeStep::Again`], a failure too, the task is over.
+    /// Does one turn's work. Any result other than [`RangeStep::Again`], including an error, ends the task.
     pub fn step_range(&mut self, task: &mut RangeTask) -> Result<RangeStep, Failure> {
         self.store.step_range(task)
     }
 
-    /// Gives a task up (its client is gone), or does nothing if it is over.
+    /// Abandons a task and releases its pin. Does nothing if the task has ended.
     pub fn end_range(&mut self, task: &mut RangeTask) {
         self.store.end_range(task);
     }
 
-    /// Begins a stream of a request that [`super::check::range_stream`] let through.
+    /// Starts a stream for a request that passed [`crate::kv::check::range_stream`].
     pub fn begin_stream(
         &mut self,
         request: RangeRequest,
@@ -42,22 +42,22 @@ impl State {
         self.store.begin_stream(request, target_bytes)
     }
 
-    /// The next message, or a turn towards it. The last one says so.
+    /// Does one turn's work towards the next message. Panics after the last message.
     pub fn step_stream(&mut self, stream: &mut RangeStream) -> Result<StreamStep, Failure> {
         self.store.step_stream(stream)
     }
 
-    /// Gives a stream up.
+    /// Abandons a stream and releases its pin.
     pub fn end_stream(&mut self, stream: &mut RangeStream) {
         self.store.end_stream(stream);
     }
 
-    /// Begins to read the ranges.
+    /// Starts reading the deferred ranges of a transaction.
     pub fn read_rest(&mut self, deferred: Unread) -> Box<RangeTask> {
         self.store.read_rest(deferred)
     }
 
-    /// Nobody asks for them.
+    /// Releases the pin of deferred ranges that no client is waiting for.
     pub fn forget_rest(&mut self, deferred: &Unread) {
         self.store.forget_rest(deferred);
     }

@@ -1,7 +1,7 @@
-//! Configuration changes: what one asks for, whether it still holds when it is applied, and its effect.
+//! Decodes, validates and applies configuration changes.
 //!
-//! They were checked before they were proposed, but another may have been applied in between. One that does not hold
-//! changes nothing, its proposer gets the reason, and raft is told of a change of member 0, which it ignores.
+//! A change is validated again at apply, because another may have been applied since it was proposed. An invalid one
+//! changes nothing: its proposer gets the reason, and raft gets a change of member 0, which it ignores.
 
 use super::{Member, Membership, row, save, save_removed};
 use crate::Reject;
@@ -9,7 +9,7 @@ use backend::{Bucket, Buffer};
 use bytes::Bytes;
 use proto::raftpb::{ConfChange, ConfChangeType};
 
-/// A change, read.
+/// A decoded configuration change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
     Add(Member),
@@ -110,7 +110,7 @@ impl Membership {
         if urls.iter().any(taken) { Err(Reject::PeerUrlExists) } else { Ok(()) }
     }
 
-    /// Applies a change that [`Membership::validate`] let through.
+    /// Applies a change that passed [`Membership::validate`].
     pub(crate) fn change(&mut self, buffer: &mut Buffer, change: Change) {
         match change {
             Change::Add(member) => {

@@ -2,8 +2,8 @@
 
 use sha1::{Digest, Sha1};
 
-/// Of a member: its sorted peer URLs, then the cluster token, then (for one added at run time, whose token is empty)
-/// the decimal Unix time.
+/// Hashes the sorted peer URLs, the cluster token and, for a member added at run time (whose token is empty), the
+/// decimal Unix time.
 pub fn member_id(peer_urls: &[String], token: &str, unix_seconds: Option<i64>) -> u64 {
     let mut urls: Vec<&str> = peer_urls.iter().map(String::as_str).collect();
     urls.sort_unstable();
@@ -16,7 +16,7 @@ pub fn member_id(peer_urls: &[String], token: &str, unix_seconds: Option<i64>) -
     first_8(hash)
 }
 
-/// Of a cluster: the IDs of its initial members, ascending, 8 bytes big endian each.
+/// Hashes the IDs of the initial members in ascending order, each as 8 big-endian bytes.
 pub fn cluster_id(member_ids: &[u64]) -> u64 {
     let mut ids = member_ids.to_vec();
     ids.sort_unstable();

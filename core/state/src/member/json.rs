@@ -1,5 +1,5 @@
-//! JSON as Go's `encoding/json` writes and reads it: HTML characters escaped; keys matched without regard to case;
-//! `null` for nothing; unknown keys ignored.
+//! JSON compatible with Go's `encoding/json`: HTML characters are escaped, keys match case-insensitively, `null` counts
+//! as absent, and unknown keys are ignored.
 
 use serde_json::{Map, Value};
 use std::fmt::Write;
@@ -25,7 +25,7 @@ pub(super) fn push_str(out: &mut String, text: &str) {
     out.push('"');
 }
 
-/// Appends a list of strings; an empty one as `null`, as Go writes a slice that nobody set.
+/// Appends a list of strings. An empty one becomes `null`, as Go writes a nil slice.
 pub(super) fn push_strs(out: &mut String, texts: &[String]) {
     if texts.is_empty() {
         out.push_str("null");
@@ -78,7 +78,7 @@ impl Object {
         self.get(name, list).map(Option::unwrap_or_default)
     }
 
-    /// `None`: not there. `Err`: of another type.
+    /// `None` if the field is absent, `Err` if it has another type.
     fn get<T>(&self, name: &str, read: impl Fn(&Value) -> Option<T>) -> Result<Option<T>, String> {
         self.field(name)
             .map(|value| read(value).ok_or_else(|| format!("field {name:?} is {value}")))

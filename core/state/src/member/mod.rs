@@ -1,8 +1,7 @@
-//! Membership: who is in the cluster, who was removed, the cluster version, a downgrade under way.
+//! The replicated membership: current and removed members, the cluster version, and any downgrade in progress.
 //!
-//! It never decides what to propose and never knows which member is connected. Rows are JSON as Go writes it, in
-//! buckets `members`, `members_removed` and `cluster`. Invariant: no ID is both a member and removed; rows and memory
-//! agree.
+//! The rows are in the buckets `members`, `members_removed` and `cluster`, with JSON exactly as Go writes it.
+//! Invariants: no ID is both a member and removed; rows and memory agree.
 
 mod conf_change;
 mod identity;
@@ -28,7 +27,7 @@ use std::collections::{BTreeMap, BTreeSet};
 const VERSION_KEY: &[u8] = b"clusterVersion";
 const DOWNGRADE_KEY: &[u8] = b"downgrade";
 
-/// What a member publishes about itself; empty until it did.
+/// The name and client URLs that a member publishes; empty until then.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Attributes {
     pub name: String,
@@ -44,7 +43,7 @@ pub struct Member {
 }
 
 impl Member {
-    /// It has published its name.
+    /// Whether the member has published its name.
     pub fn is_started(&self) -> bool {
         !self.attributes.name.is_empty()
     }
@@ -68,7 +67,7 @@ pub struct Downgrade {
     pub target: String,
 }
 
-/// The members and what is agreed about the cluster as a whole.
+/// The members and the cluster-wide version settings.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Membership {
     members: BTreeMap<u64, Member>,
@@ -79,13 +78,13 @@ pub struct Membership {
 }
 
 impl Membership {
-    /// The members that a cluster is founded with.
+    /// The membership of an initial cluster.
     pub fn founded(members: impl IntoIterator<Item = Member>) -> Membership {
         let members = members.into_iter().map(|member| (member.id, member)).collect();
         Membership { members, ..Membership::default() }
     }
 
-    /// Without members.
+    /// An empty membership.
     pub(crate) fn new(learners_max: usize) -> Membership {
         Membership { learners_max, ..Membership::default() }
     }
@@ -111,7 +110,7 @@ impl Membership {
         Ok(membership)
     }
 
-    /// Makes the rows of a database what this says, whatever they are: for members that are known from elsewhere.
+    /// Overwrites the database's member rows with this membership, which comes from another source such as a v2 store.
     pub fn rewrite(&self, root: &ReadTx, buffer: &mut Buffer) -> Result<(), Error> {
         for (bucket, known) in [
             (Bucket::Members, self.members.keys().copied().collect::<BTreeSet<u64>>()),
@@ -135,7 +134,7 @@ impl Membership {
         Ok(())
     }
 
-    /// v2 stores know nothing of downgrades.
+    /// Takes the downgrade state from `stored`, because a v2 store does not record it.
     pub(crate) fn with_downgrade_of(self, stored: Membership) -> Membership {
         Membership { downgrade: stored.downgrade, ..self }
     }
@@ -157,12 +156,12 @@ impl Membership {
         self.members.is_empty()
     }
 
-    /// A removed ID never comes back.
+    /// A removed ID can never rejoin.
     pub fn is_removed(&self, id: u64) -> bool {
         self.removed.contains(&id)
     }
 
-    /// Ascending.
+    /// The removed IDs, ascending.
     pub fn removed(&self) -> impl Iterator<Item = u64> {
         self.removed.iter().copied()
     }
@@ -195,7 +194,7 @@ impl Membership {
         row::conf_state(&self.conf_state())
     }
 
-    /// Sets what a member published. `Err` for an ID that never was a member; a removed one is no error.
+    /// Sets a member's attributes. Ignores a removed member, and fails for an ID that never was one.
     pub(crate) fn set_attributes(
         &mut self,
         buffer: &mut Buffer,

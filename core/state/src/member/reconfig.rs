@@ -1,21 +1,20 @@
-//! The part of the strict reconfiguration check that looks at who has started. The other part, who is connected, is
-//! the member's. Only voters count.
+//! The half of the strict reconfiguration check that counts started voters. The caller checks connectivity.
 
 use super::Membership;
 
-/// The change would leave a quorum that has too few started members.
+/// After the change, the started voters would not form a quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("etcdserver: re-configuration failed due to not enough started members")]
 pub struct NotEnoughStarted;
 
 impl Membership {
-    /// May a voter be added? A second member may always join a single one that has started.
+    /// Checks that a voter can be added. A started single-voter cluster may always add a second.
     pub fn ready_to_add_voter(&self) -> Result<(), NotEnoughStarted> {
         let (voters, started) = (self.voters().count() + 1, self.voters().filter(|m| m.is_started()).count());
         if started == 1 && voters == 2 { Ok(()) } else { quorum(voters, started) }
     }
 
-    /// May this member be removed? A learner always may.
+    /// Checks that a member can be removed. A learner always can.
     pub fn ready_to_remove(&self, id: u64) -> Result<(), NotEnoughStarted> {
         if self.get(id).is_some_and(|member| member.is_learner) {
             return Ok(());
@@ -24,7 +23,7 @@ impl Membership {
         quorum(others().count(), others().filter(|m| m.is_started()).count())
     }
 
-    /// May a learner become a voter? It counts as started.
+    /// Checks that a learner can be promoted; it counts as started.
     pub fn ready_to_promote(&self) -> Result<(), NotEnoughStarted> {
         quorum(self.voters().count() + 1, self.voters().filter(|m| m.is_started()).count() + 1)
     }

@@ -1,4 +1,4 @@
-//! Rows of membership (formats: bucket table of etcd's backend): JSON written byte by byte as Go does.
+//! Encodes the membership rows, with JSON that matches Go's byte for byte.
 
 use super::{Attributes, Downgrade, Member, json};
 use crate::{Error, rows};
@@ -23,7 +23,7 @@ impl Member {
         self.to_json_with("").into()
     }
 
-    /// As [`Member::to_json`], with more fields before the end.
+    /// Like [`Member::to_json`], with more fields before the end.
     pub(super) fn to_json_with(&self, more: &str) -> String {
         let mut out = String::new();
         write!(out, "{{\"id\":{},\"peerURLs\":", self.id).expect("writing to a string cannot fail");
@@ -65,7 +65,7 @@ impl Attributes {
         Ok(Attributes { name: object.string("name")?, client_urls: object.strings("clientURLs")? })
     }
 
-    /// Also what a raw v2 request to publish carries.
+    /// The inverse of [`Attributes::from_json`]; also the value of a v2 publish request.
     pub fn to_json(&self) -> String {
         let mut out = String::from("{");
         if !self.name.is_empty() {

@@ -1,6 +1,6 @@
-//! The cluster version: what the leader proposes from what the members run, and which downgrades are allowed.
+//! Rules for the cluster version: which one the leader proposes, and which downgrades are allowed.
 //!
-//! It never asks anybody: the caller collects the versions (`/version` of every member).
+//! The caller collects the members' versions from their `/version` endpoints.
 
 use super::Membership;
 use crate::{Version, version};
@@ -20,7 +20,7 @@ pub enum DowngradeRefusal {
 }
 
 impl DowngradeRefusal {
-    /// gRPC code (the wire's number) and text.
+    /// The numeric gRPC code and the message.
     pub fn status(self) -> (u8, String) {
         const INVALID_ARGUMENT: u8 = 3;
         const FAILED_PRECONDITION: u8 = 9;
@@ -33,14 +33,14 @@ impl DowngradeRefusal {
 }
 
 impl Membership {
-    /// The target a downgrade request names. The read-index wait belongs behind this and before
+    /// Parses the target of a downgrade request. The caller then waits for a read index before it calls
     /// [`Membership::validate_downgrade`].
     pub fn downgrade_target(&self, text: &str) -> Result<Version, DowngradeRefusal> {
         let target = Version::parse_target(text).map_err(|_| DowngradeRefusal::WrongFormat)?;
         self.version().map(|_| target).ok_or(DowngradeRefusal::VersionUnavailable)
     }
 
-    /// May the cluster be downgraded to `target` now?
+    /// Checks that the cluster can be downgraded to `target` now.
     pub fn validate_downgrade(&self, target: Version) -> Result<(), DowngradeRefusal> {
         let cluster = self.version().ok_or(DowngradeRefusal::VersionUnavailable)?;
         if cluster.downgrade_target() != Some(target) {
@@ -49,8 +49,8 @@ impl Membership {
         if self.downgrade().enabled { Err(DowngradeRefusal::InProcess) } else { Ok(()) }
     }
 
-    /// The cluster version to propose, if it is to change. `servers`: what every member runs; `None` for one that did
-    /// not answer, or answered nonsense. `Err`: the downgrade under way cannot be.
+    /// The cluster version to propose, if it should change. `servers` has each member's version, or `None` if it gave
+    /// no valid response. Fails if the downgrade in progress has an invalid target.
     pub fn decide_version(&self, servers: &[Option<Version>]) -> Result<Option<Version>, String> {
         let lowest = servers.iter().copied().min().flatten().map(Version::minor_only);
         let Some(cluster) = self.version() else {
@@ -73,7 +73,7 @@ impl Membership {
         Ok(Some(target))
     }
 
-    /// True when a downgrade is under way and every member runs its target: the leader then ends it.
+    /// True when a downgrade is in progress and every member runs its target: the leader then ends it.
     pub fn downgrade_finished(&self, servers: &[Option<Version>]) -> bool {
         let Ok(target) = Version::parse(&self.downgrade().target) else { return false };
         self.downgrade().enabled

@@ -2,12 +2,12 @@
 
 use notation::Url;
 
-/// etcd's text is the same whatever is wrong.
+/// etcd uses one message for every kind of invalid URL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("etcdserver: given member URLs are invalid")]
 pub struct BadUrls;
 
-/// Checks URLs and brings them into etcd's form, sorted.
+/// Validates and normalizes URLs as etcd does, and sorts them.
 pub fn peer_urls(urls: &[String]) -> Result<Vec<String>, BadUrls> {
     if urls.is_empty() {
         return Err(BadUrls);

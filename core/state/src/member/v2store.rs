@@ -1,7 +1,7 @@
 //! The v2 store as JSON: what `.snap` files and snapshot messages carry.
 //!
-//! Releases up to 3.5 take members, removed members and the cluster version from it; 3.6 and later only write it.
-//! What is written here is the least that those accept: the tree, without statistics and event history.
+//! Releases up to 3.5 read members, removed members and the cluster version from it; 3.6 and later only write it.
+//! This module writes the minimum that the older releases accept: the tree, without statistics or event history.
 //!
 //! ```text
 //! /0/members/<hex id>/raftAttributes   {"peerURLs":[…],"isLearner":true?}
@@ -50,7 +50,7 @@ impl Membership {
         store.to_string().into()
     }
 
-    /// Reads a store. User data in it (releases with the v2 API) is an error: nothing here could keep it.
+    /// Parses a v2 store. User data written through the v2 API is an error, because it would be lost.
     pub(crate) fn from_v2(bytes: &[u8], learners_max: usize) -> Result<Membership, String> {
         let store: Value = serde_json::from_slice(bytes).map_err(|e| format!("v2 store: {e}"))?;
         let root = &store["Root"];
@@ -100,7 +100,7 @@ fn empty(node: &Value) -> bool {
     children(node).next().is_none()
 }
 
-/// Children of a directory; their paths are completed when the directory gets its own.
+/// The children of a directory. Their full paths are computed in [`Tree::node`].
 #[derive(Default)]
 struct Tree(Vec<(String, Child)>);
 
@@ -132,7 +132,7 @@ impl Tree {
     }
 }
 
-/// `children` null: a file.
+/// A node whose `children` is null is a file.
 fn node(path: &str, value: &str, children: Value) -> Value {
     json!({
         "Path": path,

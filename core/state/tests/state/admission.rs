@@ -1,4 +1,4 @@
-//! What may enter the log can be applied: whole requests of every kind, with fields nobody checked, and damaged ones.
+//! Every admitted entry can be applied. Covers requests of every kind, with unvalidated fields or corrupted bytes.
 
 use crate::world::World;
 use bytes::Bytes;
@@ -191,7 +191,7 @@ fn any_change() -> impl Strategy<Value = Vec<u8>> {
     (-1..5i32, 0..4u64, context).prop_map(|(kind, id, context)| change(kind, id, &context))
 }
 
-/// A proposal; now and then one byte of it is another.
+/// Generates a proposal, sometimes with one corrupted byte.
 fn any_proposal() -> impl Strategy<Value = (EntryType, Vec<u8>)> {
     let whole = prop_oneof![
         8 => any_request().prop_map(|data| (EntryNormal, data)),

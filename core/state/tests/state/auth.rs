@@ -1,4 +1,4 @@
-//! Users and roles, as entries change them and a database keeps them.
+//! Applying auth requests, checking permissions, and persisting users and roles.
 
 use crate::world::{World, new_committer};
 use backend::{Batch, Bucket};
@@ -157,7 +157,7 @@ fn auth_changes_emit_token_events() {
     assert_eq!(effect, Some(Effect::Auth(Event::Disabled)));
 }
 
-/// A release's own way, which its members find the token by.
+/// Members of 3.4 recognize a token only if it has the index that they derive.
 #[test]
 fn a_token_of_a_cluster_of_3_4_names_its_entry() {
     let mut world = world();
@@ -174,7 +174,7 @@ fn a_token_of_a_cluster_of_3_4_names_its_entry() {
     assert!(matches!(result, Ok(Reply::Auth { answer, .. }) if answer == logged_in));
 }
 
-/// Of several permissions for one key the first alone is replaced, as in etcd.
+/// As in etcd, a grant replaces only the first of several permissions with the same key.
 #[test]
 fn permissions_are_kept_in_order_of_their_keys() {
     let mut world = world();
@@ -190,7 +190,7 @@ fn permissions_are_kept_in_order_of_their_keys() {
     assert_eq!(ranges, expected);
 }
 
-/// Members below 3.5 write passwords into the log as they are: all members must make the same of them.
+/// Members before 3.5 log plaintext passwords, and all members must compute the same hash.
 #[test]
 fn a_password_in_an_old_entry_is_hashed() {
     let request = pb::AuthUserAddRequest { name: "u".into(), password: "pw".into(), ..Default::default() };
@@ -206,7 +206,7 @@ fn a_password_in_an_old_entry_is_hashed() {
     assert!(bcrypt::verify("pw", std::str::from_utf8(&hashes[0]).unwrap()).unwrap());
 }
 
-/// Rows as etcd writes them, read at the start.
+/// Restores the auth store from rows in etcd's format.
 #[test]
 fn a_database_with_authentication_is_served() {
     let permission = Permission { perm_type: Type::Readwrite as i32, key: "k".into(), range_end: "l".into() };
@@ -238,7 +238,7 @@ fn a_database_with_authentication_is_served() {
     );
 }
 
-/// What takes rights away, and where the user and the role `root` are kept from harm.
+/// Covers revoking and deleting, and the protection of the user and role `root`.
 #[test]
 fn permissions_are_revoked_and_root_is_protected() {
     let mut world = world();
@@ -287,7 +287,7 @@ fn permissions_are_revoked_and_root_is_protected() {
     use state::auth::Access::{Read, Write};
     assert_eq!([may(&world, b"a", Read), may(&world, b"b", Write)], [false, true]);
 
-    // Who has a role that is deleted has it no more; nor after the rows were read again.
+    // Deleting a role removes it from its users, also after a restart.
     let caller = ("root", 8 + changes);
     change(&mut world, caller, &grant("root", "r")).unwrap();
     change(&mut world, caller, &revoke("root", "r")).unwrap();

@@ -1,4 +1,4 @@
-//! Transactions nested as deep as Go's decoder goes, on the stack that is meant for them.
+//! Transactions nested as deeply as Go's decoder allows, on a stack of `STACK_BYTES`.
 
 use crate::world::World;
 use bytes::Bytes;
@@ -14,7 +14,7 @@ fn field(tag: u8, content: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// A put within so many transactions.
+/// A put nested in `levels` transactions.
 fn nested(levels: usize) -> Bytes {
     let put = pb::PutRequest { key: "k".into(), value: "v".into(), ..Default::default() };
     let innermost = field(2, &field(2, &put.encode_to_vec()));

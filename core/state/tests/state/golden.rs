@@ -7,7 +7,7 @@ use proto::{Message, raftpb};
 use state::{Error, Options, State, Version};
 use std::{path::Path, sync::Arc};
 
-/// Slices after which a compaction must have ended in a test.
+/// Number of steps within which a test's compaction must finish.
 const STEPS_MAX: usize = 1000;
 
 fn open(image: &[u8]) -> Committer {

@@ -1,11 +1,11 @@
-//! What options change about leases.
+//! Persistence of lease checkpoints, and attachment of keys.
 
 use crate::world::World;
 use backend::Bucket;
 use proto::{Message, etcdserverpb as pb, leasepb};
 use state::Options;
 
-/// Without a cluster version nothing newer than 3.5 may be in the file, unless it is asked for.
+/// Without a cluster version, the file must stay compatible with 3.5 unless `checkpoint_persist` is set.
 #[test]
 fn checkpoint_persist_stores_checkpoints_in_older_clusters() {
     for (checkpoint_persist, kept) in [(false, 0), (true, 300)] {

@@ -14,8 +14,8 @@ fn v2_store() -> Option<Bytes> {
     Some(Bytes::from_static(include_bytes!("../../golden/etcd-3.4.23.v2store.json")))
 }
 
-/// A database with a consistent index and damaged member rows, as 3.4 could leave them: a removed member that is
-/// still there, a learner that is none any more.
+/// A database with a consistent index and wrong member rows, as 3.4 could leave them: a removed member is still listed,
+/// and a learner is listed as a voter.
 fn damaged() -> backend::Committer {
     let mut batch = Batch::default();
     let index = Bytes::copy_from_slice(&13_u64.to_be_bytes());
@@ -67,7 +67,7 @@ fn the_v2_store_and_the_log_decide() {
     assert_eq!(learners(&world), [LEARNER]);
     assert!(world.state.members().is_removed(REMOVED));
 
-    // Replayed: the entries are in the backend, but change the members.
+    // Entries 12 and 13 are replays, but still change the membership.
     for (index, data, kind) in [
         (12, promote(LEARNER), raftpb::EntryType::EntryConfChange),
         (13, v2_put("/0/version", "3.5.0"), raftpb::EntryType::EntryNormal),
@@ -117,7 +117,7 @@ fn later_releases_trust_their_rows() {
     let mut world = World::open(committer, options);
     assert!(!state::is_legacy(world.state.root()).unwrap());
     assert_eq!(world.state.members().conf_state().voters, [LEARNER]);
-    // A replayed change is no change, and raft is told of none.
+    // A replayed change has no effect, and is a no-op for raft.
     let replayed = entry(12, raftpb::EntryType::EntryConfChange, promote(LEARNER));
     let applied = world.state.apply(&replayed, &world.context).unwrap();
     assert!(matches!(applied.result, Ok(Reply::Members(_))));

@@ -13,7 +13,7 @@ use state::{
     kv::{INLINE_ROWS_MAX, KEYS_PER_TURN_MAX, StreamStep},
 };
 
-/// More than two turns, and more than is fetched inline.
+/// Enough keys for more than two turns, and too many for an inline response.
 const KEYS: usize = 2 * KEYS_PER_TURN_MAX + 300;
 
 /// Keys `k00000` on, the first half committed.
@@ -77,7 +77,7 @@ fn a_range_sees_one_state() {
     let RangeAnswer::Task(mut task) = world.state.range(parse::range("k 0")).unwrap() else {
         panic!("answered at once")
     };
-    // Writes, and a compaction that the open range has to survive, between its turns.
+    // Between the range's steps, overwrite all keys and compact.
     for i in 0..KEYS {
         put(&mut world, &format!("k{i:05} new"));
     }
@@ -86,14 +86,14 @@ fn a_range_sees_one_state() {
     let fetch = loop {
         match world.state.step_range(&mut task).unwrap() {
             RangeStep::Again => {
-                // Physical removal must not overtake it.
+                // The compaction must not remove the rows that the range needs.
                 world.compaction_step();
             }
             RangeStep::Fetch(fetch) => break fetch,
             RangeStep::Reply(_) => panic!("few values"),
         }
     };
-    // The view outlives whatever is removed now.
+    // The view keeps its rows even when they are removed now.
     for _ in 0..100 {
         world.compaction_step();
     }
@@ -140,7 +140,7 @@ fn compaction_pauses_after_a_batch() {
     }
 }
 
-/// All messages of a stream; `bytes` is what each is said to have been encoded to.
+/// Collects all messages of a stream, reporting `bytes` as the encoded size of each.
 fn stream(world: &mut World, text: &str, bytes: usize) -> Result<Vec<pb::RangeResponse>, Failure> {
     let mut stream = world.state.begin_stream(parse::range(text), 1000)?;
     let mut messages = Vec::new();
@@ -216,7 +216,7 @@ fn deleted_keys_do_not_hold_a_stream_up() {
     let delete_range = Some(parse::delete("k00010 k00890"));
     world.apply(pb::InternalRaftRequest { delete_range, ..Default::default() }).unwrap();
     let mut stream = world.state.begin_stream(parse::range("k 0"), 1000).unwrap();
-    // Ten keys before the gap, ten behind it: each chunk is found at once.
+    // Ten keys before the gap and ten after it: each chunk takes one step.
     assert!(matches!(world.state.step_stream(&mut stream), Ok(StreamStep::Chunk { last: false, .. })));
     assert!(matches!(world.state.step_stream(&mut stream), Ok(StreamStep::Chunk { last: true, .. })));
 }
@@ -240,7 +240,7 @@ fn a_compaction_fails_a_stream() {
     assert!(matches!(future, Err(Failure::Reject(Reject::FutureRevision))));
 }
 
-/// The same bytes as when it is built at once.
+/// The chunks add up to the bytes of the unchunked response.
 #[test]
 fn a_large_response_is_chunked() {
     let mut world = World::new(Options::default());
@@ -263,7 +263,7 @@ fn a_large_response_is_chunked() {
         let Fetched::Pieces { first, rest } = fetch.run(bounds(whole.body_len())).unwrap() else {
             panic!("as a whole")
         };
-        // What changes meanwhile is not in it.
+        // Later writes do not affect the response.
         put(&mut world, "k0002 new");
         assert_chunks(&first, *rest, &whole);
     }
@@ -324,7 +324,7 @@ fn a_large_transaction_response_is_chunked() {
     let bounds = |pieces| Bounds { whole: 1_200_000, pieces: Some(pieces) };
     let too_large = fetch.clone().run(bounds(whole.body_len() - 1)).unwrap();
     assert!(matches!(too_large, Fetched::TooLarge { .. }));
-    // To be sorted, values are held together.
+    // Sorting by value needs all values in memory at once.
     let held = fetch.clone().run(Bounds { whole: 500_000, ..bounds(usize::MAX) }).unwrap();
     assert!(matches!(held, Fetched::TooLarge { .. }));
     let Fetched::Pieces { first, rest } = fetch.run(bounds(whole.body_len())).unwrap() else {

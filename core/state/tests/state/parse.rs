@@ -3,7 +3,8 @@
 //! ```text
 //! put KEY VALUE [lease=ID] [prev] [ignore-value] [ignore-lease]
 //! del KEY [END] [prev]
-//! get KEY [END] [rev=N] [limit=N] [sort=TARGET:ORDER] [keys] [count] [min-mod=N] [max-mod=N] [min-create=N] [max-create=N]
+//! get KEY [END] [rev=N] [limit=N] [sort=TARGET:ORDER] [keys] [count]
+//!     [min-mod=N] [max-mod=N] [min-create=N] [max-create=N]
 //! txn [FIELD(KEY[,END]) OP VALUE]... then { OP; OP } else { OP; OP }
 //! ```
 //!

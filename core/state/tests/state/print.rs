@@ -1,4 +1,4 @@
-//! Replies and changes as script output.
+//! Formats responses and changes as script output.
 
 use crate::world::resolve;
 use proto::{

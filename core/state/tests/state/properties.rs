@@ -1,4 +1,4 @@
-//! Transactions against a model: done whole, or not at all.
+//! Checks the atomicity of transactions against a model.
 
 use crate::{parse, world::World};
 use proptest::prelude::*;
@@ -26,7 +26,7 @@ impl Op {
         }
     }
 
-    /// What refuses it, seen before the transaction.
+    /// The expected rejection, given the state before the transaction.
     fn refusal(&self, model: &Model) -> Option<Reject> {
         match self {
             Op::Put { lease, keep_value: false, .. } if *lease != 0 && *lease != LEASE => {

@@ -1,4 +1,4 @@
-//! Transactions that only read, in turns; answers whose values are not in memory, or too large.
+//! Read-only transactions over several turns, and responses whose values are too large or not in memory.
 
 use crate::{
     parse,
@@ -81,7 +81,7 @@ fn values_that_are_not_in_memory_are_left_to_a_reader() {
     );
 }
 
-/// What decides an entry is read before it is applied, and what does not decide anything is not.
+/// Only the rows that an entry's outcome depends on are loaded before it is applied.
 #[test]
 fn try_apply_stops_at_cold_rows() {
     let cases = [
@@ -121,7 +121,7 @@ fn try_apply_stops_at_cold_rows() {
     }
 }
 
-/// Ranges, not keys, make an entry broad; both branches count, and all levels.
+/// Only ranges count towards a long entry, in both branches and at all nesting levels.
 #[test]
 fn try_apply_leaves_a_long_entry_unapplied() {
     let cases = [
@@ -289,7 +289,7 @@ fn any_compare() -> impl Strategy<Value = String> {
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(300))]
-    /// Outside the log and through it a transaction gets the same answer, to the byte.
+    /// A read-only transaction gets a byte-identical response with and without going through the log.
     #[test]
     fn reads_in_turns_equal_those_at_apply(
         puts in prop::collection::vec(("[a-d]", 0..4i64), 0..12),
@@ -321,7 +321,7 @@ proptest! {
         }
     }
 
-    /// What ranges of a transaction see is the same whether they are read within it or later, whatever has happened since.
+    /// Deferred ranges return the same results as inline ones, despite later writes and compactions.
     #[test]
     fn ranges_read_after_a_transaction_equal_those_within(
         puts in prop::collection::vec("[a-d]", 0..12),

@@ -1,5 +1,5 @@
-//! Golden scripts (`scripts/*.txt`): commands, `----`, what they print, an empty line. `UPDATE_SCRIPTS=1` writes what
-//! is printed into the scripts.
+//! Golden scripts (`scripts/*.txt`). Each block has commands, `----`, their expected output, and an empty line.
+//! `UPDATE_SCRIPTS=1` replaces the expected output with the actual one.
 
 use crate::{
     parse::{self, Words},
@@ -40,7 +40,7 @@ fn scripts() {
     assert!(failed.is_empty(), "{}", failed.join("\n"));
 }
 
-/// The script with what it really prints.
+/// Runs a script and returns it with the actual output.
 fn run(text: &str) -> String {
     let mut world = World::new(Options::default());
     let mut out = String::new();
@@ -84,7 +84,7 @@ fn command(world: &mut World, line: &str) -> String {
             }
             request.delete_range = Some(delete);
         }
-        // As a member without the checks would have proposed it.
+        // Skips validation, like an entry proposed by a member that lacks these checks.
         "logged-txn" => request.txn = Some(parse::txn(rest)),
         "txn" => {
             let txn = parse::txn(rest);

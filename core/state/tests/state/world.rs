@@ -9,7 +9,7 @@ use state::{
 };
 use std::{collections::VecDeque, path::Path, sync::Arc};
 
-/// Turns after which a range must have ended in a test.
+/// Number of turns within which a test's range must finish.
 const TURNS_MAX: usize = 1000;
 
 pub struct World {
@@ -67,7 +67,7 @@ impl World {
         self.log.len() as u64 + 1001
     }
 
-    /// Everything sealed and committed.
+    /// Seals and commits all changes.
     pub fn commit(&mut self) {
         self.sealed.extend(self.state.seal());
         while let Some(batch) = self.sealed.pop_front() {
@@ -76,7 +76,7 @@ impl World {
         }
     }
 
-    /// What was not committed is lost; then the whole log is applied again.
+    /// Loses all uncommitted changes, and then replays the whole log.
     pub fn crash(&mut self) {
         self.sealed.clear();
         self.state = State::open(self.committer.reader(), self.options.clone()).unwrap();
@@ -112,7 +112,7 @@ impl World {
         panic!("a range does not end");
     }
 
-    /// A step of compaction, rows read as a reader thread does, and everything committed.
+    /// Runs one compaction step, including any reader job, and commits.
     pub fn compaction_step(&mut self) -> mvcc::CompactionStep {
         let mut step = self.state.compaction_step();
         if step == mvcc::CompactionStep::Read {
@@ -134,7 +134,7 @@ impl World {
     }
 }
 
-/// What a reader thread makes of it.
+/// Runs a fetch as a reader thread would.
 pub fn fetched(fetch: RangeFetch) -> KvReply {
     match fetch.run(Bounds::whole(usize::MAX)).unwrap() {
         Fetched::Reply(reply) => reply,

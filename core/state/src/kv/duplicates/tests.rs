@@ -1,4 +1,4 @@
-//! Lists written in one line, and a property against the rule told slowly.
+//! Examples in a compact notation, and a property test against a naive implementation.
 
 use super::*;
 use proptest::prelude::*;
@@ -74,7 +74,7 @@ fn which_lists_write_a_key_twice() {
         "t(p:a|p:a)",
         "t(p:a|d:a)",
         "t(p:a|p:b) p:c",
-        // Puts of an earlier nested transaction against deletes of a later one.
+        // Puts of a nested transaction are not checked against the deletes of a later one.
         "t(p:a|) t(d:a|)",
         "t(t(p:a|p:b)|p:a)",
     ];
@@ -108,7 +108,7 @@ fn which_lists_write_a_key_twice() {
 /// Key and range end.
 type Deletes = Vec<(Bytes, Bytes)>;
 
-/// The rule, told the slow way: lists of puts and deletes, compared pairwise.
+/// Reference implementation that compares puts and deletes pairwise.
 fn naive(ops: &[RequestOp]) -> Option<(Vec<Bytes>, Deletes)> {
     let covers = |deletes: &Deletes, key: &Bytes| {
         deletes.iter().any(|(begin, end)| match &end[..] {

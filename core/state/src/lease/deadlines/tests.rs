@@ -82,7 +82,7 @@ fn a_new_leader_spreads_many_deadlines() {
     let counts: Vec<usize> = (11..17).map(per_second).collect();
     assert_eq!(counts.iter().sum::<usize>(), 3000);
     assert!(counts.iter().all(|&count| count <= SPREAD_PER_S as usize + 1), "{counts:?}");
-    // 999 leases are few.
+    // 999 leases are below the threshold for spreading.
     let few = all[..999].to_vec();
     let mut deadlines = Deadlines::new(Timing::default());
     deadlines.promote(&super::tests::leases(&few), 0, 0);
@@ -94,17 +94,17 @@ fn checkpoints_record_the_remaining_ttl() {
     let mut leases = leases(&[(1, 3600), (2, 300), (3, 3600)]);
     let mut deadlines = Deadlines::new(CHECKPOINTS);
     deadlines.promote(&leases, 0, 1000);
-    // 300 s are not longer than the period.
+    // Lease 2 gets no checkpoint, because its TTL does not exceed the interval.
     assert!(deadlines.checkpoints_due(&leases, 299_999).is_empty());
     assert_eq!(deadlines.renew(&leases, 3, 299_500), Renewal::Renewed { ttl: 3600 });
-    // Lease 3 was just renewed: its TTL is nearly whole.
+    // Lease 3 was just renewed, so it has its full TTL and needs no checkpoint.
     assert_eq!(deadlines.checkpoints_due(&leases, 300_000), [(1, 3301)]);
-    // Applied: the next one is planned, and a renewal must clear it first.
+    // Applying the checkpoint schedules the next one, and a renewal must now clear it first.
     leases.by_id.get_mut(&1).unwrap().remaining_ttl = 3301;
     deadlines.observe(&Event::Checkpointed { ids: vec![1] }, &leases, 300_010);
     assert_eq!(deadlines.renew(&leases, 1, 300_020), Renewal::ClearCheckpoint);
     assert_eq!(deadlines.checkpoints_due(&leases, 600_010), [(1, 3001)]);
-    // The next leader goes on from there.
+    // The next leader continues from the checkpointed TTL.
     let mut next = Deadlines::new(CHECKPOINTS);
     next.promote(&leases, 0, 1000);
     assert_eq!(next.remaining(1, 0), Some(3302));

@@ -1,4 +1,4 @@
-//! Contexts as etcd writes them, and changes that no longer hold.
+//! The encoding of contexts, and the validation of changes at apply.
 
 use super::*;
 use proto::raftpb::ConfChangeType::{
