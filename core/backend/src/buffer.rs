@@ -133,7 +133,7 @@ impl Buffer {
 
     /// Records that the oldest sealed batch was committed, with `root` as the result.
     pub fn committed(&mut self, root: ReadTx) {
-        let segments = self.sealed.pop_front().expect("a commit answers a sealed batch");
+        let segments = self.sealed.pop_front().expect("every commit is of a sealed batch");
         self.rows.drop_front(segments);
         self.committed_batches += 1;
         self.root = root;

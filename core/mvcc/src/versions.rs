@@ -36,7 +36,7 @@ pub(crate) struct Found {
     /// Main revision of the put that created the key.
     pub created: i64,
     pub version: i64,
-    /// Set by [`Earlier::find`] if the key has not changed since.
+    /// Set by [`EarlierVersions::find`] if the key has not changed since.
     pub is_latest: bool,
 }
 

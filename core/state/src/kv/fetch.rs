@@ -44,9 +44,9 @@ impl RangeFetch {
             (Part::Range { rows: Rows::Stored(rows), more, count }, Some(bytes_max)) => {
                 LongAnswer::begin(view, draft.revision, rows, (more, count), bytes_max)
             }
-            (part, pieces) => {
+            (part, chunked) => {
                 let draft = Draft { part, ..draft };
-                let short = if pieces.is_some() { CHUNK_BYTES } else { SHORT_BYTES };
+                let short = if chunked.is_some() { CHUNK_BYTES } else { SHORT_BYTES };
                 let row = |at| Ok(stored_row(&view, at)?);
                 match writer::encode(&draft, bounds.whole.min(short), &row) {
                     Err(EncodeError::TooLarge(_)) => encode_large(&draft, view, bounds),

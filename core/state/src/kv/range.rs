@@ -43,8 +43,8 @@ pub enum KvAnswer {
 }
 
 impl From<KvAnswer> for RangeStep {
-    fn from(respond: KvAnswer) -> RangeStep {
-        match respond {
+    fn from(response: KvAnswer) -> RangeStep {
+        match response {
             KvAnswer::Reply(reply) => RangeStep::Reply(reply),
             KvAnswer::Fetch(fetch) => RangeStep::Fetch(fetch),
         }

@@ -61,8 +61,8 @@ pub enum StreamStep {
 }
 
 impl StreamStep {
-    fn of(respond: KvAnswer, last: bool) -> StreamStep {
-        match respond {
+    fn of(response: KvAnswer, last: bool) -> StreamStep {
+        match response {
             KvAnswer::Reply(reply) => StreamStep::Chunk { reply, last },
             KvAnswer::Fetch(fetch) => StreamStep::Fetch { fetch, last },
         }

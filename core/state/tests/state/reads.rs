@@ -39,8 +39,8 @@ fn cold(keys: usize) -> World {
     world
 }
 
-fn fetch_of(answer: RangeAnswer, world: &mut World) -> state::RangeFetch {
-    let RangeAnswer::Task(mut task) = answer else { panic!("answered at once") };
+fn fetch_of(outcome: RangeAnswer, world: &mut World) -> state::RangeFetch {
+    let RangeAnswer::Task(mut task) = outcome else { panic!("answered at once") };
     match world.state.step_range(&mut task).unwrap() {
         RangeStep::Fetch(fetch) => *fetch,
         step => panic!("{step:?}"),
@@ -50,12 +50,12 @@ fn fetch_of(answer: RangeAnswer, world: &mut World) -> state::RangeFetch {
 #[test]
 fn values_that_are_not_in_memory_are_left_to_a_reader() {
     let mut world = cold(200);
-    let answer = world.state.range(parse::range("k0007")).unwrap();
-    let fetch = fetch_of(answer, &mut world);
+    let outcome = world.state.range(parse::range("k0007")).unwrap();
+    let fetch = fetch_of(outcome, &mut world);
     let response: pb::RangeResponse = fetched(fetch).message().unwrap();
     assert_eq!((response.count, response.kvs.len(), &response.kvs[0].key[..]), (1, 1, &b"k0007"[..]));
-    let answer = world.state.txn_read(parse::txn("then { get k0007; get k0008 } else { }")).unwrap();
-    assert_eq!(fetch_of(answer, &mut world).len(), 2);
+    let outcome = world.state.txn_read(parse::txn("then { get k0007; get k0008 } else { }")).unwrap();
+    assert_eq!(fetch_of(outcome, &mut world).len(), 2);
     assert!(matches!(world.state.range(parse::range("missing")), Ok(RangeAnswer::Reply(_))));
 
     let texts =
@@ -152,8 +152,8 @@ fn try_apply_leaves_a_long_entry_unapplied() {
 fn a_response_above_the_limit_is_not_built() {
     let mut world = cold(200);
     let range = || parse::range("k 0");
-    let answer = world.state.range(range()).unwrap();
-    let fetch = fetch_of(answer, &mut world);
+    let outcome = world.state.range(range()).unwrap();
+    let fetch = fetch_of(outcome, &mut world);
     let whole = fetched(fetch.clone()).body_len();
     assert!(matches!(fetch.clone().run(Bounds::whole(whole)).unwrap(), Fetched::Reply(_)));
     let Fetched::TooLarge { bytes } = fetch.clone().run(Bounds::whole(5000)).unwrap() else {
@@ -165,8 +165,8 @@ fn a_response_above_the_limit_is_not_built() {
         sort_order: pb::range_request::SortOrder::Descend as i32,
         ..range()
     };
-    let answer = world.state.range(sorted).unwrap();
-    let Fetched::TooLarge { bytes } = fetch_of(answer, &mut world).run(Bounds::whole(5000)).unwrap() else {
+    let outcome = world.state.range(sorted).unwrap();
+    let Fetched::TooLarge { bytes } = fetch_of(outcome, &mut world).run(Bounds::whole(5000)).unwrap() else {
         panic!("built")
     };
     assert!(bytes > 5000 && bytes < 5200, "{bytes}");
@@ -314,7 +314,7 @@ proptest! {
             let request = pb::InternalRaftRequest { txn: Some(txn.clone()), ..Default::default() };
             let applied = world.apply(request).unwrap();
             match (applied.result, world.txn_read(txn)) {
-                (Ok(Reply::Txn(answer)), Ok(reply)) => prop_assert_eq!(resolve(&answer), reply, "{}", text),
+                (Ok(Reply::Txn(outcome)), Ok(reply)) => prop_assert_eq!(resolve(&outcome), reply, "{}", text),
                 (Err(applied), Err(Failure::Reject(read))) => prop_assert_eq!(applied, read, "{}", text),
                 (applied, read) => prop_assert!(false, "{}: {:?}, {:?}", text, applied, read),
             }
@@ -341,15 +341,15 @@ proptest! {
             let changes = (within.state.changes().to_vec(), after.state.changes().to_vec());
             prop_assert_eq!(changes.0, changes.1);
             let expected = match expected {
-                Ok(Reply::Txn(answer)) => resolve(&answer),
+                Ok(Reply::Txn(outcome)) => resolve(&outcome),
                 Ok(_) => continue,
                 Err(reject) => {
                     prop_assert_eq!(applied.err(), Some(reject));
                     continue;
                 }
             };
-            let answer = match applied {
-                Ok(Reply::Txn(answer)) => resolve(&answer),
+            let outcome = match applied {
+                Ok(Reply::Txn(outcome)) => resolve(&outcome),
                 Ok(Reply::Unread(deferred)) => {
                     for world in [&mut within, &mut after] {
                         apply(world, "put a later");
@@ -371,7 +371,7 @@ proptest! {
                 }
                 other => return Err(TestCaseError::fail(format!("{other:?}"))),
             };
-            prop_assert_eq!(answer, expected, "{}", text);
+            prop_assert_eq!(outcome, expected, "{}", text);
         }
     }
 }

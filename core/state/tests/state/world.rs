@@ -88,17 +88,17 @@ impl World {
     }
 
     pub fn range(&mut self, request: pb::RangeRequest) -> Result<pb::RangeResponse, Failure> {
-        let answer = self.state.range(request)?;
-        Ok(self.finish(answer)?.message().unwrap())
+        let outcome = self.state.range(request)?;
+        Ok(self.finish(outcome)?.message().unwrap())
     }
 
     pub fn txn_read(&mut self, request: pb::TxnRequest) -> Result<KvReply, Failure> {
-        let answer = self.state.txn_read(request)?;
-        self.finish(answer)
+        let outcome = self.state.txn_read(request)?;
+        self.finish(outcome)
     }
 
-    fn finish(&mut self, answer: RangeAnswer) -> Result<KvReply, Failure> {
-        let mut task = match answer {
+    fn finish(&mut self, outcome: RangeAnswer) -> Result<KvReply, Failure> {
+        let mut task = match outcome {
             RangeAnswer::Reply(reply) => return Ok(reply),
             RangeAnswer::Task(task) => task,
         };
@@ -143,8 +143,8 @@ pub fn fetched(fetch: RangeFetch) -> KvReply {
     }
 }
 
-pub fn resolve(answer: &KvAnswer) -> KvReply {
-    match answer.clone() {
+pub fn resolve(outcome: &KvAnswer) -> KvReply {
+    match outcome.clone() {
         KvAnswer::Reply(reply) => reply,
         KvAnswer::Fetch(fetch) => fetched(*fetch),
     }
