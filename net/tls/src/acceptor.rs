@@ -1,4 +1,4 @@
-//! How those who connect to us are met: with which certificate, and who may come in. It never sees their connections.
+//! Builds the rustls configuration for incoming connections: the server certificate and client verification.
 
 use crate::{Settings, certificates, files::Files, verify::ClientVerifier};
 use rustls::{
@@ -17,13 +17,13 @@ pub struct Acceptor {
 #[derive(Debug)]
 struct Configs {
     http2: Arc<ServerConfig>,
-    /// For clients that ask for nothing that TLS would have to agree on.
+    /// Used for clients that offer `http/1.1` but not `h2`.
     other: Arc<ServerConfig>,
 }
 
 impl Acceptor {
     /// # Errors
-    /// In words: a file is missing or cannot be used.
+    /// A file is missing or cannot be used.
     pub fn new(settings: Settings) -> Result<Acceptor, String> {
         let pair = settings.certificate.iter().flat_map(|pair| [&pair.certificate, &pair.key]);
         let others = settings.authorities.iter().chain(&settings.revoked);
@@ -32,11 +32,11 @@ impl Acceptor {
         Ok(Acceptor { settings, files })
     }
 
-    /// How to go on after a client's first words, by the files as they are now.
+    /// Selects the configuration for a client, after reloading the files if they have changed.
     pub fn config(&self, hello: &ClientHello) -> Arc<ServerConfig> {
         let configs = self.files.current(|| Configs::load(&self.settings));
         let mut offered = hello.alpn().into_iter().flatten();
-        // As Go: who can do without HTTP/2 gets no protocol chosen, who offers strange ones alone is refused.
+        // As in Go, an HTTP/1.1 client proceeds without ALPN, and one that offers only unknown protocols is refused.
         let other =
             hello.alpn().is_some() && offered.all(|protocol| protocol != b"h2") && speaks_http1(hello);
         if other { configs.other.clone() } else { configs.http2.clone() }
@@ -46,7 +46,7 @@ impl Acceptor {
         &self.settings
     }
 
-    /// Whether certificates must come from where they say: see [`crate::Origin`].
+    /// True if a client's certificate must match its remote address; see [`crate::Origin`].
     pub fn checks_origin(&self) -> bool {
         self.settings.check_origin
     }
@@ -72,7 +72,7 @@ impl Configs {
             builder.with_no_client_auth()
         };
         let mut other = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(key)));
-        // Who comes back is looked at again: what was allowed once may be revoked.
+        // Disable session resumption: a certificate may have been revoked since the client's last handshake.
         other.session_storage = Arc::new(NoServerSessionStorage {});
         other.send_tls13_tickets = 0;
         let mut http2 = other.clone();

@@ -1,4 +1,4 @@
-//! Certificates that a member makes for itself: `--auto-tls`. They say who nobody is, and keep what is said secret.
+//! Generates the self-signed certificates of `--auto-tls`. They provide encryption, but no authentication.
 
 use crate::{Pair, Settings};
 use aws_lc_rs::{
@@ -21,11 +21,11 @@ use time::{Duration, OffsetDateTime};
 const CERTIFICATE: &str = "cert.pem";
 const KEY: &str = "key.pem";
 
-/// The pair in a directory, made there if it is not. One that is there is taken as it is, whatever it says, as etcd does.
-/// `hosts` are names and addresses; `years` have 365 days.
+/// Returns settings for the key pair in `directory`, and generates the pair if it is missing. As in etcd, an existing
+/// pair is reused without checking its hosts or dates. `hosts` are DNS names or IP addresses; a year is 365 days.
 ///
 /// # Errors
-/// In words: no validity, or something cannot be written.
+/// `years` is 0 or too large, or the pair cannot be generated or written.
 pub fn self_signed(directory: &Path, hosts: &[String], years: u64) -> Result<Settings, String> {
     if years == 0 {
         return Err("selfSignedCertValidity is invalid,it should be greater than 0".into());
@@ -58,7 +58,7 @@ fn make(directory: &Path, pair: &Pair, hosts: &[String], years: u64) -> Result<(
         vec![KeyUsagePurpose::DigitalSignature, KeyUsagePurpose::KeyEncipherment, KeyUsagePurpose::CrlSign];
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
     let certificate = params.self_signed(&key).map_err(failed)?;
-    // The key last: only both together count.
+    // After a crash between the two writes the key is missing, so the next start generates both files again.
     write(&pair.certificate, "CERTIFICATE", certificate.der(), 0o644)?;
     log::info!(path:% = pair.certificate.display(); "created cert file");
     write(&pair.key, "EC PRIVATE KEY", &sec1(&key)?, 0o600)?;
@@ -66,7 +66,7 @@ fn make(directory: &Path, pair: &Pair, hosts: &[String], years: u64) -> Result<(
     Ok(())
 }
 
-/// The key as Go writes it, which etcd of any release reads.
+/// Encodes the key in SEC 1, the format that Go etcd writes and that all its releases read.
 fn sec1(key: &KeyPair) -> Result<Vec<u8>, String> {
     let unusable = "cannot generate ECDSA key".to_owned();
     let pair = EcdsaKeyPair::from_pkcs8(&ECDSA_P521_SHA512_ASN1_SIGNING, key.serialized_der());
@@ -77,7 +77,7 @@ fn sec1(key: &KeyPair) -> Result<Vec<u8>, String> {
 fn write(path: &Path, tag: &str, der: &[u8], mode: u32) -> Result<(), String> {
     let text = pem::encode_config(&Pem::new(tag, der), EncodeConfig::new().set_line_ending(LineEnding::LF));
     let failed = |error| format!("open {}: {}", path.display(), notation::os_error(&error));
-    // Under its name when it is whole: a member that dies here must not find half a file at its next start.
+    // Write to a temporary file and rename it, so that a crash cannot leave a partial file for the next start.
     let unfinished = path.with_extension("new");
     let mut file = OpenOptions::new()
         .write(true)

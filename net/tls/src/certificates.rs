@@ -1,4 +1,4 @@
-//! Loads key pairs, authorities and revocation lists from files. Every error names the file and the cause.
+//! Loads key pairs, CA certificates and revocation lists from files. Every error names the file and the cause.
 
 use crate::{
     Pair, keys, pem_blocks,

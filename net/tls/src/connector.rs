@@ -1,4 +1,4 @@
-//! How we meet those we connect to: with which certificate, and whom we trust. It never sees the connections.
+//! Builds the rustls configuration for outgoing connections: the client certificate and server verification.
 
 use crate::{Settings, certificates, files::Files, verify::ServerVerifier};
 use rustls::{ClientConfig, client::Resumption, pki_types::ServerName, sign::SingleCertAndKey};
@@ -7,14 +7,14 @@ use std::{path::PathBuf, sync::Arc};
 #[derive(Debug)]
 pub struct Connector {
     settings: Settings,
-    /// What to offer, such as `h2`.
+    /// The ALPN protocols to offer, such as `h2`.
     protocols: Vec<Vec<u8>>,
     files: Files<Arc<ClientConfig>>,
 }
 
 impl Connector {
     /// # Errors
-    /// In words: a file is missing or cannot be used.
+    /// A file is missing or cannot be used.
     pub fn new(settings: Settings, protocols: &[&str]) -> Result<Connector, String> {
         let protocols: Vec<Vec<u8>> = protocols.iter().map(|protocol| protocol.as_bytes().to_vec()).collect();
         let pair = settings.client_certificate.as_ref().or(settings.certificate.as_ref());
@@ -28,24 +28,24 @@ impl Connector {
         &self.settings
     }
 
-    /// By the files as they are now.
+    /// Returns the configuration, after reloading the files if they have changed.
     pub fn config(&self) -> Arc<ClientConfig> {
         Arc::clone(&self.files.current(|| load(&self.settings, &self.protocols)))
     }
 
-    /// The name that a host's certificate must be valid for.
+    /// Returns the name that the certificate of `host` must be valid for.
     ///
     /// # Errors
-    /// In words: that is neither a name nor an address.
+    /// The name is neither a DNS name nor an IP address.
     pub fn name_of(&self, host: &str) -> Result<ServerName<'static>, String> {
         server_name(self.settings.server_name.as_deref().unwrap_or(host))
     }
 }
 
-/// A name for certificates.
+/// Parses `host` as a TLS server name.
 ///
 /// # Errors
-/// In words: that is neither a name nor an address.
+/// `host` is neither a DNS name nor an IP address.
 pub fn server_name(host: &str) -> Result<ServerName<'static>, String> {
     // Certificates name IPv6 addresses without their zone.
     let name = host.split_once('%').map_or(host, |(address, _zone)| address);

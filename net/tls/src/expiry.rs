@@ -1,7 +1,7 @@
 //! Watches the dates in certificate files and revocation lists, and decides when to warn.
 //!
-//! A file counts by the certificate in it that expires first. As for connections, a certificate file that cannot be used
-//! does not replace the one before it: a renewal with the wrong key does not end the warnings.
+//! A file expires with the first of its certificates. As for connections, an unusable certificate file does not replace
+//! its previous version, so a renewal with the wrong key does not end the warnings.
 
 use crate::{
     Pair, Settings, certificates,
@@ -11,7 +11,7 @@ use crate::{
 use std::path::{Path, PathBuf};
 
 const DAY_SECONDS: i64 = 86_400;
-/// A certificate is warned of when fewer days than each of these are left.
+/// A warning is issued each time the remaining days of a certificate fall below one of these thresholds.
 const WARNING_DAYS: [i64; 4] = [0, 1, 7, 30];
 
 /// A reason for an operator to replace a file. Dates are in RFC 3339.
@@ -30,7 +30,7 @@ pub enum Warning {
     ListOutOfDate {
         next_update: String,
     },
-    /// Every certificate is refused meanwhile.
+    /// Every client certificate is refused until the list can be read.
     ListUnusable {
         error: String,
     },

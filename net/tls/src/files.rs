@@ -1,5 +1,4 @@
-//! What was made from files, made anew when one of them changes. It never gives up what it has for files that cannot be
-//! used.
+//! Caches a value that is loaded from files, and reloads it when one of them changes.
 
 use std::{
     fs,
@@ -8,7 +7,7 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-/// What tells whether a file is still the same: inode, length, and the times of change in nanoseconds.
+/// Identifies a version of a file: inode, length, and mtime and ctime in nanoseconds. `None` if `stat` fails.
 pub(crate) type Stamp = Option<(u64, u64, i128, i128)>;
 
 #[derive(Debug)]
@@ -24,20 +23,18 @@ struct State<T> {
 }
 
 impl<T> Files<T> {
-    /// # Errors
-    /// Those of `load`.
     pub(crate) fn load(
         paths: Vec<PathBuf>,
         load: impl FnOnce() -> Result<T, String>,
     ) -> Result<Files<T>, String> {
-        // Before they are read: a change in between is seen at the next look.
+        // Take the stamps before reading, so that the next call of `current` notices a concurrent change.
         let stamps = stamps(&paths);
         let state = Mutex::new(State { stamps, value: Arc::new(load()?) });
         Ok(Files { paths, state })
     }
 
-    /// What the files say now. If they say nothing that can be used, perhaps since only one of a pair is new, what they
-    /// said before.
+    /// Returns the value, reloaded if a file has changed. Keeps the previous value if loading fails, for example
+    /// because a certificate has been replaced but its key not yet.
     pub(crate) fn current(&self, load: impl FnOnce() -> Result<T, String>) -> Arc<T> {
         let stamps = stamps(&self.paths);
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);

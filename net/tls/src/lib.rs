@@ -1,8 +1,8 @@
-//! TLS as etcd configures it: certificates, keys and authorities from files, read anew when they change; who may connect;
-//! certificates made at start.
+//! TLS as etcd configures it: certificates, keys and CAs that are reloaded when their files change, verification of
+//! clients and servers, and self-signed certificates.
 //!
-//! It never touches a TLS connection's socket: it gives `rustls` its configurations. Start at [`Settings`]; [`Acceptor`] is
-//! for incoming connections, [`Connector`] for outgoing ones. The module `x509` lists the rules for certificates.
+//! The crate builds `rustls` configurations; its callers own the sockets. Start at [`Settings`]; [`Acceptor`] is for
+//! incoming connections, [`Connector`] for outgoing ones. The module `x509` lists the rules for certificates.
 
 mod acceptor;
 mod automatic;

@@ -1,4 +1,4 @@
-//! Whether a certificate comes from where it says: etcd asks that of other members.
+//! Checks a client certificate's alternative names against the remote address, as etcd does for peer connections.
 
 use crate::{
     Subject,
@@ -7,13 +7,13 @@ use crate::{
 use rustls::pki_types::CertificateDer;
 use std::net::{IpAddr, ToSocketAddrs};
 
-/// What a certificate and an address say about each other.
+/// The result of matching a certificate against a remote address without using DNS.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Origin {
     Right,
-    /// Why, in Go's words.
+    /// The certificate is malformed or lists only other addresses. The string is Go's error message.
     Wrong(Subject, String),
-    /// The certificate names hosts: [`Subject::resolves_to`] tells.
+    /// No address matches, but the certificate lists DNS names; check those with [`Subject::resolves_to`].
     Unknown(Subject),
 }
 
@@ -35,10 +35,10 @@ impl Origin {
 }
 
 impl Subject {
-    /// Whether one of the hosts has the address. It waits for the name service.
+    /// Checks by reverse and forward lookups that one of the DNS names belongs to `address`. Blocks on DNS.
     ///
     /// # Errors
-    /// In etcd's words: none has.
+    /// No name matches. The message is etcd's.
     pub fn resolves_to(&self, address: IpAddr) -> Result<(), String> {
         let address = address.to_canonical();
         let has = |host: &String| {

@@ -1,6 +1,6 @@
-//! How the connections of one side, clients' or members', are secured: file names and rules, as they were configured.
+//! The TLS settings for client or peer connections: file paths and verification options.
 //!
-//! Nothing here is read or checked; [`Acceptor`](crate::Acceptor) and [`Connector`](crate::Connector) do that.
+//! [`Acceptor`](crate::Acceptor) and [`Connector`](crate::Connector) read and validate the files.
 
 use rustls::{
     CipherSuite, SupportedCipherSuite, SupportedProtocolVersion,
@@ -9,7 +9,7 @@ use rustls::{
 };
 use std::{path::PathBuf, sync::Arc};
 
-/// A certificate's chain and its key, both PEM.
+/// The paths of a certificate chain and its private key, both in PEM.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pair {
     pub certificate: PathBuf,
@@ -19,32 +19,32 @@ pub struct Pair {
 /// etcd's `TLSInfo`.
 #[derive(Clone, Debug, Default)]
 pub struct Settings {
-    /// Shown to those who connect, and to those we connect to unless there is another for them.
+    /// Presented on incoming connections, and on outgoing ones unless `client_certificate` is set.
     pub certificate: Option<Pair>,
-    /// Shown to those we connect to.
+    /// Presented on outgoing connections.
     pub client_certificate: Option<Pair>,
-    /// Who may have signed the other side's certificate, PEM; `None`: whom the system trusts.
+    /// The PEM file of trusted CAs; `None` selects the system's roots.
     pub authorities: Option<PathBuf>,
-    /// Who connects must show a certificate, even if `authorities` is not set.
+    /// Requires client certificates even if no CA file is set.
     pub client_cert_auth: bool,
     /// A list of revoked certificates in DER, or any number of lists in PEM.
     pub revoked: Option<PathBuf>,
-    /// Common names that a connecting certificate may have; empty: any.
+    /// The common names allowed in the other side's certificate. If `allowed_hosts` is empty too, all are allowed.
     pub allowed_names: Vec<String>,
-    /// Hosts one of which a connecting certificate must be valid for; empty: any.
+    /// The other side's certificate is allowed if it is valid for one of these hosts.
     pub allowed_hosts: Vec<String>,
-    /// A connecting certificate that names hosts must name the one it comes from.
+    /// Requires that a client certificate with DNS names or IP addresses matches the remote address.
     pub check_origin: bool,
-    /// Whoever answers is trusted: both sides made their certificates up themselves.
+    /// Accepts any well-formed server certificate, like Go's `InsecureSkipVerify`. `--auto-tls` needs this.
     pub trust_anybody: bool,
-    /// What certificates of those we connect to must be valid for, instead of their hosts.
+    /// The name that server certificates are verified against, instead of the dialed host.
     pub server_name: Option<String>,
     pub versions: Versions,
-    /// For TLS 1.2, by Go's names; empty: all that are sound.
+    /// The enabled TLS 1.2 cipher suites, by Go's names. An empty list enables all supported suites.
     pub cipher_suites: Vec<String>,
 }
 
-/// TLS 1.2 unless `tls13_only`, 1.3 unless `tls12_only`.
+/// The enabled protocol versions; by default both TLS 1.2 and 1.3.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Versions {
     pub tls12_only: bool,
@@ -61,8 +61,7 @@ impl Versions {
     }
 }
 
-/// What is left of Go's names: suites without forward secrecy, or with methods that were broken. This TLS has none of
-/// them.
+/// Cipher suites that Go knows but rustls does not implement: they lack forward secrecy or use RC4, 3DES or CBC.
 const UNSOUND: [&str; 16] = [
     "TLS_RSA_WITH_RC4_128_SHA",
     "TLS_RSA_WITH_3DES_EDE_CBC_SHA",
@@ -82,16 +81,16 @@ const UNSOUND: [&str; 16] = [
     "TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA256",
 ];
 
-/// Go's older names of two suites.
+/// Go's legacy names for two suites, each with the standard name.
 const OLDER: [(&str, &str); 2] = [
     ("TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305", "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256"),
     ("TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305", "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256"),
 ];
 
-/// Those of the names that this TLS does not speak.
+/// Returns the names of the suites that Go knows but rustls does not implement.
 ///
 /// # Errors
-/// In etcd's words: a name that Go does not know.
+/// A name is unknown to Go. The message is etcd's.
 pub fn check_cipher_suites(names: &[String]) -> Result<Vec<&str>, String> {
     let mut unsound = Vec::new();
     for name in names {
@@ -107,14 +106,14 @@ pub fn check_cipher_suites(names: &[String]) -> Result<Vec<&str>, String> {
 fn suite(name: &str) -> Option<SupportedCipherSuite> {
     let name = OLDER.iter().find(|(older, _)| *older == name).map_or(name, |(_, name)| name);
     let named = |suite: &&SupportedCipherSuite| {
-        // Suites of TLS 1.3 have a longer name there.
+        // rustls prefixes TLS 1.3 suites with `TLS13_`, Go with `TLS_`.
         suite.suite().as_str().is_some_and(|known| known.replace("TLS13_", "TLS_") == name)
     };
     aws_lc_rs::ALL_CIPHER_SUITES.iter().find(named).copied()
 }
 
 impl Settings {
-    /// The methods that may be agreed on. The list of suites says nothing about TLS 1.3, as in Go.
+    /// Returns a provider restricted to `cipher_suites`. As in Go, the list does not apply to TLS 1.3.
     pub(crate) fn provider(&self) -> Arc<CryptoProvider> {
         let mut provider = aws_lc_rs::default_provider();
         if !self.cipher_suites.is_empty() {

@@ -1,4 +1,4 @@
-//! Why a connection was not secured, in the words of Go's TLS, which operators search for. It never decides anything.
+//! Translates rustls errors into the messages of Go's `crypto/tls`, which operators search for.
 
 use crate::x509::ChainError;
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, OtherError, PeerIncompatible};

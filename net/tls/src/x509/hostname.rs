@@ -45,7 +45,7 @@ fn mismatch(names: &[String], kind: &str, host: &str) -> String {
 }
 
 fn matches(pattern: &str, host: &str) -> bool {
-    // Equal texts match even if they are no host names.
+    // Equal strings match even if they are not valid host names.
     if pattern.eq_ignore_ascii_case(host) {
         return !matches!(host, "" | ".");
     }

@@ -81,7 +81,7 @@ fn pss_hash(parameters: &[u8]) -> Option<Hash> {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Curve {
-    /// Parsed, so that it does not spoil a CA file, but never used.
+    /// Parsed so that a CA file that contains such a key still loads, but never used.
     P224,
     P256,
     P384,
