@@ -1,4 +1,5 @@
-//! Whether two lists of URLs mean the same addresses. Names are resolved only if the texts differ, as etcd does it.
+//! Checks whether two lists of URLs refer to the same addresses. As in etcd, host names are resolved only if the URLs
+//! differ as text.
 
 use notation::{GoDuration, Url, quote, quote_list};
 use std::{
@@ -8,7 +9,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Time for all names of one comparison together.
+/// Timeout for all lookups of one [`resolver`] together.
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(30);
 const RESOLVE_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -25,7 +26,7 @@ pub fn same_addresses(
     if ours.iter().zip(theirs).all(|(a, b)| is_same(a, b)) {
         return Ok(());
     }
-    // A name with addresses of both families may stand for either.
+    // A host with both IPv4 and IPv6 addresses may match with either: prefer IPv4 first, then IPv6.
     let has_choice = Cell::new(false);
     let of_family = |ipv6: bool| {
         same_when_resolved(ours, theirs, |url| {
@@ -59,7 +60,7 @@ fn same_when_resolved(
     }
 }
 
-/// The same text, or the same address written in two ways.
+/// True if the URLs are equal, or differ only in the notation of their IP address.
 fn is_same(a: &Url, b: &Url) -> bool {
     let ip = |url: &Url| url.host().parse::<IpAddr>().ok();
     let same_host = ip(a).is_some() && ip(a) == ip(b) && a.port() == b.port();
@@ -79,7 +80,7 @@ fn with_address(url: &Url, resolve: impl Fn(&Url) -> Result<SocketAddr, String>)
     Ok(url.with_host(&host, &address.port().to_string()))
 }
 
-/// The system's resolver. What it is asked, it is asked again until it answers or the time is up.
+/// Returns a blocking resolver that retries a failed lookup until `RESOLVE_TIMEOUT` has passed since this call.
 pub fn resolver() -> impl Fn(&Url) -> Result<Vec<SocketAddr>, String> {
     let until = Instant::now() + RESOLVE_TIMEOUT;
     move |url| resolve(url, until)

@@ -1,7 +1,7 @@
-//! With whom a cluster is founded: `--initial-cluster`, and whether a member fits into it.
+//! Parses `--initial-cluster` and checks it against the local member's name and peer URLs.
 //!
-//! It never asks the other members. A server that begins anew and `etcdutl snapshot restore` check the same, in the words
-//! of etcd's start.
+//! A bootstrapping server and `etcdutl snapshot restore` share these checks, which return etcd's startup errors. The
+//! other members are not contacted.
 
 mod addresses;
 mod members;
@@ -12,7 +12,7 @@ pub use members::InitialMembers;
 use notation::Url;
 use std::{collections::BTreeSet, net::SocketAddr};
 
-/// Whether a member of this name, which advertises these URLs (sorted), can found the cluster with the others.
+/// Checks that `members` lists `name` with the `advertised` peer URLs, which must be sorted, and lists no URL twice.
 pub fn check(
     members: &InitialMembers,
     name: &str,
@@ -23,7 +23,7 @@ pub fn check(
     members.check_duplicates()
 }
 
-/// Whether two sorted lists mean the same addresses; names are resolved if the texts differ.
+/// Compares two sorted lists with [`same_addresses`]. The error says which flag lacks which URLs.
 fn compare(
     name: &str,
     advertised: &[Url],
@@ -63,7 +63,7 @@ mod tests {
     use notation::parse_urls;
     use std::net::IpAddr;
 
-    /// `here` is 10.0.0.1; other names are unknown.
+    /// Resolves `here` to ::1 and 10.0.0.1, and fails for other host names.
     fn known(url: &Url) -> Result<Vec<SocketAddr>, String> {
         let host = if url.host() == "here" { "10.0.0.1" } else { url.host() };
         let ip: IpAddr = host.parse().map_err(|_| "no such host".to_string())?;
@@ -80,7 +80,7 @@ mod tests {
         check(&InitialMembers::parse(initial).expect("valid"), "m", &advertised, known)
     }
 
-    /// Every text is what etcd 3.7.1 answers to these flags.
+    /// The expected errors are those that etcd 3.7.1 prints for these flags.
     #[test]
     fn members_that_do_not_fit_are_refused() {
         let one = "http://127.0.0.1:1";

@@ -1,4 +1,4 @@
-//! `--initial-cluster`: which members a cluster is founded with.
+//! The value of `--initial-cluster`: the members with which a cluster is bootstrapped.
 
 use member::restart::InitialMember;
 use notation::{Url, parse_urls, quote};
@@ -7,12 +7,12 @@ use std::{
     fmt,
 };
 
-/// Member names and their peer URLs, those of one name sorted.
+/// The sorted peer URLs of each member, by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct InitialMembers(pub BTreeMap<String, Vec<Url>>);
 
 impl InitialMembers {
-    /// Parses `name=URL,name=URL`; a name may come again with a further URL.
+    /// Parses `name=URL,name=URL`. A member with several URLs repeats its name.
     pub fn parse(text: &str) -> Result<InitialMembers, String> {
         let mut members: BTreeMap<String, Vec<Url>> = BTreeMap::new();
         for item in text.split(',').filter(|item| !item.is_empty()) {
@@ -24,7 +24,7 @@ impl InitialMembers {
         Ok(InitialMembers(members))
     }
 
-    /// The peer URLs of a member. The errors here are those of etcd's start.
+    /// Returns the peer URLs of a member, or etcd's startup error if the member is not listed.
     pub fn urls_of(&self, name: &str) -> Result<&[Url], String> {
         let urls = self.0.get(name).map(Vec::as_slice);
         urls.ok_or_else(|| {
@@ -32,7 +32,7 @@ impl InitialMembers {
         })
     }
 
-    /// The peer URLs of all members but one, sorted.
+    /// Returns the sorted peer URLs of all members except `name`.
     pub fn urls_without(&self, name: &str) -> Vec<String> {
         let others = self.0.iter().filter(|(other, _)| *other != name).flat_map(|(_, urls)| urls);
         let mut urls: Vec<String> = others.map(Url::to_string).collect();
@@ -40,7 +40,7 @@ impl InitialMembers {
         urls
     }
 
-    /// As the members of a new cluster.
+    /// Returns the members in the form that bootstrapping a data directory requires.
     pub fn founders(&self) -> Vec<InitialMember> {
         let texts = |urls: &[Url]| urls.iter().map(|url| url.as_str().to_owned()).collect();
         let member =
@@ -48,7 +48,7 @@ impl InitialMembers {
         self.0.iter().map(member).collect()
     }
 
-    /// No URL may belong to two members.
+    /// Fails if a URL is listed twice.
     pub fn check_duplicates(&self) -> Result<(), String> {
         let mut seen = BTreeSet::new();
         if self.0.values().flatten().all(|url| seen.insert(url)) {
