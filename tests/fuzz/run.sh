@@ -1,8 +1,9 @@
 #!/bin/bash
-# Looks for inputs that break what strangers can reach: `run.sh [SECONDS [TARGET...]]`, a minute for every target of
-# src/lib.rs. It begins with the seeds, and goes on where it ended (target/fuzz/corpus). An input that breaks a target is
-# kept beside, and named; once it is mended, it belongs to the seeds under a name that says what it was. Needs a C++ compiler
-# and `cargo install cargo-fuzz`.
+# Usage: run.sh [SECONDS [TARGET...]]
+#
+# Runs libFuzzer on the targets of src/lib.rs, by default on each for a minute. It starts from the seeds and from the
+# corpus of earlier runs (target/fuzz/corpus). A failing input is saved in target/fuzz/broken; after fixing the bug, add
+# the input to the seeds under a descriptive name. Needs a C++ compiler and `cargo install cargo-fuzz`.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 seconds=${1:-60}
@@ -10,7 +11,7 @@ shift || true
 target=${CARGO_TARGET_DIR:-target}/fuzz
 host=$(rustc -vV | sed -n 's/^host: //p')
 
-# No sanitizer: there is no unsafe code of ours, and a stable compiler is enough.
+# The fuzzed crates have no unsafe code, and without a sanitizer a stable compiler is enough.
 cargo fuzz build --fuzz-dir tests/fuzz --sanitizer none --features engine --target "$host" --target-dir "$target"
 
 if [ $# -eq 0 ]; then

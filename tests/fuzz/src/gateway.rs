@@ -1,4 +1,4 @@
-//! JSON of the gateway's clients: any path, any body, in pieces. What becomes of it must not depend on the pieces.
+//! Fuzzes the JSON gateway. The result of a request must not depend on how its body is split into chunks.
 
 use crate::{head, parts};
 use bytes::Bytes;
@@ -7,7 +7,7 @@ use gateway::{Gateway, Limits, Turn};
 use rpc::Counts;
 use std::{cell::RefCell, sync::Arc};
 
-/// Below `/v3/`. Each has messages of another kind.
+/// Routes below `/v3/`, each with a different request type.
 const PATHS: [&str; 10] = [
     "kv/txn",
     "kv/put",
@@ -23,24 +23,24 @@ const PATHS: [&str; 10] = [
 const MESSAGE_BYTES_MAX: usize = 10_000;
 const CLIENT: CallId = CallId { connection: 1, stream: 1 };
 
-/// The first part holds headers' values, one a line; the others are the body.
+/// The first part holds header values, one per line; the other parts are the chunks of the body.
 pub(crate) fn json(input: &[u8]) {
     let (how, input) = head(input);
     let mut all = parts(input);
     let headers = all.next().unwrap_or_default();
     let mut pieces: Vec<&[u8]> = all.collect();
     if pieces.is_empty() {
-        // A body has an end, if nothing else.
+        // An empty body still needs one chunk to carry the `end` flag.
         pieces.push(&[]);
     }
     let path = PATHS[how % PATHS.len()];
     assert_eq!(ask(path, headers, &[&pieces.concat()]), ask(path, headers, &pieces));
 }
 
-/// All that a request leads to.
+/// Sends one request, and returns the resulting events and response parts as text.
 fn ask(path: &str, headers: &[u8], pieces: &[&[u8]]) -> String {
     thread_local! {
-        // It takes long to make, and forgets a client that has gone.
+        // A gateway is slow to build. Reusing it is safe because it keeps no state for a closed request.
         static GATEWAY: RefCell<Gateway> = RefCell::new(gateway());
     }
     let names = ["Grpc-Timeout", "Grpc-Metadata-Token", "Authorization"];
@@ -77,7 +77,7 @@ fn gateway() -> Gateway {
     Gateway::new((1, Arc::new(Counts::new(methods.len()))), &methods, limits)
 }
 
-/// Without the numbers of calls, which are new each time.
+/// Formats the gateway's pending output without the IDs of its calls, which differ between runs.
 fn said(gateway: &mut Gateway) -> String {
     let Turn { events, words, .. } = gateway.take();
     let events = events.iter().map(|event| match event {

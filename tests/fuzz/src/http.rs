@@ -1,5 +1,5 @@
-//! Bytes on connections: HTTP/2, HTTP/1.1, streams between members, certificates. Whatever comes in pieces must mean the
-//! same as the whole.
+//! Fuzzes the wire parsers: HTTP/2, HTTP/1.1, peer streams and certificates. Input that arrives in chunks must give the
+//! same result as input that arrives at once.
 
 use crate::{head, parts};
 use bytes::BytesMut;
@@ -8,7 +8,7 @@ use rpc::fuzz::{Beside, Service};
 use std::{fmt::Write, net::Ipv4Addr};
 use tls::{Origin, Subject};
 
-/// One client's connection, after the preface.
+/// The input is the bytes of one client connection after the HTTP/2 preface.
 pub(crate) fn http2(input: &[u8]) {
     let (how, input) = head(input);
     let beside = [Beside::Nothing, Beside::Others, Beside::Everything][how % 3];
@@ -27,22 +27,22 @@ pub(crate) fn hpack(input: &[u8]) {
     rpc::fuzz::header_blocks(parts(input));
 }
 
-/// The clients' side.
+/// Fuzzes the HTTP/1.1 parser of the client port.
 pub(crate) fn http1(input: &[u8]) {
     let (how, input) = head(input);
     let pieces: Vec<&[u8]> = input.chunks(1 + how).collect();
-    // Whether a client is told to go on depends on what he has sent already; what he asks for must not.
+    // Compare only the requests: whether `100 Continue` is sent depends on how much of the body has arrived.
     assert_eq!(rpc::fuzz::http1(&[input]).0, rpc::fuzz::http1(&pieces).0);
 }
 
-/// The members' side: requests and responses.
+/// Fuzzes the HTTP/1.1 request and response parsers for peer connections.
 pub(crate) fn links(input: &[u8]) {
     let (how, input) = head(input);
     let requests = how % 2 == 0;
     assert_eq!(messages(requests, [input]), messages(requests, input.chunks(1 + how)));
 }
 
-/// Heads and bodies in turn, and why it ended.
+/// Returns the parsed heads and bodies as text, followed by the error, if any.
 fn messages<'a>(requests: bool, pieces: impl IntoIterator<Item = &'a [u8]>) -> String {
     let (mut input, mut out, mut read) = (BytesMut::new(), BytesMut::new(), String::new());
     let mut body: Option<Body> = None;
@@ -79,14 +79,14 @@ fn messages<'a>(requests: bool, pieces: impl IntoIterator<Item = &'a [u8]>) -> S
     read
 }
 
-/// What another member streams. The message in front of a snapshot is read like one of a stream.
+/// Fuzzes the decoders of peer streams. The message that precedes a snapshot is decoded in the same way.
 pub(crate) fn streams(input: &[u8]) {
     let (how, input) = head(input);
     let appends = how % 2 == 0;
     assert_eq!(peer::fuzz::stream(appends, [input]), peer::fuzz::stream(appends, input.chunks(1 + how)));
 }
 
-/// What somebody shows in his handshake.
+/// The input is a certificate in DER, as received in a handshake.
 pub(crate) fn certificates(input: &[u8]) {
     let certificate = input.into();
     let origin = Origin::of(&certificate, Ipv4Addr::LOCALHOST.into());

@@ -1,14 +1,15 @@
-//! Whatever parses what strangers send, as functions that take any bytes: each target is one, and must not panic.
+//! Fuzz targets for every parser of untrusted input: HTTP, HPACK, calls, JSON, peer streams, raft messages and
+//! certificates. Each target takes arbitrary bytes and must not panic.
 //!
-//! A target never keeps anything from one input to the next, so that a seed tells all. `run.sh` has an engine look for
-//! inputs that break them; those it found, and some that show the way, lie in `seeds`, and a test gives them to the targets.
+//! Targets carry no state between inputs, so one input reproduces a failure. `run.sh` searches for failing inputs with
+//! libFuzzer. `seeds` holds example inputs and past failures, and `cargo test` replays them.
 
 mod gateway;
 mod http;
 mod member;
 
 pub struct Target {
-    /// Of its directory in `seeds`, too.
+    /// Also the name of the target's directory in `seeds`.
     pub name: &'static str,
     pub run: fn(&[u8]),
 }
@@ -29,12 +30,12 @@ pub const TARGETS: [Target; 9] = [
     target("certificates", http::certificates),
 ];
 
-/// The first byte, which says how the others are given, and those.
+/// Splits off the first byte, with which a target selects its mode or chunk size.
 fn head(input: &[u8]) -> (usize, &[u8]) {
     input.split_first().map_or((0, input), |(first, rest)| (usize::from(*first), rest))
 }
 
-/// Pieces that begin with their lengths, in two bytes. The last may be shorter than it says.
+/// Splits the input into parts, each prefixed with its length as a big-endian `u16`. The last may be truncated.
 fn parts(mut input: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
         let (length, rest) = input.split_first_chunk()?;
@@ -62,7 +63,7 @@ mod tests {
             let mut count = 0;
             for seed in fs::read_dir(seeds.join(name)).unwrap() {
                 let path = seed.unwrap().path();
-                // A panic does not say which it was.
+                // Print the path, because a panic does not name the seed.
                 println!("{}", path.display());
                 run(&fs::read(path).unwrap());
                 count += 1;

@@ -1,4 +1,4 @@
-//! libFuzzer on one target, which `TARGET` names. Everything else is the engine's: see `-help=1`.
+//! Runs libFuzzer on the target that the environment variable `TARGET` names. All flags are libFuzzer's; see `-help=1`.
 
 #![no_main]
 

@@ -1,5 +1,5 @@
-//! A whole member without its shell: calls with any body, and messages that any other member might send. What a client asks
-//! for may be refused, but must not stop the member.
+//! Fuzzes a complete server on the inline driver with arbitrary client requests and raft messages. A client request may
+//! be refused, but must not stop the member.
 
 use crate::{head, parts};
 use backend::Committer;
@@ -17,10 +17,10 @@ use std::{path::Path, sync::Arc};
 
 /// Simulated time of one turn: a tenth of a heartbeat interval.
 const TURN_MS: u64 = 10;
-/// After each call, and after the last.
+/// Turns to run after each call or message. `LAST_TURNS` more follow the last call.
 const TURNS: usize = 3;
 const LAST_TURNS: usize = 30;
-/// What members ask each other beside raft.
+/// The HTTP routes of the peer port that do not carry raft messages.
 const PATHS: [&str; 6] = [
     "/members",
     "/members/promote/1",
@@ -30,7 +30,7 @@ const PATHS: [&str; 6] = [
     "/downgrade/enabled",
 ];
 
-/// Each part is a call: its method, or a path of the members' port, and its body.
+/// Each part is a request: one byte that selects a gRPC method or a peer route, then the body.
 pub(crate) fn calls(input: &[u8]) {
     let methods = api::table();
     let mut world = World::new(vec![1]);
@@ -54,14 +54,14 @@ pub(crate) fn calls(input: &[u8]) {
     (0..LAST_TURNS).for_each(|_| world.turn().expect("no client stops a member"));
 }
 
-/// Each part is a message to one of three members.
+/// Each part is a raft message to the first member of a three-member cluster.
 pub(crate) fn messages(input: &[u8]) {
     let mut world = World::new(vec![1, 2, 3]);
     for part in parts(input) {
-        // As it is posted, and as it is handed on.
+        // Decode and deliver the message as the peer transport does with the body of a POST.
         let Ok(message) = raftpb::Message::decode(Bytes::copy_from_slice(part)) else { continue };
         world.driver.peer_events.push(PeerEvent::Messages(vec![message]));
-        // Members may commit what they like, and what cannot be applied stops this one.
+        // An error is legitimate here: peers can commit any entry, and one that cannot be applied stops the member.
         if (0..TURNS).try_for_each(|_| world.turn()).is_err() {
             return;
         }
