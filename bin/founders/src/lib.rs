@@ -64,7 +64,7 @@ mod tests {
     use std::net::IpAddr;
 
     /// Resolves `here` to ::1 and 10.0.0.1, and fails for other host names.
-    fn known(url: &Url) -> Result<Vec<SocketAddr>, String> {
+    fn fake_resolve(url: &Url) -> Result<Vec<SocketAddr>, String> {
         let host = if url.host() == "here" { "10.0.0.1" } else { url.host() };
         let ip: IpAddr = host.parse().map_err(|_| "no such host".to_string())?;
         let ipv6 = (url.host() == "here").then_some(std::net::Ipv6Addr::LOCALHOST.into());
@@ -77,12 +77,12 @@ mod tests {
 
     fn outcome(advertised: &str, initial: &str) -> Result<(), String> {
         let advertised = parse_urls(advertised).expect("valid");
-        check(&InitialMembers::parse(initial).expect("valid"), "m", &advertised, known)
+        check(&InitialMembers::parse(initial).expect("valid"), "m", &advertised, fake_resolve)
     }
 
     /// The expected errors are those that etcd 3.7.1 prints for these flags.
     #[test]
-    fn members_that_do_not_fit_are_refused() {
+    fn mismatched_names_and_urls_are_refused() {
         let one = "http://127.0.0.1:1";
         for (advertised, initial, error) in [
             (

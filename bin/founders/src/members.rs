@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_gather_their_urls() {
+    fn urls_are_grouped_by_name() {
         let members = InitialMembers::parse("b=http://b:1,,a=http://a:2,b=http://B:1").expect("valid");
         assert_eq!(members.0.keys().collect::<Vec<_>>(), ["a", "b"]);
         assert_eq!(members.to_string(), "a=http://a:2,b=http://B:1,b=http://b:1");

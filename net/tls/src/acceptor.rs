@@ -1,6 +1,6 @@
 //! Builds the rustls configuration for incoming connections: the server certificate and client verification.
 
-use crate::{Settings, certificates, files::Files, verify::ClientVerifier};
+use crate::{Settings, certificates, files::FileCache, verify::ClientVerifier};
 use rustls::{
     ServerConfig,
     server::{ClientHello, NoServerSessionStorage},
@@ -11,14 +11,14 @@ use std::{path::PathBuf, sync::Arc};
 #[derive(Debug)]
 pub struct Acceptor {
     settings: Settings,
-    files: Files<Configs>,
+    files: FileCache<Configs>,
 }
 
 #[derive(Debug)]
 struct Configs {
     http2: Arc<ServerConfig>,
     /// Used for clients that offer `http/1.1` but not `h2`.
-    other: Arc<ServerConfig>,
+    without_alpn: Arc<ServerConfig>,
 }
 
 impl Acceptor {
@@ -28,7 +28,7 @@ impl Acceptor {
         let pair = settings.certificate.iter().flat_map(|pair| [&pair.certificate, &pair.key]);
         let others = settings.authorities.iter().chain(&settings.revoked);
         let paths: Vec<PathBuf> = pair.chain(others).cloned().collect();
-        let files = Files::load(paths, || Configs::load(&settings))?;
+        let files = FileCache::load(paths, || Configs::load(&settings))?;
         Ok(Acceptor { settings, files })
     }
 
@@ -37,9 +37,9 @@ impl Acceptor {
         let configs = self.files.current(|| Configs::load(&self.settings));
         let mut offered = hello.alpn().into_iter().flatten();
         // As in Go, an HTTP/1.1 client proceeds without ALPN, and one that offers only unknown protocols is refused.
-        let other =
-            hello.alpn().is_some() && offered.all(|protocol| protocol != b"h2") && speaks_http1(hello);
-        if other { configs.other.clone() } else { configs.http2.clone() }
+        let without_alpn =
+            hello.alpn().is_some() && offered.all(|protocol| protocol != b"h2") && offers_http1(hello);
+        if without_alpn { configs.without_alpn.clone() } else { configs.http2.clone() }
     }
 
     pub fn settings(&self) -> &Settings {
@@ -52,7 +52,7 @@ impl Acceptor {
     }
 }
 
-fn speaks_http1(hello: &ClientHello) -> bool {
+fn offers_http1(hello: &ClientHello) -> bool {
     hello.alpn().into_iter().flatten().any(|protocol| protocol == b"http/1.1")
 }
 
@@ -71,12 +71,12 @@ impl Configs {
         } else {
             builder.with_no_client_auth()
         };
-        let mut other = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(key)));
+        let mut without_alpn = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(key)));
         // Disable session resumption: a certificate may have been revoked since the client's last handshake.
-        other.session_storage = Arc::new(NoServerSessionStorage {});
-        other.send_tls13_tickets = 0;
-        let mut http2 = other.clone();
+        without_alpn.session_storage = Arc::new(NoServerSessionStorage {});
+        without_alpn.send_tls13_tickets = 0;
+        let mut http2 = without_alpn.clone();
         http2.alpn_protocols = vec![b"h2".to_vec()];
-        Ok(Configs { http2: Arc::new(http2), other: Arc::new(other) })
+        Ok(Configs { http2: Arc::new(http2), without_alpn: Arc::new(without_alpn) })
     }
 }

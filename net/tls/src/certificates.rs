@@ -10,7 +10,7 @@ use crate::{
     },
 };
 use rustls::{crypto::CryptoProvider, pki_types::CertificateDer, sign::CertifiedKey};
-use std::{fs, mem::discriminant, net::IpAddr, path::Path};
+use std::{fs, mem::discriminant, path::Path};
 
 const NO_PEM: &str = "tls: failed to find any PEM data in certificate input";
 
@@ -39,7 +39,7 @@ pub(crate) fn key_pair(pair: &Pair, provider: &CryptoProvider) -> Result<Certifi
 }
 
 /// Returns the parsed leaf and all blocks labelled `CERTIFICATE`.
-fn parse_chain(file: &[u8]) -> Result<(Certificate, Vec<CertificateDer<'static>>), String> {
+pub(crate) fn parse_chain(file: &[u8]) -> Result<(Certificate, Vec<CertificateDer<'static>>), String> {
     let (chain, others): (Vec<_>, Vec<_>) =
         pem_blocks::parse(file).into_iter().partition(|block| block.label == "CERTIFICATE");
     if let Some(leaf) = chain.first() {
@@ -112,38 +112,8 @@ fn parse_pem_lists(file: &[u8]) -> Result<RevocationList, String> {
     Ok(merged)
 }
 
-fn load<T>(path: &Path, parse: impl FnOnce(&[u8]) -> Result<T, String>) -> Result<T, String> {
+pub(crate) fn load<T>(path: &Path, parse: impl FnOnce(&[u8]) -> Result<T, String>) -> Result<T, String> {
     let file =
         fs::read(path).map_err(|error| format!("open {}: {}", path.display(), notation::os_error(&error)))?;
     parse(&file).map_err(|cause| format!("{}: {cause}", path.display()))
-}
-
-/// The names that a certificate is issued for.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Subject {
-    /// Empty if the certificate has none.
-    pub common_name: String,
-    pub addresses: Vec<IpAddr>,
-    pub hosts: Vec<String>,
-}
-
-impl Subject {
-    /// Returns `None` for a malformed certificate.
-    pub fn of(certificate: &CertificateDer) -> Option<Subject> {
-        Certificate::parse(certificate).ok().as_ref().map(Subject::new)
-    }
-
-    /// Returns the subject of the leaf in a certificate file, or `None` if the file cannot be used.
-    pub fn of_file(path: &Path) -> Option<Subject> {
-        load(path, parse_chain).ok().map(|(leaf, _)| Subject::new(&leaf))
-    }
-
-    pub(crate) fn new(certificate: &Certificate) -> Subject {
-        let names = &certificate.extensions.names;
-        Subject {
-            common_name: certificate.subject.common_name.clone(),
-            addresses: names.addresses.iter().map(IpAddr::to_canonical).collect(),
-            hosts: names.hosts.clone(),
-        }
-    }
 }

@@ -1,6 +1,6 @@
 //! Builds the rustls configuration for outgoing connections: the client certificate and server verification.
 
-use crate::{Settings, certificates, files::Files, verify::ServerVerifier};
+use crate::{Settings, certificates, files::FileCache, verify::ServerVerifier};
 use rustls::{ClientConfig, client::Resumption, pki_types::ServerName, sign::SingleCertAndKey};
 use std::{path::PathBuf, sync::Arc};
 
@@ -9,7 +9,7 @@ pub struct Connector {
     settings: Settings,
     /// The ALPN protocols to offer, such as `h2`.
     protocols: Vec<Vec<u8>>,
-    files: Files<Arc<ClientConfig>>,
+    files: FileCache<Arc<ClientConfig>>,
 }
 
 impl Connector {
@@ -20,7 +20,7 @@ impl Connector {
         let pair = settings.client_certificate.as_ref().or(settings.certificate.as_ref());
         let pair = pair.into_iter().flat_map(|pair| [&pair.certificate, &pair.key]);
         let paths: Vec<PathBuf> = pair.chain(&settings.authorities).cloned().collect();
-        let files = Files::load(paths, || load(&settings, &protocols))?;
+        let files = FileCache::load(paths, || load(&settings, &protocols))?;
         Ok(Connector { settings, protocols, files })
     }
 

@@ -11,7 +11,7 @@ use std::{
 pub(crate) type Stamp = Option<(u64, u64, i128, i128)>;
 
 #[derive(Debug)]
-pub(crate) struct Files<T> {
+pub(crate) struct FileCache<T> {
     paths: Vec<PathBuf>,
     state: Mutex<State<T>>,
 }
@@ -22,15 +22,15 @@ struct State<T> {
     value: Arc<T>,
 }
 
-impl<T> Files<T> {
+impl<T> FileCache<T> {
     pub(crate) fn load(
         paths: Vec<PathBuf>,
         load: impl FnOnce() -> Result<T, String>,
-    ) -> Result<Files<T>, String> {
+    ) -> Result<FileCache<T>, String> {
         // Take the stamps before reading, so that the next call of `current` notices a concurrent change.
         let stamps = stamps(&paths);
         let state = Mutex::new(State { stamps, value: Arc::new(load()?) });
-        Ok(Files { paths, state })
+        Ok(FileCache { paths, state })
     }
 
     /// Returns the value, reloaded if a file has changed. Keeps the previous value if loading fails, for example
@@ -46,7 +46,7 @@ impl<T> Files<T> {
                     log::info!("loaded changed certificates");
                 }
                 Err(error) => {
-                    log::warn!(error = error; "failed to load changed certificates; going on with those from before");
+                    log::warn!(error = error; "failed to load changed certificates; keeping the previous ones");
                 }
             }
         }

@@ -5,26 +5,27 @@
 //! incoming connections, [`Connector`] for outgoing ones. The module `x509` lists the rules for certificates.
 
 mod acceptor;
-mod automatic;
 mod certificates;
 mod connector;
+mod error_text;
 mod expiry;
 mod files;
 mod keys;
 mod origin;
 mod pem_blocks;
+mod self_signed;
 mod settings;
+mod subject;
 mod verify;
-mod words;
 mod x509;
 
 pub use acceptor::Acceptor;
-pub use automatic::self_signed;
-pub use certificates::Subject;
 pub use connector::{Connector, server_name};
+pub use error_text::{reword, words};
 pub use expiry::{ExpiryMonitor, Warning};
 pub use keys::{private_key_der, public_key_bytes};
 pub use origin::Origin;
+pub use self_signed::self_signed;
 pub use settings::{Pair, Settings, Versions, check_cipher_suites};
+pub use subject::Subject;
 pub use verify::Refused;
-pub use words::{reword, words};

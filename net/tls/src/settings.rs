@@ -62,7 +62,7 @@ impl Versions {
 }
 
 /// Cipher suites that Go knows but rustls does not implement: they lack forward secrecy or use RC4, 3DES or CBC.
-const UNSOUND: [&str; 16] = [
+const INSECURE_SUITES: [&str; 16] = [
     "TLS_RSA_WITH_RC4_128_SHA",
     "TLS_RSA_WITH_3DES_EDE_CBC_SHA",
     "TLS_RSA_WITH_AES_128_CBC_SHA",
@@ -82,7 +82,7 @@ const UNSOUND: [&str; 16] = [
 ];
 
 /// Go's legacy names for two suites, each with the standard name.
-const OLDER: [(&str, &str); 2] = [
+const SUITE_ALIASES: [(&str, &str); 2] = [
     ("TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305", "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256"),
     ("TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305", "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256"),
 ];
@@ -92,19 +92,19 @@ const OLDER: [(&str, &str); 2] = [
 /// # Errors
 /// A name is unknown to Go. The message is etcd's.
 pub fn check_cipher_suites(names: &[String]) -> Result<Vec<&str>, String> {
-    let mut unsound = Vec::new();
+    let mut insecure = Vec::new();
     for name in names {
         match suite(name) {
             Some(_) => {}
-            None if UNSOUND.contains(&name.as_str()) => unsound.push(name.as_str()),
+            None if INSECURE_SUITES.contains(&name.as_str()) => insecure.push(name.as_str()),
             None => return Err(format!("unexpected TLS cipher suite {name:?}")),
         }
     }
-    Ok(unsound)
+    Ok(insecure)
 }
 
 fn suite(name: &str) -> Option<SupportedCipherSuite> {
-    let name = OLDER.iter().find(|(older, _)| *older == name).map_or(name, |(_, name)| name);
+    let name = SUITE_ALIASES.iter().find(|(alias, _)| *alias == name).map_or(name, |(_, name)| name);
     let named = |suite: &&SupportedCipherSuite| {
         // rustls prefixes TLS 1.3 suites with `TLS13_`, Go with `TLS_`.
         suite.suite().as_str().is_some_and(|known| known.replace("TLS13_", "TLS_") == name)
@@ -130,7 +130,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn suites_have_gos_names() {
+    fn suites_are_selected_by_go_names() {
         let names = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
         let mixed = names(&[
             "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256",

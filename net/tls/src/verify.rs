@@ -2,9 +2,8 @@
 //! revocations, and the proof that the other side has the leaf's key. They never use the network.
 
 use crate::{
-    Settings,
-    certificates::{self, Subject},
-    words::{bad_certificate, unverified},
+    Settings, Subject, certificates,
+    error_text::{bad_certificate, unverified},
     x509::{
         self, Certificate, ChainError, Purpose, Timestamp,
         der::hex,

@@ -1,6 +1,6 @@
 //! Fuzzes the JSON gateway. The result of a request must not depend on how its body is split into chunks.
 
-use crate::{head, parts};
+use crate::{parts, split_mode};
 use bytes::Bytes;
 use call::{Budget, CallId, Event, HttpRequest, Origin};
 use gateway::{Gateway, Limits, Turn};
@@ -25,20 +25,20 @@ const CLIENT: CallId = CallId { connection: 1, stream: 1 };
 
 /// The first part holds header values, one per line; the other parts are the chunks of the body.
 pub(crate) fn json(input: &[u8]) {
-    let (how, input) = head(input);
+    let (mode, input) = split_mode(input);
     let mut all = parts(input);
     let headers = all.next().unwrap_or_default();
-    let mut pieces: Vec<&[u8]> = all.collect();
-    if pieces.is_empty() {
+    let mut chunks: Vec<&[u8]> = all.collect();
+    if chunks.is_empty() {
         // An empty body still needs one chunk to carry the `end` flag.
-        pieces.push(&[]);
+        chunks.push(&[]);
     }
-    let path = PATHS[how % PATHS.len()];
-    assert_eq!(ask(path, headers, &[&pieces.concat()]), ask(path, headers, &pieces));
+    let path = PATHS[mode % PATHS.len()];
+    assert_eq!(send_request(path, headers, &[&chunks.concat()]), send_request(path, headers, &chunks));
 }
 
 /// Sends one request, and returns the resulting events and response parts as text.
-fn ask(path: &str, headers: &[u8], pieces: &[&[u8]]) -> String {
+fn send_request(path: &str, headers: &[u8], chunks: &[&[u8]]) -> String {
     thread_local! {
         // A gateway is slow to build. Reusing it is safe because it keeps no state for a closed request.
         static GATEWAY: RefCell<Gateway> = RefCell::new(gateway());
@@ -54,15 +54,15 @@ fn ask(path: &str, headers: &[u8], pieces: &[&[u8]]) -> String {
     };
     GATEWAY.with_borrow_mut(|gateway| {
         gateway.event(Event::Http { id: CLIENT, origin: Origin::default(), request, open: true });
-        let mut led_to = said(gateway);
-        for (n, piece) in (1..).zip(pieces) {
-            let bytes = Bytes::copy_from_slice(piece);
-            gateway.event(Event::HttpBody { id: CLIENT, bytes, end: n == pieces.len() });
-            led_to += &said(gateway);
+        let mut output = take_output(gateway);
+        for (n, chunk) in (1..).zip(chunks) {
+            let bytes = Bytes::copy_from_slice(chunk);
+            gateway.event(Event::HttpBody { id: CLIENT, bytes, end: n == chunks.len() });
+            output += &take_output(gateway);
         }
         gateway.event(Event::Gone { id: CLIENT });
         drop(gateway.take());
-        led_to
+        output
     })
 }
 
@@ -78,7 +78,7 @@ fn gateway() -> Gateway {
 }
 
 /// Formats the gateway's pending output without the IDs of its calls, which differ between runs.
-fn said(gateway: &mut Gateway) -> String {
+fn take_output(gateway: &mut Gateway) -> String {
     let Turn { events, words, .. } = gateway.take();
     let events = events.iter().map(|event| match event {
         Event::Call { method, metadata, body, .. } => format!("{method} {metadata:?} {body:?}\n"),
@@ -88,5 +88,5 @@ fn said(gateway: &mut Gateway) -> String {
         Event::Gone { .. } => "gone\n".to_owned(),
         other => unreachable!("no event of a call: {other:?}"),
     });
-    events.chain(words.iter().map(|word| format!("{word:?}\n"))).collect()
+    events.chain(words.iter().map(|part| format!("{part:?}\n"))).collect()
 }

@@ -1,7 +1,7 @@
 //! Fuzzes the wire parsers: HTTP/2, HTTP/1.1, peer streams and certificates. Input that arrives in chunks must give the
 //! same result as input that arrives at once.
 
-use crate::{head, parts};
+use crate::{parts, split_mode};
 use bytes::BytesMut;
 use link::http1::{Body, request_head, response_head};
 use rpc::fuzz::{Beside, Service};
@@ -10,15 +10,15 @@ use tls::{Origin, Subject};
 
 /// The input is the bytes of one client connection after the HTTP/2 preface.
 pub(crate) fn http2(input: &[u8]) {
-    let (how, input) = head(input);
-    let beside = [Beside::Nothing, Beside::Others, Beside::Everything][how % 3];
-    let pieces: Vec<&[u8]> = input.chunks(1 + how).collect();
-    match how % 4 {
+    let (mode, input) = split_mode(input);
+    let beside = [Beside::Nothing, Beside::Others, Beside::Everything][mode % 3];
+    let chunks: Vec<&[u8]> = input.chunks(1 + mode).collect();
+    match mode % 4 {
         0 => drop(rpc::fuzz::run(&[input], Service::Answers, beside)),
-        1 => drop(rpc::fuzz::run(&pieces, Service::Fails, beside)),
+        1 => drop(rpc::fuzz::run(&chunks, Service::Fails, beside)),
         _ => {
             let whole = rpc::fuzz::run(&[input], Service::Silent, beside);
-            assert_eq!(whole, rpc::fuzz::run(&pieces, Service::Silent, beside));
+            assert_eq!(whole, rpc::fuzz::run(&chunks, Service::Silent, beside));
         }
     }
 }
@@ -29,31 +29,31 @@ pub(crate) fn hpack(input: &[u8]) {
 
 /// Fuzzes the HTTP/1.1 parser of the client port.
 pub(crate) fn http1(input: &[u8]) {
-    let (how, input) = head(input);
-    let pieces: Vec<&[u8]> = input.chunks(1 + how).collect();
+    let (mode, input) = split_mode(input);
+    let chunks: Vec<&[u8]> = input.chunks(1 + mode).collect();
     // Compare only the requests: whether `100 Continue` is sent depends on how much of the body has arrived.
-    assert_eq!(rpc::fuzz::http1(&[input]).0, rpc::fuzz::http1(&pieces).0);
+    assert_eq!(rpc::fuzz::http1(&[input]).0, rpc::fuzz::http1(&chunks).0);
 }
 
 /// Fuzzes the HTTP/1.1 request and response parsers for peer connections.
 pub(crate) fn links(input: &[u8]) {
-    let (how, input) = head(input);
-    let requests = how % 2 == 0;
-    assert_eq!(messages(requests, [input]), messages(requests, input.chunks(1 + how)));
+    let (mode, input) = split_mode(input);
+    let requests = mode % 2 == 0;
+    assert_eq!(messages(requests, [input]), messages(requests, input.chunks(1 + mode)));
 }
 
 /// Returns the parsed heads and bodies as text, followed by the error, if any.
-fn messages<'a>(requests: bool, pieces: impl IntoIterator<Item = &'a [u8]>) -> String {
+fn messages<'a>(requests: bool, chunks: impl IntoIterator<Item = &'a [u8]>) -> String {
     let (mut input, mut out, mut read) = (BytesMut::new(), BytesMut::new(), String::new());
     let mut body: Option<Body> = None;
-    for piece in pieces {
-        input.extend_from_slice(piece);
+    for chunk in chunks {
+        input.extend_from_slice(chunk);
         loop {
-            if let Some(under_way) = &mut body {
-                if let Err(broken) = under_way.advance(&mut input, &mut out) {
-                    return format!("{read}{broken:?}");
+            if let Some(current) = &mut body {
+                if let Err(error) = current.advance(&mut input, &mut out) {
+                    return format!("{read}{error:?}");
                 }
-                if !under_way.is_done() {
+                if !current.is_done() {
                     break;
                 }
                 let _ = writeln!(read, "{:?}", out.split());
@@ -72,7 +72,7 @@ fn messages<'a>(requests: bool, pieces: impl IntoIterator<Item = &'a [u8]>) -> S
                     let _ = writeln!(read, "{text}");
                     body = Some(Body::new(framing));
                 }
-                Err(broken) => return format!("{read}{broken:?}"),
+                Err(error) => return format!("{read}{error:?}"),
             }
         }
     }
@@ -81,9 +81,9 @@ fn messages<'a>(requests: bool, pieces: impl IntoIterator<Item = &'a [u8]>) -> S
 
 /// Fuzzes the decoders of peer streams. The message that precedes a snapshot is decoded in the same way.
 pub(crate) fn streams(input: &[u8]) {
-    let (how, input) = head(input);
-    let appends = how % 2 == 0;
-    assert_eq!(peer::fuzz::stream(appends, [input]), peer::fuzz::stream(appends, input.chunks(1 + how)));
+    let (mode, input) = split_mode(input);
+    let appends = mode % 2 == 0;
+    assert_eq!(peer::fuzz::stream(appends, [input]), peer::fuzz::stream(appends, input.chunks(1 + mode)));
 }
 
 /// The input is a certificate in DER, as received in a handshake.

@@ -31,7 +31,7 @@ pub const TARGETS: [Target; 9] = [
 ];
 
 /// Splits off the first byte, with which a target selects its mode or chunk size.
-fn head(input: &[u8]) -> (usize, &[u8]) {
+fn split_mode(input: &[u8]) -> (usize, &[u8]) {
     input.split_first().map_or((0, input), |(first, rest)| (usize::from(*first), rest))
 }
 
@@ -52,7 +52,7 @@ mod tests {
     use std::{collections::BTreeSet, fs, path::Path};
 
     #[test]
-    fn seeds_are_survived() {
+    fn no_seed_causes_a_panic() {
         let seeds = Path::new(env!("CARGO_MANIFEST_DIR")).join("seeds");
         let names: BTreeSet<_> = fs::read_dir(&seeds)
             .unwrap()

@@ -1,7 +1,7 @@
 //! Fuzzes a complete server on the inline driver with arbitrary client requests and raft messages. A client request may
 //! be refused, but must not stop the member.
 
-use crate::{head, parts};
+use crate::{parts, split_mode};
 use backend::Committer;
 use bytes::Bytes;
 use call::{CallId, Event, HttpRequest, Metadata, peer::RequestId};
@@ -33,52 +33,52 @@ const PATHS: [&str; 6] = [
 /// Each part is a request: one byte that selects a gRPC method or a peer route, then the body.
 pub(crate) fn calls(input: &[u8]) {
     let methods = api::table();
-    let mut world = World::new(vec![1]);
-    while world.server.member().consensus().standing().leader == 0 {
-        world.turn().expect("a new member works");
+    let mut harness = Harness::new(vec![1]);
+    while harness.server.member().consensus().standing().leader == 0 {
+        harness.turn().expect("a new member works");
     }
     for (number, part) in (1..).zip(parts(input)) {
-        let (method, body) = head(part);
+        let (method, body) = split_mode(part);
         let id = CallId { connection: 1, stream: number };
         let (body, metadata) = (Bytes::copy_from_slice(body), Metadata::default());
         match methods.get(method) {
             Some(known) if known.client_stream => {
-                world.event(Event::Open { id, method, metadata });
-                world.event(Event::Message { id, body });
+                harness.event(Event::Open { id, method, metadata });
+                harness.event(Event::Message { id, body });
             }
-            Some(_) => world.event(Event::Call { id, method, metadata, body }),
-            None => world.ask(PATHS[method % PATHS.len()], body),
+            Some(_) => harness.event(Event::Call { id, method, metadata, body }),
+            None => harness.send_request(PATHS[method % PATHS.len()], body),
         }
-        (0..TURNS).for_each(|_| world.turn().expect("no client stops a member"));
+        (0..TURNS).for_each(|_| harness.turn().expect("no client stops a member"));
     }
-    (0..LAST_TURNS).for_each(|_| world.turn().expect("no client stops a member"));
+    (0..LAST_TURNS).for_each(|_| harness.turn().expect("no client stops a member"));
 }
 
 /// Each part is a raft message to the first member of a three-member cluster.
 pub(crate) fn messages(input: &[u8]) {
-    let mut world = World::new(vec![1, 2, 3]);
+    let mut harness = Harness::new(vec![1, 2, 3]);
     for part in parts(input) {
         // Decode and deliver the message as the peer transport does with the body of a POST.
         let Ok(message) = raftpb::Message::decode(Bytes::copy_from_slice(part)) else { continue };
-        world.driver.peer_events.push(PeerEvent::Messages(vec![message]));
+        harness.driver.peer_events.push(PeerEvent::Messages(vec![message]));
         // An error is legitimate here: peers can commit any entry, and one that cannot be applied stops the member.
-        if (0..TURNS).try_for_each(|_| world.turn()).is_err() {
+        if (0..TURNS).try_for_each(|_| harness.turn()).is_err() {
             return;
         }
     }
 }
 
-struct World {
+struct Harness {
     server: Server,
     driver: InlineDriver,
 }
 
-impl World {
-    fn new(voters: Vec<u64>) -> World {
-        World::open(voters).expect("a new member opens")
+impl Harness {
+    fn new(voters: Vec<u64>) -> Harness {
+        Harness::open(voters).expect("a new member opens")
     }
 
-    fn open(voters: Vec<u64>) -> Result<World, Fault> {
+    fn open(voters: Vec<u64>) -> Result<Harness, Fault> {
         let options = bolt::Options { no_sync: true, ..bolt::Options::default() };
         let committer = Committer::open(Arc::new(SimDisk::new()), Path::new("db"), options)?;
         let state = State::open(committer.reader(), state::Options::default())?;
@@ -87,14 +87,14 @@ impl World {
         // Small limits let a short input reach snapshots and long entries.
         (config.member.snapshot_entries, config.member.entry_keys_max) = (10, 2);
         (config.member.catchup_entries, config.member.trim_entries) = (5, 5);
-        Ok(World { server: Server::new(config, log, state, 1)?, driver: InlineDriver::new(committer, 1) })
+        Ok(Harness { server: Server::new(config, log, state, 1)?, driver: InlineDriver::new(committer, 1) })
     }
 
     fn event(&mut self, event: Event) {
         self.driver.client_events.push(event);
     }
 
-    fn ask(&mut self, path: &str, body: Bytes) {
+    fn send_request(&mut self, path: &str, body: Bytes) {
         let method = if path.starts_with("/leases") || path.contains("promote") { "POST" } else { "GET" };
         let (method, path, query) = (method.to_owned(), path.to_owned(), String::new());
         let request = HttpRequest { method, path, query, headers: Vec::new(), body };

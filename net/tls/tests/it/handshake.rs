@@ -38,12 +38,12 @@ pub fn connect(settings: Settings, presented: Arc<SingleCertAndKey>) -> Result<(
 }
 
 /// Two round trips complete a handshake of either version.
-fn complete(judge: &mut Connection, judged: &mut Connection) -> Result<(), String> {
+fn complete(verifier: &mut Connection, presenter: &mut Connection) -> Result<(), String> {
     for _ in 0..2 {
-        deliver(&output(judge), judged).unwrap();
-        deliver(&output(judged), judge)?;
+        deliver(&output(verifier), presenter).unwrap();
+        deliver(&output(presenter), verifier)?;
     }
-    assert!(!judge.is_handshaking());
+    assert!(!verifier.is_handshaking());
     Ok(())
 }
 

@@ -33,12 +33,12 @@ pub fn self_signed(directory: &Path, hosts: &[String], years: u64) -> Result<Set
     let directory = std::path::absolute(directory).map_err(|error| notation::os_error(&error))?;
     let pair = Pair { certificate: directory.join(CERTIFICATE), key: directory.join(KEY) };
     if !(pair.certificate.exists() && pair.key.exists()) {
-        make(&directory, &pair, hosts, years)?;
+        generate(&directory, &pair, hosts, years)?;
     }
     Ok(Settings { certificate: Some(pair), trust_anybody: true, ..Settings::default() })
 }
 
-fn make(directory: &Path, pair: &Pair, hosts: &[String], years: u64) -> Result<(), String> {
+fn generate(directory: &Path, pair: &Pair, hosts: &[String], years: u64) -> Result<(), String> {
     let created = DirBuilder::new().recursive(true).mode(0o700).create(directory);
     created.map_err(|error| format!("mkdir {}: {}", directory.display(), notation::os_error(&error)))?;
     let now = OffsetDateTime::now_utc();
@@ -78,14 +78,14 @@ fn write(path: &Path, tag: &str, der: &[u8], mode: u32) -> Result<(), String> {
     let text = pem::encode_config(&Pem::new(tag, der), EncodeConfig::new().set_line_ending(LineEnding::LF));
     let failed = |error| format!("open {}: {}", path.display(), notation::os_error(&error));
     // Write to a temporary file and rename it, so that a crash cannot leave a partial file for the next start.
-    let unfinished = path.with_extension("new");
+    let temporary = path.with_extension("new");
     let mut file = OpenOptions::new()
         .write(true)
         .create(true)
         .truncate(true)
         .mode(mode)
-        .open(&unfinished)
+        .open(&temporary)
         .map_err(failed)?;
     file.write_all(text.as_bytes()).and_then(|()| file.sync_all()).map_err(failed)?;
-    fs::rename(&unfinished, path).map_err(failed)
+    fs::rename(&temporary, path).map_err(failed)
 }
