@@ -1,6 +1,6 @@
-//! The log: lines on standard error in zap's console form, as etcd's tools write them.
+//! Writes log lines of level `info` and above to standard error in zap's console format, as etcd's tools do.
 //!
-//! It never filters below `info`, and never fails: whoever closed standard error does not want to know.
+//! Write errors are ignored.
 
 use std::io::Write as _;
 
@@ -9,7 +9,7 @@ use zap::{Level, Line, console};
 
 struct Console;
 
-/// Sends what this program and the crates below it log to standard error.
+/// Installs the logger for the whole process.
 pub fn install() {
     static CONSOLE: Console = Console;
     log::set_logger(&CONSOLE).expect("installed once");
@@ -31,7 +31,7 @@ impl log::Log for Console {
     fn flush(&self) {}
 }
 
-/// RFC 3339 in local time, whole seconds.
+/// Formats the time as in RFC 3339, with its UTC offset and whole seconds.
 fn timestamp(moment: &Zoned) -> String {
     let zone = if moment.offset().seconds() == 0 { "Z" } else { "%:z" };
     moment.strftime(&format!("%Y-%m-%dT%H:%M:%S{zone}")).to_string()

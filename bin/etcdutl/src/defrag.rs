@@ -1,4 +1,4 @@
-//! `defrag`: rewrites a database without its free pages. The old file stays until the new one is whole.
+//! `defrag`: removes the free pages of a database. The old file is replaced only when the new one is complete.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -48,7 +48,7 @@ fn defragment(run: &Invocation, path: &Path) -> Outcome {
     Ok(())
 }
 
-/// Bytes of the file, and those of them in use.
+/// Returns the total size and the size in use, in bytes.
 fn sizes(reader: &ReadTx) -> (u64, u64) {
     (reader.size(), reader.size_in_use())
 }

@@ -1,4 +1,4 @@
-//! `tools dump-db`: what a database holds, line by line, as etcd's `etcd-dump-db` prints it. The file is only read.
+//! `tools dump-db`: prints the contents of a database in the format of `etcd-dump-db`. The file is opened read-only.
 
 use std::path::PathBuf;
 
@@ -14,7 +14,7 @@ use crate::files;
 use crate::table::Invocation;
 use crate::text::Schema;
 
-/// The database that the first argument names, by itself or by its data directory.
+/// Opens the first argument: a database file if it ends with `db`, otherwise a data directory.
 fn open(run: &Invocation) -> Result<(PathBuf, ReadTx), Failure> {
     let given = files::argument(&run.args[0]);
     let path = if run.args[0].ends_with(b"db") { given } else { files::backend(&given) };
@@ -59,7 +59,7 @@ pub fn bucket(run: &Invocation) -> Outcome {
     Ok(())
 }
 
-/// What a row means; as it stands, if nothing more is to be said.
+/// Formats a row for `--decode`. Rows without a decoded form are formatted by `plain`.
 fn decoded(
     bucket: Bucket,
     key: &Bytes,
@@ -109,7 +109,7 @@ fn decoded(
                 let mark = RowKey::read(value).map_err(|error| malformed(&error))?;
                 format!("key={}, value={{{} {}}}", quote(key), mark.main, mark.sub)
             }
-            // Whether authentication is on.
+            // The flag that enables authentication is the only one-byte value.
             [byte] => format!("key={}, value=[{byte}]", quote(key)),
             bytes => match <[u8; 8]>::try_from(bytes) {
                 Ok(number) => format!("key={}, value={}", quote(key), u64::from_be_bytes(number)),

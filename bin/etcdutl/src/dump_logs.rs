@@ -1,6 +1,7 @@
-//! `tools dump-logs`: the entries of a log, line by line, as etcd's `etcd-dump-logs` prints them.
+//! `tools dump-logs`: prints the entries of a WAL in the format of `etcd-dump-logs`.
 //!
-//! The log is only read, also while a server writes it. What is shown is in memory at once, but for `--raw`.
+//! The WAL is opened read-only, so a server may be writing to it. Except with `--raw`, all entries from the start index
+//! on are held in memory.
 
 use std::fmt::Write as _;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -46,7 +47,7 @@ pub fn run(run: &Invocation) -> Outcome {
     log.show(run)
 }
 
-/// The index after which to start: that of the last snapshot the log knows.
+/// Prints the last snapshot recorded in the WAL, and returns its index.
 fn after_snapshot(wal_dir: &std::path::Path) -> Result<u64, Failure> {
     let snapshots = Wal::valid_snapshots(&RealDisk, wal_dir).map_err(exit::with(exit::ERROR))?;
     let last = snapshots.last().cloned().unwrap_or_default();
@@ -60,7 +61,7 @@ fn after_snapshot(wal_dir: &std::path::Path) -> Result<u64, Failure> {
     Ok(index)
 }
 
-/// What the records come to.
+/// The result of replaying the WAL's records.
 #[derive(Default)]
 struct Log {
     metadata: Metadata,
@@ -74,7 +75,7 @@ impl Log {
             Record::Metadata(metadata) => self.metadata = metadata,
             Record::State(state) => self.state = state,
             Record::Entry(entry) => {
-                // A later record replaces what was written at its index before, and everything after that.
+                // An entry replaces all earlier entries with the same or a higher index.
                 let kept = self.entries.partition_point(|known| known.index() < entry.index());
                 self.entries.truncate(kept);
                 if entry.index() > after {
@@ -123,7 +124,7 @@ fn request(entry: &Entry) -> Option<InternalRaftRequest> {
     InternalRaftRequest::decode(entry.data.clone().unwrap_or_default()).ok()
 }
 
-/// Whether an entry is of a kind that `--entry-type` names.
+/// True if the entry matches `kind`, one item of `--entry-type`.
 fn is_of(entry: &Entry, kind: &str) -> bool {
     if entry.r#type() != EntryType::EntryNormal {
         return kind == "ConfigChange";
@@ -146,7 +147,7 @@ fn is_of(entry: &Entry, kind: &str) -> bool {
     }
 }
 
-/// Type and content of an entry. Nobody's new password is shown.
+/// Formats the type and data columns of an entry. The password of a password change is redacted.
 fn data(entry: &Entry, schema: &Schema) -> String {
     if entry.r#type() != EntryType::EntryNormal {
         let Ok(change) = ConfChange::decode(entry.data.clone().unwrap_or_default()) else {
@@ -167,7 +168,7 @@ fn data(entry: &Entry, schema: &Schema) -> String {
     format!("norm\t{}", text.as_deref().unwrap_or("???"))
 }
 
-/// A program that knows what is in the entries.
+/// The child process of `--stream-decoder`.
 struct Decoder {
     child: Child,
     input: ChildStdin,
@@ -185,7 +186,7 @@ impl Decoder {
         Ok(Decoder { child, input, output: BufReader::new(output) })
     }
 
-    /// The two columns it adds.
+    /// Sends the entry's data in hexadecimal, and returns the columns `decoder_status` and `decoded_data`.
     fn ask(&mut self, entry: &Entry) -> std::io::Result<String> {
         let mut line = String::new();
         for byte in entry.data.as_deref().unwrap_or_default() {
@@ -209,7 +210,7 @@ impl Decoder {
     }
 }
 
-/// Every record from an index on, as it stands in the files.
+/// Prints the records from index `first` on in file order, including entries that were later replaced.
 fn raw(wal_dir: &std::path::Path, first: u64) -> Outcome {
     visit_records(&RealDisk, wal_dir, |record| match record {
         Record::Crc(crc) => line(format!("CRC: {crc}")),
@@ -239,7 +240,7 @@ fn raw(wal_dir: &std::path::Path, first: u64) -> Outcome {
     write_line("EOF: All entries were processed.")
 }
 
-/// Why no more records are shown.
+/// A read or write error that ends a raw dump.
 struct Stopped(Failure);
 
 impl From<wal::Error> for Stopped {
@@ -252,7 +253,7 @@ fn line(text: String) -> Result<(), Stopped> {
     write_line(&text).map_err(Stopped)
 }
 
-/// Bytes as text, what is not printable in octal.
+/// Escapes bytes as in a C string, with octal escapes for unprintable ones.
 fn escaped(bytes: &Bytes) -> String {
     let mut out = String::new();
     for byte in bytes {

@@ -1,6 +1,4 @@
-//! Where a member's files lie, and opening its database when nobody else has it open.
-//!
-//! It never creates a file.
+//! Locates the files in a data directory, and opens a database after waiting for its file lock.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
@@ -15,28 +13,28 @@ use cobra::parse::Arg;
 use disk::RealDisk;
 use notation::os_error;
 
-/// How often a locked database is tried again.
+/// Pause between attempts to open a locked database.
 const LOCK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Pages kept in memory of a database that is only read, bytes. Most pages are read once or twice, in order.
+/// Page cache size for a read-only database. It is small because most pages are read once or twice, in order.
 pub const CACHE_BYTES: usize = 16 << 20;
 
-/// The database in a data directory.
+/// Returns the path of the database in a data directory.
 pub fn backend(data_dir: &Path) -> PathBuf {
     clean(&data_dir.join("member/snap/db"))
 }
 
-/// The log in a data directory.
+/// Returns the default WAL directory of a data directory.
 pub fn wal(data_dir: &Path) -> PathBuf {
     clean(&data_dir.join("member/wal"))
 }
 
-/// An argument that names a file.
+/// Converts a command-line argument to a path.
 pub fn argument(arg: &Arg) -> PathBuf {
     OsStr::from_bytes(arg).into()
 }
 
-/// The shortest name of the same file, as Go's errors show it.
+/// Normalizes a path like Go's `filepath.Clean`, so that messages match Go's.
 pub fn clean(path: &Path) -> PathBuf {
     let mut clean = PathBuf::new();
     for part in path.components() {
@@ -50,31 +48,31 @@ pub fn clean(path: &Path) -> PathBuf {
 }
 
 /// # Errors
-/// Go's text of a failed `stat`.
+/// `stat` fails. The message is Go's.
 pub fn must_exist(path: &Path) -> Result<(), Failure> {
     let found = std::fs::metadata(path).map(drop);
     found.map_err(|error| Failure::new(exit::ERROR, format!("stat {}: {}", path.display(), os_error(&error))))
 }
 
-/// `--timeout`; `None` waits for ever.
+/// Returns `--timeout`; `None` means no timeout.
 pub fn timeout(flags: &Flags) -> Option<Duration> {
     let nanoseconds = u64::try_from(flags.duration("timeout").0).unwrap_or(0);
     (nanoseconds > 0).then(|| Duration::from_nanos(nanoseconds))
 }
 
-/// The last state of a database that is only read, once its lock is free.
+/// Opens a database read-only, waiting for its file lock.
 ///
 /// # Errors
-/// There is no such file, or as [`open`].
+/// The file does not exist, or [`open`] fails.
 pub fn read(path: &Path, timeout: Option<Duration>) -> Result<ReadTx, Failure> {
     must_exist(path)?;
     open(timeout, || Store::read(&RealDisk, path, CACHE_BYTES))
 }
 
-/// Opens a database once its lock is free.
+/// Retries `open` while the database is locked.
 ///
 /// # Errors
-/// `timeout`, or why it cannot be opened.
+/// The timeout expires, or `open` fails for another reason.
 pub fn open<T>(timeout: Option<Duration>, mut open: impl FnMut() -> bolt::Result<T>) -> Result<T, Failure> {
     let begun = Instant::now();
     loop {

@@ -1,4 +1,4 @@
-//! `hashkv`: the hash that a member with this database would answer to HashKV. The file is only read.
+//! `hashkv`: prints the hash that a member with this database would return from HashKV. The file is opened read-only.
 
 use backend::Buffer;
 use cobra::exit::{self, Outcome};
@@ -28,13 +28,13 @@ fn hash(run: &Invocation) -> Result<HashKv, exit::Failure> {
     let restored = Mvcc::restore(buffer.root(), rows).map_err(fault(exit::ERROR))?;
     let mut mvcc = restored.mvcc;
     if let Some(revision) = restored.resume_compaction {
-        // As a member would when it starts. What was scheduled counts as compacted.
+        // Apply a scheduled compaction in memory, because a member would resume it at startup.
         mvcc.compact(&mut buffer, revision).map_err(exit::with(exit::ERROR))?;
     }
     match mvcc.hash_kv(&mut buffer, run.flags.int("rev")).map_err(exit::with(exit::ERROR))? {
         HashJob::Done(hash) => Ok(hash),
         HashJob::Work(work) => {
-            // The index takes more memory than the hash needs.
+            // Hashing does not need the key index, so free its memory first.
             drop(mvcc);
             work.run().map_err(fault(exit::ERROR))
         }

@@ -1,10 +1,9 @@
-//! `etcdutl`: etcd's tool for the files of a member that does not run.
+//! `etcdutl`: etcd's tool for snapshots and for the data directories of stopped members.
 //!
-//! It never talks to a server, and never leaves a directory that looks whole and is not. The `cobra` crate resolves the
-//! command line against one table ([`table`]); each command is a module that opens files by the crates the server itself
-//! stands on. Names, output, log lines, errors and exit codes are Go etcdutl's.
+//! The `cobra` crate resolves the command line against [`table`]. Each command is a module that accesses the files
+//! through the server's storage crates. Names, output, log lines, errors and exit codes are Go etcdutl's.
 //!
-//! Adding a flag or command: its row in [`table`], its action in [`run`].
+//! To add a flag or command, add a row to [`table`] and dispatch its action in [`run`].
 
 mod checksum;
 mod console;
@@ -28,7 +27,7 @@ use cobra::{completion, help};
 use state::version::SERVER;
 use table::{Action, Invocation, PROGRAM};
 
-/// Does what the process's command line says; does not return if that fails.
+/// Runs the command given on the command line, and exits the process if it fails.
 pub fn main() {
     console::install();
     cobra::main(&PROGRAM, run);

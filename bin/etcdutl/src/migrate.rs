@@ -1,7 +1,7 @@
-//! `migrate`: brings the storage version of a data directory to that of another release, up or down.
+//! `migrate`: upgrades or downgrades the storage version of a data directory.
 //!
-//! Downwards the log must hold nothing that the older release does not know. One transaction changes the database, or
-//! none.
+//! A downgrade requires that the older release understands all WAL entries after the last snapshot. The database is
+//! changed in a single transaction.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -68,7 +68,7 @@ pub fn run(run: &Invocation) -> Outcome {
     Ok(())
 }
 
-/// `--target-version`.
+/// Parses `--target-version`.
 fn target(text: &str) -> Result<Version, String> {
     let Some((major, minor)) = text.split_once('.').filter(|(_, minor)| !minor.contains('.')) else {
         return Err(format!("wrong target version format, expected \"X.Y\", got {}", quote(text)));
@@ -84,7 +84,7 @@ fn target(text: &str) -> Result<Version, String> {
     Ok(version)
 }
 
-/// The storage version a database has; `None` before 3.5, and in 3.5 before the first snapshot.
+/// Detects the storage version. Returns `None` before 3.5, and for 3.5 before its first snapshot.
 fn current(root: &ReadTx) -> Result<Option<Version>, String> {
     let row = root.get(Bucket::Meta.name(), meta::STORAGE_VERSION).map_err(|error| error.to_string())?;
     let row = row.map(|row| Version::parse(&String::from_utf8_lossy(&row))).transpose()?;
@@ -92,7 +92,7 @@ fn current(root: &ReadTx) -> Result<Option<Version>, String> {
     Ok(detect_storage(row, term))
 }
 
-/// The release that the log's entries since its last snapshot need.
+/// Returns the oldest etcd version that understands all WAL entries after the last snapshot.
 fn log_version(dir: &Path) -> Result<Option<Version>, String> {
     let snapshots = Wal::valid_snapshots(&RealDisk, dir)
         .map_err(|error| format!("failed to get the lastest snapshot: {error}"))?;

@@ -1,4 +1,4 @@
-//! Results in the output formats. It never computes one.
+//! Prints results in the format that `--write-out` selects.
 
 use cobra::exit::{Outcome, write_line, write_out};
 use cobra::format::Format;
@@ -6,26 +6,26 @@ use cobra::table::Table;
 
 use std::fmt::{self, Display};
 
-/// One value of a result, with its names in the formats.
+/// One value of a result, with its label in each format.
 pub struct Item {
-    /// Of the table's column.
+    /// The column heading in the table format.
     pub heading: &'static str,
     pub field: &'static str,
     pub json: &'static str,
-    /// As the table and the simple format show it.
+    /// The value in the table and simple formats.
     pub cell: String,
-    /// As the others do.
+    /// The value in the fields and JSON formats.
     pub value: Value,
 }
 
 pub enum Value {
     Number(i64),
-    /// Of characters that JSON takes as they are.
+    /// Printed without JSON escaping.
     Text(String),
 }
 
 impl Item {
-    /// The same in every format.
+    /// Creates an item that is printed as a decimal number in every format.
     pub fn number(heading: &'static str, field: &'static str, json: &'static str, number: i64) -> Item {
         Item { heading, field, json, cell: number.to_string(), value: Value::Number(number) }
     }
@@ -41,7 +41,7 @@ impl Display for Value {
 }
 
 /// # Errors
-/// There is no such format, or nobody reads.
+/// The format is unsupported, or standard output cannot be written.
 pub fn show(format: Format, items: &[Item]) -> Outcome {
     let row = || items.iter().map(|item| item.cell.clone()).collect();
     let table = || Table { headings: items.iter().map(|item| item.heading).collect(), rows: vec![row()] };

@@ -1,6 +1,7 @@
-//! `snapshot status`: checks a database file, saved or a member's own, and sums it up. The file is only read.
+//! `snapshot status`: checks a snapshot or a member's database, and prints a summary. The file is opened read-only.
 //!
-//! A copy of `member/snap/db` has no checksum: its pages and rows are checked, but a changed byte within a value goes unnoticed.
+//! A copy of `member/snap/db` has no checksum: its pages and rows are checked, but a changed byte within a value goes
+//! unnoticed.
 
 use std::collections::HashSet;
 use std::io;
@@ -24,10 +25,10 @@ pub fn run(run: &Invocation) -> Outcome {
         return Err(Failure::new(exit::BAD_ARGS, "snapshot status requires exactly one argument"));
     };
     let path = files::argument(path);
-    // Before the format is looked at, as Go does it.
+    // As in Go, a missing file is reported before an invalid format.
     files::must_exist(&path)?;
     let format = Format::of(&run.flags)?;
-    // However long it takes, as Go's does.
+    // As in Go, wait for the file lock without a timeout.
     let opened = files::open(None, || match Store::read(&RealDisk, &path, files::CACHE_BYTES) {
         Err(locked @ bolt::Error::Locked(_)) => Err(locked),
         opened => Ok(opened),
@@ -94,7 +95,7 @@ fn summary(root: &ReadTx) -> backend::Result<[Item; 5]> {
     ])
 }
 
-/// The newest revision, and how many keys live at it. They are all in memory meanwhile.
+/// Returns the latest revision and the number of live keys. Holds all live keys in memory while counting.
 fn keys(root: &ReadTx) -> backend::Result<(i64, usize)> {
     let mut revision = 0;
     let mut live: HashSet<Box<[u8]>> = HashSet::new();

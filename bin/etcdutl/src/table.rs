@@ -1,7 +1,7 @@
-//! Every command and flag of etcdutl, one row each.
+//! The table of etcdutl's commands and flags, with their help texts.
 //!
-//! It never says what a command does beyond its help. What Go's etcdutl does not have stands under `tools`, which no
-//! prefix of its commands names.
+//! Commands that Go's etcdutl lacks are grouped under `tools`. That name shares no prefix with Go's commands, so their
+//! abbreviations stay unambiguous.
 
 use cobra::completion;
 use cobra::flag::{Flag, Kind, Values};
@@ -10,10 +10,10 @@ use cobra::spec::{self, Positional, Program};
 
 type Command = spec::Command<Action>;
 
-/// A command to run.
+/// A resolved command with its flags and arguments.
 pub type Invocation = cobra::resolve::Invocation<Action>;
 
-/// What the commands are called in the program.
+/// Identifies the command to run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Action {
     Defrag,
@@ -201,7 +201,6 @@ const TOOLS: Command = Command {
     ..Command::NONE
 };
 
-/// The whole program.
 static ROOT: Command = Command {
     usage: "etcdutl",
     short: "A tool for the files of etcd members that do not run.",

@@ -1,4 +1,4 @@
-//! Protobuf messages as text, by their descriptors, in the one-line form that Go prints them in.
+//! Formats protobuf messages by reflection, in Go's one-line text format.
 
 use std::fmt::Write as _;
 
@@ -6,7 +6,7 @@ use bytes::Bytes;
 use notation::quote;
 use prost_reflect::{DescriptorPool, DynamicMessage, Kind, Value};
 
-/// The messages of etcd, by name.
+/// The descriptors of etcd's messages.
 pub struct Schema(DescriptorPool);
 
 impl Schema {
@@ -16,7 +16,7 @@ impl Schema {
         )
     }
 
-    /// `name:{field:1 other:"text"}`; `None` if the bytes are no such message.
+    /// Formats `bytes` like `name:{field:1 other:"text"}`. Returns `None` if they do not decode as type `message`.
     pub fn text(&self, message: &str, bytes: Bytes) -> Option<String> {
         let descriptor = self.0.get_message_by_name(message)?;
         DynamicMessage::decode(descriptor, bytes).ok().map(|message| fields(&message))

@@ -1,7 +1,6 @@
-//! `tools verify`, and the check of what was restored if `ETCD_VERIFY` asks for it: whether a member's database and log
-//! can be of one member at one time.
+//! `tools verify`: checks that a member's database is consistent with its WAL. Both are opened read-only.
 //!
-//! Both are only read.
+//! `snapshot restore` runs the same check if `ETCD_VERIFY` enables it.
 
 use std::path::Path;
 
@@ -13,7 +12,7 @@ use wal::Wal;
 use crate::files;
 use crate::table::Invocation;
 
-/// The values of `ETCD_VERIFY` that ask for this check.
+/// The values of `ETCD_VERIFY` that enable this check.
 const ASKED: [&str; 2] = ["all", "storage_wal"];
 
 pub fn run(run: &Invocation) -> Outcome {
@@ -22,7 +21,7 @@ pub fn run(run: &Invocation) -> Outcome {
     report(&data_dir, check(&root, &files::wal(&data_dir), run.flags.bool("exact")))
 }
 
-/// Checks a directory that was just restored, if the environment asks for it.
+/// Checks a newly restored directory if `ETCD_VERIFY` enables the check.
 pub fn restored(data_dir: &Path, wal_dir: &Path) -> Outcome {
     let asked = std::env::var("ETCD_VERIFY").unwrap_or_default().to_lowercase();
     if !ASKED.contains(&asked.as_str()) {
@@ -44,7 +43,8 @@ fn report(data_dir: &Path, found: Result<(), String>) -> Outcome {
     found.map_err(exit::with(exit::ERROR))
 }
 
-/// `exact`: the database is as far as the log, and not only no farther.
+/// The database's consistent index and term must not exceed the WAL's commit index and term. With `exact`, they must be
+/// equal.
 fn check(root: &bolt::ReadTx, wal: &Path, exact: bool) -> Result<(), String> {
     let text = |error: &dyn std::error::Error| error.to_string();
     let snapshots = Wal::valid_snapshots(&RealDisk, wal).map_err(|error| text(&error))?;

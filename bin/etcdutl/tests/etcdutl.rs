@@ -1,5 +1,5 @@
-//! The program as a process: what it prints where, and its exit code. What it makes of files is compared with Go's
-//! etcdutl in `tests/conformance/utl`.
+//! Runs the etcdutl binary and checks its output and exit codes. `tests/conformance/utl` compares the files it writes
+//! with those of Go's etcdutl.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ use std::process::Command;
 const DATABASE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../core/state/golden/etcd-3.7.1.db");
 const LOG: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../core/wal/golden/live-3.7.1/wal");
 
-/// A directory of its own for one test.
+/// Creates an empty directory for one test.
 fn scratch(name: &str) -> PathBuf {
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("etcdutl-{name}"));
     let _absent = fs::remove_dir_all(&dir);
@@ -17,7 +17,7 @@ fn scratch(name: &str) -> PathBuf {
     dir
 }
 
-/// Standard output, standard error and exit code of a command line in a directory.
+/// Runs etcdutl in `dir`, and returns its standard output, standard error and exit code.
 fn run(dir: &Path, line: &str) -> (String, String, i32) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_etcdutl"));
     let output = command.args(line.split(' ')).current_dir(dir).env_remove("ETCD_VERIFY").output().unwrap();

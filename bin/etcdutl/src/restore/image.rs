@@ -1,4 +1,4 @@
-//! Copies a saved database, and checks that it is intact.
+//! Copies the database out of a snapshot file, and checks that it is intact.
 
 use std::path::Path;
 
@@ -10,10 +10,10 @@ use crate::checksum::{self, Mismatch};
 /// Bytes of pages cached while the buckets are listed.
 const CACHE_BYTES: usize = 1 << 20;
 
-/// Copies `saved` without its checksum to `target`, which is durable then.
+/// Copies `saved` without its checksum to `target`, and syncs the copy.
 ///
 /// # Errors
-/// Go's texts for a file that cannot be read, or (if it is to be `checked`) whose checksum is missing or wrong.
+/// I/O fails, or `checked` is set and the checksum is missing or wrong. The messages are Go's.
 pub fn copy(disk: &dyn Disk, saved: &Path, target: &Path, checked: bool) -> Result<(), String> {
     let text = |error: std::io::Error| error.to_string();
     let source = disk.open(saved, OpenMode::Read).map_err(text)?;
@@ -38,8 +38,8 @@ pub fn copy(disk: &dyn Disk, saved: &Path, target: &Path, checked: bool) -> Resu
     copy.sync_data().map_err(text)
 }
 
-/// Refuses a file that no member has written. Opened for writing, zeros would pass for a database whose creation was
-/// interrupted, and missing buckets would be created: the result would be an empty cluster.
+/// Refuses a file that is not an etcd database. Opening it for writing would treat zeros as an interrupted creation and
+/// add the missing buckets, so the restore would produce an empty cluster.
 pub fn check(disk: &dyn Disk, database: &Path) -> Result<(), String> {
     let root = bolt::Store::read(disk, database, CACHE_BYTES).map_err(|error| error.to_string())?;
     let buckets = root.buckets().map_err(|error| error.to_string())?;
@@ -53,7 +53,7 @@ pub fn check(disk: &dyn Disk, database: &Path) -> Result<(), String> {
     }
 }
 
-/// Bytes as Go prints a slice of them.
+/// Formats bytes as Go's `%v` does.
 fn numbers(bytes: &[u8]) -> String {
     let numbers: Vec<String> = bytes.iter().map(u8::to_string).collect();
     format!("[{}]", numbers.join(" "))

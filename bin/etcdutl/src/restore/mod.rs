@@ -1,8 +1,10 @@
-//! `snapshot restore`: a new member's data directory out of a saved database.
+//! `snapshot restore`: creates the data directory of a new member from a snapshot file.
 //!
-//! It never changes the saved file, and never gives a directory its name before everything in it is durable: what is
-//! interrupted leaves `member.restoring`, which no etcd looks at, and what fails leaves nothing. Memory does not grow with
-//! the database.
+//! The database is copied while its checksum is verified, one transaction replaces the membership, and a new WAL is
+//! written. All this happens in `member.restoring`, which etcd ignores and which is renamed to `member` only when its
+//! contents are durable. A crash may leave the temporary directory behind; an error removes it.
+//!
+//! The snapshot file is opened read-only and is copied in chunks, not loaded into memory.
 
 mod image;
 mod records;
@@ -20,23 +22,23 @@ use crate::table::Invocation;
 use crate::{files, verify};
 use records::Log;
 
-/// Levels above what got its name whose entries are made durable: the data directory, its parent, and that one's.
+/// Ancestors of a renamed directory that are synced. For `member`: the data directory and the two above it.
 const DIRECTORIES_SYNCED: usize = 3;
-/// Added to the name of a directory that is not whole yet.
+/// The suffix of a directory while it is being written.
 const SUFFIX: &str = ".restoring";
 
-/// What to make of which file.
+/// The parameters of a restore.
 #[derive(Debug)]
 struct Restore {
     saved: PathBuf,
-    /// The file must end with its right checksum.
+    /// False with `--skip-hash-check`.
     checked: bool,
     data_dir: PathBuf,
     wal_dir: PathBuf,
     cluster: NewCluster,
-    /// By how much the latest revision is raised; then all before it counts as compacted. 0: not at all.
+    /// Added to the latest revision, after which all earlier revisions count as compacted. 0 disables both.
     bump: i64,
-    /// Of the log: [`wal::SEGMENT_BYTES`], less in tests.
+    /// The WAL segment size: [`wal::SEGMENT_BYTES`], less in tests.
     segment_bytes: u64,
 }
 
@@ -75,7 +77,7 @@ pub fn run(run: &Invocation) -> Outcome {
     verify::restored(&restore.data_dir, &restore.wal_dir)
 }
 
-/// The cluster that begins anew, of which this member must be one.
+/// Builds the initial cluster from the flags, and checks that it includes this member.
 fn cluster(run: &Invocation) -> Result<NewCluster, String> {
     let (flags, name) = (&run.flags, run.flags.string("name"));
     let advertised = parse_urls(flags.string("initial-advertise-peer-urls"))?;
@@ -89,7 +91,7 @@ fn cluster(run: &Invocation) -> Result<NewCluster, String> {
 }
 
 impl Restore {
-    /// Nothing is ever overwritten.
+    /// Refuses to overwrite a non-empty data directory or an existing WAL directory.
     fn check(&self, disk: &dyn Disk) -> Result<(), String> {
         let exists = |path| disk.exists(path).map_err(|error| error.to_string());
         if exists(&self.data_dir)? && !disk.list(&self.data_dir).is_ok_and(|names| names.is_empty()) {
@@ -118,7 +120,7 @@ impl Restore {
     fn run(&self, disk: &Arc<dyn Disk>) -> Result<(), String> {
         let member_dir = self.member_dir();
         let unfinished = with_suffix(&member_dir);
-        // The log may lie within the member's directory, as it does by default, or elsewhere.
+        // A WAL outside the member directory needs its own temporary directory and rename.
         let (wal_dir, apart) = match self.wal_dir.strip_prefix(&member_dir) {
             Ok(within) => (unfinished.join(within), false),
             Err(_) => (with_suffix(&self.wal_dir), true),
@@ -128,8 +130,8 @@ impl Restore {
             if !apart {
                 return Ok(());
             }
-            // Last: without a log a member founds its cluster anew, on all the data. With the log alone it would begin
-            // with none.
+            // Rename the WAL last. After a crash in between, a member without a WAL bootstraps with all the restored
+            // data, whereas one with only a WAL would start without the data.
             publish(&**disk, &wal_dir, &self.wal_dir).inspect_err(|_| remove(&**disk, &member_dir))
         });
         if made.is_err() {
@@ -150,7 +152,7 @@ impl Restore {
         records::write_database(disk, &database, &members, self.bump)?;
         let id = self.cluster.local_id().map_err(|error| error.to_string())?;
         if disk.exists(wal_dir).map_err(|error| error.to_string())? {
-            // Left behind by an attempt that was interrupted.
+            // Remove the WAL of an interrupted restore.
             disk.remove_dir_all(wal_dir).map_err(|error| error.to_string())?;
         }
         let log = Log { dir: wal_dir, snap_dir: &snap_dir, segment_bytes: self.segment_bytes };
@@ -168,11 +170,11 @@ fn with_suffix(dir: &Path) -> PathBuf {
     name.into()
 }
 
-/// Gives a directory its name, for good or not at all.
+/// Renames a directory to its final name and makes the rename durable. Removes it if syncing fails.
 fn publish(disk: &dyn Disk, unfinished: &Path, dir: &Path) -> Result<(), String> {
     let text = |error| format!("{}: {error}", dir.display());
     disk.rename(unfinished, dir).map_err(text)?;
-    // The directories above may be new, too. What lies above a relative path is the working directory.
+    // The ancestors may be new too. The empty ancestor of a relative path is the working directory.
     let mut above = dir.ancestors().skip(1).take(DIRECTORIES_SYNCED);
     above
         .try_for_each(|dir| disk.sync_dir(if dir.as_os_str().is_empty() { Path::new(".") } else { dir }))
@@ -180,7 +182,7 @@ fn publish(disk: &dyn Disk, unfinished: &Path, dir: &Path) -> Result<(), String>
         .inspect_err(|_| remove(disk, dir))
 }
 
-/// After an error, which is the one to tell: whether there is such a directory does not matter.
+/// Cleans up after an error. Its own errors are ignored, so that the original one is reported.
 fn remove(disk: &dyn Disk, dir: &Path) {
     let _missing = disk.remove_dir_all(dir);
 }

@@ -1,5 +1,5 @@
-//! What a restored member begins with: who the members are, in the database and in a log that every one of them writes
-//! alike, and where both stand.
+//! Writes the initial state of a restored member: the membership and consistent index in the database, and a WAL whose
+//! entries are identical on all members of the new cluster.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -13,10 +13,10 @@ use proto::{etcdserverpb, raftpb, walpb};
 use state::member::{Member, Membership, add_context, cluster_id};
 use wal::{Wal, snap};
 
-/// Term of all that is written here.
+/// The raft term of the new log.
 const TERM: u64 = 1;
 
-/// Puts these members in the place of the old ones, in one transaction with all else that changes.
+/// Replaces the membership, resets the consistent index and term, and bumps the revision, in one transaction.
 pub fn write_database(
     disk: &Arc<dyn Disk>,
     path: &Path,
@@ -49,7 +49,8 @@ pub fn write_database(
     backend.commit(&batch).map(drop).map_err(text)
 }
 
-/// So that clients who saw later revisions than the saved ones never see one go back, and watch and read anew.
+/// Bumps the latest revision and marks it compacted. Clients that saw revisions newer than the snapshot then never see
+/// the revision decrease, and their watches fail as compacted, so that they reload their state.
 fn raise_revision(root: &ReadTx, buffer: &mut Buffer, by: i64) -> Result<(), String> {
     let latest = latest_revision(root).map_err(|error| error.to_string())?;
     let raised = latest.checked_add(by).ok_or("the revision is too large")?;
@@ -63,7 +64,7 @@ fn raise_revision(root: &ReadTx, buffer: &mut Buffer, by: i64) -> Result<(), Str
     Ok(())
 }
 
-/// 0 if there is no row.
+/// Returns 0 if the key bucket is empty.
 fn latest_revision(root: &ReadTx) -> backend::Result<i64> {
     let mut rows = root.cursor(Bucket::Key.name())?;
     rows.seek_last()?;
@@ -73,7 +74,7 @@ fn latest_revision(root: &ReadTx) -> backend::Result<i64> {
     })
 }
 
-/// Where a log goes, and the snapshot it names.
+/// The directories and segment size for a new WAL and its raft snapshot.
 pub struct Log<'a> {
     pub dir: &'a Path,
     pub snap_dir: &'a Path,
@@ -81,7 +82,7 @@ pub struct Log<'a> {
 }
 
 impl Log<'_> {
-    /// Writes the log of the member `id`, in which all members were added and a snapshot was taken then.
+    /// Writes the WAL of member `id`: one committed entry that adds each member, then a snapshot at the last entry.
     pub fn write(&self, disk: &Arc<dyn Disk>, members: &[Member], id: u64) -> wal::Result<()> {
         let ids = ids(members);
         let last = members.len() as u64;

@@ -1,4 +1,4 @@
-//! Restoring on a simulated disk that loses power at every call.
+//! Tests restoring on a simulated disk, with a power loss or an I/O error at every disk operation.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ const CRASH_POINTS_MAX: usize = 1000;
 const SEGMENT_BYTES: u64 = 64 << 10;
 const ROWS: i64 = 40;
 
-/// A disk with nothing but a saved database of `ROWS` keys.
+/// Returns a disk that holds only a snapshot file with `ROWS` keys.
 fn with_saved() -> SimDisk {
     let disk = SimDisk::new();
     let shared: Arc<dyn Disk> = Arc::new(disk.clone());
@@ -30,7 +30,8 @@ fn with_saved() -> SimDisk {
             KeyValue { key, create_revision: main, mod_revision: main, version: 1, ..KeyValue::default() };
         buffer.put_row(RowKey { main, sub: 0, tombstone: false }, state.encode_to_vec().into());
     }
-    // Of releases before 3.6 members are known by their log and its snapshot, which has no names yet.
+    // Without a storage version of 3.6 or later, the membership would be read from the WAL and the raft snapshot, which
+    // lacks the members' names.
     buffer.put(Bucket::Meta, Bytes::from_static(meta::STORAGE_VERSION), "3.7.0".into());
     let mut image = backend.commit(&buffer.seal().unwrap()).unwrap().image();
     let file = disk.open(Path::new("saved"), OpenMode::Create).unwrap();
@@ -97,7 +98,7 @@ fn a_member_starts_from_what_was_restored() {
     }
 }
 
-/// Whenever the power goes, a member that finds a log finds everything.
+/// After a power loss at any point, a member that finds a WAL also finds all the data.
 #[test]
 fn interrupted_anywhere_nothing_looks_whole_that_is_not() {
     for wal_dir in ["data/member/wal", "log"] {
@@ -127,7 +128,7 @@ fn interrupted_anywhere_nothing_looks_whole_that_is_not() {
     }
 }
 
-/// A full disk, or any other trouble, at whatever call.
+/// Injects a full disk at each disk operation in turn.
 #[test]
 fn what_fails_anywhere_leaves_nothing_behind() {
     for wal_dir in ["data/member/wal", "log"] {
@@ -170,7 +171,7 @@ fn a_wrong_checksum_is_told() {
 
 #[test]
 fn only_a_database_of_etcd_is_restored() {
-    // 0 stands for a sound bolt file without etcd's buckets.
+    // The case 0 is a valid bolt file without etcd's buckets.
     for zeros in [0, 100, 4096, 16 << 10, (16 << 10) + 32, 1 << 20] {
         let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
         match zeros {
