@@ -1,10 +1,11 @@
-//! Keeps one connection per endpoint and hands them out round robin.
+//! Keeps one connection per endpoint and picks among them round robin.
 //!
-//! It never decides whether a call is sent again. While no endpoint is connected, [`Balancer::pick`] waits.
+//! While no endpoint is connected, [`Balancer::pick`] waits. Retrying calls is left to the client.
 //!
-//! Each endpoint has a task that connects, publishes the channel and sleeps until somebody reports it broken; then
-//! it connects anew, at once the first time and after growing pauses when that fails. The mutex guards only the
-//! table of states, between those tasks and the callers, and is never held across an await.
+//! Each endpoint has a task that connects, publishes the channel and sleeps until a caller reports it broken. The task
+//! then reconnects, first immediately and after that with exponential backoff. The mutex guards the table that tasks
+//! and callers share, and is never held across an await.
+//!
 //! Invariant: `generation` grows by one with every published channel, so a report about an older one is ignored.
 
 use std::error::Error;
@@ -19,7 +20,7 @@ use crate::config::Config;
 use crate::connect::{connect, tls_text};
 use crate::endpoint::Endpoint;
 
-/// gRPC's connection backoff: first pause, growth, greatest pause.
+/// gRPC's connection backoff: initial delay, multiplier and maximum delay.
 const BACKOFF_FIRST: Duration = Duration::from_secs(1);
 const BACKOFF_FACTOR: f64 = 1.6;
 const BACKOFF_MAX: Duration = Duration::from_secs(120);
@@ -36,23 +37,23 @@ pub(crate) struct Picked {
 pub(crate) struct Balancer {
     shared: Arc<Shared>,
     config: Config,
-    /// The connecting tasks; none before the first pick. Dropping the set ends them.
+    /// The connection tasks, started by the first pick. Dropping the set aborts them.
     tasks: Mutex<Option<JoinSet<()>>>,
 }
 
 #[derive(Debug)]
 struct Shared {
     table: Mutex<Table>,
-    /// Some slot became ready or failed.
+    /// Notified when a channel is published.
     changed: Notify,
-    /// One per slot: the published channel is broken.
+    /// One per slot; notified when its channel is reported broken.
     broken: Vec<Notify>,
 }
 
 #[derive(Debug)]
 struct Table {
     slots: Vec<Slot>,
-    /// Where the next pick starts to look.
+    /// The slot that the next pick tries first.
     next: usize,
     last_error: Option<String>,
 }
@@ -72,7 +73,7 @@ impl Balancer {
         Balancer { shared, config: config.clone(), tasks: Mutex::new(None) }
     }
 
-    /// The next connected endpoint, as soon as there is one. Needs a tokio runtime.
+    /// Waits until an endpoint is connected, and returns the next one in round-robin order. Needs a tokio runtime.
     pub(crate) async fn pick(&self) -> Picked {
         self.start();
         loop {
@@ -88,7 +89,7 @@ impl Balancer {
 
     /// Reports that a call failed because its connection did.
     pub(crate) fn report_broken(&self, picked: &Picked, error: &(dyn Error + 'static)) {
-        // Who is refused for his certificate hears of it only after the handshake.
+        // In TLS 1.3, a client learns that its certificate was refused only after its side of the handshake.
         if let Some(text) = tls_text(error) {
             self.shared.table().last_error = Some(format!("error reading server preface: {text}"));
         }
@@ -97,7 +98,7 @@ impl Balancer {
         }
     }
 
-    /// What gRPC adds to a call that ended while waiting for a connection.
+    /// Returns the latest connection error, which grpc-go reports for a call that times out without a connection.
     pub(crate) fn last_error(&self) -> Option<String> {
         self.shared.table().last_error.clone()
     }
@@ -142,7 +143,7 @@ impl Table {
         slot.channel = Some(channel);
     }
 
-    /// Whether the channel of that generation was still published.
+    /// Removes the channel of that generation. Returns false if it was already removed or replaced.
     fn forget(&mut self, slot: usize, generation: u64) -> bool {
         let slot = &mut self.slots[slot];
         slot.generation == generation && slot.channel.take().is_some()
@@ -170,7 +171,7 @@ async fn keep_connected(shared: Arc<Shared>, slot: usize, endpoint: Endpoint, co
     }
 }
 
-/// A panic elsewhere leaves the guarded tables whole, so poisoning is no reason to stop.
+/// Locks a mutex and ignores poisoning: a panic cannot leave the values guarded in this crate inconsistent.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,4 +1,4 @@
-//! How one call is bounded and marked.
+//! Options of a single call.
 
 use std::time::Duration;
 
@@ -6,26 +6,27 @@ use tokio::time::Instant;
 
 use crate::error::Error;
 
-/// A deadline this close counts as passed when the other side says it passed: clocks and timers differ.
+/// A `DeadlineExceeded` or `Cancelled` status this close to the deadline counts as its expiry, because the server's
+/// timer may fire before the client's.
 const DEADLINE_SLACK: Duration = Duration::from_millis(50);
 
-/// How one call is bounded and marked.
+/// The deadline and leader requirement of a call.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Call {
-    /// When the call ends with [`Error::DeadlineExceeded`]; never, if absent.
+    /// The time at which the call fails with [`Error::DeadlineExceeded`]; `None` means no deadline.
     pub deadline: Option<Instant>,
-    /// Ask the server to fail the call while it knows no leader.
+    /// Makes the server fail the call if it has no leader.
     pub require_leader: bool,
 }
 
 impl Call {
-    /// A call that ends this far from now.
+    /// Returns options with a deadline `timeout` from now.
     #[must_use]
     pub fn within(timeout: Duration) -> Call {
         Call { deadline: Instant::now().checked_add(timeout), require_leader: false }
     }
 
-    /// Runs the future up to the deadline.
+    /// Awaits the future, or fails at the deadline.
     pub(crate) async fn bound<F: Future>(self, future: F) -> Result<F::Output, Error> {
         match self.deadline {
             Some(deadline) => {
@@ -35,7 +36,7 @@ impl Call {
         }
     }
 
-    /// Whether the deadline is here, give or take [`DEADLINE_SLACK`].
+    /// True if the deadline has passed or is at most [`DEADLINE_SLACK`] away.
     pub(crate) fn deadline_reached(self) -> bool {
         self.deadline.is_some_and(|deadline| Instant::now() + DEADLINE_SLACK >= deadline)
     }

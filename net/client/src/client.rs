@@ -1,12 +1,15 @@
-//! The client: calls by method row, with failover, retries and authentication.
+//! Makes calls with failover, retries and authentication.
 //!
-//! It never repeats a write of which a connection has taken a byte, unless a member refused it. A request that no connection
-//! took always goes to the next one.
+//! A non-retryable request that was handed to a connection is sent again only if a member refused it. A request that no
+//! connection took always goes to the next endpoint.
 //!
-//! A unary call makes up to [`MAX_ATTEMPTS`] attempts, each over the next connected endpoint. Attempts follow each
-//! other at once until a quorum of endpoints was tried, then after [`RETRY_PAUSE`]. Repeated are: repeatable calls
-//! on `Unavailable`, any call a learner refused while other endpoints exist, and calls whose token expired, after
-//! a new login. The deadline of the [`Call`] bounds everything, waiting for a connection included.
+//! A unary call makes up to [`MAX_ATTEMPTS`] attempts, each on the next connected endpoint, and sleeps for
+//! [`RETRY_PAUSE`] whenever it has tried a quorum of endpoints. It retries:
+//! - a retryable method after `Unavailable`;
+//! - any call that a learner refused, if there are other endpoints;
+//! - any call whose token has expired, after logging in again.
+//!
+//! The deadline of the [`Call`] covers all attempts, including the wait for a connection.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -35,7 +38,7 @@ use crate::method::{self, Bidirectional, ServerStreaming, Unary};
 use crate::stream::{Receiver, STREAM_QUEUE, Sender};
 use crate::unsent::Unsent;
 
-/// Attempts of one unary call.
+/// The maximum number of attempts for one unary call.
 pub const MAX_ATTEMPTS: u32 = 100;
 /// Pause between rounds over a quorum of endpoints.
 const RETRY_PAUSE: Duration = Duration::from_millis(25);
@@ -50,7 +53,7 @@ const AUTH_NOT_ENABLED: &str = "etcdserver: authentication is not enabled";
 #[derive(Debug, Clone)]
 pub struct Client {
     inner: Arc<Inner>,
-    /// Whom calls of this clone are made for, if not for the configured login.
+    /// Overrides the token of the configured login for calls through this clone.
     token: Option<AsciiMetadataValue>,
 }
 
@@ -63,10 +66,10 @@ struct Inner {
 }
 
 impl Client {
-    /// Checks the configuration and logs in if it says so; connections are opened by the first call.
+    /// Validates the configuration and logs in if it has credentials. The first call opens the connections.
     ///
     /// # Errors
-    /// An unusable configuration, or a login the server refused or that took longer than the dial timeout.
+    /// The configuration is invalid, or the login is refused or exceeds the dial timeout.
     pub async fn connect(mut config: Config) -> Result<Client, Error> {
         config.validate()?;
         config.tls = match (Endpoint::parse(&config.endpoints[0]).security, config.tls) {
@@ -83,13 +86,13 @@ impl Client {
         Ok(client)
     }
 
-    /// The same client, whose calls carry this token.
+    /// Returns a client that shares this one's connections and sends `token` with its calls.
     #[must_use]
     pub fn with_token(&self, token: Option<AsciiMetadataValue>) -> Client {
         Client { inner: Arc::clone(&self.inner), token }
     }
 
-    /// The endpoints as given.
+    /// The configured endpoints, unparsed.
     #[must_use]
     pub fn endpoints(&self) -> &[String] {
         &self.inner.config.endpoints
@@ -108,7 +111,7 @@ impl Client {
     /// Makes a unary call.
     ///
     /// # Errors
-    /// What the server said, or that connection or deadline was lost.
+    /// The server returns an error, the connection is lost, or the deadline expires.
     pub async fn call<Req, Resp>(
         &self,
         method: &Unary<Req, Resp>,
@@ -137,8 +140,8 @@ impl Client {
         }
     }
 
-    /// Opens a stream in both directions. The server may wait for the first request before it answers at all, so
-    /// that request comes along.
+    /// Opens a bidirectional stream and sends `first`, because the server may withhold its response headers until it
+    /// has received a request.
     ///
     /// # Errors
     /// As [`Client::call`].
@@ -181,7 +184,7 @@ impl Client {
         Ok(Receiver::new(lane, response.into_inner()))
     }
 
-    /// The pause before attempt number `attempt` (counted from 0): none within a round over a quorum.
+    /// Sleeps if the number of attempts made so far is a multiple of the quorum size.
     pub(crate) async fn pause_before(&self, attempt: u32, call: Call) -> Result<(), Error> {
         let quorum = self.endpoints().len() / 2 + 1;
         if (attempt as usize).is_multiple_of(quorum) {
@@ -226,7 +229,7 @@ impl Client {
         Err(Error::connection_lost())
     }
 
-    /// A connection that accepts a request now. One that turns out dead before anything was sent is skipped.
+    /// Returns a connection that is ready for a request, skipping those that turn out to be broken.
     async fn ready(&self, call: Call) -> Result<(Lane, Grpc<Channel>), Error> {
         loop {
             let picked = call.bound(self.inner.balancer.pick()).await?;
@@ -287,7 +290,7 @@ impl Client {
             Login::Password { .. } => {
                 error.is(USER_EMPTY) || error.is(INVALID_AUTH_TOKEN) || error.is(AUTH_OLD_REVISION)
             }
-            // A user known by certificate has no token to renew, but the call may simply be sent again.
+            // A user authenticated by certificate has no token to renew, but the call can be retried.
             Login::Anonymous => error.is(INVALID_AUTH_TOKEN) || error.is(AUTH_OLD_REVISION),
         }
     }

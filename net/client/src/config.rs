@@ -1,6 +1,4 @@
-//! What a client is built from.
-//!
-//! It never connects.
+//! The configuration of a client.
 
 use std::{sync::Arc, time::Duration};
 
@@ -8,66 +6,65 @@ use tls::{Connector, Settings};
 
 use crate::error::Error;
 
-/// gRPC refuses to ping more often than this; smaller settings are raised, as Go's client raises them.
+/// The shortest keepalive interval. As in grpc-go, smaller settings are raised to it.
 const MIN_KEEPALIVE_TIME: Duration = Duration::from_secs(10);
 /// How long a ping may stay unanswered if `keepalive_timeout` is zero, as in grpc-go.
 const DEFAULT_KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(20);
-/// Greatest request sent unless configured: etcd's own limit of 1.5 MiB plus room for gRPC's overhead.
+/// The default request size limit: etcd's limit of 1.5 MiB plus room for gRPC's overhead.
 pub(crate) const DEFAULT_MAX_SEND_BYTES: usize = 2 * 1024 * 1024;
-/// Greatest response accepted unless configured.
+/// The default response size limit.
 pub(crate) const DEFAULT_MAX_RECV_BYTES: usize = i32::MAX as usize;
 
-/// Target of log lines unless configured.
+/// The default target of log lines.
 pub const DEFAULT_LOGGER: &str = "etcd-client";
 
-/// Everything that shapes a client. `Default` is what etcdctl uses when no flag is given, but without endpoints.
+/// A client's settings. The defaults are those of etcdctl's flags, except that there are no endpoints.
 #[derive(Debug, Clone)]
 pub struct Config {
     /// Endpoints in any form of [`crate::endpoint`], at least one.
     pub endpoints: Vec<String>,
-    /// Bounds the login when the client is built; zero means no bound.
+    /// Timeout for the initial login; zero means no timeout.
     pub dial_timeout: Duration,
-    /// Idle time of a busy connection after which the server is pinged; zero switches pings off.
+    /// The server is pinged after a connection with open calls has been silent this long; zero disables pings.
     pub keepalive_time: Duration,
-    /// How long a ping may stay unanswered before the connection counts as dead.
+    /// The connection is closed if a ping is not acknowledged within this time.
     pub keepalive_timeout: Duration,
-    /// Ping connections that carry no call, too.
+    /// Also pings connections without open calls.
     pub keepalive_idle: bool,
-    /// Calls are made for others, who try again themselves: none is sent twice here.
+    /// Disables retries of unary calls that were sent. A proxy sets this, because its clients retry themselves.
     pub passes_on: bool,
-    /// Greatest request in bytes; 0 means 2 MiB.
+    /// Maximum request size in bytes; 0 means 2 MiB.
     pub max_send_bytes: usize,
-    /// Greatest response in bytes; 0 means 2^31 - 1.
+    /// Maximum response size in bytes; 0 means 2^31 - 1.
     pub max_recv_bytes: usize,
-    /// Who to log in as.
     pub login: Login,
-    /// If it was configured. Whether it is used, the first endpoint decides.
+    /// The scheme of the first endpoint decides whether these TLS settings are used.
     pub tls: Option<Tls>,
     /// Target of the client's log lines.
     pub logger: &'static str,
 }
 
-/// How the client proves who it is.
+/// The client's credentials.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum Login {
     #[default]
     Anonymous,
     /// Authenticate with a password when the client is built, and again when the token expires.
     Password { user: String, password: String },
-    /// Send this token with every call and never ask for another.
+    /// Send this token with every call and never renew it.
     Token(String),
 }
 
-/// How connections are secured.
+/// The client's TLS configuration.
 #[derive(Debug, Clone)]
 pub struct Tls {
-    /// It offers `h2`: see [`Tls::new`].
+    /// Must offer `h2` by ALPN, as the connector of [`Tls::new`] does.
     pub connector: Arc<Connector>,
 }
 
 impl Tls {
     /// # Errors
-    /// In Go's words: a file cannot be used.
+    /// A certificate, key or CA file cannot be used.
     pub fn new(settings: Settings) -> Result<Tls, String> {
         Ok(Tls { connector: Arc::new(Connector::new(settings, &["h2"])?) })
     }

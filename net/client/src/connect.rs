@@ -1,6 +1,4 @@
-//! Opens one HTTP/2 connection to one endpoint.
-//!
-//! It never retries: the balancer does.
+//! Opens one HTTP/2 connection to one endpoint. Retrying is left to the balancer.
 
 use std::error::Error;
 use std::io;
@@ -36,8 +34,8 @@ pub(crate) enum Protocol {
 pub(crate) trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Transport for T {}
 
-/// Dials the address and waits for the server's HTTP/2 preface: until then it may still refuse, as those do who look at
-/// certificates last. The error is worded as Go's transport words it.
+/// Dials the endpoint and waits for the server's HTTP/2 preface, because a TLS 1.3 server may still refuse the client's
+/// certificate until then. The error messages are grpc-go's.
 pub(crate) async fn connect(endpoint: &Endpoint, config: &Config) -> Result<Channel, String> {
     let builder = builder(endpoint, config)?;
     let (address, tls) = (endpoint.address.clone(), config.tls.clone());
@@ -48,7 +46,7 @@ pub(crate) async fn connect(endpoint: &Endpoint, config: &Config) -> Result<Chan
         let heard = heard.lock().unwrap_or_else(PoisonError::into_inner).take();
         let stream = open(address.clone(), host.clone(), tls.clone(), Protocol::Http2);
         async move {
-            // tonic dials again when the connection ends, and calls would wait for that though other endpoints are connected.
+            // Fail tonic's own reconnect: calls would wait for it even while other endpoints are connected.
             let heard = Some(heard.ok_or(io::ErrorKind::NotConnected)?);
             Ok::<_, io::Error>(TokioIo::new(Greeted { stream: stream.await?, heard }))
         }
@@ -81,7 +79,7 @@ fn builder(endpoint: &Endpoint, config: &Config) -> Result<tonic::transport::End
     Ok(builder)
 }
 
-/// A connection that tells of the first thing it reads, or why there is nothing.
+/// Wraps a connection and reports the result of its first read, which is the start of the server's preface.
 struct Greeted {
     stream: Box<dyn Transport>,
     heard: Option<oneshot::Sender<Result<(), String>>>,
@@ -111,7 +109,7 @@ impl AsyncWrite for Greeted {
         Pin::new(&mut self.stream).poll_write(cx, bytes)
     }
 
-    /// Frames and their headers leave together.
+    /// Forwarded so that a frame's header and payload go out in one write.
     fn poll_write_vectored(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -158,7 +156,7 @@ pub(crate) async fn open(
     Ok(Box::new(connector.connect(name, stream).await?))
 }
 
-/// What Go's transport says of a connection that was not made, from the error at the bottom of tonic's:
+/// Formats the root cause of a failed connection attempt as grpc-go does:
 /// `transport: Error while dialing: dial tcp 127.0.0.1:1: connect: connection refused`.
 fn dial_text(address: &Address, error: &tonic::transport::Error) -> String {
     if let Some(text) = tls_text(error) {
@@ -173,7 +171,7 @@ fn dial_text(address: &Address, error: &tonic::transport::Error) -> String {
     format!("transport: Error while dialing: dial {network} {address}: connect: {text}")
 }
 
-/// Why TLS has ended a connection, if it was that.
+/// Returns Go's message for the TLS error among the sources of `error`, if there is one.
 pub(crate) fn tls_text(error: &(dyn Error + 'static)) -> Option<String> {
     causes(error).into_iter().find_map(|cause| {
         let inner = cause.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
@@ -182,7 +180,7 @@ pub(crate) fn tls_text(error: &(dyn Error + 'static)) -> Option<String> {
     })
 }
 
-/// The error, what it came from, and so on.
+/// Returns the error followed by its chain of sources.
 fn causes<'a>(error: &'a (dyn Error + 'static)) -> Vec<&'a (dyn Error + 'static)> {
     let (mut causes, mut last) = (vec![error], error);
     while let Some(deeper) = last.source() {

@@ -9,13 +9,13 @@ use std::time::Duration;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::task::JoinSet;
 
-/// How long an attempt runs alone before the next address is tried beside it, as in Go.
+/// Delay before the next address is tried concurrently, as in Go.
 const HEAD_START: Duration = Duration::from_millis(300);
 
 /// An empty host, `0.0.0.0` and `::` mean this machine. An IPv6 address may have a zone: `[fe80::1%eth0]:2379`.
 ///
 /// # Errors
-/// That of the lookup, or the first one of an attempt when all have failed.
+/// The lookup fails, or all attempts fail; the first failure is returned.
 pub async fn tcp(address: &str) -> io::Result<TcpStream> {
     let stream = race(resolve(address).await?, TcpStream::connect).await?;
     stream.set_nodelay(true)?;
@@ -26,7 +26,7 @@ pub(crate) fn means_this_machine(host: &str) -> bool {
     host.is_empty() || host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified())
 }
 
-/// The addresses in the system's order, with the two families taking turns.
+/// Returns the addresses in the resolver's order, interleaving IPv4 and IPv6.
 async fn resolve(address: &str) -> io::Result<Vec<SocketAddr>> {
     let invalid = |text| io::Error::new(io::ErrorKind::InvalidInput, text);
     let (host, port) = notation::split_host_port(address).ok_or_else(|| invalid("invalid socket address"))?;

@@ -1,17 +1,15 @@
-//! Endpoint strings as etcd's tools accept them, parsed into an address to dial.
+//! Parses the endpoint strings that etcd's tools accept into addresses to dial.
 //!
-//! It never resolves a name or opens a socket.
-//!
-//! Forms: `host:port`, `http://host:port`, `https://host:port`, `unix:path`, `unix://path` (relative, an old
-//! form), `unix:///absolute`, and the same three with `unixs`. Anything else is taken whole as `host:port`.
+//! The forms are `host:port`, `http://host:port`, `https://host:port`, `unix:path`, `unix://path` (a legacy form for
+//! relative paths), `unix:///absolute`, and the last three with `unixs`. Any other string is treated as `host:port`.
 
 use notation::{UrlParts, split_host_port};
 
-/// Where to connect to, and how it must be secured.
+/// An address to dial and its TLS requirement.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Endpoint {
     pub address: Address,
-    /// What a server certificate must be valid for, and the `:authority` of each request.
+    /// The `:authority` of each request. The server's certificate must be valid for its host.
     pub server_name: String,
     pub security: Security,
 }
@@ -37,7 +35,7 @@ pub enum Security {
 }
 
 impl Endpoint {
-    /// Parses any string; there are no errors, only addresses that later cannot be dialled.
+    /// Parses any string. An invalid endpoint fails later, when it is dialed.
     #[must_use]
     pub fn parse(text: &str) -> Endpoint {
         if let Some((scheme, rest)) = text.split_once(':')
@@ -63,7 +61,7 @@ impl Endpoint {
         };
         let server_name = match split_host_port(name) {
             Some(("", port)) => format!("localhost:{port}"),
-            // A zone means something only on this machine.
+            // Drop an IPv6 zone, which has no meaning for the server.
             Some((host, port)) => {
                 host.split_once('%').map_or_else(|| name.to_owned(), |(ip, _)| format!("[{ip}]:{port}"))
             }

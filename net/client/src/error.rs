@@ -1,7 +1,7 @@
-//! Errors with the texts of Go's clientv3, which tools match on.
+//! Errors with the messages of Go's clientv3, which tools match on.
 //!
-//! A status whose message is one of etcd's own prints that message alone; any other prints as gRPC does,
-//! `rpc error: code = … desc = …`. The set of known messages is `contract/errors.tsv` (column `go_client_known`).
+//! A status with one of etcd's own messages prints only that message; any other prints as gRPC does: `rpc error: code =
+//! … desc = …`. `contract/errors.tsv` marks the known messages in the column `go_client_known`.
 
 use std::collections::HashSet;
 use std::sync::LazyLock;
@@ -18,24 +18,24 @@ pub enum Error {
     /// Certificates cannot be used.
     #[error("{0}")]
     Tls(String),
-    /// A rejection the server defines; the message is part of its interface.
+    /// One of etcd's defined errors; the message is part of the API.
     #[error("{message}")]
     Etcd { code: Code, message: String },
-    /// Any other gRPC status, including those made on this side.
+    /// Any other gRPC status, including those that the client generates.
     #[error("rpc error: code = {} desc = {message}", code_name(*.code))]
     Status { code: Code, message: String },
     /// The deadline of the call passed.
     #[error("context deadline exceeded")]
     DeadlineExceeded,
-    /// Words of the server without a status, as a watch that was refused carries them.
+    /// A message without a gRPC status, such as the cancel reason of a refused watch.
     #[error("{0}")]
     Plain(String),
-    /// A stream ended in the middle of what it should carry.
+    /// A stream ended before the expected response.
     #[error("unexpected EOF")]
     UnexpectedEof,
 }
 
-/// Messages that stand alone, without gRPC's prefix.
+/// The messages that are printed without gRPC's prefix.
 static KNOWN: LazyLock<HashSet<&'static str>> = LazyLock::new(|| {
     let table = include_str!("../../../contract/errors.tsv");
     table
@@ -49,18 +49,17 @@ static KNOWN: LazyLock<HashSet<&'static str>> = LazyLock::new(|| {
 });
 
 impl Error {
-    /// An error of etcd's own with this message.
     #[must_use]
     pub fn etcd(code: Code, message: &str) -> Error {
         Error::Etcd { code, message: message.to_owned() }
     }
 
-    /// The connection broke under a call; Go's transport words it so.
+    /// Returns grpc-go's error for a connection that breaks during a call.
     pub(crate) fn connection_lost() -> Error {
         Error::Status { code: Code::Unavailable, message: "error reading from server: EOF".to_owned() }
     }
 
-    /// What a member said.
+    /// Converts a gRPC status, recognizing etcd's defined errors.
     #[must_use]
     pub fn from_status(status: &Status) -> Error {
         let (code, message) = (status.code(), status.message());
@@ -76,7 +75,7 @@ impl Error {
         Error::Status { code, message: message.to_owned() }
     }
 
-    /// A reason the server gave in words; without a code it is printed as it is.
+    /// Converts the cancel reason of a watch. Without a code, the reason is printed unchanged.
     pub(crate) fn from_reason(code: Option<Code>, reason: &str) -> Error {
         match code {
             Some(code) => Error::from_status(&Status::new(code, reason)),
@@ -99,13 +98,13 @@ impl Error {
         }
     }
 
-    /// Whether this is the server's rejection with exactly this message.
+    /// True if this is the etcd error with exactly this message.
     #[must_use]
     pub fn is(&self, text: &str) -> bool {
         matches!(self, Error::Etcd { message, .. } if message == text)
     }
 
-    /// How gRPC itself prints the error, prefix included; for logs.
+    /// Formats the error with gRPC's prefix, for logs.
     #[must_use]
     pub fn rpc_text(&self) -> String {
         match self {
@@ -119,7 +118,7 @@ impl Error {
         }
     }
 
-    /// Whether no later attempt on the same stream can succeed: anything but a passing loss of server or frame.
+    /// True if reopening a stream cannot help. As in clientv3, only `Unavailable` and `Internal` are transient.
     #[must_use]
     pub fn is_halt(&self) -> bool {
         !matches!(self.code(), Some(Code::Unavailable | Code::Internal))
@@ -136,7 +135,7 @@ pub fn code_name(code: Code) -> String {
     }
 }
 
-/// Sizes out of tonic's message about a response above the limit.
+/// Extracts the size and the limit from tonic's error for an oversized response.
 fn decode_limit(message: &str) -> Option<(u64, u64)> {
     let rest = message.strip_prefix("Error, decoded message length too large: found ")?;
     let (found, rest) = rest.split_once(" bytes, the limit is: ")?;

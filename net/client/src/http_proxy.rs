@@ -1,7 +1,7 @@
-//! The HTTP proxy that the environment names, chosen by the rules of Go's `net/http`.
+//! Selects an HTTP proxy from the environment by the rules of Go's `net/http`.
 //!
-//! gRPC goes through `HTTPS_PROXY` with or without TLS, as in grpc-go; `HTTP_PROXY` is for plain HTTP requests. This machine's own
-//! addresses are never reached through a proxy.
+//! As in grpc-go, gRPC uses `HTTPS_PROXY` with or without TLS; `HTTP_PROXY` is for plain HTTP requests. Loopback and
+//! unspecified addresses bypass the proxy.
 
 use std::io;
 use std::net::IpAddr;
@@ -13,18 +13,18 @@ use tokio::net::TcpStream;
 
 use crate::dial;
 
-/// Bytes read of a proxy's answer to CONNECT; usual ones have a few hundred.
+/// Size limit for the head of a proxy's response to CONNECT, which is usually a few hundred bytes.
 const HEAD_BYTES_MAX: usize = 16 << 10;
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct HttpProxy {
     pub(crate) address: String,
-    /// A whole `Proxy-Authorization` line, or nothing.
+    /// The `Proxy-Authorization` header line with its CRLF; empty without credentials.
     pub(crate) authorization: String,
 }
 
 impl HttpProxy {
-    /// The proxy that `variable` names, in upper or lower case, unless `NO_PROXY` excepts the `target` (`host:port`).
+    /// Returns the proxy in `variable` or its lower-case form, unless `NO_PROXY` matches `target` (`host:port`).
     pub(crate) fn from_environment(variable: &str, target: &str) -> Option<HttpProxy> {
         let read = |name: &str| {
             let values = [name, &name.to_lowercase()].map(std::env::var);
@@ -48,7 +48,7 @@ impl HttpProxy {
         Some(HttpProxy { address, authorization })
     }
 
-    /// A connection to `target` through the proxy, which also resolves the name.
+    /// Connects to `target` through the proxy, which also resolves the name.
     pub(crate) async fn tunnel(&self, target: &str) -> io::Result<TcpStream> {
         let named =
             |error| io::Error::other(format!("proxy {}: {}", self.address, notation::os_error(&error)));
@@ -59,7 +59,7 @@ impl HttpProxy {
         let mut stream = dial::tcp(&self.address).await?;
         let request = format!("CONNECT {target} HTTP/1.1\r\nHost: {target}\r\n{}\r\n", self.authorization);
         stream.write_all(request.as_bytes()).await?;
-        // Byte by byte, since the server's first bytes may follow at once.
+        // Read byte by byte, so as not to consume the server's data that may follow the head.
         let mut head = String::new();
         while !head.ends_with("\n\r\n") && !head.ends_with("\n\n") {
             if head.len() >= HEAD_BYTES_MAX {

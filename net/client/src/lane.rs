@@ -1,4 +1,4 @@
-//! One call on one connection.
+//! Classifies the failure of a call, and reports a broken connection to the balancer.
 
 use std::error::Error as _;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use crate::balancer::{Balancer, Picked};
 use crate::call::Call;
 use crate::error::Error;
 
-/// What is needed to judge how a call ended.
+/// One attempt of a call on one connection.
 #[derive(Debug)]
 pub(crate) struct Lane {
     pub(crate) balancer: Arc<Balancer>,
@@ -18,7 +18,7 @@ pub(crate) struct Lane {
 }
 
 impl Lane {
-    /// Turns a status into an error. One made on this side means that the connection is gone.
+    /// Converts a status to an error. A status with a source comes from the transport and means a lost connection.
     pub(crate) fn error(&self, status: &Status) -> Error {
         let ended = matches!(status.code(), Code::DeadlineExceeded | Code::Cancelled);
         if ended && self.call.deadline_reached() {

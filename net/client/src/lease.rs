@@ -1,7 +1,6 @@
-//! Keeping leases alive.
+//! Keeps leases alive.
 //!
-//! It never revokes a lease. A renewal is sent every third of the time to live; a lost stream is opened again
-//! until the lease must have expired.
+//! A renewal is sent every third of the TTL. A lost stream is reopened until the lease must have expired.
 
 use std::time::Duration;
 
@@ -15,17 +14,17 @@ use crate::error::Error;
 use crate::method;
 use crate::stream::{Receiver, Sender};
 
-/// Pause before a lost stream is opened again, and how often it is checked whether a renewal is due.
+/// Pause before a lost stream is reopened.
 const RETRY_WAIT: Duration = Duration::from_millis(500);
-/// Added to the dial timeout, the time the first renewal may take.
+/// The first renewal may take the dial timeout plus this time.
 const FIRST_RENEWAL_SLACK: Duration = Duration::from_secs(1);
 
 pub const LEASE_NOT_FOUND: &str = "etcdserver: requested lease not found";
 
-/// Renews a lease once.
+/// Renews a lease once, retrying after transient errors.
 ///
 /// # Errors
-/// [`LEASE_NOT_FOUND`] when the lease is gone, or what ended the call.
+/// [`LEASE_NOT_FOUND`] if the lease does not exist, or the error that ended the call.
 pub async fn keep_alive_once(
     client: &Client,
     call: Call,
@@ -40,7 +39,7 @@ pub async fn keep_alive_once(
         if error.is_halt() {
             return Err(error);
         }
-        // The server is away: without a pause this would spin until it is back.
+        // Without a pause, this loop would spin while the server is unavailable.
         tokio::time::sleep(RETRY_WAIT).await;
     }
 }
@@ -53,7 +52,7 @@ async fn renew(client: &Client, call: Call, id: i64) -> Result<pb::LeaseKeepAliv
 
 type Stream = (Sender<pb::LeaseKeepAliveRequest>, Receiver<pb::LeaseKeepAliveResponse>);
 
-/// Renews one lease for as long as it lives.
+/// Renews one lease until it expires or is revoked.
 pub struct KeepAlive {
     client: Client,
     id: i64,
@@ -72,7 +71,7 @@ impl KeepAlive {
         KeepAlive { client: client.clone(), id, stream: None, due: now, expires }
     }
 
-    /// The next renewal's response; `None` once the lease expired or was revoked.
+    /// Renews the lease when that is due, and returns the response; `None` once the lease has expired or is revoked.
     pub async fn next(&mut self) -> Option<pb::LeaseKeepAliveResponse> {
         loop {
             let step = tokio::time::timeout_at(self.expires, self.step()).await.ok()?;
@@ -95,7 +94,7 @@ impl KeepAlive {
         }
     }
 
-    /// Waits until a renewal is due, sends it and receives the answer; `None` when the stream is lost.
+    /// Waits until a renewal is due, sends it and returns the response; `None` if the stream is lost.
     async fn step(&mut self) -> Option<pb::LeaseKeepAliveResponse> {
         tokio::time::sleep_until(self.due).await;
         let request = pb::LeaseKeepAliveRequest { id: self.id };

@@ -1,17 +1,14 @@
-//! A client of etcd's v3 gRPC API that behaves as Go's clientv3 does: the same endpoint forms, the same failover
-//! and retries, the same error texts.
+//! A client for etcd's v3 gRPC API with the endpoint forms, failover, retries and error messages of Go's clientv3.
 //!
-//! It never prints, reads no flags and no environment, and retries nothing that could be applied twice: a
-//! mutating call whose connection broke under it fails, a reading one is sent again to the next endpoint. What it
-//! wants to tell goes to the [`log`] facade under the target that [`Config`] names.
+//! [`method`] lists each RPC with its path, its request and response types, and whether it is retryable. If a
+//! connection breaks during a call, a retryable call is sent to the next endpoint; any other call fails, because it may
+//! have been applied. Calls wait for a connection until their deadline (gRPC's wait-for-ready), so an unreachable
+//! cluster results in `context deadline exceeded`.
 //!
-//! Every RPC is one row of [`method`]: path, request and response type, and whether it may be repeated. Calls wait
-//! for a connection as long as their deadline allows (gRPC's wait-for-ready), so that an unreachable cluster ends
-//! in `context deadline exceeded` and not at once.
+//! Diagnostics go to the [`log`] facade under the target set in [`Config`]. A unary call makes at most [`MAX_ATTEMPTS`]
+//! attempts, and a stream queues at most [`STREAM_QUEUE`] unsent requests.
 //!
-//! Limits: [`MAX_ATTEMPTS`] attempts of one unary call, [`STREAM_QUEUE`] unsent requests on a stream.
-//! Start at [`Client::connect`]; streams are in [`watch`] and [`lease`], locks and
-//! elections in [`queue`].
+//! Start at [`Client::connect`]. Streams are in [`watch`] and [`lease`], locks and elections in [`queue`].
 
 mod balancer;
 mod call;
@@ -46,8 +43,8 @@ pub use tonic::Code;
 /// The API version this client announces in the `client-api-version` metadata of every call.
 pub const API_VERSION: &str = "3.7";
 
-/// The end of the range that covers every key with this prefix: the prefix with its last byte below 0xff raised by
-/// one and the rest cut off; `\0` (no end) when there is no such byte.
+/// Returns the range end for a prefix: increments the last byte below 0xff and drops the bytes after it. Returns `\0`,
+/// which means no upper bound, if there is no such byte.
 #[must_use]
 pub fn prefix_range_end(prefix: &[u8]) -> Vec<u8> {
     match prefix.iter().rposition(|byte| *byte < 0xff) {

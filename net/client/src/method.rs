@@ -1,8 +1,7 @@
-//! Every RPC of the API: its path, its types, and whether it may be sent again.
+//! Every RPC of the API: its path, its message types, and whether it is retryable.
 //!
-//! It never calls anything. A row is *repeatable* when an unavailable server may be followed by another try, even
-//! though the first may have been applied; the rest are sent at most once over an established connection.
-//! Paths are those of `contract/api-services.tsv`, the split into the two kinds is clientv3's.
+//! A *retryable* method is sent again after `Unavailable`, even though the first attempt may have been applied. The
+//! paths are those of `contract/api-services.tsv`; the classification is clientv3's.
 
 use std::marker::PhantomData;
 
@@ -22,7 +21,7 @@ pub struct Unary<Req, Resp> {
 #[derive(Debug)]
 pub struct ServerStreaming<Req, Resp> {
     pub path: &'static str,
-    /// Whether the stream may be opened again as long as it carried nothing.
+    /// True if the stream may be reopened until its first response arrives.
     pub repeatable: bool,
     types: PhantomData<fn(Req) -> Resp>,
 }
@@ -43,7 +42,7 @@ impl<Req, Resp> Unary<Req, Resp> {
         Unary { path, repeatable: false, types: PhantomData }
     }
 
-    /// The same method for messages that are not looked into.
+    /// Returns this method with undecoded messages, for forwarding.
     #[must_use]
     pub const fn raw(&self) -> Unary<Raw, Raw> {
         Unary { path: self.path, repeatable: self.repeatable, types: PhantomData }

@@ -1,4 +1,4 @@
-//! Reads a member's `/metrics`, which tell things that the gRPC API does not.
+//! Fetches a member's `/metrics`, which hold information that the gRPC API lacks.
 
 use std::io;
 
@@ -11,7 +11,7 @@ use crate::endpoint::{Address, Endpoint, Security};
 use crate::error::Error;
 use crate::http_proxy::HttpProxy;
 
-/// Bytes read of one response; extensive metrics have about a megabyte.
+/// Size limit for a response. With `--metrics=extensive` a response is about a megabyte.
 const RESPONSE_BYTES_MAX: u64 = 32 << 20;
 
 /// The metrics at `endpoint` in Prometheus's text format, fetched with the client's TLS settings.
@@ -35,7 +35,7 @@ async fn get(client: &Client, endpoint: Endpoint) -> io::Result<String> {
         None => (endpoint.address.clone(), String::new(), String::new()),
     };
     let mut stream = open(address, endpoint.host().to_owned(), tls, Protocol::Http1).await?;
-    // A response of HTTP/1.0 has no chunks, and ends with its connection.
+    // An HTTP/1.0 response has no chunked encoding, and ends when the connection closes.
     let request = format!("GET {origin}/metrics HTTP/1.0\r\nHost: {host}\r\n{authorization}\r\n");
     stream.write_all(request.as_bytes()).await?;
     stream.flush().await?;

@@ -1,7 +1,7 @@
-//! A queue of keys under one prefix, ordered by creation, each bound to a lease: the shape of locks and elections.
+//! The queue behind locks and elections: leased keys under one prefix, ordered by create revision.
 //!
-//! It never keeps the lease alive; its owner does. Whoever created the oldest key is at the head; the others wait
-//! until every older key is gone. Key of a ticket: `<name>/<lease in hexadecimal>`, so one lease queues once.
+//! The oldest key is the head; the owners of the others wait until all older keys are deleted. A key is `<name>/<lease
+//! in hexadecimal>`, so a lease has at most one position. The caller must keep the lease alive.
 
 use proto::etcdserverpb as pb;
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
@@ -18,7 +18,7 @@ use crate::method;
 use crate::prefix_range_end;
 use crate::watch::Watcher;
 
-/// A place in the queue.
+/// A position in the queue.
 #[derive(Debug, Clone)]
 pub struct Ticket {
     client: Client,
@@ -39,10 +39,10 @@ pub struct Head {
 }
 
 impl Ticket {
-    /// Queues with this value.
+    /// Joins the queue by creating the lease's key with `value`.
     ///
     /// # Errors
-    /// The server refused, or the connection was lost.
+    /// The server returns an error, or the connection is lost.
     pub async fn draw(client: &Client, name: &[u8], lease: i64, value: &[u8]) -> Result<Ticket, Error> {
         let prefix = [name, b"/"].concat();
         let key = [prefix.as_slice(), format!("{lease:x}").as_bytes()].concat();
@@ -60,7 +60,7 @@ impl Ticket {
         };
         let response = client.call(&method::TXN, Call::default(), request).await?;
         let revision = match response.responses.first().and_then(|part| part.response.as_ref()) {
-            // The lease queued before: its place counts.
+            // The lease already has a key in this queue, and keeps that position.
             Some(Response::ResponseRange(range)) => range.kvs.first().map_or(0, |kv| kv.create_revision),
             _ => response.header.unwrap_or_default().revision,
         };
@@ -119,7 +119,7 @@ impl Ticket {
         Err(Error::Plain("lost watcher waiting for delete".to_owned()))
     }
 
-    /// Leaves the queue, unless the key is by now somebody else's.
+    /// Deletes the ticket's key, unless it has since been deleted and created again.
     ///
     /// # Errors
     /// As [`Ticket::draw`].
@@ -139,9 +139,9 @@ impl Ticket {
 pub struct Observer {
     client: Client,
     prefix: Vec<u8>,
-    /// The head and the watch on it.
+    /// The watch on the current head's key.
     head: Option<Watcher>,
-    /// Answers not taken yet.
+    /// Responses that `next` has not returned yet.
     ready: std::collections::VecDeque<pb::RangeResponse>,
 }
 
@@ -152,10 +152,10 @@ impl Observer {
         Observer { client: client.clone(), prefix, head: None, ready: std::collections::VecDeque::new() }
     }
 
-    /// The next head, or the next value of the same head.
+    /// Waits for a new head, or a new value of the current head.
     ///
     /// # Errors
-    /// A call failed or a watch ended.
+    /// A call fails or a watch ends.
     pub async fn next(&mut self) -> Result<pb::RangeResponse, Error> {
         loop {
             if let Some(ready) = self.ready.pop_front() {
@@ -216,7 +216,7 @@ impl Observer {
             }
             let put = notification.events.into_iter().find(|event| event.r#type == EventType::Put as i32);
             if let Some(kv) = put.and_then(|event| event.kv) {
-                // The notification may hold later events too; what follows this one is yet to be seen.
+                // Use this event's revision, so that the next watch sees any later events of this notification.
                 let header = pb::ResponseHeader { revision: kv.mod_revision, ..notification.header };
                 return Ok((header, kv));
             }
@@ -237,7 +237,7 @@ fn operation(request: Request) -> pb::RequestOp {
     pb::RequestOp { request: Some(request) }
 }
 
-/// That the key was created at this revision; 0 means that it does not exist.
+/// Compares the key's create revision with `revision`; 0 means that the key does not exist.
 fn created_at(key: &[u8], revision: i64) -> pb::Compare {
     pb::Compare {
         result: CompareResult::Equal as i32,
@@ -248,7 +248,7 @@ fn created_at(key: &[u8], revision: i64) -> pb::Compare {
     }
 }
 
-/// The oldest (ascending) or newest key under a prefix.
+/// Builds a request for the oldest (ascending) or newest (descending) key under a prefix.
 fn first_by_creation(prefix: &[u8], order: SortOrder) -> pb::RangeRequest {
     pb::RangeRequest {
         key: prefix.to_vec().into(),

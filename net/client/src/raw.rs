@@ -1,4 +1,4 @@
-//! A message that is passed on as it came. It is never looked into.
+//! A protobuf message that is forwarded without being decoded.
 
 use bytes::{Buf, BufMut, Bytes};
 use prost::{
@@ -15,13 +15,13 @@ impl Message for Raw {
         buf.put_slice(&self.0);
     }
 
-    /// All that there is, at once and without a copy.
+    /// Takes the whole buffer, without copying if it is `Bytes`.
     fn merge(&mut self, mut buf: impl Buf) -> Result<(), DecodeError> {
         self.0 = buf.copy_to_bytes(buf.remaining());
         Ok(())
     }
 
-    /// As part of another message it would have no fields.
+    /// Called only if a `Raw` is nested in another message; skips the field.
     fn merge_field(
         &mut self,
         tag: u32,

@@ -1,6 +1,6 @@
-//! Responses of a call that has a stream of them.
+//! Server-streaming calls.
 //!
-//! It never opens a stream again that carried something, nor one whose method is not repeatable.
+//! A failed stream is reopened only if its method is retryable and no response has arrived yet.
 
 use prost::Message;
 
@@ -17,7 +17,7 @@ pub struct ServerStream<Req: 'static, Resp: 'static> {
     call: Call,
     request: Req,
     receiver: Receiver<Resp>,
-    /// A message arrived, so opening again would repeat or lose some.
+    /// True once a response has arrived, after which reopening would duplicate or lose responses.
     carried: bool,
     attempts: u32,
 }
@@ -50,10 +50,10 @@ where
         })
     }
 
-    /// The next response, `None` at the end.
+    /// Returns the next response, or `None` at the end of the stream.
     ///
     /// # Errors
-    /// What the server said, or that the connection or the deadline was lost.
+    /// The server returns an error, the connection is lost, or the deadline expires.
     pub async fn next(&mut self) -> Result<Option<Resp>, Error> {
         loop {
             match self.receiver.next().await {

@@ -1,6 +1,4 @@
-//! The two halves of a stream.
-//!
-//! They never open a stream again.
+//! The sending and receiving halves of a stream. Reopening a failed stream is left to the caller.
 
 use tokio::sync::mpsc;
 use tonic::Streaming;
@@ -8,7 +6,7 @@ use tonic::Streaming;
 use crate::error::Error;
 use crate::lane::Lane;
 
-/// Requests that may wait for the transport on one stream; more is refused to the sender as backpressure.
+/// The maximum number of unsent requests on one stream. The sender waits while the queue is full.
 pub const STREAM_QUEUE: usize = 64;
 
 /// The receiving half of a stream.
@@ -22,10 +20,10 @@ impl<Resp> Receiver<Resp> {
         Receiver { lane, inner }
     }
 
-    /// The next message, `None` when the server ended the stream well.
+    /// Returns the next response, or `None` if the server ended the stream with status OK.
     ///
     /// # Errors
-    /// What the server said, or that the connection or the deadline was lost.
+    /// The server returns an error, the connection is lost, or the deadline expires.
     pub async fn next(&mut self) -> Result<Option<Resp>, Error> {
         match self.lane.call.bound(self.inner.message()).await? {
             Ok(message) => Ok(message),
@@ -45,8 +43,8 @@ impl<Req> Sender<Req> {
         Sender { queue }
     }
 
-    /// Queues a request; waits while [`STREAM_QUEUE`] are unsent. A closed stream swallows it: the receiving half
-    /// tells why it closed.
+    /// Queues a request, waiting while [`STREAM_QUEUE`] requests are unsent. If the stream is closed, the request is
+    /// dropped and the receiving half reports the error.
     pub async fn send(&self, request: Req) {
         let _closed = self.queue.send(request).await;
     }

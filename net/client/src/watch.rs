@@ -1,11 +1,13 @@
-//! Watches that outlive their connection.
+//! Watches that resume after a lost connection.
 //!
-//! It never reorders or repeats an event: a watch that lost its stream is created again at the revision after the
-//! last one it delivered. It does not use fragments.
+//! A watch is recreated at the revision after the last one it delivered, so events are neither reordered nor repeated.
+//! Fragmented responses are not used.
 //!
-//! One [`Watcher`] is one gRPC stream with any number of watches. Watches are created one at a time, in order,
-//! since the server's answers carry no request id. Invariant: every watch is in exactly one of `waiting`
-//! (numbers, the head being asked for) and `active` (server's id to number).
+//! A [`Watcher`] is one gRPC stream with any number of watches. They are created one at a time, in order, because the
+//! server's responses carry no request ID.
+//!
+//! Invariant: every live watch is in exactly one of `waiting`, whose first element is being created, and `active`,
+//! which is keyed by the server's watch ID.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -20,30 +22,30 @@ use crate::error::Error;
 use crate::method;
 use crate::stream::{Receiver, Sender};
 
-/// Pauses before a lost stream is opened again: first, growth, greatest.
+/// Backoff for reopening a lost stream: initial delay, multiplier and maximum delay.
 const BACKOFF_FIRST: Duration = Duration::from_millis(1);
 const BACKOFF_FACTOR: f64 = 1.25;
 const BACKOFF_MAX: Duration = Duration::from_millis(100);
-/// The id of answers meant for every watch of the stream.
+/// The watch ID of responses that apply to every watch of the stream.
 const BROADCAST: i64 = -1;
 
 const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
 const FUTURE: &str = "etcdserver: mvcc: required revision is a future revision";
 const NO_LEADER: &str = "etcdserver: no leader";
 
-/// What a watch delivers.
+/// A batch of events, a progress notification, or the start or end of a watch.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Notification {
     pub header: pb::ResponseHeader,
-    /// The watch has begun: only from a [`Watcher`] that tells.
+    /// True for the notification that the watch was created; see [`Watcher::telling_created`].
     pub created: bool,
     pub events: Vec<Event>,
-    /// Not zero: the watch ended because its next revision was compacted; the oldest that can be watched.
+    /// If not zero, the watch ended because its next revision was compacted, and this is the oldest watchable revision.
     pub compact_revision: i64,
-    /// The watch ended; [`Notification::error`] tells why.
+    /// True if the watch has ended; [`Notification::error`] returns the reason.
     pub canceled: bool,
     pub cancel_reason: String,
-    /// What ended the stream below it, if the server did not end the watch itself.
+    /// Set if the stream failed permanently, or the server refused to create the watch.
     pub close_error: Option<Error>,
 }
 
@@ -57,7 +59,7 @@ pub struct Watcher {
     waiting: VecDeque<WatchNumber>,
     active: BTreeMap<i64, WatchNumber>,
     stream: Option<(Sender<pb::WatchRequest>, Receiver<pb::WatchResponse>)>,
-    /// Notifications ready to be taken.
+    /// Notifications that `next` has not returned yet.
     ready: VecDeque<(WatchNumber, Notification)>,
     backoff: Duration,
     call: Call,
@@ -88,7 +90,7 @@ impl Notification {
         Some(Error::from_reason(Some(Code::FailedPrecondition), &self.cancel_reason))
     }
 
-    /// Whether this only tells how far the watch has come.
+    /// True for a progress notification, which carries only a revision.
     #[must_use]
     pub fn is_progress(&self) -> bool {
         self.events.is_empty()
@@ -104,13 +106,13 @@ impl Notification {
 }
 
 impl Watcher {
-    /// Watches that end while the server knows no leader.
+    /// Creates a watcher whose watches fail when the server has no leader.
     #[must_use]
     pub fn new(client: &Client) -> Watcher {
         Watcher::with_call(client, Call { deadline: None, require_leader: true })
     }
 
-    /// Watches that go on without a leader, silent as long as it is missing.
+    /// Creates a watcher whose watches stay open while the server has no leader.
     #[must_use]
     pub fn without_leader(client: &Client) -> Watcher {
         Watcher::with_call(client, Call::default())
@@ -130,7 +132,7 @@ impl Watcher {
         }
     }
 
-    /// The same, with a notification when a watch begins.
+    /// Enables a notification when each watch is first created.
     #[must_use]
     pub fn telling_created(self) -> Watcher {
         Watcher { tells_created: true, ..self }
@@ -139,7 +141,7 @@ impl Watcher {
     /// Adds a watch; its notifications come from [`Watcher::next`].
     ///
     /// # Errors
-    /// The stream could not be opened and trying again is hopeless.
+    /// Opening the stream fails with an error that is not transient.
     pub async fn create(&mut self, request: pb::WatchCreateRequest) -> Result<WatchNumber, Error> {
         let number = self.watches.len();
         self.watches.push(Watch { request, created_once: false });
@@ -150,7 +152,7 @@ impl Watcher {
         Ok(number)
     }
 
-    /// Asks for a progress notification on all watches.
+    /// Requests a progress notification on all watches.
     ///
     /// # Errors
     /// As [`Watcher::create`].
@@ -159,7 +161,7 @@ impl Watcher {
         self.send(pb::WatchRequest { request_union: Some(union) }).await
     }
 
-    /// The next notification of any watch; `None` when no watch is left. Dropping the future loses nothing.
+    /// Returns the next notification of any watch, or `None` when no watch is left. Cancel safe.
     pub async fn next(&mut self) -> Option<(WatchNumber, Notification)> {
         loop {
             if let Some(ready) = self.ready.pop_front() {
@@ -192,7 +194,7 @@ impl Watcher {
         }
         let id = response.watch_id;
         if response.canceled && response.compact_revision == 0 {
-            // Such an end is silent: the receiver only sees that the watch is gone.
+            // A cancellation that is not caused by compaction ends the watch without a notification.
             self.active.remove(&id);
             return;
         }
@@ -289,7 +291,7 @@ impl Watcher {
         tokio::time::sleep(self.backoff).await;
     }
 
-    /// The stream is gone: every watch waits again, or ends if another stream would fare no better.
+    /// Queues every watch for recreation after a stream failure, or ends them all if the error is not transient.
     fn lose(&mut self, error: &Error) {
         self.stream = None;
         let active = std::mem::take(&mut self.active);

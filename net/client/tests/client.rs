@@ -1,4 +1,4 @@
-//! The client against a server of its own making: what is sent again, what is not, and how loss and refusal look.
+//! Tests the client against a fake server: retries, failover, authentication, streams and error messages.
 
 mod fake;
 
@@ -15,7 +15,7 @@ use proto::mvccpb::{Event, KeyValue};
 use tls::Settings;
 use tonic::Status;
 
-/// An address nobody listens on: port 1 is reserved and below what tests may bind.
+/// An address without a listener: port 1 is privileged, and no test binds it.
 const DEAD: &str = "127.0.0.1:1";
 
 fn config(endpoints: &[&str]) -> Config {
@@ -115,7 +115,7 @@ async fn a_write_that_was_never_sent_goes_to_the_next_member() {
         client.call(&method::PUT, within_reason(), put()).await.unwrap();
     }
     drop(leaving);
-    // Each round trip lets the one thread of this test run all that is ready, so the client has seen the connection end.
+    // Each round trip lets the single-threaded runtime poll its ready tasks, so the client sees the connection close.
     let other = self::client(&staying).await;
     for _ in 0..10 {
         other.call(&method::PUT, within_reason(), put()).await.unwrap();

@@ -1,4 +1,4 @@
-//! A gRPC server that answers every method through one closure, on raw messages.
+//! A fake gRPC server that passes every call, with its undecoded first message, to one closure.
 
 use std::convert::Infallible;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,13 +16,13 @@ use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
-/// Frames of one response that may wait to be sent.
+/// The maximum number of queued frames in one response.
 const FRAMES: usize = 16;
 
 pub struct Fake {
     pub address: String,
     state: Arc<State>,
-    /// Raised to end all open connections.
+    /// Incremented to close all open connections.
     cut: watch::Sender<u32>,
 }
 
@@ -33,7 +33,7 @@ struct State {
     answer: Box<dyn Fn(&Call) -> Reply + Send + Sync>,
 }
 
-/// One request, its first message and the metadata that tests look at.
+/// A received call: its path, its first message and the metadata that tests check.
 pub struct Call<'a> {
     pub path: &'a str,
     pub token: &'a str,
@@ -54,7 +54,7 @@ pub enum Reply {
         end: Option<Status>,
     },
     Fail(Status),
-    /// Never answers.
+    /// Never responds.
     Hang,
 }
 
@@ -181,7 +181,7 @@ impl State {
     }
 }
 
-/// The first message of a body that need not end.
+/// Reads the first gRPC message without waiting for the end of the body.
 async fn first_message(body: &mut hyper::body::Incoming) -> Bytes {
     let mut bytes = Vec::new();
     loop {
