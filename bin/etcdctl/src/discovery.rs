@@ -1,4 +1,4 @@
-//! `--discovery-srv`: endpoints from the SRV records of a domain. It never connects to one.
+//! `--discovery-srv`: looks up endpoints in the SRV records of a domain.
 
 use client::srv;
 use cobra::complain;
@@ -6,10 +6,10 @@ use cobra::complain;
 use cobra::exit::{self, Failure};
 use cobra::flag::Flags;
 
-/// Secure endpoints first; empty if no domain is given.
+/// Returns the discovered endpoints, those with TLS first, or an empty list if no domain is given.
 ///
 /// # Errors
-/// The domain has no such records.
+/// The lookup finds no SRV records.
 pub fn endpoints(flags: &Flags) -> Result<Vec<String>, Failure> {
     let (domain, name) = (flags.string("discovery-srv"), flags.string("discovery-srv-name"));
     if domain.is_empty() {
@@ -29,7 +29,7 @@ pub fn endpoints(flags: &Flags) -> Result<Vec<String>, Failure> {
     Ok(endpoints)
 }
 
-/// What certificates must be valid for, if that is the domain and not an endpoint's own name.
+/// With `--insecure-discovery=false`, returns the domain, against which server certificates are then verified.
 pub fn server_name(flags: &Flags) -> Option<String> {
     let domain = flags.string("discovery-srv");
     (!domain.is_empty() && !flags.bool("insecure-discovery")).then(|| domain.to_owned())

@@ -1,10 +1,10 @@
 //! `etcdctl`: etcd's command-line client.
 //!
-//! It never keeps state of its own. The `cobra` crate resolves arguments against one table ([`cli::table`]), global flags and
-//! environment make a [`session::Session`], a command makes its calls through the `client` crate, and what comes
-//! back is printed in one of five formats ([`print`]). Names, output, errors and exit codes are Go etcdctl's.
+//! The `cobra` crate resolves the arguments against [`cli::table`]. Global flags and environment variables configure a
+//! [`session::Session`], the command makes its calls through the `client` crate, and [`print`] renders the response in
+//! one of five formats. Names, output, errors and exit codes are Go etcdctl's.
 //!
-//! Adding a flag or command: its row in [`cli::table`], its action in [`command`].
+//! To add a flag or command, add a row to [`cli::table`] and implement its action in [`command`].
 
 mod cli;
 mod command;
@@ -15,7 +15,7 @@ mod prompt;
 mod scan;
 mod session;
 
-/// Does what the process's command line says; does not return if that fails.
+/// Runs the command given on the command line, and exits the process if it fails.
 pub fn main() {
     cobra::main(&cli::table::PROGRAM, command::run);
 }

@@ -1,45 +1,44 @@
-//! Log lines on standard error, one JSON object each, as etcd's tools write them.
+//! Writes log lines to standard error in zap's JSON format, as etcd's tools do.
 //!
-//! It never filters by itself: the `log` facade does, and [`line`] writes whatever it is given. The form is the `zap`
-//! crate's.
+//! The log level applies only to lines from the `log` facade; [`line`] always writes.
 
 use std::io::Write as _;
 
 use jiff::Zoned;
 use zap::{Level, Line, json, timestamp};
 
-/// The logger of a client that takes its command's log, and not one of its own.
+/// The logger name of a client that, in Go, shares its command's logger.
 pub const CLIENT: &str = "client";
-/// The logger of a client whose failures are nobody's business.
+/// The logger name of a client whose lines are discarded.
 pub const SILENT: &str = "silent";
 const LOGGERS: [&str; 2] = [client::DEFAULT_LOGGER, CLIENT];
 
-/// Writes a line of a command's.
+/// Writes a command's own log line, regardless of the log level.
 pub fn line(level: Level, logger: Option<&str>, caller: &str, message: &str, fields: &[(&str, &str)]) {
     let (caller, message) = (caller.to_owned(), message.to_owned());
     write(&Line { level, logger, caller, message, fields: &fields, stack: None });
 }
 
-/// Standard error may be gone; there is nobody left to tell.
+/// Ignores write errors, because there is nowhere left to report them.
 fn write(line: &Line<'_>) {
     let mut out = Vec::new();
     json::encode(line, &timestamp(&Zoned::now()), &mut out);
     let _gone = std::io::stderr().lock().write_all(&out);
 }
 
-/// Writes what libraries log.
+/// The backend of the `log` facade.
 struct Lines;
 
 static LINES: Lines = Lines;
 
-/// Installs the sink at this level. A second call changes the level only.
+/// Installs the logger at this level. A second call only changes the level.
 pub fn install(level: Level) {
     let _already = log::set_logger(&LINES);
     log::set_max_level(level.filter());
 }
 
 impl log::Log for Lines {
-    /// Only the client's own lines: its libraries log for their developers.
+    /// Accepts the `client` crate's lines, and drops those of its dependencies.
     fn enabled(&self, metadata: &log::Metadata) -> bool {
         LOGGERS.contains(&metadata.target())
     }

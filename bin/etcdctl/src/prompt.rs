@@ -1,18 +1,18 @@
-//! Asking for a password.
+//! Prompts for a password with the terminal's echo turned off.
 //!
-//! It never keeps the terminal's echo off: it is switched on again before the answer is looked at. Echo is set by
-//! running `stty`, so that on a pipe the question still works.
+//! Echo is restored even if reading fails. It is switched by running `stty`, whose failure is ignored so that the
+//! prompt also works on a pipe.
 
 use std::io::{self, Read as _, Write as _};
 use std::process::Command;
 
-/// Longest answer in bytes.
+/// Size limit for the input line, in bytes.
 const ANSWER_MAX: usize = 4096;
 
-/// Prints the question on standard output and reads one line of standard input.
+/// Prints the prompt on standard output and reads one line of standard input.
 ///
 /// # Errors
-/// The terminal could not be read or written, or the answer is too long.
+/// Reading or writing fails, or the line is too long.
 pub fn password(question: &str) -> io::Result<String> {
     let mut terminal = io::stdout();
     write!(terminal, "{question}")?;
@@ -25,11 +25,11 @@ pub fn password(question: &str) -> io::Result<String> {
 }
 
 fn echo(on: bool) {
-    // Without a terminal, or without the program, the answer is read all the same.
+    // Without a terminal or without `stty`, the password is read anyway.
     let _ = Command::new("stty").arg(if on { "echo" } else { "-echo" }).status();
 }
 
-/// Byte by byte: what follows the line belongs to the next question.
+/// Consumes only one line, because any further input belongs to the next prompt.
 fn read_line() -> io::Result<Vec<u8>> {
     let mut line = Vec::new();
     let mut byte = [0];

@@ -1,8 +1,8 @@
-//! What is typed at a prompt or into a variable: the words of a line, and a line that has to fit a format.
+//! Parses interactive input: splits a line into words, or scans it like Go's `fmt.Sscanf`.
 
 use notation::unquote;
 
-/// A place in the line being scanned.
+/// A cursor in the line being scanned.
 #[derive(Debug, Clone, Copy)]
 pub struct Scanner<'a> {
     rest: &'a [u8],
@@ -45,13 +45,13 @@ impl<'a> Scanner<'a> {
         (!word.is_empty()).then_some(word)
     }
 
-    /// A character of the format itself.
+    /// Consumes `byte`, like a literal character in a format string.
     pub fn literal(&mut self, byte: u8) -> Option<()> {
         let (first, rest) = self.rest.split_first()?;
         (*first == byte).then(|| self.rest = rest)
     }
 
-    /// A space of the format: one or more in the text.
+    /// Consumes one or more spaces, like a space in a format string. Also matches at the end of the line.
     pub fn space(&mut self) -> Option<()> {
         let before = self.rest.len();
         self.skip_space();
@@ -68,10 +68,10 @@ fn is_space(byte: u8) -> bool {
     matches!(byte, b' ' | b'\t' | b'\r' | 0x0b | 0x0c)
 }
 
-/// The words of an interactive line: bare, `'literal'`, or `"Go literal"`; what fits none of them is skipped.
+/// Splits a line into words: bare, `'literal'` or `"Go literal"`. An unmatched quote is skipped.
 ///
 /// # Errors
-/// A double-quoted word with a bad escape.
+/// A double-quoted word has an invalid escape.
 pub fn words(line: &[u8]) -> Result<Vec<Vec<u8>>, &'static str> {
     let mut words = Vec::new();
     let mut at = 0;

@@ -1,7 +1,7 @@
-//! From global flags and environment to a client and a printer.
+//! Builds the client configuration and the printer from global flags and `ETCDCTL_*` variables.
 //!
-//! It never makes a call of a command. The environment is read only here, so commands that need no server ignore
-//! it; a variable that contradicts a flag ends the process.
+//! Commands that need no server open no session, and so ignore these variables. Setting both a flag and its variable is
+//! a fatal error.
 
 use cobra::complain;
 use std::path::PathBuf;
@@ -19,11 +19,11 @@ use cobra::flag::Flags;
 use cobra::format::Format;
 use zap::Level;
 
-/// Variables that belong to `watch` alone.
+/// Environment variables that only `watch` accepts.
 pub const WATCH_KEY: &str = "ETCDCTL_WATCH_KEY";
 pub const WATCH_END: &str = "ETCDCTL_WATCH_RANGE_END";
 
-/// Everything a command that talks to a server needs.
+/// The client configuration and output settings of a command.
 #[derive(Debug, Clone)]
 pub struct Session {
     pub config: Config,
@@ -34,10 +34,10 @@ pub struct Session {
 }
 
 impl Session {
-    /// Reads flags and environment. Checks everything a client is built from, but builds none.
+    /// Reads and validates flags and environment variables, without connecting.
     ///
     /// # Errors
-    /// A contradiction, an unusable or an unsupported value.
+    /// A flag conflicts with its variable, or a value is invalid.
     pub fn open(run: &mut Invocation) -> Result<Session, Failure> {
         read_environment(run)?;
         let flags = &run.flags;
@@ -74,7 +74,7 @@ impl Session {
         Client::connect(self.config.clone()).await.map_err(exit::with(exit::BAD_CONNECTION))
     }
 
-    /// A configuration for one endpoint alone.
+    /// Returns the configuration with `endpoint` as its only endpoint.
     #[must_use]
     pub fn config_for(&self, endpoint: &str) -> Config {
         Config { endpoints: vec![endpoint.to_owned()], ..self.config.clone() }
@@ -86,19 +86,19 @@ impl Session {
         Client::connect(self.config_for(endpoint)).await.map_err(exit::with(exit::BAD_CONNECTION))
     }
 
-    /// A call bounded by the command timeout, from now.
+    /// Returns call options with a deadline `--command-timeout` from now.
     #[must_use]
     pub fn call(&self) -> Call {
         Call::within(self.command_timeout)
     }
 }
 
-/// `ETCDCTL_` and the flag's name in capitals.
+/// Returns the name of a flag's environment variable.
 fn variable(flag: &str) -> String {
     format!("ETCDCTL_{}", flag.to_uppercase().replace('-', "_"))
 }
 
-/// Sets inherited flags from the environment; a value that does not parse is passed over.
+/// Sets inherited flags from the environment, ignoring values that do not parse.
 fn read_environment(run: &mut Invocation) -> Result<(), Failure> {
     let mut used = Vec::new();
     let mut shadowed = Vec::new();
@@ -146,19 +146,19 @@ fn read_environment(run: &mut Invocation) -> Result<(), Failure> {
     Ok(())
 }
 
-/// `--debug`: every inherited flag as the variable that would set it.
+/// For `--debug`, prints each inherited flag as the environment variable that would set it.
 fn print_flags(run: &Invocation) {
     let mut names: Vec<&str> = run.path.inherited_flags().map(|flag| flag.name).collect();
     names.sort_unstable();
     names.iter().for_each(|name| complain!("{}={}", variable(name), run.flags.text(name)));
 }
 
-/// Level of the client's log: `ETCD_CLIENT_DEBUG`.
+/// Reads the client's log level from `ETCD_CLIENT_DEBUG`.
 fn environment_level() -> Level {
     Level::parse(&std::env::var("ETCD_CLIENT_DEBUG").unwrap_or_default()).unwrap_or(Level::Info)
 }
 
-/// Files are named or left out.
+/// Refuses TLS file flags that are explicitly set to an empty string.
 fn refuse_empty(flags: &Flags) -> Result<(), Failure> {
     for name in ["cert", "key", "cacert"] {
         if flags.changed(name) && flags.string(name).is_empty() {
@@ -168,7 +168,7 @@ fn refuse_empty(flags: &Flags) -> Result<(), Failure> {
     Ok(())
 }
 
-/// What connections are secured with, if any flag says so. `prefix` stands before the flags' names.
+/// Loads the TLS configuration from the flags whose names begin with `prefix`. Returns `None` if no flag enables TLS.
 ///
 /// # Errors
 /// A file cannot be used.
@@ -179,7 +179,7 @@ pub fn secure(flags: &Flags, prefix: &str, trust_anybody: bool) -> Result<Option
     };
     let (certificate, key, authorities) = (file("cert"), file("key"), file("cacert"));
     let given = certificate.is_some() || key.is_some() || authorities.is_some();
-    // The records' domain counts for the endpoints that they name.
+    // The discovery domain applies to the discovered endpoints, not to a mirror's destination.
     let server_name = if prefix.is_empty() { discovery::server_name(flags) } else { None };
     let given = given || server_name.is_some();
     if !given && flags.bool(&format!("{prefix}insecure-transport")) && !trust_anybody {
@@ -209,7 +209,7 @@ fn login(flags: &Flags) -> Result<Login, Failure> {
     Ok(Login::Password { user: user.to_owned(), password })
 }
 
-/// A size flag; what is negative counts as unset.
+/// Converts a size flag. A negative value becomes 0, which selects the default.
 fn size(bytes: i64) -> usize {
     usize::try_from(bytes).unwrap_or(0)
 }

@@ -1,9 +1,9 @@
-//! The program as a process, without any server: what it prints where, and its exit code.
+//! Runs the etcdctl binary without a server, and checks its output and exit codes.
 
 use std::io::Write as _;
 use std::process::{Command, Stdio};
 
-/// Port 1 is reserved: nobody listens there.
+/// An endpoint without a listener: port 1 is privileged, and no test binds it.
 const DEAD: &str = "--endpoints=127.0.0.1:1";
 
 struct Outcome {
@@ -20,21 +20,21 @@ fn run(args: &[&str], env: &[(&str, &str)], input: &str) -> Outcome {
     command.args(args).envs(env.iter().copied());
     let mut child =
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    // A command that reads no input may be gone already.
+    // A command that reads no input may have exited already.
     let _gone = child.stdin.take().unwrap().write_all(input.as_bytes());
     let output = child.wait_with_output().unwrap();
     let text = |bytes| String::from_utf8(bytes).unwrap();
     Outcome { out: text(output.stdout), err: text(output.stderr), code: output.status.code() }
 }
 
-/// The error line and exit code of a failing command.
+/// Asserts the last error line and the exit code of a failing command.
 fn check(args: &[&str], error: &str, code: i32) {
     let outcome = run(args, &[], "");
     let last = outcome.err.lines().last().unwrap_or("");
     assert_eq!((last, outcome.out.as_str(), outcome.code), (error, "", Some(code)), "{args:?}");
 }
 
-/// 141 is what a shell says of a program that a closed pipe has ended.
+/// 141 is the status that a shell reports for a process killed by SIGPIPE.
 #[test]
 fn without_a_reader_the_program_ends_silently() {
     for args in [&["--help"][..], &["version"], &["--nope"], &["nope"], &["help", "nope"], &["get"]] {
@@ -46,7 +46,7 @@ fn without_a_reader_the_program_ends_silently() {
     }
 }
 
-/// As Go's etcdctl has them: in local time, and with no more escapes than JSON needs.
+/// As in Go's etcdctl, log lines use local time and no HTML escapes.
 #[test]
 fn log_lines() {
     let env = [("TZ", "IST-5:30"), ("ETCDCTL_NOTHING", "<a>"), ("ETCDCTL_DIAL_TIMEOUT", "1ms")];

@@ -1,6 +1,6 @@
-//! What the commands are called in the program. It never says what they do.
+//! The identifiers that link the rows of the command table to their implementations.
 
-/// What a runnable command does.
+/// Identifies a runnable command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Action {
     Put,

@@ -1,6 +1,6 @@
-//! etcdctl's command line: its commands and flags as a table, and what each command is called in the program.
+//! The definition of etcdctl's command line.
 //!
-//! It never runs a command; parsing, help and completion are the `cobra` crate's. The rows are in [`table`].
+//! [`table`] lists the commands and flags. The `cobra` crate implements parsing, help and completion.
 
 pub mod action;
 pub mod table;
@@ -9,5 +9,5 @@ mod tests;
 
 use action::Action;
 
-/// A command to run.
+/// A resolved command with its flags and arguments.
 pub type Invocation = cobra::resolve::Invocation<Action>;

@@ -1,6 +1,6 @@
-//! Every command and flag of etcdctl, one row each.
+//! The table of etcdctl's commands and flags, with their help texts.
 //!
-//! It never says what a command does beyond its help. Order of siblings matters only for suggestions.
+//! The order of sibling commands affects only the suggestions for a mistyped command.
 
 use cobra::completion;
 use cobra::flag::{Flag, Kind, Values};
@@ -20,7 +20,7 @@ mod group {
     pub const UTILITY: &str = "Utility commands";
 }
 
-/// Last line of every help.
+/// The last line of every help page.
 pub const OPTIONS_HINT: &str =
     "Use \"etcdctl options\" for a list of global command-line options (applies to all commands).\n";
 
@@ -138,7 +138,7 @@ pub const DEL: Command = Command {
     ..Command::NONE
 };
 
-/// The commands of a line in a transaction; they have no global flags.
+/// The commands allowed as requests in `txn`. They take no global flags.
 pub static TXN_OPS: Command = Command { children: &[PUT, GET, DEL], ..Command::NONE };
 
 const TXN: Command = Command {
@@ -517,7 +517,6 @@ const HELP: Command = Command {
     ..leaf("help [command]", "Prints the help of a command", &[], Action::Help)
 };
 
-/// The whole program.
 pub static ROOT: Command = Command {
     usage: "etcdctl",
     short: "A command line client of etcd.",

@@ -1,4 +1,4 @@
-//! The table as users meet it: names, help, completion.
+//! Tests command resolution, help and completion against the command table.
 
 use cobra::completion::{Files, candidates};
 use cobra::help::{help, usage};

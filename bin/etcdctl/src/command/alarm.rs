@@ -27,7 +27,7 @@ pub async fn disarm(run: &mut Invocation) -> Outcome {
     session.printer.show(&response)
 }
 
-/// Disarms what is listed, one call each; the answer has the disarmed alarms and no header.
+/// Disarms each active alarm with its own call. The result lists the disarmed alarms and has no header.
 async fn disarm_all(client: &Client, call: Call) -> Result<pb::AlarmResponse, Error> {
     let listed = client.call(&method::ALARM, call, request(AlarmAction::Get, None)).await?;
     let mut disarmed = pb::AlarmResponse::default();
@@ -43,7 +43,7 @@ fn request(action: AlarmAction, alarm: Option<pb::AlarmMember>) -> pb::AlarmRequ
     pb::AlarmRequest { action: action as i32, member_id: alarm.member_id, alarm: alarm.alarm }
 }
 
-/// The alarms that are on.
+/// Lists the active alarms.
 pub async fn active(client: &Client, call: Call) -> Result<Vec<pb::AlarmMember>, Error> {
     Ok(client.call(&method::ALARM, call, request(AlarmAction::Get, None)).await?.alarms)
 }

@@ -32,7 +32,7 @@ pub async fn enable(run: &mut Invocation) -> Outcome {
     write_line("Authentication Enabled")
 }
 
-/// Where user root lacks role root, it is created and granted first.
+/// Enables authentication. If the root user lacks the root role, creates and grants the role and tries again.
 async fn switch_on(client: &Client, call: Call) -> Result<(), Error> {
     match client.call(&method::AUTH_ENABLE, call, pb::AuthEnableRequest {}).await {
         Err(error) if error.is(ROOT_ROLE_MISSING) => {}

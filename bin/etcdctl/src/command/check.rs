@@ -1,6 +1,6 @@
-//! `check perf` and `check datascale`: write a standard load, and judge its latency or the memory that it takes.
+//! `check perf` and `check datascale`: write a standard load, and report its latency or its memory use.
 //!
-//! They never write under a prefix that has keys, and they delete their keys, also when interrupted.
+//! Both refuse a prefix that already has keys, and delete their keys afterwards, even when interrupted.
 
 mod load;
 mod tally;
@@ -19,7 +19,7 @@ use cobra::exit::{self, Failure, Outcome, write_line};
 
 /// How long `check perf` writes.
 const PERF_DURATION: Duration = Duration::from_secs(60);
-/// Bounds each step of the clean-up.
+/// Timeout for each cleanup call.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A value of `--load`.
@@ -72,7 +72,7 @@ pub async fn datascale(run: &mut Invocation) -> Outcome {
     }
 }
 
-/// A failed check says why on standard output.
+/// Prints the reason for a failed check on standard output, and returns a failure without a message.
 fn fail(text: &str) -> Failure {
     write_line(text).err().unwrap_or(Failure::silent(exit::ERROR))
 }
@@ -85,7 +85,7 @@ struct Check {
 }
 
 impl Check {
-    /// `mark` surrounds the command that an error suggests; Go's two checks differ in it.
+    /// `mark` quotes the command suggested in an error, because only one of Go's two checks quotes it.
     async fn begin(run: &mut Invocation, mark: &str) -> Result<Check, Failure> {
         let (load, prefix) = (run.flags.string("load"), run.flags.string("prefix").to_owned());
         let size = SIZES.iter().find(|size| size.names.contains(&load));
@@ -152,7 +152,7 @@ impl Check {
         Ok(())
     }
 
-    /// The memory of the member at the first endpoint.
+    /// Reads the resident memory of the member at the first endpoint from its metrics.
     async fn resident_bytes(&self, when: &str) -> Result<f64, Failure> {
         const NAME: &str = "process_resident_memory_bytes";
         let page = metrics::fetch(&self.client, &self.client.endpoints()[0], self.session.call()).await;

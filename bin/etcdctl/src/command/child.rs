@@ -1,4 +1,4 @@
-//! How a child process ended, or why it did not start, in Go's words.
+//! Go's messages for a child process that was killed or failed to start.
 
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::ExitStatus;
@@ -7,7 +7,7 @@ use notation::{os_error, quote};
 
 use cobra::parse::Arg;
 
-/// `signal: killed` and the like.
+/// Describes the terminating signal, for example `signal: killed`.
 pub fn signal_text(status: ExitStatus) -> String {
     let name = match status.signal() {
         Some(1) => "hangup",
@@ -24,7 +24,7 @@ pub fn signal_text(status: ExitStatus) -> String {
     format!("signal: {name}")
 }
 
-/// Why a program did not start.
+/// Describes a failure to start a program.
 pub fn spawn_text(program: &Arg, error: &std::io::Error) -> String {
     if program.contains(&b'/') {
         return format!("fork/exec {}: {}", String::from_utf8_lossy(program), os_error(error));

@@ -13,7 +13,7 @@ use cobra::exit::{Failure, Outcome};
 use cobra::flag::Flags;
 use cobra::parse::Arg;
 
-/// Time to think again before a range given by two keys is deleted.
+/// Delay before a range is deleted without `--range`, during which the user can cancel.
 const SECOND_THOUGHTS: Duration = Duration::from_secs(2);
 
 pub async fn run(run: &mut Invocation) -> Outcome {
@@ -22,7 +22,7 @@ pub async fn run(run: &mut Invocation) -> Outcome {
     session.printer.show(&response)
 }
 
-/// The request the arguments describe. A range without `--range` is announced, and [`SECOND_THOUGHTS`] pass.
+/// Builds the request. For a range without `--range`, prints a warning and sleeps for [`SECOND_THOUGHTS`].
 pub async fn request(flags: &Flags, args: &[Arg]) -> Result<pb::DeleteRangeRequest, Failure> {
     if args.is_empty() || args.len() > 2 {
         return Err(bad_args("del command needs one argument as key and an optional argument as range_end"));

@@ -1,4 +1,4 @@
-//! `elect`: stands for election, or watches one.
+//! `elect`: campaigns in an election, or observes one.
 
 use client::queue::{Observer, Ticket};
 use client::{Client, Error};
@@ -9,7 +9,7 @@ use crate::cli::Invocation;
 use crate::session::Session;
 use cobra::exit::{self, Failure, Outcome};
 
-/// Seconds a leader outlives its process.
+/// The lease TTL in seconds, which is how long leadership can outlast a killed process.
 const TTL: i64 = 60;
 const EXPIRED: &str = "elect: session expired";
 
@@ -36,7 +36,7 @@ fn failure(error: Error) -> Failure {
     Failure::new(exit::ERROR, error)
 }
 
-/// Prints each leader until a signal.
+/// Prints each new leader until a signal arrives.
 async fn observe(session: &Session, client: &Client, name: &[u8]) -> Outcome {
     let _seat = Seat::take(client, TTL).await.map_err(failure)?;
     let mut signals = Signals::catch().map_err(exit::with(exit::ERROR))?;
@@ -52,7 +52,7 @@ async fn observe(session: &Session, client: &Client, name: &[u8]) -> Outcome {
     }
 }
 
-/// Waits to be elected, prints the own key and stays leader until a signal.
+/// Waits to be elected, prints the leader key, and resigns when a signal arrives.
 async fn campaign(session: &Session, client: &Client, name: &[u8], proposal: &[u8]) -> Outcome {
     let mut seat = Seat::take(client, TTL).await.map_err(failure)?;
     let mut signals = Signals::catch().map_err(exit::with(exit::ERROR))?;

@@ -17,10 +17,10 @@ use crate::session::Session;
 use cobra::exit::{self, Failure, Outcome, write_line};
 
 const PERMISSION_DENIED: &str = "etcdserver: permission denied";
-/// A key that need not exist: reading it shows that a quorum answers.
+/// The key that a health check reads. It need not exist: any linearizable read shows that there is a quorum.
 const PROBE_KEY: &[u8] = b"health";
 
-/// The endpoints a command is about: those given, or with `--cluster` all members' client URLs.
+/// Returns `--endpoints`, or with `--cluster` the client URLs of all members.
 async fn endpoints(run: &Invocation, session: &Session) -> Result<Vec<String>, Failure> {
     if run.flags.bool("cluster") {
         super::cluster_endpoints(session).await
@@ -29,7 +29,7 @@ async fn endpoints(run: &Invocation, session: &Session) -> Result<Vec<String>, F
     }
 }
 
-/// All endpoints at once, printed in the order in which they answered.
+/// Checks all endpoints concurrently, and prints the results in order of completion.
 pub async fn health(run: &mut Invocation) -> Outcome {
     let session = Session::open(run)?;
     let mut checks = JoinSet::new();
@@ -59,7 +59,7 @@ async fn check(config: Config, call: Call, endpoint: String) -> Health {
     let result = client.call(&method::RANGE, call, request).await;
     let took = go_time(start.elapsed());
     let error = match result {
-        // A refusal came through consensus as well.
+        // "permission denied" counts as healthy, because that read went through consensus too.
         Err(error) if !error.is(PERMISSION_DENIED) => error.to_string(),
         _ => match super::alarm::active(&client, call).await {
             Ok(alarms) => alarm_text(&alarms),

@@ -35,7 +35,7 @@ pub async fn run(run: &mut Invocation) -> Outcome {
     session.printer.show(&response)
 }
 
-/// The parts of a streamed range as one answer.
+/// Calls RangeStream and merges its chunks into one response.
 async fn streamed(
     client: &Client,
     call: Call,
@@ -57,7 +57,7 @@ async fn streamed(
     Ok(whole)
 }
 
-/// The request the arguments describe.
+/// Builds the request from flags and arguments.
 pub fn request(flags: &Flags, args: &[Arg]) -> Result<pb::RangeRequest, Failure> {
     let Some(key) = args.first() else {
         return Err(bad_args("get command needs one argument as key and an optional argument as range_end"));
@@ -120,12 +120,12 @@ fn sort(flags: &Flags) -> Result<(SortOrder, SortTarget), Failure> {
             return Err(Failure::new(exit::BAD_FEATURE, text));
         }
     };
-    // Keys come in ascending order anyway; asking for it would make the server fetch them all.
+    // Keys are in ascending order anyway, and requesting a sort would make the server fetch them all.
     let natural = order == SortOrder::Ascend && target == SortTarget::Key;
     Ok((if natural { SortOrder::None } else { order }, target))
 }
 
-/// `--min-…-rev` and `--max-…-rev`; what is not positive is no bound.
+/// Reads `--min-…-rev` and `--max-…-rev`. Zero or a negative value means no bound.
 fn bounds(flags: &Flags, flag: &str, word: &str) -> Result<(i64, i64), Failure> {
     let (min, max) = (flags.int(&format!("min-{flag}-rev")), flags.int(&format!("max-{flag}-rev")));
     if max > 0 && min > max {

@@ -1,4 +1,4 @@
-//! `lock`: holds a lock until a signal, or while a command runs.
+//! `lock`: holds a lock until a signal arrives, or while a command runs.
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt as _;
@@ -16,7 +16,7 @@ use cobra::parse::Arg;
 
 const KEY_VARIABLE: &str = "ETCD_LOCK_KEY";
 const REVISION_VARIABLE: &str = "ETCD_LOCK_REV";
-/// Exit code of a process whose child was killed: Go passes on -1.
+/// The exit code after a signal has killed the child. Go exits with -1, which becomes 255.
 const CHILD_KILLED: i32 = 255;
 
 pub async fn run(run: &mut Invocation) -> Outcome {
@@ -43,7 +43,7 @@ pub async fn run(run: &mut Invocation) -> Outcome {
     }
 }
 
-/// Runs the command; its exit code becomes ours.
+/// Runs the command, and fails with its exit code if that is not zero.
 async fn run_child(program: &Arg, args: &[Arg], ticket: &Ticket, revision: i64) -> Outcome {
     let mut command = tokio::process::Command::new(OsString::from_vec(program.clone()));
     command.args(args.iter().cloned().map(OsString::from_vec)).stdin(Stdio::null());
@@ -51,7 +51,7 @@ async fn run_child(program: &Arg, args: &[Arg], ticket: &Ticket, revision: i64) 
         (KEY_VARIABLE, OsString::from_vec(ticket.key.clone())),
         (REVISION_VARIABLE, revision.to_string().into()),
     ];
-    // What the environment says already stands.
+    // Variables that are already set keep their values.
     for (name, value) in ours.into_iter().filter(|(name, _)| std::env::var_os(name).is_none()) {
         command.env(name, value);
     }

@@ -16,7 +16,7 @@ use crate::session::{Session, secure};
 use cobra::exit::{self, Failure, Outcome, write_line};
 use cobra::flag::Flags;
 
-/// Keys read from the source at once.
+/// Keys per range request during the initial copy.
 const PAGE: i64 = 1000;
 /// How often the number of copied changes is printed.
 const REPORT_INTERVAL: Duration = Duration::from_secs(30);
@@ -53,7 +53,7 @@ fn login(flags: &Flags) -> Result<Login, Failure> {
     Ok(Login::Password { user: user.to_owned(), password })
 }
 
-/// Prints the count again and again.
+/// Prints the number of copied changes every `REPORT_INTERVAL`.
 async fn report(copied: &Cell<u64>) -> Outcome {
     loop {
         tokio::time::sleep(REPORT_INTERVAL).await;
@@ -65,9 +65,9 @@ struct Mirror {
     from: Client,
     to: Client,
     prefix: Vec<u8>,
-    /// Takes the place of the first occurrence of `prefix` in a key.
+    /// Replaces the first occurrence of `prefix` in a key.
     replacement: Vec<u8>,
-    /// The first revision to copy; 0 to copy all keys first.
+    /// Changes after this revision are mirrored. With 0, all existing keys are copied first.
     start: i64,
     max_operations: usize,
     copied: Cell<u64>,
@@ -82,7 +82,7 @@ impl Mirror {
                 "`--dest-prefix` and `--no-dest-prefix` cannot be set at the same time, choose one",
             ));
         }
-        // Revision 1 has no changes: nothing to begin after.
+        // Revision 1 has no changes, so `--rev 1` is treated like no `--rev`.
         let start = (flags.int("rev") - 1).max(0);
         let keep = start == 0 && !root && replacement.is_empty();
         Ok(Mirror {
@@ -96,10 +96,10 @@ impl Mirror {
         })
     }
 
-    /// Copies until something fails.
+    /// Mirrors until an error occurs, and returns its message.
     async fn copy(&self) -> String {
         match self.try_copy().await {
-            // A watch that just ends leaves Go without an error to print.
+            // Go prints its nil error if the watch ends without one.
             Ok(()) => "<nil>".to_owned(),
             Err(error) => error.to_string(),
         }
@@ -127,10 +127,10 @@ impl Mirror {
         Ok(())
     }
 
-    /// Copies all keys of one revision and returns it.
+    /// Copies all keys at the current revision, and returns that revision.
     async fn copy_keys(&self) -> Result<i64, Error> {
         let (mut key, end) = self.range();
-        // Only the revision in the answer matters, but the key must be one that the user may read.
+        // Only the revision in the response matters, but the user must have permission to read the key.
         let probe = pb::RangeRequest { key: key.clone().into(), ..pb::RangeRequest::default() };
         let response = self.from.call(&method::RANGE, Call::default(), probe).await?;
         let revision = response.header.unwrap_or_default().revision;
@@ -160,7 +160,7 @@ impl Mirror {
         }
     }
 
-    /// One transaction for the changes of each revision, more where they are too many for one.
+    /// Applies the changes of each revision in one transaction, or in several if they exceed `--max-txn-ops`.
     async fn apply(&self, notification: Notification) -> Result<(), Error> {
         let mut operations = Vec::new();
         let mut revision = 0;
@@ -239,7 +239,7 @@ mod tests {
         check("--prefix a/", "a/a/b", "a/a/b").await;
         check("--prefix a/ --dest-prefix c/", "a/a/b", "c/a/b").await;
         check("--prefix a/ --no-dest-prefix", "a/b", "b").await;
-        // With a revision the destination prefix has no default.
+        // With `--rev`, the destination prefix does not default to `--prefix`.
         check("--prefix a/ --rev 5", "a/b", "b").await;
         check("--dest-prefix c/", "b", "c/b").await;
     }

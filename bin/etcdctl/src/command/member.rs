@@ -44,7 +44,7 @@ pub async fn add(run: &mut Invocation) -> Outcome {
     Ok(())
 }
 
-/// What the new member must be started with.
+/// Formats the environment variables with which the new member must be started.
 pub(super) fn environment(name: &str, peer_urls: &str, response: &pb::MemberAddResponse) -> String {
     let new = response.member.as_ref().map_or(0, |member| member.id);
     let mut cluster = Vec::new();
@@ -83,7 +83,7 @@ pub async fn promote(run: &mut Invocation) -> Outcome {
     session.printer.show(&MemberChange::Promoted(id, response))
 }
 
-/// Asks for a change, after a word about what it does to the quorum.
+/// Requests a membership change, after printing a warning if `change` would lose the quorum.
 async fn ask<Req, Resp>(
     run: &mut Invocation,
     method: &method::Unary<Req, Resp>,
@@ -103,7 +103,7 @@ where
     Ok((session, response))
 }
 
-/// An ID as the tables show it.
+/// Parses a hexadecimal member ID.
 pub(super) fn member_id_of(text: &str) -> Result<u64, String> {
     hex_u64(&text.into()).map_err(|error| error.to_string())
 }
@@ -121,7 +121,7 @@ pub(super) fn peer_urls(run: &Invocation) -> Result<Vec<String>, Failure> {
     Ok(urls.split(',').map(str::to_owned).collect())
 }
 
-/// A URL the server could not use is refused before it is sent.
+/// Validates peer URLs before they are sent to the server.
 pub(super) fn check_urls(urls: &[String]) -> Outcome {
     for url in urls.iter().map(|url| url.trim()) {
         let fail = |text: String| Err(Failure::new(exit::ERROR, text));
@@ -143,7 +143,7 @@ pub(super) fn check_urls(urls: &[String]) -> Outcome {
     Ok(())
 }
 
-/// `host:port`, the host in brackets if it has colons.
+/// True for `host:port`. A host that contains colons must be in brackets.
 fn has_port(host: &str) -> bool {
     host.rsplit_once(':')
         .is_some_and(|(name, _)| !name.contains(':') || (name.starts_with('[') && name.ends_with(']')))

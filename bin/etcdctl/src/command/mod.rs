@@ -1,7 +1,7 @@
-//! What each command does.
+//! The implementations of the commands, one file per command group.
 //!
-//! One file per family. A command checks its arguments first, then opens its [`Session`], makes its calls and
-//! prints; this order decides which of several errors a user sees.
+//! A command checks its arguments, opens its [`Session`], makes its calls and prints the result. This order decides
+//! which of several errors the user sees.
 
 mod alarm;
 mod auth;
@@ -121,7 +121,7 @@ fn options() -> Outcome {
     write_line(&format!("The following options can be passed to any command:\n\n{usages}"))
 }
 
-/// An argument as text; names the server knows are UTF-8.
+/// Converts an argument to a string, replacing invalid UTF-8, which protobuf strings cannot hold.
 fn text(arg: &Arg) -> String {
     String::from_utf8_lossy(arg).into_owned()
 }
@@ -130,7 +130,7 @@ fn bad_args(message: impl std::fmt::Display) -> Failure {
     Failure::new(exit::BAD_ARGS, message)
 }
 
-/// `--consistency`: whether a read is serializable.
+/// Parses `--consistency`.
 fn is_serializable(option: &str) -> Result<bool, Failure> {
     match option {
         "s" => Ok(true),
@@ -150,7 +150,7 @@ fn hex_u64(arg: &Arg) -> Result<u64, NumberError> {
     parse_uint(&text(arg), 16, u64::MAX)
 }
 
-/// Key and end of a range named by a key with `--prefix` or `--from-key`. The empty key stands for all keys.
+/// Returns the key and range end for `--prefix` or `--from-key`. With either flag, an empty key selects all keys.
 fn range_of(key: &[u8], prefix: bool, from_key: bool) -> (Vec<u8>, Vec<u8>) {
     if !prefix && !from_key {
         return (key.to_vec(), Vec::new());
@@ -162,7 +162,7 @@ fn range_of(key: &[u8], prefix: bool, from_key: bool) -> (Vec<u8>, Vec<u8>) {
     (key.to_vec(), end)
 }
 
-/// A unary call, then its answer printed.
+/// Opens a session and makes one unary call. With `bounded`, the call is limited by `--command-timeout`.
 async fn call<Req, Resp>(
     run: &mut Invocation,
     method: &client::method::Unary<Req, Resp>,
@@ -180,7 +180,7 @@ where
     Ok((session, response))
 }
 
-/// Names of all members' client URLs.
+/// Fetches the client URLs of all members.
 async fn cluster_endpoints(session: &Session) -> Result<Vec<String>, Failure> {
     let client = client::Client::connect(session.config.clone()).await.map_err(exit::with(exit::ERROR))?;
     let request = pb::MemberListRequest { linearizable: true };

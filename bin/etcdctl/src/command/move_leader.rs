@@ -9,7 +9,7 @@ use crate::print::LeaderMoved;
 use crate::session::Session;
 use cobra::exit::{self, Outcome};
 
-/// Asks each endpoint until one is the leader, then tells that one.
+/// Finds the leader among the endpoints by their status, and sends the transfer request to it.
 pub async fn run(run: &mut Invocation) -> Outcome {
     let [to] = run.args.as_slice() else { return Err(bad_args("move-leader command needs 1 argument")) };
     let to = hex_u64(to).map_err(bad_args)?;

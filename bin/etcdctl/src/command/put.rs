@@ -18,7 +18,7 @@ pub async fn run(run: &mut Invocation) -> Outcome {
     session.printer.show(&response)
 }
 
-/// The request the arguments describe; a missing value is read from standard input.
+/// Builds the request from flags and arguments. A missing value is read from standard input.
 pub fn request(flags: &Flags, args: &[Arg]) -> Result<pb::PutRequest, Failure> {
     let needs = || bad_args("put command needs 1 argument and input from stdin or 2 arguments");
     let key = args.first().ok_or_else(needs)?;

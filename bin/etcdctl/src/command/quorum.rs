@@ -1,4 +1,4 @@
-//! What a change of the members does to the quorum, told before it is asked for. It never keeps anybody from asking.
+//! Warns before a membership change that would lose the quorum. The warning does not prevent the change.
 
 use client::{Call, Client, Config, method};
 use cobra::complain;
@@ -9,20 +9,20 @@ use tokio::task::JoinSet;
 use crate::lines;
 use crate::session::Session;
 
-/// How long a member may take to show that it is alive.
+/// Timeout for each call of the check. A member that responds later counts as down.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The change that is asked for.
+/// The requested membership change.
 #[derive(Debug, Clone, Copy)]
 pub enum Change {
     AddVoter,
     Remove(u64),
 }
 
-/// Warns on standard error if the cluster would lose its quorum, or could not bear one more loss where it can now.
+/// Warns on standard error if the reachable voters would not form a quorum after the change.
 pub async fn warn(session: &Session, client: &Client, change: Change) {
     let request = pb::MemberListRequest { linearizable: false };
-    // The change itself will say what is wrong.
+    // Ignore the error: the change request that follows reports any problem.
     let Ok(list) = client.call(&method::MEMBER_LIST, Call::within(PROBE_TIMEOUT), request).await else {
         return;
     };
@@ -41,7 +41,8 @@ pub async fn warn(session: &Session, client: &Client, change: Change) {
     }
 }
 
-/// Asks a member for its status at its own client URLs. `None` also if another member answers there, as with `localhost`.
+/// Requests a member's status at its client URLs. Returns `None` if that fails, or if a different member responds, as
+/// can happen with `localhost`.
 pub fn status_of(
     session: &Session,
     member: &pb::Member,
@@ -60,7 +61,7 @@ pub fn status_of(
 fn judge(mut voters: Vec<u64>, alive: &[u64], change: Change) -> Option<String> {
     let alive_of = |voters: &[u64]| voters.iter().filter(|voter| alive.contains(voter)).count();
     let (action, reason) = match change {
-        // It counts from the moment it is added, and cannot vote before it is started.
+        // A new voter counts towards the quorum size at once, but cannot vote until it has started.
         Change::AddVoter => {
             voters.push(0);
             ("adding a member", " until the new one has started; `--learner` avoids that")
@@ -88,10 +89,10 @@ mod tests {
         let of = |voters: u64, alive: u64, change| {
             judge((1..=voters).collect(), &Vec::from_iter(1..=alive), change).is_some()
         };
-        // Three members, one of them dead: a fourth must start before anything is written.
+        // With one of three members down, adding a fourth blocks writes until it starts.
         assert!(of(3, 2, Change::AddVoter) && !of(3, 3, Change::AddVoter));
         assert!(of(1, 1, Change::AddVoter));
-        // The dead one may go, a living one may not.
+        // Removing the member that is down keeps the quorum; removing a running one loses it.
         assert!(!of(3, 2, Change::Remove(3)) && of(3, 2, Change::Remove(1)));
         assert!(!of(3, 3, Change::Remove(1)) && !of(2, 2, Change::Remove(1)));
     }

@@ -1,8 +1,8 @@
-//! `member replace`: a lost member's successor joins as a learner, catches up, and takes over its vote.
+//! `member replace`: removes a member, adds its successor as a learner, and promotes it once it has caught up.
 //!
-//! Nothing is changed before [`plan`] has accepted the whole replacement. While it is under way, the cluster holds a lease without
-//! keys whose ID derives from the command line. By that marker the same command, on any host, knows that a member it cannot find
-//! was removed by an interrupted run, and is not a typing error.
+//! Nothing is changed until [`plan`] has accepted the whole replacement. While it is in progress, the cluster holds a
+//! marker: a lease without keys whose ID is derived from the arguments. The marker tells a repeated command, on any
+//! host, that a missing member was removed by an interrupted run and is not a typing error.
 
 mod liveness;
 mod plan;
@@ -21,20 +21,20 @@ use crate::session::Session;
 use cobra::complain;
 use cobra::exit::{self, Failure, Outcome, write_line};
 
-/// Seconds for which the marker of an abandoned replacement stays: a week.
+/// The marker lease's TTL in seconds: an interrupted replacement can be resumed for a week.
 const MARKER_TTL_S: i64 = 7 * 24 * 3600;
-/// Between two looks at the successor.
+/// Interval between polls of the successor, and between retries of a refused change.
 const PAUSE: Duration = Duration::from_millis(500);
-/// Log entries that the successor may be behind when the lost member is removed.
+/// The successor counts as caught up when it lags by at most this many log entries.
 const BEHIND_MAX: u64 = 5000;
 
-/// Refusals that pass: members must have been connected for some seconds before others change, and the successor must
-/// have caught up.
+/// Errors that clear by themselves: members must have been connected for some seconds before a membership change, and a
+/// learner must have caught up before its promotion.
 const PASSING: [&str; 2] = [
     "etcdserver: unhealthy cluster",
     "etcdserver: can only promote a learner member which is in sync with leader",
 ];
-/// How long they are taken for passing.
+/// A change is retried for this long after transient errors.
 const REFUSED_MAX: Duration = Duration::from_secs(60);
 
 pub async fn run(run: &mut Invocation) -> Outcome {
@@ -97,7 +97,8 @@ impl Replacement {
         Ok(lease.map_err(exit::with(exit::ERROR))?.ttl > 0)
     }
 
-    /// A cluster under an alarm grants no lease, but its members must be replaceable.
+    /// Grants the marker lease. Failure is only a warning: a cluster with an alarm grants no leases, but its members
+    /// must remain replaceable.
     async fn mark(&self) {
         let request = pb::LeaseGrantRequest { id: self.marker(), ttl: MARKER_TTL_S };
         if let Err(error) = self.client.call(&method::LEASE_GRANT, self.session.call(), request).await {
@@ -138,7 +139,7 @@ impl Replacement {
         ))
     }
 
-    /// Waits until the successor has started and holds nearly everything.
+    /// Waits until the successor has started and lags by at most `BEHIND_MAX` entries.
     async fn caught_up(&self, id: u64) -> Outcome {
         loop {
             let members = self.members().await?;
@@ -148,7 +149,7 @@ impl Replacement {
             if !member.client_ur_ls.is_empty() {
                 match self.behind(member).await {
                     Some(entries) if entries > BEHIND_MAX => {}
-                    // Who cannot be asked from here has at least joined; promoting it will tell.
+                    // A successor that is unreachable from here has still joined; the promotion checks its progress.
                     Some(_) | None => return Ok(()),
                 }
             }
@@ -156,7 +157,7 @@ impl Replacement {
         }
     }
 
-    /// Log entries between what the cluster has committed and what the member has applied.
+    /// Returns the number of committed entries that the member has not applied, or `None` if a status call fails.
     async fn behind(&self, member: &pb::Member) -> Option<u64> {
         let theirs = status_of(&self.session, member).await?;
         let ours =
@@ -175,7 +176,7 @@ impl Replacement {
         write_line(&format!("Member {id:x} promoted: it votes now"))
     }
 
-    /// Asks for a change until nothing that passes stands in its way.
+    /// Requests a membership change, retrying after transient errors.
     async fn change<Req, Resp>(
         &self,
         method: &method::Unary<Req, Resp>,

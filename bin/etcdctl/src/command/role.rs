@@ -11,7 +11,7 @@ use cobra::exit::{Failure, Outcome};
 use cobra::flag::Flags;
 use cobra::parse::Arg;
 
-/// A range end that means there is none.
+/// The range end that means no upper bound.
 const OPEN_END: &[u8] = b"\0";
 
 pub async fn add(run: &mut Invocation) -> Outcome {
@@ -91,7 +91,7 @@ fn one(run: &Invocation, error: &str) -> Result<String, Failure> {
     }
 }
 
-/// Key and range end of a permission. The empty key becomes the least key there is.
+/// Returns the key and range end of a permission. An empty key becomes `\0`, the smallest key.
 fn permission_range(flags: &Flags, args: &[Arg]) -> Result<(Vec<u8>, Vec<u8>), Failure> {
     let (prefix, from_key) = (flags.bool("prefix"), flags.bool("from-key"));
     let exclusive = || bad_args("--from-key and --prefix flags are mutually exclusive");

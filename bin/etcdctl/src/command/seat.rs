@@ -1,4 +1,4 @@
-//! What `lock` and `elect` share: a lease kept alive beside the work, and an end by signal.
+//! Support for `lock` and `elect`: a lease that is renewed in the background, signal handling, and queueing.
 
 use client::lease::KeepAlive;
 use client::queue::{Head, Ticket};
@@ -8,18 +8,18 @@ use proto::etcdserverpb as pb;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::task::JoinHandle;
 
-/// A lease that lives as long as this value and the server allow.
+/// A lease that is renewed in the background until this value is dropped.
 pub struct Seat {
     pub lease: i64,
-    /// Ends when the lease is lost.
+    /// The renewal task, which ends when the lease is lost.
     keeper: JoinHandle<()>,
 }
 
 impl Seat {
-    /// Takes a lease of this time to live in seconds.
+    /// Grants a lease of `ttl` seconds and starts renewing it.
     ///
     /// # Errors
-    /// The lease was refused.
+    /// The LeaseGrant call fails.
     pub async fn take(client: &Client, ttl: i64) -> Result<Seat, Error> {
         let request = pb::LeaseGrantRequest { ttl, id: 0 };
         let lease = client.call(&method::LEASE_GRANT, Call::default(), request).await?.id;
@@ -30,7 +30,7 @@ impl Seat {
 
     /// Returns once the lease is lost.
     pub async fn lost(&mut self) {
-        // The task cannot panic and nobody ends it while somebody waits here.
+        // Joining cannot fail: the task does not panic, and only `drop` aborts it.
         let _ended = (&mut self.keeper).await;
     }
 }
@@ -41,7 +41,7 @@ impl Drop for Seat {
     }
 }
 
-/// SIGINT and SIGTERM, which no longer end the process by themselves.
+/// Handlers for SIGINT and SIGTERM. Once they are installed, these signals no longer terminate the process.
 pub struct Signals {
     interrupt: Signal,
     terminate: Signal,
@@ -55,7 +55,7 @@ impl Signals {
         })
     }
 
-    /// Returns once one of them arrived.
+    /// Waits for either signal.
     pub async fn next(&mut self) {
         tokio::select! {
             _ = self.interrupt.recv() => {}

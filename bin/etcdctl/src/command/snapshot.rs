@@ -1,7 +1,8 @@
 //! `snapshot save`.
 //!
-//! The file appears under its name only when it is whole and on disk: it is written as `<file>.part`, checked for
-//! the checksum the server appends, synced and renamed. Whatever goes wrong, the part is removed.
+//! The snapshot is written to `<file>.part`, synced and then renamed, so that an incomplete file never has the final
+//! name. Its length must show the checksum that the server appends; the checksum's value is not verified here. The
+//! temporary file is removed on any error.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::Write as _;
@@ -20,7 +21,7 @@ use crate::session::Session;
 use cobra::exit::{self, Failure, Outcome, write_line};
 use zap::Level;
 
-/// A database is a multiple of the sector; what is over is the checksum.
+/// A database is a whole number of sectors, so the remainder of the snapshot's length is the checksum.
 const SECTOR_BYTES: u64 = 512;
 const CHECKSUM_BYTES: u64 = 32;
 /// Only the owner may read a backup.
@@ -33,7 +34,7 @@ pub async fn save(run: &mut Invocation) -> Outcome {
     };
     let path = text(path);
     let session = Session::open(run)?;
-    // A backup may take long: only a timeout given on purpose bounds it.
+    // A snapshot can take long, so only an explicit `--command-timeout` applies.
     let call = if run.flags.changed("command-timeout") { session.call() } else { Call::default() };
     let version = fetch(&session, call, &path)
         .await
@@ -45,7 +46,7 @@ pub async fn save(run: &mut Invocation) -> Outcome {
     Ok(())
 }
 
-/// The unfinished file, removed when it goes out of scope.
+/// The temporary file, which is removed on drop.
 struct Part(PathBuf);
 
 impl Drop for Part {
@@ -55,7 +56,7 @@ impl Drop for Part {
     }
 }
 
-/// Saves and returns the version of the server, if it told.
+/// Saves the snapshot, and returns the server's version, which is empty if the server sent none.
 async fn fetch(session: &Session, call: Call, path: &str) -> Result<String, Failure> {
     let [endpoint] = session.config.endpoints.as_slice() else {
         let text = session.config.endpoints.join(" ");
@@ -123,7 +124,7 @@ fn info(message: &str, fields: &[(&str, &str)]) {
     lines::line(Level::Info, None, CALLER, message, fields);
 }
 
-/// What etcd's client library, not its tool, reports.
+/// Logs a line that in Go comes from the client library and therefore carries its logger name.
 fn client_info(message: &str) {
     lines::line(Level::Info, Some(lines::CLIENT), CALLER, message, &[]);
 }

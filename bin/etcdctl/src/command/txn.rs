@@ -45,7 +45,7 @@ fn announce(interactive: bool, part: &str) -> Outcome {
     if interactive { write_line(part) } else { Ok(()) }
 }
 
-/// A line without its surrounding space; `None` for the empty one that ends a part.
+/// Reads a trimmed line. Returns `None` for the empty line that ends a part.
 fn next_line() -> Result<Option<Vec<u8>>, Failure> {
     let mut line = Vec::new();
     std::io::stdin().lock().read_until(b'\n', &mut line).map_err(exit::with(exit::INVALID_INPUT))?;
@@ -68,7 +68,7 @@ fn invalid(kind: &str, line: &[u8]) -> Failure {
     Failure::new(exit::INVALID_INPUT, format!("{kind}: {}", String::from_utf8_lossy(line)))
 }
 
-/// A `put`, `get` or `del` with its arguments and flags.
+/// Parses a `put`, `get` or `del` with its arguments and flags.
 async fn parse_request(line: &[u8]) -> Result<pb::RequestOp, Failure> {
     let words = words(line).map_err(exit::with(exit::INVALID_INPUT))?;
     if words.len() < 2 {
@@ -93,7 +93,7 @@ async fn parse_request(line: &[u8]) -> Result<pb::RequestOp, Failure> {
     Ok(pb::RequestOp { request: Some(request) })
 }
 
-/// What was read of `"key") op "value"`, up to where it stopped to fit.
+/// The parts of `"key") op "value"` that were scanned before the first mismatch.
 #[derive(Default)]
 struct Scanned {
     key: Vec<u8>,
@@ -119,7 +119,7 @@ fn scan(text: &[u8]) -> Scanned {
     scanned
 }
 
-/// `target("key") op "value"`.
+/// Parses `target("key") op "value"`.
 fn parse_compare(line: &[u8]) -> Result<pb::Compare, Failure> {
     let shown = String::from_utf8_lossy(line);
     let malformed =

@@ -114,7 +114,7 @@ fn two(run: &Invocation, error: &str) -> Result<(String, String), Failure> {
     }
 }
 
-/// Asked for twice, or with `--interactive=false` the first word of standard input.
+/// Prompts twice for a password, or with `--interactive=false` reads the first word of standard input.
 fn new_password(run: &Invocation, user: &str) -> Result<String, Failure> {
     if !run.flags.bool("interactive") {
         return Ok(word_of_stdin());
@@ -137,15 +137,15 @@ fn word_of_stdin() -> String {
     first_word(std::io::stdin().lock())
 }
 
-/// The first word of the first line; empty if there is none. Who types it does not close the input afterwards.
+/// Returns the first word of the first line, or an empty string. Does not wait for EOF, which a terminal does not send.
 fn first_word(input: impl BufRead) -> String {
     let mut line = String::new();
-    // What cannot be read counts as no password, as in Go.
+    // As in Go, a read error results in an empty password.
     let _unreadable = input.take(WORD_MAX).read_line(&mut line);
     line.split_whitespace().next().unwrap_or("").to_owned()
 }
 
-/// Bytes of standard input looked at for a password.
+/// The maximum number of bytes read from standard input for a password.
 const WORD_MAX: u64 = 4096;
 
 #[cfg(test)]
@@ -153,7 +153,7 @@ mod tests {
     use super::*;
     use std::io::Read;
 
-    /// Input that would wait for ever behind its first line.
+    /// Simulates a terminal, and panics where a real read would block.
     struct Typed<'a>(&'a [u8]);
 
     impl Read for Typed<'_> {

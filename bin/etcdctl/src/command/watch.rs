@@ -1,4 +1,4 @@
-//! `watch`, also interactive and with a command to run for each event.
+//! `watch`, including interactive mode and running a command for each event.
 
 use cobra::complain;
 use std::ffi::OsString;
@@ -23,17 +23,17 @@ use cobra::flag::Flags;
 use cobra::parse::{Arg, parse};
 use cobra::resolve::HELP;
 
-/// Interactive lines read ahead of the watches.
+/// The maximum number of queued input lines in interactive mode.
 const LINE_QUEUE: usize = 16;
 
 const BAD_NUMBER: &str = "bad number of arguments";
 const CONFLICTING_KEY: &str = "bad number of arguments (found conflicting environment key)";
 const NO_COMMAND: &str = "bad number of arguments (found separator --, but no commands)";
 
-/// What to watch, and what to run for each event.
+/// The keys to watch, and the command to run for each event.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Target {
-    /// Key, and perhaps a range end.
+    /// The key and an optional range end.
     keys: Vec<Arg>,
     command: Vec<Arg>,
 }
@@ -92,7 +92,7 @@ fn print(printer: &Printer, notification: &Notification) -> Outcome {
     printer.show(notification)
 }
 
-/// Runs the command once per event, the event in its environment.
+/// Runs the command once per event, and passes the event in environment variables.
 fn run_command(command: &[Arg], notification: &Notification) -> Outcome {
     let Some((program, args)) = command.split_first() else { return Ok(()) };
     for event in &notification.events {
@@ -140,7 +140,7 @@ fn create_request(flags: &Flags, keys: &[Arg]) -> Result<pb::WatchCreateRequest,
         end.clone_from(given);
     }
     Ok(pb::WatchCreateRequest {
-        // The empty key is the least one.
+        // An empty key becomes `\0`, the smallest key.
         key: if key.is_empty() { vec![0] } else { key }.into(),
         range_end: end.into(),
         start_revision: flags.int("rev"),
@@ -150,8 +150,8 @@ fn create_request(flags: &Flags, keys: &[Arg]) -> Result<pb::WatchCreateRequest,
     })
 }
 
-/// The target of `watch` on a command line. `argv` is needed beside the parsed arguments, in which nothing is left
-/// of the `--` that separates a command.
+/// Parses the target from the command line. Needs `argv` because the parsed arguments lack the `--` that precedes the
+/// command.
 fn from_command_line(argv: &[Arg], args: &[Arg], defaults: &Defaults) -> Result<Target, &'static str> {
     let start = argv.iter().position(|arg| arg == b"watch").map_or(0, |at| at + 1);
     let raw = &argv[start..];
@@ -159,7 +159,7 @@ fn from_command_line(argv: &[Arg], args: &[Arg], defaults: &Defaults) -> Result<
     let has_key = !defaults.key.is_empty();
     match separator {
         Some(at) if at + 1 == raw.len() => return Err(NO_COMMAND),
-        // All arguments must belong to the command, which follows the separator.
+        // With a key from the environment, all arguments must follow the separator.
         Some(at) if has_key && args.len() > raw.len() - at - 1 => return Err(CONFLICTING_KEY),
         None if raw.is_empty() && !has_key => return Err(BAD_NUMBER),
         None if !args.is_empty() && has_key => return Err(CONFLICTING_KEY),
@@ -177,7 +177,7 @@ fn target(args: &[Arg], command: &[Arg], defaults: &Defaults) -> Target {
     Target { keys, command: command.to_vec() }
 }
 
-/// The flags and the target of an interactive `watch …` line.
+/// Parses an interactive `watch …` line.
 fn from_line(words: &[Arg], defaults: &Defaults) -> Result<(Flags, Target), String> {
     let args = &words[1..];
     let separator = args.iter().position(|arg| arg == b"--");
@@ -195,7 +195,7 @@ fn from_line(words: &[Arg], defaults: &Defaults) -> Result<(Flags, Target), Stri
     Ok((flags, target))
 }
 
-/// Reads requests from standard input while their watches print.
+/// Reads requests from standard input while printing the events of the watches created so far.
 async fn interactive(run: &mut Invocation, defaults: &Defaults) -> Outcome {
     let session = Session::open(run)?;
     let client = session.client().await?;
@@ -219,7 +219,7 @@ async fn interactive(run: &mut Invocation, defaults: &Defaults) -> Outcome {
     }
 }
 
-/// The next notification; without watches there is none to wait for.
+/// Returns the next notification, or stays pending if there are no watches.
 async fn next(watcher: &mut Watcher) -> (WatchNumber, Notification) {
     match watcher.next().await {
         Some(next) => next,
@@ -227,7 +227,8 @@ async fn next(watcher: &mut Watcher) -> (WatchNumber, Notification) {
     }
 }
 
-/// Does what a line says. Mistakes are told and forgotten, those in a watch's arguments end the process.
+/// Executes an interactive line. An invalid command only prints a message, but invalid quoting or arguments that
+/// `from_line` refuses end the process.
 async fn obey(
     line: &[u8],
     defaults: &Defaults,
@@ -259,7 +260,7 @@ async fn obey(
     Ok(())
 }
 
-/// Lines of standard input, from a thread that blocks on it. A last line without newline is dropped.
+/// Reads the lines of standard input on a separate thread. A last line without a newline is dropped.
 fn read_lines() -> mpsc::Receiver<Vec<u8>> {
     let (sender, receiver) = mpsc::channel(LINE_QUEUE);
     std::thread::spawn(move || {

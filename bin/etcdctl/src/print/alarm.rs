@@ -1,4 +1,4 @@
-//! Alarms.
+//! Prints alarm responses.
 
 use prost::Message as _;
 use proto::etcdserverpb as pb;
@@ -12,7 +12,7 @@ fn alarm_name(alarm: i32) -> String {
 }
 
 impl Printable for pb::AlarmResponse {
-    /// One line per alarm, as protobuf's text format; zero fields are left out there.
+    /// Prints one line per alarm in protobuf's text format, which omits zero fields.
     fn simple(&self, out: &mut Vec<u8>, _style: Style) {
         for member in &self.alarms {
             let mut parts = Vec::new();

@@ -1,4 +1,4 @@
-//! Answers about users, roles and authentication.
+//! Prints responses about users, roles and authentication.
 
 use client::prefix_range_end;
 use notation::quote;
@@ -10,9 +10,9 @@ use super::fields::Fields;
 use super::json::{Object, string};
 use super::{NoProtobuf, Printable, Style};
 
-/// The role that may do everything, whatever its permissions say.
+/// The role that has full access regardless of its permissions.
 const ROOT: &str = "root";
-/// A range end that means there is none.
+/// The range end that means no upper bound.
 const OPEN_END: &[u8] = b"\0";
 
 impl Printable for pb::AuthStatusResponse {
@@ -35,15 +35,15 @@ impl Printable for pb::AuthStatusResponse {
     }
 }
 
-/// A change to a user, whose answer is only a header.
+/// The result of changing a user. The response has only a header.
 #[derive(Debug)]
 pub struct UserAction {
-    /// What the simple format says.
+    /// The message in the simple format.
     pub text: String,
     pub header: Option<pb::ResponseHeader>,
 }
 
-/// A change to a role, whose answer is only a header.
+/// The result of changing a role. The response has only a header.
 pub type RoleAction = UserAction;
 
 impl Printable for UserAction {
@@ -61,7 +61,7 @@ impl Printable for UserAction {
     }
 
     fn protobuf(&self) -> Result<Vec<u8>, NoProtobuf> {
-        // All these answers are alike: field 1 is the header.
+        // All these responses have the same encoding, with the header in field 1.
         Ok(pb::AuthUserAddResponse { header: self.header }.encode_to_vec())
     }
 }
@@ -132,7 +132,7 @@ impl Printable for RoleRead {
     }
 }
 
-/// What a role may do.
+/// The permissions of a role.
 #[derive(Debug)]
 pub struct Permissions {
     pub role: String,
@@ -148,7 +148,7 @@ impl Permissions {
     }
 }
 
-/// `[a, z)`, `[q, <open ended>`, `[p/, p0) (prefix p/)` or `key`, on a line.
+/// Appends a line such as `[a, z)`, `[q, <open ended>`, `[p/, p0) (prefix p/)` or `key`.
 fn push_range(out: &mut Vec<u8>, perm: &Permission) {
     let (key, end) = (perm.key.as_ref(), perm.range_end.as_ref());
     let parts: &[&[u8]] = match end {

@@ -1,4 +1,4 @@
-//! Answers of single endpoints: health, status, hash.
+//! Prints per-endpoint results: health, status and hash.
 
 use notation::si_size;
 use proto::etcdserverpb as pb;
@@ -8,7 +8,7 @@ use super::json::{Object, array};
 use super::{Printable, Style};
 use cobra::table::Table;
 
-/// A list of JSON objects, `null` when there is nothing to list.
+/// Writes an array of objects, or `null` if there are no items.
 fn json_list<T>(out: &mut Vec<u8>, items: &[T], fill: impl Fn(&T, &mut Object)) {
     if items.is_empty() {
         out.extend_from_slice(b"null");
@@ -17,12 +17,12 @@ fn json_list<T>(out: &mut Vec<u8>, items: &[T], fill: impl Fn(&T, &mut Object)) 
     }
 }
 
-/// Whether one endpoint serves.
+/// The result of one endpoint's health check.
 #[derive(Debug, Clone)]
 pub struct Health {
     pub endpoint: String,
     pub healthy: bool,
-    /// Time the check took, as Go prints durations; empty if there was none.
+    /// The duration of the check in Go's notation; empty if the client could not be created.
     pub took: String,
     /// Empty when healthy.
     pub error: String,

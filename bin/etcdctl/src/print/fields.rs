@@ -8,7 +8,7 @@ use proto::mvccpb::KeyValue;
 
 use super::Style;
 
-/// Lines being written.
+/// Builds output in the fields format.
 pub struct Fields {
     out: String,
     style: Style,
@@ -31,7 +31,7 @@ impl Fields {
     pub fn header(&mut self, header: Option<&ResponseHeader>) {
         let header = header.copied().unwrap_or_default();
         self.id("ClusterID", header.cluster_id).id("MemberID", header.member_id);
-        // Only answers about keys carry a revision.
+        // Some responses carry no revision.
         if header.revision > 0 {
             self.value("Revision", header.revision);
         }
@@ -47,7 +47,7 @@ impl Fields {
         self.value(name, quote(value))
     }
 
-    /// A cluster's or member's ID.
+    /// Writes a cluster or member ID.
     pub fn id(&mut self, name: &str, id: u64) -> &mut Self {
         if self.style.hex { self.value(name, format!("{id:x}")) } else { self.value(name, id) }
     }

@@ -1,4 +1,4 @@
-//! Each kind of answer in each format, against what Go's etcdctl 3.7.4 prints for the same answer.
+//! Compares each response type in each format with the output of Go's etcdctl 3.7.4.
 
 use client::watch::Notification;
 use proto::etcdserverpb as pb;

@@ -1,10 +1,10 @@
-//! JSON as Go's `encoding/json` writes it: one line, members in the order of the fields, zero values left out.
+//! Writes JSON as Go's `encoding/json` does: on one line and in field order. The `some` methods implement `omitempty`.
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use proto::etcdserverpb::ResponseHeader;
 use proto::mvccpb::KeyValue;
 
-/// An object being written.
+/// Writes the members of one JSON object.
 pub struct Object<'a> {
     out: &'a mut Vec<u8>,
     empty: bool,
@@ -17,14 +17,14 @@ impl<'a> Object<'a> {
         out.push(b'}');
     }
 
-    /// A number or boolean, always.
+    /// Writes a number or boolean.
     pub fn always<T: std::fmt::Display>(&mut self, name: &str, value: T) -> &mut Self {
         self.name(name);
         self.out.extend_from_slice(value.to_string().as_bytes());
         self
     }
 
-    /// A number or boolean, unless it is zero or false.
+    /// Writes a number or boolean, unless it is zero or false.
     pub fn some<T: std::fmt::Display + Default + PartialEq>(&mut self, name: &str, value: T) -> &mut Self {
         if value != T::default() {
             self.always(name, value);
@@ -32,14 +32,14 @@ impl<'a> Object<'a> {
         self
     }
 
-    /// A string, always.
+    /// Writes a string.
     pub fn text(&mut self, name: &str, value: &str) -> &mut Self {
         self.name(name);
         string(self.out, value);
         self
     }
 
-    /// A string, unless it is empty.
+    /// Writes a string, unless it is empty.
     pub fn some_text(&mut self, name: &str, value: &str) -> &mut Self {
         if !value.is_empty() {
             self.text(name, value);
@@ -47,7 +47,7 @@ impl<'a> Object<'a> {
         self
     }
 
-    /// Bytes in base 64, unless there are none.
+    /// Writes bytes in base64, unless they are empty.
     pub fn some_bytes(&mut self, name: &str, value: &[u8]) -> &mut Self {
         if !value.is_empty() {
             self.name(name);
@@ -62,7 +62,7 @@ impl<'a> Object<'a> {
         self
     }
 
-    /// An object, if there is one.
+    /// Writes an object, unless `value` is `None`.
     pub fn some_object<T>(
         &mut self,
         name: &str,
@@ -75,7 +75,7 @@ impl<'a> Object<'a> {
         self
     }
 
-    /// A list, `null` when it is empty: Go's nil slice.
+    /// Writes an array; an empty one is `null`, like Go's nil slice.
     pub fn list<T>(&mut self, name: &str, items: &[T], each: impl Fn(&T, &mut Vec<u8>)) -> &mut Self {
         self.name(name);
         if items.is_empty() {
@@ -86,7 +86,7 @@ impl<'a> Object<'a> {
         self
     }
 
-    /// A list, unless it is empty.
+    /// Writes an array, unless it is empty.
     pub fn some_list<T>(&mut self, name: &str, items: &[T], each: impl Fn(&T, &mut Vec<u8>)) -> &mut Self {
         if !items.is_empty() {
             self.list(name, items, each);
@@ -94,19 +94,19 @@ impl<'a> Object<'a> {
         self
     }
 
-    /// A list of objects, always a list.
+    /// Writes an array of objects; an empty one is `[]`.
     pub fn array<T>(&mut self, name: &str, items: &[T], fill: impl Fn(&T, &mut Object)) -> &mut Self {
         self.name(name);
         array(self.out, items, |item, out| Object::write(out, |object| fill(item, object)));
         self
     }
 
-    /// A list of objects, unless it is empty.
+    /// Writes an array of objects, unless it is empty.
     pub fn some_objects<T>(&mut self, name: &str, items: &[T], fill: impl Fn(&T, &mut Object)) -> &mut Self {
         self.some_list(name, items, |item, out| Object::write(out, |object| fill(item, object)))
     }
 
-    /// `"header":{…}`, if there is one.
+    /// Writes `"header":{…}`, unless `header` is `None`.
     pub fn header(&mut self, header: Option<&ResponseHeader>) -> &mut Self {
         self.some_object("header", header, header_members)
     }
@@ -149,7 +149,7 @@ pub fn array<T>(out: &mut Vec<u8>, items: &[T], each: impl Fn(&T, &mut Vec<u8>))
     out.push(b']');
 }
 
-/// A string literal; what could end or confuse an HTML script is escaped.
+/// Writes a string literal with Go's HTML-safe escapes.
 pub fn string(out: &mut Vec<u8>, text: &str) {
     out.push(b'"');
     for c in text.chars() {
@@ -170,7 +170,7 @@ pub fn string(out: &mut Vec<u8>, text: &str) {
     out.push(b'"');
 }
 
-/// A string literal of standard base 64 with padding.
+/// Writes bytes as a string literal in standard, padded base64.
 pub fn base64(out: &mut Vec<u8>, bytes: &[u8]) {
     out.push(b'"');
     out.extend_from_slice(STANDARD.encode(bytes).as_bytes());

@@ -1,4 +1,4 @@
-//! Answers about keys: range, put, delete, transaction, watch.
+//! Prints range, put, delete, transaction and watch responses.
 
 use client::watch::Notification;
 use prost::Message as _;
@@ -115,7 +115,7 @@ fn delete_members(response: &pb::DeleteRangeResponse, object: &mut Object) {
     );
 }
 
-/// The parts of a transaction's answer that are answers themselves.
+/// Returns the response to one operation of a transaction.
 fn part(response: &pb::ResponseOp) -> Option<&dyn Printable> {
     use pb::response_op::Response;
     Some(match response.response.as_ref()? {

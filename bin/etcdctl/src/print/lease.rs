@@ -1,5 +1,7 @@
-//! Answers about leases. Their JSON flattens the header, and their protobuf form is the header alone: Go prints
-//! wrappers around the messages, and the header is the only message it finds in them.
+//! Prints lease responses.
+//!
+//! Go prints clientv3's wrapper structs, most of which embed the response header. Their JSON therefore has the header's
+//! fields at the top level, and their protobuf form is only the header.
 
 use prost::Message as _;
 use proto::etcdserverpb as pb;
@@ -8,7 +10,7 @@ use super::fields::Fields;
 use super::json::{Object, base64, header_members};
 use super::{NoProtobuf, Printable, Style};
 
-/// Remaining time to live of a lease that is gone.
+/// The TTL that the server reports for a lease that does not exist.
 const EXPIRED: i64 = -1;
 
 fn flat_header(object: &mut Object, header: Option<&pb::ResponseHeader>) {
@@ -107,7 +109,7 @@ impl Printable for Revoked {
 #[derive(Debug)]
 pub struct TimeToLive {
     pub response: pb::LeaseTimeToLiveResponse,
-    /// Whether the keys were asked for.
+    /// True with `--keys`.
     pub keys: bool,
 }
 
@@ -174,7 +176,7 @@ impl Printable for Leases {
     fn json(&self, out: &mut Vec<u8>, _style: Style) {
         Object::write(out, |object| {
             flat_header(object, self.0.header.as_ref());
-            // Never null: the wrapper's slice is made, even when it stays empty.
+            // An empty list is `[]`, not `null`, because Go allocates the slice.
             object.array("leases", &self.0.leases, |lease, object| {
                 object.always("id", lease.id);
             });

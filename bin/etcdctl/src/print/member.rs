@@ -1,4 +1,4 @@
-//! Answers about members, and of the commands that move leadership or the cluster's version.
+//! Prints membership, leader transfer and downgrade responses.
 
 use prost::Message;
 use proto::etcdserverpb as pb;
@@ -21,7 +21,7 @@ fn member_members(member: &pb::Member, object: &mut Object, style: Style) {
         .some("isLearner", member.is_learner);
 }
 
-/// The header and the members, IDs as hexadecimal strings with `--hex`.
+/// Writes the header and the members. With `--hex`, IDs are hexadecimal strings.
 fn json(
     out: &mut Vec<u8>,
     style: Style,
@@ -101,7 +101,7 @@ fn member_table(response: &pb::MemberListResponse) -> Table {
     }
 }
 
-/// A membership change that was made.
+/// The result of a membership change.
 #[derive(Debug)]
 pub enum MemberChange {
     Added(pb::MemberAddResponse),

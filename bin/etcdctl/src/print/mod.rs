@@ -1,7 +1,7 @@
-//! Responses in the five output formats.
+//! Prints responses in the five output formats.
 //!
-//! It never calls the server. One file per family of responses holds all their formats side by side; a format a
-//! response does not have is refused only when it is to be printed, after the call was made.
+//! Each file implements all formats for one group of responses. An unsupported format is reported only when the
+//! response is printed, which is after the call has taken effect.
 //!
 //! Start at [`Printable`] and [`Printer::show`].
 
@@ -38,13 +38,13 @@ pub struct Style {
 /// Why a response has no protobuf form.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NoProtobuf {
-    /// The format is refused like any other.
+    /// Reported with the usual error for an unsupported format.
     Unsupported,
-    /// Go finds no message in a value of this type and says so.
+    /// Go fails to marshal the type of this name, because it is not a protobuf message.
     NotAMessage(&'static str),
 }
 
-/// Something that can be printed. The default methods are for the formats a response does not have.
+/// A printable response. By default, the fields, protobuf and table formats are unsupported.
 pub trait Printable {
     fn simple(&self, out: &mut Vec<u8>, style: Style);
 
@@ -60,7 +60,7 @@ pub trait Printable {
     fn json(&self, out: &mut Vec<u8>, style: Style);
 
     /// # Errors
-    /// There is no such form.
+    /// The response has no protobuf form.
     fn protobuf(&self) -> Result<Vec<u8>, NoProtobuf> {
         Err(NoProtobuf::Unsupported)
     }
@@ -79,7 +79,7 @@ pub struct Printer {
 
 impl Printer {
     /// # Errors
-    /// The response has no such format, or standard output is gone.
+    /// The response does not support the format, or standard output cannot be written.
     pub fn show(&self, response: &dyn Printable) -> Outcome {
         let bytes = self.render(response)?;
         if self.format == Format::Simple {
@@ -89,7 +89,7 @@ impl Printer {
     }
 
     /// # Errors
-    /// The response has no such format.
+    /// The response does not support the format.
     pub fn render(&self, response: &dyn Printable) -> Result<Vec<u8>, Failure> {
         let unsupported = || self.format.unsupported();
         let mut out = Vec::new();

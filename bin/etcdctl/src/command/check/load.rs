@@ -1,4 +1,4 @@
-//! Puts with random keys from many connections at once, with a progress bar on standard error.
+//! Generates load: puts random keys over many connections, with a progress bar on standard error.
 
 use bytes::Bytes;
 use client::{Call, Client, method};
@@ -14,7 +14,7 @@ use tokio::time::{Instant, interval, sleep_until};
 use super::tally::Tally;
 use crate::command::seat::Signals;
 
-/// Bounds one put, so that a check of a cluster that has gone away ends.
+/// Timeout for one put, so that a check ends if the cluster becomes unreachable.
 const PUT_TIMEOUT: Duration = Duration::from_secs(30);
 const BAR_WIDTH: u32 = 50;
 const BAR_INTERVAL: Duration = Duration::from_millis(200);
@@ -22,7 +22,7 @@ const BAR_INTERVAL: Duration = Duration::from_millis(200);
 #[derive(Clone, Copy)]
 pub struct Load {
     pub puts: u32,
-    /// Without the prefix.
+    /// The key length, excluding the prefix.
     pub key_bytes: usize,
     pub value_bytes: usize,
     /// The puts are due at even intervals over this time, and none begins after it. `None`: as fast as possible.

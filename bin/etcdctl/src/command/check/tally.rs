@@ -1,4 +1,4 @@
-//! The latencies and errors of a load, and the verdict of `check perf` on them. Thresholds and words are Go's.
+//! Collects the latencies and errors of a load, and rates them for `check perf`. Thresholds and messages are Go's.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

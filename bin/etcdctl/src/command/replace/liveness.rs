@@ -1,7 +1,7 @@
-//! Finds out whether a member is running.
+//! Determines whether a member is running.
 //!
-//! Silence at its client URL proves nothing, since that URL may be unreachable from here. The other members know: their metrics
-//! name the peers that they are connected to.
+//! A missing response at its client URL proves nothing, because that URL may be unreachable from this host. The check
+//! then uses the other members' metrics, which list their connected peers.
 
 use client::{Call, Client, metrics};
 use proto::etcdserverpb as pb;
@@ -11,7 +11,7 @@ use tokio::task::JoinSet;
 use crate::command::quorum::status_of;
 use crate::session::Session;
 
-/// How long members may go on reporting a connection to a host that has vanished: a read timeout of 5 s, and a margin.
+/// How long members may still report a connection to a dead host: their read timeout of 5 s plus a margin.
 const STALE_MAX: Duration = Duration::from_secs(8);
 const SCRAPE_TIMEOUT: Duration = Duration::from_secs(2);
 const SCRAPE_INTERVAL: Duration = Duration::from_millis(500);
@@ -45,7 +45,8 @@ pub async fn is_running(
     }
 }
 
-/// Whether the metrics show a connection from or to member `id`; `None` unless they come from a connected member of this cluster.
+/// True if the metrics come from member `id` or show a connection to it. `None` unless they come from a member of this
+/// cluster that has a leader.
 fn is_connected(page: &str, id: u64, members: &[pb::Member]) -> Option<bool> {
     let names = |family: &str, id: u64| {
         let label = format!("\"{id:x}\"");

@@ -1,20 +1,20 @@
-//! Decides from the member list which steps of a replacement remain, or why it must not begin.
+//! Derives the remaining steps of a replacement from the member list, or refuses the replacement.
 //!
-//! A member that is down is removed first: its vote is missing already, and the cluster adds nobody beside it. A running member
-//! stays until its successor has caught up, and goes before the successor votes, so that the successor's failure never costs the
-//! quorum. Only a sole voter has to stay until the end.
+//! A member that is down is removed first: its vote is already missing, and the cluster refuses additions while it is
+//! down. A running member is removed after its successor has caught up and before the promotion, so that a failure of
+//! the successor cannot lose the quorum. A sole voter is removed last.
 
 use proto::etcdserverpb::Member;
 
 use crate::command::member::member_id_of;
 
-/// The command line.
+/// The arguments of `member replace`.
 pub struct Wish {
     /// Name or ID of the old member.
     pub who: String,
     /// The successor's peer URLs, sorted.
     pub urls: Vec<String>,
-    /// The successor's name; empty for the old member's.
+    /// The successor's name; if empty, the old member's name is reused.
     pub name: String,
     pub forced: bool,
 }
@@ -27,7 +27,7 @@ pub enum Step {
     Promote,
 }
 
-/// The members that a replacement is about, as far as they exist.
+/// The old member and its successor, each if it is in the member list.
 pub struct Roles<'a> {
     pub old: Option<&'a Member>,
     pub successor: Option<&'a Member>,
@@ -49,7 +49,8 @@ impl<'a> Roles<'a> {
         let id = member_id_of(who).ok();
         let is_named = |member: &&Member| Some(member.id) == id || member.name == *who && !member.is_learner;
         let mut named: Vec<&Member> = members.iter().filter(is_named).collect();
-        // A voter at the new URLs is a promoted successor, unless it is the only member that can be meant.
+        // In a resumed run, a voter at the new URLs is the promoted successor, unless it is the only match for the old
+        // member's name or ID.
         let is_successor = |member: &&Member| member.is_learner || resumed && named != [*member];
         let successor = members.iter().find(|member| member.peer_ur_ls == *urls).filter(is_successor);
         named.retain(|member| Some(*member) != successor);
@@ -99,7 +100,7 @@ impl<'a> Roles<'a> {
         };
         let Some(old) = self.old else { return Ok(steps) };
         let who = &self.wish.who;
-        // A sole voter has just answered for the cluster.
+        // A sole voter must be running, because the linearizable member list request has just succeeded.
         let is_sole_voter = self.members.iter().all(|member| member.is_learner || member == old);
         let Some(running) = is_sole_voter.then_some(true).or(running).or(self.wish.forced.then_some(false))
         else {
@@ -149,7 +150,7 @@ impl<'a> Roles<'a> {
 mod tests {
     use super::*;
 
-    /// Members are written `name@url`, learners with a `?`, and have IDs from 1. The line is `who url`, then options.
+    /// Members are written `name@url`, learners with a `?`; IDs start at 1. `line` is `old-member url [options]`.
     fn plan(members: &str, line: &str, running: Option<bool>) -> String {
         let member = |(id, text): (u64, &str)| {
             let (name, url) = text.trim_end_matches('?').split_once('@').unwrap();
