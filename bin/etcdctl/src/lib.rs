@@ -9,7 +9,7 @@
 mod cli;
 mod command;
 mod discovery;
-mod lines;
+mod logging;
 mod print;
 mod prompt;
 mod scan;

@@ -7,21 +7,21 @@ use std::io::{self, Read as _, Write as _};
 use std::process::Command;
 
 /// Size limit for the input line, in bytes.
-const ANSWER_MAX: usize = 4096;
+const LINE_BYTES_MAX: usize = 4096;
 
 /// Prints the prompt on standard output and reads one line of standard input.
 ///
 /// # Errors
 /// Reading or writing fails, or the line is too long.
-pub fn password(question: &str) -> io::Result<String> {
+pub fn password(prompt: &str) -> io::Result<String> {
     let mut terminal = io::stdout();
-    write!(terminal, "{question}")?;
+    write!(terminal, "{prompt}")?;
     terminal.flush()?;
     echo(false);
-    let answer = read_line();
+    let input = read_line();
     echo(true);
     writeln!(terminal)?;
-    Ok(String::from_utf8_lossy(&answer?).trim().to_owned())
+    Ok(String::from_utf8_lossy(&input?).trim().to_owned())
 }
 
 fn echo(on: bool) {
@@ -34,7 +34,7 @@ fn read_line() -> io::Result<Vec<u8>> {
     let mut line = Vec::new();
     let mut byte = [0];
     let mut stdin = io::stdin().lock();
-    while line.len() < ANSWER_MAX {
+    while line.len() < LINE_BYTES_MAX {
         if stdin.read(&mut byte)? == 0 || byte[0] == b'\n' {
             return Ok(line);
         }

@@ -13,7 +13,7 @@ use tls::{Pair, Settings};
 use crate::cli::Invocation;
 use crate::discovery;
 use crate::print::{Printer, Style};
-use crate::{lines, prompt};
+use crate::{logging, prompt};
 use cobra::exit::{self, Failure};
 use cobra::flag::Flags;
 use cobra::format::Format;
@@ -41,7 +41,7 @@ impl Session {
     pub fn open(run: &mut Invocation) -> Result<Session, Failure> {
         read_environment(run)?;
         let flags = &run.flags;
-        lines::install(if flags.bool("debug") { Level::Debug } else { environment_level() });
+        logging::install(if flags.bool("debug") { Level::Debug } else { environment_level() });
         if flags.bool("debug") {
             print_flags(run);
         }
@@ -59,7 +59,7 @@ impl Session {
             max_send_bytes: size(flags.int("max-request-bytes")),
             max_recv_bytes: size(flags.int("max-recv-bytes")),
             login: login(flags)?,
-            tls: secure(flags, "", flags.bool("insecure-skip-tls-verify"))?,
+            tls: load_tls(flags, "", flags.bool("insecure-skip-tls-verify"))?,
             ..Config::default()
         };
         let format = Format::of(flags)?;
@@ -122,7 +122,7 @@ fn read_environment(run: &mut Invocation) -> Result<(), Failure> {
         if shadowed.iter().any(|shadowed| *shadowed == name) {
             let message = "conflicting environment variable is shadowed by corresponding command-line flag \
                            (either unset environment variable or disable flag))";
-            lines::line(
+            logging::line(
                 Level::Fatal,
                 None,
                 "etcdctl/session.rs",
@@ -134,7 +134,7 @@ fn read_environment(run: &mut Invocation) -> Result<(), Failure> {
         if name.starts_with("ETCDCTL_") {
             let pair = format!("{name}={value}");
             let fields = [("environment-variable", pair.as_str())];
-            lines::line(
+            logging::line(
                 Level::Warn,
                 None,
                 "etcdctl/session.rs",
@@ -172,7 +172,7 @@ fn refuse_empty(flags: &Flags) -> Result<(), Failure> {
 ///
 /// # Errors
 /// A file cannot be used.
-pub fn secure(flags: &Flags, prefix: &str, trust_anybody: bool) -> Result<Option<Tls>, Failure> {
+pub fn load_tls(flags: &Flags, prefix: &str, trust_anybody: bool) -> Result<Option<Tls>, Failure> {
     let file = |name: &str| {
         let path = flags.string(&format!("{prefix}{name}"));
         (!path.is_empty()).then(|| PathBuf::from(path))

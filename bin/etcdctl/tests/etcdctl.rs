@@ -69,7 +69,7 @@ fn the_version() {
 }
 
 #[test]
-fn help_goes_to_standard_output_and_mistakes_to_standard_error() {
+fn help_goes_to_stdout_and_usage_errors_to_stderr() {
     let help = run(&[], &[], "");
     assert!(help.out.contains("\nKey-value commands\n  compaction  "), "{}", help.out);
     assert_eq!((help.err.as_str(), help.code), ("", Some(0)));
@@ -85,7 +85,7 @@ fn help_goes_to_standard_output_and_mistakes_to_standard_error() {
 }
 
 #[test]
-fn bad_arguments_are_found_before_a_server_is_looked_for() {
+fn arguments_are_checked_before_connecting() {
     check(
         &["get"],
         "Error: get command needs one argument as key and an optional argument as range_end",

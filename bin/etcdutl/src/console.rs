@@ -25,7 +25,7 @@ impl log::Log for Console {
         let Some(level) = Level::of(record.metadata()) else { return };
         let mut line = Vec::new();
         console::encode(&Line::new(level, record), &timestamp(&Zoned::now()), &mut line);
-        let _gone = std::io::stderr().write_all(&line);
+        let _ignored = std::io::stderr().write_all(&line);
     }
 
     fn flush(&self) {}

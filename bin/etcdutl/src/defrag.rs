@@ -24,7 +24,7 @@ fn defragment(run: &Invocation, path: &Path) -> Outcome {
     files::must_exist(path)?;
     let open = || Store::open(Arc::new(RealDisk), path, bolt::Options::default());
     let mut store = files::open(files::timeout(&run.flags), open)?;
-    let begun = Instant::now();
+    let started = Instant::now();
     let (size, in_use) = sizes(&store.reader());
     log::info!(
         path:% = path.display(),
@@ -42,7 +42,7 @@ fn defragment(run: &Invocation, path: &Path) -> Outcome {
         "current-db-size-bytes" = new_size, "current-db-size":% = si_size(new_size),
         "current-db-size-in-use-bytes-diff" = difference(new_in_use, in_use),
         "current-db-size-in-use-bytes" = new_in_use, "current-db-size-in-use":% = si_size(new_in_use),
-        took:% = GoDuration::from(begun.elapsed());
+        took:% = GoDuration::from(started.elapsed());
         "finished defragmenting directory"
     );
     Ok(())

@@ -52,7 +52,8 @@ pub fn bucket(run: &Invocation) -> Outcome {
         && let Some((key, value)) = rows.previous().map_err(exit::with(exit::ERROR))?
     {
         let plain = || format!("key={}, value={}", quote(&key), quote(&value));
-        let line = known.map_or_else(|| Ok(plain()), |bucket| decoded(bucket, &key, &value, &schema, plain));
+        let line =
+            known.map_or_else(|| Ok(plain()), |bucket| decode_row(bucket, &key, &value, &schema, plain));
         write_line(&line.map_err(exit::with(exit::ERROR))?)?;
         left -= 1;
     }
@@ -60,7 +61,7 @@ pub fn bucket(run: &Invocation) -> Outcome {
 }
 
 /// Formats a row for `--decode`. Rows without a decoded form are formatted by `plain`.
-fn decoded(
+fn decode_row(
     bucket: Bucket,
     key: &Bytes,
     value: &Bytes,

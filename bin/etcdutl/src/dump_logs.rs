@@ -34,11 +34,11 @@ pub fn run(run: &Invocation) -> Outcome {
             write_line(&format!("Start dumping log entries from index {first}."))?;
             first.saturating_sub(1)
         }
-        None => after_snapshot(&wal_dir)?,
+        None => print_last_snapshot(&wal_dir)?,
     };
     let mut log = Log::default();
     visit_records(&RealDisk, &wal_dir, |record| {
-        log.take(record, after);
+        log.replay(record, after);
         Ok::<(), wal::Error>(())
     })
     .map_err(|error| Failure::new(exit::ERROR, format!("Failed reading WAL: {error}")))?;
@@ -48,7 +48,7 @@ pub fn run(run: &Invocation) -> Outcome {
 }
 
 /// Prints the last snapshot recorded in the WAL, and returns its index.
-fn after_snapshot(wal_dir: &std::path::Path) -> Result<u64, Failure> {
+fn print_last_snapshot(wal_dir: &std::path::Path) -> Result<u64, Failure> {
     let snapshots = Wal::valid_snapshots(&RealDisk, wal_dir).map_err(exit::with(exit::ERROR))?;
     let last = snapshots.last().cloned().unwrap_or_default();
     let (term, index) = (last.term(), last.index());
@@ -70,7 +70,7 @@ struct Log {
 }
 
 impl Log {
-    fn take(&mut self, record: Record, after: u64) {
+    fn replay(&mut self, record: Record, after: u64) {
         match record {
             Record::Metadata(metadata) => self.metadata = metadata,
             Record::State(state) => self.state = state,
@@ -105,11 +105,13 @@ impl Log {
         let types = run.flags.string("entry-type");
         let schema = Schema::new();
         let mut count = 0;
-        for entry in self.entries.iter().filter(|entry| types.split(',').any(|kind| is_of(entry, kind))) {
+        for entry in
+            self.entries.iter().filter(|entry| types.split(',').any(|kind| matches_type(entry, kind)))
+        {
             count += 1;
             let mut line = format!("{:4}\t{:10}\t{}", entry.term(), entry.index(), data(entry, &schema));
             if let Some(decoder) = &mut decoder {
-                line.push_str(&decoder.ask(entry).map_err(exit::with(exit::ERROR))?);
+                line.push_str(&decoder.annotate(entry).map_err(exit::with(exit::ERROR))?);
             }
             write_line(&line)?;
         }
@@ -125,7 +127,7 @@ fn request(entry: &Entry) -> Option<InternalRaftRequest> {
 }
 
 /// True if the entry matches `kind`, one item of `--entry-type`.
-fn is_of(entry: &Entry, kind: &str) -> bool {
+fn matches_type(entry: &Entry, kind: &str) -> bool {
     if entry.r#type() != EntryType::EntryNormal {
         return kind == "ConfigChange";
     }
@@ -187,7 +189,7 @@ impl Decoder {
     }
 
     /// Sends the entry's data in hexadecimal, and returns the columns `decoder_status` and `decoded_data`.
-    fn ask(&mut self, entry: &Entry) -> std::io::Result<String> {
+    fn annotate(&mut self, entry: &Entry) -> std::io::Result<String> {
         let mut line = String::new();
         for byte in entry.data.as_deref().unwrap_or_default() {
             write!(line, "{byte:02x}").expect("a String has room");
@@ -223,7 +225,7 @@ fn raw(wal_dir: &std::path::Path, first: u64) -> Outcome {
                 EntryType::EntryNormal => String::new(),
                 kind => format!(" Type:{}", kind.as_str_name()),
             };
-            let data = entry.data.as_ref().map(|data| format!(" Data:\"{}\" ", escaped(data)));
+            let data = entry.data.as_ref().map(|data| format!(" Data:\"{}\" ", escape(data)));
             let (term, index) = (entry.term(), entry.index());
             line(format!("Entry: Term:{term} Index:{index}{kind}{}", data.unwrap_or_default()))
         }
@@ -236,25 +238,25 @@ fn raw(wal_dir: &std::path::Path, first: u64) -> Outcome {
         }
         Record::Entry(_) | Record::Snapshot(_) | Record::State(_) => Ok(()),
     })
-    .map_err(|Stopped(failure)| failure)?;
+    .map_err(|DumpError(failure)| failure)?;
     write_line("EOF: All entries were processed.")
 }
 
 /// A read or write error that ends a raw dump.
-struct Stopped(Failure);
+struct DumpError(Failure);
 
-impl From<wal::Error> for Stopped {
-    fn from(error: wal::Error) -> Stopped {
-        Stopped(Failure::new(exit::ERROR, error))
+impl From<wal::Error> for DumpError {
+    fn from(error: wal::Error) -> DumpError {
+        DumpError(Failure::new(exit::ERROR, error))
     }
 }
 
-fn line(text: String) -> Result<(), Stopped> {
-    write_line(&text).map_err(Stopped)
+fn line(text: String) -> Result<(), DumpError> {
+    write_line(&text).map_err(DumpError)
 }
 
 /// Escapes bytes as in a C string, with octal escapes for unprintable ones.
-fn escaped(bytes: &Bytes) -> String {
+fn escape(bytes: &Bytes) -> String {
     let mut out = String::new();
     for byte in bytes {
         match byte {

@@ -74,11 +74,11 @@ pub fn read(path: &Path, timeout: Option<Duration>) -> Result<ReadTx, Failure> {
 /// # Errors
 /// The timeout expires, or `open` fails for another reason.
 pub fn open<T>(timeout: Option<Duration>, mut open: impl FnMut() -> bolt::Result<T>) -> Result<T, Failure> {
-    let begun = Instant::now();
+    let started = Instant::now();
     loop {
         match open() {
             Ok(opened) => return Ok(opened),
-            Err(bolt::Error::Locked(_)) if timeout.is_some_and(|timeout| begun.elapsed() >= timeout) => {
+            Err(bolt::Error::Locked(_)) if timeout.is_some_and(|timeout| started.elapsed() >= timeout) => {
                 return Err(Failure::new(exit::ERROR, "timeout"));
             }
             Err(bolt::Error::Locked(_)) => sleep(LOCK_INTERVAL),
@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_shortest_names() {
+    fn paths_are_cleaned_as_in_go() {
         for (path, short) in [
             ("a//b/./c/", "a/b/c"),
             ("./a/../b", "b"),

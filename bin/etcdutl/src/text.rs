@@ -29,14 +29,14 @@ fn fields(message: &DynamicMessage) -> String {
         let values = value.as_list().unwrap_or(std::slice::from_ref(value));
         for value in values {
             let separator = if out.is_empty() { "" } else { " " };
-            write!(out, "{separator}{}:{}", field.name(), one(&field.kind(), value))
+            write!(out, "{separator}{}:{}", field.name(), format_value(&field.kind(), value))
                 .expect("a String has room");
         }
     }
     out
 }
 
-fn one(kind: &Kind, value: &Value) -> String {
+fn format_value(kind: &Kind, value: &Value) -> String {
     match value {
         Value::Message(message) => format!("{{{}}}", fields(message)),
         Value::String(text) => quote(text),

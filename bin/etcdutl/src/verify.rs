@@ -13,7 +13,7 @@ use crate::files;
 use crate::table::Invocation;
 
 /// The values of `ETCD_VERIFY` that enable this check.
-const ASKED: [&str; 2] = ["all", "storage_wal"];
+const ENABLING_VALUES: [&str; 2] = ["all", "storage_wal"];
 
 pub fn run(run: &Invocation) -> Outcome {
     let data_dir = files::argument(&run.args[0]);
@@ -23,8 +23,8 @@ pub fn run(run: &Invocation) -> Outcome {
 
 /// Checks a newly restored directory if `ETCD_VERIFY` enables the check.
 pub fn restored(data_dir: &Path, wal_dir: &Path) -> Outcome {
-    let asked = std::env::var("ETCD_VERIFY").unwrap_or_default().to_lowercase();
-    if !ASKED.contains(&asked.as_str()) {
+    let setting = std::env::var("ETCD_VERIFY").unwrap_or_default().to_lowercase();
+    if !ENABLING_VALUES.contains(&setting.as_str()) {
         return Ok(());
     }
     log::info!("data-dir":% = data_dir.display(); "verification of persisted state");
@@ -52,15 +52,15 @@ fn check(root: &bolt::ReadTx, wal: &Path, exact: bool) -> Result<(), String> {
     let state = Wal::read(&RealDisk, wal, &snapshot).map_err(|error| text(&error))?.hard_state;
     let index = meta::number(root, meta::CONSISTENT_INDEX).map_err(|error| text(&error))?;
     let term = meta::number(root, meta::TERM).map_err(|error| text(&error))?;
-    for (name, ours, logged, log_name) in [
+    for (name, stored, logged, log_name) in [
         ("backend.ConsistentIndex", index, state.commit(), "WAL.HardState.commit"),
         ("backend.Term", term, state.term(), "WAL.HardState.term"),
     ] {
-        if exact && ours != logged {
-            return Err(format!("{name} ({ours}) expected == {log_name} ({logged})"));
+        if exact && stored != logged {
+            return Err(format!("{name} ({stored}) expected == {log_name} ({logged})"));
         }
-        if ours > logged {
-            return Err(format!("{name} ({ours}) must be <= {log_name} ({logged})"));
+        if stored > logged {
+            return Err(format!("{name} ({stored}) must be <= {log_name} ({logged})"));
         }
     }
     if index < snapshot.index() {

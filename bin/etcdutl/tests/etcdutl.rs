@@ -26,7 +26,7 @@ fn run(dir: &Path, line: &str) -> (String, String, i32) {
 }
 
 #[test]
-fn mistakes_are_told_before_the_usage_and_after_it() {
+fn usage_errors_are_printed_before_and_after_the_usage() {
     let (out, err, code) = run(Path::new("/"), "migrate --force");
     let error = "Error: required flag(s) \"data-dir\", \"target-version\" not set\n";
     assert!(err.starts_with(&format!("{error}Usage:\n  etcdutl migrate [flags]\n")), "{err}");
@@ -35,7 +35,7 @@ fn mistakes_are_told_before_the_usage_and_after_it() {
 }
 
 #[test]
-fn a_database_in_every_format_is_only_read() {
+fn status_and_hashkv_leave_the_database_unchanged() {
     let dir = scratch("status");
     fs::copy(DATABASE, dir.join("db")).unwrap();
     let (json, _, code) = run(&dir, "snapshot status db -w json");
@@ -49,7 +49,7 @@ fn a_database_in_every_format_is_only_read() {
 }
 
 #[test]
-fn a_database_that_is_in_use_is_waited_for() {
+fn a_locked_database_times_out() {
     let dir = scratch("locked");
     fs::copy(DATABASE, dir.join("db")).unwrap();
     let disk = std::sync::Arc::new(disk::RealDisk);
@@ -61,7 +61,7 @@ fn a_database_that_is_in_use_is_waited_for() {
 }
 
 #[test]
-fn what_was_restored_can_be_verified_dumped_and_migrated() {
+fn a_restored_directory_can_be_verified_dumped_and_migrated() {
     let dir = scratch("restored");
     fs::copy(DATABASE, dir.join("db")).unwrap();
     let (out, err, code) = run(&dir, "snapshot restore db --skip-hash-check --data-dir d --wal-dir w/al");
@@ -90,7 +90,7 @@ fn what_was_restored_can_be_verified_dumped_and_migrated() {
 }
 
 #[test]
-fn a_log_is_shown_by_the_names_of_its_fields() {
+fn dump_logs_prints_field_names() {
     let (text, _, code) =
         run(Path::new("/"), &format!("tools dump-logs /none --wal-dir {LOG} --start-index 1"));
     assert_eq!(code, 0);

@@ -93,7 +93,7 @@ impl Balancer {
         if let Some(text) = tls_text(error) {
             self.shared.table().last_error = Some(format!("error reading server preface: {text}"));
         }
-        if self.shared.table().forget(picked.slot, picked.generation) {
+        if self.shared.table().invalidate(picked.slot, picked.generation) {
             self.shared.broken[picked.slot].notify_one();
         }
     }
@@ -144,7 +144,7 @@ impl Table {
     }
 
     /// Removes the channel of that generation. Returns false if it was already removed or replaced.
-    fn forget(&mut self, slot: usize, generation: u64) -> bool {
+    fn invalidate(&mut self, slot: usize, generation: u64) -> bool {
         let slot = &mut self.slots[slot];
         slot.generation == generation && slot.channel.take().is_some()
     }
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn picks_go_round_over_the_connected() {
+    async fn connected_endpoints_are_picked_round_robin() {
         let mut table = table(3);
         assert!(table.pick().is_none());
         table.publish(0, channel());
@@ -203,9 +203,9 @@ mod tests {
         let mut table = table(1);
         table.publish(0, channel());
         let old = table.pick().unwrap();
-        assert!(table.forget(old.slot, old.generation));
+        assert!(table.invalidate(old.slot, old.generation));
         table.publish(0, channel());
-        assert!(!table.forget(old.slot, old.generation));
+        assert!(!table.invalidate(old.slot, old.generation));
         assert!(table.pick().is_some());
     }
 }

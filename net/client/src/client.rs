@@ -28,12 +28,12 @@ use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
 use tonic_prost::ProstCodec;
 
+use crate::attempt::Attempt;
 use crate::balancer::{Balancer, lock};
 use crate::call::Call;
 use crate::config::{Config, Login, Tls};
 use crate::endpoint::{Endpoint, Security};
 use crate::error::Error;
-use crate::lane::Lane;
 use crate::method::{self, Bidirectional, ServerStreaming, Unary};
 use crate::stream::{Receiver, STREAM_QUEUE, Sender};
 use crate::unsent::Unsent;
@@ -73,7 +73,7 @@ impl Client {
     pub async fn connect(mut config: Config) -> Result<Client, Error> {
         config.validate()?;
         config.tls = match (Endpoint::parse(&config.endpoints[0]).security, config.tls) {
-            (Security::Dropped, _) => None,
+            (Security::Disabled, _) => None,
             (Security::Required, None) => Some(Tls::new(Settings::default()).map_err(Error::Tls)?),
             (Security::Required | Security::IfConfigured, tls) => tls,
         };
@@ -133,7 +133,7 @@ impl Client {
             };
             self.log_failure(method.path, attempt, &error);
             attempt += 1;
-            if attempt == MAX_ATTEMPTS || !self.may_repeat(method.repeatable, call, &error).await? {
+            if attempt == MAX_ATTEMPTS || !self.should_retry(method.retryable, call, &error).await? {
                 return Err(error);
             }
             self.pause_before(attempt, call).await?;
@@ -161,8 +161,8 @@ impl Client {
             let request = self.request(call, first.chain(ReceiverStream::new(requests)));
             Ok((queue, grpc.streaming(request, path(method.path), ProstCodec::<Req, Resp>::default()).await?))
         };
-        let (lane, (queue, response)) = self.send(call, first, open).await?;
-        Ok((Sender::new(queue), Receiver::new(lane, response.into_inner())))
+        let (current, (queue, response)) = self.send(call, first, open).await?;
+        Ok((Sender::new(queue), Receiver::new(current, response.into_inner())))
     }
 
     /// Opens a stream of responses.
@@ -180,8 +180,8 @@ impl Client {
             grpc.streaming(self.request(call, request), path(method.path), ProstCodec::<Req, Resp>::default())
                 .await
         };
-        let (lane, response) = self.send(call, request, open).await?;
-        Ok(Receiver::new(lane, response.into_inner()))
+        let (current, response) = self.send(call, request, open).await?;
+        Ok(Receiver::new(current, response.into_inner()))
     }
 
     /// Sleeps if the number of attempts made so far is a multiple of the quorum size.
@@ -212,16 +212,16 @@ impl Client {
         call: Call,
         mut message: Req,
         start: impl Fn(Grpc<Channel>, Unsent<Req>) -> F,
-    ) -> Result<(Lane, T), Error>
+    ) -> Result<(Attempt, T), Error>
     where
         F: Future<Output = Result<T, Status>>,
     {
         for attempt in 1..=MAX_ATTEMPTS {
-            let (lane, grpc) = self.ready(call).await?;
+            let (current, grpc) = self.ready(call).await?;
             let unsent = Unsent::new(message);
             let error = match call.bound(start(grpc, unsent.share())).await? {
-                Ok(started) => return Ok((lane, started)),
-                Err(status) => lane.error(&status),
+                Ok(started) => return Ok((current, started)),
+                Err(status) => current.error(&status),
             };
             message = unsent.withdraw().filter(|_| error == Error::connection_lost()).ok_or(error)?;
             self.pause_before(attempt, call).await?;
@@ -230,7 +230,7 @@ impl Client {
     }
 
     /// Returns a connection that is ready for a request, skipping those that turn out to be broken.
-    async fn ready(&self, call: Call) -> Result<(Lane, Grpc<Channel>), Error> {
+    async fn ready(&self, call: Call) -> Result<(Attempt, Grpc<Channel>), Error> {
         loop {
             let picked = call.bound(self.inner.balancer.pick()).await?;
             let mut grpc = Grpc::new(picked.channel.clone())
@@ -239,7 +239,7 @@ impl Client {
             match call.bound(grpc.ready()).await? {
                 Ok(()) => {
                     let balancer = Arc::clone(&self.inner.balancer);
-                    return Ok((Lane { balancer, picked, call }, grpc));
+                    return Ok((Attempt { balancer, picked, call }, grpc));
                 }
                 Err(error) => self.inner.balancer.report_broken(&picked, &error),
             }
@@ -273,7 +273,7 @@ impl Client {
         Ok(())
     }
 
-    async fn may_repeat(&self, repeatable: bool, call: Call, error: &Error) -> Result<bool, Error> {
+    async fn should_retry(&self, retryable: bool, call: Call, error: &Error) -> Result<bool, Error> {
         if self.should_log_in_again(error) {
             self.log_in(call).await?;
             return Ok(true);
@@ -281,7 +281,7 @@ impl Client {
         if error.is(NOT_SUPPORTED_FOR_LEARNER) && self.endpoints().len() > 1 {
             return Ok(true);
         }
-        Ok(repeatable && error.code() == Some(Code::Unavailable))
+        Ok(retryable && error.code() == Some(Code::Unavailable))
     }
 
     fn should_log_in_again(&self, error: &Error) -> bool {

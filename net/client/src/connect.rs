@@ -40,22 +40,22 @@ pub(crate) async fn connect(endpoint: &Endpoint, config: &Config) -> Result<Chan
     let builder = builder(endpoint, config)?;
     let (address, tls) = (endpoint.address.clone(), config.tls.clone());
     let host = endpoint.host().to_owned();
-    let (heard, preface) = oneshot::channel();
-    let heard = Arc::new(Mutex::new(Some(heard)));
+    let (first_read, preface) = oneshot::channel();
+    let first_read = Arc::new(Mutex::new(Some(first_read)));
     let connector = tower::service_fn(move |_: Uri| {
-        let heard = heard.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let first_read = first_read.lock().unwrap_or_else(PoisonError::into_inner).take();
         let stream = open(address.clone(), host.clone(), tls.clone(), Protocol::Http2);
         async move {
             // Fail tonic's own reconnect: calls would wait for it even while other endpoints are connected.
-            let heard = Some(heard.ok_or(io::ErrorKind::NotConnected)?);
-            Ok::<_, io::Error>(TokioIo::new(Greeted { stream: stream.await?, heard }))
+            let first_read = Some(first_read.ok_or(io::ErrorKind::NotConnected)?);
+            Ok::<_, io::Error>(TokioIo::new(PrefaceReporter { stream: stream.await?, first_read }))
         }
     });
     let attempt = async {
         let channel = builder.connect_with_connector(connector).await;
         let channel = channel.map_err(|error| dial_text(&endpoint.address, &error))?;
-        let greeted = preface.await.unwrap_or_else(|_| Err("EOF".to_owned()));
-        greeted.map_err(|text| format!("error reading server preface: {text}"))?;
+        let result = preface.await.unwrap_or_else(|_| Err("EOF".to_owned()));
+        result.map_err(|text| format!("error reading server preface: {text}"))?;
         Ok(channel)
     };
     match tokio::time::timeout(CONNECT_TIMEOUT, attempt).await {
@@ -80,12 +80,12 @@ fn builder(endpoint: &Endpoint, config: &Config) -> Result<tonic::transport::End
 }
 
 /// Wraps a connection and reports the result of its first read, which is the start of the server's preface.
-struct Greeted {
+struct PrefaceReporter {
     stream: Box<dyn Transport>,
-    heard: Option<oneshot::Sender<Result<(), String>>>,
+    first_read: Option<oneshot::Sender<Result<(), String>>>,
 }
 
-impl AsyncRead for Greeted {
+impl AsyncRead for PrefaceReporter {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -93,8 +93,8 @@ impl AsyncRead for Greeted {
     ) -> Poll<io::Result<()>> {
         let before = buffer.filled().len();
         let read = ready!(Pin::new(&mut self.stream).poll_read(cx, buffer));
-        if let Some(heard) = self.heard.take() {
-            let _nobody_waits = heard.send(match &read {
+        if let Some(first_read) = self.first_read.take() {
+            let _receiver_dropped = first_read.send(match &read {
                 Ok(()) if buffer.filled().len() > before => Ok(()),
                 Ok(()) => Err("EOF".to_owned()),
                 Err(error) => Err(tls_text(error).unwrap_or_else(|| notation::os_error(error))),
@@ -104,7 +104,7 @@ impl AsyncRead for Greeted {
     }
 }
 
-impl AsyncWrite for Greeted {
+impl AsyncWrite for PrefaceReporter {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.stream).poll_write(cx, bytes)
     }

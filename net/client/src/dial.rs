@@ -1,6 +1,6 @@
 //! Opens a TCP connection to `host:port`, racing the host's addresses (RFC 8305).
 //!
-//! An address that does not answer never delays the next one by more than [`HEAD_START`].
+//! An address that does not answer never delays the next one by more than [`ATTEMPT_DELAY`].
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -10,7 +10,7 @@ use tokio::net::{TcpStream, lookup_host};
 use tokio::task::JoinSet;
 
 /// Delay before the next address is tried concurrently, as in Go.
-const HEAD_START: Duration = Duration::from_millis(300);
+const ATTEMPT_DELAY: Duration = Duration::from_millis(300);
 
 /// An empty host, `0.0.0.0` and `::` mean this machine. An IPv6 address may have a zone: `[fe80::1%eth0]:2379`.
 ///
@@ -22,7 +22,7 @@ pub async fn tcp(address: &str) -> io::Result<TcpStream> {
     Ok(stream)
 }
 
-pub(crate) fn means_this_machine(host: &str) -> bool {
+pub(crate) fn is_unspecified_host(host: &str) -> bool {
     host.is_empty() || host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified())
 }
 
@@ -31,7 +31,7 @@ async fn resolve(address: &str) -> io::Result<Vec<SocketAddr>> {
     let invalid = |text| io::Error::new(io::ErrorKind::InvalidInput, text);
     let (host, port) = notation::split_host_port(address).ok_or_else(|| invalid("invalid socket address"))?;
     let port: u16 = port.parse().map_err(|_| invalid("invalid port value"))?;
-    if means_this_machine(host) {
+    if is_unspecified_host(host) {
         return Ok(vec![(Ipv4Addr::LOCALHOST, port).into(), (Ipv6Addr::LOCALHOST, port).into()]);
     }
     let found: Vec<SocketAddr> = lookup_host((host, port)).await?.collect();
@@ -56,7 +56,7 @@ where
         if let Some(address) = untried.next() {
             attempts.spawn(connect(address));
         }
-        match tokio::time::timeout(HEAD_START, attempts.join_next()).await {
+        match tokio::time::timeout(ATTEMPT_DELAY, attempts.join_next()).await {
             Ok(Some(attempt)) => match attempt? {
                 Ok(connection) => return Ok(connection),
                 Err(error) => failure = failure.or(Some(error)),
@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn silent_and_refusing_addresses_are_passed_over() {
+    async fn unresponsive_and_refusing_addresses_are_skipped() {
         let connect = |address: SocketAddr| async move {
             match address.port() {
                 1 => std::future::pending().await,

@@ -29,7 +29,7 @@ pub enum Security {
     /// `https://`, `unixs:`: always.
     Required,
     /// `http://`: never, even when TLS is configured.
-    Dropped,
+    Disabled,
     /// No scheme, or `unix:`: exactly when TLS is configured.
     IfConfigured,
 }
@@ -53,7 +53,7 @@ impl Endpoint {
         let parts = UrlParts::parse(text).ok().filter(|_| text.contains("://"));
         let (host, name, security) = match &parts {
             Some(UrlParts { scheme, host, .. }) => match scheme.as_str() {
-                "http" => (host.as_str(), host.as_str(), Security::Dropped),
+                "http" => (host.as_str(), host.as_str(), Security::Disabled),
                 "https" => (host.as_str(), host.as_str(), Security::Required),
                 _ => (text, host.as_str(), Security::IfConfigured),
             },
@@ -105,10 +105,10 @@ mod tests {
         let tcp = |text: &str| Address::Tcp(text.to_owned());
         let unix = |text: &str| Address::Unix(text.to_owned());
         check("127.0.0.1:2379", tcp("127.0.0.1:2379"), "127.0.0.1:2379", Security::IfConfigured);
-        check("http://h:1/x", tcp("h:1"), "h:1", Security::Dropped);
+        check("http://h:1/x", tcp("h:1"), "h:1", Security::Disabled);
         check("https://u:p@h:1?a=b", tcp("h:1"), "h:1", Security::Required);
-        check("http://[::1]:2379", tcp("[::1]:2379"), "[::1]:2379", Security::Dropped);
-        check("http://[fe80::1%25lo]:1", tcp("[fe80::1%lo]:1"), "[fe80::1]:1", Security::Dropped);
+        check("http://[::1]:2379", tcp("[::1]:2379"), "[::1]:2379", Security::Disabled);
+        check("http://[fe80::1%25lo]:1", tcp("[fe80::1%lo]:1"), "[fe80::1]:1", Security::Disabled);
         check("HTTPS://h:1", tcp("h:1"), "h:1", Security::Required);
         check("http://h:x", tcp("http://h:x"), "http://h:x", Security::IfConfigured);
         check("dns://h:1/x", tcp("dns://h:1/x"), "h:1", Security::IfConfigured);

@@ -31,7 +31,7 @@ impl HttpProxy {
             values.into_iter().flatten().find(|value| !value.is_empty())
         };
         HttpProxy::parse(&read(variable)?)
-            .filter(|_| !is_excepted(target, &read("NO_PROXY").unwrap_or_default()))
+            .filter(|_| !bypasses_proxy(target, &read("NO_PROXY").unwrap_or_default()))
     }
 
     fn parse(text: &str) -> Option<HttpProxy> {
@@ -75,7 +75,7 @@ impl HttpProxy {
     }
 }
 
-fn is_excepted(target: &str, no_proxy: &str) -> bool {
+fn bypasses_proxy(target: &str, no_proxy: &str) -> bool {
     let target = target.to_lowercase();
     let Some((host, port)) = split_host_port(&target) else { return true };
     let ip = host.split('%').next().and_then(|host| host.parse::<IpAddr>().ok());
@@ -93,7 +93,7 @@ fn is_excepted(target: &str, no_proxy: &str) -> bool {
         rule == "*" || same_host && (only_port.is_empty() || only_port == port)
     };
     let is_local =
-        host == "localhost" || dial::means_this_machine(host) || ip.is_some_and(|ip| ip.is_loopback());
+        host == "localhost" || dial::is_unspecified_host(host) || ip.is_some_and(|ip| ip.is_loopback());
     is_local || no_proxy.to_lowercase().split(',').map(str::trim).any(matches)
 }
 
@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn exceptions() {
+    fn no_proxy_rules() {
         let rules = "A.test, .b.test,*.c.test,d.test:1,192.0.2.0/25,2001:db8::1,,";
         for target in [
             "localhost:1",
@@ -126,30 +126,30 @@ mod tests {
             "192.0.2.127:1",
             "[2001:db8::1]:1",
         ] {
-            assert!(is_excepted(target, rules), "{target}");
+            assert!(bypasses_proxy(target, rules), "{target}");
         }
         for target in
             ["xa.test:1", "b.test:1", "c.test:1", "d.test:2", "e.test.:1", "192.0.2.128:1", "[2001:db8::2]:1"]
         {
-            assert!(!is_excepted(target, rules) && is_excepted(target, "*"), "{target}");
+            assert!(!bypasses_proxy(target, rules) && bypasses_proxy(target, "*"), "{target}");
         }
     }
 
     #[tokio::test]
-    async fn a_tunnel_is_asked_for_with_credentials() {
+    async fn connect_sends_credentials() {
         const REQUEST: &str =
             "CONNECT m.test:1 HTTP/1.1\r\nHost: m.test:1\r\nProxy-Authorization: Basic dTpwQA==\r\n\r\n";
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let proxy = HttpProxy::parse(&format!("u:p%40@{}", listener.local_addr().unwrap())).unwrap();
-        let answer = async |text: &str| {
+        let respond = async |text: &str| {
             let (mut stream, mut request) = (listener.accept().await.unwrap().0, [0; REQUEST.len()]);
             stream.read_exact(&mut request).await.unwrap();
             assert_eq!(request, REQUEST.as_bytes());
             stream.write_all(text.as_bytes()).await.unwrap();
         };
-        let (tunnel, ()) = tokio::join!(proxy.tunnel("m.test:1"), answer("HTTP/1.1 200 OK\r\n\r\nx"));
+        let (tunnel, ()) = tokio::join!(proxy.tunnel("m.test:1"), respond("HTTP/1.1 200 OK\r\n\r\nx"));
         assert_eq!(tunnel.unwrap().read_u8().await.unwrap(), b'x');
-        let (refused, ()) = tokio::join!(proxy.tunnel("m.test:1"), answer("HTTP/1.1 407 No\r\n\r\n"));
+        let (refused, ()) = tokio::join!(proxy.tunnel("m.test:1"), respond("HTTP/1.1 407 No\r\n\r\n"));
         assert!(refused.unwrap_err().to_string().contains("407"));
     }
 }

@@ -10,6 +10,7 @@
 //!
 //! Start at [`Client::connect`]. Streams are in [`watch`] and [`lease`], locks and elections in [`queue`].
 
+mod attempt;
 mod balancer;
 mod call;
 mod client;
@@ -19,7 +20,6 @@ pub mod dial;
 pub mod endpoint;
 mod error;
 mod http_proxy;
-mod lane;
 pub mod lease;
 pub mod method;
 pub mod metrics;

@@ -13,7 +13,7 @@ use crate::raw::Raw;
 #[derive(Debug)]
 pub struct Unary<Req, Resp> {
     pub path: &'static str,
-    pub repeatable: bool,
+    pub retryable: bool,
     types: PhantomData<fn(Req) -> Resp>,
 }
 
@@ -22,7 +22,7 @@ pub struct Unary<Req, Resp> {
 pub struct ServerStreaming<Req, Resp> {
     pub path: &'static str,
     /// True if the stream may be reopened until its first response arrives.
-    pub repeatable: bool,
+    pub retryable: bool,
     types: PhantomData<fn(Req) -> Resp>,
 }
 
@@ -34,30 +34,30 @@ pub struct Bidirectional<Req, Resp> {
 }
 
 impl<Req, Resp> Unary<Req, Resp> {
-    const fn repeatable(path: &'static str) -> Self {
-        Unary { path, repeatable: true, types: PhantomData }
+    const fn retryable(path: &'static str) -> Self {
+        Unary { path, retryable: true, types: PhantomData }
     }
 
     const fn once(path: &'static str) -> Self {
-        Unary { path, repeatable: false, types: PhantomData }
+        Unary { path, retryable: false, types: PhantomData }
     }
 
     /// Returns this method with undecoded messages, for forwarding.
     #[must_use]
     pub const fn raw(&self) -> Unary<Raw, Raw> {
-        Unary { path: self.path, repeatable: self.repeatable, types: PhantomData }
+        Unary { path: self.path, retryable: self.retryable, types: PhantomData }
     }
 }
 
 impl<Req, Resp> ServerStreaming<Req, Resp> {
-    const fn new(path: &'static str, repeatable: bool) -> Self {
-        ServerStreaming { path, repeatable, types: PhantomData }
+    const fn new(path: &'static str, retryable: bool) -> Self {
+        ServerStreaming { path, retryable, types: PhantomData }
     }
 
     /// As [`Unary::raw`].
     #[must_use]
     pub const fn raw(&self) -> ServerStreaming<Raw, Raw> {
-        ServerStreaming { path: self.path, repeatable: self.repeatable, types: PhantomData }
+        ServerStreaming { path: self.path, retryable: self.retryable, types: PhantomData }
     }
 }
 
@@ -67,7 +67,7 @@ impl<Req, Resp> Bidirectional<Req, Resp> {
     }
 }
 
-pub const RANGE: Unary<pb::RangeRequest, pb::RangeResponse> = Unary::repeatable("/etcdserverpb.KV/Range");
+pub const RANGE: Unary<pb::RangeRequest, pb::RangeResponse> = Unary::retryable("/etcdserverpb.KV/Range");
 pub const RANGE_STREAM: ServerStreaming<pb::RangeRequest, pb::RangeStreamResponse> =
     ServerStreaming::new("/etcdserverpb.KV/RangeStream", false);
 pub const PUT: Unary<pb::PutRequest, pb::PutResponse> = Unary::once("/etcdserverpb.KV/Put");
@@ -79,15 +79,15 @@ pub const COMPACT: Unary<pb::CompactionRequest, pb::CompactionResponse> =
 pub const WATCH: Bidirectional<pb::WatchRequest, pb::WatchResponse> =
     Bidirectional::new("/etcdserverpb.Watch/Watch");
 pub const LEASE_GRANT: Unary<pb::LeaseGrantRequest, pb::LeaseGrantResponse> =
-    Unary::repeatable("/etcdserverpb.Lease/LeaseGrant");
+    Unary::retryable("/etcdserverpb.Lease/LeaseGrant");
 pub const LEASE_REVOKE: Unary<pb::LeaseRevokeRequest, pb::LeaseRevokeResponse> =
-    Unary::repeatable("/etcdserverpb.Lease/LeaseRevoke");
+    Unary::retryable("/etcdserverpb.Lease/LeaseRevoke");
 pub const LEASE_KEEP_ALIVE: Bidirectional<pb::LeaseKeepAliveRequest, pb::LeaseKeepAliveResponse> =
     Bidirectional::new("/etcdserverpb.Lease/LeaseKeepAlive");
 pub const LEASE_TIME_TO_LIVE: Unary<pb::LeaseTimeToLiveRequest, pb::LeaseTimeToLiveResponse> =
-    Unary::repeatable("/etcdserverpb.Lease/LeaseTimeToLive");
+    Unary::retryable("/etcdserverpb.Lease/LeaseTimeToLive");
 pub const LEASE_LEASES: Unary<pb::LeaseLeasesRequest, pb::LeaseLeasesResponse> =
-    Unary::repeatable("/etcdserverpb.Lease/LeaseLeases");
+    Unary::retryable("/etcdserverpb.Lease/LeaseLeases");
 pub const MEMBER_ADD: Unary<pb::MemberAddRequest, pb::MemberAddResponse> =
     Unary::once("/etcdserverpb.Cluster/MemberAdd");
 pub const MEMBER_REMOVE: Unary<pb::MemberRemoveRequest, pb::MemberRemoveResponse> =
@@ -95,23 +95,22 @@ pub const MEMBER_REMOVE: Unary<pb::MemberRemoveRequest, pb::MemberRemoveResponse
 pub const MEMBER_UPDATE: Unary<pb::MemberUpdateRequest, pb::MemberUpdateResponse> =
     Unary::once("/etcdserverpb.Cluster/MemberUpdate");
 pub const MEMBER_LIST: Unary<pb::MemberListRequest, pb::MemberListResponse> =
-    Unary::repeatable("/etcdserverpb.Cluster/MemberList");
+    Unary::retryable("/etcdserverpb.Cluster/MemberList");
 pub const MEMBER_PROMOTE: Unary<pb::MemberPromoteRequest, pb::MemberPromoteResponse> =
     Unary::once("/etcdserverpb.Cluster/MemberPromote");
 pub const ALARM: Unary<pb::AlarmRequest, pb::AlarmResponse> =
-    Unary::repeatable("/etcdserverpb.Maintenance/Alarm");
+    Unary::retryable("/etcdserverpb.Maintenance/Alarm");
 pub const STATUS: Unary<pb::StatusRequest, pb::StatusResponse> =
-    Unary::repeatable("/etcdserverpb.Maintenance/Status");
+    Unary::retryable("/etcdserverpb.Maintenance/Status");
 pub const DEFRAGMENT: Unary<pb::DefragmentRequest, pb::DefragmentResponse> =
     Unary::once("/etcdserverpb.Maintenance/Defragment");
-pub const HASH: Unary<pb::HashRequest, pb::HashResponse> =
-    Unary::repeatable("/etcdserverpb.Maintenance/Hash");
+pub const HASH: Unary<pb::HashRequest, pb::HashResponse> = Unary::retryable("/etcdserverpb.Maintenance/Hash");
 pub const HASH_KV: Unary<pb::HashKvRequest, pb::HashKvResponse> =
-    Unary::repeatable("/etcdserverpb.Maintenance/HashKV");
+    Unary::retryable("/etcdserverpb.Maintenance/HashKV");
 pub const SNAPSHOT: ServerStreaming<pb::SnapshotRequest, pb::SnapshotResponse> =
     ServerStreaming::new("/etcdserverpb.Maintenance/Snapshot", true);
 pub const MOVE_LEADER: Unary<pb::MoveLeaderRequest, pb::MoveLeaderResponse> =
-    Unary::repeatable("/etcdserverpb.Maintenance/MoveLeader");
+    Unary::retryable("/etcdserverpb.Maintenance/MoveLeader");
 pub const DOWNGRADE: Unary<pb::DowngradeRequest, pb::DowngradeResponse> =
     Unary::once("/etcdserverpb.Maintenance/Downgrade");
 pub const AUTH_ENABLE: Unary<pb::AuthEnableRequest, pb::AuthEnableResponse> =
@@ -125,9 +124,9 @@ pub const AUTHENTICATE: Unary<pb::AuthenticateRequest, pb::AuthenticateResponse>
 pub const USER_ADD: Unary<pb::AuthUserAddRequest, pb::AuthUserAddResponse> =
     Unary::once("/etcdserverpb.Auth/UserAdd");
 pub const USER_GET: Unary<pb::AuthUserGetRequest, pb::AuthUserGetResponse> =
-    Unary::repeatable("/etcdserverpb.Auth/UserGet");
+    Unary::retryable("/etcdserverpb.Auth/UserGet");
 pub const USER_LIST: Unary<pb::AuthUserListRequest, pb::AuthUserListResponse> =
-    Unary::repeatable("/etcdserverpb.Auth/UserList");
+    Unary::retryable("/etcdserverpb.Auth/UserList");
 pub const USER_DELETE: Unary<pb::AuthUserDeleteRequest, pb::AuthUserDeleteResponse> =
     Unary::once("/etcdserverpb.Auth/UserDelete");
 pub const USER_CHANGE_PASSWORD: Unary<pb::AuthUserChangePasswordRequest, pb::AuthUserChangePasswordResponse> =
@@ -139,9 +138,9 @@ pub const USER_REVOKE_ROLE: Unary<pb::AuthUserRevokeRoleRequest, pb::AuthUserRev
 pub const ROLE_ADD: Unary<pb::AuthRoleAddRequest, pb::AuthRoleAddResponse> =
     Unary::once("/etcdserverpb.Auth/RoleAdd");
 pub const ROLE_GET: Unary<pb::AuthRoleGetRequest, pb::AuthRoleGetResponse> =
-    Unary::repeatable("/etcdserverpb.Auth/RoleGet");
+    Unary::retryable("/etcdserverpb.Auth/RoleGet");
 pub const ROLE_LIST: Unary<pb::AuthRoleListRequest, pb::AuthRoleListResponse> =
-    Unary::repeatable("/etcdserverpb.Auth/RoleList");
+    Unary::retryable("/etcdserverpb.Auth/RoleList");
 pub const ROLE_DELETE: Unary<pb::AuthRoleDeleteRequest, pb::AuthRoleDeleteResponse> =
     Unary::once("/etcdserverpb.Auth/RoleDelete");
 pub const ROLE_GRANT_PERMISSION: Unary<
@@ -157,7 +156,7 @@ pub const CAMPAIGN: Unary<election::CampaignRequest, election::CampaignResponse>
 pub const PROCLAIM: Unary<election::ProclaimRequest, election::ProclaimResponse> =
     Unary::once("/v3electionpb.Election/Proclaim");
 pub const LEADER: Unary<election::LeaderRequest, election::LeaderResponse> =
-    Unary::repeatable("/v3electionpb.Election/Leader");
+    Unary::retryable("/v3electionpb.Election/Leader");
 pub const OBSERVE: ServerStreaming<election::LeaderRequest, election::LeaderResponse> =
     ServerStreaming::new("/v3electionpb.Election/Observe", false);
 pub const RESIGN: Unary<election::ResignRequest, election::ResignResponse> =

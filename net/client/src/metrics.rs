@@ -24,7 +24,7 @@ pub async fn fetch(client: &Client, endpoint: &str, call: Call) -> Result<String
 }
 
 async fn get(client: &Client, endpoint: Endpoint) -> io::Result<String> {
-    let tls = client.config().tls.clone().filter(|_| endpoint.security != Security::Dropped);
+    let tls = client.config().tls.clone().filter(|_| endpoint.security != Security::Disabled);
     let proxy = match (&endpoint.address, &tls) {
         (Address::Tcp(target), None) => HttpProxy::from_environment("HTTP_PROXY", target),
         _ => None,

@@ -43,7 +43,7 @@ impl Ticket {
     ///
     /// # Errors
     /// The server returns an error, or the connection is lost.
-    pub async fn draw(client: &Client, name: &[u8], lease: i64, value: &[u8]) -> Result<Ticket, Error> {
+    pub async fn enqueue(client: &Client, name: &[u8], lease: i64, value: &[u8]) -> Result<Ticket, Error> {
         let prefix = [name, b"/"].concat();
         let key = [prefix.as_slice(), format!("{lease:x}").as_bytes()].concat();
         let put = pb::PutRequest {
@@ -122,7 +122,7 @@ impl Ticket {
     /// Deletes the ticket's key, unless it has since been deleted and created again.
     ///
     /// # Errors
-    /// As [`Ticket::draw`].
+    /// As [`Ticket::enqueue`].
     pub async fn leave(&self) -> Result<(), Error> {
         let delete =
             pb::DeleteRangeRequest { key: self.key.clone().into(), ..pb::DeleteRangeRequest::default() };
@@ -164,7 +164,7 @@ impl Observer {
             match &mut self.head {
                 None => self.find_head().await?,
                 Some(watcher) => {
-                    let Some((_, notification)) = watcher.next().await else { return Err(lost()) };
+                    let Some((_, notification)) = watcher.next().await else { return Err(watch_lost()) };
                     if let Some(error) = notification.error() {
                         return Err(error);
                     }
@@ -173,7 +173,8 @@ impl Observer {
                             self.head = None;
                             break;
                         }
-                        self.ready.push_back(answer(notification.header, event.kv.unwrap_or_default()));
+                        self.ready
+                            .push_back(range_response(notification.header, event.kv.unwrap_or_default()));
                     }
                 }
             }
@@ -196,7 +197,7 @@ impl Observer {
         };
         watcher.create(request).await?;
         self.head = Some(watcher);
-        self.ready.push_back(answer(header, kv));
+        self.ready.push_back(range_response(header, kv));
         Ok(())
     }
 
@@ -221,15 +222,15 @@ impl Observer {
                 return Ok((header, kv));
             }
         }
-        Err(lost())
+        Err(watch_lost())
     }
 }
 
-fn lost() -> Error {
+fn watch_lost() -> Error {
     Error::Plain("lost watcher of the head".to_owned())
 }
 
-fn answer(header: pb::ResponseHeader, kv: KeyValue) -> pb::RangeResponse {
+fn range_response(header: pb::ResponseHeader, kv: KeyValue) -> pb::RangeResponse {
     pb::RangeResponse { header: Some(header), kvs: vec![kv], ..pb::RangeResponse::default() }
 }
 

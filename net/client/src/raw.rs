@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_comes_out_went_in() {
+    fn bytes_round_trip_unchanged() {
         let bytes = Bytes::from_static(b"\x0a\x01a\xff not a message at all");
         let raw = Raw::decode(bytes.clone()).unwrap();
         assert_eq!(raw, Raw(bytes.clone()));

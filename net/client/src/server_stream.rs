@@ -18,7 +18,7 @@ pub struct ServerStream<Req: 'static, Resp: 'static> {
     request: Req,
     receiver: Receiver<Resp>,
     /// True once a response has arrived, after which reopening would duplicate or lose responses.
-    carried: bool,
+    has_received: bool,
     attempts: u32,
 }
 
@@ -45,7 +45,7 @@ where
             call,
             request,
             receiver,
-            carried: false,
+            has_received: false,
             attempts: 1,
         })
     }
@@ -58,7 +58,7 @@ where
         loop {
             match self.receiver.next().await {
                 Ok(message) => {
-                    self.carried = true;
+                    self.has_received = true;
                     return Ok(message);
                 }
                 Err(error) if self.may_reopen(&error) => {
@@ -72,8 +72,8 @@ where
     }
 
     fn may_reopen(&self, error: &Error) -> bool {
-        self.method.repeatable
-            && !self.carried
+        self.method.retryable
+            && !self.has_received
             && self.attempts < MAX_ATTEMPTS
             && error.code() == Some(tonic::Code::Unavailable)
     }

@@ -3,21 +3,21 @@
 use tokio::sync::mpsc;
 use tonic::Streaming;
 
+use crate::attempt::Attempt;
 use crate::error::Error;
-use crate::lane::Lane;
 
 /// The maximum number of unsent requests on one stream. The sender waits while the queue is full.
 pub const STREAM_QUEUE: usize = 64;
 
 /// The receiving half of a stream.
 pub struct Receiver<Resp> {
-    lane: Lane,
+    attempt: Attempt,
     inner: Streaming<Resp>,
 }
 
 impl<Resp> Receiver<Resp> {
-    pub(crate) fn new(lane: Lane, inner: Streaming<Resp>) -> Self {
-        Receiver { lane, inner }
+    pub(crate) fn new(attempt: Attempt, inner: Streaming<Resp>) -> Self {
+        Receiver { attempt, inner }
     }
 
     /// Returns the next response, or `None` if the server ended the stream with status OK.
@@ -25,9 +25,9 @@ impl<Resp> Receiver<Resp> {
     /// # Errors
     /// The server returns an error, the connection is lost, or the deadline expires.
     pub async fn next(&mut self) -> Result<Option<Resp>, Error> {
-        match self.lane.call.bound(self.inner.message()).await? {
+        match self.attempt.call.bound(self.inner.message()).await? {
             Ok(message) => Ok(message),
-            Err(status) => Err(self.lane.error(&status)),
+            Err(status) => Err(self.attempt.error(&status)),
         }
     }
 }

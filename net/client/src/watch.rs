@@ -63,7 +63,7 @@ pub struct Watcher {
     ready: VecDeque<(WatchNumber, Notification)>,
     backoff: Duration,
     call: Call,
-    tells_created: bool,
+    notify_created: bool,
 }
 
 struct Watch {
@@ -128,14 +128,14 @@ impl Watcher {
             ready: VecDeque::new(),
             backoff: BACKOFF_FIRST,
             call,
-            tells_created: false,
+            notify_created: false,
         }
     }
 
     /// Enables a notification when each watch is first created.
     #[must_use]
     pub fn telling_created(self) -> Watcher {
-        Watcher { tells_created: true, ..self }
+        Watcher { notify_created: true, ..self }
     }
 
     /// Adds a watch; its notifications come from [`Watcher::next`].
@@ -147,7 +147,7 @@ impl Watcher {
         self.watches.push(Watch { request, created_once: false });
         self.waiting.push_back(number);
         if self.waiting.len() == 1 {
-            self.ask_for_head().await?;
+            self.create_next().await?;
         }
         Ok(number)
     }
@@ -176,19 +176,19 @@ impl Watcher {
             }
             let Some((_, receiver)) = &mut self.stream else { continue };
             match receiver.next().await {
-                Ok(Some(response)) => self.accept(response).await,
-                Ok(None) => self.lose(&Error::connection_lost()),
-                Err(error) => self.lose(&error),
+                Ok(Some(response)) => self.handle_response(response).await,
+                Ok(None) => self.handle_stream_error(&Error::connection_lost()),
+                Err(error) => self.handle_stream_error(&error),
             }
         }
     }
 
-    async fn accept(&mut self, response: pb::WatchResponse) {
+    async fn handle_response(&mut self, response: pb::WatchResponse) {
         self.backoff = BACKOFF_FIRST;
         if response.created {
             self.created(response);
-            if let Err(error) = self.ask_for_head().await {
-                self.lose(&error);
+            if let Err(error) = self.create_next().await {
+                self.handle_stream_error(&error);
             }
             return;
         }
@@ -228,7 +228,7 @@ impl Watcher {
             // If the stream is lost before the first event, the watch resumes after the revision at which it began.
             watch.request.start_revision = header.revision + 1;
         }
-        if self.tells_created {
+        if self.notify_created {
             let created = Notification { header, created: true, ..Notification::default() };
             self.ready.push_back((number, created));
         }
@@ -255,7 +255,7 @@ impl Watcher {
     }
 
     /// Sends the create request of the first waiting watch.
-    async fn ask_for_head(&mut self) -> Result<(), Error> {
+    async fn create_next(&mut self) -> Result<(), Error> {
         let Some(head) = self.waiting.front() else { return Ok(()) };
         let create = self.watches[*head].request.clone();
         let union = pb::watch_request::RequestUnion::CreateRequest(create);
@@ -281,8 +281,8 @@ impl Watcher {
 
     async fn reopen(&mut self) {
         self.pause().await;
-        if let Err(error) = self.ask_for_head().await {
-            self.lose(&error);
+        if let Err(error) = self.create_next().await {
+            self.handle_stream_error(&error);
         }
     }
 
@@ -292,7 +292,7 @@ impl Watcher {
     }
 
     /// Queues every watch for recreation after a stream failure, or ends them all if the error is not transient.
-    fn lose(&mut self, error: &Error) {
+    fn handle_stream_error(&mut self, error: &Error) {
         self.stream = None;
         let active = std::mem::take(&mut self.active);
         self.waiting.extend(active.into_values());
@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn why_a_watch_ended() {
+    fn cancellation_errors() {
         check(Notification::default(), "");
         check(Notification { compact_revision: 3, canceled: true, ..Notification::default() }, COMPACTED);
         check(Notification { canceled: true, ..Notification::default() }, FUTURE);

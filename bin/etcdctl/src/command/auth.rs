@@ -28,12 +28,12 @@ pub async fn enable(run: &mut Invocation) -> Outcome {
     no_arguments(run, "enable")?;
     let session = Session::open(run)?;
     let client = session.client().await?;
-    switch_on(&client, session.call()).await.map_err(exit::with(exit::ERROR))?;
+    enable_with_root_role(&client, session.call()).await.map_err(exit::with(exit::ERROR))?;
     write_line("Authentication Enabled")
 }
 
 /// Enables authentication. If the root user lacks the root role, creates and grants the role and tries again.
-async fn switch_on(client: &Client, call: Call) -> Result<(), Error> {
+async fn enable_with_root_role(client: &Client, call: Call) -> Result<(), Error> {
     match client.call(&method::AUTH_ENABLE, call, pb::AuthEnableRequest {}).await {
         Err(error) if error.is(ROOT_ROLE_MISSING) => {}
         other => return other.map(drop),

@@ -3,7 +3,7 @@
 //! Both refuse a prefix that already has keys, and delete their keys afterwards, even when interrupted.
 
 mod load;
-mod tally;
+mod stats;
 
 use client::{Call, Client, method, metrics};
 use notation::quote;
@@ -11,7 +11,7 @@ use proto::etcdserverpb as pb;
 use std::time::Duration;
 
 use self::load::Load;
-use self::tally::Tally;
+use self::stats::Stats;
 use super::range_of;
 use crate::cli::Invocation;
 use crate::session::Session;
@@ -43,14 +43,14 @@ pub async fn perf(run: &mut Invocation) -> Outcome {
     let check = Check::begin(run, "'").await?;
     let rate = check.size.puts_per_second;
     let puts = rate * PERF_DURATION.as_secs() as u32;
-    let tally = check
+    let stats = check
         .write(Load { puts, key_bytes: 256, value_bytes: 1024, spread_over: Some(PERF_DURATION) })
         .await?;
     match check.delete_keys().await {
         Ok(revision) => check.reclaim_space(run, revision).await?,
         Err(error) => write_line(&format!("FAIL: Cleanup failed during key deletion: ERROR({error})"))?,
     }
-    let (text, passed) = tally.verdict(rate);
+    let (text, passed) = stats.verdict(rate);
     if passed { write_line(&text) } else { Err(fail(&text)) }
 }
 
@@ -61,12 +61,12 @@ pub async fn datascale(run: &mut Invocation) -> Outcome {
     write_line(&format!(
         "Start data scale check for work load [{pairs} key-value pairs, 1024 bytes per key-value, {clients} concurrent clients]."
     ))?;
-    let tally =
+    let stats =
         check.write(Load { puts: pairs, key_bytes: 512, value_bytes: 512, spread_over: None }).await?;
     let after = check.resident_bytes("after").await;
     check.reclaim_space(run, check.delete_keys().await.map_err(exit::with(exit::ERROR))?).await?;
     let megabytes = (after? - before) / f64::from(1 << 20);
-    match tally.error_lines() {
+    match stats.error_lines() {
         Some(text) => Err(fail(&text)),
         None => write_line(&format!("PASS: Approximate system memory used : {megabytes:.2} MB.")),
     }
@@ -108,19 +108,19 @@ impl Check {
         Ok(Check { session, client, size, prefix })
     }
 
-    async fn write(&self, load: Load) -> Result<Tally, Failure> {
+    async fn write(&self, load: Load) -> Result<Stats, Failure> {
         let mut clients = Vec::new();
         for _ in 0..self.size.clients {
             clients.push(self.session.client().await?);
         }
-        let Some(tally) = load.run(clients, &self.prefix).await.map_err(exit::with(exit::ERROR))? else {
+        let Some(stats) = load.run(clients, &self.prefix).await.map_err(exit::with(exit::ERROR))? else {
             self.delete_keys().await.map_err(exit::with(exit::ERROR))?;
             return Err(Failure::new(
                 exit::INTERRUPTED,
                 "interrupted; the keys that were written are deleted",
             ));
         };
-        Ok(tally)
+        Ok(stats)
     }
 
     /// Returns the revision of the deletion.

@@ -14,7 +14,7 @@ use cobra::flag::Flags;
 use cobra::parse::Arg;
 
 /// Delay before a range is deleted without `--range`, during which the user can cancel.
-const SECOND_THOUGHTS: Duration = Duration::from_secs(2);
+const RANGE_DELETE_DELAY: Duration = Duration::from_secs(2);
 
 pub async fn run(run: &mut Invocation) -> Outcome {
     let request = request(&run.flags, &run.args).await?;
@@ -22,7 +22,7 @@ pub async fn run(run: &mut Invocation) -> Outcome {
     session.printer.show(&response)
 }
 
-/// Builds the request. For a range without `--range`, prints a warning and sleeps for [`SECOND_THOUGHTS`].
+/// Builds the request. For a range without `--range`, prints a warning and sleeps for [`RANGE_DELETE_DELAY`].
 pub async fn request(flags: &Flags, args: &[Arg]) -> Result<pb::DeleteRangeRequest, Failure> {
     if args.is_empty() || args.len() > 2 {
         return Err(bad_args("del command needs one argument as key and an optional argument as range_end"));
@@ -44,9 +44,9 @@ pub async fn request(flags: &Flags, args: &[Arg]) -> Result<pb::DeleteRangeReque
                  seconds to cancel. You can provide `--range` flag to avoid the delay.",
                 quote(&args[0]),
                 quote(given),
-                SECOND_THOUGHTS.as_secs()
+                RANGE_DELETE_DELAY.as_secs()
             );
-            tokio::time::sleep(SECOND_THOUGHTS).await;
+            tokio::time::sleep(RANGE_DELETE_DELAY).await;
         }
         end.clone_from(given);
     }

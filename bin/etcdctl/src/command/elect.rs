@@ -4,7 +4,7 @@ use client::queue::{Observer, Ticket};
 use client::{Client, Error};
 
 use super::bad_args;
-use super::seat::{Seat, Signals, acquire};
+use super::concurrency::{SessionLease, Signals, acquire};
 use crate::cli::Invocation;
 use crate::session::Session;
 use cobra::exit::{self, Failure, Outcome};
@@ -38,7 +38,7 @@ fn failure(error: Error) -> Failure {
 
 /// Prints each new leader until a signal arrives.
 async fn observe(session: &Session, client: &Client, name: &[u8]) -> Outcome {
-    let _seat = Seat::take(client, TTL).await.map_err(failure)?;
+    let _lease = SessionLease::grant(client, TTL).await.map_err(failure)?;
     let mut signals = Signals::catch().map_err(exit::with(exit::ERROR))?;
     let mut observer = Observer::new(client, name);
     loop {
@@ -54,12 +54,12 @@ async fn observe(session: &Session, client: &Client, name: &[u8]) -> Outcome {
 
 /// Waits to be elected, prints the leader key, and resigns when a signal arrives.
 async fn campaign(session: &Session, client: &Client, name: &[u8], proposal: &[u8]) -> Outcome {
-    let mut seat = Seat::take(client, TTL).await.map_err(failure)?;
+    let mut lease = SessionLease::grant(client, TTL).await.map_err(failure)?;
     let mut signals = Signals::catch().map_err(exit::with(exit::ERROR))?;
-    let ticket = Ticket::draw(client, name, seat.lease, proposal).await.map_err(failure)?;
+    let ticket = Ticket::enqueue(client, name, lease.id, proposal).await.map_err(failure)?;
     session.printer.show(&acquire(&ticket, &mut signals, EXPIRED).await?.response)?;
     tokio::select! {
         () = signals.next() => ticket.leave().await.map_err(failure),
-        () = seat.lost() => Err(Failure::new(exit::ERROR, EXPIRED)),
+        () = lease.lost() => Err(Failure::new(exit::ERROR, EXPIRED)),
     }
 }

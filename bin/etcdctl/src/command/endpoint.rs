@@ -11,8 +11,8 @@ use proto::etcdserverpb::AlarmType;
 use tokio::task::JoinSet;
 
 use crate::cli::Invocation;
-use crate::lines;
-use crate::print::{EndpointHash, EndpointStatus, Hashes, Health, Healths, Statuses};
+use crate::logging;
+use crate::print::{EndpointHash, EndpointStatus, Hashes, Health, HealthResults, Statuses};
 use crate::session::Session;
 use cobra::exit::{self, Failure, Outcome, write_line};
 
@@ -34,15 +34,15 @@ pub async fn health(run: &mut Invocation) -> Outcome {
     let session = Session::open(run)?;
     let mut checks = JoinSet::new();
     for endpoint in endpoints(run, &session).await? {
-        let config = Config { logger: lines::CLIENT, ..session.config_for(&endpoint) };
+        let config = Config { logger: logging::CLIENT, ..session.config_for(&endpoint) };
         checks.spawn(check(config, session.call(), endpoint));
     }
-    let mut healths = Vec::new();
+    let mut results = Vec::new();
     while let Some(health) = checks.join_next().await {
-        healths.push(health.map_err(exit::with(exit::ERROR))?);
+        results.push(health.map_err(exit::with(exit::ERROR))?);
     }
-    let failed = healths.iter().any(|health| !health.error.is_empty());
-    session.printer.show(&Healths(healths))?;
+    let failed = results.iter().any(|health| !health.error.is_empty());
+    session.printer.show(&HealthResults(results))?;
     if failed { Err(Failure::new(exit::ERROR, "unhealthy cluster")) } else { Ok(()) }
 }
 

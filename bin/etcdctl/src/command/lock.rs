@@ -8,7 +8,7 @@ use client::queue::Ticket;
 
 use super::bad_args;
 use super::child::{signal_text, spawn_text};
-use super::seat::{Seat, Signals, acquire};
+use super::concurrency::{SessionLease, Signals, acquire};
 use crate::cli::Invocation;
 use crate::session::Session;
 use cobra::exit::{self, Failure, Outcome};
@@ -27,9 +27,9 @@ pub async fn run(run: &mut Invocation) -> Outcome {
     let ttl = run.flags.int("ttl");
     let session = Session::open(run)?;
     let client = session.client().await?;
-    let mut seat = Seat::take(&client, ttl).await.map_err(exit::with(exit::ERROR))?;
+    let mut lease = SessionLease::grant(&client, ttl).await.map_err(exit::with(exit::ERROR))?;
     let mut signals = Signals::catch().map_err(exit::with(exit::ERROR))?;
-    let ticket = Ticket::draw(&client, &name, seat.lease, b"").await.map_err(exit::with(exit::ERROR))?;
+    let ticket = Ticket::enqueue(&client, &name, lease.id, b"").await.map_err(exit::with(exit::ERROR))?;
     let head = acquire(&ticket, &mut signals, "mutex: session is expired").await?;
     if let Some((program, args)) = command.split_first() {
         let child = run_child(program, args, &ticket, head.revision).await;
@@ -39,7 +39,7 @@ pub async fn run(run: &mut Invocation) -> Outcome {
     session.printer.show(&head.response)?;
     tokio::select! {
         () = signals.next() => ticket.leave().await.map_err(exit::with(exit::ERROR)),
-        () = seat.lost() => Err(Failure::new(exit::ERROR, "session expired")),
+        () = lease.lost() => Err(Failure::new(exit::ERROR, "session expired")),
     }
 }
 

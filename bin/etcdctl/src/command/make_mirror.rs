@@ -12,12 +12,12 @@ use proto::mvccpb::event::EventType;
 use super::{bad_args, text};
 use crate::cli::Invocation;
 use crate::prompt;
-use crate::session::{Session, secure};
+use crate::session::{Session, load_tls};
 use cobra::exit::{self, Failure, Outcome, write_line};
 use cobra::flag::Flags;
 
 /// Keys per range request during the initial copy.
-const PAGE: i64 = 1000;
+const PAGE_KEYS: i64 = 1000;
 /// How often the number of copied changes is printed.
 const REPORT_INTERVAL: Duration = Duration::from_secs(30);
 
@@ -28,7 +28,7 @@ pub async fn run(run: &mut Invocation) -> Outcome {
     let destination = text(destination);
     let login = login(&run.flags)?;
     let session = Session::open(run)?;
-    let tls = secure(&run.flags, "dest-", false)?;
+    let tls = load_tls(&run.flags, "dest-", false)?;
     let config = Config { endpoints: vec![destination], login, tls, ..session.config.clone() };
     let to = Client::connect(config).await.map_err(exit::with(exit::BAD_CONNECTION))?;
     let from = session.client().await?;
@@ -138,7 +138,7 @@ impl Mirror {
             let request = pb::RangeRequest {
                 key: key.into(),
                 range_end: end.clone().into(),
-                limit: PAGE,
+                limit: PAGE_KEYS,
                 revision,
                 ..pb::RangeRequest::default()
             };

@@ -35,7 +35,7 @@ pub async fn add(run: &mut Invocation) -> Outcome {
     let request = pb::MemberAddRequest { peer_ur_ls: peer_urls(run)?, is_learner: run.flags.bool("learner") };
     check_urls(&request.peer_ur_ls)?;
     let change = (!request.is_learner).then_some(Change::AddVoter);
-    let (session, response) = ask(run, &method::MEMBER_ADD, change, request).await?;
+    let (session, response) = request_change(run, &method::MEMBER_ADD, change, request).await?;
     let environment = environment(&name, &given, &response);
     session.printer.show(&MemberChange::Added(response))?;
     if session.printer.format == Format::Simple {
@@ -64,7 +64,8 @@ pub(super) fn environment(name: &str, peer_urls: &str, response: &pb::MemberAddR
 pub async fn remove(run: &mut Invocation) -> Outcome {
     let id = member_id(run)?;
     let request = pb::MemberRemoveRequest { id };
-    let (session, response) = ask(run, &method::MEMBER_REMOVE, Some(Change::Remove(id)), request).await?;
+    let (session, response) =
+        request_change(run, &method::MEMBER_REMOVE, Some(Change::Remove(id)), request).await?;
     session.printer.show(&MemberChange::Removed(id, response))
 }
 
@@ -84,7 +85,7 @@ pub async fn promote(run: &mut Invocation) -> Outcome {
 }
 
 /// Requests a membership change, after printing a warning if `change` would lose the quorum.
-async fn ask<Req, Resp>(
+async fn request_change<Req, Resp>(
     run: &mut Invocation,
     method: &method::Unary<Req, Resp>,
     change: Option<Change>,
@@ -104,7 +105,7 @@ where
 }
 
 /// Parses a hexadecimal member ID.
-pub(super) fn member_id_of(text: &str) -> Result<u64, String> {
+pub(super) fn parse_member_id(text: &str) -> Result<u64, String> {
     hex_u64(&text.into()).map_err(|error| error.to_string())
 }
 

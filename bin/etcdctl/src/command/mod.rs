@@ -8,6 +8,7 @@ mod auth;
 mod check;
 mod child;
 mod compaction;
+mod concurrency;
 mod del;
 mod downgrade;
 mod elect;
@@ -22,7 +23,6 @@ mod put;
 mod quorum;
 mod replace;
 mod role;
-mod seat;
 mod snapshot;
 mod txn;
 mod user;
@@ -162,11 +162,11 @@ fn range_of(key: &[u8], prefix: bool, from_key: bool) -> (Vec<u8>, Vec<u8>) {
     (key.to_vec(), end)
 }
 
-/// Opens a session and makes one unary call. With `bounded`, the call is limited by `--command-timeout`.
+/// Opens a session and makes one unary call. With `with_timeout`, the call is limited by `--command-timeout`.
 async fn call<Req, Resp>(
     run: &mut Invocation,
     method: &client::method::Unary<Req, Resp>,
-    bounded: bool,
+    with_timeout: bool,
     request: Req,
 ) -> Result<(Session, Resp), Failure>
 where
@@ -175,7 +175,7 @@ where
 {
     let session = Session::open(run)?;
     let client = session.client().await?;
-    let call = if bounded { session.call() } else { Call::default() };
+    let call = if with_timeout { session.call() } else { Call::default() };
     let response = client.call(method, call, request).await.map_err(exit::with(exit::ERROR))?;
     Ok((session, response))
 }

@@ -6,7 +6,7 @@ use proto::etcdserverpb as pb;
 use std::time::Duration;
 use tokio::task::JoinSet;
 
-use crate::lines;
+use crate::logging;
 use crate::session::Session;
 
 /// Timeout for each call of the check. A member that responds later counts as down.
@@ -33,10 +33,10 @@ pub async fn warn(session: &Session, client: &Client, change: Change) {
         probes.spawn(async move { (id, status.await.is_some()) });
     }
     let mut alive = Vec::new();
-    while let Some(Ok((id, answers))) = probes.join_next().await {
-        alive.extend(answers.then_some(id));
+    while let Some(Ok((id, is_reachable))) = probes.join_next().await {
+        alive.extend(is_reachable.then_some(id));
     }
-    if let Some(text) = judge(voters.iter().map(|member| member.id).collect(), &alive, change) {
+    if let Some(text) = quorum_warning(voters.iter().map(|member| member.id).collect(), &alive, change) {
         complain!("{text}");
     }
 }
@@ -49,7 +49,7 @@ pub fn status_of(
 ) -> impl Future<Output = Option<pb::StatusResponse>> + use<> {
     let (id, endpoints) = (member.id, member.client_ur_ls.clone());
     let config =
-        Config { endpoints, dial_timeout: PROBE_TIMEOUT, logger: lines::SILENT, ..session.config.clone() };
+        Config { endpoints, dial_timeout: PROBE_TIMEOUT, logger: logging::SILENT, ..session.config.clone() };
     async move {
         let client = Client::connect(config).await.ok()?;
         let status =
@@ -58,7 +58,7 @@ pub fn status_of(
     }
 }
 
-fn judge(mut voters: Vec<u64>, alive: &[u64], change: Change) -> Option<String> {
+fn quorum_warning(mut voters: Vec<u64>, alive: &[u64], change: Change) -> Option<String> {
     let alive_of = |voters: &[u64]| voters.iter().filter(|voter| alive.contains(voter)).count();
     let (action, reason) = match change {
         // A new voter counts towards the quorum size at once, but cannot vote until it has started.
@@ -85,15 +85,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lost_quorum_is_told_before() {
-        let of = |voters: u64, alive: u64, change| {
-            judge((1..=voters).collect(), &Vec::from_iter(1..=alive), change).is_some()
+    fn losing_the_quorum_causes_a_warning() {
+        let warns = |voters: u64, alive: u64, change| {
+            quorum_warning((1..=voters).collect(), &Vec::from_iter(1..=alive), change).is_some()
         };
         // With one of three members down, adding a fourth blocks writes until it starts.
-        assert!(of(3, 2, Change::AddVoter) && !of(3, 3, Change::AddVoter));
-        assert!(of(1, 1, Change::AddVoter));
+        assert!(warns(3, 2, Change::AddVoter) && !warns(3, 3, Change::AddVoter));
+        assert!(warns(1, 1, Change::AddVoter));
         // Removing the member that is down keeps the quorum; removing a running one loses it.
-        assert!(!of(3, 2, Change::Remove(3)) && of(3, 2, Change::Remove(1)));
-        assert!(!of(3, 3, Change::Remove(1)) && !of(2, 2, Change::Remove(1)));
+        assert!(!warns(3, 2, Change::Remove(3)) && warns(3, 2, Change::Remove(1)));
+        assert!(!warns(3, 3, Change::Remove(1)) && !warns(2, 2, Change::Remove(1)));
     }
 }

@@ -12,7 +12,7 @@ use proto::etcdserverpb as pb;
 use sha2::{Digest, Sha256};
 use std::time::{Duration, Instant};
 
-use self::plan::{Roles, Step, Wish};
+use self::plan::{Options, Planner, Step};
 use super::member::{check_urls, environment, peer_urls};
 use super::quorum::status_of;
 use super::{bad_args, text};
@@ -24,33 +24,34 @@ use cobra::exit::{self, Failure, Outcome, write_line};
 /// The marker lease's TTL in seconds: an interrupted replacement can be resumed for a week.
 const MARKER_TTL_S: i64 = 7 * 24 * 3600;
 /// Interval between polls of the successor, and between retries of a refused change.
-const PAUSE: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The successor counts as caught up when it lags by at most this many log entries.
-const BEHIND_MAX: u64 = 5000;
+const LAG_ENTRIES_MAX: u64 = 5000;
 
 /// Errors that clear by themselves: members must have been connected for some seconds before a membership change, and a
 /// learner must have caught up before its promotion.
-const PASSING: [&str; 2] = [
+const TRANSIENT_ERRORS: [&str; 2] = [
     "etcdserver: unhealthy cluster",
     "etcdserver: can only promote a learner member which is in sync with leader",
 ];
 /// A change is retried for this long after transient errors.
-const REFUSED_MAX: Duration = Duration::from_secs(60);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub async fn run(run: &mut Invocation) -> Outcome {
-    let [who] = run.args.as_slice() else { return Err(bad_args("one member ID or name is needed")) };
-    let (who, mut urls) = (text(who), peer_urls(run)?);
+    let [target] = run.args.as_slice() else { return Err(bad_args("one member ID or name is needed")) };
+    let (target, mut urls) = (text(target), peer_urls(run)?);
     check_urls(&urls)?;
     urls.sort();
-    let wish = Wish { who, urls, name: run.flags.string("name").to_owned(), forced: run.flags.bool("force") };
+    let options =
+        Options { target, urls, name: run.flags.string("name").to_owned(), forced: run.flags.bool("force") };
     let session = Session::open(run)?;
-    Replacement { client: session.client().await?, session, wish }.run().await
+    Replacement { client: session.client().await?, session, options }.run().await
 }
 
 struct Replacement {
     session: Session,
     client: Client,
-    wish: Wish,
+    options: Options,
 }
 
 impl Replacement {
@@ -58,25 +59,25 @@ impl Replacement {
         let refused = |cause: String| Failure::new(exit::ERROR, format!("nothing was changed: {cause}"));
         let members = self.members().await?;
         let resumed = self.is_marked().await?;
-        let roles = Roles::find(&self.wish, &members, resumed).map_err(refused)?;
-        let running = match roles.old {
+        let planner = Planner::find(&self.options, &members, resumed).map_err(refused)?;
+        let running = match planner.old {
             Some(old) => liveness::is_running(&self.session, &self.client, old, &members).await,
             None => None,
         };
-        let steps = roles.steps(running).map_err(refused)?;
-        write_line(&roles.describe(&steps))?;
+        let steps = planner.steps(running).map_err(refused)?;
+        write_line(&planner.describe(&steps))?;
         if !resumed {
             self.mark().await;
         }
-        let mut successor = roles.successor.map_or(0, |member| member.id);
+        let mut successor = planner.successor.map_or(0, |member| member.id);
         for step in steps {
             match step {
                 Step::Remove(id) => self.remove(id).await?,
                 Step::Add => successor = self.add().await?,
                 Step::CatchUp => {
-                    self.print_start_command(successor, roles.name()).await?;
+                    self.print_start_command(successor, planner.name()).await?;
                     write_line("Waiting for it to start and to catch up ...")?;
-                    self.caught_up(successor).await?;
+                    self.wait_for_catch_up(successor).await?;
                 }
                 Step::Promote => self.promote(successor).await?,
             }
@@ -87,7 +88,8 @@ impl Replacement {
     }
 
     fn marker(&self) -> i64 {
-        let digest = Sha256::digest(format!("member replace {} {}", self.wish.who, self.wish.urls.join(",")));
+        let digest =
+            Sha256::digest(format!("member replace {} {}", self.options.target, self.options.urls.join(",")));
         i64::from_be_bytes(digest[..8].try_into().expect("a digest has 32 bytes")) & i64::MAX
     }
 
@@ -115,14 +117,14 @@ impl Replacement {
     }
 
     async fn add(&self) -> Result<u64, Failure> {
-        let request = pb::MemberAddRequest { peer_ur_ls: self.wish.urls.clone(), is_learner: true };
+        let request = pb::MemberAddRequest { peer_ur_ls: self.options.urls.clone(), is_learner: true };
         Ok(self.change(&method::MEMBER_ADD, request).await?.member.map_or(0, |member| member.id))
     }
 
     async fn print_start_command(&self, id: u64, name: &str) -> Outcome {
         let members = self.members().await?;
         let member = members.iter().find(|member| member.id == id).cloned();
-        let urls = self.wish.urls.join(",");
+        let urls = self.options.urls.join(",");
         let environment = environment(name, &urls, &pb::MemberAddResponse { header: None, member, members });
         write_line(&format!(
             "Member {id:x} added as learner. On the new host, with an empty data directory:\n{environment}"
@@ -139,29 +141,32 @@ impl Replacement {
         ))
     }
 
-    /// Waits until the successor has started and lags by at most `BEHIND_MAX` entries.
-    async fn caught_up(&self, id: u64) -> Outcome {
+    /// Waits until the successor has started and lags by at most `LAG_ENTRIES_MAX` entries.
+    async fn wait_for_catch_up(&self, id: u64) -> Outcome {
         loop {
             let members = self.members().await?;
             let member = members.iter().find(|member| member.id == id);
             let member =
                 member.ok_or_else(|| Failure::new(exit::ERROR, "the new member was removed by somebody"))?;
             if !member.client_ur_ls.is_empty() {
-                match self.behind(member).await {
-                    Some(entries) if entries > BEHIND_MAX => {}
+                match self.lag(member).await {
+                    Some(entries) if entries > LAG_ENTRIES_MAX => {}
                     // A successor that is unreachable from here has still joined; the promotion checks its progress.
                     Some(_) | None => return Ok(()),
                 }
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Returns the number of committed entries that the member has not applied, or `None` if a status call fails.
-    async fn behind(&self, member: &pb::Member) -> Option<u64> {
+    async fn lag(&self, member: &pb::Member) -> Option<u64> {
         let theirs = status_of(&self.session, member).await?;
-        let ours =
-            self.client.call(&method::STATUS, Call::within(PAUSE * 4), pb::StatusRequest {}).await.ok()?;
+        let ours = self
+            .client
+            .call(&method::STATUS, Call::within(POLL_INTERVAL * 4), pb::StatusRequest {})
+            .await
+            .ok()?;
         Some(ours.raft_index.saturating_sub(theirs.raft_applied_index))
     }
 
@@ -186,12 +191,15 @@ impl Replacement {
         Req: prost::Message + Clone + Default + 'static,
         Resp: prost::Message + Default + 'static,
     {
-        let begun = Instant::now();
+        let started = Instant::now();
         loop {
             match self.client.call(method, self.session.call(), request.clone()).await {
                 Ok(response) => return Ok(response),
-                Err(error) if PASSING.iter().any(|text| error.is(text)) && begun.elapsed() < REFUSED_MAX => {
-                    tokio::time::sleep(PAUSE).await;
+                Err(error)
+                    if TRANSIENT_ERRORS.iter().any(|text| error.is(text))
+                        && started.elapsed() < RETRY_TIMEOUT =>
+                {
+                    tokio::time::sleep(POLL_INTERVAL).await;
                 }
                 Err(error) => return Err(Failure::new(exit::ERROR, error)),
             }

@@ -6,7 +6,7 @@ use proto::etcdserverpb as pb;
 
 use super::{bad_args, text};
 use crate::cli::Invocation;
-use crate::print::{Permissions, RoleAction, RoleRead};
+use crate::print::{Permissions, RoleAction, RoleList};
 use cobra::exit::{Failure, Outcome};
 use cobra::flag::Flags;
 use cobra::parse::Arg;
@@ -15,21 +15,21 @@ use cobra::parse::Arg;
 const OPEN_END: &[u8] = b"\0";
 
 pub async fn add(run: &mut Invocation) -> Outcome {
-    let name = one(run, "role add command requires role name as its argument")?;
+    let name = one_argument(run, "role add command requires role name as its argument")?;
     let request = pb::AuthRoleAddRequest { name: name.clone() };
     let (session, response) = super::call(run, &method::ROLE_ADD, false, request).await?;
     session.printer.show(&RoleAction { text: format!("Role {name} created"), header: response.header })
 }
 
 pub async fn delete(run: &mut Invocation) -> Outcome {
-    let role = one(run, "role delete command requires role name as its argument")?;
+    let role = one_argument(run, "role delete command requires role name as its argument")?;
     let request = pb::AuthRoleDeleteRequest { role: role.clone() };
     let (session, response) = super::call(run, &method::ROLE_DELETE, false, request).await?;
     session.printer.show(&RoleAction { text: format!("Role {role} deleted"), header: response.header })
 }
 
 pub async fn get(run: &mut Invocation) -> Outcome {
-    let role = one(run, "role get command requires role name as its argument")?;
+    let role = one_argument(run, "role get command requires role name as its argument")?;
     let request = pb::AuthRoleGetRequest { role: role.clone() };
     let (session, response) = super::call(run, &method::ROLE_GET, false, request).await?;
     session.printer.show(&Permissions { role, response })
@@ -40,13 +40,13 @@ pub async fn list(run: &mut Invocation) -> Outcome {
         return Err(bad_args("role list command requires no arguments"));
     }
     let (session, response) = super::call(run, &method::ROLE_LIST, false, pb::AuthRoleListRequest {}).await?;
-    session.printer.show(&RoleRead(response))
+    session.printer.show(&RoleList(response))
 }
 
 pub async fn grant_permission(run: &mut Invocation) -> Outcome {
-    let [role, kind, range @ ..] = run.args.as_slice() else { return Err(grant_needs()) };
+    let [role, kind, range @ ..] = run.args.as_slice() else { return Err(grant_usage_error()) };
     if range.is_empty() {
-        return Err(grant_needs());
+        return Err(grant_usage_error());
     }
     let (role, kind) = (text(role), text(kind));
     let perm_type = Type::from_str_name(&kind.to_uppercase())
@@ -58,7 +58,7 @@ pub async fn grant_permission(run: &mut Invocation) -> Outcome {
     session.printer.show(&RoleAction { text: format!("Role {role} updated"), header: response.header })
 }
 
-fn grant_needs() -> Failure {
+fn grant_usage_error() -> Failure {
     bad_args("role grant command requires role name, permission type, and key [endkey] as its argument")
 }
 
@@ -84,7 +84,7 @@ pub async fn revoke_permission(run: &mut Invocation) -> Outcome {
     session.printer.show(&RoleAction { text, header: response.header })
 }
 
-fn one(run: &Invocation, error: &str) -> Result<String, Failure> {
+fn one_argument(run: &Invocation, error: &str) -> Result<String, Failure> {
     match run.args.as_slice() {
         [name] => Ok(text(name)),
         _ => Err(bad_args(error)),

@@ -16,7 +16,7 @@ use proto::etcdserverpb as pb;
 
 use super::{bad_args, text};
 use crate::cli::Invocation;
-use crate::lines;
+use crate::logging;
 use crate::session::Session;
 use cobra::exit::{self, Failure, Outcome, write_line};
 use zap::Level;
@@ -47,12 +47,12 @@ pub async fn save(run: &mut Invocation) -> Outcome {
 }
 
 /// The temporary file, which is removed on drop.
-struct Part(PathBuf);
+struct PartialFile(PathBuf);
 
-impl Drop for Part {
+impl Drop for PartialFile {
     fn drop(&mut self) {
         // After a rename there is nothing to remove.
-        let _gone = fs::remove_file(&self.0);
+        let _ignored = fs::remove_file(&self.0);
     }
 }
 
@@ -63,7 +63,7 @@ async fn fetch(session: &Session, call: Call, path: &str) -> Result<String, Fail
         return fail(format!("snapshot must be requested to one selected node, not multiple [{text}]"));
     };
     let client = session.client().await?;
-    let part = Part(PathBuf::from(format!("{path}.part")));
+    let part = PartialFile(PathBuf::from(format!("{path}.part")));
     let shown = part.0.display().to_string();
     let file = create(&part.0)
         .or_else(|error| fail(format!("could not open {shown} (open {shown}: {})", os_error(&error))))?;
@@ -84,16 +84,17 @@ async fn receive(
     endpoint: &str,
     start: Instant,
 ) -> Result<String, Failure> {
-    let wire = |error: client::Error| Failure::new(exit::ERROR, error);
-    let mut stream =
-        ServerStream::open(client, &method::SNAPSHOT, call, pb::SnapshotRequest {}).await.map_err(wire)?;
+    let call_failure = |error: client::Error| Failure::new(exit::ERROR, error);
+    let mut stream = ServerStream::open(client, &method::SNAPSHOT, call, pb::SnapshotRequest {})
+        .await
+        .map_err(call_failure)?;
     client_info("opened snapshot stream; downloading");
     let mut version = None;
     let mut size = 0;
     loop {
         let message = stream.next().await.map_err(|error| match version {
             Some(_) => Failure::new(exit::ERROR, format!("could not write snapshot: {error}")),
-            None => wire(error),
+            None => call_failure(error),
         })?;
         let Some(message) = message else { break };
         if version.is_none() {
@@ -121,12 +122,12 @@ fn create(path: &Path) -> std::io::Result<File> {
 }
 
 fn info(message: &str, fields: &[(&str, &str)]) {
-    lines::line(Level::Info, None, CALLER, message, fields);
+    logging::line(Level::Info, None, CALLER, message, fields);
 }
 
 /// Logs a line that in Go comes from the client library and therefore carries its logger name.
 fn client_info(message: &str) {
-    lines::line(Level::Info, Some(lines::CLIENT), CALLER, message, &[]);
+    logging::line(Level::Info, Some(logging::CLIENT), CALLER, message, &[]);
 }
 
 fn fail<T>(text: String) -> Result<T, Failure> {

@@ -99,13 +99,13 @@ struct Scanned {
     key: Vec<u8>,
     operator: String,
     value: Vec<u8>,
-    whole: bool,
+    is_complete: bool,
 }
 
 fn scan(text: &[u8]) -> Scanned {
     let mut scanned = Scanned::default();
     let mut scanner = Scanner::new(text);
-    let fits = |scanned: &mut Scanned| {
+    let scan_parts = |scanned: &mut Scanned| {
         scanned.key = scanner.quoted()?;
         scanner.literal(b')')?;
         scanner.space()?;
@@ -114,8 +114,8 @@ fn scan(text: &[u8]) -> Scanned {
         scanned.value = scanner.quoted()?;
         Some(())
     };
-    let mut fits = fits;
-    scanned.whole = fits(&mut scanned).is_some();
+    let mut scan_parts = scan_parts;
+    scanned.is_complete = scan_parts(&mut scanned).is_some();
     scanned
 }
 
@@ -127,7 +127,7 @@ fn parse_compare(line: &[u8]) -> Result<pb::Compare, Failure> {
     let Some(open) = line.iter().position(|byte| *byte == b'(') else { return Err(malformed(String::new())) };
     let target = String::from_utf8_lossy(&line[..open]);
     let scanned = scan(&line[open + 1..]);
-    if !scanned.whole {
+    if !scanned.is_complete {
         let (key, value) = (quote(&scanned.key), quote(&scanned.value));
         return Err(malformed(format!("; got {target}({key}) {} {value}", scanned.operator)));
     }

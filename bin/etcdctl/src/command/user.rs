@@ -14,7 +14,7 @@ use crate::session::Session;
 use cobra::exit::{self, Failure, Outcome, write_line};
 
 pub async fn add(run: &mut Invocation) -> Outcome {
-    let name = one(run, "user add command requires user name as its argument")?;
+    let name = one_argument(run, "user add command requires user name as its argument")?;
     let no_password = run.flags.bool("no-password");
     let given = run.flags.string("new-user-password").to_owned();
     let (user, password) = if no_password {
@@ -41,14 +41,14 @@ pub async fn add(run: &mut Invocation) -> Outcome {
 }
 
 pub async fn delete(run: &mut Invocation) -> Outcome {
-    let user = one(run, "user delete command requires user name as its argument")?;
+    let user = one_argument(run, "user delete command requires user name as its argument")?;
     let request = pb::AuthUserDeleteRequest { name: user.clone() };
     let (session, response) = super::call(run, &method::USER_DELETE, false, request).await?;
     session.printer.show(&UserAction { text: format!("User {user} deleted"), header: response.header })
 }
 
 pub async fn get(run: &mut Invocation) -> Outcome {
-    let user = one(run, "user get command requires user name as its argument")?;
+    let user = one_argument(run, "user get command requires user name as its argument")?;
     let session = Session::open(run)?;
     let client = session.client().await?;
     let call = Call::default();
@@ -77,7 +77,7 @@ pub async fn list(run: &mut Invocation) -> Outcome {
 }
 
 pub async fn passwd(run: &mut Invocation) -> Outcome {
-    let name = one(run, "user passwd command requires user name as its argument")?;
+    let name = one_argument(run, "user passwd command requires user name as its argument")?;
     let password = new_password(run, &name)?;
     let request = pb::AuthUserChangePasswordRequest { name, password, hashed_password: String::new() };
     let (session, response) = super::call(run, &method::USER_CHANGE_PASSWORD, false, request).await?;
@@ -85,7 +85,8 @@ pub async fn passwd(run: &mut Invocation) -> Outcome {
 }
 
 pub async fn grant_role(run: &mut Invocation) -> Outcome {
-    let (user, role) = two(run, "user grant command requires user name and role name as its argument")?;
+    let (user, role) =
+        two_arguments(run, "user grant command requires user name and role name as its argument")?;
     let request = pb::AuthUserGrantRoleRequest { user: user.clone(), role: role.clone() };
     let (session, response) = super::call(run, &method::USER_GRANT_ROLE, false, request).await?;
     let text = format!("Role {role} is granted to user {user}");
@@ -93,21 +94,22 @@ pub async fn grant_role(run: &mut Invocation) -> Outcome {
 }
 
 pub async fn revoke_role(run: &mut Invocation) -> Outcome {
-    let (user, role) = two(run, "user revoke-role requires user name and role name as its argument")?;
+    let (user, role) =
+        two_arguments(run, "user revoke-role requires user name and role name as its argument")?;
     let request = pb::AuthUserRevokeRoleRequest { name: user.clone(), role: role.clone() };
     let (session, response) = super::call(run, &method::USER_REVOKE_ROLE, false, request).await?;
     let text = format!("Role {role} is revoked from user {user}");
     session.printer.show(&UserAction { text, header: response.header })
 }
 
-fn one(run: &Invocation, error: &str) -> Result<String, Failure> {
+fn one_argument(run: &Invocation, error: &str) -> Result<String, Failure> {
     match run.args.as_slice() {
         [name] => Ok(text(name)),
         _ => Err(bad_args(error)),
     }
 }
 
-fn two(run: &Invocation, error: &str) -> Result<(String, String), Failure> {
+fn two_arguments(run: &Invocation, error: &str) -> Result<(String, String), Failure> {
     match run.args.as_slice() {
         [first, second] => Ok((text(first), text(second))),
         _ => Err(bad_args(error)),
@@ -141,12 +143,12 @@ fn word_of_stdin() -> String {
 fn first_word(input: impl BufRead) -> String {
     let mut line = String::new();
     // As in Go, a read error results in an empty password.
-    let _unreadable = input.take(WORD_MAX).read_line(&mut line);
+    let _unreadable = input.take(PASSWORD_BYTES_MAX).read_line(&mut line);
     line.split_whitespace().next().unwrap_or("").to_owned()
 }
 
 /// The maximum number of bytes read from standard input for a password.
-const WORD_MAX: u64 = 4096;
+const PASSWORD_BYTES_MAX: u64 = 4096;
 
 #[cfg(test)]
 mod tests {
@@ -154,9 +156,9 @@ mod tests {
     use std::io::Read;
 
     /// Simulates a terminal, and panics where a real read would block.
-    struct Typed<'a>(&'a [u8]);
+    struct Terminal<'a>(&'a [u8]);
 
-    impl Read for Typed<'_> {
+    impl Read for Terminal<'_> {
         fn read(&mut self, out: &mut [u8]) -> std::io::Result<usize> {
             assert!(!self.0.is_empty(), "nothing more is typed");
             self.0.read(out)
@@ -166,7 +168,7 @@ mod tests {
     #[test]
     fn a_password_ends_with_its_line() {
         for (typed, word) in [("secret\n", "secret"), ("  secret word\n", "secret"), ("\n", "")] {
-            assert_eq!(first_word(std::io::BufReader::new(Typed(typed.as_bytes()))), word);
+            assert_eq!(first_word(std::io::BufReader::new(Terminal(typed.as_bytes()))), word);
         }
         assert_eq!(first_word(&b"unfinished"[..]), "unfinished");
     }

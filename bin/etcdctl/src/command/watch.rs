@@ -209,7 +209,7 @@ async fn interactive(run: &mut Invocation, defaults: &Defaults) -> Outcome {
                     let text = "error reading watch request line: EOF";
                     return Err(Failure::new(exit::INVALID_INPUT, text));
                 };
-                obey(&line, defaults, &mut watcher, &mut commands).await?;
+                execute_line(&line, defaults, &mut watcher, &mut commands).await?;
             }
             (number, notification) = next(&mut watcher) => {
                 print(&session.printer, &notification)?;
@@ -229,7 +229,7 @@ async fn next(watcher: &mut Watcher) -> (WatchNumber, Notification) {
 
 /// Executes an interactive line. An invalid command only prints a message, but invalid quoting or arguments that
 /// `from_line` refuses end the process.
-async fn obey(
+async fn execute_line(
     line: &[u8],
     defaults: &Defaults,
     watcher: &mut Watcher,

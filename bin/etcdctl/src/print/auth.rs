@@ -105,9 +105,9 @@ impl Printable for UserRead {
 
 /// The list of roles.
 #[derive(Debug)]
-pub struct RoleRead(pub pb::AuthRoleListResponse);
+pub struct RoleList(pub pb::AuthRoleListResponse);
 
-impl Printable for RoleRead {
+impl Printable for RoleList {
     fn simple(&self, out: &mut Vec<u8>, _style: Style) {
         self.0.roles.iter().for_each(|role| out.extend(format!("{role}\n").into_bytes()));
     }
@@ -140,7 +140,7 @@ pub struct Permissions {
 }
 
 impl Permissions {
-    fn may(&self, wanted: Type) -> impl Iterator<Item = &Permission> {
+    fn granting(&self, wanted: Type) -> impl Iterator<Item = &Permission> {
         self.response
             .perm
             .iter()
@@ -171,9 +171,9 @@ impl Printable for Permissions {
             return;
         }
         out.extend_from_slice(b"KV Read:\n");
-        self.may(Type::Read).for_each(|perm| push_range(out, perm));
+        self.granting(Type::Read).for_each(|perm| push_range(out, perm));
         out.extend_from_slice(b"KV Write:\n");
-        self.may(Type::Write).for_each(|perm| push_range(out, perm));
+        self.granting(Type::Write).for_each(|perm| push_range(out, perm));
     }
 
     fn fields(&self, style: Style) -> Option<Vec<u8>> {

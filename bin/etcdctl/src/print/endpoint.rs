@@ -29,9 +29,9 @@ pub struct Health {
 }
 
 #[derive(Debug)]
-pub struct Healths(pub Vec<Health>);
+pub struct HealthResults(pub Vec<Health>);
 
-impl Printable for Healths {
+impl Printable for HealthResults {
     fn simple(&self, out: &mut Vec<u8>, _style: Style) {
         for health in self.0.iter().filter(|health| health.error.is_empty()) {
             let text = format!(

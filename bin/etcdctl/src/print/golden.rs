@@ -254,13 +254,13 @@ fn endpoints() {
         took: "1s".into(),
         error: "context deadline exceeded".into(),
     };
-    let healths = Healths(vec![failed]);
-    simple(&healths, "");
+    let results = HealthResults(vec![failed]);
+    simple(&results, "");
     assert_eq!(
-        healths.simple_errors(),
+        results.simple_errors(),
         ["e:1 is unhealthy: failed to commit proposal: context deadline exceeded"]
     );
-    json(&healths, r#"[{"endpoint":"e:1","health":false,"took":"1s","error":"context deadline exceeded"}]"#);
+    json(&results, r#"[{"endpoint":"e:1","health":false,"took":"1s","error":"context deadline exceeded"}]"#);
     let response = pb::HashKvResponse { header: header(), hash: 7, compact_revision: -1, hash_revision: 4 };
     let hashes = Hashes(vec![EndpointHash { endpoint: "e:1".into(), response }]);
     simple(&hashes, "e:1, 7, 4\n");
@@ -296,6 +296,6 @@ fn roles() {
     );
     let root = Permissions { role: "root".into(), response: pb::AuthRoleGetResponse::default() };
     simple(&root, "Role root\nKV Read:\n\t[, <open ended>\nKV Write:\n\t[, <open ended>\n");
-    let list = RoleRead(pb::AuthRoleListResponse { header: header(), roles: vec!["a".into(), "b".into()] });
+    let list = RoleList(pb::AuthRoleListResponse { header: header(), roles: vec!["a".into(), "b".into()] });
     fields(&list, &format!("{HEADER_FIELDS}\"Roles\" : \"a\" \"b\"\n"));
 }

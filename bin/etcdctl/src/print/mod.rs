@@ -16,8 +16,8 @@ mod kv;
 mod lease;
 mod member;
 
-pub use auth::{Permissions, RoleAction, RoleRead, UserAction, UserRead};
-pub use endpoint::{EndpointHash, EndpointStatus, Hashes, Health, Healths, Statuses};
+pub use auth::{Permissions, RoleAction, RoleList, UserAction, UserRead};
+pub use endpoint::{EndpointHash, EndpointStatus, Hashes, Health, HealthResults, Statuses};
 pub use lease::{Granted, KeptAlive, Leases, Revoked, TimeToLive};
 pub use member::{Downgraded, LeaderMoved, MemberChange};
 

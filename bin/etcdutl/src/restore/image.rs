@@ -10,25 +10,25 @@ use crate::checksum::{self, Mismatch};
 /// Bytes of pages cached while the buckets are listed.
 const CACHE_BYTES: usize = 1 << 20;
 
-/// Copies `saved` without its checksum to `target`, and syncs the copy.
+/// Copies `snapshot` without its checksum to `target`, and syncs the copy.
 ///
 /// # Errors
-/// I/O fails, or `checked` is set and the checksum is missing or wrong. The messages are Go's.
-pub fn copy(disk: &dyn Disk, saved: &Path, target: &Path, checked: bool) -> Result<(), String> {
+/// I/O fails, or `verify_checksum` is set and the checksum is missing or wrong. The messages are Go's.
+pub fn copy(disk: &dyn Disk, snapshot: &Path, target: &Path, verify_checksum: bool) -> Result<(), String> {
     let text = |error: std::io::Error| error.to_string();
-    let source = disk.open(saved, OpenMode::Read).map_err(text)?;
+    let source = disk.open(snapshot, OpenMode::Read).map_err(text)?;
     let len = source.len().map_err(text)?;
     if len < checksum::BYTES {
-        return Err(format!("seek {}: invalid argument", saved.display()));
+        return Err(format!("seek {}: invalid argument", snapshot.display()));
     }
     let has_checksum = checksum::trailer_bytes(len) == checksum::BYTES;
-    if checked && !has_checksum {
+    if verify_checksum && !has_checksum {
         return Err("snapshot missing hash but --skip-hash-check=false".into());
     }
     let end = if has_checksum { len - checksum::BYTES } else { len };
     let copy = disk.open(target, OpenMode::Truncate).map_err(text)?;
     let write = |chunk: &[u8], offset| copy.write_at(chunk, offset);
-    if !checked {
+    if !verify_checksum {
         checksum::read(&*source, end, write).map_err(text)?;
     } else if let Some(Mismatch { stored, computed }) =
         checksum::verify(&*source, end, write).map_err(text)?

@@ -25,14 +25,14 @@ use records::Log;
 /// Ancestors of a renamed directory that are synced. For `member`: the data directory and the two above it.
 const DIRECTORIES_SYNCED: usize = 3;
 /// The suffix of a directory while it is being written.
-const SUFFIX: &str = ".restoring";
+const TEMPORARY_SUFFIX: &str = ".restoring";
 
 /// The parameters of a restore.
 #[derive(Debug)]
 struct Restore {
-    saved: PathBuf,
+    snapshot: PathBuf,
     /// False with `--skip-hash-check`.
-    checked: bool,
+    verify_checksum: bool,
     data_dir: PathBuf,
     wal_dir: PathBuf,
     cluster: NewCluster,
@@ -44,7 +44,7 @@ struct Restore {
 
 pub fn run(run: &Invocation) -> Outcome {
     let flags = &run.flags;
-    let [saved] = run.args.as_slice() else {
+    let [snapshot] = run.args.as_slice() else {
         return Err(Failure::new(exit::BAD_ARGS, "snapshot restore requires exactly one argument"));
     };
     if (flags.uint("bump-revision") > 0) != flags.bool("mark-compacted") {
@@ -60,8 +60,8 @@ pub fn run(run: &Invocation) -> Outcome {
         given => PathBuf::from(given),
     };
     let restore = Restore {
-        saved: files::argument(saved),
-        checked: !flags.bool("skip-hash-check"),
+        snapshot: files::argument(snapshot),
+        verify_checksum: !flags.bool("skip-hash-check"),
         cluster: cluster(run).map_err(exit::with(exit::ERROR))?,
         data_dir,
         wal_dir,
@@ -106,7 +106,7 @@ impl Restore {
 
     fn log(&self, message: &str, map_size: u64) {
         log::info!(
-            path:% = self.saved.display(), "wal-dir":% = self.wal_dir.display(),
+            path:% = self.snapshot.display(), "wal-dir":% = self.wal_dir.display(),
             "data-dir":% = self.data_dir.display(), "snap-dir":% = self.member_dir().join("snap").display(),
             "initial-memory-map-size" = map_size;
             "{message}"
@@ -119,35 +119,35 @@ impl Restore {
 
     fn run(&self, disk: &Arc<dyn Disk>) -> Result<(), String> {
         let member_dir = self.member_dir();
-        let unfinished = with_suffix(&member_dir);
+        let temporary = with_suffix(&member_dir);
         // A WAL outside the member directory needs its own temporary directory and rename.
-        let (wal_dir, apart) = match self.wal_dir.strip_prefix(&member_dir) {
-            Ok(within) => (unfinished.join(within), false),
+        let (wal_dir, wal_is_separate) = match self.wal_dir.strip_prefix(&member_dir) {
+            Ok(within) => (temporary.join(within), false),
             Err(_) => (with_suffix(&self.wal_dir), true),
         };
-        let made = self.make(disk, &unfinished, &wal_dir).and_then(|()| {
-            publish(&**disk, &unfinished, &member_dir)?;
-            if !apart {
+        let result = self.write_files(disk, &temporary, &wal_dir).and_then(|()| {
+            publish(&**disk, &temporary, &member_dir)?;
+            if !wal_is_separate {
                 return Ok(());
             }
             // Rename the WAL last. After a crash in between, a member without a WAL bootstraps with all the restored
             // data, whereas one with only a WAL would start without the data.
             publish(&**disk, &wal_dir, &self.wal_dir).inspect_err(|_| remove(&**disk, &member_dir))
         });
-        if made.is_err() {
-            remove(&**disk, &unfinished);
+        if result.is_err() {
+            remove(&**disk, &temporary);
             remove(&**disk, &wal_dir);
         }
-        made
+        result
     }
 
-    fn make(&self, disk: &Arc<dyn Disk>, member_dir: &Path, wal_dir: &Path) -> Result<(), String> {
+    fn write_files(&self, disk: &Arc<dyn Disk>, member_dir: &Path, wal_dir: &Path) -> Result<(), String> {
         let snap_dir = member_dir.join("snap");
         let database = snap_dir.join("db");
         disk.create_dir_all(&snap_dir).map_err(|error| error.to_string())?;
-        image::copy(&**disk, &self.saved, &database, self.checked)?;
+        image::copy(&**disk, &self.snapshot, &database, self.verify_checksum)?;
         image::check(&**disk, &database)
-            .map_err(|cause| format!("{} is no etcd database: {cause}", self.saved.display()))?;
+            .map_err(|cause| format!("{} is no etcd database: {cause}", self.snapshot.display()))?;
         let members = self.cluster.members();
         records::write_database(disk, &database, &members, self.bump)?;
         let id = self.cluster.local_id().map_err(|error| error.to_string())?;
@@ -166,14 +166,14 @@ impl Restore {
 
 fn with_suffix(dir: &Path) -> PathBuf {
     let mut name = dir.to_path_buf().into_os_string();
-    name.push(SUFFIX);
+    name.push(TEMPORARY_SUFFIX);
     name.into()
 }
 
 /// Renames a directory to its final name and makes the rename durable. Removes it if syncing fails.
-fn publish(disk: &dyn Disk, unfinished: &Path, dir: &Path) -> Result<(), String> {
+fn publish(disk: &dyn Disk, temporary: &Path, dir: &Path) -> Result<(), String> {
     let text = |error| format!("{}: {error}", dir.display());
-    disk.rename(unfinished, dir).map_err(text)?;
+    disk.rename(temporary, dir).map_err(text)?;
     // The ancestors may be new too. The empty ancestor of a relative path is the working directory.
     let mut above = dir.ancestors().skip(1).take(DIRECTORIES_SYNCED);
     above

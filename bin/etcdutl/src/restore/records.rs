@@ -28,7 +28,7 @@ pub fn write_database(
     let root = backend.reader();
     let mut buffer = Buffer::new(root.clone());
     if bump > 0 {
-        raise_revision(&root, &mut buffer, bump)?;
+        bump_revision(&root, &mut buffer, bump)?;
     }
     Membership::founded(members.iter().cloned())
         .rewrite(&root, &mut buffer)
@@ -51,16 +51,16 @@ pub fn write_database(
 
 /// Bumps the latest revision and marks it compacted. Clients that saw revisions newer than the snapshot then never see
 /// the revision decrease, and their watches fail as compacted, so that they reload their state.
-fn raise_revision(root: &ReadTx, buffer: &mut Buffer, by: i64) -> Result<(), String> {
+fn bump_revision(root: &ReadTx, buffer: &mut Buffer, by: i64) -> Result<(), String> {
     let latest = latest_revision(root).map_err(|error| error.to_string())?;
-    let raised = latest.checked_add(by).ok_or("the revision is too large")?;
+    let bumped = latest.checked_add(by).ok_or("the revision is too large")?;
     log::info!(
-        "latest-revision" = latest, "bump-amount" = by, "new-latest-revision" = raised;
+        "latest-revision" = latest, "bump-amount" = by, "new-latest-revision" = bumped;
         "bumping latest revision"
     );
-    buffer.put_row(RowKey { main: raised, sub: 0, tombstone: false }, Bytes::new());
-    log::info!(revision = raised; "marking revision compacted");
-    meta::put_compaction_mark(buffer, meta::SCHEDULED_COMPACT, raised);
+    buffer.put_row(RowKey { main: bumped, sub: 0, tombstone: false }, Bytes::new());
+    log::info!(revision = bumped; "marking revision compacted");
+    meta::put_compaction_mark(buffer, meta::SCHEDULED_COMPACT, bumped);
     Ok(())
 }
 

@@ -19,7 +19,7 @@ const SEGMENT_BYTES: u64 = 64 << 10;
 const ROWS: i64 = 40;
 
 /// Returns a disk that holds only a snapshot file with `ROWS` keys.
-fn with_saved() -> SimDisk {
+fn disk_with_snapshot() -> SimDisk {
     let disk = SimDisk::new();
     let shared: Arc<dyn Disk> = Arc::new(disk.clone());
     let mut backend = Committer::open(shared, Path::new("source"), bolt::Options::default()).unwrap();
@@ -36,13 +36,13 @@ fn with_saved() -> SimDisk {
     let mut image = backend.commit(&buffer.seal().unwrap()).unwrap().image();
     let file = disk.open(Path::new("saved"), OpenMode::Create).unwrap();
     let bytes = image.read(usize::MAX).unwrap();
-    let mut whole = bytes.to_vec();
+    let mut complete = bytes.to_vec();
     while image.remaining() > 0 {
-        whole.extend_from_slice(&image.read(usize::MAX).unwrap());
+        complete.extend_from_slice(&image.read(usize::MAX).unwrap());
     }
-    let checksum = Sha256::digest(&whole);
-    whole.extend_from_slice(&checksum);
-    file.write_at(&whole, 0).unwrap();
+    let checksum = Sha256::digest(&complete);
+    complete.extend_from_slice(&checksum);
+    file.write_at(&complete, 0).unwrap();
     file.sync_data().unwrap();
     drop(backend);
     disk.remove_file(Path::new("source")).unwrap();
@@ -54,8 +54,8 @@ fn plan(wal_dir: &str, bump: i64) -> Restore {
     let member =
         |name: &str| InitialMember { name: name.into(), peer_urls: vec![format!("http://{name}:1")] };
     Restore {
-        saved: "saved".into(),
-        checked: true,
+        snapshot: "saved".into(),
+        verify_checksum: true,
         data_dir: "data".into(),
         wal_dir: wal_dir.into(),
         cluster: NewCluster {
@@ -76,7 +76,7 @@ fn open(disk: &SimDisk, wal_dir: &str) -> Result<Opened, restart::Error> {
     restart::open(&disk, &layout, bolt::Options::default(), state::Options::default(), unwritten)
 }
 
-fn assert_whole(opened: &Opened, revision: i64) {
+fn assert_restored(opened: &Opened, revision: i64) {
     let names: Vec<&str> = opened.state.members().iter().map(|m| m.attributes.name.as_str()).collect();
     assert_eq!(names.len(), 3);
     assert_eq!(opened.state.revision(), revision);
@@ -86,13 +86,13 @@ fn assert_whole(opened: &Opened, revision: i64) {
 }
 
 #[test]
-fn a_member_starts_from_what_was_restored() {
+fn a_member_starts_from_a_restored_directory() {
     for (bump, revision) in [(0, ROWS + 1), (1000, ROWS + 1001)] {
-        let disk = with_saved();
+        let disk = disk_with_snapshot();
         let shared: Arc<dyn Disk> = Arc::new(disk.clone());
         plan("data/member/wal", bump).run(&shared).unwrap();
         let opened = open(&disk, "data/member/wal").unwrap();
-        assert_whole(&opened, revision);
+        assert_restored(&opened, revision);
         let compacted = if bump == 0 { -1 } else { revision };
         assert_eq!(opened.state.mvcc().compact_revision(), compacted);
     }
@@ -100,9 +100,9 @@ fn a_member_starts_from_what_was_restored() {
 
 /// After a power loss at any point, a member that finds a WAL also finds all the data.
 #[test]
-fn interrupted_anywhere_nothing_looks_whole_that_is_not() {
+fn a_crash_never_leaves_a_partial_member() {
     for wal_dir in ["data/member/wal", "log"] {
-        let disk = with_saved();
+        let disk = disk_with_snapshot();
         disk.record_crash_points(CRASH_POINTS_MAX);
         let shared: Arc<dyn Disk> = Arc::new(disk.clone());
         plan(wal_dir, 0).run(&shared).unwrap();
@@ -110,37 +110,37 @@ fn interrupted_anywhere_nothing_looks_whole_that_is_not() {
         assert!(points.len() < CRASH_POINTS_MAX);
         points.push((disk.changes(), disk.fork()));
         let last = points.len() - 1;
-        let mut whole = 0;
+        let mut complete = 0;
         for (at, (_, point)) in points.into_iter().enumerate() {
             for crash in [Crash::DropUnsynced, Crash::KeepUnsynced, Crash::Torn { seed: at as u64 }] {
                 let disk = point.fork();
                 disk.crash(crash);
                 match open(&disk, wal_dir) {
                     Ok(opened) => {
-                        assert_whole(&opened, ROWS + 1);
-                        whole += 1;
+                        assert_restored(&opened, ROWS + 1);
+                        complete += 1;
                     }
                     Err(_) => assert!(at < last, "{wal_dir}: lost after the end, {crash:?}"),
                 }
             }
         }
-        assert!(whole >= 3);
+        assert!(complete >= 3);
     }
 }
 
 /// Injects a full disk at each disk operation in turn.
 #[test]
-fn what_fails_anywhere_leaves_nothing_behind() {
+fn an_io_error_leaves_no_files_behind() {
     for wal_dir in ["data/member/wal", "log"] {
         let calls = {
-            let disk = with_saved();
+            let disk = disk_with_snapshot();
             let before = disk.changes();
             let shared: Arc<dyn Disk> = Arc::new(disk.clone());
             plan(wal_dir, 0).run(&shared).unwrap();
             disk.changes() - before
         };
         for after in 0..calls {
-            let disk = with_saved();
+            let disk = disk_with_snapshot();
             let shared: Arc<dyn Disk> = Arc::new(disk.clone());
             let error = std::io::ErrorKind::StorageFull;
             disk.inject(Fault { on: FaultOn::Change, after, error, lasting: false });
@@ -154,8 +154,8 @@ fn what_fails_anywhere_leaves_nothing_behind() {
 }
 
 #[test]
-fn a_wrong_checksum_is_told() {
-    let disk = with_saved();
+fn a_wrong_checksum_is_reported() {
+    let disk = disk_with_snapshot();
     let shared: Arc<dyn Disk> = Arc::new(disk.clone());
     let file = disk.open(Path::new("saved"), OpenMode::ReadWrite).unwrap();
     file.write_at(b"x", 100).unwrap();
@@ -166,11 +166,11 @@ fn a_wrong_checksum_is_told() {
     file.set_len(file.len().unwrap() - 32).unwrap();
     let error = plan("log", 0).run(&shared).unwrap_err();
     assert_eq!(error, "snapshot missing hash but --skip-hash-check=false");
-    Restore { checked: false, ..plan("log", 0) }.run(&shared).unwrap();
+    Restore { verify_checksum: false, ..plan("log", 0) }.run(&shared).unwrap();
 }
 
 #[test]
-fn only_a_database_of_etcd_is_restored() {
+fn only_an_etcd_database_is_restored() {
     // The case 0 is a valid bolt file without etcd's buckets.
     for zeros in [0, 100, 4096, 16 << 10, (16 << 10) + 32, 1 << 20] {
         let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
@@ -180,7 +180,7 @@ fn only_a_database_of_etcd_is_restored() {
                 disk.open(Path::new("saved"), OpenMode::Create).unwrap().write_at(&vec![0; zeros], 0).unwrap()
             }
         }
-        let error = Restore { checked: false, ..plan("data/member/wal", 0) }.run(&disk).unwrap_err();
+        let error = Restore { verify_checksum: false, ..plan("data/member/wal", 0) }.run(&disk).unwrap_err();
         assert!(error.starts_with("saved is no etcd database: "), "{error}");
         assert!(disk.list(Path::new("data")).unwrap().is_empty());
     }

@@ -19,18 +19,18 @@ use tonic::Status;
 /// The maximum number of queued frames in one response.
 const FRAMES: usize = 16;
 
-pub struct Fake {
+pub struct FakeServer {
     pub address: String,
     state: Arc<State>,
     /// Incremented to close all open connections.
-    cut: watch::Sender<u32>,
+    disconnect: watch::Sender<u32>,
 }
 
 struct State {
     calls: Mutex<Vec<String>>,
     count: watch::Sender<usize>,
     stopped: AtomicBool,
-    answer: Box<dyn Fn(&Call) -> Reply + Send + Sync>,
+    handler: Box<dyn Fn(&Call) -> Reply + Send + Sync>,
 }
 
 /// A received call: its path, its first message and the metadata that tests check.
@@ -73,19 +73,19 @@ impl Reply {
     }
 }
 
-impl Fake {
-    pub async fn start(answer: impl Fn(&Call) -> Reply + Send + Sync + 'static) -> Fake {
+impl FakeServer {
+    pub async fn start(handler: impl Fn(&Call) -> Reply + Send + Sync + 'static) -> FakeServer {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let state = Arc::new(State {
             calls: Mutex::default(),
             count: watch::channel(0).0,
             stopped: AtomicBool::new(false),
-            answer: Box::new(answer),
+            handler: Box::new(handler),
         });
-        let (cut, cuts) = watch::channel(0);
-        tokio::spawn(accept(listener, state.clone(), cuts));
-        Fake { address, state, cut }
+        let (disconnect, disconnects) = watch::channel(0);
+        tokio::spawn(accept(listener, state.clone(), disconnects));
+        FakeServer { address, state, disconnect }
     }
 
     /// Paths of the calls so far.
@@ -94,26 +94,26 @@ impl Fake {
     }
 
     /// Ends all connections once this many calls have arrived.
-    pub async fn cut_connections_after(&self, calls: usize) {
+    pub async fn close_connections_after(&self, calls: usize) {
         self.state.count.subscribe().wait_for(|count| *count >= calls).await.unwrap();
-        self.cut.send_modify(|cuts| *cuts += 1);
+        self.disconnect.send_modify(|disconnects| *disconnects += 1);
     }
 }
 
-impl Drop for Fake {
+impl Drop for FakeServer {
     fn drop(&mut self) {
         self.state.stopped.store(true, Ordering::Relaxed);
     }
 }
 
-async fn accept(listener: TcpListener, state: Arc<State>, cuts: watch::Receiver<u32>) {
+async fn accept(listener: TcpListener, state: Arc<State>, disconnects: watch::Receiver<u32>) {
     while let Ok((stream, _)) = listener.accept().await {
         if state.stopped.load(Ordering::Relaxed) {
             return;
         }
         let service = Service(state.clone());
-        let mut cuts = cuts.clone();
-        cuts.mark_unchanged();
+        let mut disconnects = disconnects.clone();
+        disconnects.mark_unchanged();
         tokio::spawn(async move {
             let connection = hyper::server::conn::http2::Builder::new(TokioExecutor::new()).serve_connection(
                 TokioIo::new(stream),
@@ -121,7 +121,7 @@ async fn accept(listener: TcpListener, state: Arc<State>, cuts: watch::Receiver<
             );
             tokio::select! {
                 _ = connection => {}
-                _ = cuts.changed() => {}
+                _ = disconnects.changed() => {}
             }
         });
     }
@@ -160,7 +160,7 @@ impl State {
             require_leader: header("hasleader") == "true",
             message,
         };
-        let reply = (self.answer)(&call);
+        let reply = (self.handler)(&call);
         self.count.send_modify(|count| *count += 1);
         let (sender, frames) = mpsc::channel(FRAMES);
         let (messages, end) = match reply {

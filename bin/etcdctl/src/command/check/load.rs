@@ -11,8 +11,8 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, interval, sleep_until};
 
-use super::tally::Tally;
-use crate::command::seat::Signals;
+use super::stats::Stats;
+use crate::command::concurrency::Signals;
 
 /// Timeout for one put, so that a check ends if the cluster becomes unreachable.
 const PUT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -33,53 +33,53 @@ pub struct Load {
 struct Run {
     load: Load,
     prefix: String,
-    begun: Instant,
+    started: Instant,
     next_put: AtomicU32,
     interrupted: AtomicBool,
 }
 
 impl Load {
     /// `None` if a signal has interrupted the load. No put is in flight on return.
-    pub async fn run(self, clients: Vec<Client>, prefix: &str) -> io::Result<Option<Tally>> {
+    pub async fn run(self, clients: Vec<Client>, prefix: &str) -> io::Result<Option<Stats>> {
         let mut signals = Signals::catch()?;
         let (next_put, interrupted) = Default::default();
         let run = Arc::new(Run {
             load: self,
             prefix: prefix.to_owned(),
-            begun: Instant::now(),
+            started: Instant::now(),
             next_put,
             interrupted,
         });
-        let mut writers: JoinSet<Tally> =
+        let mut writers: JoinSet<Stats> =
             clients.into_iter().map(|client| Arc::clone(&run).write(client)).collect();
-        let (mut tally, mut redraw) = (Tally::default(), interval(BAR_INTERVAL));
+        let (mut stats, mut redraw) = (Stats::default(), interval(BAR_INTERVAL));
         let on_terminal = io::stderr().is_terminal();
         while !writers.is_empty() {
             tokio::select! {
-                Some(part) = writers.join_next() => tally.merge(part?),
+                Some(part) = writers.join_next() => stats.merge(part?),
                 () = signals.next() => run.interrupted.store(true, Relaxed),
                 _ = redraw.tick(), if on_terminal => run.draw_bar('\r'),
             }
         }
         run.draw_bar('\n');
-        tally.elapsed = run.begun.elapsed();
-        Ok((!run.interrupted.load(Relaxed)).then_some(tally))
+        stats.elapsed = run.started.elapsed();
+        Ok((!run.interrupted.load(Relaxed)).then_some(stats))
     }
 }
 
 impl Run {
-    async fn write(self: Arc<Self>, client: Client) -> Tally {
+    async fn write(self: Arc<Self>, client: Client) -> Stats {
         let Load { puts, key_bytes, value_bytes, spread_over } = self.load;
-        let (mut tally, random, value) =
-            (Tally::default(), RandomState::new(), Bytes::from(vec![0; value_bytes]));
+        let (mut stats, random, value) =
+            (Stats::default(), RandomState::new(), Bytes::from(vec![0; value_bytes]));
         loop {
             let number = self.next_put.fetch_add(1, Relaxed);
-            let late = spread_over.is_some_and(|time| self.begun.elapsed() >= time);
+            let late = spread_over.is_some_and(|time| self.started.elapsed() >= time);
             if number >= puts || late || self.interrupted.load(Relaxed) {
-                return tally;
+                return stats;
             }
             if let Some(time) = spread_over {
-                sleep_until(self.begun + time * (number + 1) / puts).await;
+                sleep_until(self.started + time * (number + 1) / puts).await;
             }
             let mut key = [self.prefix.as_bytes(), &random.hash_one(number).to_be_bytes()].concat();
             key.resize(self.prefix.len() + key_bytes, 0);
@@ -87,20 +87,20 @@ impl Run {
             let sent = Instant::now();
             let result = client.call(&method::PUT, Call::within(PUT_TIMEOUT), request).await;
             let unreachable = result == Err(client::Error::DeadlineExceeded);
-            tally.record(result.map(|_| sent.elapsed()).map_err(|error| error.to_string()));
+            stats.record(result.map(|_| sent.elapsed()).map_err(|error| error.to_string()));
             if unreachable {
-                return tally;
+                return stats;
             }
         }
     }
 
     fn draw_bar(&self, end: char) {
         let (done, total) = match self.load.spread_over {
-            Some(time) => (self.begun.elapsed().min(time).as_secs() as u32, time.as_secs() as u32),
+            Some(time) => (self.started.elapsed().min(time).as_secs() as u32, time.as_secs() as u32),
             None => (self.next_put.load(Relaxed).min(self.load.puts), self.load.puts),
         };
         let (bar, width) = ("-".repeat((done * BAR_WIDTH / total) as usize), BAR_WIDTH as usize);
         let percent = 100.0 * f64::from(done) / f64::from(total);
-        let _nobody_looks = write!(io::stderr(), "{done} / {total} [{bar:_<width$}] {percent:.2}%{end}");
+        let _ignored = write!(io::stderr(), "{done} / {total} [{bar:_<width$}] {percent:.2}%{end}");
     }
 }

@@ -23,7 +23,7 @@ pub async fn is_running(
     member: &pb::Member,
     members: &[pb::Member],
 ) -> Option<bool> {
-    let begun = Instant::now();
+    let started = Instant::now();
     if status_of(session, member).await.is_some() {
         return Some(true);
     }
@@ -38,7 +38,7 @@ pub async fn is_running(
         }
         let pages = scrapes.join_all().await.into_iter().flatten();
         let connected = pages.filter_map(|page| is_connected(&page, member.id, members)).max();
-        if connected != Some(true) || begun.elapsed() >= STALE_MAX {
+        if connected != Some(true) || started.elapsed() >= STALE_MAX {
             return connected;
         }
         tokio::time::sleep(SCRAPE_INTERVAL).await;
@@ -67,7 +67,7 @@ etcd_server_has_leader 1
 etcd_server_id{server_id="a"} 1"#;
 
     #[test]
-    fn only_a_member_with_a_leader_is_a_witness() {
+    fn only_metrics_of_a_member_with_a_leader_count() {
         let members = [0xa, 0xb, 0xc, 0xd].map(|id| pb::Member { id, ..Default::default() });
         assert_eq!(
             [0xa, 0xb, 0xc, 0xd].map(|id| is_connected(PAGE, id, &members)),

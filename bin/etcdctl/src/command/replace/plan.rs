@@ -6,12 +6,12 @@
 
 use proto::etcdserverpb::Member;
 
-use crate::command::member::member_id_of;
+use crate::command::member::parse_member_id;
 
 /// The arguments of `member replace`.
-pub struct Wish {
+pub struct Options {
     /// Name or ID of the old member.
-    pub who: String,
+    pub target: String,
     /// The successor's peer URLs, sorted.
     pub urls: Vec<String>,
     /// The successor's name; if empty, the old member's name is reused.
@@ -28,26 +28,27 @@ pub enum Step {
 }
 
 /// The old member and its successor, each if it is in the member list.
-pub struct Roles<'a> {
+pub struct Planner<'a> {
     pub old: Option<&'a Member>,
     pub successor: Option<&'a Member>,
-    wish: &'a Wish,
+    options: &'a Options,
     members: &'a [Member],
     /// An earlier run of the same command was interrupted.
     resumed: bool,
 }
 
-impl Wish {
+impl Options {
     fn shares_url_with(&self, member: &Member) -> bool {
         member.peer_ur_ls.iter().any(|url| self.urls.contains(url))
     }
 }
 
-impl<'a> Roles<'a> {
-    pub fn find(wish: &'a Wish, members: &'a [Member], resumed: bool) -> Result<Roles<'a>, String> {
-        let Wish { who, urls, forced, .. } = wish;
-        let id = member_id_of(who).ok();
-        let is_named = |member: &&Member| Some(member.id) == id || member.name == *who && !member.is_learner;
+impl<'a> Planner<'a> {
+    pub fn find(options: &'a Options, members: &'a [Member], resumed: bool) -> Result<Planner<'a>, String> {
+        let Options { target, urls, forced, .. } = options;
+        let id = parse_member_id(target).ok();
+        let is_named =
+            |member: &&Member| Some(member.id) == id || member.name == *target && !member.is_learner;
         let mut named: Vec<&Member> = members.iter().filter(is_named).collect();
         // In a resumed run, a voter at the new URLs is the promoted successor, unless it is the only match for the old
         // member's name or ID.
@@ -56,24 +57,24 @@ impl<'a> Roles<'a> {
         named.retain(|member| Some(*member) != successor);
         let old = match named[..] {
             [] if successor.is_some() || resumed || *forced => None,
-            [] => return Err(format!("no member has the ID or name {who}")),
+            [] => return Err(format!("no member has the ID or name {target}")),
             [old] => Some(old),
-            _ => return Err(format!("several members have the name {who}; give the ID")),
+            _ => return Err(format!("several members have the name {target}; give the ID")),
         };
-        let roles = Roles { old, successor, wish, members, resumed };
+        let planner = Planner { old, successor, options, members, resumed };
         if successor.is_none() {
-            members.iter().try_for_each(|member| roles.check_room_beside(member))?;
+            members.iter().try_for_each(|member| planner.check_conflict_with(member))?;
         }
-        Ok(roles)
+        Ok(planner)
     }
 
-    fn check_room_beside(&self, other: &Member) -> Result<(), String> {
+    fn check_conflict_with(&self, other: &Member) -> Result<(), String> {
         let id = other.id;
         if Some(other) == self.old {
             Ok(())
-        } else if self.wish.shares_url_with(other) {
+        } else if self.options.shares_url_with(other) {
             Err(format!("member {id:x} has the peer URLs {} already", other.peer_ur_ls.join(",")))
-        } else if other.is_learner && !self.wish.forced {
+        } else if other.is_learner && !self.options.forced {
             Err(format!(
                 "member {id:x} is a learner, and a cluster takes only one by default; run `etcdctl member remove {id:x}` or \
                  `etcdctl member promote {id:x}` first, or add --force if --max-learners allows another"
@@ -87,8 +88,8 @@ impl<'a> Roles<'a> {
 
     /// The successor's name.
     pub fn name(&self) -> &'a str {
-        let names = [&self.wish.name].into_iter().chain(self.old.map(|old| &old.name));
-        names.map(String::as_str).find(|name| !name.is_empty()).unwrap_or(&self.wish.who)
+        let names = [&self.options.name].into_iter().chain(self.old.map(|old| &old.name));
+        names.map(String::as_str).find(|name| !name.is_empty()).unwrap_or(&self.options.target)
     }
 
     /// `running` tells whether the old member runs, if that is known.
@@ -99,29 +100,30 @@ impl<'a> Roles<'a> {
             Some(_) => Vec::new(),
         };
         let Some(old) = self.old else { return Ok(steps) };
-        let who = &self.wish.who;
+        let target = &self.options.target;
         // A sole voter must be running, because the linearizable member list request has just succeeded.
         let is_sole_voter = self.members.iter().all(|member| member.is_learner || member == old);
-        let Some(running) = is_sole_voter.then_some(true).or(running).or(self.wish.forced.then_some(false))
+        let Some(running) =
+            is_sole_voter.then_some(true).or(running).or(self.options.forced.then_some(false))
         else {
             return Err(format!(
-                "member {who} does not answer, and no other member's /metrics can be read to confirm that it is down; if you \
+                "member {target} does not answer, and no other member's /metrics can be read to confirm that it is down; if you \
                  know that it is, add --force"
             ));
         };
         let at = match running {
             false => 0,
-            true if self.resumed && old.peer_ur_ls == self.wish.urls => return Ok(Vec::new()),
-            true if self.wish.shares_url_with(old) => {
+            true if self.resumed && old.peer_ur_ls == self.options.urls => return Ok(Vec::new()),
+            true if self.options.shares_url_with(old) => {
                 return Err(format!(
-                    "member {who} is running at {}; stop it first, or give its successor other peer URLs",
+                    "member {target} is running at {}; stop it first, or give its successor other peer URLs",
                     old.peer_ur_ls.join(",")
                 ));
             }
             // `--initial-cluster` reads two members of one name as one member with two URLs.
             true if self.successor.is_none() && old.name == self.name() => {
                 return Err(format!(
-                    "member {who} is running; stop it first, or give its successor another --name"
+                    "member {target} is running; stop it first, or give its successor another --name"
                 ));
             }
             true if is_sole_voter => steps.len(),
@@ -132,12 +134,12 @@ impl<'a> Roles<'a> {
     }
 
     pub fn describe(&self, steps: &[Step]) -> String {
-        let (name, urls) = (self.name(), self.wish.urls.join(","));
+        let (name, urls) = (self.name(), self.options.urls.join(","));
         if steps.is_empty() {
             return format!("The member at {urls} votes: nothing is left to do");
         }
         let lines = (1..).zip(steps).map(|(number, step): (u32, _)| match step {
-            Step::Remove(id) => format!("\n  {number}. remove {} (ID {id:x})", self.wish.who),
+            Step::Remove(id) => format!("\n  {number}. remove {} (ID {id:x})", self.options.target),
             Step::Add => format!("\n  {number}. add {name} at {urls}, without a vote"),
             Step::CatchUp => format!("\n  {number}. wait until you have started {name} and it has caught up"),
             Step::Promote => format!("\n  {number}. give {name} its vote"),
@@ -165,14 +167,14 @@ mod tests {
         let members: Vec<Member> = (1..).zip(members.split(' ')).map(member).collect();
         let words: Vec<&str> = line.split(' ').collect();
         let name = words.iter().find_map(|word| word.strip_prefix("name=")).unwrap_or_default().into();
-        let wish = Wish {
-            who: words[0].into(),
+        let options = Options {
+            target: words[0].into(),
             urls: vec![words[1].into()],
             name,
             forced: words.contains(&"force"),
         };
-        let steps =
-            Roles::find(&wish, &members, words.contains(&"resumed")).and_then(|roles| roles.steps(running));
+        let steps = Planner::find(&options, &members, words.contains(&"resumed"))
+            .and_then(|planner| planner.steps(running));
         steps.map_or_else(|cause| cause, |steps| format!("{steps:?}"))
     }
 

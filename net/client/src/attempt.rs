@@ -11,13 +11,13 @@ use crate::error::Error;
 
 /// One attempt of a call on one connection.
 #[derive(Debug)]
-pub(crate) struct Lane {
+pub(crate) struct Attempt {
     pub(crate) balancer: Arc<Balancer>,
     pub(crate) picked: Picked,
     pub(crate) call: Call,
 }
 
-impl Lane {
+impl Attempt {
     /// Converts a status to an error. A status with a source comes from the transport and means a lost connection.
     pub(crate) fn error(&self, status: &Status) -> Error {
         let ended = matches!(status.code(), Code::DeadlineExceeded | Code::Cancelled);

@@ -9,35 +9,35 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::task::JoinHandle;
 
 /// A lease that is renewed in the background until this value is dropped.
-pub struct Seat {
-    pub lease: i64,
+pub struct SessionLease {
+    pub id: i64,
     /// The renewal task, which ends when the lease is lost.
-    keeper: JoinHandle<()>,
+    renewal_task: JoinHandle<()>,
 }
 
-impl Seat {
+impl SessionLease {
     /// Grants a lease of `ttl` seconds and starts renewing it.
     ///
     /// # Errors
     /// The LeaseGrant call fails.
-    pub async fn take(client: &Client, ttl: i64) -> Result<Seat, Error> {
+    pub async fn grant(client: &Client, ttl: i64) -> Result<SessionLease, Error> {
         let request = pb::LeaseGrantRequest { ttl, id: 0 };
-        let lease = client.call(&method::LEASE_GRANT, Call::default(), request).await?.id;
-        let mut renewals = KeepAlive::new(client, lease);
-        let keeper = tokio::spawn(async move { while renewals.next().await.is_some() {} });
-        Ok(Seat { lease, keeper })
+        let id = client.call(&method::LEASE_GRANT, Call::default(), request).await?.id;
+        let mut renewals = KeepAlive::new(client, id);
+        let renewal_task = tokio::spawn(async move { while renewals.next().await.is_some() {} });
+        Ok(SessionLease { id, renewal_task })
     }
 
     /// Returns once the lease is lost.
     pub async fn lost(&mut self) {
         // Joining cannot fail: the task does not panic, and only `drop` aborts it.
-        let _ended = (&mut self.keeper).await;
+        let _ended = (&mut self.renewal_task).await;
     }
 }
 
-impl Drop for Seat {
+impl Drop for SessionLease {
     fn drop(&mut self) {
-        self.keeper.abort();
+        self.renewal_task.abort();
     }
 }
 

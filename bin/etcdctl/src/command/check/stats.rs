@@ -9,14 +9,14 @@ const SLOWEST_SECONDS_MAX: f64 = 0.5;
 const DEVIATION_SECONDS_MAX: f64 = 0.1;
 
 #[derive(Default)]
-pub struct Tally {
+pub struct Stats {
     pub elapsed: Duration,
     /// Seconds that each successful put took.
     latencies: Vec<f64>,
     errors: BTreeMap<String, u64>,
 }
 
-impl Tally {
+impl Stats {
     pub fn record(&mut self, result: Result<Duration, String>) {
         match result {
             Ok(latency) => self.latencies.push(latency.as_secs_f64()),
@@ -24,7 +24,7 @@ impl Tally {
         }
     }
 
-    pub fn merge(&mut self, other: Tally) {
+    pub fn merge(&mut self, other: Stats) {
         self.latencies.extend(other.latencies);
         for (error, count) in other.errors {
             *self.errors.entry(error).or_default() += count;
@@ -44,19 +44,28 @@ impl Tally {
         let deviation = latencies().fold(0.0, |sum, latency| sum + (latency - mean).powi(2) / count).sqrt();
         let (slowest, rate) = (latencies().fold(0.0, f64::max), count / self.elapsed.as_secs_f64());
         let (mut lines, mut passed) = (Vec::from_iter(self.error_lines()), self.errors.is_empty());
-        let mut judge = |good: bool, praise: &str, blame: &str, figure: String| {
+        let mut report = |good: bool, pass_text: &str, fail_text: &str, figure: String| {
             passed &= good;
-            lines.push(if good { format!("PASS: {praise} {figure}") } else { format!("{blame}: {figure}") });
+            lines.push(if good {
+                format!("PASS: {pass_text} {figure}")
+            } else {
+                format!("{fail_text}: {figure}")
+            });
         };
         let fast = rate > THROUGHPUT_MIN * f64::from(puts_per_second);
-        judge(fast, "Throughput is", "FAIL: Throughput too low", format!("{} writes/s", rate as u64 + 1));
-        judge(
+        report(fast, "Throughput is", "FAIL: Throughput too low", format!("{} writes/s", rate as u64 + 1));
+        report(
             slowest <= SLOWEST_SECONDS_MAX,
             "Slowest request took",
             "Slowest request took too long",
             format!("{slowest:.6}s"),
         );
-        judge(deviation <= DEVIATION_SECONDS_MAX, "Stddev is", "Stddev too high", format!("{deviation:.6}s"));
+        report(
+            deviation <= DEVIATION_SECONDS_MAX,
+            "Stddev is",
+            "Stddev too high",
+            format!("{deviation:.6}s"),
+        );
         lines.push(if passed { "PASS" } else { "FAIL" }.to_owned());
         (lines.join("\n"), passed)
     }
@@ -68,14 +77,14 @@ mod tests {
 
     #[test]
     fn verdicts() {
-        let tally = |latencies: [f64; 2]| Tally {
+        let stats = |latencies: [f64; 2]| Stats {
             elapsed: Duration::from_millis(1001),
             latencies: latencies.into(),
-            ..Tally::default()
+            ..Stats::default()
         };
         let good = "PASS: Throughput is 2 writes/s\nPASS: Slowest request took 0.030000s\nPASS: Stddev is 0.010000s\nPASS";
-        assert_eq!(tally([0.01, 0.03]).verdict(2), (good.to_owned(), true));
-        let mut slow = tally([0.2, 0.6]);
+        assert_eq!(stats([0.01, 0.03]).verdict(2), (good.to_owned(), true));
+        let mut slow = stats([0.2, 0.6]);
         slow.record(Err("x".into()));
         let bad = "FAIL: too many errors\nFAIL: ERROR(x) -> 1\nFAIL: Throughput too low: 2 writes/s\n\
                    Slowest request took too long: 0.600000s\nStddev too high: 0.200000s\nFAIL";

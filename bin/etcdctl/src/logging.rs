@@ -11,7 +11,7 @@ use zap::{Level, Line, json, timestamp};
 pub const CLIENT: &str = "client";
 /// The logger name of a client whose lines are discarded.
 pub const SILENT: &str = "silent";
-const LOGGERS: [&str; 2] = [client::DEFAULT_LOGGER, CLIENT];
+const ENABLED_TARGETS: [&str; 2] = [client::DEFAULT_LOGGER, CLIENT];
 
 /// Writes a command's own log line, regardless of the log level.
 pub fn line(level: Level, logger: Option<&str>, caller: &str, message: &str, fields: &[(&str, &str)]) {
@@ -23,24 +23,24 @@ pub fn line(level: Level, logger: Option<&str>, caller: &str, message: &str, fie
 fn write(line: &Line<'_>) {
     let mut out = Vec::new();
     json::encode(line, &timestamp(&Zoned::now()), &mut out);
-    let _gone = std::io::stderr().lock().write_all(&out);
+    let _ignored = std::io::stderr().lock().write_all(&out);
 }
 
 /// The backend of the `log` facade.
-struct Lines;
+struct Logger;
 
-static LINES: Lines = Lines;
+static LOGGER: Logger = Logger;
 
 /// Installs the logger at this level. A second call only changes the level.
 pub fn install(level: Level) {
-    let _already = log::set_logger(&LINES);
+    let _already = log::set_logger(&LOGGER);
     log::set_max_level(level.filter());
 }
 
-impl log::Log for Lines {
+impl log::Log for Logger {
     /// Accepts the `client` crate's lines, and drops those of its dependencies.
     fn enabled(&self, metadata: &log::Metadata) -> bool {
-        LOGGERS.contains(&metadata.target())
+        ENABLED_TARGETS.contains(&metadata.target())
     }
 
     fn log(&self, record: &log::Record) {
