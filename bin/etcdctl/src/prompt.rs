@@ -40,5 +40,5 @@ fn read_line() -> io::Result<Vec<u8>> {
         }
         line.push(byte[0]);
     }
-    Err(io::Error::new(io::ErrorKind::InvalidData, "answer too long"))
+    Err(io::Error::new(io::ErrorKind::InvalidData, "password too long"))
 }

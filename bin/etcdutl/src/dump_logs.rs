@@ -192,7 +192,7 @@ impl Decoder {
     fn annotate(&mut self, entry: &Entry) -> std::io::Result<String> {
         let mut line = String::new();
         for byte in entry.data.as_deref().unwrap_or_default() {
-            write!(line, "{byte:02x}").expect("a String has room");
+            write!(line, "{byte:02x}").expect("writing to a String cannot fail");
         }
         line.push('\n');
         self.input.write_all(line.as_bytes())?;
@@ -265,7 +265,7 @@ fn escape(bytes: &Bytes) -> String {
             b'\t' => out.push_str("\\t"),
             b'"' | b'\\' => out.extend(['\\', char::from(*byte)]),
             b' '..=b'~' => out.push(char::from(*byte)),
-            _ => write!(out, "\\{byte:03o}").expect("a String has room"),
+            _ => write!(out, "\\{byte:03o}").expect("writing to a String cannot fail"),
         }
     }
     out

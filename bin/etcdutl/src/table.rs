@@ -39,7 +39,7 @@ static GLOBAL: [Flag; 2] = [
         "timeout",
         Kind::Duration,
         "10s",
-        "how long to wait for whoever has the database open, 0 for ever",
+        "time to wait for the database's file lock (0 means no limit)",
     ),
     WRITE_OUT,
 ];
@@ -54,36 +54,39 @@ const fn directory(name: &'static str, usage: &'static str) -> Flag {
 
 const DEFRAG: Command = leaf(
     "defrag",
-    "Rewrites the database of a member that does not run, without its free pages",
+    "Defragments the database of a stopped member",
     &[directory("data-dir", "the member's data directory (required)").required()],
     Action::Defrag,
 );
 
 const RESTORE: Command = leaf(
     "restore <filename> --data-dir {output dir} [options]",
-    "Makes a new member's data directory of a saved snapshot",
+    "Restores a snapshot into a new data directory",
     &[
-        directory("data-dir", "directory to make; <name>.etcd if none is given"),
-        directory("wal-dir", "directory for the log; within the data directory if none is given"),
+        directory("data-dir", "data directory to create (default: <name>.etcd)"),
+        directory("wal-dir", "WAL directory to create (default: inside the data directory)"),
         Flag::string(
             "initial-cluster",
             "default=http://localhost:2380",
-            "the members that begin anew together",
+            "members of the restored cluster, as name=peer-URL pairs",
         ),
-        Flag::string("initial-cluster-token", "etcd-cluster", "what tells this cluster from others"),
+        Flag::string("initial-cluster-token", "etcd-cluster", "unique token of the restored cluster"),
         Flag::string("initial-advertise-peer-urls", "http://localhost:2380", "this member's peer URLs"),
         Flag::string("name", "default", "this member's name"),
-        Flag::bool("skip-hash-check", "take a file without checksum, as is copied from a data directory"),
+        Flag::bool(
+            "skip-hash-check",
+            "skip the checksum check (needed for a file copied from a data directory)",
+        ),
         Flag::new(
             "initial-memory-map-size",
             Kind::Uint,
             "10737418240",
-            "only logged, for scripts that set it: this program maps no memory",
+            "accepted for compatibility and only logged: the database is not memory-mapped",
         ),
-        Flag::new("bump-revision", Kind::Uint, "0", "by how much the latest revision is raised"),
+        Flag::new("bump-revision", Kind::Uint, "0", "amount to add to the latest revision"),
         Flag::bool(
             "mark-compacted",
-            "mark all revisions up to the raised one as compacted (goes with --bump-revision)",
+            "mark all revisions up to the bumped one as compacted (required with --bump-revision)",
         ),
     ],
     Action::SnapshotRestore,
@@ -91,10 +94,10 @@ const RESTORE: Command = leaf(
 
 const SNAPSHOT: Command = Command {
     usage: "snapshot <subcommand>",
-    short: "Restores saved snapshots and looks into them",
+    short: "Restores and inspects snapshots",
     children: &[
         RESTORE,
-        leaf("status <filename>", "Checks a database file and sums it up", &[], Action::SnapshotStatus),
+        leaf("status <filename>", "Checks a database file and prints a summary", &[], Action::SnapshotStatus),
     ],
     ..Command::NONE
 };
@@ -104,25 +107,25 @@ const HASHKV: Command = Command {
     ..leaf(
         "hashkv <filename>",
         "Prints the hash of a database's key history",
-        &[Flag::int("rev", "the newest revision that counts (default: the latest)")],
+        &[Flag::int("rev", "highest revision to hash (default: the latest)")],
         Action::HashKv,
     )
 };
 
 const MIGRATE: Command = leaf(
     "migrate",
-    "Brings a data directory to the storage version of another release",
+    "Migrates a data directory to the storage version of another release",
     &[
         directory("data-dir", "the member's data directory (required)").required(),
         Flag::string("target-version", "", "X.Y, 3.5 or later (required)").required(),
-        Flag::bool("force", "set the version even if the data may not fit it"),
+        Flag::bool("force", "set the version even if the data may be incompatible with it"),
     ],
     Action::Migrate,
 );
 
 const DUMP_DB: Command = Command {
     usage: "dump-db <subcommand>",
-    short: "Shows what a database holds, as etcd-dump-db does",
+    short: "Prints the contents of a database, as etcd-dump-db does",
     children: &[
         Command {
             positional: Positional::Exactly(1),
@@ -132,10 +135,10 @@ const DUMP_DB: Command = Command {
             positional: Positional::Exactly(2),
             ..leaf(
                 "iterate-bucket <data-dir or file> <bucket>",
-                "Lists the keys and values of a bucket, the last first",
+                "Lists the keys and values of a bucket in reverse order",
                 &[
-                    Flag::new("limit", Kind::Uint, "0", "how many, 0 for all"),
-                    Flag::bool("decode", "show what the values mean"),
+                    Flag::new("limit", Kind::Uint, "0", "maximum number of keys (0 means all)"),
+                    Flag::bool("decode", "decode the keys and values"),
                 ],
                 Action::DumpBucket,
             )
@@ -144,7 +147,7 @@ const DUMP_DB: Command = Command {
             positional: Positional::Exactly(1),
             ..leaf(
                 "hash <data-dir or file>",
-                "Prints the hash of all that members have in common",
+                "Prints a database hash that can be compared between members",
                 &[],
                 Action::DumpHash,
             )
@@ -157,28 +160,28 @@ const DUMP_LOGS: Command = Command {
     positional: Positional::Exactly(1),
     ..leaf(
         "dump-logs <data-dir>",
-        "Shows the entries of a log, as etcd-dump-logs does",
+        "Prints the entries of a WAL, as etcd-dump-logs does",
         &[
-            directory("wal-dir", "the log's directory; within the data directory if none is given"),
+            directory("wal-dir", "WAL directory (default: inside the data directory)"),
             Flag::new(
                 "start-index",
                 Kind::Uint,
                 "0",
-                "the first entry; after the last snapshot if none is given",
+                "index of the first entry (default: the one after the last snapshot)",
             ),
-            Flag::new("end-index", Kind::Uint, "18446744073709551615", "the entry to stop before"),
+            Flag::new("end-index", Kind::Uint, "18446744073709551615", "index at which to stop (exclusive)"),
             Flag::string(
                 "entry-type",
                 "Normal,ConfigChange",
-                "which entries: these or Request, InternalRaftRequest, IRRRange, IRRPut, IRRDeleteRange, IRRTxn, \
-                 IRRCompaction, IRRLeaseGrant, IRRLeaseRevoke, IRRLeaseCheckpoint",
+                "entry types to print: Normal, ConfigChange, Request, InternalRaftRequest, IRRRange, IRRPut, \
+                 IRRDeleteRange, IRRTxn, IRRCompaction, IRRLeaseGrant, IRRLeaseRevoke, IRRLeaseCheckpoint",
             ),
             Flag::string(
                 "stream-decoder",
                 "",
-                "program that answers each line, an entry in hexadecimal, with STATUS|TEXT",
+                "program that reads one hexadecimal entry per line and prints STATUS|TEXT",
             ),
-            Flag::bool("raw", "show every record as it stands in the files"),
+            Flag::bool("raw", "print every WAL record in file order"),
         ],
         Action::DumpLogs,
     )
@@ -188,22 +191,22 @@ const VERIFY: Command = Command {
     positional: Positional::Exactly(1),
     ..leaf(
         "verify <data-dir>",
-        "Checks that the log and the database of a member fit each other",
-        &[Flag::bool("exact", "the database must be exactly as far as the log, as after a restore")],
+        "Checks that a member's database is consistent with its WAL",
+        &[Flag::bool("exact", "require the same index and term in database and WAL, as after a restore")],
         Action::Verify,
     )
 };
 
 const TOOLS: Command = Command {
     usage: "tools <subcommand>",
-    short: "Shows and checks what files hold (not in Go's etcdutl)",
+    short: "Inspects and verifies data files (not in Go's etcdutl)",
     children: &[DUMP_DB, DUMP_LOGS, VERIFY],
     ..Command::NONE
 };
 
 static ROOT: Command = Command {
     usage: "etcdutl",
-    short: "A tool for the files of etcd members that do not run.",
+    short: "A tool for etcd snapshots and the data directories of stopped members.",
     persistent: &GLOBAL,
     children: &[
         DEFRAG,

@@ -30,7 +30,7 @@ fn fields(message: &DynamicMessage) -> String {
         for value in values {
             let separator = if out.is_empty() { "" } else { " " };
             write!(out, "{separator}{}:{}", field.name(), format_value(&field.kind(), value))
-                .expect("a String has room");
+                .expect("writing to a String cannot fail");
         }
     }
     out
@@ -52,6 +52,8 @@ fn format_value(kind: &Kind, value: &Value) -> String {
         Value::U64(value) => value.to_string(),
         Value::F32(value) => value.to_string(),
         Value::F64(value) => value.to_string(),
-        Value::List(_) | Value::Map(_) => unreachable!("lists are taken apart, and etcd has no maps"),
+        Value::List(_) | Value::Map(_) => {
+            unreachable!("the caller iterates over lists, and etcd has no maps")
+        }
     }
 }

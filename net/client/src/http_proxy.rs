@@ -63,7 +63,7 @@ impl HttpProxy {
         let mut head = String::new();
         while !head.ends_with("\n\r\n") && !head.ends_with("\n\n") {
             if head.len() >= HEAD_BYTES_MAX {
-                return Err(io::Error::other("the answer to CONNECT does not end"));
+                return Err(io::Error::other("the response to CONNECT is too long"));
             }
             head.push(stream.read_u8().await?.into());
         }

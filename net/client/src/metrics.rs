@@ -43,8 +43,9 @@ async fn get(client: &Client, endpoint: Endpoint) -> io::Result<String> {
     stream.take(RESPONSE_BYTES_MAX).read_to_string(&mut response).await.map_err(tls::reword)?;
     match response.split_once("\r\n\r\n") {
         Some((head, body)) if head.split(' ').nth(1) == Some("200") => Ok(body.to_owned()),
-        _ => {
-            Err(io::Error::other(format!("the answer is {:?}", response.lines().next().unwrap_or_default())))
-        }
+        _ => Err(io::Error::other(format!(
+            "unexpected response {:?}",
+            response.lines().next().unwrap_or_default()
+        ))),
     }
 }

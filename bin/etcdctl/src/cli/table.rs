@@ -39,25 +39,30 @@ pub static PROGRAM: Program<Action> = Program {
 
 /// Flags of every command; each has an environment variable.
 pub static GLOBAL: [Flag; 21] = [
-    Flag::new("endpoints", Kind::Strings, "127.0.0.1:2379", "addresses of the members to talk to"),
-    Flag::bool("debug", "log what the client does on standard error"),
+    Flag::new("endpoints", Kind::Strings, "127.0.0.1:2379", "addresses of the members to connect to"),
+    Flag::bool("debug", "write the client's debug log to standard error"),
     WRITE_OUT,
     Flag::bool("hex", "print keys, values and IDs in hexadecimal"),
-    Flag::new("dial-timeout", Kind::Duration, "2s", "how long a login may take"),
-    Flag::new("command-timeout", Kind::Duration, "5s", "how long a short command may take, dialling apart"),
+    Flag::new("dial-timeout", Kind::Duration, "2s", "timeout for connecting and logging in"),
+    Flag::new(
+        "command-timeout",
+        Kind::Duration,
+        "5s",
+        "timeout for short commands, excluding the dial timeout",
+    ),
     Flag::new("keepalive-time", Kind::Duration, "2s", "interval between pings of a connection in use"),
-    Flag::new("keepalive-timeout", Kind::Duration, "6s", "how long a ping may stay unanswered"),
+    Flag::new("keepalive-timeout", Kind::Duration, "6s", "timeout for the response to a ping"),
     Flag::int("max-request-bytes", "largest request to send, in bytes (0 means 2 MiB)"),
     Flag::int("max-recv-bytes", "largest response to accept, in bytes (0 means 2 GiB)"),
     Flag::new("insecure-transport", Kind::Bool, "true", "connect without TLS unless certificates are given"),
     Flag::new("insecure-discovery", Kind::Bool, "true", "accept plaintext endpoints from DNS discovery"),
     Flag::bool("insecure-skip-tls-verify", "accept any server certificate (for tests only)"),
-    Flag::string("cert", "", "file of the client's TLS certificate"),
-    Flag::string("key", "", "file of the client's TLS key"),
-    Flag::string("cacert", "", "file of the authorities that vouch for servers"),
+    Flag::string("cert", "", "client TLS certificate file"),
+    Flag::string("key", "", "client TLS key file"),
+    Flag::string("cacert", "", "CA file for verifying servers"),
     Flag::string("auth-jwt-token", "", "token to authenticate with, instead of a user and password"),
-    Flag::string("user", "", "name[:password] to authenticate with; the password is asked for if missing"),
-    Flag::string("password", "", "password to authenticate with; --user is then the name alone"),
+    Flag::string("user", "", "name[:password] to authenticate with; prompts for a missing password"),
+    Flag::string("password", "", "password to authenticate with; --user is then only the name"),
     Flag::string("discovery-srv", "", "domain whose SRV records name the endpoints").short('d'),
     Flag::string("discovery-srv-name", "", "suffix of the service name looked up in DNS"),
 ];
@@ -70,11 +75,11 @@ const PEER_URLS: Flag = Flag::string("peer-urls", "", "peer URLs of the member, 
 pub static GET_FLAGS: [Flag; 15] = [
     CONSISTENCY,
     Flag::string("order", "", "ASCEND or DESCEND").values(Values::OneOf(&["ASCEND", "DESCEND"])),
-    Flag::string("sort-by", "", "what to sort by: CREATE, KEY, MODIFY, VALUE or VERSION")
+    Flag::string("sort-by", "", "sort field: CREATE, KEY, MODIFY, VALUE or VERSION")
         .values(Values::OneOf(&["CREATE", "KEY", "MODIFY", "VALUE", "VERSION"])),
-    Flag::int("limit", "greatest number of results (0 means all)"),
-    Flag::bool("prefix", "all keys that begin with the given one"),
-    Flag::bool("from-key", "all keys from the given one on"),
+    Flag::int("limit", "maximum number of results (0 means all)"),
+    Flag::bool("prefix", "select all keys with the given prefix"),
+    Flag::bool("from-key", "select all keys greater than or equal to the given key"),
     Flag::int("rev", "revision to read at (0 means the newest)"),
     Flag::bool("keys-only", "leave out the values"),
     Flag::bool("count-only", "only count the keys"),
@@ -83,26 +88,26 @@ pub static GET_FLAGS: [Flag; 15] = [
     Flag::int("max-create-rev", "highest create revision"),
     Flag::int("min-mod-rev", "lowest modification revision"),
     Flag::int("max-mod-rev", "highest modification revision"),
-    Flag::bool("stream", "receive the result in parts (RangeStream)"),
+    Flag::bool("stream", "receive the result in chunks (RangeStream)"),
 ];
 
 pub static PUT_FLAGS: [Flag; 4] = [
     Flag::string("lease", "0", "ID of the lease to attach, in hexadecimal"),
     Flag::bool("prev-kv", "print the key and value that were replaced"),
-    Flag::bool("ignore-value", "keep the value the key has"),
-    Flag::bool("ignore-lease", "keep the lease the key has"),
+    Flag::bool("ignore-value", "keep the key's current value"),
+    Flag::bool("ignore-lease", "keep the key's current lease"),
 ];
 
 pub static DEL_FLAGS: [Flag; 4] = [
-    Flag::bool("prefix", "all keys that begin with the given one"),
+    Flag::bool("prefix", "select all keys with the given prefix"),
     Flag::bool("prev-kv", "print the deleted keys and values"),
-    Flag::bool("from-key", "all keys from the given one on"),
-    Flag::bool("range", "delete a range without waiting for second thoughts"),
+    Flag::bool("from-key", "select all keys greater than or equal to the given key"),
+    Flag::bool("range", "delete a range without the warning and its delay"),
 ];
 
 pub static WATCH_FLAGS: [Flag; 5] = [
     Flag::bool("interactive", "read watch requests from standard input").short('i'),
-    Flag::bool("prefix", "all keys that begin with the given one"),
+    Flag::bool("prefix", "select all keys with the given prefix"),
     Flag::int("rev", "revision to start at"),
     Flag::bool("prev-kv", "print the key and value before each event"),
     Flag::bool("progress-notify", "ask the server for progress notifications"),
@@ -112,7 +117,7 @@ pub const PUT: Command = Command {
     usage: "put [options] <key> <value> (<value> can also be given from stdin)",
     short: "Stores a value under a key",
     long: "Stores a value under a key.\n\nWithout <value>, and without '--ignore-value', the value is all of \
-           standard input.\nA value that begins with '-' looks like a flag unless '--' stands before it:\n\n  \
+           standard input.\nA value that begins with '-' looks like a flag unless '--' precedes it:\n\n  \
            etcdctl put <key> -- <value>\n",
     group: group::KEY_VALUE,
     flags: &PUT_FLAGS,
@@ -145,17 +150,17 @@ const TXN: Command = Command {
     usage: "txn [options]",
     short: "Runs a transaction read from standard input",
     long: "Runs a transaction read from standard input: comparisons, the requests to make if all of them\n\
-           hold, and those to make otherwise. One stands on each line; an empty line ends each of the three \
+           hold, and those to make otherwise. Give one per line; an empty line ends each of the three \
            parts.\n\nFor example:\n\n  mod(\"key1\") > \"0\"\n\n  put key1 \"changed\"\n\n  put key1 \"created\"\n",
     group: group::KEY_VALUE,
-    flags: &[Flag::bool("interactive", "say which part is expected").short('i')],
+    flags: &[Flag::bool("interactive", "prompt for each part").short('i')],
     action: Some(Action::Txn),
     ..Command::NONE
 };
 
 const COMPACTION: Command = Command {
     usage: "compaction [options] <revision>",
-    short: "Forgets the history before a revision",
+    short: "Compacts the history before a revision",
     group: group::KEY_VALUE,
     flags: &[Flag::bool("physical", "wait until the old revisions are removed from disk")],
     action: Some(Action::Compaction),
@@ -183,17 +188,17 @@ const LEASE: Command = Command {
     group: group::KEY_VALUE,
     children: &[
         leaf("grant <ttl>", "Creates a lease", &[], Action::LeaseGrant),
-        leaf("revoke <leaseID>", "Ends a lease", &[], Action::LeaseRevoke),
+        leaf("revoke <leaseID>", "Revokes a lease", &[], Action::LeaseRevoke),
         leaf(
             "timetolive <leaseID> [options]",
-            "Prints what is left of a lease",
+            "Prints a lease's remaining TTL",
             &[Flag::bool("keys", "print the keys attached to the lease")],
             Action::LeaseTimeToLive,
         ),
         leaf("list", "Lists the leases", &[], Action::LeaseList),
         leaf(
             "keep-alive [options] <leaseID>",
-            "Renews a lease again and again",
+            "Renews a lease until interrupted",
             &[Flag::bool("once", "renew the lease once")],
             Action::LeaseKeepAlive,
         ),
@@ -207,7 +212,7 @@ const ALARM: Command = Command {
     long: "Commands for alarms",
     group: group::MAINTENANCE,
     children: &[
-        leaf("disarm", "Ends all alarms", &[], Action::AlarmDisarm),
+        leaf("disarm", "Disarms the active alarms", &[], Action::AlarmDisarm),
         leaf("list", "Lists the alarms", &[], Action::AlarmList),
     ],
     ..Command::NONE
@@ -215,7 +220,7 @@ const ALARM: Command = Command {
 
 const DEFRAG: Command = Command {
     usage: "defrag",
-    short: "Gives unused space of the members' databases back to the file system",
+    short: "Defragments the members' databases to release unused disk space",
     group: group::MAINTENANCE,
     persistent: &[CLUSTER],
     action: Some(Action::Defrag),
@@ -229,7 +234,7 @@ const ENDPOINT: Command = Command {
     group: group::MAINTENANCE,
     persistent: &[CLUSTER],
     children: &[
-        leaf("health", "Checks that each endpoint serves", &[], Action::EndpointHealth),
+        leaf("health", "Checks the health of each endpoint", &[], Action::EndpointHealth),
         leaf("status", "Prints the status of each endpoint", &[], Action::EndpointStatus),
         Command {
             persistent: &[Flag::int("rev", "highest revision to hash (0 means the newest)")],
@@ -253,7 +258,7 @@ const MEMBER: Command = Command {
         leaf(
             "add <memberName> [options]",
             "Adds a member",
-            &[PEER_URLS, Flag::bool("learner", "add the member without a vote")],
+            &[PEER_URLS, Flag::bool("learner", "add the member as a non-voting learner")],
             Action::MemberAdd,
         ),
         leaf("remove <memberID>", "Removes a member", &[], Action::MemberRemove),
@@ -268,20 +273,20 @@ const MEMBER: Command = Command {
                    addresses and whether the member is a learner, separated by commas.\n",
             ..leaf("list", "Lists the members", &[CONSISTENCY], Action::MemberList)
         },
-        leaf("promote <memberID>", "Gives a learner its vote", &[], Action::MemberPromote),
+        leaf("promote <memberID>", "Promotes a learner to a voting member", &[], Action::MemberPromote),
         Command {
-            long: "Replaces a lost member (not a command of Go's etcdctl): one that does not answer is removed, its\n\
-                   successor joins as a learner, the command to start it is printed, and once it has caught up it votes.\n\
-                   When it is interrupted, the same command goes on.\n",
+            long: "Replaces a lost member (not in Go's etcdctl): removes the member, adds its successor as a\n\
+                   learner, prints the command to start it, and promotes it once it has caught up.\n\
+                   To resume an interrupted replacement, run the same command again.\n",
             ..leaf(
                 "replace <memberID|name> [options]",
-                "Replaces a lost member by a new one",
+                "Replaces a lost member with a new one",
                 &[
                     PEER_URLS,
                     Flag::string("name", "", "name of the new member; by default that of the lost one"),
                     Flag::bool(
                         "force",
-                        "go on although the member is gone or its state unknown, or beside another learner",
+                        "proceed even if the member is not found, its state is unknown, or a learner exists",
                     ),
                 ],
                 Action::MemberReplace,
@@ -328,8 +333,8 @@ const LOCK: Command = Command {
     group: group::CONCURRENCY,
     ..leaf(
         "lock <lockname> [exec-command arg1 arg2 ...]",
-        "Takes a lock and holds it",
-        &[Flag::new("ttl", Kind::Int, "10", "seconds the lock outlives a lost client")],
+        "Acquires a lock and holds it",
+        &[Flag::new("ttl", Kind::Int, "10", "TTL of the lock's lease, in seconds")],
         Action::Lock,
     )
 };
@@ -338,7 +343,7 @@ const ELECT: Command = Command {
     group: group::CONCURRENCY,
     ..leaf(
         "elect <election-name> [proposal]",
-        "Takes part in an election, or watches it",
+        "Campaigns in an election, or observes it",
         &[Flag::bool("listen", "watch the election").short('l')],
         Action::Elect,
     )
@@ -352,7 +357,7 @@ const AUTH: Command = Command {
     children: &[
         leaf("enable", "Switches authentication on", &[], Action::AuthEnable),
         leaf("disable", "Switches authentication off", &[], Action::AuthDisable),
-        leaf("status", "Tells whether authentication is on", &[], Action::AuthStatus),
+        leaf("status", "Prints whether authentication is enabled", &[], Action::AuthStatus),
     ],
     ..Command::NONE
 };
@@ -361,7 +366,7 @@ const PASSWORD_INTERACTIVE: Flag = Flag::new(
     "interactive",
     Kind::Bool,
     "true",
-    "ask for the password twice; else read one word from standard input",
+    "prompt twice for the password; if false, read one word from standard input",
 );
 
 const USER: Command = Command {
@@ -376,7 +381,7 @@ const USER: Command = Command {
             &[
                 PASSWORD_INTERACTIVE,
                 Flag::string("new-user-password", "", "the password"),
-                Flag::bool("no-password", "add a user known by certificate only"),
+                Flag::bool("no-password", "add a user that authenticates only by certificate"),
             ],
             Action::UserAdd,
         ),
@@ -394,15 +399,15 @@ const USER: Command = Command {
             &[PASSWORD_INTERACTIVE],
             Action::UserPasswd,
         ),
-        leaf("grant-role <user name> <role name>", "Gives a user a role", &[], Action::UserGrantRole),
-        leaf("revoke-role <user name> <role name>", "Takes a role from a user", &[], Action::UserRevokeRole),
+        leaf("grant-role <user name> <role name>", "Grants a user a role", &[], Action::UserGrantRole),
+        leaf("revoke-role <user name> <role name>", "Revokes a user's role", &[], Action::UserRevokeRole),
     ],
     ..Command::NONE
 };
 
 const PERMISSION_FLAGS: [Flag; 2] = [
-    Flag::bool("prefix", "all keys that begin with the given one"),
-    Flag::bool("from-key", "all keys from the given one on"),
+    Flag::bool("prefix", "select all keys with the given prefix"),
+    Flag::bool("from-key", "select all keys greater than or equal to the given key"),
 ];
 
 const ROLE: Command = Command {
@@ -417,13 +422,13 @@ const ROLE: Command = Command {
         leaf("list", "Lists the roles", &[], Action::RoleList),
         leaf(
             "grant-permission [options] <role name> <permission type> <key> [endkey]",
-            "Gives a role a permission",
+            "Grants a role a permission",
             &PERMISSION_FLAGS,
             Action::RoleGrantPermission,
         ),
         leaf(
             "revoke-permission <role name> <key> [endkey]",
-            "Takes a permission from a role",
+            "Revokes a role's permission",
             &PERMISSION_FLAGS,
             Action::RoleRevokePermission,
         ),
@@ -475,12 +480,12 @@ const MAKE_MIRROR: Command = Command {
         &[
             Flag::string("prefix", "", "prefix of the keys to copy"),
             Flag::int("rev", "revision to start at"),
-            Flag::new("max-txn-ops", Kind::Uint, "128", "greatest number of changes per transaction"),
+            Flag::new("max-txn-ops", Kind::Uint, "128", "maximum number of changes per transaction"),
             Flag::string("dest-prefix", "", "prefix that replaces --prefix in the destination"),
             Flag::bool("no-dest-prefix", "drop the prefix in the destination"),
-            Flag::string("dest-cert", "", "file of the TLS certificate for the destination"),
-            Flag::string("dest-key", "", "file of the TLS key for the destination"),
-            Flag::string("dest-cacert", "", "file of the authorities that vouch for the destination"),
+            Flag::string("dest-cert", "", "client TLS certificate file for the destination"),
+            Flag::string("dest-key", "", "client TLS key file for the destination"),
+            Flag::string("dest-cacert", "", "CA file for verifying the destination"),
             Flag::new(
                 "dest-insecure-transport",
                 Kind::Bool,
@@ -503,10 +508,8 @@ const COMPLETION: Command = Command {
     ..completion::command(Action::Completion)
 };
 
-const OPTIONS: Command = Command {
-    group: group::UTILITY,
-    ..leaf("options", "Lists the flags of every command", &[], Action::Options)
-};
+const OPTIONS: Command =
+    Command { group: group::UTILITY, ..leaf("options", "Lists the global flags", &[], Action::Options) };
 
 const VERSION: Command =
     Command { group: group::UTILITY, ..leaf("version", "Prints the version", &[], Action::Version) };
@@ -519,7 +522,7 @@ const HELP: Command = Command {
 
 pub static ROOT: Command = Command {
     usage: "etcdctl",
-    short: "A command line client of etcd.",
+    short: "A command-line client for etcd.",
     persistent: &GLOBAL,
     children: &[
         GET,

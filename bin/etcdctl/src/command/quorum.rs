@@ -74,7 +74,7 @@ fn quorum_warning(mut voters: Vec<u64>, alive: &[u64], change: Change) -> Option
     let (needed, left) = (voters.len() / 2 + 1, alive_of(&voters));
     (left < needed && voters.len() > 1).then(|| {
         format!(
-            "Warning: {action} would lose the quorum{reason}: {} voting members need {needed} of them, and {left} answer",
+            "Warning: {action} would lose the quorum{reason}: {} voting members need a quorum of {needed}, with {left} reachable",
             voters.len()
         )
     })

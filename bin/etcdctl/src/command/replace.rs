@@ -146,8 +146,8 @@ impl Replacement {
         loop {
             let members = self.members().await?;
             let member = members.iter().find(|member| member.id == id);
-            let member =
-                member.ok_or_else(|| Failure::new(exit::ERROR, "the new member was removed by somebody"))?;
+            let member = member
+                .ok_or_else(|| Failure::new(exit::ERROR, "the new member was removed by another client"))?;
             if !member.client_ur_ls.is_empty() {
                 match self.lag(member).await {
                     Some(entries) if entries > LAG_ENTRIES_MAX => {}

@@ -147,7 +147,7 @@ impl Restore {
         disk.create_dir_all(&snap_dir).map_err(|error| error.to_string())?;
         image::copy(&**disk, &self.snapshot, &database, self.verify_checksum)?;
         image::check(&**disk, &database)
-            .map_err(|cause| format!("{} is no etcd database: {cause}", self.snapshot.display()))?;
+            .map_err(|cause| format!("{} is not an etcd database: {cause}", self.snapshot.display()))?;
         let members = self.cluster.members();
         records::write_database(disk, &database, &members, self.bump)?;
         let id = self.cluster.local_id().map_err(|error| error.to_string())?;

@@ -181,7 +181,7 @@ fn only_an_etcd_database_is_restored() {
             }
         }
         let error = Restore { verify_checksum: false, ..plan("data/member/wal", 0) }.run(&disk).unwrap_err();
-        assert!(error.starts_with("saved is no etcd database: "), "{error}");
+        assert!(error.starts_with("saved is not an etcd database: "), "{error}");
         assert!(disk.list(Path::new("data")).unwrap().is_empty());
     }
 }
