@@ -42,8 +42,8 @@ fn generate(directory: &Path, pair: &Pair, hosts: &[String], years: u64) -> Resu
     let created = DirBuilder::new().recursive(true).mode(0o700).create(directory);
     created.map_err(|error| format!("mkdir {}: {}", directory.display(), notation::os_error(&error)))?;
     let now = OffsetDateTime::now_utc();
-    let days = i64::try_from(years).ok().and_then(|years| years.checked_mul(365));
-    let end = days.and_then(|days| now.checked_add(Duration::days(days)));
+    let seconds = i64::try_from(years).ok().and_then(|years| years.checked_mul(365 * 86_400));
+    let end = seconds.and_then(|seconds| now.checked_add(Duration::seconds(seconds)));
     let end = end.ok_or_else(|| format!("certificates cannot be valid for {years} years"))?;
     log::warn!("certificate-validity-bound-not-after":% = end; "automatically generate certificates");
 

@@ -59,3 +59,13 @@ fn a_list_that_is_out_of_date_or_unusable_is_warned_of() {
     fs::remove_dir_all(directory).unwrap();
     assert!(matches!(monitor.check(START_OF_2020)[..], [(_, Warning::ListUnusable { .. })]));
 }
+
+#[test]
+fn a_self_signed_validity_that_overflows_is_an_error() {
+    let directory = directory("validity");
+    for years in [1 << 20, 1 << 40, u64::MAX] {
+        let error = tls::self_signed(&directory, &[], years).unwrap_err();
+        assert_eq!(error, format!("certificates cannot be valid for {years} years"));
+    }
+    fs::remove_dir_all(directory).unwrap();
+}
