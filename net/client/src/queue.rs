@@ -67,8 +67,8 @@ impl Ticket {
         Ok(Ticket { client: client.clone(), prefix, key, revision })
     }
 
-    /// Waits until the ticket is first in the queue. Returns `None` if its key was deleted in the meantime, even if the key was
-    /// created again: the new key has a later place.
+    /// Waits until the ticket is first in the queue. Returns `None` if its key was deleted in the meantime, even if the
+    /// key was created again: the new key has a later place.
     ///
     /// # Errors
     /// The server refused, or the watch on an older key ended.

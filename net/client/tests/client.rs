@@ -315,7 +315,8 @@ async fn certificates_that_cannot_be_used_are_named() {
     assert_eq!(Tls::new(settings).unwrap_err(), "open /none: no such file or directory");
 }
 
-/// A queue with `older` keys before the ticket of revision 7. Afterwards the ticket's key has the create revision `own`.
+/// A queue with `older` keys before the ticket of revision 7. Afterwards the ticket's key has the create revision
+/// `own`.
 async fn queue(older: u32, own: Option<i64>) -> FakeServer {
     let ranges = AtomicU32::new(0);
     FakeServer::start(move |request| match request.path {

@@ -64,8 +64,8 @@ impl Signals {
     }
 }
 
-/// Waits until the ticket is first in its queue, and leaves the queue on a signal or an error. `expired` is the error message
-/// for a ticket that lost its place.
+/// Waits until the ticket is first in its queue, and leaves the queue on a signal or an error. `expired` is the error
+/// message for a ticket that lost its place.
 pub async fn acquire(ticket: &Ticket, signals: &mut Signals, expired: &str) -> Result<Head, Failure> {
     let reason = tokio::select! {
         head = ticket.wait_for_head() => match head {

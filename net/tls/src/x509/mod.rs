@@ -4,21 +4,22 @@
 //!
 //! | what | applies to | rule | module |
 //! |---|---|---|---|
-//! | encoding | all that are sent | strict DER, versions 1 to 3, no negative serial, no extension twice | `certificate` |
+//! | encoding | all sent | strict DER, versions 1 to 3, no negative serial, no extension twice | `certificate` |
 //! | critical extensions | whole chain | must be known | `extensions` |
 //! | dates | whole chain | include the present | `chain` |
 //! | host | a server's leaf | an alternative name matches; the common name does not count | `hostname` |
-//! | issuer | whole chain | equals the parent's subject byte for byte; a leaf in the CA file needs no parent | `chain` |
+//! | issuer | whole chain | equals the parent's subject byte for byte; a leaf in the CA file needs none | `chain` |
 //! | basic constraints | issuers | `CA:TRUE` and path length; only a root below version 3 may lack them | `chain` |
 //! | key usage | issuers | includes `keyCertSign`, if any bit is set | `chain` |
 //! | signature | all but the root | RSA, RSA-PSS or ECDSA with SHA-256 to SHA-512, or Ed25519 | `signature` |
 //! | policies | all but the root | one is valid throughout, if a certificate requires that | `policies` |
 //! | extended key usage | whole chain | includes the purpose or "any", if there is any | `chain` |
-//! | name constraints | all below their issuer | DNS names, addresses, URIs and mailboxes are permitted | `constraints` |
+//! | name constraints | all below the CA | DNS names, addresses, URIs and mailboxes are permitted | `constraints` |
 //! | revocation | all that a client sends | the serial is not listed | `revocation` |
 //!
-//! The whole chain includes the root. The input is untrusted: parsing does not recurse, rustls limits a chain to 64 KiB,
-//! and `chain` limits the search. Policies and name constraints are evaluated only for chains that reach a trusted root.
+//! The whole chain includes the root. The input is untrusted: parsing does not recurse, rustls limits a chain to 64
+//! KiB, and `chain` limits the search. Policies and name constraints are evaluated only for chains that reach a trusted
+//! root.
 
 mod certificate;
 mod chain;

@@ -9,7 +9,8 @@ use std::collections::BTreeSet;
 /// The encoded identifier 2.5.29.32.0.
 const ANY_POLICY: &[u8] = &[0x55, 0x1d, 0x20, 0];
 
-/// The policy extensions of one certificate. Each number counts the certificates that may follow before its rule applies.
+/// The policy extensions of one certificate. Each number counts the certificates that may follow before its rule
+/// applies.
 #[derive(Debug, Default)]
 pub(super) struct Policies {
     asserted: BTreeSet<Vec<u8>>,
