@@ -28,7 +28,7 @@ use crate::{
     config::flags::{Flags, gates::Gates},
     logging,
 };
-use founders::InitialMembers;
+use initial_cluster::InitialMembers;
 use notation::{GoDuration, Url, si_size};
 use std::{collections::BTreeSet, net::IpAddr, path::PathBuf, time::Duration};
 

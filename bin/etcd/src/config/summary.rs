@@ -2,7 +2,7 @@
 //! people's) look for parts of the raw text.
 
 use crate::{config::Config, version};
-use founders::InitialMembers;
+use initial_cluster::InitialMembers;
 use notation::GoDuration;
 
 const MESSAGE: &str = "starting an etcd server";

@@ -3,7 +3,7 @@
 
 use super::{discovery, lost};
 use crate::config::Config;
-use founders::{InitialMembers, check, resolver};
+use initial_cluster::{InitialMembers, check, resolver};
 use member::restart::NewCluster;
 use peer::Dialer;
 use std::time::Duration;
@@ -21,7 +21,7 @@ pub(super) fn found(
     let cluster = NewCluster {
         token: config.cluster.token.clone(),
         name: config.member.name.clone(),
-        members: members.founders(),
+        members: members.to_vec(),
     };
     let id = cluster.local_id().map_err(|e| e.to_string())?;
     let others = members.urls_without(&config.member.name);
@@ -32,5 +32,5 @@ pub(super) fn found(
         return Err(format!("member {id:x} has already been bootstrapped"));
     }
     let Some(found) = discovery::register(config, id)? else { return Ok(cluster) };
-    Ok(NewCluster { members: found.founders(), ..cluster })
+    Ok(NewCluster { members: found.to_vec(), ..cluster })
 }

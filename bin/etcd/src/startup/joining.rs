@@ -3,7 +3,7 @@
 
 use super::lost;
 use crate::config::Config;
-use founders::{InitialMembers, resolver, same_addresses};
+use initial_cluster::{InitialMembers, resolver, same_addresses};
 use member::restart::Beginning;
 use notation::{Url, quote};
 use peer::{

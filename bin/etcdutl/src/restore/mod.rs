@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use cobra::exit::{self, Failure, Outcome};
 use disk::{Disk, RealDisk};
-use founders::{InitialMembers, resolver};
+use initial_cluster::{InitialMembers, resolver};
 use member::restart::NewCluster;
 use notation::{parse_urls, quote};
 
@@ -82,11 +82,11 @@ fn cluster(run: &Invocation) -> Result<NewCluster, String> {
     let (flags, name) = (&run.flags, run.flags.string("name"));
     let advertised = parse_urls(flags.string("initial-advertise-peer-urls"))?;
     let members = InitialMembers::parse(flags.string("initial-cluster"))?;
-    founders::check(&members, name, &advertised, resolver())?;
+    initial_cluster::check(&members, name, &advertised, resolver())?;
     Ok(NewCluster {
         token: flags.string("initial-cluster-token").to_owned(),
         name: name.to_owned(),
-        members: members.founders(),
+        members: members.to_vec(),
     })
 }
 

@@ -9,7 +9,7 @@ use crate::{
     config::{Config, Discovery},
     startup,
 };
-use founders::InitialMembers;
+use initial_cluster::InitialMembers;
 
 /// Puts into the configuration what can be known before the start: all founders, or this one alone.
 ///

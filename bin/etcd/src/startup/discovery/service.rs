@@ -4,7 +4,7 @@
 
 use crate::config::Service;
 use client::{Call, Client, Error, Login, Tls, method, prefix_range_end, watch::Watcher};
-use founders::InitialMembers;
+use initial_cluster::InitialMembers;
 use proto::{
     etcdserverpb::{PutRequest, RangeRequest, RangeResponse, WatchCreateRequest},
     mvccpb::KeyValue,

@@ -41,7 +41,7 @@ impl InitialMembers {
     }
 
     /// Returns the members in the form that bootstrapping a data directory requires.
-    pub fn founders(&self) -> Vec<InitialMember> {
+    pub fn to_vec(&self) -> Vec<InitialMember> {
         let texts = |urls: &[Url]| urls.iter().map(|url| url.as_str().to_owned()).collect();
         let member =
             |(name, urls): (&String, &Vec<Url>)| InitialMember { name: name.clone(), peer_urls: texts(urls) };
