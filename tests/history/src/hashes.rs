@@ -1,19 +1,19 @@
-//! Hashes that members gave for a revision: equal where revision and compaction are.
+//! Checks that members report equal hashes for the same revision and compact revision.
 
 use crate::Violation;
 use std::collections::BTreeMap;
 
 #[derive(Clone, Debug, Default)]
 pub struct Hashes {
-    /// By hashed revision and compact revision: who said it first, and what.
+    /// The first member that reported each (revision, compact revision), and its hash.
     known: BTreeMap<(i64, i64), (String, u64)>,
 }
 
 impl Hashes {
-    /// Notes one member's hash of everything up to `revision`, with what is older than `compacted` gone.
+    /// Records a member's hash of the store up to `revision`, compacted at `compacted`.
     ///
     /// # Errors
-    /// When another member said something else.
+    /// Another member reported a different hash.
     pub fn note(&mut self, member: &str, revision: i64, compacted: i64, hash: u64) -> Result<(), Violation> {
         let known = self.known.entry((revision, compacted)).or_insert_with(|| (member.to_owned(), hash));
         if known.1 == hash {

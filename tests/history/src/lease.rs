@@ -1,35 +1,35 @@
-//! Leases: none may end before its TTL, measured from the last renewal that was acknowledged.
+//! Checks that no lease expires before its TTL, measured from the last acknowledged renewal.
 //!
-//! It never says that a lease ended too late: a new leader starts its clock anew, and nobody promised more.
+//! Late expiry is not a violation: a new leader restarts the TTL of every lease.
 
 use crate::{operation::Position, violation::Violation};
 
-/// A grant or a keep-alive that was answered with a TTL.
+/// A grant or keep-alive whose response carried a TTL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Renewal {
-    /// When the request left the client: the server's clock began no earlier.
+    /// When the client sent the request. The server cannot have started the TTL earlier.
     pub called: Position,
     pub answered: Position,
-    /// In the unit of positions.
+    /// The TTL, in the unit of the other timestamps.
     pub ttl: u64,
 }
 
-/// One lease as its owner and everybody else saw it.
+/// Everything that clients observed about one lease.
 #[derive(Clone, Debug, Default)]
 pub struct Watched {
     pub id: i64,
     /// The grant and the keep-alives, in any order.
     pub renewals: Vec<Renewal>,
-    /// When somebody asked to revoke it, whether or not that was answered.
+    /// When a client sent a revoke request, whether or not it got a response.
     pub revoke_called: Option<Position>,
-    /// When it was first seen gone (it, or a key attached to it).
+    /// When a client first found the lease, or a key attached to it, missing.
     pub seen_gone: Option<Position>,
 }
 
-/// `fast_ppm`: by how much the server's clock may run ahead of the recorder's, in millionths.
+/// Checks one lease. The server's clock may run up to `fast_ppm` parts per million faster than the recorder's.
 ///
 /// # Errors
-/// When it was gone too early.
+/// The lease expired too early.
 pub fn check(lease: &Watched, fast_ppm: u64) -> Result<(), Violation> {
     let Some(gone) = lease.seen_gone else { return Ok(()) };
     if lease.revoke_called.is_some_and(|revoked| revoked <= gone) {

@@ -1,15 +1,14 @@
-//! What clients of a cluster did and saw, and whether a correct cluster could have answered so.
+//! Checks whether a correct cluster could have produced the responses that its clients received.
 //!
-//! It never talks to a cluster and never reads a clock: whoever runs the clients records operations with positions of
-//! any one monotonic clock (nanoseconds, simulated milliseconds) and asks the checkers afterwards. Every checker gives
-//! `Ok` or a [`Violation`] that names the operations that contradict each other, as few as it can.
+//! The caller records operations with timestamps from one monotonic clock (nanoseconds or simulated milliseconds) and
+//! runs the checkers afterwards. Each checker returns `Ok` or a [`Violation`] that names a small set of conflicting
+//! operations.
 //!
-//! - [`Recorder`]: calls, and how they ended. What never ended may have happened, or may still happen.
-//! - [`Revisions`]: the key space's history, revision by revision, gathered from watchers of everything; two sources
-//!   that disagree are a violation.
-//! - [`order::check`]: the operations against that history. Fast: etcd's answers say at which revision they took place.
-//! - [`linear::check`]: the operations alone, by search over each key; needs no history.
-//! - [`watch::check`], [`lease::check`], [`lock::check`], [`Hashes`]: watchers, leases, locks, and hashes of members.
+//! - [`Recorder`] records calls and their outcomes. A call without a response may take effect at any later time.
+//! - [`Revisions`] holds the changes of each revision, as reported by watchers of the whole key space.
+//! - [`order::check`] checks operations against those changes. It is fast because responses carry their revision.
+//! - [`linear::check`] searches for a linearization of each key's operations, without using [`Revisions`].
+//! - [`watch::check`], [`lease::check`], [`lock::check`] and [`Hashes`] check watchers, leases, locks and hashes.
 
 mod hashes;
 pub mod lease;

@@ -1,8 +1,8 @@
-//! Operations alone: is there an order that explains every answer?
+//! Checks linearizability from the clients' operations alone.
 //!
-//! It never looks at a history of revisions, only at what clients saw. Keys are checked one by one (linearizability
-//! is local to each); an operation on many keys counts for each of them. The search is Wing and Gong's with Lowe's
-//! memory of what was tried; revisions in the answers narrow it, so that only unknown outcomes cost time.
+//! Linearizability is a local property, so keys are checked one by one; a range operation counts for each key in its
+//! range. The search is Wing and Gong's algorithm with Lowe's memoization. The revisions in responses prune it, so only
+//! operations with an unknown outcome are expensive.
 
 mod search;
 mod shrink;
@@ -18,28 +18,28 @@ use std::collections::BTreeSet;
 /// Steps a search may take for one key before it gives up.
 pub const STEPS_MAX: u64 = 3_000_000;
 
-/// What a search can say when it found no violation.
+/// The result of a search that found no violation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// There is an order.
+    /// Every key has a valid linearization.
     Linearizable,
-    /// Some key's search was given up.
+    /// The search reached its step limit for at least one key.
     Undecided,
 }
 
-/// Looks for an order of the operations on each key. Serializable reads and reads of the past are left out, and so are
-/// keys that were ever attached to a lease: their end is nobody's operation.
+/// Searches for a linearization of each key's operations. Skips serializable reads, reads at a past revision, and keys
+/// that were ever attached to a lease, since an expiry deletes them without a client operation.
 ///
 /// # Errors
-/// A key without one, with as few operations as show it.
+/// A key has no linearization. The violation lists a reduced set of operations that shows this.
 pub fn check(operations: &[Operation]) -> Result<Verdict, Violation> {
     check_within(operations, STEPS_MAX)
 }
 
-/// [`check`] with a bound of its own.
+/// Like [`check`], with a limit of `steps_max` steps per key.
 ///
 /// # Errors
-/// As [`check`].
+/// See [`check`].
 pub fn check_within(operations: &[Operation], steps_max: u64) -> Result<Verdict, Violation> {
     let mut verdict = Verdict::Linearizable;
     for key in keys(operations) {
@@ -58,7 +58,7 @@ pub fn check_within(operations: &[Operation], steps_max: u64) -> Result<Verdict,
     Ok(verdict)
 }
 
-/// Every key that an operation named or saw, but for those that a lease may have ended.
+/// Returns every key that an operation named or read, except keys that were attached to a lease.
 fn keys(operations: &[Operation]) -> BTreeSet<Bytes> {
     let mut keys = BTreeSet::new();
     for operation in operations {

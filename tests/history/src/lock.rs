@@ -1,21 +1,21 @@
-//! Locks: whoever was told that he holds one was first in its queue at that revision, so no two held it at once.
+//! Checks mutual exclusion: a client that acquired a lock was first in the lock's queue at that revision.
 //!
-//! It never says that a lock was given too late.
+//! Liveness is not checked.
 
 use crate::{model::Model, operation::Keys, revisions::Revisions, violation::Violation};
 use bytes::Bytes;
 
-/// A lock that was given.
+/// A successful lock acquisition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Held {
-    /// The keys of all who want it.
+    /// The key range of the lock's queue.
     pub queue: Keys,
     pub key: Bytes,
     pub revision: i64,
 }
 
 /// # Errors
-/// When somebody was told that he holds a lock that was another's, or nobody's.
+/// A client acquired a lock while its key was not the oldest in the queue.
 pub fn check(held: &[Held], revisions: &Revisions) -> Result<(), Violation> {
     let mut held: Vec<&Held> = held.iter().collect();
     held.sort_by_key(|held| held.revision);

@@ -1,4 +1,4 @@
-//! The key space at one revision, as the history makes it.
+//! The key space at one revision, built by replaying the history.
 
 use crate::{
     operation::{Keys, Kv},

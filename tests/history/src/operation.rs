@@ -1,18 +1,16 @@
-//! One operation of a client: what it asked, when, and what came of it.
-//!
-//! It never judges. Answers are kept as the client got them; revisions are etcd's.
+//! A client operation: its request, its start and end times, and its outcome as the client received it.
 
 use bytes::Bytes;
 use std::fmt;
 
-/// A moment of one monotonic clock shared by all clients; its unit is the recorder's.
+/// A timestamp from a monotonic clock shared by all clients. The caller chooses the unit.
 pub type Position = u64;
 
-/// The keys an operation is about.
+/// The key or key range of an operation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Keys {
     One(Bytes),
-    /// From the first, up to and not including the second.
+    /// A range with an inclusive start and an exclusive end.
     Between(Bytes, Bytes),
     /// This key and all after it.
     From(Bytes),
@@ -36,7 +34,7 @@ impl Keys {
     }
 }
 
-/// A key as it was read.
+/// A key-value pair returned by a read.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Kv {
     pub key: Bytes,
@@ -52,7 +50,7 @@ pub enum Call {
     Put {
         key: Bytes,
         value: Bytes,
-        /// 0: none.
+        /// The lease ID, or 0 for none.
         lease: i64,
     },
     Delete {
@@ -61,11 +59,11 @@ pub enum Call {
     /// A get or a range.
     Get {
         keys: Keys,
-        /// 0: the present one.
+        /// The revision to read at, or 0 for the current one.
         revision: i64,
         serializable: bool,
     },
-    /// A transaction: if the key's mod revision is `expected` (0: there is no such key) put the value, else get it.
+    /// Compare-and-swap: puts the value if the key's mod revision is `expected` (0 if absent), else gets the key.
     Swap {
         key: Bytes,
         expected: i64,
@@ -73,22 +71,22 @@ pub enum Call {
     },
 }
 
-/// What an answered operation says it did or saw.
+/// The result that a response reports.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Seen {
     Put,
     /// How many keys were deleted.
     Deleted(u64),
-    /// Ascending by key.
+    /// The pairs read, sorted by key.
     Found(Vec<Kv>),
     Swapped,
-    /// The comparison failed; this is the key as it is.
+    /// The comparison failed. Holds the key's current state.
     NotSwapped(Option<Kv>),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Answer {
-    /// The response header's.
+    /// The revision in the response header.
     pub revision: i64,
     pub seen: Seen,
 }
@@ -96,9 +94,9 @@ pub struct Answer {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Outcome {
     Answered(Answer),
-    /// It had no effect and never will have.
+    /// The operation had no effect and cannot have one later.
     Failed,
-    /// It may have happened, at any time from its call on, even after the client gave up.
+    /// The operation may take effect at any time after its call, even after the client gave up.
     Unknown,
 }
 
@@ -120,7 +118,7 @@ impl Operation {
         }
     }
 
-    /// The revision this answered operation made; `None` if it changed nothing or its outcome is not known.
+    /// The revision that this operation created; `None` if it changed nothing or its outcome is unknown.
     pub fn wrote_at(&self) -> Option<i64> {
         let answer = self.answer()?;
         match answer.seen {
@@ -129,12 +127,12 @@ impl Operation {
         }
     }
 
-    /// True for what a member may answer from its own, older state.
+    /// Whether this is a serializable read, which may return stale data.
     pub fn is_serializable(&self) -> bool {
         matches!(self.call, Call::Get { serializable: true, .. })
     }
 
-    /// The key and value it puts, if it does.
+    /// The key and value of a put or compare-and-swap.
     pub fn puts(&self) -> Option<(&Bytes, &Bytes)> {
         match &self.call {
             Call::Put { key, value, .. } | Call::Swap { key, value, .. } => Some((key, value)),
@@ -143,7 +141,7 @@ impl Operation {
     }
 }
 
-/// Bytes for people: escaped where they are not text.
+/// Displays bytes, escaping those that are not printable ASCII.
 pub(crate) struct Text<'a>(pub &'a [u8]);
 
 impl fmt::Display for Text<'_> {

@@ -1,8 +1,7 @@
-//! Operations against the history of revisions.
+//! Checks operations against the history of revisions.
 //!
-//! It never searches: an answer says at which revision the operation took place, so all that is left is to check that
-//! the history says the same, that nobody else claims it, and that real time and revisions agree. Operations of
-//! unknown outcome are found by the value they would have put: values should be unique.
+//! No search is needed, because a response carries the revision at which its operation took effect. Operations with an
+//! unknown outcome are matched to revisions by the value they put, so values should be unique.
 
 mod claims;
 mod place;
@@ -10,9 +9,11 @@ mod state;
 
 use crate::{Operation, Revisions, Violation};
 
-/// Checks all of it: acknowledged writes are in the history, once and as asked; every revision has somebody who asked
-/// for it (or a lease that ended); reads and conditions saw the state at their revision; an operation that began after
-/// another had ended took place after it. Serializable reads need only be of some revision of the past.
+/// Checks that:
+/// - each acknowledged write appears in the history exactly once, as requested;
+/// - each revision was caused by an operation or by the end of a lease;
+/// - reads and comparisons saw the state at their revision;
+/// - revisions respect real-time order, except for serializable reads, which may see any past revision.
 ///
 /// # Errors
 /// The first violation found.

@@ -1,10 +1,8 @@
-//! Operations as they begin and end.
-//!
-//! It never fills in an outcome: what has not ended when the record is taken is unknown.
+//! Records the start and end of operations. An operation that has not ended has an unknown outcome.
 
 use crate::operation::{Call, Operation, Outcome, Position};
 
-/// Names an operation that has begun.
+/// Identifies a recorded operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct OperationId(usize);
 
@@ -14,7 +12,7 @@ pub struct Recorder {
 }
 
 impl Recorder {
-    /// Call before the request leaves the client.
+    /// Records the start of an operation. Call this before sending the request.
     pub fn call(&mut self, client: u64, call: Call, at: Position) -> OperationId {
         self.operations.push(Operation {
             client,
@@ -26,7 +24,7 @@ impl Recorder {
         OperationId(self.operations.len() - 1)
     }
 
-    /// Call after the answer has reached the client.
+    /// Records the outcome of an operation. Call this after receiving the response.
     pub fn end(&mut self, id: OperationId, outcome: Outcome, at: Position) {
         let operation = &mut self.operations[id.0];
         assert!(operation.ended == Position::MAX, "an operation ends once: {operation}");
@@ -39,7 +37,7 @@ impl Recorder {
         &self.operations[id.0]
     }
 
-    /// Operations in the order of their calls, open ones as unknown.
+    /// Returns the operations in call order. Operations in flight have an unknown outcome.
     pub fn operations(&self) -> &[Operation] {
         &self.operations
     }

@@ -1,7 +1,7 @@
-//! The history of the key space: what each revision changed.
+//! The history of the key space: the changes of each revision.
 //!
-//! It never decides who is right: the first source of a revision sets it, and any other that differs is a violation.
-//! Revision 1 is the empty key space; the first change is revision 2.
+//! The first source to report a revision defines it, and a later report that differs is a violation. Revision 1 is the
+//! empty key space; the first change is revision 2.
 
 use crate::{
     Violation,
@@ -14,9 +14,9 @@ use std::{collections::BTreeMap, fmt};
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Change {
     pub key: Bytes,
-    /// `None`: deleted.
+    /// The new value, or `None` for a delete.
     pub value: Option<Bytes>,
-    /// The lease the key is attached to from now on; 0: none.
+    /// The key's lease after the change, or 0 for none.
     pub lease: i64,
 }
 
@@ -46,10 +46,10 @@ pub struct Revisions {
 pub(crate) const FIRST: i64 = 2;
 
 impl Revisions {
-    /// Notes what `source` (a member) says a revision changed.
+    /// Records the changes that `source` (a member) reports for a revision.
     ///
     /// # Errors
-    /// When another source said something else.
+    /// Another source reported different changes.
     pub fn note(&mut self, source: &str, revision: i64, changes: Vec<Change>) -> Result<(), Violation> {
         let Some(known) = self.known.get(&revision) else {
             self.known.insert(revision, Known { source: source.to_owned(), changes });
@@ -72,7 +72,7 @@ impl Revisions {
         self.known.last_key_value().map_or(FIRST - 1, |(revision, _)| *revision)
     }
 
-    /// What a revision changed; nothing if it is not known.
+    /// Returns the changes of a revision, or an empty slice if it is unknown.
     pub fn changes(&self, revision: i64) -> &[Change] {
         self.known.get(&revision).map_or(&[], |known| &known.changes)
     }
@@ -83,7 +83,7 @@ impl Revisions {
     }
 
     /// # Errors
-    /// When a revision between the first and the last is not known.
+    /// A revision before the last one is missing.
     pub fn whole(&self) -> Result<(), Violation> {
         match (FIRST..).zip(self.known.keys()).find(|(expected, known)| expected != *known) {
             Some((revision, _)) => Err(Violation::Gap { revision }),

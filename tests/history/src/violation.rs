@@ -1,16 +1,16 @@
-//! What a correct cluster could not have done.
+//! The violations that the checkers report.
 
 use crate::operation::Operation;
 use bytes::Bytes;
 use std::fmt;
 
-/// Each names what contradicts what. Printed, it is a few lines for a person.
+/// Behaviour that a correct cluster cannot show. `Display` explains the conflict in a few lines.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Violation {
     /// Members disagree about what a revision changed.
     #[error("revision {revision}: {source_a} says {a}, {source_b} says {b}")]
     Disagreement { revision: i64, source_a: String, a: String, source_b: String, b: String },
-    /// The history itself is not whole, so nothing can be checked against it.
+    /// The history is incomplete, so operations cannot be checked against it.
     #[error("the history lacks revision {revision}")]
     Gap { revision: i64 },
     #[error("an acknowledged write is lost: {operation}\n  revision {revision}: {actual}")]
@@ -26,14 +26,14 @@ pub enum Violation {
     /// A read, or the condition of a write, does not match the state at its revision.
     #[error("not the state at its revision: {operation}\n  expected: {expected}")]
     WrongState { operation: Box<Operation>, expected: String },
-    /// In real time the first ended before the second began, but it took place later.
+    /// The first operation ended before the second began, but took effect after it.
     #[error("out of order: the first ended before the second was called, but took place after it:{}",
         lines(.operations))]
     OutOfOrder { operations: Vec<Operation> },
-    /// No order of these explains them.
+    /// These operations have no valid linearization.
     #[error("no order of these operations explains what they saw of {key}:{}", lines(.operations))]
     NotLinearizable { key: String, operations: Vec<Operation> },
-    /// A watcher and the history.
+    /// A watcher's events differ from the history.
     #[error("watcher {watcher} of {keys} from revision {start}: {reason}")]
     Watch { watcher: String, keys: String, start: i64, reason: String },
     #[error("lease {lease} {reason}")]

@@ -1,6 +1,6 @@
-//! What a watcher got, against the history: every event once, in order, without a gap.
+//! Checks that a watcher received every event of the history exactly once and in order.
 //!
-//! It never cares how events came in messages, nor over how many streams a client had to open to get them.
+//! It does not matter how the events were batched into responses, or how often the client reopened its stream.
 
 use crate::{
     operation::Keys,
@@ -8,34 +8,34 @@ use crate::{
     violation::Violation,
 };
 
-/// Something a watcher got.
+/// An event or progress notification that a watcher received.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Received {
     Event {
         revision: i64,
         change: Change,
     },
-    /// A promise: nothing up to this revision is still to come.
+    /// A progress notification: all events up to this revision have been delivered.
     Progress {
         revision: i64,
     },
 }
 
-/// One watcher from its creation to its end.
+/// Everything that one watcher received.
 #[derive(Clone, Debug)]
 pub struct Watched {
-    /// For the report.
+    /// Identifies the watcher in a violation.
     pub name: String,
     pub keys: Keys,
-    /// The first revision it wants.
+    /// The start revision.
     pub start: i64,
     pub received: Vec<Received>,
-    /// It had time to get everything up to this revision; 0: it was ended early, so only what it got can be judged.
+    /// The watcher must have received all events up to this revision. 0 if it was stopped early.
     pub through: i64,
 }
 
 /// # Errors
-/// The first event that is missing, repeated, out of place or not what the history says.
+/// An event is missing, repeated, out of order or different from the history.
 pub fn check(watched: &Watched, revisions: &Revisions) -> Result<(), Violation> {
     let fail = |reason: String| {
         let Watched { name, keys, start, .. } = watched;

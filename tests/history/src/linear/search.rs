@@ -1,4 +1,4 @@
-//! Wing and Gong's search with Lowe's memory, without recursion.
+//! Wing and Gong's linearizability search with Lowe's memoization, implemented iteratively.
 
 use super::step::{Register, Step};
 use crate::operation::Position;
@@ -10,7 +10,7 @@ pub(super) enum Found {
     GaveUp,
 }
 
-/// Which steps have taken place.
+/// A bit set of the steps linearized so far.
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct Done(Box<[u64]>);
 
@@ -25,15 +25,15 @@ impl Done {
     }
 }
 
-/// A step that was taken, the state before it, and where to go on if it has to be taken back.
+/// A linearized step and the state before it, kept for backtracking.
 struct Taken {
     at: usize,
     before: Register,
 }
 
-/// Looks for an order in which every certain step takes place within its time.
+/// Searches for an order in which every acknowledged step takes effect between its call and its response.
 pub(super) fn run(steps: &[Step], steps_max: u64) -> Found {
-    // By call: a step can take place now only if it was called before the first open certain step ended.
+    // Sort by call time: a step can be next only if it was called before any remaining acknowledged step ended.
     let mut order: Vec<&Step> = steps.iter().collect();
     order.sort_by_key(|step| step.called);
     let certain = order.iter().filter(|step| step.is_certain()).count();
@@ -75,7 +75,7 @@ pub(super) fn run(steps: &[Step], steps_max: u64) -> Found {
     Found::GaveUp
 }
 
-/// The first step from `from` on that can take place now, and the register after it.
+/// Returns the first step at or after index `from` that can be linearized next, and the register after it.
 fn candidate(
     order: &[&Step],
     done: &Done,

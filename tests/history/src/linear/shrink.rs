@@ -1,6 +1,6 @@
-//! Fewer steps that still have no order.
+//! Reduces a non-linearizable history to a smaller one for the report.
 //!
-//! It never drops a step whose absence alone could make the rest impossible: what remains is a violation of its own.
+//! A step is kept if removing it could introduce a violation, so the remaining steps show a real one.
 
 use super::{
     search::{self, Found},
@@ -38,8 +38,8 @@ pub(super) fn run(steps: Vec<Step>, steps_max: u64) -> Vec<Step> {
     steps
 }
 
-/// What ended before a put began matters to nobody who comes after it, if all who may come before it are puts too.
-/// Puts whose value is seen later stay, for the reader of the report.
+/// Drops the steps that ended before the put at index `at` began. This is sound if every acknowledged step that
+/// overlaps the put is also a put. Earlier puts whose value is read later are kept, to make the report readable.
 fn without_past(steps: &[Step], at: usize) -> Option<Vec<Step>> {
     let put = &steps[at];
     if !put.is_certain() || !matches!(put.action, Action::Put(_)) {
@@ -58,7 +58,7 @@ fn without_past(steps: &[Step], at: usize) -> Option<Vec<Step>> {
     Some(past.chain(present.iter().copied()).cloned().collect())
 }
 
-/// Cuts at the earliest moment at which it is already impossible; what was open then is unknown.
+/// Returns the shortest non-linearizable prefix. Steps in flight at the cut get an unknown outcome.
 fn prefix(steps: Vec<Step>, impossible: &impl Fn(&[Step]) -> bool) -> Vec<Step> {
     let cut = |at: u64| -> Vec<Step> {
         let begun = steps.iter().filter(|step| step.called <= at).cloned();
@@ -81,7 +81,7 @@ fn prefix(steps: Vec<Step>, impossible: &impl Fn(&[Step]) -> bool) -> Vec<Step> 
     ends.get(first).map_or_else(|| steps.clone(), |end| cut(*end))
 }
 
-/// A read can go. So can a write whose value nobody who is left saw or could have stumbled over.
+/// A read can always be dropped. A put can be dropped if no remaining step read its value or depends on it.
 fn may_be_dropped(steps: &[Step], at: usize) -> bool {
     let value: &Bytes = match &steps[at].action {
         Action::Read(_) | Action::NotSwapped { .. } => return true,

@@ -3,10 +3,10 @@
 use crate::operation::{Call, Kv, Operation, Outcome, Position, Seen};
 use bytes::Bytes;
 
-/// The register: what the key holds and the lowest revision the store can be at.
+/// The state of one key, and a lower bound on the store's revision.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Register {
-    /// The value and, if anybody was told, the revision that put it.
+    /// The value, and its mod revision if a response has revealed it.
     value: Option<(Bytes, Option<i64>)>,
     revision: i64,
 }
@@ -14,7 +14,7 @@ pub(super) struct Register {
 #[derive(Clone, Debug)]
 pub(super) enum Action {
     Put(Bytes),
-    /// `Some(true)`: the key is known to have been there; `Some(false)`: known not to have been.
+    /// Holds whether the key existed before the delete, if that is known.
     Delete(Option<bool>),
     Read(Option<(Bytes, i64)>),
     Swap {
@@ -29,18 +29,18 @@ pub(super) enum Action {
 
 #[derive(Clone, Debug)]
 pub(super) struct Step {
-    /// Which operation it is part of.
+    /// Index of the operation that this step belongs to.
     pub(super) operation: usize,
     pub(super) called: Position,
     /// `Position::MAX` when the outcome is unknown.
     pub(super) ended: Position,
-    /// The answer's revision.
+    /// The revision in the response header; `None` when the outcome is unknown.
     pub(super) revision: Option<i64>,
     pub(super) action: Action,
 }
 
 impl Step {
-    /// It was answered, so it must have taken place.
+    /// Whether the step got a response, and so must have taken effect.
     pub(super) fn is_certain(&self) -> bool {
         self.revision.is_some()
     }
@@ -90,13 +90,13 @@ impl Step {
         Some(Register { value, revision })
     }
 
-    /// A range delete that found other keys may have left this one alone.
+    /// False for a delete that may not have found this key, such as a range delete.
     fn certainly_changes(&self) -> bool {
         !matches!(self.action, Action::Delete(None))
     }
 }
 
-/// The register's content if it can be what was found; the revision that put it may now be known.
+/// Returns the register's value with the mod revision that a read revealed, or `None` if the read contradicts it.
 fn learn(
     before: &Option<(Bytes, Option<i64>)>,
     found: Option<&(Bytes, i64)>,
@@ -119,7 +119,7 @@ fn is_of(before: &Option<(Bytes, Option<i64>)>, expected: i64) -> bool {
     }
 }
 
-/// What the operations mean for one key.
+/// Returns the steps that the operations perform on `key`.
 pub(super) fn of_key(operations: &[Operation], key: &Bytes) -> Vec<Step> {
     let steps = operations.iter().enumerate().filter_map(|(at, operation)| {
         let action = action(operation, key)?;

@@ -1,4 +1,4 @@
-//! Who made which revision.
+//! Attributes each revision to the operation that created it.
 
 use crate::{
     model::Model,
@@ -10,7 +10,7 @@ use bytes::Bytes;
 use rustc_hash::FxHashMap;
 use std::collections::{BTreeMap, VecDeque};
 
-/// By revision, the operation that made it, as far as it can be told.
+/// Maps a revision to the index of the operation that created it, where that is known.
 pub(super) type Claims = BTreeMap<i64, usize>;
 
 pub(super) fn check(operations: &[Operation], revisions: &Revisions) -> Result<Claims, Violation> {
@@ -28,7 +28,7 @@ pub(super) fn check(operations: &[Operation], revisions: &Revisions) -> Result<C
     Ok(claims)
 }
 
-/// Acknowledged writes claim their revision, which must hold exactly what they asked for.
+/// Attributes revisions to acknowledged writes. Each revision must contain exactly the requested changes.
 fn answered(operations: &[Operation], revisions: &Revisions) -> Result<Claims, Violation> {
     let mut claims = Claims::new();
     for (at, operation) in operations.iter().enumerate() {
@@ -46,8 +46,7 @@ fn answered(operations: &[Operation], revisions: &Revisions) -> Result<Claims, V
     Ok(claims)
 }
 
-/// True if these changes are what the operation would have made. (Which keys a range delete finds is checked with
-/// the state.)
+/// Whether the operation could have made these changes. The `state` module checks how many keys a delete found.
 fn is_work_of(operation: &Operation, changes: &[Change]) -> bool {
     match &operation.call {
         Call::Put { key, value, lease } => {
@@ -63,13 +62,13 @@ fn is_work_of(operation: &Operation, changes: &[Change]) -> bool {
     }
 }
 
-/// Operations that may have made a revision without being told.
+/// Operations with an unknown outcome, which may have created a revision.
 struct Unclaimed<'a> {
     operations: &'a [Operation],
-    /// Of unknown outcome, by what they put, in the order of their calls.
+    /// Indexes of puts with an unknown outcome, by key and value, in call order.
     puts: FxHashMap<(&'a Bytes, &'a Bytes), VecDeque<usize>>,
     deletes: Vec<usize>,
-    /// Revisions already explained by a put of this key and value.
+    /// The operation index and revision already attributed to each key and value.
     made: FxHashMap<(&'a Bytes, &'a Bytes), (usize, i64)>,
 }
 
@@ -97,7 +96,7 @@ impl<'a> Unclaimed<'a> {
         unclaimed
     }
 
-    /// The operation of unknown outcome that made a revision; `None` if a lease that ended did.
+    /// Returns the index of the operation that created `revision`, or `None` if the end of a lease created it.
     fn explain(
         &mut self,
         revision: i64,
@@ -136,7 +135,7 @@ impl<'a> Unclaimed<'a> {
     }
 }
 
-/// True if these keys were all attached to one lease: then its end deleted them.
+/// Whether the changes cover exactly the keys of one lease, so that its expiry or revocation explains them.
 fn one_lease(changes: &[Change], before: &Model) -> bool {
     let mut leases = changes.iter().map(|change| before.get(&change.key).map_or(0, |kv| kv.lease));
     let Some(lease) = leases.next() else { return false };

@@ -1,4 +1,4 @@
-//! Revisions against real time.
+//! Checks that revisions respect the real-time order of operations.
 
 use super::claims::Claims;
 use crate::{operation::Operation, violation::Violation};
@@ -11,7 +11,7 @@ struct Placed<'a> {
     writes: bool,
 }
 
-/// Where an operation began after another had ended its revision must not be lower; if it writes, it must be higher.
+/// An operation that began after another ended must not have a lower revision. A write must have a higher one.
 pub(super) fn check(operations: &[Operation], claims: &Claims) -> Result<(), Violation> {
     let mut answered: Vec<Placed> = operations.iter().filter_map(place).collect();
     let unknown = claims.iter().map(|(revision, at)| (*revision, &operations[*at]));

@@ -1,4 +1,4 @@
-//! What operations saw, against the key space at their revision.
+//! Checks each response against the key space at its revision.
 
 use crate::{
     model::Model,
@@ -29,7 +29,7 @@ pub(super) fn check(operations: &[Operation], revisions: &Revisions) -> Result<(
     Ok(())
 }
 
-/// The revision whose state the operation saw: for one that changed something the one before.
+/// The revision whose state the operation saw. For a write, that is the revision before its own.
 fn looks_at(operation: &Operation, answer: &Answer) -> i64 {
     match operation.call {
         Call::Get { revision, .. } if revision != 0 => revision,
@@ -37,7 +37,7 @@ fn looks_at(operation: &Operation, answer: &Answer) -> i64 {
     }
 }
 
-/// What the state says it should have seen, if that differs.
+/// Describes the expected result if the response differs from it.
 fn difference(operation: &Operation, answer: &Answer, model: &Model) -> Option<String> {
     match (&operation.call, &answer.seen) {
         (Call::Put { .. }, Seen::Put) => None,

@@ -1,4 +1,4 @@
-//! Valid histories pass every checker; every planted violation is found, and told in few words.
+//! Tests that valid histories pass every checker, and that injected violations are found and reported concisely.
 
 mod operations;
 mod reference;

@@ -1,4 +1,4 @@
-//! Operations: random valid histories pass, planted violations are found.
+//! Tests of the operation checkers, on random valid histories and on injected violations.
 
 use crate::reference::{self, Draw};
 use history::{
@@ -23,7 +23,8 @@ fn valid_histories_pass() {
     }
 }
 
-/// Plants something into random valid histories, and counts how many of them the checkers then find wrong.
+/// Injects a violation into random valid histories. Returns how many were changed, how many of them `order::check`
+/// rejects, and how many `linear::check` rejects.
 fn planted(
     plant: impl Fn(&mut Vec<Operation>, &mut Revisions, &mut Draw) -> bool,
     found: impl Fn(&Violation) -> bool,
@@ -48,7 +49,7 @@ fn planted(
     (tried, by_order, by_search)
 }
 
-/// The last answered read of one key is answered with an older state, header and all.
+/// Replaces the result of the last suitable single-key read with an older one, and its revision too if `stale_header`.
 fn make_stale(operations: &mut [Operation], honest_header: bool) -> bool {
     let of_one = |o: &Operation| match &o.call {
         Call::Get { keys: Keys::One(key), .. } => Some(key.clone()),
@@ -91,14 +92,14 @@ fn a_stale_read_that_lies_about_its_revision_is_found() {
         |operations, _, _| make_stale(operations, false),
         |violation| matches!(violation, Violation::WrongState { .. }),
     );
-    // By values alone a late delete of unknown outcome may explain it.
+    // The search can miss some: a delayed delete with an unknown outcome may explain the stale result.
     assert!(
         tried > SEEDS / 2 && by_order == tried && by_search > tried / 2,
         "{tried} {by_order} {by_search}"
     );
 }
 
-/// Rebuilds a history with one revision replaced.
+/// Rebuilds a history, replacing each revision with the revisions that `edit` returns.
 fn rewritten(revisions: &Revisions, edit: impl Fn(i64, &[Change]) -> Vec<Vec<Change>>) -> Revisions {
     let mut out = Revisions::default();
     for (revision, changes) in revisions.iter() {
@@ -170,7 +171,7 @@ fn a_failed_write_that_was_done_is_found() {
 fn two_swaps_of_the_same_revision_are_found() {
     let (tried, by_order, by_search) = planted(
         |operations, _, _| {
-            // One that was refused says that it was done.
+            // Make a failed compare-and-swap report success.
             let refused = operations.iter_mut().find_map(|o| match (&o.call, &mut o.outcome) {
                 (Call::Swap { .. }, Outcome::Answered(answer)) => {
                     matches!(answer.seen, Seen::NotSwapped(_)).then_some(answer)
@@ -224,7 +225,7 @@ fn the_explanation_is_small() {
     );
 }
 
-/// An outcome that is not known explains a value that turns up later, but only after its call.
+/// A put with an unknown outcome explains a value that is read after its call, but not before.
 #[test]
 fn unknown_outcomes_may_happen_late_but_not_early() {
     let mut unknown = put(2, (10, 20), "v1", 3);
@@ -235,7 +236,6 @@ fn unknown_outcomes_may_happen_late_but_not_early() {
     assert!(linear::check(&early).is_err());
 }
 
-/// A search that is cut short says so.
 #[test]
 fn the_search_is_bounded() {
     let (operations, _) = reference::history(1, 5, 1, 100, 10);

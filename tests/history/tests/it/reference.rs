@@ -1,12 +1,13 @@
-//! A correct store and clients that use it at the same time: random histories that every checker must accept.
+//! A reference store with concurrent clients. It generates random histories that every checker must accept.
 //!
-//! Each operation takes effect at one moment between its call and its end; some never do, some lose their answer.
+//! Each operation takes effect atomically after its call. Some requests are lost or delayed, and some responses are
+//! lost.
 
 use bytes::Bytes;
 use history::{Answer, Call, Change, Keys, Kv, Operation, Outcome, Recorder, Revisions, Seen};
 use std::collections::BTreeMap;
 
-/// A stream of numbers from a seed (splitmix64).
+/// A seeded random number generator (splitmix64).
 pub struct Draw(pub u64);
 
 impl Draw {
@@ -88,12 +89,12 @@ impl Store {
     }
 }
 
-/// What a client has under way.
+/// A client's operation in flight.
 struct Open {
     id: history::OperationId,
     call: Call,
     answer: Option<Answer>,
-    /// It will have no effect.
+    /// The request is lost and will have no effect.
     lost: bool,
 }
 
@@ -113,7 +114,8 @@ fn call(draw: &mut Draw, number: u64, keys: u64, store: &Store) -> Call {
     }
 }
 
-/// A valid history: `clients` at a time, `count` operations, one in `lossy` without an answer.
+/// Generates a valid history of `count` operations by `clients` concurrent clients. Each kind of loss or delay has a
+/// probability of one in `lossy`.
 pub fn history(seed: u64, clients: u64, keys: u64, count: u64, lossy: u64) -> (Vec<Operation>, Revisions) {
     let mut draw = Draw(seed);
     let mut store = Store::default();

@@ -1,4 +1,4 @@
-//! The history itself, watchers, hashes and leases.
+//! Tests of the checks for revisions, watchers, hashes and leases.
 
 use crate::reference;
 use history::{
@@ -20,7 +20,7 @@ fn sources_must_agree_and_leave_no_gap() {
     assert_eq!((revisions.whole(), revisions.last()), (Ok(()), 4));
 }
 
-/// A watcher of `keys` that got all there was from `start` on.
+/// Returns a watcher that received every event for `keys` from revision `start` on.
 fn faithful(revisions: &Revisions, keys: Keys, start: i64) -> Watched {
     let mut received = Vec::new();
     for (revision, changes) in revisions.iter().filter(|(revision, _)| *revision >= start) {
@@ -34,7 +34,7 @@ fn faithful(revisions: &Revisions, keys: Keys, start: i64) -> Watched {
     Watched { name: "w".into(), keys, start, received, through: revisions.last() }
 }
 
-/// Each kind of damage to a faithful watcher's events, with a piece of what the report must say.
+/// Each case corrupts a correct watcher's events and names a substring that the violation must contain.
 #[test]
 fn a_watcher_gets_everything_once_and_in_order() {
     type Damage = fn(&mut Watched, usize);
@@ -85,7 +85,6 @@ fn a_watcher_gets_everything_once_and_in_order() {
     }
 }
 
-/// A watcher that was ended early is judged by what it got.
 #[test]
 fn a_watcher_that_was_ended_need_not_have_all() {
     let (_, revisions) = reference::history(3, 4, 4, 120, 20);
@@ -106,7 +105,8 @@ fn equal_revisions_have_equal_hashes() {
     assert_eq!(violation.to_string(), "hash at revision 10, compacted at 5: 77 on m1, 76 on m3");
 }
 
-/// Granted at 0 for 5000, renewed within [3000, 3100] and, if at all, after 9000; when may it be gone?
+/// A lease with a TTL of 5000 is granted at 0 and renewed during [3000, 3100] and [7900, 9000]. A renewal counts only
+/// once it is acknowledged.
 #[test]
 fn a_lease_does_not_end_early() {
     let renewal = |called, answered| lease::Renewal { called, answered, ttl: 5000 };
