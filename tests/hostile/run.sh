@@ -1,9 +1,10 @@
 #!/bin/bash
-# Gives our server every dose of the hostile client; any further words go to it. `--only NAME` gives one dose,
-# `--descriptors 12500` members that many, which the doses of connections exhaust: 10,000 idle TLS sessions, for example.
+# Runs every attack against a local cluster; arguments are passed on to `hostile`. `--only NAME` runs one attack.
+# `--descriptors N` sets the members' file descriptor limit, with which the connection attacks scale: 12500 gives 10,000
+# idle TLS sessions.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 programs=$("$here/../programs.sh")
-# Whoever exhausts another's descriptors needs as many.
+# The client needs as many file descriptors as the member that it exhausts.
 ulimit -n "$(ulimit -Hn)"
 exec "$programs/hostile" --server "$programs/etcd" --dir "$programs/../hostile" "$@"

@@ -1,4 +1,4 @@
-//! Three members of the server under test, on loopback ports, and what can be seen of them from outside.
+//! Runs three members on loopback ports and observes them from outside.
 
 use crate::{http2::Connection, identity::Identity};
 use proto::{
@@ -18,14 +18,14 @@ pub const MEMBERS: usize = 3;
 const START_MAX: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(50);
 
-/// What members are started with.
+/// The members' configuration.
 #[derive(Clone, Debug)]
 pub struct Setup {
     pub server: PathBuf,
-    /// Each has a directory below it.
+    /// The parent of the members' data directories.
     pub dir: PathBuf,
     pub port: u16,
-    /// That a member may have, soft and hard.
+    /// Each member's limit on file descriptors, soft and hard.
     pub descriptors: usize,
 }
 
@@ -82,7 +82,7 @@ impl Cluster {
             .spawn()
     }
 
-    /// The same with new members.
+    /// Replaces the cluster with a new, empty one that has the same configuration.
     pub fn again(self) -> Result<Cluster, String> {
         let setup = self.setup.clone();
         drop(self);
@@ -93,7 +93,7 @@ impl Cluster {
         &self.identity
     }
 
-    /// Where the files of the identity are.
+    /// The directory that holds the certificates.
     pub fn directory(&self) -> &Path {
         &self.setup.dir
     }
@@ -110,7 +110,7 @@ impl Cluster {
         SocketAddr::from(([127, 0, 0, 1], self.setup.port + 2 * n as u16 + 1))
     }
 
-    /// Where members speak to each other, in TLS; nobody but a stranger comes to the other port.
+    /// The TLS peer address, which members use. Only attacks use the plain [`Cluster::peer`] address.
     pub fn secure_peer(&self, n: usize) -> SocketAddr {
         SocketAddr::from(([127, 0, 0, 1], self.setup.port + 10 + n as u16))
     }
@@ -124,7 +124,7 @@ impl Cluster {
         StatusResponse::decode(&answer[..]).map_err(|e| e.to_string())
     }
 
-    /// Which member leads, and its term.
+    /// Returns the leader's index and term.
     pub fn leader(&self) -> Result<(usize, u64), String> {
         for n in 0..MEMBERS {
             let status = self.status(n)?;
@@ -136,7 +136,7 @@ impl Cluster {
         Err("no member leads".into())
     }
 
-    /// What is wrong with the processes.
+    /// Reports members that have exited, and a peak resident memory above `resident_max` bytes.
     pub fn complaints(&mut self, resident_max: u64) -> Vec<String> {
         let mut complaints = Vec::new();
         for (n, member) in self.members.iter_mut().enumerate() {
@@ -151,13 +151,13 @@ impl Cluster {
         complaints
     }
 
-    /// The most that any member has held in memory, in bytes.
+    /// The highest peak resident memory of any member, in bytes.
     pub fn resident_peak(&self) -> u64 {
         let peak = |member: &Child| proc_status(member, "VmHWM:").map(|kib| kib << 10);
         self.members.iter().filter_map(peak).max().unwrap_or_default()
     }
 
-    /// What a member holds in memory now, in bytes.
+    /// A member's current resident memory, in bytes.
     pub fn resident(&self, n: usize) -> u64 {
         proc_status(&self.members[n], "VmRSS:").unwrap_or_default() << 10
     }
@@ -167,7 +167,7 @@ impl Cluster {
     }
 }
 
-/// A number of /proc/PID/status.
+/// Reads a numeric field of /proc/PID/status.
 fn proc_status(process: &Child, name: &str) -> Option<u64> {
     let status = fs::read_to_string(format!("/proc/{}/status", process.id())).ok()?;
     let line = status.lines().find(|line| line.starts_with(name))?;
@@ -177,7 +177,7 @@ fn proc_status(process: &Child, name: &str) -> Option<u64> {
 impl Drop for Cluster {
     fn drop(&mut self) {
         for member in &mut self.members {
-            // One that has ended already is what is wanted.
+            // The member may have exited already.
             if member.kill().is_ok() {
                 drop(member.wait());
             }

@@ -1,6 +1,6 @@
-//! HTTP/2 by hand, just enough to call a server honestly, or to do to it what no library would.
+//! A minimal HTTP/2 client that can make normal calls and also send frames that a library would refuse to.
 //!
-//! It never decodes headers: a call succeeded if it brought a message.
+//! It does not decode headers: a call counts as successful if its response contains a message.
 
 use link::Blocking;
 use std::{
@@ -12,10 +12,10 @@ use tls::Connector;
 
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 const HEAD_BYTES: usize = 9;
-/// What the windows begin with, and how much a message may hold.
+/// The initial flow-control window, which is also this client's limit on the size of a request.
 const WINDOW_BYTES: usize = 65_535;
 const FRAME_BYTES_MAX: usize = 16_384;
-/// Bytes read before more are allowed.
+/// Received bytes after which a WINDOW_UPDATE is sent.
 const CREDIT_BYTES: u32 = 1 << 20;
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -58,7 +58,7 @@ pub fn window_update(stream: u32, bytes: u32) -> Vec<u8> {
     frame(WINDOW_UPDATE, 0, stream, &bytes.to_be_bytes())
 }
 
-/// A call's headers, every field a literal.
+/// Encodes the HEADERS frame of a call, with every field as a literal.
 pub fn headers(stream: u32, path: &str, flags: u8) -> Vec<u8> {
     let mut block = Vec::new();
     let fields = [
@@ -89,7 +89,7 @@ pub fn headers(stream: u32, path: &str, flags: u8) -> Vec<u8> {
     frame(HEADERS, END_HEADERS | flags, stream, &block)
 }
 
-/// A message with its gRPC prefix, in frames that fit the first windows.
+/// Encodes a gRPC message as DATA frames. It must fit into the initial flow-control window.
 pub fn message(stream: u32, body: &[u8], flags: u8) -> Vec<u8> {
     assert!(body.len() + 5 <= WINDOW_BYTES, "larger messages wait for windows");
     let mut text = vec![0];
@@ -103,13 +103,12 @@ pub fn message(stream: u32, body: &[u8], flags: u8) -> Vec<u8> {
     out
 }
 
-/// What a client says first. Each of its streams takes so many bytes before the server has to wait.
+/// Encodes the client's connection preface, with a receive window of `window_bytes` per stream.
 pub fn greeting(window_bytes: u32) -> Vec<u8> {
     let all = i32::MAX as u32 - WINDOW_BYTES as u32;
     [PREFACE, &settings(INITIAL_WINDOW_SIZE, window_bytes), &window_update(0, all)].concat()
 }
 
-/// One connection.
 #[derive(Debug)]
 pub struct Connection {
     pub socket: Blocking,
@@ -118,12 +117,12 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// Connects with windows that nothing fills.
+    /// Connects with the largest possible receive windows.
     pub fn open(address: SocketAddr) -> io::Result<Connection> {
         Connection::with_window(address, i32::MAX as u32)
     }
 
-    /// The same in TLS.
+    /// Like [`Connection::open`], over TLS.
     pub fn secure(address: SocketAddr, connector: &Connector) -> io::Result<Connection> {
         let socket = TcpStream::connect_timeout(&address, TIMEOUT)?;
         socket.set_nodelay(true)?;
@@ -131,7 +130,7 @@ impl Connection {
         Connection::greet(socket.map_err(io::Error::other)?, i32::MAX as u32)
     }
 
-    /// Connects; each of its streams takes so many bytes before the server has to wait.
+    /// Connects with a receive window of `window_bytes` per stream.
     pub fn with_window(address: SocketAddr, window_bytes: u32) -> io::Result<Connection> {
         let socket = TcpStream::connect_timeout(&address, TIMEOUT)?;
         socket.set_nodelay(true)?;
@@ -153,7 +152,7 @@ impl Connection {
         self.next_stream - 2
     }
 
-    /// The next frame; what the protocol wants answered is answered.
+    /// Reads the next frame, and sends any acknowledgement or window update that it requires.
     pub fn frame(&mut self) -> io::Result<Frame> {
         let mut head = [0; HEAD_BYTES];
         self.socket.read_exact(&mut head)?;
@@ -184,7 +183,7 @@ impl Connection {
         Ok(read)
     }
 
-    /// Makes a call of a message below 64 KB and returns its message, or `None` if it brought none.
+    /// Makes a unary call with a request below 64 KB. Returns the response message, if there is one.
     pub fn call(&mut self, path: &str, body: &[u8]) -> io::Result<Option<Vec<u8>>> {
         let stream = self.stream();
         let mut request = headers(stream, path, 0);
@@ -193,7 +192,7 @@ impl Connection {
         self.answer(stream)
     }
 
-    /// All that a stream brings until its end, less the first message's prefix.
+    /// Reads a stream to its end and returns its data without the first gRPC prefix.
     pub fn answer(&mut self, stream: u32) -> io::Result<Option<Vec<u8>>> {
         let mut data = Vec::new();
         loop {

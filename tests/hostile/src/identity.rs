@@ -1,16 +1,15 @@
-//! Who members and honest clients are to each other: one authority, and one certificate that all of them show. Strangers
-//! have none of it. It never makes the same key twice.
+//! Generates a new CA, and one certificate that the members and all authenticated clients share.
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, ExtendedKeyUsagePurpose, IsCa, KeyPair};
 use std::{fs, io, path::Path, sync::Arc};
 use tls::{Connector, Pair, Settings, Versions};
 
-/// Versions of TLS that members speak.
+/// The TLS versions that members support: 1.2 and 1.3.
 pub const VERSIONS: [Versions; 2] =
     [Versions { tls12_only: true, tls13_only: false }, Versions { tls12_only: false, tls13_only: true }];
-/// Of TLS 1.2. It is the one whose records are easily made by hand.
+/// The TLS 1.2 cipher suite, chosen because its records are simple to construct.
 const SUITE: &str = "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256";
-/// An authority, a certificate and its key.
+/// File names of the CA certificate, the shared certificate and its key.
 const FILES: [&str; 3] = ["authority.pem", "member.pem", "member.key"];
 
 #[derive(Clone, Debug)]
@@ -19,7 +18,7 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// Makes the files in a directory.
+    /// Generates the certificates and writes them to `directory`.
     pub fn make(directory: &Path) -> io::Result<Identity> {
         fs::create_dir_all(directory)?;
         let directory = directory.canonicalize()?;
@@ -40,7 +39,7 @@ impl Identity {
         Ok(Identity::made(&directory))
     }
 
-    /// The one whose files a directory has.
+    /// Uses the certificates that are already in `directory`.
     pub fn made(directory: &Path) -> Identity {
         let [authorities, certificate, key] = FILES.map(|name| directory.join(name));
         let known = Settings {
@@ -52,7 +51,7 @@ impl Identity {
         Identity { known }
     }
 
-    /// A member's flags: clients and other members must show certificates.
+    /// Server flags that require certificates from clients and peers.
     pub fn flags(&self) -> Vec<String> {
         let Settings { certificate: Some(pair), authorities: Some(authorities), .. } = &self.known else {
             unreachable!("both are made")
@@ -63,13 +62,13 @@ impl Identity {
         [&file("")[..], &file("peer-"), &asks].concat()
     }
 
-    /// For those who have the certificate.
+    /// Returns a connector that presents the shared certificate.
     pub fn known(&self, versions: Versions) -> Result<Arc<Connector>, String> {
         connector(Settings { versions, ..self.known.clone() })
     }
 }
 
-/// For those who have nothing to show.
+/// Returns a connector without a client certificate.
 pub fn stranger(versions: Versions) -> Result<Arc<Connector>, String> {
     connector(Settings { versions, trust_anybody: true, ..Settings::default() })
 }

@@ -1,9 +1,10 @@
-//! A hostile client: what no honest one does, done to a running cluster while an honest client goes on writing.
+//! Tests that a local cluster keeps serving well-behaved clients while a hostile client attacks it.
 //!
-//! It never looks inside a server: a dose is passed when every member is alive, in bounds of memory, led by the same
-//! leader in the same term, and honest clients were served in time: one who is there, and one who comes anew each time.
-//! Doses are bounded in bytes, count and time, and go to loopback addresses only. Some grow with the descriptors that a
-//! member may have. `hostile --server PATH --dir DIR [--port N] [--only NAME] [--descriptors N]`.
+//! The cluster withstands an attack if every member is alive and within its memory limit, the leader and term are
+//! unchanged, and the probe clients were served in time. Attacks are bounded in bytes, count and time, and go to
+//! loopback addresses only. Some scale with the members' file descriptor limit.
+//!
+//! Usage: `hostile --server PATH --dir DIR [--port N] [--only NAME] [--descriptors N]`.
 
 mod attacks;
 mod cluster;
@@ -18,9 +19,9 @@ use witness::Witness;
 
 /// Resident memory that no member may exceed, in bytes.
 const RESIDENT_BYTES_MAX: u64 = 1536 << 20;
-/// The honest client's slowest write, whatever happens.
+/// The longest that a write on an established connection may take during an attack.
 const WRITE_MAX: Duration = Duration::from_secs(1);
-/// Until one who comes anew is served, on the clients' port and on the members'.
+/// The longest that a new client may take to connect and be served, on the client and peer ports together.
 const ENTRY_MAX: Duration = Duration::from_secs(3);
 
 struct Options {
@@ -70,7 +71,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Gives every dose and returns how many were too much.
+/// Runs the selected attacks and returns how many the cluster did not withstand.
 fn run(options: &Options) -> Result<usize, String> {
     let mut cluster = Cluster::start(options.setup.clone())?;
     let mut failed = 0;
@@ -112,7 +113,7 @@ fn run(options: &Options) -> Result<usize, String> {
         } else {
             failed += 1;
             println!("FAILED  {:<18} {figures}: {}", attack.name, complaints.join("; "));
-            // The next dose is given to a healthy cluster.
+            // The next attack needs a healthy cluster.
             cluster = cluster.again()?;
         }
     }

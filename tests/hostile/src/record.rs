@@ -1,5 +1,4 @@
-//! TLS records by hand: after an honest handshake anything can be said that no library would. It never reads what the
-//! other side says.
+//! Encrypts arbitrary TLS records after a normal handshake. The server's records are not decrypted.
 
 use aws_lc_rs::aead::{AES_256_GCM, Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
 use rustls::{ClientConnection, ConnectionTrafficSecrets, ProtocolVersion};
@@ -17,7 +16,7 @@ pub const DATA: u8 = 23;
 const TAG_BYTES: usize = 16;
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Connects within the bounds of this program.
+/// Opens a TCP connection with connect, read and write timeouts.
 pub fn open(address: SocketAddr) -> io::Result<TcpStream> {
     let stream = TcpStream::connect_timeout(&address, TIMEOUT)?;
     stream.set_read_timeout(Some(TIMEOUT))?;
@@ -25,13 +24,13 @@ pub fn open(address: SocketAddr) -> io::Result<TcpStream> {
     Ok(stream)
 }
 
-/// A connection after its handshake, and what it takes to go on.
+/// An established TLS connection, with the state needed to encrypt further records.
 pub struct Sealer {
     pub socket: TcpStream,
     key: LessSafeKey,
     iv: [u8; 12],
     sequence: u64,
-    /// TLS 1.3 hides what a record is.
+    /// True for TLS 1.3, which encrypts the content type of a record.
     hides: bool,
 }
 
@@ -55,7 +54,7 @@ impl Sealer {
         Ok(Sealer { socket, key: LessSafeKey::new(key), iv, sequence, hides })
     }
 
-    /// One record, whatever it holds.
+    /// Encrypts one record, without validating its type or content.
     pub fn seal(&mut self, kind: u8, content: &[u8]) -> Vec<u8> {
         let mut text = content.to_vec();
         if self.hides {
@@ -79,9 +78,9 @@ impl Sealer {
         record
     }
 
-    /// Sends something; true if the server has ended it.
+    /// Sends `bytes` and returns whether the server then closes the connection.
     pub fn ends(mut self, bytes: &[u8]) -> bool {
-        // It may hang up before it has everything.
+        // The server may close the connection before it has read everything.
         if self.socket.write_all(bytes).is_err() {
             return true;
         }

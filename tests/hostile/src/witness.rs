@@ -1,6 +1,8 @@
-//! The honest clients: one writes on a connection that it never gives up, one comes anew each time, to the clients' port
-//! and to the members'. All in TLS, each step timed. They are a process of their own: beside attackers in one address
-//! space they would wait for each other's memory, and the server would be blamed for it.
+//! Two well-behaved TLS clients that measure latency during an attack. One writes on a long-lived connection; the other
+//! connects to the client and peer ports for every request.
+//!
+//! They run in a separate process. In the attacker's address space they would be delayed by its memory management, and
+//! the delay would be attributed to the server.
 
 use crate::{cluster::Cluster, http2::Connection, identity::Identity};
 use proto::{Message, etcdserverpb::PutRequest};
@@ -18,15 +20,15 @@ use std::{
 };
 use tls::{Connector, Versions};
 
-/// Between two writes, and between two entries.
+/// The pause between two writes.
 const WRITE_PAUSE: Duration = Duration::from_millis(5);
 const ENTRY_PAUSE: Duration = Duration::from_millis(50);
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The word with which this program becomes the witness.
+/// The first argument that makes this program run as the probe.
 pub const WORD: &str = "witness";
 
-/// What one of them waited.
+/// The latency that one probe client measured.
 #[derive(Clone, Copy, Debug)]
 pub struct Waited {
     pub median: Duration,
@@ -43,7 +45,7 @@ pub struct Served {
 }
 
 impl Witness {
-    /// Starts the process; it has connected when this returns.
+    /// Starts the probe process and waits until it has connected.
     pub fn start(cluster: &Cluster, leader: usize) -> Result<Witness, String> {
         let start = || {
             let mut process = Command::new(std::env::current_exe()?)
@@ -63,7 +65,7 @@ impl Witness {
     }
 
     pub fn stop(mut self) -> Served {
-        // It goes on until its input ends.
+        // The probe runs until its standard input is closed.
         drop(self.0.stdin.take());
         let mut lines = BufReader::new(self.0.stdout.take().expect("it is piped")).lines();
         let mut outcome = || match lines.next() {
@@ -76,7 +78,7 @@ impl Witness {
     }
 }
 
-/// What the witness's process does: words are the two ports and the directory of the identity.
+/// The probe's main function. Its arguments are the client address, the peer address and the certificate directory.
 pub fn run(words: &[String]) -> Result<(), String> {
     let [client, peer, directory] = words else {
         return Err(format!("{WORD} needs two addresses and a directory"));
@@ -92,7 +94,7 @@ pub fn run(words: &[String]) -> Result<(), String> {
         put(&mut Connection::secure(client, &connector)?)?;
         insist(|| version(peer, &connector))
     });
-    // Nothing comes: whoever started it lets go.
+    // Wait until the parent closes standard input.
     io::stdin().read_to_end(&mut Vec::new()).map_err(|e| e.to_string())?;
     stop.store(true, Relaxed);
     for thread in [write, entry] {
@@ -104,7 +106,7 @@ pub fn run(words: &[String]) -> Result<(), String> {
     Ok(())
 }
 
-/// A line of it: two numbers of microseconds, or what went wrong.
+/// Parses a line of the probe's output: the median and maximum latency in microseconds, or an error message.
 fn read(line: &str) -> Outcome {
     let numbers: Option<Vec<u64>> = line.split(' ').map(|word| word.parse().ok()).collect();
     match numbers.as_deref() {
@@ -115,7 +117,7 @@ fn read(line: &str) -> Outcome {
     }
 }
 
-/// Does it again and again on a thread, until it fails.
+/// Calls and times `one` repeatedly on a new thread, until it fails or `stop` is set.
 fn repeat(
     stop: &Arc<AtomicBool>,
     pause: Duration,
@@ -136,7 +138,8 @@ fn repeat(
     })
 }
 
-/// Strangers share their places at the members' port. Who had to make room for another comes again.
+/// Retries for up to [`TIMEOUT`]. Non-members share a limited number of connections to the peer port, so the probe may
+/// be evicted.
 fn insist(mut one: impl FnMut() -> io::Result<()>) -> io::Result<()> {
     let until = Instant::now() + TIMEOUT;
     loop {
@@ -153,7 +156,7 @@ fn put(connection: &mut Connection) -> io::Result<()> {
     answer.map(drop).ok_or_else(|| io::Error::other("a put was refused"))
 }
 
-/// Asks a member what it is, as other members do.
+/// Requests `/version` on the peer port, as other members do.
 fn version(address: SocketAddr, connector: &Connector) -> io::Result<()> {
     let socket = link::Blocking::from(TcpStream::connect_timeout(&address, TIMEOUT)?);
     let socket = socket.secure(connector, "127.0.0.1", Instant::now() + TIMEOUT);

@@ -1,4 +1,4 @@
-//! Requests that are allowed and that nobody sends.
+//! Requests that are well-formed but unreasonably expensive or numerous.
 
 use super::{at, streams::ended};
 use crate::{
@@ -19,11 +19,11 @@ use std::{
 };
 
 const TXN: &str = "/etcdserverpb.KV/Txn";
-/// As many as a transaction may have.
+/// The default limit on operations in a transaction (`--max-txn-ops`).
 const OPS: usize = 128;
-/// As many ranges of 40 MB as one client may get at once.
+/// The number of 40 MB ranges that still fit into one response.
 const FITTING: usize = 12;
-/// Levels of transactions in transactions: more than 100 messages in messages.
+/// Nesting depth of a transaction that must be accepted. It amounts to more than 100 nested protobuf messages.
 const LEVELS: usize = 60;
 const LEVELS_ABSURD: usize = 5_000;
 const REFUSING_CONNECTIONS: usize = 10;
@@ -32,7 +32,7 @@ const PATH_BYTES: usize = 8_000;
 const CALLERS: usize = 10;
 const ABANDONED: usize = 100;
 const HASHES: i64 = 1000;
-/// An honest client's list of 10,000 keys.
+/// The longest that a normal range request for 10,000 keys may take.
 const LIST_MAX: Duration = Duration::from_secs(2);
 
 fn txn(ops: impl Iterator<Item = Request>) -> Vec<u8> {
@@ -40,7 +40,7 @@ fn txn(ops: impl Iterator<Item = Request>) -> Vec<u8> {
     TxnRequest { success, ..TxnRequest::default() }.encode_to_vec()
 }
 
-/// Keys with values of this size, in transactions.
+/// Writes `keys` keys with values of `value_bytes` bytes, batched into transactions.
 pub fn fill(address: SocketAddr, prefix: &str, keys: usize, value_bytes: usize) -> Result<(), String> {
     let mut connection = Connection::open(address).map_err(at("connecting"))?;
     // A request stays below 64 KB.
@@ -57,7 +57,7 @@ pub fn fill(address: SocketAddr, prefix: &str, keys: usize, value_bytes: usize) 
     Ok(())
 }
 
-/// Calls of methods that are not there, with long names, whose answers nobody reads.
+/// Calls an unknown method with a long name many times, without reading the responses.
 pub fn refused(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let path = format!("/{}", "x".repeat(PATH_BYTES));
     let mut open = Vec::new();
@@ -75,7 +75,7 @@ pub fn refused(cluster: &Cluster, leader: usize) -> Result<(), String> {
     Ok(())
 }
 
-/// Transactions in transactions: those that Go takes are taken, and no depth ends a member.
+/// Sends nested transactions. A depth that Go etcd accepts must succeed, and no depth may crash a member.
 pub fn nested(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let put = PutRequest { key: "nested".into(), value: "v".into(), ..Default::default() };
     let nest = |levels| {
@@ -104,7 +104,7 @@ fn put_length(mut length: usize, out: &mut Vec<u8>) {
     out.push(length as u8);
 }
 
-/// The same call from many at once; answers may be refusals.
+/// Makes the same call from [`CALLERS`] clients at once. The server may reject the calls.
 fn together(address: SocketAddr, path: &'static str, body: &[u8]) -> Result<(), String> {
     let callers: Vec<_> = (0..CALLERS)
         .map(|_| {
@@ -123,14 +123,14 @@ fn count_of_all() -> RangeRequest {
     RangeRequest { key: all.clone().into(), range_end: all.into(), count_only: true, ..Default::default() }
 }
 
-/// Counts of everything, as many as fit into one transaction.
+/// Sends transactions in which every operation counts all keys.
 pub fn many_counts(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let count = count_of_all();
     let counts = txn((0..OPS).map(|_| Request::RequestRange(count.clone())));
     together(cluster.client(leader), TXN, &counts)
 }
 
-/// Everything, as many times as fit into one transaction: some gigabytes.
+/// Sends transactions in which every operation reads 40 MB, several gigabytes in total.
 pub fn many_ranges(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let all = RangeRequest { key: "range".into(), range_end: "rangf".into(), ..Default::default() };
     for ranges in [OPS, FITTING] {
@@ -140,7 +140,7 @@ pub fn many_ranges(cluster: &Cluster, leader: usize) -> Result<(), String> {
     Ok(())
 }
 
-/// All keys deleted at once.
+/// Deletes many keys with one request.
 pub fn mass_deletion(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let mut connection = Connection::open(cluster.client(leader)).map_err(at("connecting"))?;
     let all = DeleteRangeRequest { key: "mass".into(), range_end: "mast".into(), prev_kv: false };
@@ -148,14 +148,14 @@ pub fn mass_deletion(cluster: &Cluster, leader: usize) -> Result<(), String> {
     answer.map_err(at("deleting"))?.ok_or("a delete was refused").map(drop).map_err(str::to_owned)
 }
 
-/// Many small rows, as many times as fit into one transaction.
+/// Sends transactions in which every operation reads many small keys.
 pub fn many_rows(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let all = RangeRequest { key: "count".into(), range_end: "couny".into(), ..Default::default() };
     let ranges = txn((0..OPS).map(|_| Request::RequestRange(all.clone())));
     together(cluster.client(leader), TXN, &ranges)
 }
 
-/// Counts of everything in transactions that write: every member has to do them when it applies the entry.
+/// Like [`many_counts`], but each transaction also writes, so it goes through the raft log to every member.
 pub fn written_counts(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let count = count_of_all();
     let put = PutRequest { key: "counted".into(), ..Default::default() };
@@ -163,8 +163,8 @@ pub fn written_counts(cluster: &Cluster, leader: usize) -> Result<(), String> {
     together(cluster.client(leader), TXN, &txn(counts.chain([Request::RequestPut(put)])))
 }
 
-/// Hashes of everything whose callers have gone, each of another revision; then somebody lists keys, for which a reader thread is
-/// needed as for the hashes.
+/// Starts and abandons HashKV calls for many revisions, then times a range request, which needs the same reader
+/// threads.
 pub fn hashes(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let address = cluster.client(leader);
     for revision in 0..HASHES {
@@ -186,7 +186,7 @@ pub fn hashes(cluster: &Cluster, leader: usize) -> Result<(), String> {
     }
 }
 
-/// Defragmentations whose callers have gone.
+/// Starts and abandons many Defragment calls.
 pub fn defragmentations(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let body = DefragmentRequest {}.encode_to_vec();
     for _ in 0..ABANDONED {

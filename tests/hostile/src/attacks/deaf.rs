@@ -1,4 +1,4 @@
-//! Clients that ask for much and do not read it, and one that reads a long stream to its end.
+//! Clients that request much data and read it slowly or not at all.
 
 use super::at;
 use crate::{
@@ -16,11 +16,11 @@ use std::{thread, time::Duration};
 const LISTENERS: usize = 20;
 const LONG_WATCHERS: u32 = 40_000;
 const LONG_KEY_BYTES: usize = 60_000;
-/// What the reader of a backup takes at a time.
+/// Bytes of flow-control window that the snapshot reader grants at a time.
 const CREDIT_BYTES: u32 = 4096;
 const DEAF_FOR: Duration = Duration::from_secs(5);
 
-/// Opens connections, says something on each, and reads nothing for a while.
+/// Sends one request on each of many connections, then reads nothing for a while.
 fn ask_and_rest(cluster: &Cluster, leader: usize, path: &str, body: &[u8], flags: u8) -> Result<(), String> {
     let mut open = Vec::new();
     for _ in 0..LISTENERS {
@@ -35,13 +35,13 @@ fn ask_and_rest(cluster: &Cluster, leader: usize, path: &str, body: &[u8], flags
     Ok(())
 }
 
-/// Lists of 40 MB that stay in the server.
+/// Requests ranges of 40 MB without reading the responses.
 pub fn lists(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let all = RangeRequest { key: "range".into(), range_end: "rangf".into(), ..Default::default() };
     ask_and_rest(cluster, leader, "/etcdserverpb.KV/Range", &all.encode_to_vec(), END_STREAM)
 }
 
-/// Watchers of all that has ever been written.
+/// Watches all keys from revision 1 without reading the events.
 pub fn watchers(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let create = WatchCreateRequest {
         key: b"\0".to_vec().into(),
@@ -53,7 +53,7 @@ pub fn watchers(cluster: &Cluster, leader: usize) -> Result<(), String> {
     ask_and_rest(cluster, leader, "/etcdserverpb.Watch/Watch", &request.encode_to_vec(), 0)
 }
 
-/// Watchers whose keys are as long as a request may be, one after the other. They may be refused.
+/// Creates many watchers with very long keys, one after another. The server may reject them.
 pub fn long_watchers(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let mut connection = Connection::open(cluster.client(leader)).map_err(at("connecting"))?;
     let stream = connection.stream();
@@ -71,7 +71,7 @@ pub fn long_watchers(cluster: &Cluster, leader: usize) -> Result<(), String> {
     Ok(())
 }
 
-/// A backup, read in small pieces.
+/// Reads a snapshot to its end, in small flow-control increments.
 pub fn backup(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let mut connection =
         Connection::with_window(cluster.client(leader), 1 << 16).map_err(at("connecting"))?;

@@ -1,5 +1,4 @@
-//! TLS before anybody is known: handshakes that never end, that are none, and far too many good ones, on the ports for
-//! clients and for members.
+//! Stalled, malformed and excessive TLS handshakes from unauthenticated clients, on the client and peer ports.
 
 use super::at;
 use crate::{
@@ -23,14 +22,14 @@ use std::{
 use tls::{Connector, Versions};
 
 const CONNECTIONS: usize = 600;
-/// So long the slow ones go on, and those that have stopped stay.
+/// How long slow and stalled handshakes keep their connections open.
 const SLOW: Duration = Duration::from_secs(4);
-/// How long one waits for a server's answer before it stops.
+/// How long a handshake that is going to stall waits for the server's flight.
 const PATIENCE: Duration = Duration::from_millis(200);
 const HANDSHAKES: usize = 2000;
 const THREADS: usize = 20;
 const TIMEOUT: Duration = Duration::from_secs(20);
-/// Certificates in a chain: as many as one handshake takes, and more than any.
+/// Certificate chain lengths: one that fits into a handshake message, and one that is far too long.
 const CHAINS: [usize; 2] = [120, 20_000];
 const SHOWN: usize = 200;
 
@@ -42,7 +41,7 @@ fn session(config: Arc<ClientConfig>) -> Result<ClientConnection, String> {
     ClientConnection::new(config, tls::server_name("127.0.0.1")?).map_err(|error| error.to_string())
 }
 
-/// All that a session has to say now.
+/// Takes the bytes that the session is ready to send.
 fn words(session: &mut ClientConnection) -> Vec<u8> {
     let mut words = Vec::new();
     while session.wants_write() {
@@ -51,12 +50,12 @@ fn words(session: &mut ClientConnection) -> Vec<u8> {
     words
 }
 
-/// The first words of an honest client.
+/// Returns a valid ClientHello record.
 pub fn hello() -> Result<Vec<u8>, String> {
     Ok(words(&mut session(stranger(Versions::default())?.config())?))
 }
 
-/// A ClientHello, one byte at a time on each of many connections.
+/// Sends a ClientHello one byte at a time on each of many connections.
 pub fn slow(cluster: &Cluster, leader: usize) -> Result<(), String> {
     for address in ports(cluster, leader) {
         let hello = hello()?;
@@ -65,7 +64,7 @@ pub fn slow(cluster: &Cluster, leader: usize) -> Result<(), String> {
             (0..CONNECTIONS / 2).map(|_| open()).collect::<Result<_, _>>().map_err(at("connect"))?;
         let begun = Instant::now();
         for byte in hello.iter().take_while(|_| begun.elapsed() < SLOW) {
-            // Who is thrown out is what is wanted.
+            // The server is expected to close some of them.
             streams.retain_mut(|stream| stream.write_all(&[*byte]).is_ok());
             thread::sleep(Duration::from_millis(20));
         }
@@ -78,11 +77,11 @@ pub fn slow(cluster: &Cluster, leader: usize) -> Result<(), String> {
 enum Stop {
     InHello,
     AfterHello,
-    /// One byte is missing.
+    /// One byte before the end of the client's second flight.
     InAnswer,
 }
 
-/// Handshakes that stop in every flight, more of them than a member has descriptors.
+/// Stalls handshakes at each [`Stop`], on more connections than a member has file descriptors.
 pub fn halted(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let connectors = VERSIONS.map(stranger);
     for address in ports(cluster, leader) {
@@ -92,7 +91,7 @@ pub fn halted(cluster: &Cluster, leader: usize) -> Result<(), String> {
             let connector = connectors[n % 2].as_ref()?;
             match halt(address, connector, stop) {
                 Ok(socket) => open.push(socket),
-                // It had to make room already, or the server is behind.
+                // The server has already evicted this handshake, or is slow to respond.
                 Err(error) if is_end(&error) => {}
                 Err(error) => return Err(format!("handshake {n}: {error}")),
             }
@@ -121,7 +120,7 @@ fn halt(address: SocketAddr, connector: &Connector, stop: Stop) -> io::Result<Tc
     if stop == Stop::AfterHello {
         return Ok(socket);
     }
-    // In TLS 1.2 we answer before the handshake is over, in 1.3 it is over when we have answered.
+    // In TLS 1.2 the client's second flight is ready before the handshake is complete; in TLS 1.3 it completes it.
     let old = |session: &ClientConnection| session.protocol_version() == Some(ProtocolVersion::TLSv1_2);
     while session.is_handshaking() && !(old(&session) && session.wants_write()) {
         if session.read_tls(&mut socket)? == 0 {
@@ -134,23 +133,23 @@ fn halt(address: SocketAddr, connector: &Connector, stop: Stop) -> io::Result<Tc
     Ok(socket)
 }
 
-/// What begins as TLS and goes on as noise, or with a length that is a lie.
+/// Sends data that starts like TLS but continues with garbage or declares a false length.
 pub fn noise(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let records: [Vec<u8>; 6] = [
         [&[0x16, 3, 1, 0x40, 0][..], &[0xff; 0x4000]].concat(),
         // A hello of 16 MB, in records of 16 KiB.
         [&[0x16, 3, 1, 0x40, 0, 1, 0xff, 0xff, 0xff][..], &[0; 0x3ffc]].concat().repeat(8),
-        // An alert, data and a change of ciphers before there is a session.
+        // An alert, application data and a ChangeCipherSpec before any handshake.
         vec![0x16, 3, 3, 0, 0, 0x15, 3, 3, 0, 2, 2, 40, 0x17, 3, 3, 0, 1, 0, 0x14, 3, 3, 0, 1, 1],
         vec![0x16; 100_000],
-        // Records without anything in them, and one that is longer than any may be.
+        // Empty records, and a record above the maximum length.
         [0x16, 3, 1, 0, 0].repeat(20_000),
         [&[0x16, 3, 1, 0xff, 0xff][..], &[1; 0xffff]].concat(),
     ];
     for address in ports(cluster, leader) {
         for round in 0..CONNECTIONS {
             let mut stream = open(address).map_err(at("connect"))?;
-            // It may be closed before all is written, and need not answer.
+            // The server may close the connection early, and need not respond.
             if stream.write_all(&records[round % records.len()]).is_ok() && round % 50 == 0 {
                 let mut rest = Vec::new();
                 let _closed = stream.read_to_end(&mut rest);
@@ -163,13 +162,13 @@ pub fn noise(cluster: &Cluster, leader: usize) -> Result<(), String> {
     Ok(())
 }
 
-/// Whole handshakes, as many as the machine makes, of strangers who leave at once.
+/// Completes handshakes without a client certificate as fast as possible, and disconnects after each.
 pub fn many(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let connector = stranger(Versions::default())?;
     for address in ports(cluster, leader) {
         together(HANDSHAKES / 2, || {
             let stream = link::Blocking::from(open(address).map_err(at("connect"))?);
-            // On the way it may have to make room for the next.
+            // The server may evict this handshake in favour of a newer one.
             let _made = stream.secure(&connector, "127.0.0.1", Instant::now() + TIMEOUT);
             Ok(())
         })?;
@@ -177,7 +176,7 @@ pub fn many(cluster: &Cluster, leader: usize) -> Result<(), String> {
     Ok(())
 }
 
-/// Does something so many times, on several threads.
+/// Calls `one` at least `times` times, spread over [`THREADS`] threads.
 pub fn together(times: usize, one: impl Fn() -> Result<(), String> + Sync) -> Result<(), String> {
     thread::scope(|scope| {
         let share = || (0..times.div_ceil(THREADS)).try_for_each(|_| one());
@@ -186,7 +185,7 @@ pub fn together(times: usize, one: impl Fn() -> Result<(), String> + Sync) -> Re
     })
 }
 
-/// Certificates by whole books, each of which might have signed the one before.
+/// Presents very long certificate chains in which every CA is a candidate issuer of the others.
 pub fn chains(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let connector = stranger(Versions::default())?;
     for length in CHAINS {
@@ -195,7 +194,7 @@ pub fn chains(cluster: &Cluster, leader: usize) -> Result<(), String> {
             together(if length == CHAINS[0] { SHOWN } else { THREADS }, || {
                 let mut socket = open(address).map_err(at("connect"))?;
                 let mut session = session(config.clone())?;
-                // It need not be taken to its end.
+                // The server may abort the handshake.
                 let _refused = session.complete_io(&mut socket);
                 let mut rest = [0; 100];
                 match socket.read(&mut rest) {
@@ -209,7 +208,7 @@ pub fn chains(cluster: &Cluster, leader: usize) -> Result<(), String> {
 }
 
 fn with_chain(connector: &Connector, length: usize) -> Result<Arc<ClientConfig>, Box<dyn std::error::Error>> {
-    // All have the name that issuers of this program have.
+    // Every CA has rcgen's default subject name, like the CA that the cluster trusts.
     let authority = || {
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);

@@ -1,5 +1,5 @@
-//! The doses, one table. Each is given to a leader of three members and returns when it has been given; an error says
-//! that it could not be given, or that a server answered what it must not.
+//! The table of attacks. Each runs against the leader of a three-member cluster. An error means that the attack could
+//! not be run, or that the server responded incorrectly.
 
 mod calls;
 mod deaf;
@@ -13,7 +13,7 @@ use std::{thread, time::Duration};
 
 pub struct Attack {
     pub name: &'static str,
-    /// Keys that it is about: their prefix, number and the bytes of each value. An honest client writes them before.
+    /// Keys to write before the attack: their prefix, their number, and the size of each value in bytes.
     keys: Option<(&'static str, usize, usize)>,
     pub run: fn(&Cluster, usize) -> Result<(), String>,
 }
@@ -67,13 +67,13 @@ pub const ALL: [Attack; 30] = [
     attack("long backup", deaf::backup).on("backup", 2000, 40_000),
 ];
 
-/// What honest clients wait for on this machine when nobody attacks: the measure of the doses that follow.
+/// Measures the latency on this machine without an attack, as a baseline for the others.
 fn nothing(_: &Cluster, _: usize) -> Result<(), String> {
     thread::sleep(Duration::from_secs(8));
     Ok(())
 }
 
-/// An error of the system's, with what was being done.
+/// Returns a function that prefixes an error with the action that failed.
 fn at<E: ToString>(what: &str) -> impl FnOnce(E) -> String + '_ {
     move |error| format!("{what}: {}", error.to_string())
 }

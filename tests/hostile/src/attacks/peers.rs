@@ -1,4 +1,4 @@
-//! Strangers on the peer port, which in most clusters is open to the network.
+//! Attacks by non-members on the peer port, which most clusters expose to the network.
 
 use super::at;
 use crate::cluster::{Cluster, MEMBERS};
@@ -26,12 +26,12 @@ fn connect(address: SocketAddr) -> Result<TcpStream, String> {
     Ok(socket)
 }
 
-/// A request and whatever comes until the other side closes.
+/// Sends a request and reads until the server closes the connection.
 fn ask(address: SocketAddr, request: &[u8]) -> Result<String, String> {
     let mut socket = connect(address)?;
     socket.write_all(request).map_err(at("asking"))?;
     let mut answer = Vec::new();
-    // A server may hang up on a request it does not want to read.
+    // The server may reset the connection without reading the request.
     if let Err(error) = socket.read_to_end(&mut answer)
         && error.kind() != std::io::ErrorKind::ConnectionReset
     {
@@ -44,7 +44,7 @@ fn get(address: SocketAddr, path: &str) -> Result<String, String> {
     ask(address, format!("GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").as_bytes())
 }
 
-/// Requests that never end, a byte at a time. Others are answered all the same.
+/// Sends endless requests one byte at a time. Other requests must still be served.
 pub fn slow_requests(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let mut open = Vec::new();
     for _ in 0..SLOW_REQUESTS {
@@ -54,7 +54,7 @@ pub fn slow_requests(cluster: &Cluster, leader: usize) -> Result<(), String> {
     }
     let end = Instant::now() + SLOW_FOR;
     while Instant::now() < end {
-        // Those that the server has closed are what is wanted.
+        // The server is expected to close some of them.
         open.retain_mut(|socket| socket.write_all(b"x").is_ok());
         thread::sleep(Duration::from_millis(500));
     }
@@ -62,14 +62,14 @@ pub fn slow_requests(cluster: &Cluster, leader: usize) -> Result<(), String> {
     if answer.contains("etcdserver") { Ok(()) } else { Err(format!("the peer port answers {answer:?}")) }
 }
 
-/// Snapshots for another cluster.
+/// Starts many snapshot uploads with a wrong cluster ID. The member's thread count must stay bounded.
 pub fn refused_uploads(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let request = "POST /raft/snapshot HTTP/1.1\r\nHost: x\r\nX-Etcd-Cluster-ID: 1\r\nX-Server-From: 1\r\n\
                    X-Server-Version: 3.7.1\r\nX-Min-Cluster-Version: 3.0.0\r\nContent-Length: 1000000\r\n\r\n";
     let mut open = Vec::new();
     for n in 0..UPLOADS {
         let Ok(mut socket) = connect(cluster.peer(leader)) else { break };
-        // What is closed at once is refused.
+        // A failed write means that the server has already rejected the connection.
         if socket.write_all(request.as_bytes()).is_ok() {
             open.push(socket);
         }
@@ -83,7 +83,7 @@ pub fn refused_uploads(cluster: &Cluster, leader: usize) -> Result<(), String> {
     Ok(())
 }
 
-/// Messages of somebody who is no member, and some that no member would send.
+/// Sends raft messages from a non-member, and invalid ones under a member's ID. The membership must not change.
 pub fn strange_messages(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let to = cluster.status(leader)?;
     let header = to.header.unwrap_or_default();

@@ -1,4 +1,4 @@
-//! TLS after the handshake, from somebody who has the right certificate and means harm.
+//! Abuse of the TLS record layer by a client with a valid certificate.
 
 use super::{
     at,
@@ -14,30 +14,31 @@ use rustls::ClientConnection;
 use std::{io::Write, sync::Mutex, thread, time::Duration};
 use tls::Versions;
 
-/// Records of one kind, one after the other.
+/// How many times a forbidden record is repeated.
 const RECORDS: usize = 10_000;
 const HELLO_REQUEST: [u8; 4] = [0; 4];
-/// The beginning of a certificate of 16 MB.
+/// The header of a Certificate message that declares a length of 16 MB.
 const ENDLESS: [u8; 4] = [11, 0xff, 0xff, 0xff];
 const NO_RENEGOTIATION: [u8; 2] = [1, 100];
 const RECORD_BYTES_MAX: usize = 1 << 14;
 const KEY_UPDATES: usize = 1000;
 
 const TINY_CONNECTIONS: usize = 16;
-/// Calls on each, of a message that nearly fills the first windows.
+/// Calls per connection. Each request nearly fills the initial flow-control window.
 const TINY_CALLS: usize = 3;
 const TINY_KEY_BYTES: usize = 60_000;
 
-/// Of a member's descriptors, in percent. The others are its own, for strangers at the members' port, and for honest clients.
+/// The percentage of a member's file descriptors that idle connections take. The rest is left for its own files, for
+/// non-members on the peer port, and for well-behaved clients.
 const IDLE_SHARE: usize = 80;
 const IDLE_FOR: Duration = Duration::from_secs(2);
-/// What a member may hold for a connection on which nothing happens.
+/// The most resident memory that a member may use per idle connection.
 const IDLE_BYTES_MAX: u64 = 64 << 10;
 
-/// What a session forbids, or has enough of soon: each ends the connection.
+/// Sends records that TLS forbids or tolerates only in small numbers. Each case must close the connection.
 pub fn forbidden(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let hello = hello()?;
-    // A handshake's message has no record around it here.
+    // Strip the record header, leaving the handshake message.
     let hello = &hello[5..];
     let many = |sealer: &mut Sealer, kind, content: &[u8]| -> Vec<u8> {
         (0..RECORDS).flat_map(|_| sealer.seal(kind, content)).collect()
@@ -66,7 +67,7 @@ pub fn forbidden(cluster: &Cluster, leader: usize) -> Result<(), String> {
     Ok(())
 }
 
-/// New keys, again and again, without a word in between.
+/// Sends many TLS 1.3 KeyUpdate messages with no data in between.
 pub fn new_keys(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let connector = cluster.identity().known(VERSIONS[1])?;
     for address in [cluster.client(leader), cluster.secure_peer(leader)] {
@@ -76,7 +77,7 @@ pub fn new_keys(cluster: &Cluster, leader: usize) -> Result<(), String> {
         session.complete_io(&mut socket).map_err(at("a handshake"))?;
         for _ in 0..KEY_UPDATES {
             session.refresh_traffic_keys().map_err(at("new keys"))?;
-            // It has had enough.
+            // The server may close the connection.
             if session.write_tls(&mut socket).is_err() {
                 break;
             }
@@ -85,7 +86,7 @@ pub fn new_keys(cluster: &Cluster, leader: usize) -> Result<(), String> {
     Ok(())
 }
 
-/// Honest calls, every byte of them in a record of its own.
+/// Sends valid calls with each byte in a separate TLS record.
 pub fn tiny(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let connector = cluster.identity().known(Versions::default())?;
     let mut calls = http2::greeting(1 << 16);
@@ -111,7 +112,7 @@ pub fn tiny(cluster: &Cluster, leader: usize) -> Result<(), String> {
     })
 }
 
-/// Nearly as many connections as a member takes, on which nothing happens after a good handshake.
+/// Opens almost as many TLS connections as a member accepts, and leaves them idle.
 pub fn idle(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let connector = cluster.identity().known(Versions::default())?;
     let count = cluster.descriptors() * IDLE_SHARE / 100;
@@ -127,7 +128,7 @@ pub fn idle(cluster: &Cluster, leader: usize) -> Result<(), String> {
     if each > IDLE_BYTES_MAX {
         return Err(format!("an idle connection takes {} KiB", each >> 10));
     }
-    // The members' port lets nobody stay who says nothing.
+    // The peer port closes idle connections, so failures are expected here.
     together(count / 2, || {
         let connection = Connection::secure(cluster.secure_peer(leader), &connector);
         open.lock().expect("nobody panics").extend(connection.ok());

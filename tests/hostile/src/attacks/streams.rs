@@ -1,4 +1,4 @@
-//! Connections and frames that no honest client makes.
+//! Floods of connections, HTTP/2 streams and frames.
 
 use super::at;
 use crate::{
@@ -17,10 +17,10 @@ const OPEN_STREAMS: usize = 100_000;
 const STREAMS: usize = 2_000_000;
 const SETTINGS_FRAMES: u32 = 8_000;
 const RESETS: usize = 200_000;
-/// Frames sent at once.
+/// The number of streams whose frames are sent in one write.
 const BURST: usize = 1_000;
 
-/// Connections that say nothing. The kernel keeps those that the server has no descriptors for.
+/// Opens more idle connections than the server has file descriptors. The excess waits in the listen backlog.
 pub fn idle_connections(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let connect = |_| TcpStream::connect_timeout(&cluster.client(leader), Duration::from_secs(1));
     let count = cluster.descriptors() + 200;
@@ -30,20 +30,20 @@ pub fn idle_connections(cluster: &Cluster, leader: usize) -> Result<(), String> 
     if many { Ok(()) } else { Err(format!("only {} connections", open.len())) }
 }
 
-/// Many open streams, then their window is changed again and again.
+/// Opens many streams, then changes their initial window size repeatedly.
 pub fn settings(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let open = |stream| http2::headers(stream, "/etcdserverpb.Watch/Watch", 0);
     let change = |n| http2::settings(INITIAL_WINDOW_SIZE, 1000 + n);
     flood(cluster.client(leader), OPEN_STREAMS, open, (0..SETTINGS_FRAMES).flat_map(change).collect())
 }
 
-/// As many open streams as a client can have, and nothing on them.
+/// Opens as many streams as possible and leaves them idle.
 pub fn open_streams(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let open = |stream| http2::headers(stream, "/etcdserverpb.Watch/Watch", 0);
     flood(cluster.client(leader), STREAMS, open, Vec::new())
 }
 
-/// Calls that are taken back as soon as they are made.
+/// Resets each call immediately after making it.
 pub fn resets(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let call = |stream| {
         let mut frames = http2::headers(stream, "/etcdserverpb.KV/Range", 0);
@@ -54,7 +54,7 @@ pub fn resets(cluster: &Cluster, leader: usize) -> Result<(), String> {
     flood(cluster.client(leader), RESETS, call, Vec::new())
 }
 
-/// Sends what `each` stream says, and something at the end. A server may hang up, or stop reading.
+/// Sends the frames that `each` returns for every stream, then `last`. The server may disconnect or stop reading.
 fn flood(
     address: SocketAddr,
     streams: usize,
@@ -75,7 +75,7 @@ fn flood(
     ended(connection.send(&last)).map(drop)
 }
 
-/// True if the server has had enough.
+/// Whether the result of a write shows that the server has disconnected or stopped reading.
 pub fn ended(sent: std::io::Result<()>) -> Result<bool, String> {
     match sent {
         Ok(()) => Ok(false),
