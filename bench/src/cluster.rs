@@ -1,6 +1,6 @@
-//! One or three members under test, and the one that is measured: the leader. All run on this machine.
+//! A local cluster of one or three members, of which the leader is measured.
 //!
-//! It knows nothing of either server but its flags, and that `/metrics` says who leads.
+//! The same code runs Go etcd and Quorate: it uses their common flags and finds the leader through `/metrics`.
 
 use crate::process::{Server, Setup, Target, Usage};
 use std::fs;
@@ -18,7 +18,7 @@ pub struct Cluster {
     leader: usize,
 }
 
-/// How many there were, and how many took how much CPU.
+/// Counts of main loop turns: in total, and above two thresholds of CPU time.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Rounds {
     pub all: u64,
@@ -27,7 +27,7 @@ pub struct Rounds {
 }
 
 impl Cluster {
-    /// Starts every member on its data directory, which may exist, and waits until all answer: `ready` waits for one.
+    /// Starts every member on its data directory, which may exist, and calls `ready` to wait for each.
     pub fn start(setup: &Setup, ready: impl Fn(&mut Server) -> io::Result<()>) -> io::Result<Cluster> {
         let members = (0..setup.members).map(|n| setup.start(n)).collect::<io::Result<Vec<_>>>()?;
         let mut cluster = Cluster { members, leader: 0 };
@@ -53,7 +53,7 @@ impl Cluster {
         Err(io::Error::other("no member leads"))
     }
 
-    /// Where and how the leader serves clients.
+    /// Returns the leader's client endpoint.
     pub fn target(&self) -> Target {
         self.members[self.leader].target()
     }
@@ -62,7 +62,7 @@ impl Cluster {
         self.members[self.leader].pid()
     }
 
-    /// The leader's figures, and the processor time of all members together.
+    /// Returns the leader's resource usage and the total CPU time of all members.
     pub fn usage(&self) -> io::Result<(Usage, Duration)> {
         let mut all = Duration::ZERO;
         for member in &self.members {
@@ -71,7 +71,7 @@ impl Cluster {
         Ok((self.members[self.leader].usage()?, all))
     }
 
-    /// Rounds of the loop that owns the leader's state, by what it counts with `--metrics=extensive`; 0 of a server without one.
+    /// Reads the leader's turn counts, which need `--metrics=extensive`. They are 0 if the server lacks the metric.
     pub fn rounds(&self) -> io::Result<Rounds> {
         let text = metrics(self.target().address)?;
         let up_to = |seconds: &str| {
@@ -83,13 +83,13 @@ impl Cluster {
         Ok(Rounds { all, above_2_ms: all - up_to("0.002"), above_5_ms: all - up_to("0.005") })
     }
 
-    /// Ends every member with SIGTERM.
+    /// Stops every member with SIGTERM.
     pub fn stop(self) -> io::Result<()> {
         self.members.into_iter().try_for_each(Server::stop)
     }
 }
 
-/// Removes the data directories. The members have ended.
+/// Removes the data directories. The members must have stopped.
 pub fn remove(setup: &Setup) -> io::Result<()> {
     let paths: Vec<PathBuf> = (0..setup.members).map(|n| setup.data(n)).collect();
     paths.iter().filter(|path| path.exists()).try_for_each(fs::remove_dir_all)

@@ -1,9 +1,9 @@
-//! One client HTTP/2 connection, written for little cost per call: no header decoding, no task, no allocation for
-//! a call that fits the window. It never interprets a message and never asks the time.
+//! An HTTP/2 client connection with a low cost per call: no header decoding, no task, and no allocation for a call that
+//! fits the flow-control window.
 //!
-//! A unary call succeeded when DATA came before the END_STREAM; trailers alone, RST_STREAM and a lost connection are
-//! failures. That is enough for a load generator, which counts failures and shows them. Start at
-//! [`Connection::call`] and [`Connection::read`].
+//! A unary call counts as successful if DATA arrived before END_STREAM. A trailers-only response, RST_STREAM and a lost
+//! connection are failures, which the load generator only needs to count. Start at [`Connection::call`] and
+//! [`Connection::read`].
 
 use crate::headers::{Headers, TABLE_BYTES_DEFAULT};
 use crate::process::Target;
@@ -15,17 +15,17 @@ use std::time::{Duration, Instant};
 
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 const FRAME_HEADER_BYTES: usize = 9;
-/// Our receive windows, for a stream and for the connection: never the bottleneck.
+/// The receive window of each stream and of the connection: the maximum, so that it does not limit throughput.
 const WINDOW_BYTES: u32 = (1 << 31) - 1;
 /// The windows HTTP/2 starts with (RFC 9113, 6.9.2).
 const WINDOW_BYTES_DEFAULT: i64 = 65_535;
-/// Received bytes after which the peer gets its credit back.
+/// Received bytes after which a WINDOW_UPDATE is sent.
 const CREDIT_BYTES: u32 = 16 << 20;
 /// Largest frame the peer may send: the protocol's default.
 const FRAME_BYTES_MAX: usize = 16_384;
-/// Bytes buffered of what was read; holds at least one frame.
+/// Size of the read buffer, which must hold at least one frame.
 const BUFFER_BYTES: usize = 64 << 10;
-/// Calls that may wait for window; a bound against a server that never gives any.
+/// Limit on the requests blocked by flow control, in case the server never opens its window.
 const WAITING_MAX: usize = 100_000;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -52,10 +52,10 @@ mod setting {
 /// A call that ended.
 #[derive(Clone, Copy, Debug)]
 pub struct Done {
-    /// The number the caller gave the call.
+    /// The caller's identifier for the call.
     pub tag: u32,
     pub ok: bool,
-    /// Bytes of DATA it brought, gRPC prefix included.
+    /// Bytes of DATA received, including the gRPC prefix.
     pub bytes: usize,
 }
 
@@ -63,15 +63,15 @@ pub struct Done {
 struct Call {
     tag: u32,
     bytes: usize,
-    /// Of a call whose messages are reported: the one that is still incomplete.
+    /// The incomplete message received so far; `None` if the caller does not want the messages.
     partial: Option<Vec<u8>>,
-    /// Of a streaming call: what we may still send, bytes.
+    /// The send window of a streaming call, in bytes.
     window: i64,
-    /// Received since the last credit, bytes.
+    /// Bytes received since the last WINDOW_UPDATE.
     uncredited: u32,
 }
 
-/// What waits for window, in order.
+/// A request that is blocked by flow control.
 #[derive(Debug)]
 enum Waiting {
     Call { path: usize, body: Vec<u8>, tag: u32 },
@@ -83,14 +83,14 @@ pub struct Connection {
     socket: link::Stream,
     /// Always [`BUFFER_BYTES`] long.
     input: Vec<u8>,
-    /// How much of `input` is a frame that is still incomplete.
+    /// Length of the incomplete frame at the start of `input`.
     filled: usize,
     output: Vec<u8>,
     headers: Headers,
     calls: FxHashMap<u32, Call>,
     waiting: VecDeque<Waiting>,
     next_stream: u32,
-    /// What we may still send on the connection, bytes.
+    /// The connection's send window, in bytes.
     window: i64,
     window_initial: i64,
     uncredited: u32,
@@ -155,7 +155,7 @@ impl Connection {
         }
     }
 
-    /// Makes a unary call whose answer is reported like a message of a streaming call, with `tag`.
+    /// Makes a unary call whose response is passed to the callback of [`Connection::read`], with `tag`.
     pub fn ask(&mut self, path: usize, body: &[u8], tag: u32) {
         self.start(path, body, tag, Some(Vec::new()));
     }
@@ -176,8 +176,8 @@ impl Connection {
         }
     }
 
-    /// Reads all there is. Ended calls are appended to `done`; each complete message of a streaming call goes to
-    /// `message` with its tag.
+    /// Reads all available data. Appends finished calls to `done`, and passes each complete message of a streaming call
+    /// to `message` with its tag.
     pub fn read(&mut self, done: &mut Vec<Done>, message: &mut dyn FnMut(u32, &[u8])) -> io::Result<()> {
         let mut input = std::mem::take(&mut self.input);
         let result = self.read_into(&mut input, done, message);
@@ -212,7 +212,7 @@ impl Connection {
         }
     }
 
-    /// Writes what the socket takes.
+    /// Writes queued output until the socket would block.
     pub fn flush(&mut self) -> io::Result<()> {
         while !self.output.is_empty() {
             match self.socket.write(&self.output) {
@@ -248,7 +248,7 @@ impl Connection {
         self.calls.insert(stream, Call { tag, bytes: 0, partial, window: 0, uncredited: 0 });
     }
 
-    /// False if a window is too small. A message for a call that has ended is dropped: its end was reported.
+    /// Returns false if flow control blocks the message. A message for a finished call is dropped.
     fn send_now(&mut self, stream: u32, body: &[u8]) -> bool {
         let Some(call) = self.calls.get_mut(&stream) else { return true };
         let bytes = message_bytes(body);
@@ -273,7 +273,7 @@ impl Connection {
         }
     }
 
-    /// Handles the complete frames of `input`; returns the bytes they took.
+    /// Handles the complete frames of `input` and returns the number of bytes consumed.
     fn frames(
         &mut self,
         input: &[u8],
@@ -418,7 +418,7 @@ fn credit(out: &mut Vec<u8>, stream: u32, uncredited: &mut u32) {
     out.extend_from_slice(&std::mem::take(uncredited).to_be_bytes());
 }
 
-/// Length, kind, flags, stream.
+/// Parses a frame header into length, type, flags and stream ID.
 fn parse(head: &[u8]) -> (usize, u8, u8, u32) {
     let length = u32::from_be_bytes([0, head[0], head[1], head[2]]) as usize;
     (length, head[3], head[4], u32::from_be_bytes([head[5], head[6], head[7], head[8]]) & (u32::MAX >> 1))

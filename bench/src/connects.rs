@@ -1,4 +1,4 @@
-//! The load of new connections at a steady pace: each waits for the server's first words, and leaves.
+//! The `connect` load: opens connections at a fixed rate and closes each once the server's SETTINGS arrive.
 
 use crate::cluster::Cluster;
 use crate::connection::Connection;
@@ -10,10 +10,10 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// That connect; what comes due while all are at it waits.
+/// The number of connecting threads. A connection is delayed if all of them are busy.
 const THREADS: usize = 32;
 
-/// Latency counts from when a connection was due.
+/// Opens `rate` connections per second. Latency is measured from each connection's scheduled time.
 pub fn run(server: &Cluster, rate: u32, length: Duration) -> io::Result<Measured> {
     let mut meter = Meter::new(server, length);
     let (target, over, next, first) =

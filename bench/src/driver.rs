@@ -1,7 +1,6 @@
-//! The event loop of the load generator: one thread, epoll, all connections. It drives unary loads; `streams`
-//! drives the streaming ones with the same parts.
+//! The load generator's event loop, which polls all connections on one thread, and the unary loads built on it.
 //!
-//! One reading of the clock serves a whole turn, so a latency is exact to the length of a turn.
+//! The clock is read once per turn, so latencies are accurate to the length of a turn.
 
 use crate::cluster::Cluster;
 use crate::connection::{Connection, Done};
@@ -13,17 +12,17 @@ use std::io;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-/// After the keys: time for a collector and the backend's commit to come to rest before anything is measured.
+/// The pause after loading keys, in which garbage collection and backend commits finish before a measurement.
 pub const SETTLE: Duration = Duration::from_secs(3);
-/// Without any event for so long the server counts as hung.
+/// The server is considered hung after this long without an event.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
-/// Before the measurement begins.
+/// How long a load runs before the measurement begins.
 const WARM_UP: Duration = Duration::from_millis(500);
 const EVENTS_PER_TURN: usize = 1024;
 /// Connections and clients that write keys before a measurement.
 const FILL: (usize, usize) = (10, 1000);
 
-/// Connections, and what they brought in the last turn.
+/// A set of connections that are polled together.
 #[derive(Debug)]
 pub struct Driver {
     poll: Poll,
@@ -54,7 +53,7 @@ impl Driver {
         })
     }
 
-    /// Writes what was queued, waits at most `timeout`, reads. Returns the time it woke.
+    /// Flushes queued output, polls for at most `timeout`, and reads. Returns the time at which the poll ended.
     pub fn turn(&mut self, timeout: Duration, message: &mut dyn FnMut(u32, &[u8])) -> io::Result<Instant> {
         self.done.clear();
         for connection in &mut self.connections {
@@ -79,26 +78,26 @@ impl Driver {
     }
 }
 
-/// What one measurement gave.
+/// The result of one measurement.
 #[derive(Debug)]
 pub struct Measured {
     pub operations: u64,
     pub failures: u64,
     pub wall: Duration,
     pub latency: Histogram,
-    /// Of the member measured, and of all members together.
+    /// CPU time of the leader. `all_cpu` is that of all members.
     pub cpu: Duration,
-    /// The part of it that no number of cores can share: the state owner's thread.
+    /// CPU time of the leader's main loop, which cannot be spread over more cores.
     pub serial: Duration,
     pub all_cpu: Duration,
     pub written: u64,
-    /// At the end.
+    /// The leader's resource usage at the end of the measurement.
     pub usage: Usage,
     /// CPU time of this process.
     pub generator_cpu: Duration,
 }
 
-/// Counts between the end of the warm-up and the end of the run, and reads the server's figures at both.
+/// Counts operations from the end of the warm-up to the end of the run, and samples resource usage at both points.
 #[derive(Debug)]
 pub struct Meter<'a> {
     server: &'a Cluster,
@@ -130,7 +129,7 @@ impl Meter<'_> {
         }
     }
 
-    /// To be called after each turn; the measurement, once it is over.
+    /// Returns the measurement once it is complete. Call this after each turn.
     pub fn tick(&mut self, now: Instant) -> io::Result<Option<Measured>> {
         if now < self.begin {
             return Ok(None);
@@ -159,7 +158,7 @@ impl Meter<'_> {
     }
 }
 
-/// A call to make: its path and the bytes its answer has at least.
+/// The method of a call, and the minimum size of a successful response.
 #[derive(Clone, Copy, Debug)]
 pub struct Request {
     pub path: usize,
@@ -167,7 +166,7 @@ pub struct Request {
 }
 
 impl Request {
-    /// Appends a put of a key, or a get of one, whose value has so many bytes.
+    /// Appends a put or a get to `body`, for a key whose value has `value_bytes` bytes.
     pub fn of_key(number: u64, value_bytes: usize, put: bool, body: &mut Vec<u8>) -> Request {
         if put {
             request::put_sized(number, value_bytes, body);
@@ -178,7 +177,7 @@ impl Request {
     }
 }
 
-/// Puts each of the keys once, with a value of so many bytes.
+/// Puts each key in `numbers` once, with a value of `value_bytes` bytes.
 pub fn fill(server: &Cluster, mut numbers: Range<u64>, value_bytes: usize) -> io::Result<()> {
     let mut driver = Driver::connect(&server.target(), FILL.0)?;
     let count = numbers.end - numbers.start;
@@ -190,7 +189,7 @@ pub fn fill(server: &Cluster, mut numbers: Range<u64>, value_bytes: usize) -> io
 /// Appends the next request's message.
 pub type Next<'a> = &'a mut dyn FnMut(&mut Vec<u8>) -> Request;
 
-/// Each of `clients` has one call in flight until the meter says that time is over.
+/// Runs a closed-loop load: each of `clients` keeps one call in flight until the measurement ends.
 pub fn closed(driver: &mut Driver, clients: usize, mut meter: Meter, next: Next) -> io::Result<Measured> {
     let mut body = Vec::new();
     let mut in_flight = Vec::with_capacity(clients);
@@ -239,8 +238,8 @@ pub fn complete(driver: &mut Driver, clients: usize, count: u64, next: Next) -> 
     Ok(())
 }
 
-/// Makes `rate` calls a second, in one burst for each millisecond, whatever the answers do; latency counts from
-/// when a call was due. At most `clients` are in flight; what comes due beyond that waits.
+/// Runs an open-loop load of `rate` calls per second, in one burst per millisecond. Latency is measured from each
+/// call's scheduled time. Calls are delayed while `clients` are already in flight.
 pub fn paced(
     driver: &mut Driver,
     clients: usize,

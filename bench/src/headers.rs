@@ -1,8 +1,7 @@
-//! Request headers of gRPC calls, HPACK-encoded. It encodes only, and only the fixed set a gRPC client sends.
+//! An HPACK encoder for the fixed set of request headers that a gRPC client sends.
 //!
-//! Like a real client it puts each header into the connection's dynamic table once (RFC 7541, 6.2.1) and refers to
-//! it by index from then on, so a warm request's block is seven bytes. A server that announces a table too small
-//! for that gets plain literals.
+//! Like a real client, it inserts each header into the dynamic table once (RFC 7541, 6.2.1) and then refers to it by
+//! index, so later header blocks are seven bytes long. It sends literals if the server's table is too small.
 
 /// Static table entries used here: name indexes of RFC 7541, appendix A.
 const PATH: u8 = 4;
@@ -13,7 +12,7 @@ const USER_AGENT: u8 = 58;
 const POST_HTTP: [u8; 2] = [0x83, 0x86];
 /// First index of the dynamic table.
 const DYNAMIC: usize = 62;
-/// The table size a peer grants unless it says otherwise, bytes; all our entries fit.
+/// The default size of the dynamic table, in bytes. All headers used here fit into it.
 pub const TABLE_BYTES_DEFAULT: u32 = 4096;
 
 /// Encoder for one connection and a fixed list of method paths.
@@ -29,7 +28,7 @@ pub struct Headers {
     /// Entries inserted so far.
     inserted: usize,
     literal_only: bool,
-    /// The table size update to 0 is still owed.
+    /// The next header block must start by setting the dynamic table's size to 0.
     update_owed: bool,
 }
 
@@ -92,7 +91,7 @@ impl Headers {
         out.push(0x80 | u8::try_from(index).expect("below 127"));
     }
 
-    /// Returns the insertion number, if the entry went into the table.
+    /// Encodes a literal field. Returns its insertion number if it was added to the dynamic table.
     fn literal(&mut self, name: Name, value: &[u8], out: &mut Vec<u8>) -> Option<usize> {
         let (pattern, prefix_max) = if self.literal_only { (0x00, 0x0f) } else { (0x40, 0x3f) };
         match name {

@@ -1,4 +1,4 @@
-//! What a server holds for clients that ask for much and read slowly or not at all, and what they cost those who put.
+//! The `held` load: measures the server's memory for large and unread responses, and how watchers slow down puts.
 
 use crate::cluster::Cluster;
 use crate::driver::{self, Driver, Measured, Request};
@@ -10,16 +10,16 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
 use std::time::Duration;
 
-/// Watchers of all that is put, on so many streams that nobody reads, and watchers of keys that nobody puts.
+/// The number of watchers that match every put, and the number of unread streams that they share.
 const UNREAD_WATCHERS: (usize, usize) = (20_000, 100);
 const IDLE_WATCHERS: (usize, usize) = (50_000, 100);
 const LISTS: usize = 5;
 const LISTED_KEYS: u64 = 183_000;
 const LISTED_VALUE_BYTES: usize = 1000;
-/// How often they are put before the unread streams begin: about a gigabyte in all.
+/// How many times each key is put before the unread streams start, for about a gigabyte of history.
 const HISTORY: usize = 6;
 const UNREAD_STREAMS: usize = 100;
-/// Until what is no longer needed must have been given back.
+/// The time that the server gets to release unused memory.
 const REST: Duration = Duration::from_secs(10);
 const SAMPLE: Duration = Duration::from_millis(10);
 const TURN: Duration = Duration::from_secs(1);
@@ -31,7 +31,7 @@ pub fn run(server: &Cluster, puts: &dyn Fn() -> io::Result<Measured>) -> io::Res
     let watched = {
         let _unread = watch(server, UNREAD_WATCHERS, 0)?;
         let _idle = watch(server, IDLE_WATCHERS, WRITE_KEYS)?;
-        // First the sockets are filled, which hold many megabytes each.
+        // The first run fills the socket buffers, which hold many megabytes each.
         puts()?;
         puts()?
     };
@@ -72,8 +72,8 @@ pub fn run(server: &Cluster, puts: &dyn Fn() -> io::Result<Measured>) -> io::Res
     ])
 }
 
-/// So many watchers on so many streams, created and read no more: each of all keys that are put if `first` is 0, else of
-/// one key of its own from there on.
+/// Creates `watchers` watchers on `streams` streams, then stops reading. If `first` is 0, each watches all keys that
+/// are put. Otherwise each watches a separate key, starting at number `first`.
 fn watch(server: &Cluster, (watchers, streams): (usize, usize), first: u64) -> io::Result<Driver> {
     let mut driver = Driver::connect(&server.target(), streams)?;
     let opened: Vec<u32> = driver.connections.iter_mut().map(|c| c.open(path::WATCH, 0)).collect();
@@ -90,7 +90,7 @@ fn watch(server: &Cluster, (watchers, streams): (usize, usize), first: u64) -> i
     Ok(driver)
 }
 
-/// All keys, by some clients at once.
+/// Reads all keys from [`LISTS`] clients at once.
 fn list(server: &Cluster) -> io::Result<()> {
     let mut driver = Driver::connect(&server.target(), LISTS)?;
     driver::complete(&mut driver, LISTS, LISTS as u64, &mut |body| {
@@ -99,12 +99,12 @@ fn list(server: &Cluster) -> io::Result<()> {
     })
 }
 
-/// MiB.
+/// Returns the leader's resident memory in MiB.
 fn resident(server: &Cluster) -> io::Result<f64> {
     Ok(server.usage()?.0.resident as f64 / MIB)
 }
 
-/// The most that the server had resident while `act` ran, MiB.
+/// Returns the leader's peak resident memory while `act` runs, in MiB.
 fn peak(server: &Cluster, act: impl FnOnce() -> io::Result<()>) -> io::Result<f64> {
     let over = AtomicBool::new(false);
     thread::scope(|scope| {

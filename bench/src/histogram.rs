@@ -1,5 +1,5 @@
-//! Counts of durations in buckets that are at most 1.6 % wide: recording is a few instructions. Values are
-//! nanoseconds; above about 146 hours they fall into the last bucket.
+//! A latency histogram with buckets at most 1.6 % wide. Recording takes a few instructions. Values are in nanoseconds;
+//! values above about 146 hours fall into the last bucket.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The loads by name, and what each needs.
+//! The available loads and their command-line names.
 
 use crate::request::VALUE_BYTES;
 use std::fmt;
@@ -8,10 +8,10 @@ use std::str::FromStr;
 pub const READ_KEYS: u64 = 10_000;
 /// Keys the write loads spread over.
 pub const WRITE_KEYS: u64 = 100_000;
-/// The `memory` load unless it says how many keys, and with what values.
+/// The default parameters of the `memory` load.
 const MEMORY: Kind = Kind::Memory { keys: 1_000_000, value_bytes: VALUE_BYTES as u32 };
 
-/// Calls of one kind, each client with one in flight.
+/// A load of unary calls in which each client keeps one call in flight.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unary {
     Put,
@@ -32,32 +32,32 @@ pub enum Kind {
     Lease,
     /// Watchers of one key; an operation is an event delivered.
     Watch,
-    /// Four gets to a put, at `rate` calls a second whatever the answers do.
+    /// Four gets per put, at a fixed `rate` of calls per second.
     Mixed {
         rate: u32,
     },
-    /// So many new connections a second.
+    /// Opens `rate` connections per second.
     Connect {
         rate: u32,
     },
-    /// Puts at a steady pace, first in peace, then while so many new connections come at once, again and again.
+    /// Puts at a fixed rate, first alone, then during repeated bursts of `connections` new connections.
     Storm {
         connections: u32,
     },
-    /// Puts of a user at a steady pace, first in peace, then while so many others log in.
+    /// Authenticated puts at a fixed rate, first alone, then while `clients` other users log in.
     Logins {
         clients: u32,
     },
-    /// Puts and gets at a steady pace on so many keys, in peace and in every trouble.
+    /// Puts and gets of `keys` keys at a fixed rate, first alone, then during each kind of background work.
     Pauses {
         keys: u32,
     },
-    /// Resident memory after so many puts, the time of a restart on them, and what puts and gets cost then.
+    /// Loads `keys` keys, then measures resident memory, restart time and the cost of puts and gets.
     Memory {
         keys: u32,
         value_bytes: u32,
     },
-    /// Memory for clients that list much or do not read, and what watchers cost those who put.
+    /// Measures the memory used for large and unread responses, and how watchers slow down puts.
     Held,
 }
 
@@ -69,12 +69,12 @@ pub struct Load {
     pub clients: usize,
 }
 
-/// What runs unless `--loads` says otherwise.
+/// The default of `--loads`.
 pub const DEFAULT: &str = "put-1-1,put-10-100,put-100-1000,get-1-1,get-10-100,get-100-1000,\
 sget-1-1,sget-10-100,sget-100-1000,range-10-100,txn-10-100,txn-100-1000,watch-100-1000,lease-10-100,\
 lease-100-1000,mixed-5000,memory";
 
-/// The same with `--tls`.
+/// The default of `--loads` with `--tls`.
 pub const DEFAULT_SECURE: &str = "put-100-1000,get-100-1000,connect-1000,storm-2000";
 
 const NAMES: [(&str, Kind); 7] = [
@@ -88,7 +88,7 @@ const NAMES: [(&str, Kind); 7] = [
 ];
 
 impl Load {
-    /// True if keys must be there first; then the server is restarted before the measurement.
+    /// Whether the load reads existing keys. If so, they are written and the server is restarted first.
     pub fn needs_keys(&self) -> bool {
         match self.kind {
             Kind::Unary(Unary::Get | Unary::SerializableGet | Unary::Range) | Kind::Mixed { .. } => true,

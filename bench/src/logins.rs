@@ -1,5 +1,4 @@
-//! Users of a server, and the storm when all of them log in for the first time: each login costs a hash that is slow on
-//! purpose.
+//! The `logins` load: many users authenticate at once. Each first login costs a deliberately slow password hash.
 
 use crate::cluster::Cluster;
 use crate::driver::{self, Driver, Request};
@@ -13,10 +12,10 @@ use std::time::{Duration, Instant};
 
 const ROOT: &str = "root";
 const TURN: Duration = Duration::from_millis(10);
-/// Calls at once while users are made.
+/// Calls in flight while the users are created.
 const MAKING: usize = 8;
 
-/// Makes so many users and has the server ask for a login. Gives what `root` is connected with.
+/// Creates `users` users and enables authentication. Returns a target that carries root's token.
 pub fn enable(server: &Cluster, users: u32) -> io::Result<Target> {
     let mut target = server.target();
     let mut driver = Driver::connect(&target, 1)?;
@@ -41,7 +40,7 @@ pub fn enable(server: &Cluster, users: u32) -> io::Result<Target> {
     Ok(target)
 }
 
-/// All users log in at once, each on a connection of its own, and again when they are through; how many a second did.
+/// Logs all users in repeatedly, each on its own connection, until `stop` is set. Returns the logins per second.
 pub fn storm(target: &Target, users: u32, over: &AtomicBool) -> io::Result<f64> {
     let strangers = Target { token: None, ..target.clone() };
     let mut driver = Driver::connect(&strangers, users as usize)?;
@@ -67,7 +66,7 @@ fn user(number: u32) -> String {
     format!("user-{number}")
 }
 
-/// Everybody's password is his name.
+/// Each user's password equals the user name.
 fn login(name: &str) -> pb::AuthenticateRequest {
     pb::AuthenticateRequest { name: name.into(), password: name.into() }
 }

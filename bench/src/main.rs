@@ -1,7 +1,7 @@
-//! Load generator and side-by-side runs: the same load against two servers in turns, on one disk, and the ratios.
+//! A load generator that runs the same load against two servers alternately, on one disk, and reports the ratios.
 //!
-//! It knows nothing of either server but its flags. Pairs swap their order; read loads begin after a restart; the
-//! process measured is checked to own its port. Method and loads: `bench --help`. Start at [`run::run`].
+//! Both servers get the same flags. Successive pairs of runs swap their order, read loads begin after a restart, and
+//! the measured process is verified to own its port. `bench --help` lists the loads. Start at [`run::run`].
 
 mod cluster;
 mod connection;
@@ -54,7 +54,7 @@ bench --one ETCD [options]              runs one alone, e.g. beside a profiler (
 #[derive(Debug)]
 struct Arguments {
     ours: PathBuf,
-    /// None: only one server.
+    /// `None` when only one server is measured.
     go: Option<PathBuf>,
     loads: Vec<Load>,
     pairs: usize,

@@ -1,6 +1,6 @@
-//! What puts and gets at a steady pace notice of others: the worst of each, in peace and in every trouble.
+//! The `pauses` load: the worst latency of fixed-rate puts and gets, alone and during background work.
 //!
-//! Latency counts from when a call was due, so a server that stands still cannot hide it.
+//! Latency is measured from each call's scheduled time, so a stall of the server counts in full.
 
 use crate::cluster::{Cluster, Rounds};
 use crate::driver::{self, Driver, Meter, Request, SETTLE};
@@ -12,10 +12,10 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
 use std::time::Duration;
 
-/// Puts a second, and gets.
+/// Puts per second, and also gets per second.
 const RATE: u32 = 2000;
 const CONNECTIONS: usize = 10;
-/// Calls that may be in flight: as many as come due in five seconds.
+/// Limit on the calls in flight: five seconds' worth at [`RATE`].
 const CLIENTS: usize = 10_000;
 const VALUE_BYTES: usize = 512;
 
@@ -23,9 +23,9 @@ const VALUE_BYTES: usize = 512;
 enum Trouble {
     None,
     Defragment,
-    /// Of as many revisions as half of the keys.
+    /// Compacts the store after half of the keys were overwritten.
     Compact,
-    /// So many clients that each ask for so many keys, again and again.
+    /// Each of `clients` clients repeatedly reads a range of `keys` keys.
     List {
         clients: usize,
         keys: u64,
@@ -33,7 +33,7 @@ enum Trouble {
     Snapshot,
 }
 
-/// With the names of their figures, puts first.
+/// The background work of each phase, and the names of its put and get figures.
 const TROUBLES: &[(Trouble, [&str; 2])] = &[
     (Trouble::None, ["worst put ms, quiet", "worst get ms, quiet"]),
     (Trouble::Defragment, ["worst put ms, defragment", "worst get ms, defragment"]),
@@ -43,8 +43,7 @@ const TROUBLES: &[(Trouble, [&str; 2])] = &[
     (Trouble::Snapshot, ["worst put ms, snapshot", "worst get ms, snapshot"]),
 ];
 
-/// One phase of `length` for each trouble, on so many keys. The server counts its rounds (`--metrics=extensive`); those in which
-/// the keys were loaded do not count.
+/// Loads `keys` keys and runs each phase for `length`. The reported turn counts exclude the loading of keys.
 pub fn run(server: &Cluster, keys: u32, length: Duration) -> io::Result<Figures> {
     let keys = u64::from(keys);
     let mut revision = 1 + keys;
@@ -77,7 +76,7 @@ pub fn run(server: &Cluster, keys: u32, length: Duration) -> io::Result<Figures>
     Ok(figures)
 }
 
-/// The longest put and get, in milliseconds.
+/// Returns the worst put and get latency, in milliseconds.
 fn phase(
     server: &Cluster,
     trouble: Trouble,
@@ -109,7 +108,7 @@ fn worst(server: &Cluster, length: Duration, keys: u64, puts: bool) -> io::Resul
     Ok(measured.latency.quantile_us(1.0) / 1e3)
 }
 
-/// Again and again until it is over; at least once.
+/// Runs the background work at least once, and repeats it until `stop` is set. A compaction runs only once.
 fn make_trouble(
     target: &Target,
     trouble: Trouble,

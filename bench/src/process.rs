@@ -1,6 +1,6 @@
-//! A server under test: started, checked to own its port, its figures read from /proc, stopped.
+//! Starts and stops a server process, and reads its resource usage from /proc.
 //!
-//! Both sides get the same flags and a data directory on the same disk. Nothing here tells which server it is.
+//! Both servers of a comparison get the same flags and a data directory on the same disk.
 
 use crate::secure::Secure;
 use nix::sys::signal::{self, Signal};
@@ -22,39 +22,39 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 /// The state LISTEN in /proc/net/tcp.
 const LISTEN: &str = "0A";
 
-/// Where a server's flags come from.
+/// The configuration of the servers under test.
 #[derive(Clone, Debug)]
 pub struct Setup {
     pub binary: PathBuf,
-    /// Data directories are made below it.
+    /// The parent of the data directories.
     pub directory: PathBuf,
     /// Client port of the first member; its peer port is the next one, and so on for each member.
     pub port: u16,
     pub members: u16,
     /// Appended to the common flags.
     pub flags: Vec<String>,
-    /// Clients come by TLS.
+    /// Set if clients connect over TLS.
     pub secure: Option<Secure>,
 }
 
-/// Where a server is, and how it is connected to.
+/// A server's address and the credentials for connecting to it.
 #[derive(Clone, Debug)]
 pub struct Target {
     pub address: SocketAddr,
     pub connector: Option<Arc<Connector>>,
-    /// Whoever has logged in shows it with each call.
+    /// The authentication token to send with each call.
     pub token: Option<String>,
 }
 
-/// What /proc says of a process.
+/// A process's resource usage, read from /proc.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Usage {
     pub cpu: Duration,
-    /// Of the thread that owns the state: the one named `state`, else the first.
+    /// CPU time of the thread named `state` (the main loop), or of the main thread if there is none.
     pub serial: Duration,
-    /// Caused to be written to the storage layer, bytes.
+    /// Bytes written to the storage layer.
     pub written: u64,
-    /// Resident set, and its part that no file backs, bytes.
+    /// The resident set size, in bytes.
     pub resident: u64,
     pub resident_anonymous: u64,
 }
@@ -89,7 +89,7 @@ impl Setup {
         let log = fs::File::create(data.with_extension("log"))?;
         let (mut client, peer) = (format!("http://127.0.0.1:{port}"), self.peer_url(member));
         if self.secure.is_some() {
-            // One port for both: metrics are read in the clear.
+            // The port also serves plain HTTP, over which the metrics are read.
             client = format!("{client},https://127.0.0.1:{port}");
         }
         let everyone: Vec<String> =
@@ -152,7 +152,7 @@ impl Server {
         usage(self.pid())
     }
 
-    /// Ends it with SIGTERM and waits.
+    /// Sends SIGTERM and waits for the process to exit.
     pub fn stop(mut self) -> io::Result<()> {
         signal::kill(Pid::from_raw(i32::try_from(self.pid()).expect("a pid")), Signal::SIGTERM)?;
         let begun = Instant::now();
@@ -168,16 +168,16 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // Both fail if it has ended, which is what is wanted.
+        // Errors are ignored because the process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-/// Figures of any process.
+/// Reads the resource usage of a process.
 pub fn usage(pid: u32) -> io::Result<Usage> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
-    // The command name, in brackets, may hold spaces; fields are counted from behind it, state being field 3.
+    // The command name, in parentheses, may contain spaces. Fields are counted after it, starting with field 3.
     let fields: Vec<&str> = stat.rsplit(") ").next().unwrap_or("").split(' ').collect();
     let ticks = |field: usize| fields.get(field - 3).and_then(|text| text.parse::<u32>().ok());
     let (Some(user), Some(system)) = (ticks(14), ticks(15)) else {
@@ -194,7 +194,7 @@ pub fn usage(pid: u32) -> io::Result<Usage> {
     })
 }
 
-/// CPU time of the thread that owns the state.
+/// Reads [`Usage::serial`].
 fn serial(pid: u32) -> io::Result<Duration> {
     let mut owner = pid.to_string();
     for task in fs::read_dir(format!("/proc/{pid}/task"))? {

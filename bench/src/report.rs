@@ -1,5 +1,5 @@
-//! Figures of runs, and the comparison of two sides over several pairs: medians, and each figure's ratio with its
-//! range over the pairs. A ratio above 1 always means that the first side is better.
+//! Formats results: the median of each figure and, for two servers, the median and range of its ratio over all pairs of
+//! runs. A ratio above 1 always means that the first server is better.
 
 use std::fmt::Write;
 
@@ -11,10 +11,10 @@ pub enum Better {
     Neither,
 }
 
-/// One figure of one run. The same load gives the same figures in the same order.
+/// One measured value. All runs of a load produce the same figures in the same order.
 #[derive(Clone, Debug)]
 pub struct Figure {
-    /// With its unit.
+    /// The label, including the unit.
     pub name: &'static str,
     pub value: f64,
     pub better: Better,
@@ -22,7 +22,7 @@ pub struct Figure {
 
 pub type Figures = Vec<Figure>;
 
-/// The comparison of `ours` with `theirs`, run for run.
+/// Formats a pairwise comparison of the runs in `ours` and `theirs`.
 pub fn compare(load: &str, ours: &[Figures], theirs: &[Figures]) -> String {
     assert!(!ours.is_empty() && ours.len() == theirs.len(), "runs come in pairs");
     let mut text = format!("\n{load}\n");
@@ -35,7 +35,7 @@ pub fn compare(load: &str, ours: &[Figures], theirs: &[Figures]) -> String {
             .iter()
             .zip(&second)
             .map(|(a, b)| if figure.better == Better::Higher { a / b } else { b / a })
-            // Nothing written on one side, say, has no ratio.
+            // There is no ratio if the divisor is 0, for example when a server wrote nothing.
             .filter(|ratio| ratio.is_finite())
             .collect();
         let _ =
@@ -50,7 +50,7 @@ pub fn compare(load: &str, ours: &[Figures], theirs: &[Figures]) -> String {
     text
 }
 
-/// The figures of one side alone.
+/// Formats the results of a single server.
 pub fn alone(load: &str, runs: &[Figures]) -> String {
     let mut text = format!("\n{load}\n");
     for (index, figure) in runs[0].iter().enumerate() {
@@ -75,7 +75,7 @@ pub fn median(values: &[f64]) -> f64 {
     if sorted.len() % 2 == 1 { sorted[middle] } else { f64::midpoint(sorted[middle - 1], sorted[middle]) }
 }
 
-/// Three or more significant digits.
+/// Formats a value with up to two decimals, using fewer for larger values.
 fn short(value: f64) -> String {
     let digits = match value.abs() {
         v if v >= 100.0 => 0,

@@ -1,5 +1,5 @@
-//! The requests the loads send, as encoded messages. Keys are 8 bytes, values 256; which key a request takes comes
-//! from a fixed-seed generator, so both sides see the same sequence.
+//! Encodes the requests of the loads. Keys have 8 bytes and values 256 by default. A generator with a fixed seed picks
+//! the keys, so both servers see the same sequence.
 
 use prost::Message;
 use prost::bytes::Bytes;
@@ -41,12 +41,12 @@ pub mod path {
 }
 
 pub const VALUE_BYTES: usize = 256;
-/// Keys a range load asks for at once.
+/// Keys per request of the `range` load.
 pub const RANGE_KEYS: u64 = 1000;
-/// The time to live of the leases of the keep-alive load, seconds: none runs out during a run.
+/// The TTL of the `lease` load's leases, in seconds. It is long enough that none expires during a run.
 const LEASE_TTL: i64 = 3600;
 
-/// Numbers from a fixed seed (xorshift64).
+/// A random number generator with a fixed seed (xorshift64).
 #[derive(Debug)]
 pub struct Sequence(u64);
 
@@ -66,10 +66,10 @@ impl Sequence {
     }
 }
 
-/// Keys there can be.
+/// The number of distinct keys.
 pub const KEYS_MAX: u64 = 100_000_000;
 
-/// The key with a number: eight bytes, in the order of the numbers. A letter from `k` on, and seven digits.
+/// Returns the key for `number`: a letter from `k` on and seven digits. Keys sort in numerical order.
 pub fn key(number: u64) -> [u8; 8] {
     assert!(number < KEYS_MAX, "ten letters are enough");
     let mut key = *b"k0000000";
@@ -87,9 +87,9 @@ pub fn put(number: u64, out: &mut Vec<u8>) {
     put_sized(number, VALUE_BYTES, out);
 }
 
-/// The same, with a value of so many bytes: 128 to 16,383.
+/// Like [`put`], with a value of `value_bytes` bytes, which must be from 128 to 16,383.
 pub fn put_sized(number: u64, value_bytes: usize, out: &mut Vec<u8>) {
-    // Written by hand, as it is the load that runs hottest: field 1 the key, field 2 the value.
+    // Encoded directly, because this is the generator's hottest path. Field 1 is the key, field 2 the value.
     out.extend_from_slice(&[0x0a, 8]);
     out.extend_from_slice(&key(number));
     out.extend_from_slice(&[0x12, 0x80 | (value_bytes & 0x7f) as u8, (value_bytes >> 7) as u8]);
@@ -105,7 +105,7 @@ pub fn get(number: u64, serializable: bool, out: &mut Vec<u8>) {
     }
 }
 
-/// Appends a linearizable range of so many keys.
+/// Appends a linearizable range request for `keys` keys.
 pub fn range(first: u64, keys: u64, out: &mut Vec<u8>) {
     let request = pb::RangeRequest {
         key: Bytes::copy_from_slice(&key(first)),
@@ -152,7 +152,7 @@ pub fn watch(number: u64) -> Vec<u8> {
     pb::WatchRequest { request_union: Some(request) }.encode_to_vec()
 }
 
-/// A watch of keys from `first` to before `end`, from a revision on (0: from now on).
+/// Encodes a watch of the keys `first..end`, starting at `revision` (0 for new events only).
 pub fn watch_range(first: u64, end: u64, revision: i64) -> Vec<u8> {
     let create = pb::WatchCreateRequest {
         key: Bytes::copy_from_slice(&key(first)),
@@ -164,7 +164,7 @@ pub fn watch_range(first: u64, end: u64, revision: i64) -> Vec<u8> {
     pb::WatchRequest { request_union: Some(request) }.encode_to_vec()
 }
 
-/// What a watch response tells, without decoding its events: whether it confirms a creation, and its events.
+/// Returns a watch response's `created` flag and its number of events, without decoding the events.
 pub fn watch_response(mut body: &[u8]) -> (bool, u64) {
     const CREATED: u64 = 3 << 3;
     const EVENTS: u64 = 11 << 3 | 2;

@@ -1,4 +1,4 @@
-//! One run of one load against one server: fresh data directory, keys if the load reads, a restart, the load.
+//! Runs one load against one server on a fresh data directory. For a read load, it first writes keys and restarts.
 
 use crate::cluster::{self, Cluster};
 use crate::connects;
@@ -16,7 +16,7 @@ use std::io;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
-/// What servers that hold something are measured by.
+/// The put load that the `held` and `memory` loads use for their measurements.
 const PUTS: Load = Load { kind: Kind::Unary(Unary::Put), connections: 100, clients: 1000 };
 const READY_TIMEOUT: Duration = Duration::from_secs(120);
 const MIB: f64 = 1024.0 * 1024.0;
@@ -56,7 +56,7 @@ pub fn run(setup: &Setup, load: Load, length: Duration) -> io::Result<Figures> {
             Kind::Held => held::run(&server, &|| measure(&server, PUTS, length))?,
             _ => figures(&measure(&server, load, length)?),
         };
-        // A server that runs still makes files.
+        // Stop before removing the directory: a running server keeps creating files.
         server.stop()?;
         figures
     };
@@ -156,7 +156,7 @@ fn figures(measured: &Measured) -> Figures {
     ]
 }
 
-/// Puts in peace, and beside a `trouble` that says how many came a second.
+/// Measures puts alone and during `background`, which returns its own rate per second.
 fn storm(
     server: &Cluster,
     load: Load,
@@ -183,7 +183,7 @@ fn storm(
     ])
 }
 
-/// So many puts, memory at rest, a restart, then puts and gets on them.
+/// Loads keys, measures idle memory, restarts, and then measures puts and gets. `data` is (keys, bytes per value).
 fn memory(setup: &Setup, server: Cluster, data: (u64, usize), length: Duration) -> io::Result<Figures> {
     let keys = data.0;
     let begun = Instant::now();
@@ -216,7 +216,7 @@ fn memory(setup: &Setup, server: Cluster, data: (u64, usize), length: Duration) 
     ])
 }
 
-/// Puts or gets of keys that are there, all over them.
+/// Measures puts or gets of random existing keys.
 fn on_filled(
     server: &Cluster,
     (keys, value_bytes): (u64, usize),

@@ -1,10 +1,10 @@
-//! TLS for `--tls`: an authority, and one certificate that server and generator show each other. Nothing is kept.
+//! Generates the certificates for `--tls`: a new CA, and one certificate shared by server and load generator.
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, ExtendedKeyUsagePurpose, IsCa, KeyPair};
 use std::{fs, io, path::Path, sync::Arc};
 use tls::{Connector, Pair, Settings};
 
-/// What servers are started with, and how they are connected to.
+/// The server's TLS flags and the matching client connector.
 #[derive(Clone, Debug)]
 pub struct Secure {
     pub flags: Vec<String>,
@@ -12,7 +12,7 @@ pub struct Secure {
 }
 
 impl Secure {
-    /// Makes the files in a directory.
+    /// Generates the certificates and writes them to `directory`.
     pub fn make(directory: &Path) -> io::Result<Secure> {
         fs::create_dir_all(directory)?;
         let directory = directory.canonicalize()?;

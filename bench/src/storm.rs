@@ -1,5 +1,5 @@
-//! What those who are there notice of those who come: puts at a steady pace, in peace and while new connections come at
-//! once. With TLS each costs the server a handshake.
+//! The `storm` load: the latency of fixed-rate puts on open connections, alone and during bursts of new connections.
+//! With TLS, each new connection costs the server a handshake.
 
 use crate::cluster::Cluster;
 use crate::driver::{self, Driver, Measured, Meter, Next};
@@ -12,18 +12,18 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// Puts a second, far from what a server can do.
+/// Puts per second, far below the server's capacity.
 const RATE: u32 = 1000;
 
 pub struct Storm {
     pub quiet: Measured,
     pub stormy: Measured,
-    /// Of those who came, a second.
+    /// New connections or logins per second.
     pub rate: f64,
 }
 
-/// `next` makes the puts of `clients` on open connections. `trouble` goes on until it is told that all is over, and says
-/// how many came a second.
+/// Measures the puts from `next` twice: alone, then during `background`, which must run until its flag is set and
+/// return its own rate per second.
 pub fn run(
     server: &Cluster,
     driver: &mut Driver,
@@ -43,7 +43,7 @@ pub fn run(
     })
 }
 
-/// So many new connections at once, one storm after the other; how many a second were made.
+/// Opens bursts of `count` connections until `stop` is set. Returns the connections per second.
 pub fn connections(target: &Target, count: u32, over: &AtomicBool) -> io::Result<f64> {
     let handshakes = Handshakes::start("storm", 1, count as usize, true)?;
     let (mut made, mut spent) = (0, Duration::ZERO);

@@ -9,9 +9,9 @@ use proto::etcdserverpb::LeaseKeepAliveResponse;
 use std::io;
 use std::time::{Duration, Instant};
 
-/// Puts of one round of the watch load; the next round begins when every watcher has had every event. Go etcd
-/// queues 128 responses for a stream and serves what is beyond that once in 100 ms: for a fair figure five times the
-/// watchers of one connection must stay below it.
+/// Puts per round of the watch load. A round ends when every watcher has received every event. Go etcd queues 128
+/// responses per stream and sends the excess only every 100 ms, so a fair comparison needs this number times the
+/// watchers per connection to stay below 128.
 const PUTS_PER_ROUND: u64 = 5;
 /// The longest wait in one turn.
 const TURN: Duration = Duration::from_secs(1);
