@@ -1,8 +1,7 @@
-//! Shell completion: the scripts, and the hidden `__complete` command they ask.
+//! Shell completion: the scripts, and the hidden `__complete` command that they call.
 //!
-//! The scripts know nothing of the program: they pass the words typed so far and show what comes back. The answer has
-//! one candidate on a line, a tab and its description perhaps, and a last line: `:4` (no files), `:0` (files) or `:16`
-//! (directories).
+//! The scripts only pass the words typed so far and display the output. It has one candidate per line, optionally
+//! followed by a tab and a description. The last line is `:4` (no files), `:0` (files) or `:16` (directories).
 
 use crate::exit::{Outcome, write_out};
 use crate::flag::{Flag, Values};
@@ -10,7 +9,7 @@ use crate::parse::Arg;
 use crate::resolve::{Path, find};
 use crate::spec::{Command, Positional, Program};
 
-/// The command that prints a script; it calls [`script`].
+/// Defines the `completion` command. Its `action` must call [`script`].
 pub const fn command<A: Copy>(action: A) -> Command<A> {
     Command {
         usage: "completion [bash|zsh|fish|powershell]",
@@ -27,7 +26,7 @@ const SHELLS: [&str; 4] = ["bash", "zsh", "fish", "powershell"];
 const DESCRIBED: &[u8] = b"__complete";
 const BARE: &[u8] = b"__completeNoDesc";
 
-/// What may be offered beside the candidates.
+/// Whether the shell may offer file names in addition to the candidates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Files {
     Allowed,
@@ -35,17 +34,17 @@ pub enum Files {
     Directories,
 }
 
-/// The script that completes a program's command line in one of [`SHELLS`].
+/// Prints the completion script for one of [`SHELLS`].
 ///
 /// # Errors
-/// As [`write_out`].
+/// See [`write_out`].
 pub fn script<A>(program: &Program<A>, shell: &Arg) -> Outcome {
     let script = SCRIPTS.iter().zip(SHELLS).find(|(_, name)| name.as_bytes() == shell);
     let Some((script, _)) = script else { unreachable!("the parser accepts only known shells") };
     write_out(script.replace("PROGRAM", program.root.name()).as_bytes())
 }
 
-/// Whether the command line asks for candidates, and if so whether with descriptions.
+/// Returns `None` unless this is a completion request, and otherwise whether to include descriptions.
 pub(crate) fn requested(args: &[Arg]) -> Option<bool> {
     match args.first().map(Vec::as_slice) {
         Some(DESCRIBED) => Some(true),
@@ -76,10 +75,10 @@ pub(crate) fn complete<A>(program: &Program<A>, words: &[Arg], described: bool) 
     Ok(())
 }
 
-/// A word and what it means.
+/// A completion and its description.
 pub type Candidate = (String, &'static str);
 
-/// What the last word may become.
+/// Returns the completions of the last word.
 #[must_use]
 pub fn candidates<A>(program: &Program<A>, words: &[Arg]) -> (Vec<Candidate>, Files) {
     let Some((last, before)) = words.split_last() else { return (Vec::new(), Files::Forbidden) };
@@ -112,7 +111,7 @@ fn begun(words: &[&str], begun: &str) -> Vec<Candidate> {
     words.iter().filter(|word| word.starts_with(begun)).map(|word| ((*word).to_owned(), "")).collect()
 }
 
-/// The flag this word is, if its value is still to come.
+/// Returns the flag that `word` names, if that flag takes the next word as its value.
 fn flag_awaiting<A>(path: &Path<A>, word: &Arg) -> Option<&'static Flag> {
     let word = std::str::from_utf8(word).ok()?;
     let flag = match word.strip_prefix("--") {
@@ -137,8 +136,8 @@ fn values(flag: &Flag, last: &str) -> (Vec<Candidate>, Files) {
     }
 }
 
-/// The command's own flags; global ones unless they are hidden, which are offered only to who begins to type them. As
-/// long as a required flag is missing, no other is offered.
+/// Returns the flags that start with `prefix`, including inherited ones if `global` is set. If any of them are required
+/// and still missing, returns only those.
 fn flag_names<A>(path: &Path<A>, rest: &[Arg], begun: &str, global: bool) -> Vec<Candidate> {
     let given = |flag: &Flag| {
         let name = format!("--{}", flag.name);

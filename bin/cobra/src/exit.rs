@@ -1,4 +1,4 @@
-//! What the process says and how it ends: its output, lines on standard error, exit codes.
+//! Exit codes, and writing to standard output and standard error.
 
 use std::{
     fmt::{Arguments, Display},
@@ -12,14 +12,14 @@ pub const INVALID_INPUT: i32 = 3;
 pub const BAD_FEATURE: i32 = 4;
 pub const INTERRUPTED: i32 = 5;
 pub const BAD_ARGS: i32 = 128;
-/// What a shell reports for a process that wrote into a closed pipe.
+/// The status that a shell reports for a process killed by SIGPIPE.
 pub const BROKEN_PIPE: i32 = 141;
 
-/// An end other than success.
+/// The exit code and message of a failed command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
     pub code: i32,
-    /// Printed on standard error after `Error: `; nothing is printed without it.
+    /// Printed on standard error after `Error: `, if present.
     pub message: Option<String>,
 }
 
@@ -30,20 +30,20 @@ impl Failure {
         Failure { code, message: Some(message.to_string()) }
     }
 
-    /// Everything was said already.
+    /// A failure without a message, for errors that were already reported.
     #[must_use]
     pub fn silent(code: i32) -> Failure {
         Failure { code, message: None }
     }
 }
 
-/// Writes a line to standard error, as `eprintln!` does, which panics when nobody reads it any more.
+/// Like `eprintln!`, but exits instead of panicking if standard error is a closed pipe.
 #[macro_export]
 macro_rules! complain {
     ($($line:tt)*) => { $crate::exit::complain(format_args!($($line)*)) };
 }
 
-/// See the macro. Without a reader the program ends, silently as others do.
+/// Writes a line to standard error. Exits silently with [`BROKEN_PIPE`] if the pipe is closed.
 pub fn complain(line: Arguments<'_>) {
     let written = std::io::stderr().write_all(format!("{line}\n").as_bytes());
     if written.is_err_and(|error| error.kind() == ErrorKind::BrokenPipe) {
@@ -56,10 +56,10 @@ pub fn with<E: Display>(code: i32) -> impl FnOnce(E) -> Failure {
     move |error| Failure::new(code, error)
 }
 
-/// Writes to standard output at once.
+/// Writes to standard output and flushes it.
 ///
 /// # Errors
-/// The reader is gone, or the write failed.
+/// The write failed. A closed pipe gives a silent failure with [`BROKEN_PIPE`].
 pub fn write_out(bytes: &[u8]) -> Outcome {
     let mut stdout = std::io::stdout().lock();
     stdout.write_all(bytes).and_then(|()| stdout.flush()).map_err(|error| {
@@ -74,7 +74,7 @@ pub fn write_out(bytes: &[u8]) -> Outcome {
 /// Writes one line to standard output.
 ///
 /// # Errors
-/// As [`write_out`].
+/// See [`write_out`].
 pub fn write_line(line: &str) -> Outcome {
     write_out(format!("{line}\n").as_bytes())
 }

@@ -1,28 +1,28 @@
-//! Flags: their rows, and the values a command line gave them.
+//! Flag definitions and their parsed values.
 
 use std::collections::BTreeMap;
 
 use notation::{GoDuration, parse_bool, parse_duration, parse_int, parse_list, parse_uint};
 
-/// A row of the flag table.
+/// The definition of a flag.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Flag {
     pub name: &'static str,
     /// One-letter form.
     pub short: Option<char>,
     pub kind: Kind,
-    /// As the help shows it, parsed like a given value.
+    /// The default as the help shows it. It is parsed like a value on the command line.
     pub default: &'static str,
     pub usage: &'static str,
-    /// A command line without it is refused.
+    /// Whether omitting the flag is a usage error.
     pub required: bool,
     pub values: Values,
 }
 
-/// What completion offers as a flag's value.
+/// The values that shell completion offers for a flag.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Values {
-    /// Whatever the shell offers by itself.
+    /// The shell's default completion.
     Any,
     OneOf(&'static [&'static str]),
     Directories,
@@ -36,12 +36,12 @@ pub enum Kind {
     Uint,
     String,
     Duration,
-    /// Comma-separated; repeating the flag appends, the first time replacing the default.
+    /// A comma-separated list. The first occurrence of the flag replaces the default; later ones append.
     Strings,
 }
 
 impl Kind {
-    /// The word the help puts after the flag.
+    /// The type name that the help prints after the flag.
     #[must_use]
     pub fn word(self) -> &'static str {
         match self {
@@ -72,7 +72,7 @@ impl Flag {
         Flag::new(name, Kind::String, default, usage)
     }
 
-    /// With a one-letter form.
+    /// Sets the one-letter form.
     pub const fn short(self, short: char) -> Flag {
         Flag { short: Some(short), ..self }
     }
@@ -81,12 +81,12 @@ impl Flag {
         Flag { required: true, ..self }
     }
 
-    /// With values to complete.
+    /// Sets the values that completion offers.
     pub const fn values(self, values: Values) -> Flag {
         Flag { values, ..self }
     }
 
-    /// The value `--name` without `=` stands for, if it needs no argument.
+    /// The value implied by `--name` without `=`, or `None` if the flag needs an argument.
     #[must_use]
     pub fn bare_value(&self) -> Option<&'static str> {
         (self.kind == Kind::Bool).then_some("true")
@@ -140,7 +140,7 @@ struct Entry {
 }
 
 impl Flags {
-    /// All at their defaults.
+    /// Creates a set with every flag at its default.
     #[must_use]
     pub fn new(visible: impl IntoIterator<Item = &'static Flag>) -> Flags {
         let mut entries = BTreeMap::new();
@@ -168,10 +168,10 @@ impl Flags {
         missing.map(|entry| entry.flag.name).collect()
     }
 
-    /// Sets a flag of this set.
+    /// Parses `text` and sets the flag, which must belong to this set.
     ///
     /// # Errors
-    /// Why the text is no value of its type, in Go's words.
+    /// `text` is invalid for the flag's type. The message matches Go's.
     pub fn set(&mut self, flag: &'static Flag, text: &str) -> Result<(), String> {
         let value = parse(flag.kind, text)?;
         let entry = self.entry_mut(flag.name);
@@ -234,7 +234,7 @@ impl Flags {
         }
     }
 
-    /// A value as Go prints it.
+    /// Formats a flag's value as Go does.
     #[must_use]
     pub fn text(&self, name: &str) -> String {
         match &self.entry(name).value {

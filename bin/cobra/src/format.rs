@@ -1,4 +1,4 @@
-//! `--write-out`: in which formats results are printed. It never prints one.
+//! The `--write-out` flag, which selects the output format.
 
 use crate::exit::{self, Failure};
 use crate::flag::{Flag, Flags, Values};
@@ -14,17 +14,16 @@ pub enum Format {
 
 const ALL: [Format; 5] = [Format::Fields, Format::Json, Format::Protobuf, Format::Simple, Format::Table];
 
-/// The flag's row.
 pub const WRITE_OUT: Flag =
     Flag::string("write-out", "simple", "output format: fields, json, protobuf, simple or table")
         .short('w')
         .values(Values::OneOf(&["fields", "json", "protobuf", "simple", "table"]));
 
 impl Format {
-    /// What the flag says.
+    /// Returns the format that `--write-out` selects.
     ///
     /// # Errors
-    /// There is no such format.
+    /// The format is unknown.
     pub fn of(flags: &Flags) -> Result<Format, Failure> {
         let name = flags.string(WRITE_OUT.name);
         let found = ALL.into_iter().find(|format| format.name() == name);
@@ -42,7 +41,7 @@ impl Format {
         }
     }
 
-    /// A result has no such form.
+    /// The failure for a command that does not support this format.
     #[must_use]
     pub fn unsupported(self) -> Failure {
         Failure::new(exit::BAD_FEATURE, format!("{} not supported as output format", self.name()))

@@ -11,7 +11,7 @@ use crate::spec::{Command, Positional, Program};
 /// Names in a list of commands take at least this many columns.
 const MIN_NAME_WIDTH: usize = 11;
 
-/// What `--help` prints.
+/// Returns the text that `--help` prints.
 #[must_use]
 pub fn help<A>(program: &Program<A>, path: &Path<A>) -> String {
     let Some(hint) = program.flags_hint else { return usage(program, path) };
@@ -20,16 +20,16 @@ pub fn help<A>(program: &Program<A>, path: &Path<A>) -> String {
     format!("{}\n\n{}{hint}", text.trim_end(), usage(program, path))
 }
 
-/// What follows a usage error.
+/// Returns the text that is printed after a usage error.
 #[must_use]
 pub fn usage<A>(program: &Program<A>, path: &Path<A>) -> String {
     usage_with(program, path, path.local_flags())
 }
 
-/// What the `help` command does: an unknown topic is no failure, and the usage then knows no `--help`.
+/// Runs the `help` command. For an unknown topic it prints the root's usage, without `--help`, and still succeeds.
 ///
 /// # Errors
-/// As [`write_out`].
+/// See [`write_out`].
 pub fn topic<A>(program: &Program<A>, words: &[Arg]) -> Outcome {
     let root = match find(program.root, words) {
         Ok((path, _)) => return write_out(help(program, &path).as_bytes()),
@@ -55,7 +55,7 @@ fn usage_with<A>(program: &Program<A>, path: &Path<A>, flags: impl Iterator<Item
         out.push_str(&format!("\n\nExamples:\n{}", command.example));
     }
     push_children(&mut out, program, path);
-    // Commands whose persistent flags are shown.
+    // Index of the first command in the path whose flags are shown. With a hint, the root's flags are hidden.
     let shown = usize::from(program.flags_hint.is_some());
     if path.commands.len() > shown {
         out.push_str(&format!("\n\nFlags:\n{}", flag_usages(flags, command.name())));
@@ -80,7 +80,7 @@ fn use_line<A>(path: &Path<A>) -> String {
         path.commands[..path.commands.len() - 1].iter().map(|command| command.name()).collect();
     words.push(path.command().usage);
     let line = words.join(" ");
-    // A choice of words shows no flags; neither does cobra for `completion`.
+    // Omit `[flags]` if the argument is one of a fixed set, as cobra does for `completion`.
     let plain = matches!(path.command().positional, Positional::OneOf(_));
     if plain { line } else { format!("{line} [flags]") }
 }
@@ -119,7 +119,7 @@ pub fn flag_usages(flags: impl IntoIterator<Item = &'static Flag>, command: &str
     lines.join("\n")
 }
 
-/// `  -w, --write-out string`.
+/// Formats a flag's names and type, for example `  -w, --write-out string`.
 fn head(flag: &Flag) -> String {
     let mut out = match flag.short {
         Some(short) => format!("  -{short}, --{}", flag.name),

@@ -1,11 +1,10 @@
-//! What etcd's command-line tools have in common: the command line as cobra and pflag give it to Go's programs, the
-//! tables they print, and how they end.
+//! Command-line handling for etcd's tools, compatible with Go's cobra and pflag, plus table output and exit codes.
 //!
-//! It never knows what a command does. A program is one table of commands and flags ([`spec::Program`]), from which
-//! parsing, help and completion follow to the letter, since scripts depend on it: any unambiguous prefix names a
-//! sub-command, flags and arguments mix, `--` ends flags.
+//! A program is a table of commands and flags ([`spec::Program`]), from which parsing, help and completion are derived.
+//! They match cobra exactly, because scripts depend on it: an unambiguous prefix selects a subcommand, flags and
+//! arguments can be mixed, and `--` ends the flags.
 //!
-//! Start at [`run`].
+//! Start at [`main`].
 
 #[macro_use]
 pub mod exit;
@@ -26,8 +25,8 @@ use parse::Arg;
 use resolve::{Invocation, Resolved, resolve};
 use spec::Program;
 
-/// Does what the process's command line says, and ends the process if that fails. `act` runs a command; it gets the
-/// whole command line, too.
+/// Parses the process's command line and calls `act` with the selected command and the raw arguments. Exits the process
+/// on failure.
 pub fn main<A: Copy>(program: &Program<A>, act: impl FnOnce(Invocation<A>, &[Arg]) -> Outcome) {
     let argv: Vec<Arg> = std::env::args_os().map(OsStringExt::into_vec).collect();
     if let Err(Failure { code, message }) = run(program, &argv, act) {

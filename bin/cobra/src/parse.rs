@@ -1,6 +1,4 @@
-//! Flags out of arguments, as pflag parses them.
-//!
-//! It never looks at what commands exist.
+//! Parses flags from arguments, as pflag does.
 
 use notation::quote;
 
@@ -88,7 +86,7 @@ fn set(flags: &mut Flags, flag: &'static Flag, value: &str) -> Result<(), String
     })
 }
 
-/// A character as Go quotes one.
+/// Quotes a character as Go does.
 fn quote_char(letter: char) -> String {
     format!("'{letter}'")
 }

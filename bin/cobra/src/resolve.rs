@@ -1,6 +1,4 @@
-//! Which command a command line names, as cobra finds it, and its parsed flags.
-//!
-//! It never prints: what is to be shown instead of running comes back as a [`Resolved`].
+//! Finds the command that a command line selects, as cobra does, and parses its flags.
 
 use notation::quote;
 
@@ -11,7 +9,7 @@ use crate::spec::{Command, Positional};
 /// `--help` of every command.
 pub static HELP: Flag = Flag::bool("help", "help for this command").short('h');
 
-/// A command and the way to it from the root, root first.
+/// A command and its ancestors, root first.
 #[derive(Debug, Clone)]
 pub struct Path<A: 'static> {
     pub commands: Vec<&'static Command<A>>,
@@ -25,7 +23,7 @@ pub struct Invocation<A: 'static> {
     pub args: Vec<Arg>,
 }
 
-/// What a command line comes to.
+/// The action that a command line calls for.
 #[derive(Debug)]
 pub enum Resolved<A: 'static> {
     Run(Invocation<A>),
@@ -43,7 +41,7 @@ impl<A> Path<A> {
         self.commands[self.commands.len() - 1]
     }
 
-    /// `etcdctl lease grant`.
+    /// The full command name, for example `etcdctl lease grant`.
     #[must_use]
     pub fn text(&self) -> String {
         let names: Vec<&str> = self.commands.iter().map(|command| command.name()).collect();
@@ -94,10 +92,10 @@ pub fn resolve<A>(root: &'static Command<A>, args: &[Arg]) -> Resolved<A> {
     }
 }
 
-/// The command the words lead to, and the arguments without those words.
+/// Returns the selected command, and the arguments without the command names.
 ///
 /// # Errors
-/// Cobra's text about a word that names no command of the root.
+/// The first word is not a subcommand of the root. The message matches cobra's.
 #[allow(clippy::type_complexity)]
 pub fn find<A>(root: &'static Command<A>, args: &[Arg]) -> Result<(Path<A>, Vec<Arg>), (Path<A>, String)> {
     let mut path = Path { commands: vec![root] };
@@ -118,7 +116,7 @@ pub fn find<A>(root: &'static Command<A>, args: &[Arg]) -> Result<(Path<A>, Vec<
     }
 }
 
-/// The flags known while words are looked for: `--help` is added to a command only when it runs, the root's apart.
+/// The flags that are known while searching for a subcommand. At this stage only the root has `--help`.
 fn search_flags<A>(path: &Path<A>) -> Flags {
     let command = path.command();
     let help = (path.commands.len() == 1).then_some(&HELP);
@@ -156,7 +154,7 @@ fn first_word(args: &[Arg], flags: &Flags) -> Option<usize> {
     None
 }
 
-/// The child with this name, or the only one whose name begins so.
+/// Returns the child named `word`, or the only child whose name starts with it.
 fn child_named<A>(command: &'static Command<A>, word: &[u8]) -> Option<&'static Command<A>> {
     if let Some(exact) = command.children.iter().find(|child| child.name().as_bytes() == word) {
         return Some(exact);
@@ -208,10 +206,10 @@ fn unknown_command<A>(path: &Path<A>, word: &[u8]) -> String {
     text
 }
 
-/// Names this many edits away are suggested.
+/// Commands within this edit distance of an unknown name are suggested.
 const SUGGESTION_DISTANCE: usize = 2;
 
-/// Edits (insert, delete, replace a byte) between two words.
+/// The Levenshtein distance between two words, in bytes.
 fn distance(a: &str, b: &str) -> usize {
     let mut row: Vec<usize> = (0..=b.len()).collect();
     for (i, x) in a.bytes().enumerate() {

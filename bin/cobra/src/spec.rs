@@ -1,21 +1,21 @@
-//! What a row of the command table says.
+//! The types that define a program's commands.
 
 use crate::flag::Flag;
 
-/// A program: its commands, and where it differs from what cobra does by itself.
+/// A program's commands, and its deviations from cobra's defaults.
 #[derive(Debug)]
 pub struct Program<A: 'static> {
     pub root: &'static Command<A>,
     /// Headings under which the root's help lists the commands, in this order. Without any there is one list.
     pub groups: &'static [&'static str],
-    /// The last line of every help, which says how to list the root's flags: they are in no help then, and every help
-    /// begins with what the command does. Without it a help is the usage alone, with all flags.
+    /// A last line for every help text that tells how to list the root's flags. If set, help texts omit those flags and
+    /// start with the command's description. Otherwise a help text is just the usage, with all flags.
     pub flags_hint: Option<&'static str>,
-    /// Mistakes on the command line are reported before the usage and after it.
+    /// Whether a usage error is printed again after the usage text.
     pub repeats_mistakes: bool,
 }
 
-/// A command: its words, help and flags. `A` is what the program calls its actions.
+/// The definition of a command. `A` is the program's type for actions.
 #[derive(Debug)]
 pub struct Command<A: 'static> {
     /// Usage after the parent's path; its first word is the name.
@@ -31,7 +31,7 @@ pub struct Command<A: 'static> {
     /// Flags of this command and all below it.
     pub persistent: &'static [Flag],
     pub children: &'static [Command<A>],
-    /// What it does; a command without one prints its help.
+    /// The action to run. A command without one prints its help.
     pub action: Option<A>,
     pub positional: Positional,
 }
@@ -39,16 +39,16 @@ pub struct Command<A: 'static> {
 /// Which positional arguments the parser itself accepts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Positional {
-    /// Any; the command checks them.
+    /// Any arguments; the command validates them itself.
     Any,
-    /// So many of them.
+    /// Exactly this number of arguments.
     Exactly(usize),
     /// Exactly one of these words.
     OneOf(&'static [&'static str]),
 }
 
 impl<A> Command<A> {
-    /// A row with nothing but its words; the table fills in the rest.
+    /// An empty command, as the base for struct update syntax.
     pub const NONE: Command<A> = Command {
         usage: "",
         short: "",
@@ -67,7 +67,7 @@ impl<A> Command<A> {
         self.usage.split(' ').next().unwrap_or("")
     }
 
-    /// The children as the help lists them.
+    /// The subcommands, sorted by name.
     #[must_use]
     pub fn sorted_children(&self) -> Vec<&'static Command<A>> {
         let mut children: Vec<&'static Command<A>> = self.children.iter().collect();

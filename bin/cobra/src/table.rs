@@ -1,4 +1,4 @@
-//! Tables in box characters: headings centred, cells to the right.
+//! Draws tables with box-drawing characters, centred headings and right-aligned cells.
 
 use unicode_width::UnicodeWidthStr as _;
 
