@@ -1,4 +1,4 @@
-//! The console form of a line: columns parted by tabs, the fields as spaced JSON, a stack on lines of its own.
+//! The console log format: tab-separated columns, the fields as JSON with spaces, then any stack trace on new lines.
 
 use super::{Line, json::Object};
 

@@ -1,5 +1,5 @@
-//! The JSON form of a line, and of the fields in the console form, byte for byte as zap encodes them: no HTML
-//! escapes, `\u0008` rather than `\b`, floats that are not numbers as text.
+//! The JSON log format, also used for the fields of the console format. It matches zap byte for byte: no HTML escapes,
+//! `\u0008` rather than `\b`, and non-finite floats as strings.
 
 use super::Line;
 use log::kv::{self, Key, Value, VisitSource, VisitValue};
@@ -28,7 +28,7 @@ pub fn encode(line: &Line<'_>, timestamp: &str, out: &mut Vec<u8>) {
 /// An object under construction.
 pub struct Object<'a> {
     out: &'a mut Vec<u8>,
-    /// A blank after colons and commas (the console form).
+    /// Whether to put a space after colons and commas, as the console format does.
     spaced: bool,
     empty: bool,
 }
@@ -75,7 +75,7 @@ impl<'kvs> VisitSource<'kvs> for Object<'_> {
 }
 
 impl<'v> VisitValue<'v> for Object<'_> {
-    /// Lists, structures, and what is only known by its `Display` or `Debug` form (which becomes text).
+    /// Encodes lists and structs. Values captured by `Display` or `Debug` become strings.
     fn visit_any(&mut self, value: Value<'_>) -> Result<(), kv::Error> {
         let mut serializer = Serializer::with_formatter(&mut *self.out, Zap { spaced: self.spaced });
         value.serialize(&mut serializer).map_err(kv::Error::boxed)
@@ -117,7 +117,7 @@ impl<'v> VisitValue<'v> for Object<'_> {
     }
 }
 
-/// Appends `text` in quotes. What JSON must not hold bare is escaped, nothing else.
+/// Appends `text` as a JSON string, escaping only the characters that JSON requires.
 fn write_text(out: &mut Vec<u8>, text: &str) {
     out.push(b'"');
     for byte in text.bytes() {
@@ -137,7 +137,7 @@ fn write_control(out: &mut (impl Write + ?Sized), byte: u8) -> io::Result<()> {
     write!(out, "\\u{byte:04x}")
 }
 
-/// serde_json's writer, with zap's escapes and, in the console form, its blanks.
+/// A serde_json formatter with zap's escapes and, for the console format, its spacing.
 struct Zap {
     spaced: bool,
 }

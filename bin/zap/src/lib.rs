@@ -1,7 +1,7 @@
-//! Log lines as zap encodes them for etcd: JSON or console, of a record of the `log` crate.
+//! Encodes records of the `log` crate in the JSON and console formats of zap, etcd's logging library.
 //!
-//! It never decides what is worth a line, reads no clock and writes nowhere. Fields come in the order written, numbers
-//! bare, text (also by `:%`) quoted, lists by `:serde`. Start at [`Line`].
+//! The caller filters records, supplies the time and writes the output. Fields keep their order. Numbers are unquoted,
+//! strings and `:%` values are quoted, and lists need `:serde`. Start at [`Line`].
 
 pub mod console;
 pub mod json;
@@ -15,7 +15,7 @@ use std::fmt;
 pub const FATAL: &str = "etcd::fatal";
 /// Target of records at zap's level `panic`.
 pub const PANIC: &str = "etcd::panic";
-/// Targets that are shown, as the key `logger`.
+/// Log targets that are printed under the key `logger`.
 const NAMED_LOGGERS: [&str; 2] = ["raft", "bbolt"];
 
 /// zap's levels, lowest first.
@@ -35,7 +35,7 @@ impl Level {
     pub const ALL: [Level; 7] =
         [Level::Debug, Level::Info, Level::Warn, Level::Error, Level::DPanic, Level::Panic, Level::Fatal];
 
-    /// Takes the values of `--log-level`: all lower or all upper case, `warning` for `warn`, empty for `info`.
+    /// Parses a value of `--log-level`, ignoring case. `warning` means `warn`, and the empty string means `info`.
     pub fn parse(text: &str) -> Option<Level> {
         let lower = text.to_lowercase();
         match lower.as_str() {
@@ -70,7 +70,7 @@ impl Level {
         }
     }
 
-    /// What the `log` crate must let through for this level.
+    /// The `log` crate's filter that enables this level.
     pub fn filter(self) -> log::LevelFilter {
         match self {
             Level::Debug => log::LevelFilter::Debug,
@@ -95,7 +95,7 @@ pub struct Line<'a> {
     pub caller: String,
     pub message: String,
     pub fields: &'a dyn log::kv::Source,
-    /// The place of the call, in the layout of a Go stack trace; from `error` up.
+    /// The call site, formatted like a Go stack trace. Set for level `error` and above.
     pub stack: Option<String>,
 }
 
@@ -122,7 +122,7 @@ fn last_two_components(path: &str) -> &str {
     }
 }
 
-/// Fields as a JSON line would show them.
+/// Encodes fields as a JSON object.
 pub fn fields_text(fields: &dyn log::kv::Source) -> String {
     let mut out = Vec::new();
     let mut object = json::Object::new(&mut out, false);

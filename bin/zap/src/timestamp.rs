@@ -1,8 +1,7 @@
-//! The `ts` of a line: local time, six digits, `Z` for UTC and `+0100` otherwise.
+//! Formats the `ts` field: local time with microseconds, followed by `Z` for UTC or an offset such as `+0100`.
 
 use jiff::{Zoned, tz::Offset};
 
-/// A moment as the log shows it.
 pub fn timestamp(moment: &Zoned) -> String {
     let fraction = moment.subsec_nanosecond() / 1000;
     let date_time = moment.strftime("%Y-%m-%dT%H:%M:%S");
