@@ -1,6 +1,7 @@
-//! The server's global allocator: mimalloc, with allocations sampled for heap profiles on request.
+//! The server's global allocator: mimalloc, with optional sampling of allocations for heap profiles.
 //!
-//! This is the only crate with `unsafe` code. It never reads or writes the memory that it hands out.
+//! mimalloc has no heap profiler and no background thread, so this crate supplies both. It is the only crate with
+//! `unsafe` code, and does not access the memory that it allocates.
 
 mod samples;
 
@@ -13,15 +14,15 @@ use std::{
     time::Duration,
 };
 
-/// How often free pages are returned to the system. More often would cost a busy member page faults.
+/// How often free pages are returned to the system. A shorter interval would cause page faults on a busy member.
 const RELEASE_INTERVAL: Duration = Duration::from_secs(3);
 
 /// To be declared `#[global_allocator]`.
 #[derive(Debug)]
 pub struct Allocator;
 
-// SAFETY: each call goes to mimalloc unchanged, and its result comes back unchanged. Sampling uses addresses only as numbers,
-// and does not unwind.
+// SAFETY: each call is forwarded to mimalloc and its result is returned unchanged. Sampling uses addresses only as
+// numbers, and does not unwind.
 unsafe impl GlobalAlloc for Allocator {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
@@ -41,7 +42,7 @@ unsafe impl GlobalAlloc for Allocator {
 
     #[inline]
     unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
-        // The sample goes first: once the block is free, another thread may get its address.
+        // Remove the sample first: once the block is free, another thread may get its address.
         samples::freed(block.addr());
         // SAFETY: the caller's contract is mimalloc's.
         unsafe { MiMalloc.dealloc(block, layout) }
@@ -57,7 +58,7 @@ unsafe impl GlobalAlloc for Allocator {
     }
 }
 
-/// Starts the thread `release`, which returns free pages to the system. By itself mimalloc does so only in the course of other
+/// Starts the thread `release`, which returns free pages to the system. By itself mimalloc does so only during other
 /// allocations, so an idle member would keep the memory of its last peak.
 pub fn release_in_background() -> io::Result<()> {
     let release = || {

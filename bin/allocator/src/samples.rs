@@ -1,7 +1,7 @@
 //! The sampled allocations that are still in use, with their call stacks.
 //!
-//! It never samples its own allocations, so a thread that holds the table's lock does not ask for it again. Until
-//! [`start_sampling`], an allocation costs one load of a flag.
+//! This module's own allocations are not sampled, so a thread cannot deadlock on the table's lock. Until
+//! [`start_sampling`] is called, the overhead per allocation is one atomic load.
 
 use std::{
     cell::Cell,
@@ -14,7 +14,7 @@ use std::{
 
 /// Mean number of allocated bytes between two samples, as in Go.
 const MEAN_DISTANCE_BYTES: f64 = 512.0 * 1024.0;
-/// Frames kept of one stack; deeper ones come only from nested transactions.
+/// Limit on the frames recorded per stack. Only nested transactions produce deeper stacks.
 const FRAMES_MAX: usize = 128;
 /// Bits of an address's hash. With 4 GB in use, one free in eight takes the lock.
 const HASH_BITS: u32 = 16;
@@ -77,8 +77,8 @@ fn record(address: usize, size: usize) {
             stack.extend(Some(frame.ip().addr()).filter(|address| *address != 0));
             stack.len() < FRAMES_MAX
         };
-        // SAFETY: the unwinder of Linux is thread-safe. `backtrace::trace` would wait for a thread that resolves symbols, which
-        // takes seconds.
+        // SAFETY: the unwinder on Linux is thread-safe. `backtrace::trace` would wait for any thread that resolves
+        // symbols, which takes seconds.
         unsafe { backtrace::trace_unsynchronized(push) };
         if table.insert(address, Sample { stack, bytes: (size as f64 / probability) as usize }).is_none() {
             count(address).fetch_add(1, Relaxed);
@@ -110,7 +110,8 @@ fn count(address: usize) -> &'static AtomicU32 {
     &COUNTS[((address as u64).wrapping_mul(SPREAD) >> (64 - HASH_BITS)) as usize]
 }
 
-/// Distances are distributed exponentially, so that no regular pattern of allocations escapes the samples.
+/// Draws the number of bytes until the next sample. The distribution is exponential, so that no regular pattern of
+/// allocations escapes sampling.
 fn draw_distance() -> usize {
     RANDOM.set(RANDOM.get().wrapping_mul(SPREAD).wrapping_add(1));
     let uniform = ((RANDOM.get() >> 32) + 1) as f64 / (1_u64 << 32) as f64;
