@@ -1,5 +1,5 @@
-//! `etcd`, `etcdctl` and `etcdutl` in one program, which is the one it is called by the name of. Packages hold this one, so that
-//! what the three have in common is there once.
+//! A multi-call binary that runs `etcd`, `etcdctl` or `etcdutl`, depending on the name it is invoked by. Packages ship
+//! it so that the code shared by the three programs is stored once.
 
 use std::{ffi::OsString, path::Path, process::ExitCode};
 

@@ -1,4 +1,4 @@
-//! The program under each of its names.
+//! Runs the multi-call binary under each of its names.
 
 use std::{fs, os::unix::fs::symlink, path::Path, process::Command};
 
