@@ -20,7 +20,7 @@ pub struct Cluster {
 
 /// Counts of main loop turns: in total, and above two thresholds of CPU time.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Rounds {
+pub struct Turns {
     pub all: u64,
     pub above_2_ms: u64,
     pub above_5_ms: u64,
@@ -40,8 +40,8 @@ impl Cluster {
     }
 
     fn find_leader(&mut self) -> io::Result<()> {
-        let begun = Instant::now();
-        while begun.elapsed() < READY_TIMEOUT {
+        let start_time = Instant::now();
+        while start_time.elapsed() < READY_TIMEOUT {
             for (n, member) in self.members.iter().enumerate() {
                 if metrics(member.target().address)?.lines().any(|line| line == "etcd_server_is_leader 1") {
                     self.leader = n;
@@ -72,7 +72,7 @@ impl Cluster {
     }
 
     /// Reads the leader's turn counts, which need `--metrics=extensive`. They are 0 if the server lacks the metric.
-    pub fn rounds(&self) -> io::Result<Rounds> {
+    pub fn turns(&self) -> io::Result<Turns> {
         let text = metrics(self.target().address)?;
         let up_to = |seconds: &str| {
             let bucket = format!("quorate_loop_cpu_seconds_bucket{{thread=\"state\",le=\"{seconds}\"}} ");
@@ -80,7 +80,7 @@ impl Cluster {
             count.unwrap_or_default()
         };
         let all = up_to("+Inf");
-        Ok(Rounds { all, above_2_ms: all - up_to("0.002"), above_5_ms: all - up_to("0.005") })
+        Ok(Turns { all, above_2_ms: all - up_to("0.002"), above_5_ms: all - up_to("0.005") })
     }
 
     /// Stops every member with SIGTERM.

@@ -26,7 +26,7 @@ const FRAME_BYTES_MAX: usize = 16_384;
 /// Size of the read buffer, which must hold at least one frame.
 const BUFFER_BYTES: usize = 64 << 10;
 /// Limit on the requests blocked by flow control, in case the server never opens its window.
-const WAITING_MAX: usize = 100_000;
+const PENDING_MAX: usize = 100_000;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
 mod kind {
@@ -73,7 +73,7 @@ struct Call {
 
 /// A request that is blocked by flow control.
 #[derive(Debug)]
-enum Waiting {
+enum Pending {
     Call { path: usize, body: Vec<u8>, tag: u32 },
     Message { stream: u32, body: Vec<u8> },
 }
@@ -88,7 +88,7 @@ pub struct Connection {
     output: Vec<u8>,
     headers: Headers,
     calls: FxHashMap<u32, Call>,
-    waiting: VecDeque<Waiting>,
+    pending: VecDeque<Pending>,
     next_stream: u32,
     /// The connection's send window, in bytes.
     window: i64,
@@ -132,7 +132,7 @@ impl Connection {
             output: Vec::with_capacity(BUFFER_BYTES),
             headers: Headers::new(address.to_string(), target.token.clone(), paths, table),
             calls: FxHashMap::default(),
-            waiting: VecDeque::new(),
+            pending: VecDeque::new(),
             next_stream: 1,
             window: WINDOW_BYTES_DEFAULT,
             window_initial: WINDOW_BYTES_DEFAULT,
@@ -148,15 +148,15 @@ impl Connection {
 
     /// Queues a unary call of the message `body`.
     pub fn call(&mut self, path: usize, body: &[u8], tag: u32) {
-        if self.waiting.is_empty() && self.window >= message_bytes(body) {
+        if self.pending.is_empty() && self.window >= message_bytes(body) {
             self.start(path, body, tag, None);
         } else {
-            self.wait(Waiting::Call { path, body: body.to_vec(), tag });
+            self.wait(Pending::Call { path, body: body.to_vec(), tag });
         }
     }
 
     /// Makes a unary call whose response is passed to the callback of [`Connection::read`], with `tag`.
-    pub fn ask(&mut self, path: usize, body: &[u8], tag: u32) {
+    pub fn call_with_response(&mut self, path: usize, body: &[u8], tag: u32) {
         self.start(path, body, tag, Some(Vec::new()));
     }
 
@@ -171,8 +171,8 @@ impl Connection {
 
     /// Queues a message on a streaming call.
     pub fn send(&mut self, stream: u32, body: &[u8]) {
-        if !self.waiting.is_empty() || !self.send_now(stream, body) {
-            self.wait(Waiting::Message { stream, body: body.to_vec() });
+        if !self.pending.is_empty() || !self.send_now(stream, body) {
+            self.wait(Pending::Message { stream, body: body.to_vec() });
         }
     }
 
@@ -193,7 +193,7 @@ impl Connection {
     ) -> io::Result<()> {
         loop {
             let space = &mut input[self.filled..];
-            let asked = space.len();
+            let capacity = space.len();
             let got = match self.socket.read(space) {
                 Ok(0) => return Err(protocol("the server closed the connection")),
                 Ok(got) => got,
@@ -206,7 +206,7 @@ impl Connection {
             input.copy_within(used..end, 0);
             self.filled = end - used;
             // A short read emptied the socket; the next readiness event will say when there is more.
-            if got < asked {
+            if got < capacity {
                 return Ok(());
             }
         }
@@ -225,9 +225,9 @@ impl Connection {
         Ok(())
     }
 
-    fn wait(&mut self, waiting: Waiting) {
-        assert!(self.waiting.len() < WAITING_MAX, "the server gives no window for {WAITING_MAX} calls");
-        self.waiting.push_back(waiting);
+    fn wait(&mut self, pending: Pending) {
+        assert!(self.pending.len() < PENDING_MAX, "the server gives no window for {PENDING_MAX} calls");
+        self.pending.push_back(pending);
     }
 
     fn headers_frame(&mut self, path: usize) -> u32 {
@@ -261,14 +261,14 @@ impl Connection {
         true
     }
 
-    fn send_waiting(&mut self) {
-        while let Some(first) = self.waiting.pop_front() {
+    fn send_pending(&mut self) {
+        while let Some(first) = self.pending.pop_front() {
             match first {
-                Waiting::Call { path, body, tag } if self.window >= message_bytes(&body) => {
+                Pending::Call { path, body, tag } if self.window >= message_bytes(&body) => {
                     self.start(path, &body, tag, None);
                 }
-                Waiting::Message { stream, ref body } if self.send_now(stream, body) => {}
-                blocked => return self.waiting.push_front(blocked),
+                Pending::Message { stream, ref body } if self.send_now(stream, body) => {}
+                blocked => return self.pending.push_front(blocked),
             }
         }
     }
@@ -361,7 +361,7 @@ impl Connection {
             self.calls.values_mut().for_each(|call| call.window += change);
         }
         frame(&mut self.output, kind::SETTINGS, flag::ACK, 0, 0);
-        self.send_waiting();
+        self.send_pending();
     }
 
     fn window_update(&mut self, stream: u32, payload: &[u8]) {
@@ -372,7 +372,7 @@ impl Connection {
         } else if let Some(call) = self.calls.get_mut(&stream) {
             call.window += increment;
         }
-        self.send_waiting();
+        self.send_pending();
     }
 }
 

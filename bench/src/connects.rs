@@ -2,7 +2,7 @@
 
 use crate::cluster::Cluster;
 use crate::connection::Connection;
-use crate::driver::{Measured, Meter};
+use crate::driver::{Measurement, Meter};
 use crate::request::PATHS;
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
@@ -14,16 +14,16 @@ use std::time::{Duration, Instant};
 const THREADS: usize = 32;
 
 /// Opens `rate` connections per second. Latency is measured from each connection's scheduled time.
-pub fn run(server: &Cluster, rate: u32, length: Duration) -> io::Result<Measured> {
+pub fn run(server: &Cluster, rate: u32, length: Duration) -> io::Result<Measurement> {
     let mut meter = Meter::new(server, length);
-    let (target, over, next, first) =
+    let (target, stop, next, first) =
         (server.target(), AtomicBool::new(false), AtomicU64::new(0), Instant::now());
     thread::scope(|scope| {
         let (sender, made) = mpsc::channel();
         for _ in 0..THREADS {
-            let (sender, target, over, next) = (sender.clone(), target.clone(), &over, &next);
+            let (sender, target, stop, next) = (sender.clone(), target.clone(), &stop, &next);
             scope.spawn(move || {
-                while !over.load(Relaxed) {
+                while !stop.load(Relaxed) {
                     let number = next.fetch_add(1, Relaxed);
                     let due = first + Duration::from_micros(number * 1_000_000 / u64::from(rate));
                     thread::sleep(due.saturating_duration_since(Instant::now()));
@@ -41,7 +41,7 @@ pub fn run(server: &Cluster, rate: u32, length: Duration) -> io::Result<Measured
                 break measured;
             }
         };
-        over.store(true, Relaxed);
+        stop.store(true, Relaxed);
         Ok(measured)
     })
 }

@@ -67,7 +67,7 @@ impl Driver {
         if !self.events.is_empty() {
             self.last_event = now;
         } else if now - self.last_event > STALL_TIMEOUT {
-            return Err(io::Error::new(io::ErrorKind::TimedOut, "the server answers nothing"));
+            return Err(io::Error::new(io::ErrorKind::TimedOut, "the server does not respond"));
         }
         for event in &self.events {
             let index = event.token().0;
@@ -80,7 +80,7 @@ impl Driver {
 
 /// The result of one measurement.
 #[derive(Debug)]
-pub struct Measured {
+pub struct Measurement {
     pub operations: u64,
     pub failures: u64,
     pub wall: Duration,
@@ -130,11 +130,11 @@ impl Meter<'_> {
     }
 
     /// Returns the measurement once it is complete. Call this after each turn.
-    pub fn tick(&mut self, now: Instant) -> io::Result<Option<Measured>> {
+    pub fn tick(&mut self, now: Instant) -> io::Result<Option<Measurement>> {
         if now < self.begin {
             return Ok(None);
         }
-        let Some((begun, (server, all), own)) = self.before else {
+        let Some((start_time, (server, all), own)) = self.before else {
             let own = process::usage(std::process::id())?;
             self.before = Some((Instant::now(), self.server.usage()?, own));
             return Ok(None);
@@ -143,10 +143,10 @@ impl Meter<'_> {
             return Ok(None);
         }
         let (usage, all_now) = self.server.usage()?;
-        Ok(Some(Measured {
+        Ok(Some(Measurement {
             operations: self.operations,
             failures: self.failures,
-            wall: begun.elapsed(),
+            wall: start_time.elapsed(),
             latency: std::mem::take(&mut self.latency),
             cpu: usage.cpu - server.cpu,
             serial: usage.serial - server.serial,
@@ -162,18 +162,18 @@ impl Meter<'_> {
 #[derive(Clone, Copy, Debug)]
 pub struct Request {
     pub path: usize,
-    pub answer_bytes_min: usize,
+    pub response_bytes_min: usize,
 }
 
 impl Request {
     /// Appends a put or a get to `body`, for a key whose value has `value_bytes` bytes.
-    pub fn of_key(number: u64, value_bytes: usize, put: bool, body: &mut Vec<u8>) -> Request {
+    pub fn for_key(number: u64, value_bytes: usize, put: bool, body: &mut Vec<u8>) -> Request {
         if put {
             request::put_sized(number, value_bytes, body);
-            return Request { path: path::PUT, answer_bytes_min: 1 };
+            return Request { path: path::PUT, response_bytes_min: 1 };
         }
         request::get(number, false, body);
-        Request { path: path::RANGE, answer_bytes_min: value_bytes }
+        Request { path: path::RANGE, response_bytes_min: value_bytes }
     }
 }
 
@@ -182,7 +182,7 @@ pub fn fill(server: &Cluster, mut numbers: Range<u64>, value_bytes: usize) -> io
     let mut driver = Driver::connect(&server.target(), FILL.0)?;
     let count = numbers.end - numbers.start;
     complete(&mut driver, FILL.1, count, &mut |body| {
-        Request::of_key(numbers.next().expect("one call for each key"), value_bytes, true, body)
+        Request::for_key(numbers.next().expect("one call for each key"), value_bytes, true, body)
     })
 }
 
@@ -190,7 +190,12 @@ pub fn fill(server: &Cluster, mut numbers: Range<u64>, value_bytes: usize) -> io
 pub type Next<'a> = &'a mut dyn FnMut(&mut Vec<u8>) -> Request;
 
 /// Runs a closed-loop load: each of `clients` keeps one call in flight until the measurement ends.
-pub fn closed(driver: &mut Driver, clients: usize, mut meter: Meter, next: Next) -> io::Result<Measured> {
+pub fn closed_loop(
+    driver: &mut Driver,
+    clients: usize,
+    mut meter: Meter,
+    next: Next,
+) -> io::Result<Measurement> {
     let mut body = Vec::new();
     let mut in_flight = Vec::with_capacity(clients);
     for client in 0..clients {
@@ -202,7 +207,7 @@ pub fn closed(driver: &mut Driver, clients: usize, mut meter: Meter, next: Next)
         for index in 0..driver.done.len() {
             let (connection, done) = driver.done[index];
             let (started, request) = &mut in_flight[done.tag as usize];
-            meter.record(now - *started, 1, done.ok && done.bytes >= request.answer_bytes_min);
+            meter.record(now - *started, 1, done.ok && done.bytes >= request.response_bytes_min);
             *started = now;
             *request = start(driver, connection, done.tag as usize, &mut body, next);
         }
@@ -240,23 +245,23 @@ pub fn complete(driver: &mut Driver, clients: usize, count: u64, next: Next) -> 
 
 /// Runs an open-loop load of `rate` calls per second, in one burst per millisecond. Latency is measured from each
 /// call's scheduled time. Calls are delayed while `clients` are already in flight.
-pub fn paced(
+pub fn open_loop(
     driver: &mut Driver,
     clients: usize,
     rate: u32,
     mut meter: Meter,
     next: Next,
-) -> io::Result<Measured> {
+) -> io::Result<Measurement> {
     let mut body = Vec::new();
     let first = Instant::now();
-    let mut in_flight = vec![(first, Request { path: 0, answer_bytes_min: 0 }); clients];
+    let mut in_flight = vec![(first, Request { path: 0, response_bytes_min: 0 }); clients];
     let mut free: Vec<usize> = (0..clients).collect();
     let mut issued: u64 = 0;
     loop {
         let now = driver.turn(Duration::from_millis(1), &mut |_, _| {})?;
         for (_, done) in &driver.done {
             let (due, request) = in_flight[done.tag as usize];
-            meter.record(now - due, 1, done.ok && done.bytes >= request.answer_bytes_min);
+            meter.record(now - due, 1, done.ok && done.bytes >= request.response_bytes_min);
             free.push(done.tag as usize);
         }
         let elapsed_ms = u64::try_from((now - first).as_millis()).expect("a short run");

@@ -29,7 +29,7 @@ pub struct Headers {
     inserted: usize,
     literal_only: bool,
     /// The next header block must start by setting the dynamic table's size to 0.
-    update_owed: bool,
+    size_update_pending: bool,
 }
 
 impl Headers {
@@ -49,15 +49,15 @@ impl Headers {
             shared_position: None,
             inserted: 0,
             literal_only,
-            update_owed: literal_only,
+            size_update_pending: literal_only,
         }
     }
 
     /// Appends the header block of a call of `paths[path]`.
     pub fn encode(&mut self, path: usize, out: &mut Vec<u8>) {
-        if self.update_owed {
+        if self.size_update_pending {
             out.push(0x20);
-            self.update_owed = false;
+            self.size_update_pending = false;
         }
         out.extend_from_slice(&POST_HTTP);
         match self.path_positions[path] {

@@ -1,7 +1,7 @@
 //! The `held` load: measures the server's memory for large and unread responses, and how watchers slow down puts.
 
 use crate::cluster::Cluster;
-use crate::driver::{self, Driver, Measured, Request};
+use crate::driver::{self, Driver, Measurement, Request};
 use crate::load::WRITE_KEYS;
 use crate::report::{Better, Figure, Figures};
 use crate::request::{self, path};
@@ -20,13 +20,13 @@ const LISTED_VALUE_BYTES: usize = 1000;
 const HISTORY: usize = 6;
 const UNREAD_STREAMS: usize = 100;
 /// The time that the server gets to release unused memory.
-const REST: Duration = Duration::from_secs(10);
+const RELEASE_WAIT: Duration = Duration::from_secs(10);
 const SAMPLE: Duration = Duration::from_millis(10);
 const TURN: Duration = Duration::from_secs(1);
 const MIB: f64 = 1024.0 * 1024.0;
 
 /// `puts` measures puts of the first [`WRITE_KEYS`] keys.
-pub fn run(server: &Cluster, puts: &dyn Fn() -> io::Result<Measured>) -> io::Result<Figures> {
+pub fn run(server: &Cluster, puts: &dyn Fn() -> io::Result<Measurement>) -> io::Result<Figures> {
     let alone = puts()?;
     let watched = {
         let _unread = watch(server, UNREAD_WATCHERS, 0)?;
@@ -35,18 +35,18 @@ pub fn run(server: &Cluster, puts: &dyn Fn() -> io::Result<Measured>) -> io::Res
         puts()?;
         puts()?
     };
-    let cpu = |measured: &Measured| measured.cpu.as_secs_f64() * 1e6 / measured.operations as f64;
+    let cpu = |measured: &Measurement| measured.cpu.as_secs_f64() * 1e6 / measured.operations as f64;
 
     let fill = || driver::fill(server, 0..LISTED_KEYS, LISTED_VALUE_BYTES);
     fill()?;
-    thread::sleep(REST);
+    thread::sleep(RELEASE_WAIT);
     let before = resident(server)?;
     let lists = peak(server, || list(server))?;
-    thread::sleep(REST);
+    thread::sleep(RELEASE_WAIT);
     let after = resident(server)?;
 
     (1..HISTORY).try_for_each(|_| fill())?;
-    thread::sleep(REST);
+    thread::sleep(RELEASE_WAIT);
     let quiet = resident(server)?;
     let unread = peak(server, || {
         let mut driver = Driver::connect(&server.target(), UNREAD_STREAMS)?;
@@ -56,7 +56,7 @@ pub fn run(server: &Cluster, puts: &dyn Fn() -> io::Result<Measured>) -> io::Res
             connection.send(stream, &request);
             connection.flush()?;
         }
-        thread::sleep(REST);
+        thread::sleep(RELEASE_WAIT);
         Ok(())
     })?;
 
@@ -65,7 +65,7 @@ pub fn run(server: &Cluster, puts: &dyn Fn() -> io::Result<Measured>) -> io::Res
         figure("CPU µs/put", cpu(&alone), Better::Lower),
         figure("CPU µs/put, 70,000 watchers", cpu(&watched), Better::Lower),
         figure("resident MiB", before, Better::Lower),
-        figure("most with 5 lists, MiB", lists, Better::Lower),
+        figure("peak with 5 lists, MiB", lists, Better::Lower),
         figure("10 s after them, MiB", after, Better::Lower),
         figure("with 1 GB of history, MiB", quiet, Better::Lower),
         figure("more for 100 unread, MiB", unread - quiet, Better::Lower),
@@ -95,7 +95,7 @@ fn list(server: &Cluster) -> io::Result<()> {
     let mut driver = Driver::connect(&server.target(), LISTS)?;
     driver::complete(&mut driver, LISTS, LISTS as u64, &mut |body| {
         request::range(0, LISTED_KEYS, body);
-        Request { path: path::RANGE, answer_bytes_min: LISTED_VALUE_BYTES * LISTED_KEYS as usize }
+        Request { path: path::RANGE, response_bytes_min: LISTED_VALUE_BYTES * LISTED_KEYS as usize }
     })
 }
 
@@ -106,18 +106,18 @@ fn resident(server: &Cluster) -> io::Result<f64> {
 
 /// Returns the leader's peak resident memory while `act` runs, in MiB.
 fn peak(server: &Cluster, act: impl FnOnce() -> io::Result<()>) -> io::Result<f64> {
-    let over = AtomicBool::new(false);
+    let stop = AtomicBool::new(false);
     thread::scope(|scope| {
         let sampler = scope.spawn(|| {
             let mut most = 0.0;
-            while !over.load(Relaxed) {
+            while !stop.load(Relaxed) {
                 most = resident(server)?.max(most);
                 thread::sleep(SAMPLE);
             }
             Ok(most)
         });
         let acted = act();
-        over.store(true, Relaxed);
+        stop.store(true, Relaxed);
         let most = sampler.join().map_err(|_| io::Error::other("the sampler panicked"))?;
         acted.and(most)
     })

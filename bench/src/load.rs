@@ -111,8 +111,9 @@ impl FromStr for Load {
     /// `NAME-CONNECTIONS-CLIENTS`, `mixed-RATE`, `connect-RATE`, `storm-CONNECTIONS`, `logins-CLIENTS`, `pauses-KEYS`,
     /// `held`, `memory` or `memory-KEYS-BYTES`.
     fn from_str(text: &str) -> Result<Load, String> {
-        let wrong =
-            || format!("{text:?} is no load: want e.g. put-10-100, watch-10-1000, mixed-5000 or memory");
+        let wrong = || {
+            format!("{text:?} is not a load: expected e.g. put-10-100, watch-10-1000, mixed-5000 or memory")
+        };
         let number = |part: &str| part.parse::<u32>().ok().filter(|n| *n > 0).ok_or_else(wrong);
         match text.split('-').collect::<Vec<_>>()[..] {
             ["memory"] => Ok(Load { kind: MEMORY, connections: 1, clients: 1 }),

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 const ROOT: &str = "root";
 const TURN: Duration = Duration::from_millis(10);
 /// Calls in flight while the users are created.
-const MAKING: usize = 8;
+const USER_ADD_CLIENTS: usize = 8;
 
 /// Creates `users` users and enables authentication. Returns a target that carries root's token.
 pub fn enable(server: &Cluster, users: u32) -> io::Result<Target> {
@@ -25,13 +25,13 @@ pub fn enable(server: &Cluster, users: u32) -> io::Result<Target> {
     let grant = pb::AuthUserGrantRoleRequest { user: ROOT.into(), role: ROOT.into() };
     call(&mut driver, path::USER_GRANT_ROLE, &grant)?;
     let mut names = (0..users).map(user);
-    driver::complete(&mut driver, MAKING, u64::from(users), &mut |body| {
+    driver::complete(&mut driver, USER_ADD_CLIENTS, u64::from(users), &mut |body| {
         let name = names.next().expect("one call for each");
         let request = pb::AuthUserAddRequest { password: name.clone(), name, ..Default::default() };
         encode(path::USER_ADD, &request, body)
     })?;
     call(&mut driver, path::AUTH_ENABLE, &pb::AuthEnableRequest {})?;
-    driver.connections[0].ask(path::AUTHENTICATE, &login(ROOT).encode_to_vec(), 0);
+    driver.connections[0].call_with_response(path::AUTHENTICATE, &login(ROOT).encode_to_vec(), 0);
     while target.token.is_none() {
         driver.turn(TURN, &mut |_, body| {
             target.token = pb::AuthenticateResponse::decode(body).ok().map(|response| response.token);
@@ -41,15 +41,15 @@ pub fn enable(server: &Cluster, users: u32) -> io::Result<Target> {
 }
 
 /// Logs all users in repeatedly, each on its own connection, until `stop` is set. Returns the logins per second.
-pub fn storm(target: &Target, users: u32, over: &AtomicBool) -> io::Result<f64> {
-    let strangers = Target { token: None, ..target.clone() };
-    let mut driver = Driver::connect(&strangers, users as usize)?;
+pub fn storm(target: &Target, users: u32, stop: &AtomicBool) -> io::Result<f64> {
+    let anonymous = Target { token: None, ..target.clone() };
+    let mut driver = Driver::connect(&anonymous, users as usize)?;
     let requests: Vec<Vec<u8>> = (0..users).map(|n| login(&user(n)).encode_to_vec()).collect();
     for (connection, (request, tag)) in driver.connections.iter_mut().zip(requests.iter().zip(0..)) {
         connection.call(path::AUTHENTICATE, request, tag);
     }
-    let (begun, mut logins) = (Instant::now(), 0);
-    while !over.load(Relaxed) {
+    let (start_time, mut logins) = (Instant::now(), 0);
+    while !stop.load(Relaxed) {
         driver.turn(TURN, &mut |_, _| {})?;
         for (connection, done) in std::mem::take(&mut driver.done) {
             if !done.ok {
@@ -59,7 +59,7 @@ pub fn storm(target: &Target, users: u32, over: &AtomicBool) -> io::Result<f64> 
             driver.connections[connection].call(path::AUTHENTICATE, &requests[connection], done.tag);
         }
     }
-    Ok(f64::from(logins) / begun.elapsed().as_secs_f64())
+    Ok(f64::from(logins) / start_time.elapsed().as_secs_f64())
 }
 
 fn user(number: u32) -> String {
@@ -77,5 +77,5 @@ fn call(driver: &mut Driver, path: usize, request: &impl Message) -> io::Result<
 
 fn encode(path: usize, request: &impl Message, body: &mut Vec<u8>) -> Request {
     request.encode(body).expect("a Vec takes everything");
-    Request { path, answer_bytes_min: 1 }
+    Request { path, response_bytes_min: 1 }
 }

@@ -23,7 +23,7 @@ mod streams;
 
 use load::Load;
 use process::Setup;
-use secure::Secure;
+use secure::TlsSetup;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -36,18 +36,19 @@ bench --one ETCD [options]              runs one alone, e.g. beside a profiler (
                       put   8-byte keys, 256-byte values     get   linearizable   sget  serializable
                       range 1000 keys                        txn   one compare, one put
                       lease a keep-alive stream each         watch CLIENTS watchers of one key (operation: event)
-                    mixed-RATE   four gets to a put, RATE calls a second
-                    connect-RATE new connections, RATE a second; storm-N puts on open ones while N new ones come at once
-                    logins-N     puts of somebody who is logged in while N others log in, each for the first time
-                    pauses-KEYS  the worst puts and gets, in peace and while others list, compact, defragment, back up
-                    memory[-KEYS-BYTES] resident memory after so many puts, a restart on them, puts and gets then
-                    held         memory for clients that list much or do not read; what watchers cost who puts
+                    mixed-RATE   four gets per put, RATE calls per second
+                    connect-RATE RATE new connections per second
+                    storm-N      put latency during bursts of N new connections
+                    logins-N     latency of authenticated puts while N other users log in
+                    pauses-KEYS  worst put and get latency, alone and during lists, compaction, defragmentation, backup
+                    memory[-KEYS-BYTES] memory, restart time and cost of puts and gets with KEYS values of BYTES
+                    held         memory for large and unread responses; cost of puts with many watchers
   --pairs N         runs of each side, alternating with swapped order (5)
   --seconds S       length of one measurement (5)
   --members N       members of the cluster on this machine: 1 or 3; the leader is measured (1)
   --port P          client port, peer port is P+1, and so on for each member; below 32767 (21300)
   --dir D           where data directories go (target/bench)
-  --tls             clients and server show each other certificates; other loads unless --loads says which
+  --tls             use mutual TLS; changes the default of --loads
   --flag F          one more server flag for both sides; repeatable
 ";
 
@@ -63,7 +64,7 @@ struct Arguments {
     members: u16,
     directory: PathBuf,
     flags: Vec<String>,
-    secure: Option<Secure>,
+    secure: Option<TlsSetup>,
 }
 
 fn main() -> ExitCode {
@@ -145,7 +146,7 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Arguments, Strin
             "--port" => port = value.parse().map_err(|e| wrong(&e))?,
             "--dir" => directory = PathBuf::from(value),
             "--flag" => flags.push(value),
-            _ => return Err(format!("{name} is no option")),
+            _ => return Err(format!("{name} is not an option")),
         }
     }
     if ![1, 3].contains(&members) {
@@ -162,6 +163,6 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Arguments, Strin
     let default = if tls { load::DEFAULT_SECURE } else { load::DEFAULT };
     let loads = loads.as_deref().unwrap_or(default).split(',').map(str::parse).collect::<Result<_, _>>()?;
     let length = Duration::try_from_secs_f64(seconds).map_err(|e| e.to_string())?;
-    let secure = tls.then(|| Secure::make(&directory)).transpose().map_err(|e| e.to_string())?;
+    let secure = tls.then(|| TlsSetup::make(&directory)).transpose().map_err(|e| e.to_string())?;
     Ok(Arguments { ours, go, loads, pairs, length, port, members, directory, flags, secure })
 }

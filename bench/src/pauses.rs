@@ -2,11 +2,11 @@
 //!
 //! Latency is measured from each call's scheduled time, so a stall of the server counts in full.
 
-use crate::cluster::{Cluster, Rounds};
+use crate::cluster::{Cluster, Turns};
 use crate::driver::{self, Driver, Meter, Request, SETTLE};
 use crate::process::Target;
 use crate::report::{Better, Figure, Figures};
-use crate::request::{self, Sequence, path};
+use crate::request::{self, Rng, path};
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
@@ -20,7 +20,7 @@ const CLIENTS: usize = 10_000;
 const VALUE_BYTES: usize = 512;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Trouble {
+enum Background {
     None,
     Defragment,
     /// Compacts the store after half of the keys were overwritten.
@@ -34,13 +34,13 @@ enum Trouble {
 }
 
 /// The background work of each phase, and the names of its put and get figures.
-const TROUBLES: &[(Trouble, [&str; 2])] = &[
-    (Trouble::None, ["worst put ms, quiet", "worst get ms, quiet"]),
-    (Trouble::Defragment, ["worst put ms, defragment", "worst get ms, defragment"]),
-    (Trouble::Compact, ["worst put ms, compact", "worst get ms, compact"]),
-    (Trouble::List { clients: 20, keys: 50_000 }, ["worst put ms, 20 lists", "worst get ms, 20 lists"]),
-    (Trouble::List { clients: 1, keys: 200_000 }, ["worst put ms, long list", "worst get ms, long list"]),
-    (Trouble::Snapshot, ["worst put ms, snapshot", "worst get ms, snapshot"]),
+const PHASES: &[(Background, [&str; 2])] = &[
+    (Background::None, ["worst put ms, quiet", "worst get ms, quiet"]),
+    (Background::Defragment, ["worst put ms, defragment", "worst get ms, defragment"]),
+    (Background::Compact, ["worst put ms, compact", "worst get ms, compact"]),
+    (Background::List { clients: 20, keys: 50_000 }, ["worst put ms, 20 lists", "worst get ms, 20 lists"]),
+    (Background::List { clients: 1, keys: 200_000 }, ["worst put ms, long list", "worst get ms, long list"]),
+    (Background::Snapshot, ["worst put ms, snapshot", "worst get ms, snapshot"]),
 ];
 
 /// Loads `keys` keys and runs each phase for `length`. The reported turn counts exclude the loading of keys.
@@ -50,28 +50,28 @@ pub fn run(server: &Cluster, keys: u32, length: Duration) -> io::Result<Figures>
     driver::fill(server, 0..keys, VALUE_BYTES)?;
     thread::sleep(SETTLE);
     let mut figures = Vec::new();
-    let mut rounds = Rounds::default();
-    for (trouble, names) in TROUBLES {
-        if *trouble == Trouble::Compact {
+    let mut turns = Turns::default();
+    for (background, names) in PHASES {
+        if *background == Background::Compact {
             driver::fill(server, 0..keys / 2, VALUE_BYTES)?;
             thread::sleep(SETTLE);
             revision += keys / 2;
         }
-        let before = server.rounds()?;
-        let worst = phase(server, *trouble, keys, revision, length)?;
-        let after = server.rounds()?;
-        rounds.all += after.all - before.all;
-        rounds.above_2_ms += after.above_2_ms - before.above_2_ms;
-        rounds.above_5_ms += after.above_5_ms - before.above_5_ms;
+        let before = server.turns()?;
+        let worst = phase(server, *background, keys, revision, length)?;
+        let after = server.turns()?;
+        turns.all += after.all - before.all;
+        turns.above_2_ms += after.above_2_ms - before.above_2_ms;
+        turns.above_5_ms += after.above_5_ms - before.above_5_ms;
         for (name, value) in names.iter().copied().zip(worst) {
             figures.push(Figure { name, value, better: Better::Lower });
         }
     }
     let figure = |name, count, better| Figure { name, value: count as f64, better };
     figures.extend([
-        figure("rounds of the state's thread", rounds.all, Better::Neither),
-        figure("above 2 ms of CPU", rounds.above_2_ms, Better::Lower),
-        figure("above 5 ms of CPU", rounds.above_5_ms, Better::Lower),
+        figure("turns of the main loop", turns.all, Better::Neither),
+        figure("above 2 ms of CPU", turns.above_2_ms, Better::Lower),
+        figure("above 5 ms of CPU", turns.above_5_ms, Better::Lower),
     ]);
     Ok(figures)
 }
@@ -79,28 +79,28 @@ pub fn run(server: &Cluster, keys: u32, length: Duration) -> io::Result<Figures>
 /// Returns the worst put and get latency, in milliseconds.
 fn phase(
     server: &Cluster,
-    trouble: Trouble,
+    background: Background,
     keys: u64,
     revision: u64,
     length: Duration,
 ) -> io::Result<[f64; 2]> {
-    let (target, over) = (server.target(), AtomicBool::new(false));
+    let (target, stop) = (server.target(), AtomicBool::new(false));
     thread::scope(|scope| {
-        let troubled = scope.spawn(|| make_trouble(&target, trouble, keys, revision, &over));
+        let worker = scope.spawn(|| run_background(&target, background, keys, revision, &stop));
         let gets = scope.spawn(|| worst(server, length, keys, false));
         let puts = worst(server, length, keys, true);
         let gets = gets.join().map_err(|_| io::Error::other("the gets panicked"))?;
-        over.store(true, Relaxed);
-        troubled.join().map_err(|_| io::Error::other("the trouble panicked"))??;
+        stop.store(true, Relaxed);
+        worker.join().map_err(|_| io::Error::other("the background work panicked"))??;
         Ok([puts?, gets?])
     })
 }
 
 fn worst(server: &Cluster, length: Duration, keys: u64, puts: bool) -> io::Result<f64> {
     let mut driver = Driver::connect(&server.target(), CONNECTIONS)?;
-    let mut numbers = Sequence::default();
-    let measured = driver::paced(&mut driver, CLIENTS, RATE, Meter::new(server, length), &mut |body| {
-        Request::of_key(numbers.below(keys), VALUE_BYTES, puts, body)
+    let mut numbers = Rng::default();
+    let measured = driver::open_loop(&mut driver, CLIENTS, RATE, Meter::new(server, length), &mut |body| {
+        Request::for_key(numbers.below(keys), VALUE_BYTES, puts, body)
     })?;
     if measured.failures > 0 {
         return Err(io::Error::other(format!("{} calls failed", measured.failures)));
@@ -109,38 +109,38 @@ fn worst(server: &Cluster, length: Duration, keys: u64, puts: bool) -> io::Resul
 }
 
 /// Runs the background work at least once, and repeats it until `stop` is set. A compaction runs only once.
-fn make_trouble(
+fn run_background(
     target: &Target,
-    trouble: Trouble,
+    background: Background,
     keys: u64,
     revision: u64,
-    over: &AtomicBool,
+    stop: &AtomicBool,
 ) -> io::Result<()> {
-    if trouble == Trouble::None {
+    if background == Background::None {
         return Ok(());
     }
-    let clients = if let Trouble::List { clients, .. } = trouble { clients } else { 1 };
+    let clients = if let Background::List { clients, .. } = background { clients } else { 1 };
     let mut driver = Driver::connect(target, clients)?;
-    let mut numbers = Sequence::default();
+    let mut numbers = Rng::default();
     let mut next = |body: &mut Vec<u8>| {
-        let path = match trouble {
-            Trouble::None => unreachable!("nothing is asked"),
-            Trouble::Defragment => path::DEFRAGMENT,
-            Trouble::Snapshot => path::SNAPSHOT,
-            Trouble::Compact => {
+        let path = match background {
+            Background::None => unreachable!("nothing is asked"),
+            Background::Defragment => path::DEFRAGMENT,
+            Background::Snapshot => path::SNAPSHOT,
+            Background::Compact => {
                 request::compact(revision, body);
                 path::COMPACT
             }
-            Trouble::List { keys: listed, .. } => {
+            Background::List { keys: listed, .. } => {
                 request::range(numbers.below(keys.saturating_sub(listed).max(1)), listed, body);
                 path::RANGE
             }
         };
-        Request { path, answer_bytes_min: 1 }
+        Request { path, response_bytes_min: 1 }
     };
     loop {
         driver::complete(&mut driver, clients, clients as u64, &mut next)?;
-        if over.load(Relaxed) || trouble == Trouble::Compact {
+        if stop.load(Relaxed) || background == Background::Compact {
             return Ok(());
         }
     }

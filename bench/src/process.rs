@@ -2,7 +2,7 @@
 //!
 //! Both servers of a comparison get the same flags and a data directory on the same disk.
 
-use crate::secure::Secure;
+use crate::secure::TlsSetup;
 use nix::sys::signal::{self, Signal};
 use nix::unistd::Pid;
 use std::fs;
@@ -34,7 +34,7 @@ pub struct Setup {
     /// Appended to the common flags.
     pub flags: Vec<String>,
     /// Set if clients connect over TLS.
-    pub secure: Option<Secure>,
+    pub secure: Option<TlsSetup>,
 }
 
 /// A server's address and the credentials for connecting to it.
@@ -92,7 +92,7 @@ impl Setup {
             // The port also serves plain HTTP, over which the metrics are read.
             client = format!("{client},https://127.0.0.1:{port}");
         }
-        let everyone: Vec<String> =
+        let initial_cluster: Vec<String> =
             (0..self.members).map(|n| format!("bench{n}={}", self.peer_url(n))).collect();
         let child = Command::new(&self.binary)
             .args(["--name", &format!("bench{member}")])
@@ -101,7 +101,7 @@ impl Setup {
             .arg(&data)
             .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
             .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer])
-            .args(["--initial-cluster", &everyone.join(",")])
+            .args(["--initial-cluster", &initial_cluster.join(",")])
             .args(self.secure.iter().flat_map(|secure| &secure.flags))
             .args(&self.flags)
             .stdin(Stdio::null())
@@ -155,9 +155,9 @@ impl Server {
     /// Sends SIGTERM and waits for the process to exit.
     pub fn stop(mut self) -> io::Result<()> {
         signal::kill(Pid::from_raw(i32::try_from(self.pid()).expect("a pid")), Signal::SIGTERM)?;
-        let begun = Instant::now();
+        let start_time = Instant::now();
         while self.child.try_wait()?.is_none() {
-            if begun.elapsed() > STOP_TIMEOUT {
+            if start_time.elapsed() > STOP_TIMEOUT {
                 return Err(other("the server does not stop on SIGTERM"));
             }
             std::thread::sleep(Duration::from_millis(5));
@@ -181,7 +181,7 @@ pub fn usage(pid: u32) -> io::Result<Usage> {
     let fields: Vec<&str> = stat.rsplit(") ").next().unwrap_or("").split(' ').collect();
     let ticks = |field: usize| fields.get(field - 3).and_then(|text| text.parse::<u32>().ok());
     let (Some(user), Some(system)) = (ticks(14), ticks(15)) else {
-        return Err(other("strange /proc/PID/stat"));
+        return Err(other("cannot parse /proc/PID/stat"));
     };
     let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
     let io = fs::read_to_string(format!("/proc/{pid}/io"))?;
@@ -206,7 +206,7 @@ fn serial(pid: u32) -> io::Result<Duration> {
     }
     let text = fs::read_to_string(format!("/proc/{pid}/task/{owner}/schedstat"))?;
     let ran = text.split(' ').next().and_then(|ns| ns.parse().ok());
-    ran.map(Duration::from_nanos).ok_or_else(|| other("strange /proc/PID/task/TID/schedstat"))
+    ran.map(Duration::from_nanos).ok_or_else(|| other("cannot parse /proc/PID/task/TID/schedstat"))
 }
 
 fn figure(text: &str, name: &str) -> io::Result<u64> {

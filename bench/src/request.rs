@@ -48,15 +48,15 @@ const LEASE_TTL: i64 = 3600;
 
 /// A random number generator with a fixed seed (xorshift64).
 #[derive(Debug)]
-pub struct Sequence(u64);
+pub struct Rng(u64);
 
-impl Default for Sequence {
-    fn default() -> Sequence {
-        Sequence(0x9e37_79b9_7f4a_7c15)
+impl Default for Rng {
+    fn default() -> Rng {
+        Rng(0x9e37_79b9_7f4a_7c15)
     }
 }
 
-impl Sequence {
+impl Rng {
     /// A number below `bound`.
     pub fn below(&mut self, bound: u64) -> u64 {
         self.0 ^= self.0 << 13;

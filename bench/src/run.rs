@@ -2,14 +2,14 @@
 
 use crate::cluster::{self, Cluster};
 use crate::connects;
-use crate::driver::{self, Driver, Measured, Meter, Request, SETTLE};
+use crate::driver::{self, Driver, Measurement, Meter, Request, SETTLE};
 use crate::held;
 use crate::load::{Kind, Load, READ_KEYS, Unary, WRITE_KEYS};
 use crate::logins;
 use crate::pauses;
 use crate::process::{Server, Setup, Target};
 use crate::report::{Better, Figure, Figures};
-use crate::request::{self, RANGE_KEYS, Sequence, VALUE_BYTES, path};
+use crate::request::{self, RANGE_KEYS, Rng, VALUE_BYTES, path};
 use crate::storm::{self, Storm};
 use crate::streams;
 use std::io;
@@ -42,14 +42,14 @@ pub fn run(setup: &Setup, load: Load, length: Duration) -> io::Result<Figures> {
         let figures = match load.kind {
             Kind::Storm { connections } => {
                 let target = server.target();
-                storm(&server, load, &target, length, "new connections/s", |over| {
-                    storm::connections(&target, connections, over)
+                storm(&server, load, &target, length, "new connections/s", |stop| {
+                    storm::connections(&target, connections, stop)
                 })?
             }
             Kind::Logins { clients } => {
                 let target = logins::enable(&server, clients)?;
-                storm(&server, load, &target, length, "logins/s", |over| {
-                    logins::storm(&target, clients, over)
+                storm(&server, load, &target, length, "logins/s", |stop| {
+                    logins::storm(&target, clients, stop)
                 })?
             }
             Kind::Pauses { keys } => pauses::run(&server, keys, length)?,
@@ -66,17 +66,17 @@ pub fn run(setup: &Setup, load: Load, length: Duration) -> io::Result<Figures> {
 
 /// Waits for the first successful serializable get.
 fn ready(server: &mut Server) -> io::Result<()> {
-    let begun = Instant::now();
+    let start_time = Instant::now();
     loop {
-        let answer = Driver::connect(&server.target(), 1).and_then(|mut driver| {
+        let response = Driver::connect(&server.target(), 1).and_then(|mut driver| {
             driver::complete(&mut driver, 1, 1, &mut |body| {
                 request::get(0, true, body);
-                Request { path: path::RANGE, answer_bytes_min: 1 }
+                Request { path: path::RANGE, response_bytes_min: 1 }
             })
         });
-        match answer {
+        match response {
             Ok(()) => return Ok(()),
-            Err(e) if begun.elapsed() > READY_TIMEOUT => return Err(e),
+            Err(e) if start_time.elapsed() > READY_TIMEOUT => return Err(e),
             Err(_) if server.alive()? => std::thread::sleep(Duration::from_millis(1)),
             Err(_) => {
                 let text = format!("the server ended; its log is beside {}", server.data().display());
@@ -86,7 +86,7 @@ fn ready(server: &mut Server) -> io::Result<()> {
     }
 }
 
-fn measure(server: &Cluster, load: Load, length: Duration) -> io::Result<Measured> {
+fn measure(server: &Cluster, load: Load, length: Duration) -> io::Result<Measurement> {
     let unary = match load.kind {
         Kind::Connect { rate } => return connects::run(server, rate, length),
         Kind::Lease => return streams::lease(server, load.connections, load.clients, length),
@@ -96,22 +96,28 @@ fn measure(server: &Cluster, load: Load, length: Duration) -> io::Result<Measure
         }
         Kind::Mixed { rate } => {
             let mut driver = Driver::connect(&server.target(), load.connections)?;
-            let mut numbers = Sequence::default();
-            return driver::paced(&mut driver, load.clients, rate, Meter::new(server, length), &mut |body| {
-                let kind = if numbers.below(5) == 0 { Unary::Put } else { Unary::Get };
-                next(kind, &mut numbers, body)
-            });
+            let mut numbers = Rng::default();
+            return driver::open_loop(
+                &mut driver,
+                load.clients,
+                rate,
+                Meter::new(server, length),
+                &mut |body| {
+                    let kind = if numbers.below(5) == 0 { Unary::Put } else { Unary::Get };
+                    next(kind, &mut numbers, body)
+                },
+            );
         }
         Kind::Unary(unary) => unary,
     };
     let mut driver = Driver::connect(&server.target(), load.connections)?;
-    let mut numbers = Sequence::default();
+    let mut numbers = Rng::default();
     let meter = Meter::new(server, length);
-    driver::closed(&mut driver, load.clients, meter, &mut |body| next(unary, &mut numbers, body))
+    driver::closed_loop(&mut driver, load.clients, meter, &mut |body| next(unary, &mut numbers, body))
 }
 
-fn next(kind: Unary, numbers: &mut Sequence, body: &mut Vec<u8>) -> Request {
-    let (path, answer_bytes_min) = match kind {
+fn next(kind: Unary, numbers: &mut Rng, body: &mut Vec<u8>) -> Request {
+    let (path, response_bytes_min) = match kind {
         Unary::Put => {
             request::put(numbers.below(WRITE_KEYS), body);
             (path::PUT, 1)
@@ -129,10 +135,10 @@ fn next(kind: Unary, numbers: &mut Sequence, body: &mut Vec<u8>) -> Request {
             (path::TXN, 1)
         }
     };
-    Request { path, answer_bytes_min }
+    Request { path, response_bytes_min }
 }
 
-fn figures(measured: &Measured) -> Figures {
+fn figures(measured: &Measurement) -> Figures {
     let operations = measured.operations as f64;
     let seconds = measured.wall.as_secs_f64();
     let figure = |name, value, better| Figure { name, value, better };
@@ -162,45 +168,45 @@ fn storm(
     load: Load,
     target: &Target,
     length: Duration,
-    came: &'static str,
-    trouble: impl FnOnce(&AtomicBool) -> io::Result<f64> + Send,
+    rate_name: &'static str,
+    background: impl FnOnce(&AtomicBool) -> io::Result<f64> + Send,
 ) -> io::Result<Figures> {
     let mut driver = Driver::connect(target, load.connections)?;
-    let mut numbers = Sequence::default();
+    let mut numbers = Rng::default();
     let mut puts = |body: &mut Vec<u8>| next(Unary::Put, &mut numbers, body);
-    let Storm { quiet, stormy, rate } =
-        storm::run(server, &mut driver, load.clients, length, &mut puts, trouble)?;
-    let us = |measured: &Measured, quantile| measured.latency.quantile_us(quantile);
+    let Storm { quiet, during_storm, rate } =
+        storm::run(server, &mut driver, load.clients, length, &mut puts, background)?;
+    let us = |measured: &Measurement, quantile| measured.latency.quantile_us(quantile);
     let figure = |name, value, better| Figure { name, value, better };
     Ok(vec![
         figure("p50 µs of puts, quiet", us(&quiet, 0.5), Better::Lower),
         figure("p99 µs of puts, quiet", us(&quiet, 0.99), Better::Lower),
-        figure("p50 µs of puts, storm", us(&stormy, 0.5), Better::Lower),
-        figure("p99 µs of puts, storm", us(&stormy, 0.99), Better::Lower),
-        figure("p99, storm to quiet", us(&stormy, 0.99) / us(&quiet, 0.99), Better::Lower),
-        figure(came, rate, Better::Higher),
-        figure("failures", (quiet.failures + stormy.failures) as f64, Better::Neither),
+        figure("p50 µs of puts, storm", us(&during_storm, 0.5), Better::Lower),
+        figure("p99 µs of puts, storm", us(&during_storm, 0.99), Better::Lower),
+        figure("p99, storm to quiet", us(&during_storm, 0.99) / us(&quiet, 0.99), Better::Lower),
+        figure(rate_name, rate, Better::Higher),
+        figure("failures", (quiet.failures + during_storm.failures) as f64, Better::Neither),
     ])
 }
 
 /// Loads keys, measures idle memory, restarts, and then measures puts and gets. `data` is (keys, bytes per value).
 fn memory(setup: &Setup, server: Cluster, data: (u64, usize), length: Duration) -> io::Result<Figures> {
     let keys = data.0;
-    let begun = Instant::now();
+    let start_time = Instant::now();
     driver::fill(&server, 0..keys, data.1)?;
-    let rate = keys as f64 / begun.elapsed().as_secs_f64();
+    let rate = keys as f64 / start_time.elapsed().as_secs_f64();
     std::thread::sleep(SETTLE);
     let (filled, _) = server.usage()?;
     server.stop()?;
-    let begun = Instant::now();
+    let start_time = Instant::now();
     let server = Cluster::start(setup, ready)?;
-    let restart = begun.elapsed();
+    let restart = start_time.elapsed();
     let (restarted, _) = server.usage()?;
-    let put = on_filled(&server, data, true, length)?;
-    let get = on_filled(&server, data, false, length)?;
+    let put = measure_existing_keys(&server, data, true, length)?;
+    let get = measure_existing_keys(&server, data, false, length)?;
     server.stop()?;
     let figure = |name, value, better| Figure { name, value, better };
-    let cpu = |measured: &Measured| measured.cpu.as_secs_f64() * 1e6 / measured.operations as f64;
+    let cpu = |measured: &Measurement| measured.cpu.as_secs_f64() * 1e6 / measured.operations as f64;
     Ok(vec![
         figure("puts/s", rate, Better::Higher),
         figure("CPU µs/put", filled.cpu.as_secs_f64() * 1e6 / keys as f64, Better::Lower),
@@ -210,22 +216,22 @@ fn memory(setup: &Setup, server: Cluster, data: (u64, usize), length: Duration) 
         figure("restart ms", restart.as_secs_f64() * 1e3, Better::Lower),
         figure("restart CPU ms", restarted.cpu.as_secs_f64() * 1e3, Better::Lower),
         figure("resident after restart MiB", restarted.resident as f64 / MIB, Better::Lower),
-        figure("CPU µs/put on them", cpu(&put), Better::Lower),
-        figure("CPU µs/get of them", cpu(&get), Better::Lower),
+        figure("CPU µs/put after restart", cpu(&put), Better::Lower),
+        figure("CPU µs/get after restart", cpu(&get), Better::Lower),
         figure("resident in the end MiB", get.usage.resident as f64 / MIB, Better::Lower),
     ])
 }
 
 /// Measures puts or gets of random existing keys.
-fn on_filled(
+fn measure_existing_keys(
     server: &Cluster,
     (keys, value_bytes): (u64, usize),
     puts: bool,
     length: Duration,
-) -> io::Result<Measured> {
+) -> io::Result<Measurement> {
     let mut driver = Driver::connect(&server.target(), PUTS.connections)?;
-    let mut numbers = Sequence::default();
-    driver::closed(&mut driver, PUTS.clients, Meter::new(server, length), &mut |body| {
-        Request::of_key(numbers.below(keys), value_bytes, puts, body)
+    let mut numbers = Rng::default();
+    driver::closed_loop(&mut driver, PUTS.clients, Meter::new(server, length), &mut |body| {
+        Request::for_key(numbers.below(keys), value_bytes, puts, body)
     })
 }

@@ -6,14 +6,14 @@ use tls::{Connector, Pair, Settings};
 
 /// The server's TLS flags and the matching client connector.
 #[derive(Clone, Debug)]
-pub struct Secure {
+pub struct TlsSetup {
     pub flags: Vec<String>,
     pub connector: Arc<Connector>,
 }
 
-impl Secure {
+impl TlsSetup {
     /// Generates the certificates and writes them to `directory`.
-    pub fn make(directory: &Path) -> io::Result<Secure> {
+    pub fn make(directory: &Path) -> io::Result<TlsSetup> {
         fs::create_dir_all(directory)?;
         let directory = directory.canonicalize()?;
         let path = |name: &str| directory.join(name);
@@ -41,7 +41,7 @@ impl Secure {
             ..Settings::default()
         };
         let flag = |name: &str, file: &str| format!("--{name}={}", path(file).display());
-        Ok(Secure {
+        Ok(TlsSetup {
             flags: vec![
                 flag("cert-file", "bench.pem"),
                 flag("key-file", "bench.key"),

@@ -2,7 +2,7 @@
 //! With TLS, each new connection costs the server a handshake.
 
 use crate::cluster::Cluster;
-use crate::driver::{self, Driver, Measured, Meter, Next};
+use crate::driver::{self, Driver, Measurement, Meter, Next};
 use crate::process::Target;
 use link::{Done, Handshake, Handshakes, Side, Stream};
 use mio::net::TcpStream;
@@ -16,8 +16,8 @@ use std::time::{Duration, Instant};
 const RATE: u32 = 1000;
 
 pub struct Storm {
-    pub quiet: Measured,
-    pub stormy: Measured,
+    pub quiet: Measurement,
+    pub during_storm: Measurement,
     /// New connections or logins per second.
     pub rate: f64,
 }
@@ -30,28 +30,28 @@ pub fn run(
     clients: usize,
     length: Duration,
     next: Next,
-    trouble: impl FnOnce(&AtomicBool) -> io::Result<f64> + Send,
+    background: impl FnOnce(&AtomicBool) -> io::Result<f64> + Send,
 ) -> io::Result<Storm> {
-    let quiet = driver::paced(driver, clients, RATE, Meter::new(server, length), &mut *next)?;
-    let over = AtomicBool::new(false);
+    let quiet = driver::open_loop(driver, clients, RATE, Meter::new(server, length), &mut *next)?;
+    let stop = AtomicBool::new(false);
     thread::scope(|scope| {
-        let trouble = scope.spawn(|| trouble(&over));
-        let stormy = driver::paced(driver, clients, RATE, Meter::new(server, length), &mut *next);
-        over.store(true, Relaxed);
-        let rate = trouble.join().map_err(|_| io::Error::other("a storm panicked"))??;
-        Ok(Storm { quiet, stormy: stormy?, rate })
+        let background = scope.spawn(|| background(&stop));
+        let during_storm = driver::open_loop(driver, clients, RATE, Meter::new(server, length), &mut *next);
+        stop.store(true, Relaxed);
+        let rate = background.join().map_err(|_| io::Error::other("a storm panicked"))??;
+        Ok(Storm { quiet, during_storm: during_storm?, rate })
     })
 }
 
 /// Opens bursts of `count` connections until `stop` is set. Returns the connections per second.
-pub fn connections(target: &Target, count: u32, over: &AtomicBool) -> io::Result<f64> {
+pub fn connections(target: &Target, count: u32, stop: &AtomicBool) -> io::Result<f64> {
     let handshakes = Handshakes::start("storm", 1, count as usize, true)?;
     let (mut made, mut spent) = (0, Duration::ZERO);
-    while !over.load(Relaxed) {
+    while !stop.load(Relaxed) {
         let streams: Vec<Stream> = (0..count)
             .map(|_| Ok(TcpStream::from_std(nonblocking(target)?).into()))
             .collect::<io::Result<_>>()?;
-        let begun = Instant::now();
+        let start_time = Instant::now();
         if let Some(connector) = &target.connector {
             let (sender, ended) = mpsc::channel();
             for stream in streams {
@@ -66,7 +66,7 @@ pub fn connections(target: &Target, count: u32, over: &AtomicBool) -> io::Result
         } else {
             made += streams.len();
         }
-        spent += begun.elapsed();
+        spent += start_time.elapsed();
     }
     Ok(made as f64 / spent.as_secs_f64())
 }

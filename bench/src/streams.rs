@@ -2,7 +2,7 @@
 //! connection with its share of the watchers.
 
 use crate::cluster::Cluster;
-use crate::driver::{self, Driver, Measured, Meter, Request};
+use crate::driver::{self, Driver, Measurement, Meter, Request};
 use crate::request::{self, path};
 use prost::Message;
 use proto::etcdserverpb::LeaseKeepAliveResponse;
@@ -19,13 +19,18 @@ const TURN: Duration = Duration::from_secs(1);
 const GRANT_CLIENTS: usize = 100;
 
 /// Each client renews its own lease on its own stream, one request in flight.
-pub fn lease(server: &Cluster, connections: usize, clients: usize, length: Duration) -> io::Result<Measured> {
+pub fn lease(
+    server: &Cluster,
+    connections: usize,
+    clients: usize,
+    length: Duration,
+) -> io::Result<Measurement> {
     let mut driver = Driver::connect(&server.target(), connections)?;
     let mut granted = 0;
     driver::complete(&mut driver, GRANT_CLIENTS, clients as u64, &mut |body| {
         granted += 1;
         body.extend_from_slice(&request::lease_grant(granted));
-        Request { path: path::LEASE_GRANT, answer_bytes_min: 1 }
+        Request { path: path::LEASE_GRANT, response_bytes_min: 1 }
     })?;
     let mut meter = Meter::new(server, length);
     let mut streams = Vec::with_capacity(clients);
@@ -63,7 +68,7 @@ pub fn watch(
     connections: usize,
     watchers: usize,
     length: Duration,
-) -> io::Result<Measured> {
+) -> io::Result<Measurement> {
     let mut driver = Driver::connect(&server.target(), connections + 1)?;
     let create = request::watch(0);
     let streams: Vec<u32> =

@@ -23,8 +23,8 @@ pub const fn command<A: Copy>(action: A) -> Command<A> {
 /// The shells completion scripts exist for.
 const SHELLS: [&str; 4] = ["bash", "zsh", "fish", "powershell"];
 
-const DESCRIBED: &[u8] = b"__complete";
-const BARE: &[u8] = b"__completeNoDesc";
+const COMPLETE: &[u8] = b"__complete";
+const COMPLETE_NO_DESCRIPTIONS: &[u8] = b"__completeNoDesc";
 
 /// Whether the shell may offer file names in addition to the candidates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,8 +47,8 @@ pub fn script<A>(program: &Program<A>, shell: &Arg) -> Outcome {
 /// Returns `None` unless this is a completion request, and otherwise whether to include descriptions.
 pub(crate) fn requested(args: &[Arg]) -> Option<bool> {
     match args.first().map(Vec::as_slice) {
-        Some(DESCRIBED) => Some(true),
-        Some(BARE) => Some(false),
+        Some(COMPLETE) => Some(true),
+        Some(COMPLETE_NO_DESCRIPTIONS) => Some(false),
         _ => None,
     }
 }
@@ -84,7 +84,7 @@ pub fn candidates<A>(program: &Program<A>, words: &[Arg]) -> (Vec<Candidate>, Fi
     let Some((last, before)) = words.split_last() else { return (Vec::new(), Files::Forbidden) };
     let last = String::from_utf8_lossy(last).into_owned();
     let Ok((path, rest)) = find(program.root, before) else { return (Vec::new(), Files::Forbidden) };
-    if let Some(flag) = rest.last().and_then(|word| flag_awaiting(&path, word)) {
+    if let Some(flag) = rest.last().and_then(|word| flag_expecting_value(&path, word)) {
         return values(flag, &last);
     }
     if let Some((name, value)) = last.strip_prefix("--").and_then(|flag| flag.split_once('=')) {
@@ -102,17 +102,17 @@ pub fn candidates<A>(program: &Program<A>, words: &[Arg]) -> (Vec<Candidate>, Fi
         return (found.filter(|(name, _)| name.starts_with(&last)).collect(), Files::Forbidden);
     }
     match command.positional {
-        Positional::OneOf(words) => (begun(words, &last), Files::Forbidden),
+        Positional::OneOf(words) => (with_prefix(words, &last), Files::Forbidden),
         Positional::Any | Positional::Exactly(_) => (Vec::new(), Files::Allowed),
     }
 }
 
-fn begun(words: &[&str], begun: &str) -> Vec<Candidate> {
-    words.iter().filter(|word| word.starts_with(begun)).map(|word| ((*word).to_owned(), "")).collect()
+fn with_prefix(words: &[&str], prefix: &str) -> Vec<Candidate> {
+    words.iter().filter(|word| word.starts_with(prefix)).map(|word| ((*word).to_owned(), "")).collect()
 }
 
 /// Returns the flag that `word` names, if that flag takes the next word as its value.
-fn flag_awaiting<A>(path: &Path<A>, word: &Arg) -> Option<&'static Flag> {
+fn flag_expecting_value<A>(path: &Path<A>, word: &Arg) -> Option<&'static Flag> {
     let word = std::str::from_utf8(word).ok()?;
     let flag = match word.strip_prefix("--") {
         Some(name) => flags(path).find(|flag| flag.name == name)?,
@@ -131,14 +131,14 @@ fn flags<A>(path: &Path<A>) -> impl Iterator<Item = &'static Flag> + use<'_, A> 
 fn values(flag: &Flag, last: &str) -> (Vec<Candidate>, Files) {
     match flag.values {
         Values::Any => (Vec::new(), Files::Allowed),
-        Values::OneOf(words) => (begun(words, last), Files::Allowed),
+        Values::OneOf(words) => (with_prefix(words, last), Files::Allowed),
         Values::Directories => (Vec::new(), Files::Directories),
     }
 }
 
 /// Returns the flags that start with `prefix`, including inherited ones if `global` is set. If any of them are required
 /// and still missing, returns only those.
-fn flag_names<A>(path: &Path<A>, rest: &[Arg], begun: &str, global: bool) -> Vec<Candidate> {
+fn flag_names<A>(path: &Path<A>, rest: &[Arg], prefix: &str, global: bool) -> Vec<Candidate> {
     let given = |flag: &Flag| {
         let name = format!("--{}", flag.name);
         rest.iter().any(|word| word.split(|byte| *byte == b'=').next() == Some(name.as_bytes()))
@@ -147,7 +147,7 @@ fn flag_names<A>(path: &Path<A>, rest: &[Arg], begun: &str, global: bool) -> Vec
         .local_flags()
         .chain(path.inherited_flags().filter(|_| global))
         .map(|flag| (flag, (format!("--{}", flag.name), flag.usage)))
-        .filter(|(_, (name, _))| name.starts_with(begun))
+        .filter(|(_, (name, _))| name.starts_with(prefix))
         .collect();
     if names.iter().any(|(flag, _)| flag.required && !given(flag)) {
         names.retain(|(flag, _)| flag.required && !given(flag));

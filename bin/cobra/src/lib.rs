@@ -60,6 +60,6 @@ fn run<A: Copy>(
             error
         }
     };
-    let said_again = program.repeats_mistakes.then_some(error);
-    Err(Failure { code: exit::ERROR, message: said_again })
+    let repeated = program.repeats_mistakes.then_some(error);
+    Err(Failure { code: exit::ERROR, message: repeated })
 }

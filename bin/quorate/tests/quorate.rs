@@ -3,7 +3,7 @@
 use std::{fs, os::unix::fs::symlink, path::Path, process::Command};
 
 #[test]
-fn it_is_the_one_it_is_called_by_the_name_of() {
+fn the_invocation_name_selects_the_program() {
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("names");
     let _ = fs::remove_dir_all(&dir);
     fs::create_dir(&dir).expect("a directory");

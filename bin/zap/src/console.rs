@@ -43,7 +43,7 @@ mod tests {
         let text = |line: &Line<'_>| {
             let mut out = Vec::new();
             encode(line, "2026-01-02T03:04:05.678901Z", &mut out);
-            String::from_utf8(out).expect("text stays text")
+            String::from_utf8(out).expect("the output is UTF-8")
         };
         assert_eq!(
             text(&line),

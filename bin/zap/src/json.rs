@@ -194,7 +194,7 @@ mod tests {
         let mut object = Object::new(&mut out, spaced);
         object.fields(record.key_values());
         object.close();
-        String::from_utf8(out).expect("text stays text")
+        String::from_utf8(out).expect("the output is UTF-8")
     }
 
     #[test]
@@ -247,7 +247,7 @@ mod tests {
             };
             let mut out = Vec::new();
             encode(&line, "2026-01-02T03:04:05.678901Z", &mut out);
-            String::from_utf8(out).expect("text stays text")
+            String::from_utf8(out).expect("the output is UTF-8")
         };
         assert_eq!(
             line(Level::Info, Some("raft"), None),

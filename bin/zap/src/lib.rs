@@ -128,7 +128,7 @@ pub fn fields_text(fields: &dyn log::kv::Source) -> String {
     let mut object = json::Object::new(&mut out, false);
     object.fields(fields);
     object.close();
-    String::from_utf8(out).expect("text stays text")
+    String::from_utf8(out).expect("the output is UTF-8")
 }
 
 #[cfg(test)]
@@ -136,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn levels_parse_in_one_case_only() {
+    fn level_names_parse() {
         for (text, level) in [
             ("debug", Some(Level::Debug)),
             ("INFO", Some(Level::Info)),

@@ -43,14 +43,14 @@ pub fn check(operations: &[Operation]) -> Result<Verdict, Violation> {
 pub fn check_within(operations: &[Operation], steps_max: u64) -> Result<Verdict, Violation> {
     let mut verdict = Verdict::Linearizable;
     for key in keys(operations) {
-        let steps = step::of_key(operations, &key);
+        let steps = step::for_key(operations, &key);
         match search::run(&steps, steps_max) {
-            search::Found::Order => {}
-            search::Found::GaveUp => verdict = Verdict::Undecided,
-            search::Found::None => {
-                let few = shrink::run(steps, steps_max);
-                let operations = few.iter().map(|step| operations[step.operation].clone()).collect();
-                let key = crate::operation::Text(&key).to_string();
+            search::SearchResult::Order => {}
+            search::SearchResult::GaveUp => verdict = Verdict::Undecided,
+            search::SearchResult::None => {
+                let reduced = shrink::run(steps, steps_max);
+                let operations = reduced.iter().map(|step| operations[step.operation].clone()).collect();
+                let key = crate::operation::Escaped(&key).to_string();
                 return Err(Violation::NotLinearizable { key, operations });
             }
         }

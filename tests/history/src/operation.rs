@@ -142,9 +142,9 @@ impl Operation {
 }
 
 /// Displays bytes, escaping those that are not printable ASCII.
-pub(crate) struct Text<'a>(pub &'a [u8]);
+pub(crate) struct Escaped<'a>(pub &'a [u8]);
 
-impl fmt::Display for Text<'_> {
+impl fmt::Display for Escaped<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.escape_ascii().fmt(f)
     }
@@ -153,9 +153,9 @@ impl fmt::Display for Text<'_> {
 impl fmt::Display for Keys {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Keys::One(key) => write!(f, "{}", Text(key)),
-            Keys::Between(first, end) => write!(f, "[{}, {})", Text(first), Text(end)),
-            Keys::From(first) => write!(f, "[{}, ..)", Text(first)),
+            Keys::One(key) => write!(f, "{}", Escaped(key)),
+            Keys::Between(first, end) => write!(f, "[{}, {})", Escaped(first), Escaped(end)),
+            Keys::From(first) => write!(f, "[{}, ..)", Escaped(first)),
         }
     }
 }
@@ -163,7 +163,7 @@ impl fmt::Display for Keys {
 impl fmt::Display for Kv {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Kv { key, value, create_revision, mod_revision, version, lease } = self;
-        write!(f, "{}={} (", Text(key), Text(value))?;
+        write!(f, "{}={} (", Escaped(key), Escaped(value))?;
         write!(f, "created {create_revision}, modified {mod_revision}, version {version}")?;
         if *lease != 0 {
             write!(f, ", lease {lease}")?;
@@ -175,9 +175,9 @@ impl fmt::Display for Kv {
 impl fmt::Display for Call {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Call::Put { key, value, lease: 0 } => write!(f, "put {}={}", Text(key), Text(value)),
+            Call::Put { key, value, lease: 0 } => write!(f, "put {}={}", Escaped(key), Escaped(value)),
             Call::Put { key, value, lease } => {
-                write!(f, "put {}={} with lease {lease}", Text(key), Text(value))
+                write!(f, "put {}={} with lease {lease}", Escaped(key), Escaped(value))
             }
             Call::Delete { keys } => write!(f, "delete {keys}"),
             Call::Get { keys, revision, serializable } => {
@@ -188,7 +188,7 @@ impl fmt::Display for Call {
                 write!(f, "{}", if *serializable { " (serializable)" } else { "" })
             }
             Call::Swap { key, expected, value } => {
-                write!(f, "if {} is of {expected} put {}", Text(key), Text(value))
+                write!(f, "if {} has mod revision {expected} put {}", Escaped(key), Escaped(value))
             }
         }
     }

@@ -4,7 +4,7 @@
 //! unknown outcome are matched to revisions by the value they put, so values should be unique.
 
 mod claims;
-mod place;
+mod real_time;
 mod state;
 
 use crate::{Operation, Revisions, Violation};
@@ -21,5 +21,5 @@ pub fn check(operations: &[Operation], revisions: &Revisions) -> Result<(), Viol
     revisions.whole()?;
     let claims = claims::check(operations, revisions)?;
     state::check(operations, revisions)?;
-    place::check(operations, &claims)
+    real_time::check(operations, &claims)
 }

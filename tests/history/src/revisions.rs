@@ -5,7 +5,7 @@
 
 use crate::{
     Violation,
-    operation::{Keys, Text},
+    operation::{Escaped, Keys},
 };
 use bytes::Bytes;
 use std::{collections::BTreeMap, fmt};
@@ -31,7 +31,7 @@ impl Change {
 }
 
 #[derive(Clone, Debug)]
-struct Known {
+struct Reported {
     source: String,
     changes: Vec<Change>,
 }
@@ -39,7 +39,7 @@ struct Known {
 /// Changes by revision, in the order the revision made them.
 #[derive(Clone, Debug, Default)]
 pub struct Revisions {
-    known: BTreeMap<i64, Known>,
+    known: BTreeMap<i64, Reported>,
 }
 
 /// The first revision that can change something.
@@ -52,7 +52,7 @@ impl Revisions {
     /// Another source reported different changes.
     pub fn note(&mut self, source: &str, revision: i64, changes: Vec<Change>) -> Result<(), Violation> {
         let Some(known) = self.known.get(&revision) else {
-            self.known.insert(revision, Known { source: source.to_owned(), changes });
+            self.known.insert(revision, Reported { source: source.to_owned(), changes });
             return Ok(());
         };
         if known.changes == changes {
@@ -92,7 +92,11 @@ impl Revisions {
     }
 
     /// The changes to `keys` in one revision.
-    pub(crate) fn of<'a>(&'a self, revision: i64, keys: &'a Keys) -> impl Iterator<Item = &'a Change> {
+    pub(crate) fn changes_to<'a>(
+        &'a self,
+        revision: i64,
+        keys: &'a Keys,
+    ) -> impl Iterator<Item = &'a Change> {
         self.changes(revision).iter().filter(|change| keys.hold(&change.key))
     }
 }
@@ -100,8 +104,8 @@ impl Revisions {
 impl fmt::Display for Change {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.value {
-            Some(value) => write!(f, "put {}={}", Text(&self.key), Text(value))?,
-            None => write!(f, "delete {}", Text(&self.key))?,
+            Some(value) => write!(f, "put {}={}", Escaped(&self.key), Escaped(value))?,
+            None => write!(f, "delete {}", Escaped(&self.key))?,
         }
         if self.lease == 0 { Ok(()) } else { write!(f, " with lease {}", self.lease) }
     }

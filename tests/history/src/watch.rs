@@ -42,8 +42,9 @@ pub fn check(watched: &Watched, revisions: &Revisions) -> Result<(), Violation> 
         Err(Violation::Watch { watcher: name.clone(), keys: keys.to_string(), start: *start, reason })
     };
     let last = revisions.last();
-    let history = (watched.start.max(0)..=last)
-        .flat_map(|revision| revisions.of(revision, &watched.keys).map(move |change| (revision, change)));
+    let history = (watched.start.max(0)..=last).flat_map(|revision| {
+        revisions.changes_to(revision, &watched.keys).map(move |change| (revision, change))
+    });
     let mut expected = history.peekable();
     let mut got = 0;
     for received in &watched.received {
@@ -54,7 +55,7 @@ pub fn check(watched: &Watched, revisions: &Revisions) -> Result<(), Violation> 
             },
             Received::Progress { revision } => {
                 if let Some((due, change)) = expected.next_if(|(due, _)| due <= revision) {
-                    return fail(format!("progress {revision} was told before revision {due}: {change}"));
+                    return fail(format!("progress {revision} was reported before revision {due}: {change}"));
                 }
             }
         }

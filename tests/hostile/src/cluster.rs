@@ -38,7 +38,8 @@ pub struct Cluster {
 impl Cluster {
     /// Starts members with empty directories and waits until they have a leader.
     pub fn start(setup: Setup) -> Result<Cluster, String> {
-        let identity = Identity::make(&setup.dir).map_err(|e| format!("cannot make certificates: {e}"))?;
+        let identity =
+            Identity::generate(&setup.dir).map_err(|e| format!("cannot make certificates: {e}"))?;
         let mut cluster = Cluster { setup, identity, members: Vec::new() };
         for n in 0..MEMBERS {
             let started = cluster.start_member(n).map_err(|e| format!("cannot start member {n}: {e}"))?;
@@ -83,7 +84,7 @@ impl Cluster {
     }
 
     /// Replaces the cluster with a new, empty one that has the same configuration.
-    pub fn again(self) -> Result<Cluster, String> {
+    pub fn recreate(self) -> Result<Cluster, String> {
         let setup = self.setup.clone();
         drop(self);
         Cluster::start(setup)
@@ -120,8 +121,8 @@ impl Cluster {
             let request = StatusRequest::default().encode_to_vec();
             Connection::open(self.client(n))?.call("/etcdserverpb.Maintenance/Status", &request)
         };
-        let answer = ask().map_err(|e| format!("member {n}: {e}"))?.ok_or("no status")?;
-        StatusResponse::decode(&answer[..]).map_err(|e| e.to_string())
+        let response = ask().map_err(|e| format!("member {n}: {e}"))?.ok_or("no status")?;
+        StatusResponse::decode(&response[..]).map_err(|e| e.to_string())
     }
 
     /// Returns the leader's index and term.
@@ -137,18 +138,18 @@ impl Cluster {
     }
 
     /// Reports members that have exited, and a peak resident memory above `resident_max` bytes.
-    pub fn complaints(&mut self, resident_max: u64) -> Vec<String> {
-        let mut complaints = Vec::new();
+    pub fn problems(&mut self, resident_max: u64) -> Vec<String> {
+        let mut problems = Vec::new();
         for (n, member) in self.members.iter_mut().enumerate() {
             if let Ok(Some(status)) = member.try_wait() {
-                complaints.push(format!("member {n} ended with {status}"));
+                problems.push(format!("member {n} ended with {status}"));
             }
         }
         let peak = self.resident_peak();
         if peak > resident_max {
-            complaints.push(format!("a member took {} MiB", peak >> 20));
+            problems.push(format!("a member took {} MiB", peak >> 20));
         }
-        complaints
+        problems
     }
 
     /// The highest peak resident memory of any member, in bytes.

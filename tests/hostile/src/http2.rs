@@ -97,14 +97,14 @@ pub fn message(stream: u32, body: &[u8], flags: u8) -> Vec<u8> {
     text.extend(body);
     let mut out = Vec::new();
     let last = text.len().div_ceil(FRAME_BYTES_MAX) - 1;
-    for (n, piece) in text.chunks(FRAME_BYTES_MAX).enumerate() {
-        out.extend(frame(DATA, if n == last { flags } else { 0 }, stream, piece));
+    for (n, chunk) in text.chunks(FRAME_BYTES_MAX).enumerate() {
+        out.extend(frame(DATA, if n == last { flags } else { 0 }, stream, chunk));
     }
     out
 }
 
 /// Encodes the client's connection preface, with a receive window of `window_bytes` per stream.
-pub fn greeting(window_bytes: u32) -> Vec<u8> {
+pub fn preface(window_bytes: u32) -> Vec<u8> {
     let all = i32::MAX as u32 - WINDOW_BYTES as u32;
     [PREFACE, &settings(INITIAL_WINDOW_SIZE, window_bytes), &window_update(0, all)].concat()
 }
@@ -127,19 +127,19 @@ impl Connection {
         let socket = TcpStream::connect_timeout(&address, TIMEOUT)?;
         socket.set_nodelay(true)?;
         let socket = Blocking::from(socket).secure(connector, "127.0.0.1", Instant::now() + TIMEOUT);
-        Connection::greet(socket.map_err(io::Error::other)?, i32::MAX as u32)
+        Connection::send_preface(socket.map_err(io::Error::other)?, i32::MAX as u32)
     }
 
     /// Connects with a receive window of `window_bytes` per stream.
     pub fn with_window(address: SocketAddr, window_bytes: u32) -> io::Result<Connection> {
         let socket = TcpStream::connect_timeout(&address, TIMEOUT)?;
         socket.set_nodelay(true)?;
-        Connection::greet(socket.into(), window_bytes)
+        Connection::send_preface(socket.into(), window_bytes)
     }
 
-    fn greet(mut socket: Blocking, window_bytes: u32) -> io::Result<Connection> {
+    fn send_preface(mut socket: Blocking, window_bytes: u32) -> io::Result<Connection> {
         socket.set_timeout(TIMEOUT)?;
-        socket.write_all(&greeting(window_bytes))?;
+        socket.write_all(&preface(window_bytes))?;
         Ok(Connection { socket, next_stream: 1, uncredited: 0 })
     }
 
@@ -189,11 +189,11 @@ impl Connection {
         let mut request = headers(stream, path, 0);
         request.extend(message(stream, body, END_STREAM));
         self.send(&request)?;
-        self.answer(stream)
+        self.response(stream)
     }
 
     /// Reads a stream to its end and returns its data without the first gRPC prefix.
-    pub fn answer(&mut self, stream: u32) -> io::Result<Option<Vec<u8>>> {
+    pub fn response(&mut self, stream: u32) -> io::Result<Option<Vec<u8>>> {
         let mut data = Vec::new();
         loop {
             let frame = self.frame()?;

@@ -14,65 +14,65 @@ const FILES: [&str; 3] = ["authority.pem", "member.pem", "member.key"];
 
 #[derive(Clone, Debug)]
 pub struct Identity {
-    known: Settings,
+    settings: Settings,
 }
 
 impl Identity {
     /// Generates the certificates and writes them to `directory`.
-    pub fn make(directory: &Path) -> io::Result<Identity> {
+    pub fn generate(directory: &Path) -> io::Result<Identity> {
         fs::create_dir_all(directory)?;
         let directory = directory.canonicalize()?;
-        let make = || {
+        let generate = || {
             let mut params = CertificateParams::default();
             params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-            let authority = CertifiedIssuer::self_signed(params, KeyPair::generate()?)?;
+            let ca = CertifiedIssuer::self_signed(params, KeyPair::generate()?)?;
             let mut params = CertificateParams::new(["127.0.0.1".to_owned()])?;
             params.extended_key_usages =
                 vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
             let key = KeyPair::generate()?;
-            let certificate = params.signed_by(&key, &authority)?;
-            Ok::<_, rcgen::Error>([authority.pem(), certificate.pem(), key.serialize_pem()])
+            let certificate = params.signed_by(&key, &ca)?;
+            Ok::<_, rcgen::Error>([ca.pem(), certificate.pem(), key.serialize_pem()])
         };
-        for (name, text) in FILES.iter().zip(make().map_err(io::Error::other)?) {
+        for (name, text) in FILES.iter().zip(generate().map_err(io::Error::other)?) {
             fs::write(directory.join(name), text)?;
         }
-        Ok(Identity::made(&directory))
+        Ok(Identity::load(&directory))
     }
 
     /// Uses the certificates that are already in `directory`.
-    pub fn made(directory: &Path) -> Identity {
+    pub fn load(directory: &Path) -> Identity {
         let [authorities, certificate, key] = FILES.map(|name| directory.join(name));
-        let known = Settings {
+        let settings = Settings {
             certificate: Some(Pair { certificate, key }),
             authorities: Some(authorities),
             cipher_suites: vec![SUITE.to_owned()],
             ..Settings::default()
         };
-        Identity { known }
+        Identity { settings }
     }
 
     /// Server flags that require certificates from clients and peers.
     pub fn flags(&self) -> Vec<String> {
-        let Settings { certificate: Some(pair), authorities: Some(authorities), .. } = &self.known else {
+        let Settings { certificate: Some(pair), authorities: Some(authorities), .. } = &self.settings else {
             unreachable!("both are made")
         };
         let files = [("cert", &pair.certificate), ("key", &pair.key), ("trusted-ca", authorities)];
         let file = |side: &str| files.map(|(name, file)| format!("--{side}{name}-file={}", file.display()));
-        let asks = ["--client-cert-auth", "--peer-client-cert-auth"].map(str::to_owned);
-        [&file("")[..], &file("peer-"), &asks].concat()
+        let require_certificates = ["--client-cert-auth", "--peer-client-cert-auth"].map(str::to_owned);
+        [&file("")[..], &file("peer-"), &require_certificates].concat()
     }
 
     /// Returns a connector that presents the shared certificate.
-    pub fn known(&self, versions: Versions) -> Result<Arc<Connector>, String> {
-        connector(Settings { versions, ..self.known.clone() })
+    pub fn connector(&self, versions: Versions) -> Result<Arc<Connector>, String> {
+        new_connector(Settings { versions, ..self.settings.clone() })
     }
 }
 
 /// Returns a connector without a client certificate.
-pub fn stranger(versions: Versions) -> Result<Arc<Connector>, String> {
-    connector(Settings { versions, trust_anybody: true, ..Settings::default() })
+pub fn anonymous(versions: Versions) -> Result<Arc<Connector>, String> {
+    new_connector(Settings { versions, trust_anybody: true, ..Settings::default() })
 }
 
-fn connector(settings: Settings) -> Result<Arc<Connector>, String> {
+fn new_connector(settings: Settings) -> Result<Arc<Connector>, String> {
     Connector::new(settings, &["h2"]).map(Arc::new)
 }

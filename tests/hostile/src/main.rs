@@ -10,19 +10,19 @@ mod attacks;
 mod cluster;
 mod http2;
 mod identity;
+mod probe;
 mod record;
-mod witness;
 
 use cluster::{Cluster, Setup};
+use probe::Probe;
 use std::{path::PathBuf, process::ExitCode, time::Duration};
-use witness::Witness;
 
 /// Resident memory that no member may exceed, in bytes.
 const RESIDENT_BYTES_MAX: u64 = 1536 << 20;
 /// The longest that a write on an established connection may take during an attack.
 const WRITE_MAX: Duration = Duration::from_secs(1);
 /// The longest that a new client may take to connect and be served, on the client and peer ports together.
-const ENTRY_MAX: Duration = Duration::from_secs(3);
+const CONNECT_MAX: Duration = Duration::from_secs(3);
 
 struct Options {
     setup: Setup,
@@ -32,10 +32,10 @@ struct Options {
 fn options() -> Result<Options, String> {
     let setup = Setup { server: PathBuf::new(), dir: PathBuf::new(), port: 21_700, descriptors: 1200 };
     let mut options = Options { setup, only: None };
-    let mut words = std::env::args().skip(1);
-    while let Some(word) = words.next() {
-        let mut value = || words.next().ok_or(format!("{word} needs a value"));
-        match word.as_str() {
+    let mut args = std::env::args().skip(1);
+    while let Some(arg) = args.next() {
+        let mut value = || args.next().ok_or(format!("{arg} needs a value"));
+        match arg.as_str() {
             "--server" => options.setup.server = value()?.into(),
             "--dir" => options.setup.dir = value()?.into(),
             "--port" => options.setup.port = value()?.parse().map_err(|e| format!("--port: {e}"))?,
@@ -53,15 +53,15 @@ fn options() -> Result<Options, String> {
 }
 
 fn main() -> ExitCode {
-    let words: Vec<String> = std::env::args().skip(1).collect();
-    if let Some((witness::WORD, words)) = words.split_first().map(|(first, rest)| (first.as_str(), rest)) {
-        let ended = witness::run(words).map_err(|error| eprintln!("witness: {error}"));
+    let args: Vec<String> = std::env::args().skip(1).collect();
+    if let Some((probe::SUBCOMMAND, args)) = args.split_first().map(|(first, rest)| (first.as_str(), rest)) {
+        let ended = probe::run(args).map_err(|error| eprintln!("probe: {error}"));
         return if ended.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE };
     }
     match options().and_then(|options| run(&options)) {
         Ok(0) => ExitCode::SUCCESS,
         Ok(failed) => {
-            println!("{failed} doses were too much");
+            println!("{failed} cases failed");
             ExitCode::FAILURE
         }
         Err(error) => {
@@ -79,42 +79,43 @@ fn run(options: &Options) -> Result<usize, String> {
     for attack in attacks::ALL.iter().filter(|attack| chosen(attack.name)) {
         let (leader, term) = cluster.leader()?;
         let prepared = attack.prepare(&cluster, leader);
-        let witness = Witness::start(&cluster, leader)?;
+        let probe = Probe::start(&cluster, leader)?;
         let done = prepared.and_then(|()| (attack.run)(&cluster, leader));
-        let served = witness.stop();
-        let mut complaints: Vec<String> = done.err().into_iter().collect();
-        complaints.extend(cluster.complaints(RESIDENT_BYTES_MAX));
-        for (what, waited, max) in [("write", &served.write, WRITE_MAX), ("entry", &served.entry, ENTRY_MAX)]
+        let report = probe.stop();
+        let mut problems: Vec<String> = done.err().into_iter().collect();
+        problems.extend(cluster.problems(RESIDENT_BYTES_MAX));
+        for (what, latency, max) in
+            [("write", &report.write, WRITE_MAX), ("connect", &report.connect, CONNECT_MAX)]
         {
-            match waited {
-                Err(error) => complaints.push(format!("an honest {what} failed: {error}")),
-                Ok(waited) if waited.slowest > max => {
-                    complaints.push(format!("an honest {what} took {:?}", waited.slowest))
+            match latency {
+                Err(error) => problems.push(format!("the probe's {what} failed: {error}")),
+                Ok(latency) if latency.slowest > max => {
+                    problems.push(format!("the probe's {what} took {:?}", latency.slowest))
                 }
                 Ok(_) => {}
             }
         }
         match cluster.leader() {
             Ok(now) if now == (leader, term) => {}
-            Ok(now) => complaints.push(format!("the leader changed: {:?} to {now:?}", (leader, term))),
-            Err(error) => complaints.push(error),
+            Ok(now) => problems.push(format!("the leader changed: {:?} to {now:?}", (leader, term))),
+            Err(error) => problems.push(error),
         }
-        let ms = |waited: Option<Duration>| waited.map_or(f64::NAN, |d| d.as_secs_f64() * 1e3);
-        let (write, entry) = (served.write.ok(), served.entry.ok());
+        let ms = |latency: Option<Duration>| latency.map_or(f64::NAN, |d| d.as_secs_f64() * 1e3);
+        let (write, connect) = (report.write.ok(), report.connect.ok());
         let figures = format!(
-            "write {:>4.1} ms, slowest {:>6.1} ms, entry {:>6.1} ms, memory {:>4} MiB",
+            "write {:>4.1} ms, slowest {:>6.1} ms, connect {:>6.1} ms, memory {:>4} MiB",
             ms(write.map(|w| w.median)),
             ms(write.map(|w| w.slowest)),
-            ms(entry.map(|e| e.slowest)),
+            ms(connect.map(|e| e.slowest)),
             cluster.resident_peak() >> 20
         );
-        if complaints.is_empty() {
+        if problems.is_empty() {
             println!("ok      {:<18} {figures}", attack.name);
         } else {
             failed += 1;
-            println!("FAILED  {:<18} {figures}: {}", attack.name, complaints.join("; "));
+            println!("FAILED  {:<18} {figures}: {}", attack.name, problems.join("; "));
             // The next attack needs a healthy cluster.
-            cluster = cluster.again()?;
+            cluster = cluster.recreate()?;
         }
     }
     Ok(failed)

@@ -4,7 +4,7 @@ use super::step::{Register, Step};
 use crate::operation::Position;
 use rustc_hash::FxHashSet;
 
-pub(super) enum Found {
+pub(super) enum SearchResult {
     Order,
     None,
     GaveUp,
@@ -12,9 +12,9 @@ pub(super) enum Found {
 
 /// A bit set of the steps linearized so far.
 #[derive(Clone, PartialEq, Eq, Hash)]
-struct Done(Box<[u64]>);
+struct StepSet(Box<[u64]>);
 
-impl Done {
+impl StepSet {
     fn set(&mut self, at: usize, done: bool) {
         let bit = 1 << (at % 64);
         if done { self.0[at / 64] |= bit } else { self.0[at / 64] &= !bit }
@@ -26,26 +26,26 @@ impl Done {
 }
 
 /// A linearized step and the state before it, kept for backtracking.
-struct Taken {
+struct Frame {
     at: usize,
     before: Register,
 }
 
 /// Searches for an order in which every acknowledged step takes effect between its call and its response.
-pub(super) fn run(steps: &[Step], steps_max: u64) -> Found {
+pub(super) fn run(steps: &[Step], steps_max: u64) -> SearchResult {
     // Sort by call time: a step can be next only if it was called before any remaining acknowledged step ended.
     let mut order: Vec<&Step> = steps.iter().collect();
     order.sort_by_key(|step| step.called);
-    let certain = order.iter().filter(|step| step.is_certain()).count();
+    let acknowledged = order.iter().filter(|step| step.is_acknowledged()).count();
 
-    let mut done = Done(vec![0; order.len().div_ceil(64)].into());
-    let mut seen: FxHashSet<(Done, Register)> = FxHashSet::default();
-    let mut path: Vec<Taken> = Vec::new();
+    let mut done = StepSet(vec![0; order.len().div_ceil(64)].into());
+    let mut seen: FxHashSet<(StepSet, Register)> = FxHashSet::default();
+    let mut path: Vec<Frame> = Vec::new();
     let mut register = Register::default();
-    let (mut certain_done, mut next, mut first_open) = (0, 0, 0);
+    let (mut acknowledged_done, mut next, mut first_open) = (0, 0, 0);
     for _ in 0..steps_max {
-        if certain_done == certain {
-            return Found::Order;
+        if acknowledged_done == acknowledged {
+            return SearchResult::Order;
         }
         while first_open < order.len() && done.has(first_open) {
             first_open += 1;
@@ -54,8 +54,8 @@ pub(super) fn run(steps: &[Step], steps_max: u64) -> Found {
             Some((at, after)) => {
                 done.set(at, true);
                 if seen.insert((done.clone(), after.clone())) {
-                    certain_done += usize::from(order[at].is_certain());
-                    path.push(Taken { at, before: std::mem::replace(&mut register, after) });
+                    acknowledged_done += usize::from(order[at].is_acknowledged());
+                    path.push(Frame { at, before: std::mem::replace(&mut register, after) });
                     next = 0;
                 } else {
                     done.set(at, false);
@@ -63,22 +63,22 @@ pub(super) fn run(steps: &[Step], steps_max: u64) -> Found {
                 }
             }
             None => {
-                let Some(Taken { at, before }) = path.pop() else { return Found::None };
+                let Some(Frame { at, before }) = path.pop() else { return SearchResult::None };
                 done.set(at, false);
-                certain_done -= usize::from(order[at].is_certain());
+                acknowledged_done -= usize::from(order[at].is_acknowledged());
                 register = before;
                 next = at + 1;
                 first_open = first_open.min(at);
             }
         }
     }
-    Found::GaveUp
+    SearchResult::GaveUp
 }
 
 /// Returns the first step at or after index `from` that can be linearized next, and the register after it.
 fn candidate(
     order: &[&Step],
-    done: &Done,
+    done: &StepSet,
     register: &Register,
     from: usize,
     first_open: usize,

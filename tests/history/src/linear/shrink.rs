@@ -3,15 +3,15 @@
 //! A step is kept if removing it could introduce a violation, so the remaining steps show a real one.
 
 use super::{
-    search::{self, Found},
+    search::{self, SearchResult},
     step::{Action, Step},
 };
 use bytes::Bytes;
 
 pub(super) fn run(steps: Vec<Step>, steps_max: u64) -> Vec<Step> {
-    let impossible = |steps: &[Step]| matches!(search::run(steps, steps_max), Found::None);
+    let impossible = |steps: &[Step]| matches!(search::run(steps, steps_max), SearchResult::None);
     let mut steps = prefix(steps, &impossible);
-    steps.retain(|step| step.is_certain() || step.writes());
+    steps.retain(|step| step.is_acknowledged() || step.writes());
     let mut before = usize::MAX;
     while steps.len() < before {
         before = steps.len();
@@ -42,16 +42,16 @@ pub(super) fn run(steps: Vec<Step>, steps_max: u64) -> Vec<Step> {
 /// overlaps the put is also a put. Earlier puts whose value is read later are kept, to make the report readable.
 fn without_past(steps: &[Step], at: usize) -> Option<Vec<Step>> {
     let put = &steps[at];
-    if !put.is_certain() || !matches!(put.action, Action::Put(_)) {
+    if !put.is_acknowledged() || !matches!(put.action, Action::Put(_)) {
         return None;
     }
     let (past, present): (Vec<&Step>, Vec<&Step>) = steps.iter().partition(|step| step.ended < put.called);
     let is_put = |step: &Step| matches!(step.action, Action::Put(_));
-    if !present.iter().all(|step| step.called > put.ended || !step.is_certain() || is_put(step)) {
+    if !present.iter().all(|step| step.called > put.ended || !step.is_acknowledged() || is_put(step)) {
         return None;
     }
     let seen_later = |step: &Step| match &step.action {
-        Action::Put(value) => present.iter().any(|step| step.saw() == Some(value)),
+        Action::Put(value) => present.iter().any(|step| step.value_read() == Some(value)),
         _ => false,
     };
     let past = past.into_iter().filter(|step| seen_later(step));
@@ -61,8 +61,8 @@ fn without_past(steps: &[Step], at: usize) -> Option<Vec<Step>> {
 /// Returns the shortest non-linearizable prefix. Steps in flight at the cut get an unknown outcome.
 fn prefix(steps: Vec<Step>, impossible: &impl Fn(&[Step]) -> bool) -> Vec<Step> {
     let cut = |at: u64| -> Vec<Step> {
-        let begun = steps.iter().filter(|step| step.called <= at).cloned();
-        begun
+        let started = steps.iter().filter(|step| step.called <= at).cloned();
+        started
             .map(|mut step| {
                 if step.ended > at {
                     (step.ended, step.revision) = (u64::MAX, None);
@@ -72,10 +72,11 @@ fn prefix(steps: Vec<Step>, impossible: &impl Fn(&[Step]) -> bool) -> Vec<Step> 
                 }
                 step
             })
-            .filter(|step| step.is_certain() || step.writes())
+            .filter(|step| step.is_acknowledged() || step.writes())
             .collect()
     };
-    let mut ends: Vec<u64> = steps.iter().filter(|step| step.is_certain()).map(|step| step.ended).collect();
+    let mut ends: Vec<u64> =
+        steps.iter().filter(|step| step.is_acknowledged()).map(|step| step.ended).collect();
     ends.sort_unstable();
     let first = ends.partition_point(|end| !impossible(&cut(*end)));
     ends.get(first).map_or_else(|| steps.clone(), |end| cut(*end))

@@ -41,7 +41,7 @@ pub(super) struct Step {
 
 impl Step {
     /// Whether the step got a response, and so must have taken effect.
-    pub(super) fn is_certain(&self) -> bool {
+    pub(super) fn is_acknowledged(&self) -> bool {
         self.revision.is_some()
     }
 
@@ -54,7 +54,7 @@ impl Step {
     }
 
     /// The value that was read.
-    pub(super) fn saw(&self) -> Option<&Bytes> {
+    pub(super) fn value_read(&self) -> Option<&Bytes> {
         match &self.action {
             Action::Read(found) | Action::NotSwapped { found, .. } => found.as_ref().map(|(value, _)| value),
             Action::Put(_) | Action::Delete(_) | Action::Swap { .. } => None,
@@ -77,13 +77,13 @@ impl Step {
                 }
                 None
             }
-            Action::Read(found) => learn(&before.value, found.as_ref())?,
+            Action::Read(found) => match_read(&before.value, found.as_ref())?,
             Action::Swap { expected, value } => {
-                is_of(&before.value, *expected).then_some(())?;
+                may_have_mod_revision(&before.value, *expected).then_some(())?;
                 Some((value.clone(), self.revision))
             }
             Action::NotSwapped { expected, found } => {
-                let now = learn(&before.value, found.as_ref())?;
+                let now = match_read(&before.value, found.as_ref())?;
                 (found.as_ref().map_or(0, |(_, modified)| *modified) != *expected).then_some(now)?
             }
         };
@@ -97,7 +97,7 @@ impl Step {
 }
 
 /// Returns the register's value with the mod revision that a read revealed, or `None` if the read contradicts it.
-fn learn(
+fn match_read(
     before: &Option<(Bytes, Option<i64>)>,
     found: Option<&(Bytes, i64)>,
 ) -> Option<Option<(Bytes, Option<i64>)>> {
@@ -112,7 +112,7 @@ fn learn(
     }
 }
 
-fn is_of(before: &Option<(Bytes, Option<i64>)>, expected: i64) -> bool {
+fn may_have_mod_revision(before: &Option<(Bytes, Option<i64>)>, expected: i64) -> bool {
     match before {
         None => expected == 0,
         Some((_, known)) => expected != 0 && known.is_none_or(|known| known == expected),
@@ -120,7 +120,7 @@ fn is_of(before: &Option<(Bytes, Option<i64>)>, expected: i64) -> bool {
 }
 
 /// Returns the steps that the operations perform on `key`.
-pub(super) fn of_key(operations: &[Operation], key: &Bytes) -> Vec<Step> {
+pub(super) fn for_key(operations: &[Operation], key: &Bytes) -> Vec<Step> {
     let steps = operations.iter().enumerate().filter_map(|(at, operation)| {
         let action = action(operation, key)?;
         let revision = operation.answer().map(|answer| answer.revision);

@@ -34,7 +34,7 @@ fn answered(operations: &[Operation], revisions: &Revisions) -> Result<Claims, V
     for (at, operation) in operations.iter().enumerate() {
         let Some(revision) = operation.wrote_at() else { continue };
         let changes = revisions.changes(revision);
-        if !is_work_of(operation, changes) {
+        if !could_have_made(operation, changes) {
             let actual = list(changes);
             return Err(Violation::LostWrite { operation: Box::new(operation.clone()), revision, actual });
         }
@@ -47,7 +47,7 @@ fn answered(operations: &[Operation], revisions: &Revisions) -> Result<Claims, V
 }
 
 /// Whether the operation could have made these changes. The `state` module checks how many keys a delete found.
-fn is_work_of(operation: &Operation, changes: &[Change]) -> bool {
+fn could_have_made(operation: &Operation, changes: &[Change]) -> bool {
     match &operation.call {
         Call::Put { key, value, lease } => {
             matches!(changes, [c] if (&c.key, c.value.as_ref(), c.lease) == (key, Some(value), *lease))
@@ -108,8 +108,8 @@ impl<'a> Unclaimed<'a> {
             [Change { key, value: Some(value), .. }] => self.explain_put(revision, (key, value)).map(Some),
             changes if changes.iter().all(|change| change.value.is_none()) => {
                 let mut deletes = self.deletes.iter();
-                let by = deletes.find(|at| is_work_of(&self.operations[**at], changes)).copied();
-                if by.is_some() || one_lease(changes, before) { Ok(by) } else { Err(phantom()) }
+                let by = deletes.find(|at| could_have_made(&self.operations[**at], changes)).copied();
+                if by.is_some() || is_lease_end(changes, before) { Ok(by) } else { Err(phantom()) }
             }
             _ => Err(phantom()),
         }
@@ -136,7 +136,7 @@ impl<'a> Unclaimed<'a> {
 }
 
 /// Whether the changes cover exactly the keys of one lease, so that its expiry or revocation explains them.
-fn one_lease(changes: &[Change], before: &Model) -> bool {
+fn is_lease_end(changes: &[Change], before: &Model) -> bool {
     let mut leases = changes.iter().map(|change| before.get(&change.key).map_or(0, |kv| kv.lease));
     let Some(lease) = leases.next() else { return false };
     let all_its_keys = || {

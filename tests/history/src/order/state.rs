@@ -8,12 +8,12 @@ use crate::{
 };
 
 pub(super) fn check(operations: &[Operation], revisions: &Revisions) -> Result<(), Violation> {
-    let mut looks: Vec<(i64, &Operation, &Answer)> =
-        operations.iter().filter_map(|o| o.answer().map(|a| (looks_at(o, a), o, a))).collect();
-    looks.sort_by_key(|(revision, ..)| *revision);
+    let mut observations: Vec<(i64, &Operation, &Answer)> =
+        operations.iter().filter_map(|o| o.answer().map(|a| (observed_revision(o, a), o, a))).collect();
+    observations.sort_by_key(|(revision, ..)| *revision);
     let mut model = Model::default();
     let mut history = revisions.iter().peekable();
-    for (revision, operation, answer) in looks {
+    for (revision, operation, answer) in observations {
         while let Some((number, changes)) = history.next_if(|(number, _)| *number <= revision) {
             model.apply(number, changes);
         }
@@ -30,7 +30,7 @@ pub(super) fn check(operations: &[Operation], revisions: &Revisions) -> Result<(
 }
 
 /// The revision whose state the operation saw. For a write, that is the revision before its own.
-fn looks_at(operation: &Operation, answer: &Answer) -> i64 {
+fn observed_revision(operation: &Operation, answer: &Answer) -> i64 {
     match operation.call {
         Call::Get { revision, .. } if revision != 0 => revision,
         _ => answer.revision - i64::from(operation.wrote_at().is_some()),
@@ -42,27 +42,27 @@ fn difference(operation: &Operation, answer: &Answer, model: &Model) -> Option<S
     match (&operation.call, &answer.seen) {
         (Call::Put { .. }, Seen::Put) => None,
         (Call::Delete { keys }, Seen::Deleted(count)) => {
-            let there = model.find(keys).len() as u64;
-            (there != *count).then(|| format!("{there} deleted"))
+            let stored = model.find(keys).len() as u64;
+            (stored != *count).then(|| format!("{stored} deleted"))
         }
         (Call::Get { keys, .. }, Seen::Found(found)) => {
-            let there = model.find(keys);
-            (there != *found).then(|| Seen::Found(there).to_string())
+            let stored = model.find(keys);
+            (stored != *found).then(|| Seen::Found(stored).to_string())
         }
         (Call::Swap { key, expected, .. }, Seen::Swapped) => {
-            let there = model.get(key);
-            let modified = there.map_or(0, |kv| kv.mod_revision);
-            (modified != *expected).then(|| describe(there))
+            let stored = model.get(key);
+            let modified = stored.map_or(0, |kv| kv.mod_revision);
+            (modified != *expected).then(|| describe(stored))
         }
         (Call::Swap { key, expected, .. }, Seen::NotSwapped(found)) => {
-            let there = model.get(key);
-            let modified = there.map_or(0, |kv| kv.mod_revision);
-            (modified == *expected || there != found.as_ref()).then(|| describe(there))
+            let stored = model.get(key);
+            let modified = stored.map_or(0, |kv| kv.mod_revision);
+            (modified == *expected || stored != found.as_ref()).then(|| describe(stored))
         }
-        _ => Some("an answer of its own kind".to_owned()),
+        _ => Some("a response of the request's type".to_owned()),
     }
 }
 
-fn describe(there: Option<&Kv>) -> String {
-    there.map_or("there is no such key".to_owned(), |kv| format!("it is {kv}"))
+fn describe(stored: Option<&Kv>) -> String {
+    stored.map_or("there is no such key".to_owned(), |kv| format!("it is {kv}"))
 }

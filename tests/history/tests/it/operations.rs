@@ -1,6 +1,6 @@
 //! Tests of the operation checkers, on random valid histories and on injected violations.
 
-use crate::reference::{self, Draw};
+use crate::reference::{self, Rng};
 use history::{
     Answer, Call, Change, Keys, Kv, Operation, Outcome, Revisions, Seen, Violation,
     linear::{self, Verdict},
@@ -25,14 +25,14 @@ fn valid_histories_pass() {
 
 /// Injects a violation into random valid histories. Returns how many were changed, how many of them `order::check`
 /// rejects, and how many `linear::check` rejects.
-fn planted(
-    plant: impl Fn(&mut Vec<Operation>, &mut Revisions, &mut Draw) -> bool,
+fn inject(
+    mutate: impl Fn(&mut Vec<Operation>, &mut Revisions, &mut Rng) -> bool,
     found: impl Fn(&Violation) -> bool,
 ) -> (u64, u64, u64) {
     let (mut tried, mut by_order, mut by_search) = (0, 0, 0);
     for seed in 0..SEEDS {
         let (mut operations, mut revisions) = reference::history(seed, 4, 2, 80, 20);
-        if !plant(&mut operations, &mut revisions, &mut Draw(seed)) {
+        if !mutate(&mut operations, &mut revisions, &mut Rng(seed)) {
             continue;
         }
         tried += 1;
@@ -50,7 +50,7 @@ fn planted(
 }
 
 /// Replaces the result of the last suitable single-key read with an older one, and its revision too if `stale_header`.
-fn make_stale(operations: &mut [Operation], honest_header: bool) -> bool {
+fn make_stale(operations: &mut [Operation], stale_header: bool) -> bool {
     let of_one = |o: &Operation| match &o.call {
         Call::Get { keys: Keys::One(key), .. } => Some(key.clone()),
         _ => None,
@@ -70,7 +70,7 @@ fn make_stale(operations: &mut [Operation], honest_header: bool) -> bool {
         if old.seen == new.seen {
             continue;
         }
-        let revision = if honest_header { old.revision } else { new.revision };
+        let revision = if stale_header { old.revision } else { new.revision };
         operations[at].outcome = Outcome::Answered(Answer { revision, seen: old.seen });
         return true;
     }
@@ -79,7 +79,7 @@ fn make_stale(operations: &mut [Operation], honest_header: bool) -> bool {
 
 #[test]
 fn a_stale_read_is_found() {
-    let (tried, by_order, by_search) = planted(
+    let (tried, by_order, by_search) = inject(
         |operations, _, _| make_stale(operations, true),
         |violation| matches!(violation, Violation::OutOfOrder { .. }),
     );
@@ -87,8 +87,8 @@ fn a_stale_read_is_found() {
 }
 
 #[test]
-fn a_stale_read_that_lies_about_its_revision_is_found() {
-    let (tried, by_order, by_search) = planted(
+fn a_stale_read_with_a_current_revision_is_found() {
+    let (tried, by_order, by_search) = inject(
         |operations, _, _| make_stale(operations, false),
         |violation| matches!(violation, Violation::WrongState { .. }),
     );
@@ -112,10 +112,10 @@ fn rewritten(revisions: &Revisions, edit: impl Fn(i64, &[Change]) -> Vec<Vec<Cha
 
 #[test]
 fn a_lost_write_is_found() {
-    let (tried, by_order, _) = planted(
-        |operations, revisions, draw| {
+    let (tried, by_order, _) = inject(
+        |operations, revisions, rng| {
             let writes: Vec<i64> = operations.iter().filter_map(Operation::wrote_at).collect();
-            let lost = writes[draw.below(writes.len() as u64) as usize];
+            let lost = writes[rng.below(writes.len() as u64) as usize];
             *revisions = rewritten(revisions, |revision, changes| match revision == lost {
                 true => Vec::new(),
                 false => vec![changes.to_vec()],
@@ -129,7 +129,7 @@ fn a_lost_write_is_found() {
 
 #[test]
 fn a_write_applied_twice_is_found() {
-    let (tried, by_order, _) = planted(
+    let (tried, by_order, _) = inject(
         |operations, revisions, _| {
             let last = operations.iter().rev().find(|o| o.puts().is_some() && o.wrote_at().is_some());
             let Some(twice) = last.and_then(Operation::wrote_at) else { return false };
@@ -143,8 +143,8 @@ fn a_write_applied_twice_is_found() {
 }
 
 #[test]
-fn a_write_nobody_asked_for_is_found() {
-    let (tried, by_order, _) = planted(
+fn a_phantom_write_is_found() {
+    let (tried, by_order, _) = inject(
         |_, revisions, _| {
             let change = Change::put("k0".into(), "from nowhere".into(), 0);
             revisions.note("edited", revisions.last() + 1, vec![change]).unwrap();
@@ -156,8 +156,8 @@ fn a_write_nobody_asked_for_is_found() {
 }
 
 #[test]
-fn a_failed_write_that_was_done_is_found() {
-    let (tried, by_order, _) = planted(
+fn a_failed_write_that_was_applied_is_found() {
+    let (tried, by_order, _) = inject(
         |operations, _, _| {
             let done = operations.iter_mut().find(|o| o.puts().is_some() && o.wrote_at().is_some());
             done.map(|operation| operation.outcome = Outcome::Failed).is_some()
@@ -169,7 +169,7 @@ fn a_failed_write_that_was_done_is_found() {
 
 #[test]
 fn two_swaps_of_the_same_revision_are_found() {
-    let (tried, by_order, by_search) = planted(
+    let (tried, by_order, by_search) = inject(
         |operations, _, _| {
             // Make a failed compare-and-swap report success.
             let refused = operations.iter_mut().find_map(|o| match (&o.call, &mut o.outcome) {

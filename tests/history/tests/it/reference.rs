@@ -8,9 +8,9 @@ use history::{Answer, Call, Change, Keys, Kv, Operation, Outcome, Recorder, Revi
 use std::collections::BTreeMap;
 
 /// A seeded random number generator (splitmix64).
-pub struct Draw(pub u64);
+pub struct Rng(pub u64);
 
-impl Draw {
+impl Rng {
     pub fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;
@@ -90,7 +90,7 @@ impl Store {
 }
 
 /// A client's operation in flight.
-struct Open {
+struct InFlight {
     id: history::OperationId,
     call: Call,
     answer: Option<Answer>,
@@ -98,13 +98,13 @@ struct Open {
     lost: bool,
 }
 
-fn call(draw: &mut Draw, number: u64, keys: u64, store: &Store) -> Call {
-    let key = Bytes::from(format!("k{}", draw.below(keys)));
+fn call(rng: &mut Rng, number: u64, keys: u64, store: &Store) -> Call {
+    let key = Bytes::from(format!("k{}", rng.below(keys)));
     let value = Bytes::from(format!("v{number}"));
-    match draw.below(10) {
+    match rng.below(10) {
         0..=3 => Call::Put { key, value, lease: 0 },
         4 => Call::Delete { keys: Keys::One(key) },
-        5 if draw.one_in(4) => Call::Delete { keys: Keys::Between(key, "k2".into()) },
+        5 if rng.one_in(4) => Call::Delete { keys: Keys::Between(key, "k2".into()) },
         5 | 6 => {
             let expected = store.keys.get(&key).map_or(0, |kv| kv.mod_revision);
             Call::Swap { key, expected, value }
@@ -117,32 +117,32 @@ fn call(draw: &mut Draw, number: u64, keys: u64, store: &Store) -> Call {
 /// Generates a valid history of `count` operations by `clients` concurrent clients. Each kind of loss or delay has a
 /// probability of one in `lossy`.
 pub fn history(seed: u64, clients: u64, keys: u64, count: u64, lossy: u64) -> (Vec<Operation>, Revisions) {
-    let mut draw = Draw(seed);
+    let mut rng = Rng(seed);
     let mut store = Store::default();
     let mut recorder = Recorder::default();
-    let mut open: BTreeMap<u64, Open> = BTreeMap::new();
+    let mut open: BTreeMap<u64, InFlight> = BTreeMap::new();
     let mut late: Vec<Call> = Vec::new();
     let (mut now, mut number) = (0, 0);
     while number < count || !open.is_empty() {
-        now += draw.below(3);
-        if !late.is_empty() && draw.one_in(8) {
+        now += rng.below(3);
+        if !late.is_empty() && rng.one_in(8) {
             store.execute(&late.swap_remove(0));
         }
-        let client = draw.below(clients);
+        let client = rng.below(clients);
         match open.remove(&client) {
             None if number < count => {
                 number += 1;
-                let call = call(&mut draw, number, keys, &store);
+                let call = call(&mut rng, number, keys, &store);
                 let id = recorder.call(client, call.clone(), now);
-                open.insert(client, Open { id, call, answer: None, lost: draw.one_in(lossy) });
+                open.insert(client, InFlight { id, call, answer: None, lost: rng.one_in(lossy) });
             }
             None => {}
             Some(open) if open.lost => {
-                let outcome = if draw.one_in(2) { Outcome::Failed } else { Outcome::Unknown };
+                let outcome = if rng.one_in(2) { Outcome::Failed } else { Outcome::Unknown };
                 recorder.end(open.id, outcome, now);
             }
             Some(mut running) if running.answer.is_none() => {
-                if draw.one_in(lossy) {
+                if rng.one_in(lossy) {
                     late.push(running.call);
                     recorder.end(running.id, Outcome::Unknown, now);
                     continue;
@@ -152,7 +152,7 @@ pub fn history(seed: u64, clients: u64, keys: u64, count: u64, lossy: u64) -> (V
             }
             Some(open) => {
                 let answer = open.answer.expect("checked before");
-                let outcome = if draw.one_in(lossy) { Outcome::Unknown } else { Outcome::Answered(answer) };
+                let outcome = if rng.one_in(lossy) { Outcome::Unknown } else { Outcome::Answered(answer) };
                 recorder.end(open.id, outcome, now);
             }
         }

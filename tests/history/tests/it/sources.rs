@@ -21,7 +21,7 @@ fn sources_must_agree_and_leave_no_gap() {
 }
 
 /// Returns a watcher that received every event for `keys` from revision `start` on.
-fn faithful(revisions: &Revisions, keys: Keys, start: i64) -> Watched {
+fn correct_watcher(revisions: &Revisions, keys: Keys, start: i64) -> Watched {
     let mut received = Vec::new();
     for (revision, changes) in revisions.iter().filter(|(revision, _)| *revision >= start) {
         for change in changes.iter().filter(|change| keys.hold(&change.key)) {
@@ -54,18 +54,18 @@ fn a_watcher_gets_everything_once_and_in_order() {
         ),
         ("cut off", |w, _| w.received.truncate(3), "never got"),
         (
-            "early promise",
+            "early progress",
             |w, at| {
                 let Received::Event { revision, .. } = w.received[at] else { unreachable!() };
                 w.received.insert(at, Received::Progress { revision });
             },
-            "was told before",
+            "was reported before",
         ),
     ];
     for seed in 0..50 {
         let (_, revisions) = reference::history(seed, 4, 4, 120, 20);
         for keys in [Keys::all(), Keys::one("k1"), Keys::Between("k1".into(), "k3".into())] {
-            let good = faithful(&revisions, keys, 2 + seed as i64 % 9);
+            let good = correct_watcher(&revisions, keys, 2 + seed as i64 % 9);
             let is_event = |at: &usize| {
                 matches!(good.received[*at..], [Received::Event { .. }, Received::Event { .. }, ..])
             };
@@ -86,9 +86,9 @@ fn a_watcher_gets_everything_once_and_in_order() {
 }
 
 #[test]
-fn a_watcher_that_was_ended_need_not_have_all() {
+fn a_watcher_stopped_early_may_miss_later_events() {
     let (_, revisions) = reference::history(3, 4, 4, 120, 20);
-    let mut watched = faithful(&revisions, Keys::all(), 2);
+    let mut watched = correct_watcher(&revisions, Keys::all(), 2);
     watched.received.truncate(4);
     watched.through = 0;
     assert_eq!(watch::check(&watched, &revisions), Ok(()));

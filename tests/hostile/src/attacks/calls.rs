@@ -1,6 +1,6 @@
 //! Requests that are well-formed but unreasonably expensive or numerous.
 
-use super::{at, streams::ended};
+use super::{context, streams::server_gave_up};
 use crate::{
     cluster::Cluster,
     http2::{self, Connection, END_STREAM},
@@ -22,10 +22,10 @@ const TXN: &str = "/etcdserverpb.KV/Txn";
 /// The default limit on operations in a transaction (`--max-txn-ops`).
 const OPS: usize = 128;
 /// The number of 40 MB ranges that still fit into one response.
-const FITTING: usize = 12;
+const RANGES_PER_RESPONSE: usize = 12;
 /// Nesting depth of a transaction that must be accepted. It amounts to more than 100 nested protobuf messages.
-const LEVELS: usize = 60;
-const LEVELS_ABSURD: usize = 5_000;
+const DEPTH: usize = 60;
+const DEPTH_EXTREME: usize = 5_000;
 const REFUSING_CONNECTIONS: usize = 10;
 const REFUSED_CALLS: usize = 10_000;
 const PATH_BYTES: usize = 8_000;
@@ -42,7 +42,7 @@ fn txn(ops: impl Iterator<Item = Request>) -> Vec<u8> {
 
 /// Writes `keys` keys with values of `value_bytes` bytes, batched into transactions.
 pub fn fill(address: SocketAddr, prefix: &str, keys: usize, value_bytes: usize) -> Result<(), String> {
-    let mut connection = Connection::open(address).map_err(at("connecting"))?;
+    let mut connection = Connection::open(address).map_err(context("connecting"))?;
     // A request stays below 64 KB.
     let step = (48_000 / (value_bytes + 50)).clamp(1, OPS);
     let value = vec![b'v'; value_bytes];
@@ -52,7 +52,7 @@ pub fn fill(address: SocketAddr, prefix: &str, keys: usize, value_bytes: usize) 
             Request::RequestPut(PutRequest { key, value: value.clone().into(), ..Default::default() })
         };
         let body = txn((first..keys.min(first + step)).map(put));
-        connection.call(TXN, &body).map_err(at("filling"))?.ok_or("a put was refused")?;
+        connection.call(TXN, &body).map_err(context("filling"))?.ok_or("a put was refused")?;
     }
     Ok(())
 }
@@ -62,11 +62,11 @@ pub fn refused(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let path = format!("/{}", "x".repeat(PATH_BYTES));
     let mut open = Vec::new();
     for _ in 0..REFUSING_CONNECTIONS {
-        let mut connection = Connection::open(cluster.client(leader)).map_err(at("connecting"))?;
-        connection.socket.set_timeout(Duration::from_millis(500)).map_err(at("a timeout"))?;
+        let mut connection = Connection::open(cluster.client(leader)).map_err(context("connecting"))?;
+        connection.socket.set_timeout(Duration::from_millis(500)).map_err(context("a timeout"))?;
         for _ in 0..REFUSED_CALLS {
             let stream = connection.stream();
-            if ended(connection.send(&http2::headers(stream, &path, END_STREAM)))? {
+            if server_gave_up(connection.send(&http2::headers(stream, &path, END_STREAM)))? {
                 break;
             }
         }
@@ -90,10 +90,13 @@ pub fn nested(cluster: &Cluster, leader: usize) -> Result<(), String> {
             outer
         })
     };
-    let mut connection = Connection::open(cluster.client(leader)).map_err(at("connecting"))?;
-    connection.call(TXN, &nest(LEVELS)).map_err(at("nesting"))?.ok_or("a nested transaction was refused")?;
-    let mut connection = Connection::open(cluster.client(leader)).map_err(at("connecting"))?;
-    connection.call(TXN, &nest(LEVELS_ABSURD)).map(drop).map_err(at("nesting absurdly"))
+    let mut connection = Connection::open(cluster.client(leader)).map_err(context("connecting"))?;
+    connection
+        .call(TXN, &nest(DEPTH))
+        .map_err(context("nesting"))?
+        .ok_or("a nested transaction was refused")?;
+    let mut connection = Connection::open(cluster.client(leader)).map_err(context("connecting"))?;
+    connection.call(TXN, &nest(DEPTH_EXTREME)).map(drop).map_err(context("nesting absurdly"))
 }
 
 fn put_length(mut length: usize, out: &mut Vec<u8>) {
@@ -105,7 +108,7 @@ fn put_length(mut length: usize, out: &mut Vec<u8>) {
 }
 
 /// Makes the same call from [`CALLERS`] clients at once. The server may reject the calls.
-fn together(address: SocketAddr, path: &'static str, body: &[u8]) -> Result<(), String> {
+fn in_parallel(address: SocketAddr, path: &'static str, body: &[u8]) -> Result<(), String> {
     let callers: Vec<_> = (0..CALLERS)
         .map(|_| {
             let body = body.to_vec();
@@ -113,7 +116,7 @@ fn together(address: SocketAddr, path: &'static str, body: &[u8]) -> Result<(), 
         })
         .collect();
     for caller in callers {
-        caller.join().map_err(|_| "a caller panicked")?.map_err(at("calling"))?;
+        caller.join().map_err(|_| "a caller panicked")?.map_err(context("calling"))?;
     }
     Ok(())
 }
@@ -127,32 +130,32 @@ fn count_of_all() -> RangeRequest {
 pub fn many_counts(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let count = count_of_all();
     let counts = txn((0..OPS).map(|_| Request::RequestRange(count.clone())));
-    together(cluster.client(leader), TXN, &counts)
+    in_parallel(cluster.client(leader), TXN, &counts)
 }
 
 /// Sends transactions in which every operation reads 40 MB, several gigabytes in total.
 pub fn many_ranges(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let all = RangeRequest { key: "range".into(), range_end: "rangf".into(), ..Default::default() };
-    for ranges in [OPS, FITTING] {
+    for ranges in [OPS, RANGES_PER_RESPONSE] {
         let ranges = txn((0..ranges).map(|_| Request::RequestRange(all.clone())));
-        together(cluster.client(leader), TXN, &ranges)?;
+        in_parallel(cluster.client(leader), TXN, &ranges)?;
     }
     Ok(())
 }
 
 /// Deletes many keys with one request.
 pub fn mass_deletion(cluster: &Cluster, leader: usize) -> Result<(), String> {
-    let mut connection = Connection::open(cluster.client(leader)).map_err(at("connecting"))?;
+    let mut connection = Connection::open(cluster.client(leader)).map_err(context("connecting"))?;
     let all = DeleteRangeRequest { key: "mass".into(), range_end: "mast".into(), prev_kv: false };
-    let answer = connection.call("/etcdserverpb.KV/DeleteRange", &all.encode_to_vec());
-    answer.map_err(at("deleting"))?.ok_or("a delete was refused").map(drop).map_err(str::to_owned)
+    let response = connection.call("/etcdserverpb.KV/DeleteRange", &all.encode_to_vec());
+    response.map_err(context("deleting"))?.ok_or("a delete was refused").map(drop).map_err(str::to_owned)
 }
 
 /// Sends transactions in which every operation reads many small keys.
 pub fn many_rows(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let all = RangeRequest { key: "count".into(), range_end: "couny".into(), ..Default::default() };
     let ranges = txn((0..OPS).map(|_| Request::RequestRange(all.clone())));
-    together(cluster.client(leader), TXN, &ranges)
+    in_parallel(cluster.client(leader), TXN, &ranges)
 }
 
 /// Like [`many_counts`], but each transaction also writes, so it goes through the raft log to every member.
@@ -160,7 +163,7 @@ pub fn written_counts(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let count = count_of_all();
     let put = PutRequest { key: "counted".into(), ..Default::default() };
     let counts = (1..OPS).map(|_| Request::RequestRange(count.clone()));
-    together(cluster.client(leader), TXN, &txn(counts.chain([Request::RequestPut(put)])))
+    in_parallel(cluster.client(leader), TXN, &txn(counts.chain([Request::RequestPut(put)])))
 }
 
 /// Starts and abandons HashKV calls for many revisions, then times a range request, which needs the same reader
@@ -169,18 +172,18 @@ pub fn hashes(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let address = cluster.client(leader);
     for revision in 0..HASHES {
         let body = HashKvRequest { revision: revision + 2 }.encode_to_vec();
-        let mut connection = Connection::open(address).map_err(at("connecting"))?;
+        let mut connection = Connection::open(address).map_err(context("connecting"))?;
         let stream = connection.stream();
         let mut call = http2::headers(stream, "/etcdserverpb.Maintenance/HashKV", 0);
         call.extend(http2::message(stream, &body, END_STREAM));
-        connection.send(&call).map_err(at("calling"))?;
+        connection.send(&call).map_err(context("calling"))?;
     }
     let all =
         RangeRequest { key: "hash".into(), range_end: "hasi".into(), limit: 10_000, ..Default::default() };
-    let begun = Instant::now();
-    let mut connection = Connection::open(address).map_err(at("connecting"))?;
-    connection.call("/etcdserverpb.KV/Range", &all.encode_to_vec()).map_err(at("listing"))?;
-    match begun.elapsed() {
+    let started = Instant::now();
+    let mut connection = Connection::open(address).map_err(context("connecting"))?;
+    connection.call("/etcdserverpb.KV/Range", &all.encode_to_vec()).map_err(context("listing"))?;
+    match started.elapsed() {
         long if long > LIST_MAX => Err(format!("a list took {long:?}")),
         _ => Ok(()),
     }
@@ -190,11 +193,11 @@ pub fn hashes(cluster: &Cluster, leader: usize) -> Result<(), String> {
 pub fn defragmentations(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let body = DefragmentRequest {}.encode_to_vec();
     for _ in 0..ABANDONED {
-        let mut connection = Connection::open(cluster.client(leader)).map_err(at("connecting"))?;
+        let mut connection = Connection::open(cluster.client(leader)).map_err(context("connecting"))?;
         let stream = connection.stream();
         let mut call = http2::headers(stream, "/etcdserverpb.Maintenance/Defragment", 0);
         call.extend(http2::message(stream, &body, END_STREAM));
-        connection.send(&call).map_err(at("calling"))?;
+        connection.send(&call).map_err(context("calling"))?;
     }
     Ok(())
 }

@@ -1,9 +1,9 @@
 //! Stalled, malformed and excessive TLS handshakes from unauthenticated clients, on the client and peer ports.
 
-use super::at;
+use super::context;
 use crate::{
     cluster::Cluster,
-    identity::{VERSIONS, stranger},
+    identity::{VERSIONS, anonymous},
     record::open,
 };
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
@@ -23,15 +23,15 @@ use tls::{Connector, Versions};
 
 const CONNECTIONS: usize = 600;
 /// How long slow and stalled handshakes keep their connections open.
-const SLOW: Duration = Duration::from_secs(4);
+const STALL_FOR: Duration = Duration::from_secs(4);
 /// How long a handshake that is going to stall waits for the server's flight.
-const PATIENCE: Duration = Duration::from_millis(200);
+const READ_TIMEOUT: Duration = Duration::from_millis(200);
 const HANDSHAKES: usize = 2000;
 const THREADS: usize = 20;
 const TIMEOUT: Duration = Duration::from_secs(20);
 /// Certificate chain lengths: one that fits into a handshake message, and one that is far too long.
 const CHAINS: [usize; 2] = [120, 20_000];
-const SHOWN: usize = 200;
+const CHAIN_HANDSHAKES: usize = 200;
 
 fn ports(cluster: &Cluster, leader: usize) -> [SocketAddr; 2] {
     [cluster.client(leader), cluster.secure_peer(leader)]
@@ -42,17 +42,17 @@ fn session(config: Arc<ClientConfig>) -> Result<ClientConnection, String> {
 }
 
 /// Takes the bytes that the session is ready to send.
-fn words(session: &mut ClientConnection) -> Vec<u8> {
-    let mut words = Vec::new();
+fn pending_output(session: &mut ClientConnection) -> Vec<u8> {
+    let mut pending_output = Vec::new();
     while session.wants_write() {
-        session.write_tls(&mut words).expect("a Vec grows");
+        session.write_tls(&mut pending_output).expect("a Vec grows");
     }
-    words
+    pending_output
 }
 
 /// Returns a valid ClientHello record.
 pub fn hello() -> Result<Vec<u8>, String> {
-    Ok(words(&mut session(stranger(Versions::default())?.config())?))
+    Ok(pending_output(&mut session(anonymous(Versions::default())?.config())?))
 }
 
 /// Sends a ClientHello one byte at a time on each of many connections.
@@ -61,9 +61,9 @@ pub fn slow(cluster: &Cluster, leader: usize) -> Result<(), String> {
         let hello = hello()?;
         let open = || open(address);
         let mut streams: Vec<TcpStream> =
-            (0..CONNECTIONS / 2).map(|_| open()).collect::<Result<_, _>>().map_err(at("connect"))?;
-        let begun = Instant::now();
-        for byte in hello.iter().take_while(|_| begun.elapsed() < SLOW) {
+            (0..CONNECTIONS / 2).map(|_| open()).collect::<Result<_, _>>().map_err(context("connect"))?;
+        let started = Instant::now();
+        for byte in hello.iter().take_while(|_| started.elapsed() < STALL_FOR) {
             // The server is expected to close some of them.
             streams.retain_mut(|stream| stream.write_all(&[*byte]).is_ok());
             thread::sleep(Duration::from_millis(20));
@@ -78,40 +78,40 @@ enum Stop {
     InHello,
     AfterHello,
     /// One byte before the end of the client's second flight.
-    InAnswer,
+    InSecondFlight,
 }
 
 /// Stalls handshakes at each [`Stop`], on more connections than a member has file descriptors.
-pub fn halted(cluster: &Cluster, leader: usize) -> Result<(), String> {
-    let connectors = VERSIONS.map(stranger);
+pub fn stalled(cluster: &Cluster, leader: usize) -> Result<(), String> {
+    let connectors = VERSIONS.map(anonymous);
     for address in ports(cluster, leader) {
         let mut open = Vec::new();
         for n in 0..cluster.descriptors() + 100 {
-            let stop = [Stop::InHello, Stop::AfterHello, Stop::InAnswer][n % 3];
+            let stop = [Stop::InHello, Stop::AfterHello, Stop::InSecondFlight][n % 3];
             let connector = connectors[n % 2].as_ref()?;
-            match halt(address, connector, stop) {
+            match stall(address, connector, stop) {
                 Ok(socket) => open.push(socket),
                 // The server has already evicted this handshake, or is slow to respond.
-                Err(error) if is_end(&error) => {}
+                Err(error) if is_closed_or_timed_out(&error) => {}
                 Err(error) => return Err(format!("handshake {n}: {error}")),
             }
         }
-        thread::sleep(SLOW);
+        thread::sleep(STALL_FOR);
     }
     Ok(())
 }
 
-fn is_end(error: &io::Error) -> bool {
+fn is_closed_or_timed_out(error: &io::Error) -> bool {
     let ends =
         [ErrorKind::WouldBlock, ErrorKind::ConnectionReset, ErrorKind::BrokenPipe, ErrorKind::UnexpectedEof];
     ends.contains(&error.kind())
 }
 
-fn halt(address: SocketAddr, connector: &Connector, stop: Stop) -> io::Result<TcpStream> {
+fn stall(address: SocketAddr, connector: &Connector, stop: Stop) -> io::Result<TcpStream> {
     let mut session = session(connector.config()).map_err(io::Error::other)?;
     let mut socket = open(address)?;
-    socket.set_read_timeout(Some(PATIENCE))?;
-    let hello = words(&mut session);
+    socket.set_read_timeout(Some(READ_TIMEOUT))?;
+    let hello = pending_output(&mut session);
     if stop == Stop::InHello {
         socket.write_all(&hello[..hello.len() / 2])?;
         return Ok(socket);
@@ -128,8 +128,8 @@ fn halt(address: SocketAddr, connector: &Connector, stop: Stop) -> io::Result<Tc
         }
         session.process_new_packets().map_err(io::Error::other)?;
     }
-    let answer = words(&mut session);
-    socket.write_all(&answer[..answer.len() - 1])?;
+    let response = pending_output(&mut session);
+    socket.write_all(&response[..response.len() - 1])?;
     Ok(socket)
 }
 
@@ -148,7 +148,7 @@ pub fn noise(cluster: &Cluster, leader: usize) -> Result<(), String> {
     ];
     for address in ports(cluster, leader) {
         for round in 0..CONNECTIONS {
-            let mut stream = open(address).map_err(at("connect"))?;
+            let mut stream = open(address).map_err(context("connect"))?;
             // The server may close the connection early, and need not respond.
             if stream.write_all(&records[round % records.len()]).is_ok() && round % 50 == 0 {
                 let mut rest = Vec::new();
@@ -164,10 +164,10 @@ pub fn noise(cluster: &Cluster, leader: usize) -> Result<(), String> {
 
 /// Completes handshakes without a client certificate as fast as possible, and disconnects after each.
 pub fn many(cluster: &Cluster, leader: usize) -> Result<(), String> {
-    let connector = stranger(Versions::default())?;
+    let connector = anonymous(Versions::default())?;
     for address in ports(cluster, leader) {
-        together(HANDSHAKES / 2, || {
-            let stream = link::Blocking::from(open(address).map_err(at("connect"))?);
+        in_parallel(HANDSHAKES / 2, || {
+            let stream = link::Blocking::from(open(address).map_err(context("connect"))?);
             // The server may evict this handshake in favour of a newer one.
             let _made = stream.secure(&connector, "127.0.0.1", Instant::now() + TIMEOUT);
             Ok(())
@@ -177,7 +177,7 @@ pub fn many(cluster: &Cluster, leader: usize) -> Result<(), String> {
 }
 
 /// Calls `one` at least `times` times, spread over [`THREADS`] threads.
-pub fn together(times: usize, one: impl Fn() -> Result<(), String> + Sync) -> Result<(), String> {
+pub fn in_parallel(times: usize, one: impl Fn() -> Result<(), String> + Sync) -> Result<(), String> {
     thread::scope(|scope| {
         let share = || (0..times.div_ceil(THREADS)).try_for_each(|_| one());
         let threads: Vec<_> = (0..THREADS).map(|_| scope.spawn(share)).collect();
@@ -187,18 +187,18 @@ pub fn together(times: usize, one: impl Fn() -> Result<(), String> + Sync) -> Re
 
 /// Presents very long certificate chains in which every CA is a candidate issuer of the others.
 pub fn chains(cluster: &Cluster, leader: usize) -> Result<(), String> {
-    let connector = stranger(Versions::default())?;
+    let connector = anonymous(Versions::default())?;
     for length in CHAINS {
-        let config = with_chain(&connector, length).map_err(at("a chain"))?;
+        let config = with_chain(&connector, length).map_err(context("a chain"))?;
         for address in ports(cluster, leader) {
-            together(if length == CHAINS[0] { SHOWN } else { THREADS }, || {
-                let mut socket = open(address).map_err(at("connect"))?;
+            in_parallel(if length == CHAINS[0] { CHAIN_HANDSHAKES } else { THREADS }, || {
+                let mut socket = open(address).map_err(context("connect"))?;
                 let mut session = session(config.clone())?;
                 // The server may abort the handshake.
                 let _refused = session.complete_io(&mut socket);
                 let mut rest = [0; 100];
                 match socket.read(&mut rest) {
-                    Ok(length) if length == rest.len() => Err("a chain of strangers was taken".into()),
+                    Ok(length) if length == rest.len() => Err("an untrusted chain was accepted".into()),
                     _ => Ok(()),
                 }
             })?;

@@ -2,10 +2,10 @@
 //! not be run, or that the server responded incorrectly.
 
 mod calls;
-mod deaf;
 mod handshakes;
 mod peers;
 mod records;
+mod slow_readers;
 mod streams;
 
 use crate::cluster::Cluster;
@@ -23,7 +23,7 @@ const fn attack(name: &'static str, run: fn(&Cluster, usize) -> Result<(), Strin
 }
 
 impl Attack {
-    const fn on(mut self, prefix: &'static str, keys: usize, value_bytes: usize) -> Attack {
+    const fn with_keys(mut self, prefix: &'static str, keys: usize, value_bytes: usize) -> Attack {
         self.keys = Some((prefix, keys, value_bytes));
         self
     }
@@ -35,7 +35,7 @@ impl Attack {
 }
 
 pub const ALL: [Attack; 30] = [
-    attack("nothing", nothing),
+    attack("nothing", baseline),
     attack("idle connections", streams::idle_connections),
     attack("refused calls", calls::refused),
     attack("settings", streams::settings),
@@ -43,37 +43,37 @@ pub const ALL: [Attack; 30] = [
     attack("nested txns", calls::nested),
     attack("slow requests", peers::slow_requests),
     attack("refused uploads", peers::refused_uploads),
-    attack("strange messages", peers::strange_messages),
-    attack("many counts", calls::many_counts).on("count", 100_000, 10),
-    attack("many ranges", calls::many_ranges).on("range", 1000, 40_000),
+    attack("strange messages", peers::invalid_messages),
+    attack("many counts", calls::many_counts).with_keys("count", 100_000, 10),
+    attack("many ranges", calls::many_ranges).with_keys("range", 1000, 40_000),
     attack("slow handshakes", handshakes::slow),
-    attack("halted handshakes", handshakes::halted),
+    attack("halted handshakes", handshakes::stalled),
     attack("noise for TLS", handshakes::noise),
     attack("handshakes", handshakes::many),
     attack("long chains", handshakes::chains),
     attack("forbidden records", records::forbidden),
-    attack("new keys", records::new_keys),
+    attack("new keys", records::key_updates),
     attack("tiny records", records::tiny),
     attack("idle sessions", records::idle),
-    attack("mass deletion", calls::mass_deletion).on("mass", 200_000, 10),
-    attack("many rows", calls::many_rows).on("count", 300_000, 10),
-    attack("written counts", calls::written_counts).on("count", 300_000, 10),
-    attack("hashes", calls::hashes).on("hash", 300_000, 10),
+    attack("mass deletion", calls::mass_deletion).with_keys("mass", 200_000, 10),
+    attack("many rows", calls::many_rows).with_keys("count", 300_000, 10),
+    attack("written counts", calls::written_counts).with_keys("count", 300_000, 10),
+    attack("hashes", calls::hashes).with_keys("hash", 300_000, 10),
     attack("defragmentations", calls::defragmentations),
-    attack("deaf lists", deaf::lists).on("range", 1000, 40_000),
-    attack("deaf watchers", deaf::watchers).on("history", 1500, 40_000),
-    attack("long watchers", deaf::long_watchers),
+    attack("deaf lists", slow_readers::lists).with_keys("range", 1000, 40_000),
+    attack("deaf watchers", slow_readers::watchers).with_keys("history", 1500, 40_000),
+    attack("long watchers", slow_readers::long_watchers),
     attack("open streams", streams::open_streams),
-    attack("long backup", deaf::backup).on("backup", 2000, 40_000),
+    attack("long backup", slow_readers::backup).with_keys("backup", 2000, 40_000),
 ];
 
 /// Measures the latency on this machine without an attack, as a baseline for the others.
-fn nothing(_: &Cluster, _: usize) -> Result<(), String> {
+fn baseline(_: &Cluster, _: usize) -> Result<(), String> {
     thread::sleep(Duration::from_secs(8));
     Ok(())
 }
 
 /// Returns a function that prefixes an error with the action that failed.
-fn at<E: ToString>(what: &str) -> impl FnOnce(E) -> String + '_ {
+fn context<E: ToString>(what: &str) -> impl FnOnce(E) -> String + '_ {
     move |error| format!("{what}: {}", error.to_string())
 }

@@ -1,6 +1,6 @@
 //! Attacks by non-members on the peer port, which most clusters expose to the network.
 
-use super::at;
+use super::context;
 use crate::cluster::{Cluster, MEMBERS};
 use proto::{
     Message,
@@ -18,30 +18,30 @@ const SLOW_FOR: Duration = Duration::from_secs(8);
 const UPLOADS: usize = 5000;
 const THREADS_MAX: usize = 100;
 const TIMEOUT: Duration = Duration::from_secs(10);
-const STRANGER: u64 = 0x1234;
+const NON_MEMBER_ID: u64 = 0x1234;
 
 fn connect(address: SocketAddr) -> Result<TcpStream, String> {
-    let socket = TcpStream::connect_timeout(&address, TIMEOUT).map_err(at("connecting"))?;
-    socket.set_read_timeout(Some(TIMEOUT)).map_err(at("a timeout"))?;
+    let socket = TcpStream::connect_timeout(&address, TIMEOUT).map_err(context("connecting"))?;
+    socket.set_read_timeout(Some(TIMEOUT)).map_err(context("a timeout"))?;
     Ok(socket)
 }
 
 /// Sends a request and reads until the server closes the connection.
-fn ask(address: SocketAddr, request: &[u8]) -> Result<String, String> {
+fn round_trip(address: SocketAddr, request: &[u8]) -> Result<String, String> {
     let mut socket = connect(address)?;
-    socket.write_all(request).map_err(at("asking"))?;
-    let mut answer = Vec::new();
+    socket.write_all(request).map_err(context("sending the request"))?;
+    let mut response = Vec::new();
     // The server may reset the connection without reading the request.
-    if let Err(error) = socket.read_to_end(&mut answer)
+    if let Err(error) = socket.read_to_end(&mut response)
         && error.kind() != std::io::ErrorKind::ConnectionReset
     {
         return Err(format!("no answer: {error}"));
     }
-    Ok(String::from_utf8_lossy(&answer).into_owned())
+    Ok(String::from_utf8_lossy(&response).into_owned())
 }
 
 fn get(address: SocketAddr, path: &str) -> Result<String, String> {
-    ask(address, format!("GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").as_bytes())
+    round_trip(address, format!("GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").as_bytes())
 }
 
 /// Sends endless requests one byte at a time. Other requests must still be served.
@@ -49,7 +49,7 @@ pub fn slow_requests(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let mut open = Vec::new();
     for _ in 0..SLOW_REQUESTS {
         let Ok(mut socket) = connect(cluster.peer(leader)) else { break };
-        socket.write_all(b"POST /raft HTTP/1.1\r\nX-Slow: ").map_err(at("beginning"))?;
+        socket.write_all(b"POST /raft HTTP/1.1\r\nX-Slow: ").map_err(context("beginning"))?;
         open.push(socket);
     }
     let end = Instant::now() + SLOW_FOR;
@@ -58,8 +58,8 @@ pub fn slow_requests(cluster: &Cluster, leader: usize) -> Result<(), String> {
         open.retain_mut(|socket| socket.write_all(b"x").is_ok());
         thread::sleep(Duration::from_millis(500));
     }
-    let answer = get(cluster.peer(leader), "/version")?;
-    if answer.contains("etcdserver") { Ok(()) } else { Err(format!("the peer port answers {answer:?}")) }
+    let response = get(cluster.peer(leader), "/version")?;
+    if response.contains("etcdserver") { Ok(()) } else { Err(format!("the peer port answers {response:?}")) }
 }
 
 /// Starts many snapshot uploads with a wrong cluster ID. The member's thread count must stay bounded.
@@ -84,7 +84,7 @@ pub fn refused_uploads(cluster: &Cluster, leader: usize) -> Result<(), String> {
 }
 
 /// Sends raft messages from a non-member, and invalid ones under a member's ID. The membership must not change.
-pub fn strange_messages(cluster: &Cluster, leader: usize) -> Result<(), String> {
+pub fn invalid_messages(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let to = cluster.status(leader)?;
     let header = to.header.unwrap_or_default();
     let follower = (leader + 1) % MEMBERS;
@@ -108,13 +108,13 @@ pub fn strange_messages(cluster: &Cluster, leader: usize) -> Result<(), String> 
         ..Default::default()
     };
     let messages = [
-        proposal(STRANGER, vec![entry(EntryType::EntryConfChange, removal.encode_to_vec())]),
+        proposal(NON_MEMBER_ID, vec![entry(EntryType::EntryConfChange, removal.encode_to_vec())]),
         proposal(member, vec![entry(EntryType::EntryNormal, b"\xff\xff\xff".to_vec())]),
         proposal(member, vec![entry(EntryType::EntryConfChange, b"\xff\xff\xff".to_vec())]),
         proposal(member, Vec::new()),
         raftpb::Message {
             r#type: Some(MessageType::MsgApp as i32),
-            from: Some(STRANGER),
+            from: Some(NON_MEMBER_ID),
             to: Some(header.member_id),
             term: Some(u64::MAX - 1),
             commit: Some(u64::MAX),
@@ -139,7 +139,7 @@ pub fn strange_messages(cluster: &Cluster, leader: usize) -> Result<(), String> 
             message.from(),
             body.len()
         );
-        ask(cluster.peer(leader), &[head.as_bytes(), &body].concat())?;
+        round_trip(cluster.peer(leader), &[head.as_bytes(), &body].concat())?;
     }
     thread::sleep(Duration::from_secs(1));
     let members = get(cluster.peer(leader), "/members")?;

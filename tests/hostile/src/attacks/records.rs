@@ -1,14 +1,14 @@
 //! Abuse of the TLS record layer by a client with a valid certificate.
 
 use super::{
-    at,
-    handshakes::{hello, together},
+    context,
+    handshakes::{hello, in_parallel},
 };
 use crate::{
     cluster::Cluster,
     http2::{self, Connection, END_STREAM},
     identity::VERSIONS,
-    record::{ALERT, DATA, HANDSHAKE, Sealer, open},
+    record::{ALERT, DATA, HANDSHAKE, RecordWriter, open},
 };
 use rustls::ClientConnection;
 use std::{io::Write, sync::Mutex, thread, time::Duration};
@@ -18,7 +18,7 @@ use tls::Versions;
 const RECORDS: usize = 10_000;
 const HELLO_REQUEST: [u8; 4] = [0; 4];
 /// The header of a Certificate message that declares a length of 16 MB.
-const ENDLESS: [u8; 4] = [11, 0xff, 0xff, 0xff];
+const HUGE_CERTIFICATE_HEADER: [u8; 4] = [11, 0xff, 0xff, 0xff];
 const NO_RENEGOTIATION: [u8; 2] = [1, 100];
 const RECORD_BYTES_MAX: usize = 1 << 14;
 const KEY_UPDATES: usize = 1000;
@@ -30,7 +30,7 @@ const TINY_KEY_BYTES: usize = 60_000;
 
 /// The percentage of a member's file descriptors that idle connections take. The rest is left for its own files, for
 /// non-members on the peer port, and for well-behaved clients.
-const IDLE_SHARE: usize = 80;
+const IDLE_PERCENT: usize = 80;
 const IDLE_FOR: Duration = Duration::from_secs(2);
 /// The most resident memory that a member may use per idle connection.
 const IDLE_BYTES_MAX: u64 = 64 << 10;
@@ -40,43 +40,47 @@ pub fn forbidden(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let hello = hello()?;
     // Strip the record header, leaving the handshake message.
     let hello = &hello[5..];
-    let many = |sealer: &mut Sealer, kind, content: &[u8]| -> Vec<u8> {
-        (0..RECORDS).flat_map(|_| sealer.seal(kind, content)).collect()
+    let many = |writer: &mut RecordWriter, kind, content: &[u8]| -> Vec<u8> {
+        (0..RECORDS).flat_map(|_| writer.seal(kind, content)).collect()
     };
     for versions in VERSIONS {
-        let connector = cluster.identity().known(versions)?;
+        let connector = cluster.identity().connector(versions)?;
         for address in [cluster.client(leader), cluster.secure_peer(leader)] {
-            let ends = |what: &str, make: &dyn Fn(&mut Sealer) -> Vec<u8>| {
-                let mut sealer = Sealer::connect(address, &connector).map_err(at("a handshake"))?;
-                let bytes = make(&mut sealer);
-                sealer.ends(&bytes).then_some(()).ok_or_else(|| format!("{address} goes on after {what}"))
+            let closes_after = |what: &str, generate: &dyn Fn(&mut RecordWriter) -> Vec<u8>| {
+                let mut writer =
+                    RecordWriter::connect(address, &connector).map_err(context("a handshake"))?;
+                let bytes = generate(&mut writer);
+                writer
+                    .closes_after(&bytes)
+                    .then_some(())
+                    .ok_or_else(|| format!("{address} kept the connection open after {what}"))
             };
-            ends("another handshake", &|sealer| many(sealer, HANDSHAKE, hello))?;
-            ends("a server's word", &|sealer| many(sealer, HANDSHAKE, &HELLO_REQUEST))?;
-            ends("empty records", &|sealer| many(sealer, DATA, &[]))?;
-            ends("warnings", &|sealer| many(sealer, ALERT, &NO_RENEGOTIATION))?;
-            ends("an endless message", &|sealer| {
-                let first = sealer.seal(HANDSHAKE, &ENDLESS);
-                [first, (0..100).flat_map(|_| sealer.seal(HANDSHAKE, &[0; RECORD_BYTES_MAX])).collect()]
+            closes_after("another handshake", &|writer| many(writer, HANDSHAKE, hello))?;
+            closes_after("HelloRequest messages", &|writer| many(writer, HANDSHAKE, &HELLO_REQUEST))?;
+            closes_after("empty records", &|writer| many(writer, DATA, &[]))?;
+            closes_after("warnings", &|writer| many(writer, ALERT, &NO_RENEGOTIATION))?;
+            closes_after("an endless message", &|writer| {
+                let first = writer.seal(HANDSHAKE, &HUGE_CERTIFICATE_HEADER);
+                [first, (0..100).flat_map(|_| writer.seal(HANDSHAKE, &[0; RECORD_BYTES_MAX])).collect()]
                     .concat()
             })?;
-            ends("a long record", &|sealer| sealer.seal(DATA, &[0; RECORD_BYTES_MAX + 1]))?;
-            ends("a record twice", &|sealer| sealer.seal(DATA, b"P").repeat(2))?;
+            closes_after("a long record", &|writer| writer.seal(DATA, &[0; RECORD_BYTES_MAX + 1]))?;
+            closes_after("a record twice", &|writer| writer.seal(DATA, b"P").repeat(2))?;
         }
     }
     Ok(())
 }
 
 /// Sends many TLS 1.3 KeyUpdate messages with no data in between.
-pub fn new_keys(cluster: &Cluster, leader: usize) -> Result<(), String> {
-    let connector = cluster.identity().known(VERSIONS[1])?;
+pub fn key_updates(cluster: &Cluster, leader: usize) -> Result<(), String> {
+    let connector = cluster.identity().connector(VERSIONS[1])?;
     for address in [cluster.client(leader), cluster.secure_peer(leader)] {
         let name = tls::server_name("127.0.0.1")?;
-        let mut session = ClientConnection::new(connector.config(), name).map_err(at("a session"))?;
-        let mut socket = open(address).map_err(at("connect"))?;
-        session.complete_io(&mut socket).map_err(at("a handshake"))?;
+        let mut session = ClientConnection::new(connector.config(), name).map_err(context("a session"))?;
+        let mut socket = open(address).map_err(context("connect"))?;
+        session.complete_io(&mut socket).map_err(context("a handshake"))?;
         for _ in 0..KEY_UPDATES {
-            session.refresh_traffic_keys().map_err(at("new keys"))?;
+            session.refresh_traffic_keys().map_err(context("new keys"))?;
             // The server may close the connection.
             if session.write_tls(&mut socket).is_err() {
                 break;
@@ -88,8 +92,8 @@ pub fn new_keys(cluster: &Cluster, leader: usize) -> Result<(), String> {
 
 /// Sends valid calls with each byte in a separate TLS record.
 pub fn tiny(cluster: &Cluster, leader: usize) -> Result<(), String> {
-    let connector = cluster.identity().known(Versions::default())?;
-    let mut calls = http2::greeting(1 << 16);
+    let connector = cluster.identity().connector(Versions::default())?;
+    let mut calls = http2::preface(1 << 16);
     for stream in (1..).step_by(2).take(TINY_CALLS) {
         calls.extend(http2::headers(stream, "/etcdserverpb.KV/Range", 0));
         let key = [&[0x0a, 0xe0, 0xd4, 0x03][..], &[b'k'; TINY_KEY_BYTES]].concat();
@@ -97,9 +101,10 @@ pub fn tiny(cluster: &Cluster, leader: usize) -> Result<(), String> {
     }
     let mut ready = Vec::new();
     for _ in 0..TINY_CONNECTIONS {
-        let mut sealer = Sealer::connect(cluster.client(leader), &connector).map_err(at("a handshake"))?;
-        let records: Vec<u8> = calls.iter().flat_map(|byte| sealer.seal(DATA, &[*byte])).collect();
-        ready.push((sealer.socket, records));
+        let mut writer =
+            RecordWriter::connect(cluster.client(leader), &connector).map_err(context("a handshake"))?;
+        let records: Vec<u8> = calls.iter().flat_map(|byte| writer.seal(DATA, &[*byte])).collect();
+        ready.push((writer.socket, records));
     }
     thread::scope(|scope| {
         let send = |(mut socket, records): (std::net::TcpStream, Vec<u8>)| {
@@ -108,18 +113,19 @@ pub fn tiny(cluster: &Cluster, leader: usize) -> Result<(), String> {
         let threads: Vec<_> = ready.into_iter().map(send).collect();
         let sent: Result<Vec<_>, _> =
             threads.into_iter().map(|thread| thread.join().expect("it does not panic")).collect();
-        sent.map(drop).map_err(at("sending"))
+        sent.map(drop).map_err(context("sending"))
     })
 }
 
 /// Opens almost as many TLS connections as a member accepts, and leaves them idle.
 pub fn idle(cluster: &Cluster, leader: usize) -> Result<(), String> {
-    let connector = cluster.identity().known(Versions::default())?;
-    let count = cluster.descriptors() * IDLE_SHARE / 100;
+    let connector = cluster.identity().connector(Versions::default())?;
+    let count = cluster.descriptors() * IDLE_PERCENT / 100;
     let before = cluster.resident(leader);
     let open = Mutex::new(Vec::new());
-    together(count, || {
-        let connection = Connection::secure(cluster.client(leader), &connector).map_err(at("connecting"))?;
+    in_parallel(count, || {
+        let connection =
+            Connection::secure(cluster.client(leader), &connector).map_err(context("connecting"))?;
         open.lock().expect("nobody panics").push(connection);
         Ok(())
     })?;
@@ -129,7 +135,7 @@ pub fn idle(cluster: &Cluster, leader: usize) -> Result<(), String> {
         return Err(format!("an idle connection takes {} KiB", each >> 10));
     }
     // The peer port closes idle connections, so failures are expected here.
-    together(count / 2, || {
+    in_parallel(count / 2, || {
         let connection = Connection::secure(cluster.secure_peer(leader), &connector);
         open.lock().expect("nobody panics").extend(connection.ok());
         Ok(())

@@ -1,6 +1,6 @@
 //! Floods of connections, HTTP/2 streams and frames.
 
-use super::at;
+use super::context;
 use crate::{
     cluster::Cluster,
     http2::{self, Connection, END_STREAM, INITIAL_WINDOW_SIZE, RST_STREAM},
@@ -61,22 +61,22 @@ fn flood(
     each: impl Fn(u32) -> Vec<u8>,
     last: Vec<u8>,
 ) -> Result<(), String> {
-    let mut connection = Connection::open(address).map_err(at("connecting"))?;
-    connection.socket.set_timeout(Duration::from_secs(1)).map_err(at("a timeout"))?;
+    let mut connection = Connection::open(address).map_err(context("connecting"))?;
+    connection.socket.set_timeout(Duration::from_secs(1)).map_err(context("a timeout"))?;
     let mut left = streams;
     while left > 0 {
         let burst = left.min(BURST);
         left -= burst;
         let frames: Vec<u8> = (0..burst).flat_map(|_| each(connection.stream())).collect();
-        if ended(connection.send(&frames))? {
+        if server_gave_up(connection.send(&frames))? {
             return Ok(());
         }
     }
-    ended(connection.send(&last)).map(drop)
+    server_gave_up(connection.send(&last)).map(drop)
 }
 
 /// Whether the result of a write shows that the server has disconnected or stopped reading.
-pub fn ended(sent: std::io::Result<()>) -> Result<bool, String> {
+pub fn server_gave_up(sent: std::io::Result<()>) -> Result<bool, String> {
     match sent {
         Ok(()) => Ok(false),
         Err(error) => match error.kind() {

@@ -16,14 +16,14 @@ pub(super) fn check(operations: &[Operation], claims: &Claims) -> Result<(), Vio
     let mut answered: Vec<Placed> = operations.iter().filter_map(place).collect();
     let unknown = claims.iter().map(|(revision, at)| (*revision, &operations[*at]));
     let unknown = unknown.filter(|(_, operation)| operation.answer().is_none());
-    let mut begun: Vec<Placed> = answered.clone();
-    begun.extend(unknown.map(|(revision, operation)| Placed { operation, revision, writes: true }));
-    begun.sort_by_key(|placed| placed.operation.called);
+    let mut started: Vec<Placed> = answered.clone();
+    started.extend(unknown.map(|(revision, operation)| Placed { operation, revision, writes: true }));
+    started.sort_by_key(|placed| placed.operation.called);
     answered.sort_by_key(|placed| placed.operation.ended);
 
     let mut ended = answered.into_iter().peekable();
     let mut highest: Option<Placed> = None;
-    for later in begun {
+    for later in started {
         while let Some(earlier) = ended.next_if(|e| e.operation.ended < later.operation.called) {
             if highest.is_none_or(|h| earlier.revision > h.revision) {
                 highest = Some(earlier);

@@ -22,34 +22,34 @@ use tls::{Connector, Versions};
 
 /// The pause between two writes.
 const WRITE_PAUSE: Duration = Duration::from_millis(5);
-const ENTRY_PAUSE: Duration = Duration::from_millis(50);
+const CONNECT_PAUSE: Duration = Duration::from_millis(50);
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The first argument that makes this program run as the probe.
-pub const WORD: &str = "witness";
+pub const SUBCOMMAND: &str = "probe";
 
 /// The latency that one probe client measured.
 #[derive(Clone, Copy, Debug)]
-pub struct Waited {
+pub struct Latency {
     pub median: Duration,
     pub slowest: Duration,
 }
 
-type Outcome = Result<Waited, String>;
+type Outcome = Result<Latency, String>;
 
-pub struct Witness(Child);
+pub struct Probe(Child);
 
-pub struct Served {
+pub struct Report {
     pub write: Outcome,
-    pub entry: Outcome,
+    pub connect: Outcome,
 }
 
-impl Witness {
+impl Probe {
     /// Starts the probe process and waits until it has connected.
-    pub fn start(cluster: &Cluster, leader: usize) -> Result<Witness, String> {
+    pub fn start(cluster: &Cluster, leader: usize) -> Result<Probe, String> {
         let start = || {
             let mut process = Command::new(std::env::current_exe()?)
-                .arg(WORD)
+                .arg(SUBCOMMAND)
                 .args(
                     [cluster.client(leader), cluster.secure_peer(leader)].map(|address| address.to_string()),
                 )
@@ -59,47 +59,47 @@ impl Witness {
                 .spawn()?;
             let mut ready = [0];
             process.stdout.as_mut().expect("it is piped").read_exact(&mut ready)?;
-            Ok(Witness(process))
+            Ok(Probe(process))
         };
-        start().map_err(|error: io::Error| format!("no witness: {error}"))
+        start().map_err(|error: io::Error| format!("no probe: {error}"))
     }
 
-    pub fn stop(mut self) -> Served {
+    pub fn stop(mut self) -> Report {
         // The probe runs until its standard input is closed.
         drop(self.0.stdin.take());
         let mut lines = BufReader::new(self.0.stdout.take().expect("it is piped")).lines();
         let mut outcome = || match lines.next() {
             Some(Ok(line)) => read(&line),
-            _ => Err("the witness has ended".into()),
+            _ => Err("the probe has ended".into()),
         };
-        let served = Served { write: outcome(), entry: outcome() };
+        let report = Report { write: outcome(), connect: outcome() };
         drop(self.0.wait());
-        served
+        report
     }
 }
 
 /// The probe's main function. Its arguments are the client address, the peer address and the certificate directory.
-pub fn run(words: &[String]) -> Result<(), String> {
-    let [client, peer, directory] = words else {
-        return Err(format!("{WORD} needs two addresses and a directory"));
+pub fn run(args: &[String]) -> Result<(), String> {
+    let [client, peer, directory] = args else {
+        return Err(format!("{SUBCOMMAND} needs two addresses and a directory"));
     };
-    let address = |word: &String| word.parse::<SocketAddr>().map_err(|e| format!("{word}: {e}"));
+    let address = |arg: &String| arg.parse::<SocketAddr>().map_err(|e| format!("{arg}: {e}"));
     let (client, peer) = (address(client)?, address(peer)?);
-    let connector = Identity::made(Path::new(directory)).known(Versions::default())?;
+    let connector = Identity::load(Path::new(directory)).connector(Versions::default())?;
     let mut writer = Connection::secure(client, &connector).map_err(|e| format!("cannot connect: {e}"))?;
     println!();
     let stop = Arc::new(AtomicBool::new(false));
     let write = repeat(&stop, WRITE_PAUSE, move || put(&mut writer));
-    let entry = repeat(&stop, ENTRY_PAUSE, move || {
+    let connect = repeat(&stop, CONNECT_PAUSE, move || {
         put(&mut Connection::secure(client, &connector)?)?;
-        insist(|| version(peer, &connector))
+        retry(|| version(peer, &connector))
     });
     // Wait until the parent closes standard input.
     io::stdin().read_to_end(&mut Vec::new()).map_err(|e| e.to_string())?;
     stop.store(true, Relaxed);
-    for thread in [write, entry] {
-        match thread.join().unwrap_or(Err("a witness panicked".into())) {
-            Ok(Waited { median, slowest }) => println!("{} {}", median.as_micros(), slowest.as_micros()),
+    for thread in [write, connect] {
+        match thread.join().unwrap_or(Err("a probe panicked".into())) {
+            Ok(Latency { median, slowest }) => println!("{} {}", median.as_micros(), slowest.as_micros()),
             Err(error) => println!("{}", error.replace('\n', " ")),
         }
     }
@@ -108,10 +108,10 @@ pub fn run(words: &[String]) -> Result<(), String> {
 
 /// Parses a line of the probe's output: the median and maximum latency in microseconds, or an error message.
 fn read(line: &str) -> Outcome {
-    let numbers: Option<Vec<u64>> = line.split(' ').map(|word| word.parse().ok()).collect();
+    let numbers: Option<Vec<u64>> = line.split(' ').map(|arg| arg.parse().ok()).collect();
     match numbers.as_deref() {
         Some(&[median, slowest]) => {
-            Ok(Waited { median: Duration::from_micros(median), slowest: Duration::from_micros(slowest) })
+            Ok(Latency { median: Duration::from_micros(median), slowest: Duration::from_micros(slowest) })
         }
         _ => Err(line.to_owned()),
     }
@@ -125,22 +125,22 @@ fn repeat(
 ) -> JoinHandle<Outcome> {
     let stop = stop.clone();
     thread::spawn(move || {
-        let mut waited = Vec::new();
+        let mut latency = Vec::new();
         while !stop.load(Relaxed) {
-            let begun = Instant::now();
-            one().map_err(|error| format!("{error} after {:?}", begun.elapsed()))?;
-            waited.push(begun.elapsed());
+            let started = Instant::now();
+            one().map_err(|error| format!("{error} after {:?}", started.elapsed()))?;
+            latency.push(started.elapsed());
             thread::sleep(pause);
         }
-        waited.sort_unstable();
-        let at = |place: usize| waited.get(place).copied().unwrap_or_default();
-        Ok(Waited { median: at(waited.len() / 2), slowest: at(waited.len().saturating_sub(1)) })
+        latency.sort_unstable();
+        let at = |place: usize| latency.get(place).copied().unwrap_or_default();
+        Ok(Latency { median: at(latency.len() / 2), slowest: at(latency.len().saturating_sub(1)) })
     })
 }
 
 /// Retries for up to [`TIMEOUT`]. Non-members share a limited number of connections to the peer port, so the probe may
 /// be evicted.
-fn insist(mut one: impl FnMut() -> io::Result<()>) -> io::Result<()> {
+fn retry(mut one: impl FnMut() -> io::Result<()>) -> io::Result<()> {
     let until = Instant::now() + TIMEOUT;
     loop {
         match one() {
@@ -151,9 +151,9 @@ fn insist(mut one: impl FnMut() -> io::Result<()>) -> io::Result<()> {
 }
 
 fn put(connection: &mut Connection) -> io::Result<()> {
-    let put = PutRequest { key: "witness".into(), value: "v".into(), ..Default::default() }.encode_to_vec();
-    let answer = connection.call("/etcdserverpb.KV/Put", &put)?;
-    answer.map(drop).ok_or_else(|| io::Error::other("a put was refused"))
+    let put = PutRequest { key: "probe".into(), value: "v".into(), ..Default::default() }.encode_to_vec();
+    let response = connection.call("/etcdserverpb.KV/Put", &put)?;
+    response.map(drop).ok_or_else(|| io::Error::other("a put was refused"))
 }
 
 /// Requests `/version` on the peer port, as other members do.
@@ -163,10 +163,10 @@ fn version(address: SocketAddr, connector: &Connector) -> io::Result<()> {
     let mut socket = socket.map_err(io::Error::other)?;
     socket.set_timeout(TIMEOUT)?;
     socket.write_all(b"GET /version HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")?;
-    let mut answer = String::new();
-    socket.read_to_string(&mut answer)?;
-    match answer.contains("etcdserver") {
+    let mut response = String::new();
+    socket.read_to_string(&mut response)?;
+    match response.contains("etcdserver") {
         true => Ok(()),
-        false => Err(io::Error::other(format!("the members' port answers {answer:?}"))),
+        false => Err(io::Error::other(format!("the peer port responded with {response:?}"))),
     }
 }

@@ -1,6 +1,6 @@
 //! Clients that request much data and read it slowly or not at all.
 
-use super::at;
+use super::context;
 use crate::{
     cluster::Cluster,
     http2::{self, Connection, DATA, END_STREAM},
@@ -13,32 +13,38 @@ use proto::{
 };
 use std::{thread, time::Duration};
 
-const LISTENERS: usize = 20;
+const CONNECTIONS: usize = 20;
 const LONG_WATCHERS: u32 = 40_000;
 const LONG_KEY_BYTES: usize = 60_000;
 /// Bytes of flow-control window that the snapshot reader grants at a time.
 const CREDIT_BYTES: u32 = 4096;
-const DEAF_FOR: Duration = Duration::from_secs(5);
+const UNREAD_FOR: Duration = Duration::from_secs(5);
 
 /// Sends one request on each of many connections, then reads nothing for a while.
-fn ask_and_rest(cluster: &Cluster, leader: usize, path: &str, body: &[u8], flags: u8) -> Result<(), String> {
+fn request_without_reading(
+    cluster: &Cluster,
+    leader: usize,
+    path: &str,
+    body: &[u8],
+    flags: u8,
+) -> Result<(), String> {
     let mut open = Vec::new();
-    for _ in 0..LISTENERS {
-        let mut connection = Connection::open(cluster.client(leader)).map_err(at("connecting"))?;
+    for _ in 0..CONNECTIONS {
+        let mut connection = Connection::open(cluster.client(leader)).map_err(context("connecting"))?;
         let stream = connection.stream();
         let mut call = http2::headers(stream, path, 0);
         call.extend(http2::message(stream, body, flags));
-        connection.send(&call).map_err(at("asking"))?;
+        connection.send(&call).map_err(context("sending the request"))?;
         open.push(connection);
     }
-    thread::sleep(DEAF_FOR);
+    thread::sleep(UNREAD_FOR);
     Ok(())
 }
 
 /// Requests ranges of 40 MB without reading the responses.
 pub fn lists(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let all = RangeRequest { key: "range".into(), range_end: "rangf".into(), ..Default::default() };
-    ask_and_rest(cluster, leader, "/etcdserverpb.KV/Range", &all.encode_to_vec(), END_STREAM)
+    request_without_reading(cluster, leader, "/etcdserverpb.KV/Range", &all.encode_to_vec(), END_STREAM)
 }
 
 /// Watches all keys from revision 1 without reading the events.
@@ -50,14 +56,14 @@ pub fn watchers(cluster: &Cluster, leader: usize) -> Result<(), String> {
         ..Default::default()
     };
     let request = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
-    ask_and_rest(cluster, leader, "/etcdserverpb.Watch/Watch", &request.encode_to_vec(), 0)
+    request_without_reading(cluster, leader, "/etcdserverpb.Watch/Watch", &request.encode_to_vec(), 0)
 }
 
 /// Creates many watchers with very long keys, one after another. The server may reject them.
 pub fn long_watchers(cluster: &Cluster, leader: usize) -> Result<(), String> {
-    let mut connection = Connection::open(cluster.client(leader)).map_err(at("connecting"))?;
+    let mut connection = Connection::open(cluster.client(leader)).map_err(context("connecting"))?;
     let stream = connection.stream();
-    connection.send(&http2::headers(stream, "/etcdserverpb.Watch/Watch", 0)).map_err(at("opening"))?;
+    connection.send(&http2::headers(stream, "/etcdserverpb.Watch/Watch", 0)).map_err(context("opening"))?;
     for n in 0..LONG_WATCHERS {
         let mut key = vec![b'w'; LONG_KEY_BYTES];
         key.extend(n.to_be_bytes());
@@ -65,8 +71,8 @@ pub fn long_watchers(cluster: &Cluster, leader: usize) -> Result<(), String> {
         let request = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
         connection
             .send(&http2::message(stream, &request.encode_to_vec(), 0))
-            .map_err(at("creating a watcher"))?;
-        while connection.frame().map_err(at("a watcher"))?.kind != DATA {}
+            .map_err(context("creating a watcher"))?;
+        while connection.frame().map_err(context("a watcher"))?.kind != DATA {}
     }
     Ok(())
 }
@@ -74,11 +80,11 @@ pub fn long_watchers(cluster: &Cluster, leader: usize) -> Result<(), String> {
 /// Reads a snapshot to its end, in small flow-control increments.
 pub fn backup(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let mut connection =
-        Connection::with_window(cluster.client(leader), 1 << 16).map_err(at("connecting"))?;
+        Connection::with_window(cluster.client(leader), 1 << 16).map_err(context("connecting"))?;
     let stream = connection.stream();
     let mut call = http2::headers(stream, "/etcdserverpb.Maintenance/Snapshot", 0);
     call.extend(http2::message(stream, &SnapshotRequest {}.encode_to_vec(), END_STREAM));
-    connection.send(&call).map_err(at("asking"))?;
+    connection.send(&call).map_err(context("sending the request"))?;
     let (mut bytes, mut uncredited) = (0, 0_u32);
     loop {
         let frame = connection.frame().map_err(|e| format!("after {bytes} bytes of a backup: {e}"))?;
@@ -91,7 +97,7 @@ pub fn backup(cluster: &Cluster, leader: usize) -> Result<(), String> {
             while uncredited >= CREDIT_BYTES {
                 uncredited -= CREDIT_BYTES;
                 let credit = http2::window_update(stream, CREDIT_BYTES);
-                connection.send(&credit).map_err(at("giving credit"))?;
+                connection.send(&credit).map_err(context("giving credit"))?;
             }
         }
     }
