@@ -1,6 +1,6 @@
-//! `--discovery-srv` of both proxies: members from the SRV records of a domain, those that prove who they are.
+//! `--discovery-srv` for both proxies: finds members through the SRV records of a domain.
 //!
-//! It never uses an endpoint without TLS, unless it may use any.
+//! Unless `--insecure-discovery` is set, an endpoint is used only if it has a valid TLS certificate for the domain.
 
 use crate::failure::Failure;
 use client::{
@@ -16,20 +16,20 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Debug, Default)]
 pub struct Discovery {
-    /// Empty: nothing is discovered.
+    /// The domain to query. An empty string disables discovery.
     pub domain: String,
-    /// Tells clusters of one domain apart.
+    /// Distinguishes clusters within one domain.
     pub service_name: String,
     pub insecure: bool,
-    /// Who signed the members' certificates; `None`: whom the system trusts.
+    /// The CA file for verifying members; `None` for the system's trusted CAs.
     pub authorities: Option<PathBuf>,
 }
 
 impl Discovery {
-    /// Endpoints and their records.
+    /// Returns the discovered URLs with their SRV records.
     ///
     /// # Errors
-    /// The domain has no such records.
+    /// The SRV lookup failed.
     pub async fn endpoints(&self) -> Result<Vec<(String, Target)>, Failure> {
         let (domain, name) = (self.domain.clone(), self.service_name.clone());
         if domain.is_empty() {
@@ -54,7 +54,7 @@ impl Discovery {
         Ok(sound)
     }
 
-    /// Those that have a certificate for the domain, and why the others have not.
+    /// Returns the endpoints that have a valid certificate for the domain, and an error for each of the others.
     async fn validate(&self, found: Vec<(String, Target)>) -> (Vec<(String, Target)>, Vec<String>) {
         let settings = Settings {
             authorities: self.authorities.clone(),
@@ -86,7 +86,7 @@ async fn dial(connector: &Connector, url: &str) -> Result<(), String> {
     let stream = client::dial::tcp(&address)
         .await
         .map_err(|error| format!("dial tcp {address}: connect: {}", notation::os_error(&error)))?;
-    // The settings name whom the certificate must be for.
+    // The connector's settings supply the server name.
     let name = connector.name_of("")?;
     TlsConnector::from(connector.config()).connect(name, stream).await.map(drop).map_err(|error| {
         let reason = error.get_ref().and_then(|inner| inner.downcast_ref());

@@ -1,17 +1,17 @@
-//! Why a proxy does not start, and where etcd says so. It never prints: [`crate::run`] does.
+//! Startup errors, classified by where etcd prints them. [`crate::run`] prints them.
 
 use std::fmt::Display;
 
-/// The process ends with exit code 1 after these words.
+/// An error after which the process exits with code 1.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Failure {
-    /// On standard output, with whatever ends the line.
+    /// Printed verbatim on standard output.
     Out(String),
-    /// On standard error, as a line.
+    /// Printed on standard error, followed by a newline.
     Err(String),
-    /// On standard error, as it is: a command line that cannot be read.
+    /// An invalid command line, printed verbatim on standard error.
     Usage(String),
-    /// The log has it already.
+    /// The error has already been logged.
     Logged,
 }
 

@@ -1,6 +1,6 @@
-//! The command lines of both proxies: their flags, and what these come to. It never starts anything.
+//! Defines the flags of both proxies and parses them into settings.
 //!
-//! A flag for something that is not built is refused, unless it asks for what is done anyway.
+//! A flag for an unimplemented feature is rejected, unless its value matches the actual behaviour.
 
 use crate::{
     discovery::Discovery,
@@ -17,7 +17,7 @@ use cobra::{
 };
 use notation::GoDuration;
 
-/// What a command line asks for.
+/// The result of parsing a command line.
 #[derive(Debug)]
 pub enum Chosen {
     Text(String),
@@ -25,7 +25,7 @@ pub enum Chosen {
     GrpcProxy { settings: Box<l7::Settings>, debug: bool },
 }
 
-/// What a command runs.
+/// The proxy that a `start` command runs.
 #[derive(Clone, Copy, Debug)]
 enum Start {
     Gateway,
@@ -64,19 +64,19 @@ static PROGRAM: Program<Start> = Program {
         ..Command::NONE
     },
     groups: &[],
-    // Each help begins with what the command does, and ends without a hint.
+    // An empty hint makes each help text start with the command's description.
     flags_hint: Some(""),
     repeats_mistakes: false,
 };
 
-/// What a command line asks for; it begins with the program's name.
+/// Parses a command line that starts with the program's name.
 ///
 /// # Errors
-/// It cannot be read, or not be done.
+/// The command line is invalid or requests an unsupported feature.
 pub fn read(arguments: &[String]) -> Result<Chosen, Failure> {
     let words: Vec<Arg> = arguments.iter().skip(1).map(|word| word.as_bytes().to_vec()).collect();
     match resolve(PROGRAM.root, &words) {
-        // Shortened names are for the tools.
+        // Unlike the subcommands of etcdctl and etcdutl, `start` cannot be abbreviated.
         Resolved::Run(Invocation { path, .. }) if !words.iter().any(|word| word == b"start") => {
             let parent = Path { commands: path.commands[..path.commands.len() - 1].to_vec() };
             Ok(Chosen::Text(help(&PROGRAM, &parent)))
@@ -101,7 +101,7 @@ pub fn read(arguments: &[String]) -> Result<Chosen, Failure> {
     }
 }
 
-/// It is said twice, the second time without an end of line, as in etcd.
+/// As in etcd, the error appears before and after the usage, the second time without a newline.
 fn mistake(path: &Path<Start>, error: &str) -> Failure {
     Failure::Usage(format!("Error: {error}\n{}\n{error}", usage(&PROGRAM, path)))
 }
@@ -115,7 +115,7 @@ const PING_TIMEOUT_DEFAULT: GoDuration = GoDuration::from_secs(20);
 /// The shortest pause of a periodic task: one millisecond, the resolution of the timers.
 const INTERVAL_MIN: GoDuration = GoDuration(1_000_000);
 const AUTO_SYNC: &str = "endpoints-auto-sync-interval";
-/// The one flag of 32 bits.
+/// The only flag whose value must fit into 32 bits.
 const STREAMS: &str = "max-concurrent-streams";
 
 const LISTEN_ADDR: Flag = Flag::string("listen-addr", "127.0.0.1:23790", "address to listen on");
@@ -245,7 +245,7 @@ fn grpc_proxy(flags: &Flags) -> Result<l7::Settings, Failure> {
         certificate: text(certificate),
         key: text(key),
     };
-    // Whoever asks for the usual pace gets no worse: pings are never too many here.
+    // Client pings are not rate-limited, so a limit stricter than the default cannot be honoured.
     if flags.duration("grpc-keepalive-min-time") > MIN_PING_TIME {
         return Err(not_built("grpc-keepalive-min-time"));
     }

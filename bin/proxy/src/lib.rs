@@ -1,8 +1,6 @@
-//! The proxies that `etcd` can be instead of a member: `etcd gateway` passes TCP connections on ([`l4`]), `etcd grpc-proxy`
-//! speaks etcd's API and answers some of it itself ([`l7`]).
+//! The proxy subcommands of `etcd`: the TCP proxy `etcd gateway` ([`l4`]) and the API proxy `etcd grpc-proxy` ([`l7`]).
 //!
-//! They never hold data of their own. They run on tokio, which the member does without: its runtime is started here and nowhere
-//! else. Texts, exit codes and log lines are those of etcd's proxies. Start at [`run`].
+//! Unlike a member, they run on tokio. Their messages, exit codes and log lines match etcd's proxies. Start at [`run`].
 
 mod discovery;
 mod failure;
@@ -22,19 +20,19 @@ use std::{
     process::ExitCode,
 };
 
-/// What the program around it does for a proxy.
+/// Callbacks that the enclosing program provides.
 #[derive(Clone, Copy, Debug)]
 pub struct Process {
-    /// Tells the init system that clients are served.
+    /// Notifies the init system that the proxy is ready.
     pub ready: fn(),
-    /// Makes the log tell details.
+    /// Enables debug logging.
     pub debug: fn(),
 }
 
-/// First arguments for which [`run`] is there.
+/// The subcommands that [`run`] handles.
 pub const COMMANDS: [&str; 2] = ["gateway", "grpc-proxy"];
 
-/// Runs a proxy until the process ends, or says why not. `arguments` begin with the program's name.
+/// Runs a proxy until the process ends, or prints why it cannot start. `arguments` start with the program's name.
 pub fn run(arguments: &[String], process: Process) -> ExitCode {
     let outcome = match flags::read(arguments) {
         Ok(Chosen::Text(text)) => {
@@ -68,7 +66,7 @@ fn start(proxy: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure
     runtime.block_on(proxy)
 }
 
-/// Whoever should read it may be gone.
+/// Writes `text`, ignoring errors such as a closed pipe.
 fn say(stream: &mut impl Write, text: &str) {
     let _gone = stream.write_all(text.as_bytes()).and_then(|()| stream.flush());
 }

@@ -1,8 +1,8 @@
-//! Chance, as much as it takes to spread load. It never decides about anything secret.
+//! Random numbers for load balancing. They are not cryptographically secure.
 
 use std::hash::{BuildHasher, Hasher, RandomState};
 
-/// A number below another, random as the keys of hash tables are.
+/// Returns a number less than `below`, derived from the standard library's random hash keys.
 pub fn lot(below: usize) -> usize {
     (RandomState::new().build_hasher().finish() % below as u64) as usize
 }

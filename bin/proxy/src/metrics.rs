@@ -1,6 +1,4 @@
-//! What the proxy counts, as Prometheus reads it. It never counts what members do: they have metrics of their own.
-//!
-//! There is one proxy in a process, so there is one set of counters.
+//! The proxy's own Prometheus metrics. They are global, because a process runs only one proxy.
 
 use std::{
     collections::BTreeMap,
@@ -12,7 +10,7 @@ use std::{
 };
 use tonic::Code;
 
-/// A number that goes up and down.
+/// The value of a gauge or counter.
 #[derive(Debug, Default)]
 pub struct Number(AtomicI64);
 
@@ -26,9 +24,9 @@ impl Number {
     }
 }
 
-/// Watchers that share a watch of the members with others.
+/// The number of upstream watches saved by sharing.
 pub static WATCHERS_COALESCING: Number = Number(AtomicI64::new(0));
-/// Events that did not have to be fetched once more.
+/// The number of upstream watch responses saved by sharing.
 pub static EVENTS_COALESCING: Number = Number(AtomicI64::new(0));
 pub static CACHE_KEYS: Number = Number(AtomicI64::new(0));
 pub static CACHE_HITS: Number = Number(AtomicI64::new(0));
@@ -39,9 +37,9 @@ static CALLS: Mutex<BTreeMap<Method, Calls>> = Mutex::new(BTreeMap::new());
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Method {
-    /// `etcdserverpb.KV/Range`.
+    /// For example `etcdserverpb.KV/Range`.
     path: String,
-    /// `unary`, `bidi_stream`.
+    /// The `grpc_type` label, such as `unary` or `bidi_stream`.
     kind: &'static str,
 }
 
@@ -53,7 +51,7 @@ struct Calls {
     handled: BTreeMap<String, u64>,
 }
 
-/// One call that is being answered. Dropped before its end it was given up by its client.
+/// Records the metrics of one call. If dropped before the call has ended, it counts the call as canceled.
 #[derive(Debug)]
 pub struct Call {
     method: Method,
@@ -97,12 +95,12 @@ impl Drop for Call {
     }
 }
 
-/// Adds the families that `render` writes to every answer of `/proxy/metrics`. Only the first call counts.
+/// Adds the metric families that `render` returns to `/proxy/metrics`. Only the first call has an effect.
 pub fn include_metrics(render: fn() -> String) {
     PROCESS_FAMILIES.get_or_init(|| render);
 }
 
-/// Everything, in the text format.
+/// Renders all metrics in the Prometheus text format.
 pub fn text() -> String {
     let mut text = PROCESS_FAMILIES.get().map_or_else(String::new, |render| render());
     let own = [

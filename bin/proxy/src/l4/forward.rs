@@ -1,4 +1,4 @@
-//! Connections of clients, each passed on to a member. It never keeps more of one than its two buffers.
+//! Forwards each client connection to a member, with one fixed-size buffer per direction.
 
 use super::remotes::Remotes;
 use std::{io, sync::Arc};
@@ -7,10 +7,10 @@ use tokio::{
     net::{TcpListener, TcpStream},
 };
 
-/// What is on its way in one direction.
+/// The buffer size for each direction.
 const BUFFER_BYTES: usize = 64 * 1024;
 
-/// Accepts for ever.
+/// Accepts and forwards connections until the process ends.
 pub async fn serve(listener: TcpListener, remotes: Arc<Remotes>) {
     loop {
         let stream = crate::serve::accept(&listener).await;
@@ -18,10 +18,10 @@ pub async fn serve(listener: TcpListener, remotes: Arc<Remotes>) {
     }
 }
 
-/// When one side has said everything, both connections end, as etcd's gateway has it.
+/// Copies bytes both ways. As in etcd's gateway, both connections close when either side reaches end of stream.
 async fn pass_on(client: TcpStream, remotes: Arc<Remotes>) {
     let Some(member) = remotes.connect().await else { return };
-    // A message that is complete leaves at once.
+    // Disable Nagle's algorithm, so that small messages are not delayed.
     let (_, _) = (client.set_nodelay(true), member.set_nodelay(true));
     let ((from_client, to_client), (from_member, to_member)) = (client.into_split(), member.into_split());
     tokio::select! {

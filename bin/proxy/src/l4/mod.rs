@@ -1,4 +1,4 @@
-//! `etcd gateway`: passes TCP connections on to members, whatever they carry. It never looks into them.
+//! `etcd gateway`: a TCP proxy that forwards connections to members without inspecting them.
 
 mod forward;
 mod remotes;
@@ -9,13 +9,13 @@ use notation::{GoDuration, UrlParts, quote, split_host_port};
 use remotes::{Remote, Remotes};
 use std::{collections::HashSet, net::IpAddr, net::ToSocketAddrs, sync::Arc};
 
-/// Between two looks after remotes that could not be reached, if the flag says 0.
+/// The interval at which unreachable members are retried if `--retry-delay` is 0.
 const RETRY_DELAY: GoDuration = GoDuration(5 * 60 * 1_000_000_000);
 
 #[derive(Debug)]
 pub struct Settings {
     pub listen: String,
-    /// Asked first; what it finds replaces the endpoints.
+    /// Discovered endpoints, if there are any, replace `endpoints`.
     pub discovery: Discovery,
     pub endpoints: Vec<String>,
     pub retry_delay: GoDuration,
@@ -24,7 +24,7 @@ pub struct Settings {
 /// Serves until the process ends.
 ///
 /// # Errors
-/// It cannot begin.
+/// The gateway cannot start.
 pub async fn run(settings: Settings, ready: fn()) -> Result<(), Failure> {
     let discovered = settings.discovery.endpoints().await?;
     let targets: Vec<Target> = match discovered.is_empty() {
@@ -45,19 +45,19 @@ pub async fn run(settings: Settings, ready: fn()) -> Result<(), Failure> {
     Ok(())
 }
 
-/// An endpoint of the flag: `host:port`, with a scheme or without.
+/// Parses a value of `--endpoints`: `host:port` with an optional scheme.
 fn target(endpoint: &str) -> Result<Target, Failure> {
     let parts = UrlParts::parse(endpoint).ok().filter(|parts| !parts.host.is_empty());
     let endpoint = parts.map_or_else(|| endpoint.to_owned(), |parts| parts.host);
     let Some((host, port)) = split_host_port(&endpoint) else {
         return Err(Failure::Out(format!("error parsing endpoint {}", quote(&endpoint))));
     };
-    // As `Sscanf`: what is no number counts as 0.
+    // As with Go's `Sscanf`, an invalid port becomes 0.
     let port = port.parse().unwrap_or(0);
     Ok(Target { priority: 0, weight: 0, host: host.to_owned(), port })
 }
 
-/// A gateway that is its own endpoint would call itself without end.
+/// Rejects an endpoint that resolves to the listen address, since the gateway would connect to itself endlessly.
 fn check_for_circle(listen: &str, targets: &[Target]) -> Result<(), Failure> {
     let refused = |text: &str, name: &str| Failure::line(format!("{text}: {name}"));
     let (host, port) =

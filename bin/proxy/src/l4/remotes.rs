@@ -1,7 +1,7 @@
-//! The members behind a gateway, and whose turn it is. It never opens a connection but to see whether one is back.
+//! Selects a member for each connection, and tracks which members are reachable.
 //!
-//! Those of the lowest priority number count, as long as one of them can be reached. Among them weights decide by lot; those
-//! without a weight take turns.
+//! Only the reachable members with the lowest SRV priority are candidates. Weighted members are picked at random in
+//! proportion to their weights; unweighted members are picked round-robin.
 
 use crate::lot::lot;
 use client::srv::Target;
@@ -36,7 +36,7 @@ impl Remote {
     }
 
     /// # Errors
-    /// In Go's words.
+    /// The connection failed. The message matches Go's.
     async fn connect(&self) -> Result<TcpStream, String> {
         let connected = match timeout(CONNECT_TIMEOUT, client::dial::tcp(&self.address)).await {
             Ok(connected) => connected.map_err(|error: io::Error| format!("connect: {}", os_error(&error))),
@@ -80,7 +80,7 @@ impl Remotes {
         self.all.iter().map(|remote| remote.address.as_str()).collect()
     }
 
-    /// A connection to the first of them that can be reached.
+    /// Picks members until one accepts a connection, and marks the others as inactive.
     pub async fn connect(&self) -> Option<TcpStream> {
         while let Some(remote) = self.pick(lot) {
             match remote.connect().await {
@@ -95,7 +95,7 @@ impl Remotes {
         None
     }
 
-    /// Tries those that could not be reached now and then.
+    /// Periodically reactivates the members that are reachable again.
     pub async fn look_after(self: Arc<Self>) {
         loop {
             tokio::time::sleep(self.retry_delay.to_std()).await;
@@ -106,7 +106,7 @@ impl Remotes {
         }
     }
 
-    /// `lot(n)` draws a number below `n`.
+    /// Picks an active member. `random_below(n)` must return a number below `n`.
     fn pick(&self, lot: impl Fn(usize) -> usize) -> Option<&Remote> {
         let active = || self.all.iter().filter(|remote| remote.is_active());
         let best = active().map(|remote| remote.target.priority).min()?;
@@ -114,7 +114,7 @@ impl Remotes {
             .filter(|remote| remote.target.priority == best)
             .partition(|remote| remote.target.weight > 0);
         let sum = weighted.iter().map(|remote| usize::from(remote.target.weight)).sum();
-        // Beside weights, those without one have a very small chance.
+        // If there are weighted members, the unweighted ones share 1 % of the connections.
         if weighted.is_empty() || (!unweighted.is_empty() && lot(100) == 1) {
             let turn = self.turns.fetch_add(1, Ordering::Relaxed);
             return unweighted.get(turn % unweighted.len()).copied();
@@ -133,7 +133,7 @@ impl Remotes {
 mod tests {
     use super::*;
 
-    /// By priority and weight; the port is the number in the row.
+    /// Builds remotes from (priority, weight) rows. Each port is the row's index.
     fn remotes(rows: &[(u16, u16)]) -> Remotes {
         let target = |(port, (priority, weight)): (usize, &(u16, u16))| Target {
             priority: *priority,

@@ -1,4 +1,4 @@
-//! Calls that are passed on as they came, without a look at their messages: most of them. It never keeps anything.
+//! Forwards calls to the cluster without decoding their messages. Most methods are handled this way.
 
 use super::upstream::Upstream;
 use crate::serve::{
@@ -12,7 +12,7 @@ use client::{
 use std::sync::Arc;
 use tonic::Status;
 
-/// Methods with one response.
+/// Unary methods whose errors keep their status code.
 static UNARY: [Unary<Raw, Raw>; 35] = [
     method::LEASE_GRANT.raw(),
     method::MEMBER_ADD.raw(),
@@ -51,16 +51,16 @@ static UNARY: [Unary<Raw, Raw>; 35] = [
     method::MEMBER_LIST.raw(),
 ];
 
-/// Methods with one response, whose refusals Go's proxy tells in the words of its own client.
+/// Unary methods for which Go's proxy reports etcd's errors with the code `UNKNOWN`.
 static RETOLD: [Unary<Raw, Raw>; 2] = [method::LEASE_REVOKE.raw(), method::LEASE_LEASES.raw()];
 
-/// Methods with a stream of responses.
+/// Server-streaming methods.
 static STREAMS: [ServerStreaming<Raw, Raw>; 2] = [method::SNAPSHOT.raw(), method::OBSERVE.raw()];
 
-/// One of these.
+/// A method that is forwarded.
 #[derive(Clone, Copy, Debug)]
 pub enum Method {
-    /// And how a refusal is told.
+    /// A unary method, and the function that converts its errors.
     Unary(&'static Unary<Raw, Raw>, fn(&Error) -> Status),
     Stream(&'static ServerStreaming<Raw, Raw>),
 }
@@ -76,7 +76,7 @@ impl Method {
     }
 }
 
-/// Whether a service has such methods.
+/// Whether any method of `service` is forwarded.
 pub fn serves(service: &str) -> bool {
     let of = |path: &str| path.trim_start_matches('/').split('/').next() == Some(service);
     UNARY.iter().any(|method| of(method.path))

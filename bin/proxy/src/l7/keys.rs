@@ -1,9 +1,9 @@
-//! Ranges of keys, as requests name them, and which have keys in common. It never reads one.
+//! Key ranges in the form that requests use, and a test for overlap.
 
 use bytes::Bytes;
 use proto::etcdserverpb::{RequestOp, TxnRequest, request_op::Request};
 
-/// Keys from `key` up to `end`; `key` alone if that is empty, all from there if it is `\0`.
+/// The range from `key` to `end` (exclusive). An empty `end` means only `key`, and `\0` means no upper bound.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Keys {
     pub key: Bytes,
@@ -19,7 +19,7 @@ impl Keys {
         Keys { key: key.clone(), end: end.clone() }
     }
 
-    /// All that a transaction may write, however its comparisons end.
+    /// Returns the ranges that either branch of a transaction may write.
     pub fn written_by(txn: &TxnRequest) -> Vec<Keys> {
         let mut written = Vec::new();
         for RequestOp { request } in txn.success.iter().chain(&txn.failure) {

@@ -1,5 +1,8 @@
-//! `etcd grpc-proxy`: speaks etcd's API to clients and passes on what it cannot answer itself. It never holds state that
-//! members do not have.
+//! `etcd grpc-proxy`: serves etcd's API in front of a cluster, with no durable state of its own.
+//!
+//! [`route`] dispatches each call, and [`forward`] passes most of them on undecoded. [`kv`] caches serializable reads,
+//! [`watch`] shares one upstream watch among watchers of the same keys, and [`lease`] shares a stream among renewals.
+//! With [`leasing`], the proxy also serves linearizable reads of keys that it owns.
 
 mod cluster;
 mod forward;
@@ -44,7 +47,7 @@ use web::Web;
 /// Serves until the process ends.
 ///
 /// # Errors
-/// It cannot begin.
+/// The proxy cannot start.
 pub async fn run(settings: Settings, ready: fn()) -> Result<(), Failure> {
     settings.check()?;
     let client_tls = settings.for_clients()?;
@@ -112,7 +115,7 @@ async fn services(settings: &Settings, client_tls: Option<tls::Settings>) -> Res
     }))
 }
 
-/// What reads must not go behind: asked until the members know.
+/// Returns the cluster's current revision, the initial lower bound for ordered reads. Retries until it succeeds.
 async fn newest_revision(upstream: &Upstream) -> i64 {
     log::info!("waiting for linearized read from cluster to recover ordering");
     loop {
@@ -139,7 +142,7 @@ fn cluster(settings: &Settings, store: Arc<Store>) -> Option<Cluster> {
     Some(Cluster { advertised, registry })
 }
 
-/// The proxy as its clients reach it, to see whether they can.
+/// Connects to this proxy's advertised URL, for `/proxy/health`.
 async fn own_client(settings: &Settings, tls: Option<tls::Settings>) -> Result<Option<Client>, Failure> {
     let url = settings.advertise_client_url.clone();
     if url.is_empty() {
@@ -159,7 +162,7 @@ async fn own_client(settings: &Settings, tls: Option<tls::Settings>) -> Result<O
     Ok(Some(client))
 }
 
-/// Answers to plain HTTP on one more address, a URL: there TLS is up to the scheme.
+/// Serves the health and metrics endpoints on `--metrics-addr`. The URL's scheme selects TLS.
 async fn serve_metrics(url: &str, terms: Terms, services: Arc<Services>) -> Result<(), Failure> {
     let parts =
         UrlParts::parse(url).map_err(|_| Failure::Err(format!("cannot parse {}", notation::quote(url))))?;

@@ -1,4 +1,4 @@
-//! `--namespace`: a prefix that every key of a request gets and every key of an answer loses. It never sends anything.
+//! `--namespace`: adds a prefix to every key in a request and strips it from every key in a response.
 
 use bytes::{Bytes, BytesMut};
 use client::prefix_range_end;
@@ -22,7 +22,7 @@ impl Namespace {
         self.0.is_empty()
     }
 
-    /// A key, or the first of some; `end` as in requests.
+    /// Adds the prefix to a request's key and range end.
     pub fn enter(&self, key: &mut Bytes, end: &mut Bytes) {
         if self.is_empty() {
             return;
@@ -30,7 +30,7 @@ impl Namespace {
         *key = self.prefixed(key);
         match end.as_ref() {
             b"" => {}
-            // All keys from there on: up to where the prefix ends.
+            // An unbounded range stops at the end of the namespace.
             b"\0" => *end = prefix_range_end(&self.0).into(),
             _ => *end = self.prefixed(end),
         }
@@ -91,7 +91,7 @@ impl Namespace {
         }
     }
 
-    /// A lease's keys of other namespaces are nobody's business here.
+    /// Strips the prefix from a lease's keys, and hides the keys outside the namespace.
     pub fn leave_lease(&self, lease: &mut LeaseTimeToLiveResponse) {
         lease.keys.retain(|key| key.starts_with(&self.0));
         lease.keys.iter_mut().for_each(|key| self.leave_key(key));

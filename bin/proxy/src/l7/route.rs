@@ -1,4 +1,4 @@
-//! Which request is for whom. It never answers one itself, but for those that are for nobody.
+//! Dispatches each request to its service, and rejects unknown methods.
 
 use super::{cluster::Cluster, forward, kv::Kv, lease::Leases, upstream::Upstream, watch::Watches, web::Web};
 use crate::serve::{
@@ -11,14 +11,14 @@ use proto::etcdserverpb as pb;
 use std::sync::Arc;
 use tonic::{Code, Status};
 
-/// All that the proxy is.
+/// All services of the proxy.
 #[derive(Debug)]
 pub struct Services {
     pub upstream: Arc<Upstream>,
     pub kv: Kv,
     pub watches: Watches,
     pub leases: Leases,
-    /// `None`: clients are told of the members themselves.
+    /// If `None`, `MemberList` is forwarded to the cluster.
     pub cluster: Option<Cluster>,
     pub web: Web,
 }
@@ -78,7 +78,7 @@ impl Services {
                 };
                 grpc::streaming(request, "bidi_stream", work).await
             }
-            // The whole answer of Go's proxy: members are promoted past it.
+            // Go's proxy does not implement this method either; clients must call a member directly.
             path if path == method::MEMBER_PROMOTE.path => Status::unknown("not implemented").into_http(),
             path if path == method::MEMBER_LIST.path && self.cluster.is_some() => {
                 let members = |_: Caller, _: pb::MemberListRequest| async move {
@@ -94,7 +94,7 @@ impl Services {
     }
 }
 
-/// In the words of Go's gRPC.
+/// Returns grpc-go's status for an unknown method or service.
 fn unknown(path: &str) -> Status {
     let known = |service: &str| {
         forward::serves(service) || service == "etcdserverpb.KV" || service == "etcdserverpb.Watch"

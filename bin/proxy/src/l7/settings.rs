@@ -1,4 +1,4 @@
-//! What `etcd grpc-proxy` was told, and whether it can be. It never opens a connection.
+//! The settings of `etcd grpc-proxy` and their validation.
 
 use super::namespace::Namespace;
 use crate::{discovery::Discovery, failure::Failure};
@@ -10,7 +10,7 @@ use std::{
 };
 use tls::{Pair, Subject, Versions};
 
-/// Flags by their names, with etcd's meaning.
+/// The values of the command-line flags, which have the same meaning as in etcd.
 #[derive(Clone, Debug)]
 pub struct Settings {
     pub listen_addr: String,
@@ -44,7 +44,7 @@ pub struct Settings {
     pub leasing_prefix: Namespace,
 }
 
-/// Names of files with certificates of one side; empty: none.
+/// Paths of the TLS files for one side of the proxy. An empty string means unset.
 #[derive(Clone, Debug, Default)]
 pub struct Files {
     pub authorities: String,
@@ -76,7 +76,7 @@ const TLS13: &str = "TLS1.3";
 
 impl Settings {
     /// # Errors
-    /// Flags that contradict each other.
+    /// A flag is invalid or conflicts with another.
     pub fn check(&self) -> Result<(), Failure> {
         let refused = |name: &str, value: &str| Err(Failure::error(format!("invalid {name} {value}")));
         let (prefix, ttl) = (self.resolver_prefix.as_str(), self.resolver_ttl);
@@ -114,10 +114,10 @@ impl Settings {
         Ok(())
     }
 
-    /// How clients are met; `None`: without TLS.
+    /// Returns the listener's TLS settings, or `None` for plain text.
     ///
     /// # Errors
-    /// Certificates cannot be made, or a method is unknown.
+    /// A certificate cannot be generated, or a cipher suite is unknown.
     pub fn for_clients(&self) -> Result<Option<tls::Settings>, Failure> {
         let mut settings = match (self.clients.is_empty(), self.auto_tls) {
             (false, _) => self.clients.settings(),
@@ -143,10 +143,10 @@ impl Settings {
         Ok(Some(settings))
     }
 
-    /// The client of the members behind the proxy.
+    /// Returns the configuration of the upstream client.
     ///
     /// # Errors
-    /// Certificates cannot be used.
+    /// The certificates are unusable.
     pub fn for_members(&self, endpoints: Vec<String>) -> Result<Config, Failure> {
         let bytes = |limit: i64| usize::try_from(limit).unwrap_or(0);
         let tls = match !self.members.is_empty() || self.insecure_skip_tls_verify {
@@ -168,10 +168,10 @@ impl Settings {
         })
     }
 
-    /// How members are met.
+    /// Returns the TLS settings for upstream connections.
     ///
     /// # Errors
-    /// The certificate names somebody: members would take every call for his.
+    /// The certificate has a Common Name, which members would take as the user of every proxied call.
     pub fn members_tls(&self) -> Result<tls::Settings, Failure> {
         let settings =
             tls::Settings { trust_anybody: self.insecure_skip_tls_verify, ..self.members.settings() };
@@ -186,12 +186,12 @@ impl Settings {
     }
 }
 
-/// Empty if there is none, or no certificate; the latter is noticed where it is used.
+/// Returns a certificate's Common Name, or an empty string. An unreadable file is reported when it is loaded.
 fn common_name(path: &Path) -> String {
     Subject::of_file(path).map_or_else(String::new, |subject| subject.common_name)
 }
 
-/// As etcd logs it.
+/// Formats TLS settings as etcd logs them.
 pub fn describe(settings: &tls::Settings) -> String {
     let path = |path: Option<&PathBuf>| path.map_or_else(String::new, |path| path.display().to_string());
     let pair = settings.certificate.as_ref();

@@ -1,5 +1,5 @@
-//! The members' keys as this proxy sees them: in its namespace, and never going back in time if that is asked for. It keeps
-//! no answers.
+//! Uncached KV calls to the cluster. Applies the namespace and, with `--experimental-serializable-ordering`, keeps the
+//! revisions of range responses from decreasing.
 
 use crate::{
     l7::{namespace::Namespace, upstream::Upstream},
@@ -16,7 +16,8 @@ use std::sync::{
 };
 use tonic::Code;
 
-/// Members take turns: after so many rounds most likely none has seen what somebody has read before.
+/// Attempts per endpoint at an ordered read. Calls rotate over the members, so after this many rounds it is unlikely
+/// that any member has reached the required revision.
 const ROUNDS_MAX: usize = 5;
 const KEY_MISSING: &str = "etcdserver: key is not provided";
 const NOBODY_NEWER: &str =
@@ -26,7 +27,7 @@ const NOBODY_NEWER: &str =
 pub struct Store {
     pub upstream: Arc<Upstream>,
     pub namespace: Namespace,
-    /// The newest revision that was read, if reads must be in order.
+    /// The highest revision read so far, if reads are ordered.
     pub newest: Option<AtomicI64>,
 }
 
@@ -86,7 +87,7 @@ impl Store {
         self.upstream.call(caller, &method::COMPACT, request).await
     }
 
-    /// With a prefix, members would not miss it.
+    /// Rejects an empty key, which the cluster cannot detect once the prefix is added.
     fn check_key(&self, key: &[u8]) -> Result<(), Error> {
         match key.is_empty() && !self.namespace.is_empty() {
             true => Err(Error::etcd(Code::InvalidArgument, KEY_MISSING)),

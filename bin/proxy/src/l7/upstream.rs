@@ -1,7 +1,7 @@
-//! The cluster behind the proxy, as one client for everybody. It never keeps who a call was made for.
+//! The client for the upstream cluster, shared by all callers. Each call carries its caller's token.
 //!
-//! Members come and go: if that is asked for, the client is replaced now and then by one with the endpoints that the members
-//! themselves name. Streams that are open go on with the old one.
+//! With `--endpoints-auto-sync-interval`, the client is replaced when the cluster's endpoints change. Open streams keep
+//! using the old one.
 
 use crate::serve::grpc::Caller;
 use client::{
@@ -15,7 +15,7 @@ use std::{
     time::Duration,
 };
 
-/// How long the members may take to name their endpoints.
+/// The timeout of the `MemberList` call that syncs the endpoints.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
@@ -32,17 +32,17 @@ impl Upstream {
         Ok(Arc::new(Upstream { config, current: RwLock::new(client) }))
     }
 
-    /// For the proxy's own calls.
+    /// Returns a client without a token, for the proxy's own calls.
     pub fn client(&self) -> Client {
         self.current.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// For streams that somebody else asked for, and several calls in a row.
+    /// Returns a client that sends the caller's token.
     pub fn client_of(&self, caller: &Caller) -> Client {
         self.client().with_token(caller.token.clone())
     }
 
-    /// A call that somebody else asked for.
+    /// Makes a unary call with the caller's token and deadline.
     pub async fn call<Req, Resp>(
         &self,
         caller: &Caller,
@@ -56,7 +56,7 @@ impl Upstream {
         self.client_of(caller).call(method, caller.call, request).await
     }
 
-    /// Asks the members for their endpoints again and again.
+    /// Refreshes the endpoints from the member list every `interval`.
     pub async fn keep_in_sync(self: Arc<Self>, interval: Duration) {
         loop {
             tokio::time::sleep(interval).await;

@@ -1,5 +1,4 @@
-//! What the proxy answers to plain HTTP: whether it and the members behind it are well, and both their metrics. It never keeps
-//! an answer.
+//! The HTTP endpoints: health and metrics, for both the cluster and the proxy itself.
 
 use super::upstream::Upstream;
 use crate::{
@@ -21,15 +20,15 @@ const METRICS_TYPE: &str = "text/plain; version=0.0.4";
 const OWN_METRICS_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8; escaping=underscores";
 const GET_TIMEOUT: Duration = Duration::from_secs(1);
 const WATCH_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long a member may take to tell its metrics.
+/// The timeout for fetching a member's metrics.
 const METRICS_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 pub struct Web {
     pub upstream: Arc<Upstream>,
-    /// The proxy as its clients see it; `None` if it does not know its address.
+    /// A client of this proxy, for `/proxy/health`. `None` without an advertised URL.
     pub own: Option<Client>,
-    /// The endpoint whose metrics are shown.
+    /// The endpoint whose metrics `/metrics` returns.
     pub member: String,
 }
 
@@ -69,7 +68,7 @@ impl Web {
     }
 }
 
-/// Whether somebody answers a read. Who has no right to read was answered, too.
+/// Checks that a read gets a response. `permission denied` counts as healthy.
 async fn get(client: &Client) -> Result<(), String> {
     let request = RangeRequest { key: "a".into(), ..RangeRequest::default() };
     match client.call(&method::RANGE, Call::within(GET_TIMEOUT), request).await {

@@ -1,5 +1,4 @@
-//! gRPC's part of a call: messages in and out, on whose behalf, and the words of what went wrong. It never knows what a
-//! call means.
+//! The gRPC layer shared by all services: message framing, the caller's token and deadline, and error conversion.
 
 use super::{Request, Response};
 use crate::metrics;
@@ -17,17 +16,17 @@ use tonic::{
 use tonic_prost::ProstCodec;
 use tower::service_fn;
 
-/// The greatest request, as Go's gRPC has it.
+/// The maximum request size, which is grpc-go's default.
 const REQUEST_BYTES_MAX: usize = 4 << 20;
-/// Responses of one stream that its client has not taken yet: their number, and their bytes. A greater one waits for the
-/// whole room.
+/// Limits on the number and total size of a stream's queued responses. A response above the size limit waits until the
+/// queue is empty.
 const RESPONSES_MAX: usize = 1024;
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
-/// Added to a client's timeout, so that the client reaches its deadline first and reports it in its own words.
+/// Added to a client's timeout, so that the client reaches its deadline first and reports its own error.
 const DEADLINE_GRACE: Duration = Duration::from_millis(100);
 
-/// On whose behalf a call is made, and until when.
+/// The authentication token and deadline of a call.
 #[derive(Clone, Debug)]
 pub struct Caller {
     pub token: Option<AsciiMetadataValue>,
@@ -43,7 +42,7 @@ impl Caller {
     }
 }
 
-/// `5S`, `100m`: at most eight digits and a unit.
+/// Parses a `grpc-timeout` value: at most eight digits and a unit, such as `5S` or `100m`.
 fn timeout(text: &str) -> Option<Duration> {
     let (digits, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
     let number: u64 = digits.parse().ok().filter(|_| digits.len() <= 8)?;
@@ -70,7 +69,7 @@ where
     if compressed { grpc.send_compressed(Gzip) } else { grpc }
 }
 
-/// One request, one response.
+/// Serves a unary call with `handler`.
 pub async fn unary<Req, Resp, F>(request: Request, answer: impl Fn(Caller, Req) -> F) -> Response
 where
     Req: Message + Default + 'static,
@@ -99,7 +98,7 @@ where
     reworded(grpc.unary(service, request).await)
 }
 
-/// Requests and responses as they come. `work` ends with the stream; it is dropped when the client leaves.
+/// Serves a streaming call. The stream ends when `work` returns; `work` is dropped if the client disconnects.
 pub async fn streaming<Req, Resp, F>(
     request: Request,
     kind: &'static str,
@@ -136,7 +135,7 @@ async fn run<T: Message>(work: impl Future<Output = Result<(), Status>>, outbox:
     }
 }
 
-/// What comes from the client of a stream.
+/// The incoming messages of a stream.
 #[derive(Debug)]
 pub struct Requests<T> {
     stream: Streaming<T>,
@@ -144,7 +143,7 @@ pub struct Requests<T> {
 }
 
 impl<T> Requests<T> {
-    /// `None`: the client has said everything. Dropping the future loses nothing.
+    /// Returns the next request, or `None` once the client has closed its side. This is cancel-safe.
     pub async fn next(&mut self) -> Result<Option<T>, Status> {
         let request = self.stream.message().await;
         if matches!(request, Ok(Some(_))) {
@@ -156,7 +155,7 @@ impl<T> Requests<T> {
 
 type Queued<T> = (Result<T, Status>, Option<OwnedSemaphorePermit>);
 
-/// Responses on their way to the client of a stream.
+/// A bounded queue of a stream's responses.
 #[derive(Debug)]
 pub struct Outbox<T> {
     queue: mpsc::Sender<Queued<T>>,
@@ -177,7 +176,7 @@ impl<T: Message> Outbox<T> {
         (Outbox { queue, room: Arc::new(Semaphore::new(RESPONSE_BYTES_MAX)), call }, responses)
     }
 
-    /// Waits until there is room. A client that has left takes everything.
+    /// Queues a response, waiting for space. The response is discarded if the client has disconnected.
     pub async fn send(&self, response: T) {
         let bytes = response.encoded_len().min(RESPONSE_BYTES_MAX) as u32;
         let room = Arc::clone(&self.room).acquire_many_owned(bytes).await.ok();
@@ -187,7 +186,7 @@ impl<T: Message> Outbox<T> {
     }
 }
 
-/// What tonic says of a request over the limit, in the words of Go's gRPC.
+/// Replaces tonic's error for an oversized request with grpc-go's.
 fn reworded(response: Response) -> Response {
     match Status::from_header_map(response.headers()) {
         Some(status) if status.message().starts_with("Error, decoded message length too large") => {
@@ -197,7 +196,7 @@ fn reworded(response: Response) -> Response {
     }
 }
 
-/// What a member said, with its code.
+/// Converts an upstream error into a status, keeping a member's code and message.
 pub fn passed_on(error: &Error) -> Status {
     match error {
         Error::Etcd { code, message } | Error::Status { code, message } => Status::new(*code, message),
@@ -207,8 +206,8 @@ pub fn passed_on(error: &Error) -> Status {
     }
 }
 
-/// As Go's proxy passes on what its own client says: etcd's errors lose their code and keep their words, by which clients
-/// know them.
+/// Like [`upstream_status`], but etcd's errors get the code `UNKNOWN`, as when Go's proxy returns an error from
+/// clientv3. Clients recognize them by their message.
 pub fn retold(error: &Error) -> Status {
     match error {
         Error::Etcd { message, .. } => Status::new(Code::Unknown, message),

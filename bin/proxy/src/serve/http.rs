@@ -1,4 +1,4 @@
-//! Answers to plain HTTP requests, in the forms of Go's. It never knows what they are about.
+//! Builds plain HTTP responses in the format of Go's `net/http`.
 
 use super::Response;
 use bytes::Bytes;
@@ -16,7 +16,7 @@ pub fn answer(status: StatusCode, content_type: &'static str, body: impl Into<By
     response.body(Body::new(Full::new(body.into()))).expect("constant headers are valid")
 }
 
-/// An error in words, as Go's `http.Error` writes it.
+/// Builds an error response, as Go's `http.Error` does.
 pub fn error(status: StatusCode, text: &str) -> Response {
     let mut response = answer(status, TEXT, format!("{text}\n"));
     response.headers_mut().insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));

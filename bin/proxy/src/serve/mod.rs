@@ -1,4 +1,4 @@
-//! Connections of clients: plain or in TLS, HTTP/1.1 or HTTP/2, all on one address. It never says what is answered.
+//! Accepts client connections, with optional TLS, and serves HTTP/1.1 and HTTP/2 on the same address.
 
 pub mod grpc;
 pub mod http;
@@ -28,20 +28,20 @@ use tonic::body::Body;
 pub type Request = ::http::Request<Incoming>;
 pub type Response = ::http::Response<Body>;
 
-/// After a connection that could not be accepted, most likely for want of file descriptors.
+/// The delay after a failed accept, which usually means that file descriptors are exhausted.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 const HEAD_TIMEOUT: Duration = Duration::from_secs(300);
-/// Flow-control windows in bytes: what a client may send before it is read.
+/// The HTTP/2 receive windows, in bytes.
 const STREAM_WINDOW: u32 = 1 << 20;
 const CONNECTION_WINDOW: u32 = 4 << 20;
 
-/// How connections are kept.
+/// The settings for accepted connections.
 #[derive(Clone, Debug)]
 pub struct Terms {
     pub tls: Option<Arc<tls::Acceptor>>,
     pub streams_max: u32,
-    /// Between two pings; `None`: no pings.
+    /// The interval between keep-alive pings; `None` disables them.
     pub ping_every: Option<Duration>,
     pub ping_timeout: Duration,
 }
@@ -59,7 +59,7 @@ pub fn listen(address: &str) -> Result<TcpListener, Failure> {
     bind().map_err(|error| Failure::error(format!("listen tcp {address}: bind: {}", os_error(&error))))
 }
 
-/// The next connection, however long that takes.
+/// Accepts the next connection, retrying after errors.
 pub async fn accept(listener: &TcpListener) -> TcpStream {
     loop {
         match listener.accept().await {
@@ -72,7 +72,7 @@ pub async fn accept(listener: &TcpListener) -> TcpStream {
     }
 }
 
-/// Serves for ever. `answer` gets each request.
+/// Serves connections until the process ends, calling `handler` for each request.
 pub async fn serve<A, F>(listener: TcpListener, terms: Terms, answer: A)
 where
     A: Fn(Request) -> F + Clone + Send + Sync + 'static,

@@ -1,4 +1,4 @@
-//! The gateway: bytes pass in both directions, and a member that is away is passed over.
+//! Tests that the gateway forwards bytes in both directions and skips unreachable members.
 
 use super::start;
 use std::{
@@ -7,7 +7,7 @@ use std::{
     thread,
 };
 
-/// Answers each connection with what it says, in capitals, and ends it.
+/// Starts a fake member that echoes five bytes in upper case and closes the connection.
 fn member() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
@@ -25,7 +25,7 @@ fn member() -> String {
 
 #[test]
 fn connections_reach_the_members_that_are_there() {
-    // Nobody listens on a reserved port.
+    // Nothing listens on port 1.
     let endpoints = format!("--endpoints=127.0.0.1:1,http://{}", member());
     let gateway = start("gateway", &[&endpoints]);
     for _ in 0..3 {

@@ -1,4 +1,4 @@
-//! The proxy for etcd's API: what members get to hear of calls, and what they are spared.
+//! Tests which calls the gRPC proxy forwards, and which it serves itself.
 
 use super::{
     fake::{Call, Fake, Reply},
@@ -151,7 +151,7 @@ async fn a_lost_member_is_asked_again_and_nobody_hears_anything_twice() {
     while member.calls().iter().filter(|path| *path == WATCH).count() < 2 {
         tokio::task::yield_now().await;
     }
-    // What comes next on the stream is about the next watch, not the old event once more.
+    // The next response must belong to the new watch, not repeat the old event.
     watcher.create(pb::WatchCreateRequest { start_revision: 8, ..request }).await.unwrap();
     let (number, notification) = watcher.next().await.unwrap();
     assert_eq!((number, notification.created), (1, true));

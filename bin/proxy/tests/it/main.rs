@@ -1,4 +1,4 @@
-//! Both proxies as clients meet them, in front of members of the tests' own making.
+//! Integration tests that run both proxies in front of fake members.
 
 #[path = "../../../../net/client/tests/fake/mod.rs"]
 mod fake;
@@ -10,8 +10,7 @@ use std::{
     thread,
 };
 
-/// Starts a proxy that listens on the given address flag's free port, and lives as long as the tests. Its address, once it
-/// accepts connections.
+/// Starts a proxy on a free port, and returns its address once it accepts connections. It runs until the tests exit.
 fn start(command: &str, flags: &[&str]) -> SocketAddr {
     let free =
         TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr()).expect("a free port");

@@ -1,5 +1,5 @@
-//! The service Cluster: clients that look for members are told of proxies. It never tells of the members behind them, unless
-//! this proxy has no address to tell.
+//! Serves `MemberList` with the addresses of proxies, so that clients which sync their endpoints keep using a proxy.
+//! Without an advertised URL, the call is forwarded to the cluster instead.
 
 mod registry;
 
@@ -12,7 +12,7 @@ use std::sync::Arc;
 pub struct Cluster {
     /// `--advertise-client-url`, not empty.
     pub advertised: String,
-    /// All that have registered, if they do.
+    /// The registered proxies, if `--resolver-prefix` is set.
     pub registry: Option<Arc<Registry>>,
 }
 
@@ -30,7 +30,7 @@ fn member(name: String, url: String) -> Member {
     Member { name, client_ur_ls: vec![url], ..Member::default() }
 }
 
-/// Empty if there is none.
+/// Returns the host name, or an empty string if it cannot be read.
 fn host_name() -> String {
     let name = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
     name.trim_end().to_owned()

@@ -1,5 +1,5 @@
-//! `--resolver-prefix`: proxies that tell of each other by keys under one prefix, in the form of etcd's `endpoints` package.
-//! It never keeps a proxy whose lease has ended.
+//! `--resolver-prefix`: proxies discover each other through keys under a prefix, in the format of etcd's `endpoints`
+//! package. Each key is attached to a lease, so a dead proxy drops out.
 
 use super::{host_name, member};
 use crate::l7::{store::Store, upstream::Upstream};
@@ -16,9 +16,9 @@ use std::{
     time::Duration,
 };
 
-/// Between two attempts to register, or to watch.
+/// The delay before retrying the registration or the watch.
 const PAUSE: Duration = Duration::from_secs(1);
-/// Proxies beyond these are not told of.
+/// Limit on the number of proxies listed. Further ones are ignored.
 const PROXIES_MAX: usize = 10_000;
 
 #[derive(Debug)]
@@ -64,7 +64,7 @@ impl Registry {
         Ok(KeepAlive::new(&client, lease))
     }
 
-    /// Follows who registers and who leaves.
+    /// Watches the prefix to keep the list of proxies current.
     pub async fn follow(self: Arc<Self>) {
         loop {
             if let Err(error) = self.follow_once().await {
@@ -116,11 +116,11 @@ impl Registry {
 
 fn describe(url: &str) -> String {
     let metadata = json!({ "name": host_name() }).to_string();
-    // In the order in which Go's structure has its fields.
+    // Formatted directly to keep the field order of Go's struct.
     format!("{{\"Op\":0,\"Addr\":{},\"Metadata\":{}}}", Value::from(url), Value::from(metadata))
 }
 
-/// `None`: that is no proxy's.
+/// Parses a registration. Returns `None` if the value is not one.
 fn entry(kv: &KeyValue) -> Option<(Bytes, Member)> {
     let value: Value = serde_json::from_slice(&kv.value).ok()?;
     let metadata: Value = serde_json::from_str(value["Metadata"].as_str()?).ok()?;

@@ -1,8 +1,8 @@
-//! Answers to range requests, kept for reads that may be stale. It never answers what a caller did not ask for himself: who
-//! reads with another token asks the members.
+//! An LRU cache of range responses, for serializable reads. The caller's token is part of the cache key, so that one
+//! user cannot read another's responses.
 //!
-//! Whatever is written through this proxy makes answers about those keys go; what others write does not. An answer that was
-//! on its way meanwhile is not kept. Reads of a given revision stay until that is compacted.
+//! A write through this proxy invalidates overlapping entries, and prevents caching of overlapping reads that were in
+//! flight. Writes that bypass the proxy invalidate nothing. Reads at a fixed revision stay valid until it is compacted.
 
 use crate::l7::keys::Keys;
 use bytes::Bytes;
@@ -11,23 +11,23 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
-/// Answers, as etcd's proxy keeps, and what they may take together.
+/// Limit on the number of cached responses, as in etcd's proxy.
 const ENTRIES_MAX: usize = 2048;
 const BYTES_MAX: usize = 256 << 20;
-/// Changes that are remembered for answers on their way.
+/// The number of recent invalidations kept for checking reads in flight. A read that spans more is not cached.
 const CHANGES_MAX: usize = 1024;
 
-/// What a cached answer belongs to.
+/// Identifies a cacheable range request.
 #[derive(Clone, Debug)]
 pub struct Question {
-    /// Who asks and what, encoded.
+    /// The cache key: the caller's token and the encoded request.
     pub id: Vec<u8>,
     pub keys: Keys,
-    /// 0: the newest.
+    /// The revision to read at, or 0 for the current one.
     pub revision: i64,
 }
 
-/// When a question was put to the members, in changes seen.
+/// The number of invalidations so far, taken when a request is sent upstream.
 #[derive(Clone, Copy, Debug)]
 pub struct Moment(u64);
 
@@ -44,7 +44,7 @@ pub struct Cache(Mutex<Inner>);
 #[derive(Debug, Default)]
 struct Inner {
     entries: HashMap<Vec<u8>, Entry>,
-    /// Entries by their last use, the oldest first.
+    /// Cache keys, least recently used first.
     uses: BTreeMap<u64, Vec<u8>>,
     uses_total: u64,
     bytes: usize,
@@ -95,7 +95,7 @@ impl Cache {
         }
     }
 
-    /// The keys may have changed.
+    /// Evicts the current-revision entries that overlap `keys`.
     pub fn invalidate(&self, keys: Keys) {
         let mut inner = self.lock();
         let gone = |entry: &Entry| entry.revision == 0 && entry.keys.overlap(&keys);

@@ -1,4 +1,4 @@
-//! The service KV: reads that may be stale are answered from memory. It never serves a linearizable read from there.
+//! The KV service. Serializable reads are served from a cache; linearizable reads only fill it.
 
 mod cache;
 
@@ -23,7 +23,7 @@ const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted"
 #[derive(Debug)]
 pub struct Kv {
     store: Arc<Store>,
-    /// If this proxy may own keys.
+    /// Set with `--experimental-leasing-prefix`.
     leasing: Option<Arc<Leasing>>,
     cache: Cache,
 }
@@ -82,7 +82,7 @@ impl Kv {
     }
 
     pub async fn txn(&self, caller: Caller, request: TxnRequest) -> Result<TxnResponse, Status> {
-        // Whoever compares a key wants to know it better than an old answer does.
+        // Invalidate the compared keys, so that the client's next read is at least as fresh as the comparison.
         for compare in &request.compare {
             self.cache.invalidate(Keys::of(&compare.key, &compare.range_end));
         }
@@ -107,7 +107,7 @@ impl Kv {
         Ok(response)
     }
 
-    /// Keeps what a transaction has read.
+    /// Caches the range responses within a transaction.
     fn learn(&self, caller: &Caller, request: &TxnRequest, response: &TxnResponse, asked: Moment) {
         let requests = if response.succeeded { &request.success } else { &request.failure };
         for (RequestOp { request }, ResponseOp { response }) in requests.iter().zip(&response.responses) {
@@ -123,7 +123,7 @@ impl Kv {
         }
     }
 
-    /// Answers about these keys are wrong from now on, and those that come in until the write has ended may be.
+    /// Invalidates `keys` now and again when the guard is dropped, since reads during the write may cache old values.
     fn writes(&self, keys: Vec<Keys>) -> Write<'_> {
         keys.iter().for_each(|keys| self.cache.invalidate(keys.clone()));
         Write { kv: self, keys }
@@ -134,7 +134,7 @@ impl Kv {
     }
 }
 
-/// A write on its way, or given up by its client.
+/// Invalidates its keys when the write completes or its client cancels it.
 struct Write<'a> {
     kv: &'a Kv,
     keys: Vec<Keys>,
@@ -147,7 +147,7 @@ impl Drop for Write<'_> {
     }
 }
 
-/// A read that must be fresh also answers those that need not be.
+/// Builds the cache query. It ignores `serializable`, so that a linearizable read fills the cache too.
 fn question(caller: &Caller, request: &RangeRequest) -> Question {
     let mut id = caller.token.as_ref().map_or_else(Vec::new, |token| token.as_bytes().to_vec());
     id.push(0);

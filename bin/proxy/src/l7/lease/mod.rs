@@ -1,4 +1,4 @@
-//! What of the service Lease is more than passing on. It never renews a lease that no client asked for.
+//! The Lease methods that need more than forwarding: `LeaseTimeToLive` and `LeaseKeepAlive`.
 
 mod renewals;
 
@@ -13,7 +13,7 @@ use std::sync::Arc;
 use tokio::task::JoinSet;
 use tonic::Status;
 
-/// Renewals that one stream may wait for.
+/// Limit on the renewals in flight per client stream.
 const WAITING_MAX: usize = 256;
 
 #[derive(Debug)]
@@ -41,8 +41,8 @@ impl Leases {
         Ok(response)
     }
 
-    /// One stream of a client: answers come in the order in which the members give them. It ends in one way only, as etcd's
-    /// does.
+    /// Serves a client's keep-alive stream. Responses are sent as they arrive from the cluster. As in etcd's proxy, the
+    /// stream always ends with `context canceled`.
     pub async fn keep_alive(
         &self,
         caller: Caller,
@@ -61,7 +61,7 @@ impl Leases {
         mut requests: Requests<LeaseKeepAliveRequest>,
         outbox: Outbox<LeaseKeepAliveResponse>,
     ) -> Result<(), Status> {
-        // Who has a token may renew what others may not.
+        // Permissions depend on the token, so an authenticated client gets its own upstream stream.
         let own = caller.token.clone().map(|token| Renewals::new(Arc::clone(&self.upstream), Some(token)));
         let renewals = own.as_ref().unwrap_or(&self.renewals);
         let mut waiting = JoinSet::new();
@@ -91,7 +91,8 @@ async fn send(renewed: Renewed, outbox: &Outbox<LeaseKeepAliveResponse>) -> Resu
     Ok(())
 }
 
-/// Of a lease that is gone, or that may not be renewed, etcd's proxy tells what the members say of its time to live.
+/// Builds the response to a renewal. If the lease is missing or the renewal was rejected, it falls back to
+/// `LeaseTimeToLive`, as etcd's proxy does.
 async fn answer(
     upstream: &Upstream,
     caller: &Caller,

@@ -1,8 +1,7 @@
-//! Renewals of leases, for all clients on one stream to the members. It never sends two for the same lease at once: who asks
-//! meanwhile gets the same answer.
+//! Multiplexes lease renewals onto one upstream stream. Concurrent renewals of a lease share one request.
 //!
-//! A lost stream is opened again, and what was not answered is asked again, as long as somebody waits for it. What members
-//! refuse is not asked again.
+//! A broken stream is reopened, and pending renewals are sent again while a client still waits for them. Renewals that
+//! the cluster rejects are not retried.
 
 use crate::l7::upstream::Upstream;
 use client::{Call, Error, Receiver, Sender, method};
@@ -11,9 +10,9 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 use tokio::sync::{mpsc, oneshot};
 use tonic::metadata::AsciiMetadataValue;
 
-/// Questions that were not looked at yet; who asks more waits.
+/// Limit on the renewals queued for the worker. Further callers wait.
 const QUESTIONS_MAX: usize = 1024;
-/// Before a lost stream is opened again.
+/// The delay before a broken stream is reopened.
 const PAUSE: Duration = Duration::from_millis(500);
 
 type Answer = oneshot::Sender<LeaseKeepAliveResponse>;
@@ -32,7 +31,7 @@ impl Renewals {
         Renewals { questions }
     }
 
-    /// `None`: the members refuse.
+    /// Renews a lease. Resolves to `None` if the cluster rejects the request.
     pub fn renew(&self, id: i64) -> impl Future<Output = Option<LeaseKeepAliveResponse>> + Send + use<> {
         let questions = self.questions.clone();
         async move {
@@ -47,12 +46,12 @@ struct Worker {
     upstream: Arc<Upstream>,
     token: Option<AsciiMetadataValue>,
     asked: mpsc::Receiver<(i64, Answer)>,
-    /// By lease: who waits for the renewal that was sent.
+    /// The callers waiting for each renewal in flight, by lease ID.
     waiting: HashMap<i64, Vec<Answer>>,
 }
 
 impl Worker {
-    /// Ends with the last [`Renewals`].
+    /// Runs until the last [`Renewals`] is dropped.
     async fn run(mut self) {
         while self.wait_for_question().await {
             if let Some(stream) = self.open().await {
@@ -76,7 +75,7 @@ impl Worker {
         true
     }
 
-    /// A stream on which everything was asked that somebody waits for.
+    /// Opens a stream and sends all pending renewals on it.
     async fn open(&mut self) -> Option<Stream> {
         let mut requests = self.waiting.keys().map(|id| LeaseKeepAliveRequest { id: *id });
         let first = requests.next()?;

@@ -1,10 +1,11 @@
-//! `--experimental-leasing-prefix`: proxies that own keys, and answer linearizable reads of them alone. It never answers from
-//! memory what another proxy may have changed.
+//! `--experimental-leasing-prefix`: the proxy takes ownership of keys and serves linearizable reads of them locally.
 //!
-//! Who owns a key says so under the prefix, with a key bound to the lease of his session. Whoever else wants to write the key
-//! puts [`REVOKE`] there and waits until the owner, who follows all keys under the prefix, has deleted it; each write makes sure
-//! that nobody has become owner meanwhile. The protocol is that of etcd's `leasing` package, so proxies of both kinds may share
-//! a prefix; it takes part in nothing that bypasses them.
+//! A proxy claims a key by creating an ownership key under the prefix, attached to its session's lease. To write the
+//! key, another proxy puts [`REVOKE`] into the ownership key and waits until the owner, which watches the prefix,
+//! deletes it. Each write is a transaction that checks that no new owner has appeared.
+//!
+//! The protocol is that of etcd's `leasing` package, so Go's proxies can share the prefix. Writes that bypass the
+//! proxies are not noticed.
 
 mod owned;
 mod session;
@@ -27,7 +28,7 @@ use proto::{
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// What asks an owner to give up a key.
+/// The value of an ownership key that tells the owner to release it.
 const REVOKE: &[u8] = b"REVOKE";
 
 #[derive(Debug)]
@@ -59,14 +60,14 @@ impl Leasing {
             _ => return self.store.range(caller, request).await,
         };
         let (response, owned) = self.acquire(caller, &request.key, lease).await?;
-        // A key with a lease may go without anybody asking.
+        // A key with a lease is not cached, because its expiry would not revoke the ownership.
         if owned && response.kvs.iter().all(|kv| kv.lease == 0) {
             learner.learn(response.clone());
         }
         Ok(select(response, &request))
     }
 
-    /// Reads a key and becomes its owner if it has none; whether it has this one.
+    /// Reads a key and claims it if it has no owner. Returns the response and whether this proxy owns the key.
     async fn acquire(
         &self,
         caller: &Caller,
@@ -101,7 +102,7 @@ impl Leasing {
                 .map(|kv| kv.create_revision),
             _ => Some(revision),
         };
-        // The session may have ended meanwhile; then nothing was learned either.
+        // The claim is void if the session has ended in the meantime.
         if let Some(revision) = owner.filter(|_| *self.session.borrow() == Some(lease)) {
             self.owned.own(key.clone(), revision);
             return Ok((read, true));
@@ -142,7 +143,7 @@ impl Leasing {
         }
     }
 
-    /// Writes once nobody else owns any of the keys.
+    /// Performs a write after revoking other proxies' ownership of its keys.
     async fn write(
         &self,
         caller: &Caller,
@@ -178,13 +179,14 @@ impl Leasing {
         }
     }
 
-    /// Takes a range of keys from all other owners; the newest create revision of what says that this one owns some.
+    /// Revokes other proxies' ownership within a range. Returns the highest create revision among this proxy's
+    /// ownership keys in the range, or 0.
     async fn free(&self, caller: &Caller, keys: &Keys) -> Result<i64, Error> {
         let owners = self.store.range(caller, all(&self.owners(keys))).await?.kvs;
         self.revoke(caller, owners).await
     }
 
-    /// As [`Leasing::free`], for the keys that these say are owned.
+    /// Like [`Leasing::free`], for the given ownership keys.
     async fn revoke(&self, caller: &Caller, owners: Vec<KeyValue>) -> Result<i64, Error> {
         let lease = *self.session.borrow();
         let mut newest = 0;
@@ -238,7 +240,7 @@ impl Leasing {
         })
     }
 
-    /// Where it stands who owns a key.
+    /// Returns the key that records the owner of `key`.
     fn own(&self, key: &Bytes) -> Bytes {
         self.owners(&Keys::one(key)).key
     }
@@ -250,7 +252,7 @@ impl Leasing {
     }
 }
 
-/// What of a key's value a request asks for.
+/// Applies a request's filters, `count_only` and `keys_only` to a full single-key response.
 fn select(mut response: RangeResponse, request: &RangeRequest) -> RangeResponse {
     let within = |revision, min, max| revision >= min && (max == 0 || revision <= max);
     response.kvs.retain(|kv| {

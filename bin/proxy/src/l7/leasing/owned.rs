@@ -1,8 +1,8 @@
-//! The keys that this proxy owns, and their values as far as it knows them. It never sends anything.
+//! The keys that this proxy owns, and their cached values.
 //!
-//! Ownership outlives values: a write makes the proxy forget the value, and the next read learns it again. Only a read that no
-//! write came across may do that. A value is told to those alone who come with the token that it was read with: the members
-//! know what others may read. Whoever had to give up a key does not take it back at once.
+//! A write evicts the value but keeps the ownership. The next read caches the value again, unless it overlaps with a
+//! write. A value is served only to callers with the token that it was read with, since only the cluster can check
+//! permissions. A released key is not claimed again immediately.
 
 use crate::l7::keys::Keys;
 use bytes::Bytes;
@@ -15,10 +15,10 @@ use std::{
 use tokio::time::Instant;
 use tonic::metadata::AsciiMetadataValue;
 
-/// Keys that are owned, and bytes of their values; what is beyond these the members answer.
+/// Limit on the number of owned keys. At this limit or [`BYTES_MAX`], reads of other keys are forwarded.
 const KEYS_MAX: usize = 100_000;
 const BYTES_MAX: usize = 256 << 20;
-/// How long a key is left alone that somebody else has asked for.
+/// How long the proxy waits before it claims a released key again.
 const PAUSE: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
@@ -26,7 +26,7 @@ pub struct Owned(Mutex<Inner>);
 
 #[derive(Debug, Default)]
 struct Inner {
-    /// The create revisions of the keys that say so.
+    /// The create revision of the ownership key of each owned key.
     revisions: HashMap<Bytes, i64>,
     values: HashMap<Bytes, Value>,
     bytes: usize,
@@ -37,7 +37,7 @@ struct Inner {
 
 #[derive(Debug)]
 enum Value {
-    /// By the read with this number.
+    /// The read with this number is fetching the value.
     Awaited(u64),
     Known {
         response: RangeResponse,
@@ -46,16 +46,16 @@ enum Value {
     },
 }
 
-/// On whose behalf a value is read.
+/// The authentication token of a read.
 type Token = Option<AsciiMetadataValue>;
 
-/// What a read of one key has to do.
+/// How to serve a single-key read.
 #[derive(Debug)]
 pub enum Read<'a> {
     Known(RangeResponse),
-    /// Ask the members, and tell [`Learner`].
+    /// Read from the cluster and cache the response through the [`CacheFill`].
     Learn(Learner<'a>),
-    /// Ask the members.
+    /// Read from the cluster without caching.
     Ask,
 }
 
@@ -82,7 +82,7 @@ impl Owned {
         Read::Learn(Learner { owned: self, key: key.clone(), token: token.clone(), number })
     }
 
-    /// From now on until the guard is dropped the keys have no known value.
+    /// Evicts the values of `keys`, and keeps them uncached until the guard is dropped.
     pub fn write(&self, keys: Vec<Keys>) -> Writer<'_> {
         let mut inner = self.lock();
         for keys in &keys {
@@ -93,7 +93,7 @@ impl Owned {
         Writer { owned: self, number }
     }
 
-    /// 0: the key is not owned.
+    /// Returns the create revision of the key's ownership key, or 0 if this proxy does not own it.
     pub fn revision(&self, key: &Bytes) -> i64 {
         self.lock().revisions.get(key).copied().unwrap_or_default()
     }
@@ -102,7 +102,7 @@ impl Owned {
         self.lock().revisions.insert(key, revision);
     }
 
-    /// Somebody else wants the key.
+    /// Releases a key because another proxy has requested it.
     pub fn give_up(&self, key: &Bytes) {
         let mut inner = self.lock();
         inner.forget(&Keys::one(key));
@@ -110,7 +110,7 @@ impl Owned {
         inner.given_up.insert(key.clone(), Instant::now());
     }
 
-    /// Nothing is owned any more.
+    /// Drops all ownership and values when the session ends.
     pub fn clear(&self) {
         let mut inner = self.lock();
         inner.revisions.clear();
@@ -150,7 +150,7 @@ impl Inner {
     }
 }
 
-/// A read that may tell the value of a key.
+/// A read in flight whose response may be cached.
 #[derive(Debug)]
 pub struct Learner<'a> {
     owned: &'a Owned,
@@ -160,7 +160,7 @@ pub struct Learner<'a> {
 }
 
 impl Learner<'_> {
-    /// The value, as of a time when the key was owned.
+    /// Caches a response that was read while the key was owned, unless the key was written or released since.
     pub fn learn(self, response: RangeResponse) {
         let mut inner = self.owned.lock();
         if matches!(inner.values.get(&self.key), Some(Value::Awaited(number)) if *number == self.number) {
@@ -182,7 +182,7 @@ impl Drop for Learner<'_> {
     }
 }
 
-/// A write that may still happen.
+/// Marks a write as in flight.
 #[derive(Debug)]
 pub struct Writer<'a> {
     owned: &'a Owned,

@@ -1,4 +1,4 @@
-//! The session of a proxy that owns keys: a lease, and a watch on who asks for which key. It never outlives either.
+//! The leasing session: a lease for the ownership keys, and a watch for revocations. It ends when either ends.
 
 use super::{Leasing, REVOKE, compare, part};
 use crate::l7::keys::Keys;
@@ -14,14 +14,14 @@ use proto::{
 };
 use std::{sync::Arc, time::Duration};
 
-/// Seconds for which others wait for a lost owner, as etcd's sessions have it.
+/// The session's TTL in seconds, which bounds how long other proxies wait for a dead owner. It is etcd's default.
 const TTL: i64 = 60;
-/// Between two sessions.
+/// The delay before a new session is started.
 const PAUSE: Duration = Duration::from_secs(1);
-/// For the session's own calls.
+/// The timeout of the session's own calls.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Has a session whenever the members allow.
+/// Maintains a session, starting a new one whenever it ends.
 pub async fn keep(leasing: Arc<Leasing>) {
     loop {
         if let Err(error) = run(&leasing).await {
@@ -59,7 +59,7 @@ async fn run(leasing: &Leasing) -> Result<(), Error> {
             }
         }
     };
-    // Values are no longer told before anybody else can become owner.
+    // Stop serving cached values before revoking the lease, which lets other proxies claim the keys.
     leasing.session.send_replace(None);
     leasing.owned.clear();
     let revoke = LeaseRevokeRequest { id: lease };
@@ -67,7 +67,7 @@ async fn run(leasing: &Leasing) -> Result<(), Error> {
     ended
 }
 
-/// A watch on all that says who owns what.
+/// Builds a watch request for all ownership keys.
 fn requests(leasing: &Leasing, start_revision: i64) -> WatchCreateRequest {
     let (mut key, mut range_end) = (Bytes::new(), Bytes::from_static(b"\0"));
     leasing.prefix.enter(&mut key, &mut range_end);
@@ -75,7 +75,7 @@ fn requests(leasing: &Leasing, start_revision: i64) -> WatchCreateRequest {
     WatchCreateRequest { key, range_end, start_revision, ..WatchCreateRequest::default() }
 }
 
-/// Gives up what others ask for.
+/// Releases the keys that other proxies have revoked.
 async fn hear(leasing: &Leasing, lease: i64, events: Vec<Event>) -> Result<(), Error> {
     let client = leasing.store.upstream.client();
     for event in events {

@@ -1,8 +1,8 @@
-//! Watches of the members, each for all watchers that it fits. It never sends anybody what he has seen.
+//! A broadcast is one upstream watch that feeds several client watchers of the same key range.
 //!
-//! A new watcher joins a broadcast that has not passed his first revision yet. A broadcast with few watchers that has caught up
-//! with another is merged into it. Each range of keys has a lock of its own, held while its watchers are told: a slow client
-//! delays those alone who watch the same keys, and not for long.
+//! A new watcher joins a broadcast that has not passed its start revision. A small broadcast that has caught up with
+//! another is merged into it; watchers skip events that they have already sent. Each key range has its own lock, held
+//! during delivery, so a slow client delays only watchers of the same range, and only until its send times out.
 
 use super::{Range, watcher::Watcher};
 use crate::{
@@ -24,7 +24,7 @@ use std::{
 };
 use tokio::task::AbortHandle;
 
-/// A broadcast with so many watchers is not merged into another.
+/// A broadcast with at least this many watchers is not merged into another.
 const POPULAR: usize = 5;
 
 #[derive(Debug)]
@@ -39,20 +39,20 @@ pub struct Broadcasts {
 #[derive(Debug, Default)]
 struct Group {
     broadcasts: Vec<Broadcast>,
-    /// Watchers whose watch the members have ended, until their clients say so, too.
+    /// Watchers whose upstream watch has ended. They stay here until their clients cancel them.
     ended: Vec<Watcher>,
-    /// Nobody watched any more, and the group was forgotten.
+    /// The group became empty and was removed from the map, so it must not be joined.
     over: bool,
-    /// What the metric has of it.
+    /// This group's current contribution to [`metrics::WATCHERS_COALESCING`].
     coalescing: i64,
 }
 
 #[derive(Debug)]
 struct Broadcast {
     number: u64,
-    /// The first revision that was not told yet.
+    /// The first revision that has not been delivered.
     next_revision: i64,
-    /// Something came from the members.
+    /// Whether the upstream watch has sent its first response.
     begun: bool,
     watchers: Vec<Watcher>,
     task: Option<AbortHandle>,
@@ -63,7 +63,7 @@ impl Broadcasts {
         Broadcasts { upstream, namespace, ranges: Mutex::default(), next: AtomicU64::new(0) }
     }
 
-    /// The watcher hears that he has begun, and what he waits for, from now on.
+    /// Adds a watcher to a suitable broadcast, or starts a new one for it.
     pub async fn add(self: &Arc<Self>, range: Range, watcher: Watcher, caller: &Caller) {
         loop {
             let shared = Arc::clone(self.ranges().entry(range.clone()).or_default());
@@ -88,7 +88,7 @@ impl Broadcasts {
         }
     }
 
-    /// `None`: his watch has ended before.
+    /// Removes a watcher and returns it, if it is still registered.
     pub async fn remove(&self, range: &Range, stream: usize, id: i64) -> Option<Watcher> {
         let shared = Arc::clone(self.ranges().get(range)?);
         let mut group = shared.lock().await;
@@ -133,7 +133,7 @@ impl Broadcasts {
                 break;
             }
         }
-        // The members will say no more: whoever still listens must know.
+        // The upstream watch has ended, so cancel the remaining watchers.
         let mut group = shared.lock().await;
         group.end(number, told).await;
         self.forget_if_over(&range, &mut group);
@@ -153,14 +153,14 @@ impl Broadcasts {
 }
 
 impl Group {
-    /// Gives the watcher back if no broadcast fits him.
+    /// Adds the watcher to an existing broadcast. Returns it if none is suitable.
     async fn join(&mut self, watcher: Watcher) -> Option<Watcher> {
         let first = watcher.next_revision;
         let fits = |broadcast: &&mut Broadcast| {
             broadcast.next_revision <= first && (broadcast.next_revision != 0 || first == 0)
         };
         let Some(broadcast) = self.broadcasts.iter_mut().find(fits) else { return Some(watcher) };
-        // What the members say first is for all who wait for it; who comes later is told here.
+        // The upstream `created` response has already been delivered, so synthesize one for this watcher.
         if broadcast.begun {
             let created = WatchResponse {
                 header: Some(ResponseHeader { revision: first, ..ResponseHeader::default() }),
@@ -194,11 +194,11 @@ impl Group {
         None
     }
 
-    /// `false`: the broadcast is needed no more.
+    /// Delivers a notification to a broadcast's watchers. Returns false if the broadcast was removed or merged.
     async fn tell(&mut self, number: u64, notification: &Notification) -> bool {
         let Some(at) = self.position(number) else { return false };
         let broadcast = &mut self.broadcasts[at];
-        // One that began at a given revision may still have older ones to come when it is created.
+        // With an explicit start revision, events older than the `created` response's revision may still follow.
         if broadcast.begun || broadcast.next_revision == 0 {
             broadcast.next_revision = notification.header.revision + 1;
         }
@@ -214,7 +214,7 @@ impl Group {
         self.broadcasts.iter().position(|broadcast| broadcast.number == number)
     }
 
-    /// Moves the watchers to a broadcast that will tell them everything that comes.
+    /// Moves the watchers to another broadcast that is not ahead of theirs. Returns whether it did.
     fn merge(&mut self, at: usize) -> bool {
         let Broadcast { number, next_revision, ref watchers, .. } = self.broadcasts[at];
         if watchers.len() >= POPULAR {

@@ -1,8 +1,7 @@
-//! The service Watch: clients that watch the same keys share a watch of the members. It never answers a request for progress,
-//! as etcd's proxy does not.
+//! The Watch service. Client watchers ([`watcher`]) of the same key range share an upstream watch ([`broadcast`]) when
+//! their revisions allow it.
 //!
-//! Each stream has its watchers ([`watcher`]); who watches the same keys from about the same revision on belongs to one
-//! broadcast ([`broadcast`]).
+//! As in etcd's proxy, progress requests get no response.
 
 mod broadcast;
 mod watcher;
@@ -20,11 +19,11 @@ use std::{collections::HashMap, sync::Arc};
 use tonic::Status;
 use watcher::{Stream, Watcher};
 
-/// The id in answers about a watch that never began.
+/// The watch ID in the response to a rejected create request.
 const NO_WATCH: i64 = -1;
 const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
 
-/// Keys that are watched, as in requests.
+/// The key and range end of a watch.
 type Range = (Bytes, Bytes);
 
 #[derive(Debug)]
@@ -39,7 +38,7 @@ impl Watches {
         Watches { store, broadcasts: Arc::new(broadcasts) }
     }
 
-    /// One stream of a client. It ends in one way only, as etcd's does.
+    /// Serves a client's watch stream. As in etcd's proxy, the stream always ends with `context canceled`.
     pub async fn stream(
         &self,
         caller: Caller,
@@ -65,7 +64,7 @@ impl Watches {
         Err(Status::cancelled("context canceled"))
     }
 
-    /// Whether the caller may read what he wants to watch.
+    /// Checks that the caller may read the range, by reading it with the caller's token.
     async fn check(&self, caller: &Caller, (key, end): &Range) -> Result<(), Error> {
         let all = || Bytes::from_static(b"\0");
         let (key, range_end) = if key.is_empty() { (all(), all()) } else { (key.clone(), end.clone()) };
@@ -81,7 +80,7 @@ impl Watches {
     }
 }
 
-/// The watches of one stream; they end with it, however it ends.
+/// The watchers of one stream. Dropping this removes them from their broadcasts.
 struct Own {
     broadcasts: Arc<Broadcasts>,
     stream: usize,

@@ -1,4 +1,4 @@
-//! One watch of a client: what of a broadcast is for him. It never waits for a client that does not read.
+//! A client's watcher, which filters the notifications of a broadcast. A client that stops reading loses its stream.
 
 use crate::serve::grpc::Outbox;
 use client::watch::Notification;
@@ -9,10 +9,10 @@ use proto::{
 use std::{sync::Arc, time::Duration};
 use tokio::{sync::Notify, time::timeout};
 
-/// How long a response may wait for room on its way to the client.
+/// How long a response may wait for space in the outbox before the stream is closed.
 const PATIENCE: Duration = Duration::from_millis(50);
 
-/// The stream of a client, which carries all of his watches.
+/// A client's watch stream, shared by all of its watchers.
 #[derive(Debug)]
 pub struct Stream {
     outbox: Outbox<WatchResponse>,
@@ -24,12 +24,12 @@ impl Stream {
         Stream { outbox, cut: Notify::new() }
     }
 
-    /// Distinct among all streams that exist.
+    /// An ID that is unique among the open streams.
     pub fn id(self: &Arc<Self>) -> usize {
         Arc::as_ptr(self).addr()
     }
 
-    /// `false`: the client is too slow, and his stream ends.
+    /// Queues a response. If the client is too slow, closes the stream and returns false.
     pub async fn post(&self, response: WatchResponse) -> bool {
         let sent = timeout(PATIENCE, self.outbox.send(response)).await.is_ok();
         if !sent {
@@ -41,7 +41,7 @@ impl Stream {
         sent
     }
 
-    /// Waits until the client is too slow.
+    /// Resolves once a send has timed out.
     pub async fn cut(&self) {
         self.cut.notified().await;
     }
@@ -50,9 +50,9 @@ impl Stream {
 #[derive(Debug)]
 pub struct Watcher {
     pub stream: Arc<Stream>,
-    /// As the client knows it.
+    /// The watch ID that the client sees.
     pub id: i64,
-    /// The first revision he has not seen; 0 until he knows where he begins.
+    /// The first revision that has not been delivered; 0 until the start revision is known.
     pub next_revision: i64,
     pub last_header: Option<ResponseHeader>,
     progress: bool,
@@ -73,7 +73,7 @@ impl Watcher {
         }
     }
 
-    /// Tells him what is his, if anything.
+    /// Sends the client the part of a notification that it requested, if any.
     pub async fn tell(&mut self, notification: &Notification) {
         if let Some(response) = self.select(notification) {
             self.stream.post(response).await;
@@ -93,7 +93,7 @@ impl Watcher {
         let new = events.iter().filter(|event| revision(event) >= self.next_revision);
         let wanted = new.clone().filter(|event| !self.filters.contains(&filter_against(event)));
         let events: Vec<Event> = wanted.map(|event| self.without_secrets(event)).collect();
-        // One revision may have several events: it is over only when all of them were looked at.
+        // Advance only after filtering, because a revision may have several events.
         self.next_revision = new.map(revision).last().map_or(self.next_revision, |last| last + 1);
         if !progress && !created && !canceled && events.is_empty() && *compact_revision == 0 {
             return None;
@@ -110,14 +110,14 @@ impl Watcher {
         })
     }
 
-    /// The broadcast has every previous value; not everybody asked for them.
+    /// Copies an event, dropping `prev_kv` unless the client requested it. The upstream watch always requests it.
     fn without_secrets(&self, event: &Event) -> Event {
         let prev_kv = event.prev_kv.clone().filter(|_| self.prev_kv);
         Event { prev_kv, ..event.clone() }
     }
 }
 
-/// The filter that keeps such an event away.
+/// Returns the filter type that suppresses this event.
 fn filter_against(event: &Event) -> i32 {
     match event.r#type == EventType::Delete as i32 {
         true => FilterType::Nodelete as i32,
