@@ -1,16 +1,17 @@
 #!/bin/bash
-# Real clusters, as CI runs them: the run-book, a corrupt member, 50 faults, Go's members and ours mixed. About 12 minutes on two cores.
-# Needs root; on Debian it installs what is missing of iproute2, nftables and util-linux. Exit 3: something was skipped.
+# Runs the cluster tests of CI: the runbook, a corrupt member, 50 faults, and clusters mixed with Go members. This takes
+# about 12 minutes on two cores and needs root. On Debian it installs iproute2, nftables and util-linux if they are
+# missing. Exit code 3 means that something was skipped.
 #
-#   run.sh [directory with Go's etcds, as tests/conformance/oracles.sh makes it]
-#   run.sh --roll [COMMIT]    instead: from an earlier build of ours to this one under load, and back
+#   run.sh [DIR]              DIR holds the Go etcd releases, as tests/conformance/oracles.sh creates it
+#   run.sh --roll [COMMIT]    only a rolling upgrade under load from an earlier build to this one, and back
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 root=$(cd "$here/../.." && pwd)
 target=${CARGO_TARGET_DIR:-$root/target}
 go=${1:-${QUORATE_ORACLE:-$target/oracle}}
 
-# The earlier build by default. Move it up to the last commit of `main` before a change to formats or the peer protocol.
+# The default commit for --roll. Before changing a format or the peer protocol, set it to the last commit of `main`.
 PREVIOUS=ad6a5493aa738d59aae8dcdb72da9f9b9f2e72b2
 
 say() { echo "cluster: $*"; }
@@ -36,7 +37,7 @@ fi
 cd "$root"
 bin=$("$here/../programs.sh")
 status=0
-# A plan that is skipped does not end the run; one that fails does.
+# Runs a plan. A failure ends the script; a skipped plan only sets the exit code.
 plan() {
     say "== $*"
     local code=0

@@ -1,4 +1,4 @@
-//! Calls to one member, each of which ends in time and says what is known of it. It never repeats a call.
+//! A client for one member. Calls have a timeout and are not retried; errors tell whether a call may have taken effect.
 
 use client::method::{self, Bidirectional, Unary};
 use prost::Message;
@@ -14,7 +14,6 @@ use tonic_prost::ProstCodec;
 use crate::Failure;
 use crate::network::client_url;
 
-/// No connection takes longer to open.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// How a call failed.
@@ -22,22 +21,22 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 pub enum Fault {
     /// There was no connection, so nothing was sent.
     NotSent(String),
-    /// The member rejected it, and it has no effect.
+    /// The member rejected the request, so it has no effect.
     Refused(Status),
-    /// It may or may not have had an effect, or have it later.
+    /// The request may have taken effect, or may do so later.
     Unknown(String),
 }
 
-/// A stream in each direction.
+/// The two halves of a bidirectional stream.
 pub type Duplex<Req, Resp> = (mpsc::Sender<Req>, Streaming<Resp>);
 
-/// A member's client port. One call at a time.
+/// A connection to a member's client port, for one call at a time.
 #[derive(Debug)]
 pub struct Api {
     endpoint: Endpoint,
     channel: Option<Channel>,
     timeout: Duration,
-    /// Shown with unary calls.
+    /// The authentication token sent with unary calls.
     token: Option<String>,
 }
 
@@ -48,7 +47,6 @@ impl Api {
         Api { endpoint: endpoint.tcp_nodelay(true), channel: None, timeout, token: None }
     }
 
-    /// As whom this token was given to.
     pub fn with_token(self, token: String) -> Api {
         Api { token: Some(token), ..self }
     }
@@ -76,7 +74,7 @@ impl Api {
         }
     }
 
-    /// Watches everything from a revision on; the sender must be kept.
+    /// Watches all keys from `start_revision` on. The caller must keep the sender alive.
     pub async fn watch(
         &mut self,
         start_revision: i64,
@@ -168,7 +166,7 @@ fn http_path(path: &'static str) -> tonic::codegen::http::uri::PathAndQuery {
     tonic::codegen::http::uri::PathAndQuery::from_static(path)
 }
 
-/// The cause below an error's general words.
+/// Returns the message of an error's innermost source.
 fn deepest(error: &dyn std::error::Error) -> String {
     let mut error = error;
     while let Some(source) = error.source() {

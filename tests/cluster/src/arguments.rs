@@ -1,10 +1,10 @@
-//! The command line: names with one or more values. It knows no plan.
+//! Parses command-line options of the form `--name VALUE...`.
 
 use crate::Failure;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-/// Values by name, in the order given. Names have lost their dashes.
+/// The values of each option, in order, by its name without the dashes.
 #[derive(Debug, Default)]
 pub struct Arguments {
     values: BTreeMap<String, Vec<String>>,
@@ -48,30 +48,30 @@ impl Arguments {
     }
 
     /// # Errors
-    /// It is no number.
+    /// The value is not a number.
     pub fn number(&self, name: &str, otherwise: u64) -> Result<u64, Failure> {
         let Some(text) = self.text(name) else { return Ok(otherwise) };
         text.parse().map_err(|error| format!("--{name} {text}: {error}"))
     }
 
-    /// The files given, as absolute paths.
+    /// Returns an option's values as absolute paths.
     ///
     /// # Errors
-    /// None given, or one does not exist.
+    /// The option is missing, or a file does not exist.
     pub fn files(&self, name: &str) -> Result<Vec<PathBuf>, Failure> {
         let given = self.values.get(name).ok_or_else(|| format!("want --{name}"))?;
         given.iter().map(|path| absolute(Path::new(path))).collect()
     }
 
     /// # Errors
-    /// As [`Arguments::files`].
+    /// See [`Arguments::files`].
     pub fn file(&self, name: &str) -> Result<PathBuf, Failure> {
         self.files(name).map(|mut files| files.remove(0))
     }
 }
 
 /// # Errors
-/// It does not exist.
+/// The path does not exist.
 pub fn absolute(path: &Path) -> Result<PathBuf, Failure> {
     path.canonicalize().map_err(|error| format!("{}: {error}", path.display()))
 }

@@ -1,5 +1,4 @@
-//! Everything that clients and watchers saw of one cluster since its beginning, and whether it may be so. It asks members
-//! and judges by the `history` crate; it injects nothing.
+//! Collects the operations, watch events and hashes of one cluster, and verifies them with the `history` crate.
 
 use crate::Failure;
 use crate::cluster::{Cluster, PATIENCE, POLL, hash};
@@ -18,7 +17,7 @@ pub struct Audit {
     operations: Vec<Operation>,
     leases: BTreeMap<i64, lease::Watched>,
     hashes: Hashes,
-    /// Searches for an order that were given up.
+    /// The number of linearizability searches that reached their step limit.
     pub undecided: usize,
 }
 
@@ -36,15 +35,15 @@ impl Audit {
         }
     }
 
-    /// How many operations were answered since the beginning.
+    /// The number of successful operations so far.
     pub fn answered(&self) -> usize {
         self.operations.iter().filter(|operation| operation.answer().is_some()).count()
     }
 
-    /// Judges all that was seen until now, with what a load that has ended added. All members must serve.
+    /// Adds the results of a finished load and verifies the whole history. All members must be serving.
     ///
     /// # Errors
-    /// What cannot be.
+    /// A checker found a violation, or a member did not respond.
     pub async fn check(&mut self, cluster: &mut Cluster, done: Done) -> Result<(), Failure> {
         let text = |violation: Violation| violation.to_string();
         if linear::check(&done.operations).map_err(text)? == linear::Verdict::Undecided {
@@ -62,15 +61,15 @@ impl Audit {
         Ok(())
     }
 
-    /// The revision up to which all was judged; watchers are beyond it.
+    /// The last verified revision. All watchers have received it, so it may be compacted.
     pub fn judged(&self) -> i64 {
         self.revisions.last()
     }
 
-    /// Waits until every lease that was left to its end is gone, with its key.
+    /// Waits until the keys of all expired leases have been deleted.
     ///
     /// # Errors
-    /// One stays.
+    /// A key remains after [`WAIT_MAX`], or verification fails.
     pub async fn check_ends(&mut self, cluster: &mut Cluster) -> Result<(), Failure> {
         let deadline = Instant::now() + PATIENCE;
         loop {
@@ -83,7 +82,7 @@ impl Audit {
         }
     }
 
-    /// A lease whose TTL is over and whose key is still there.
+    /// Returns a lease whose TTL has passed but whose key still exists.
     fn overdue(&self) -> Option<i64> {
         let now = self.clock.now();
         let mut keys = BTreeMap::new();
@@ -100,7 +99,7 @@ impl Audit {
         there.into_iter().find(|id| ended(id).is_some_and(|end| end < now))
     }
 
-    /// Reads from every member what is new, and compares hashes. Returns the revision up to which.
+    /// Reads the revisions from `first` on from every member and compares hashes. Returns the last revision read.
     async fn gather(&mut self, cluster: &mut Cluster, first: i64) -> Result<i64, Failure> {
         let mut last = first - 1;
         for number in cluster.numbers() {
@@ -126,7 +125,7 @@ impl Audit {
         }
         for (watcher, events) in &mut self.watchers {
             watcher.through(last, events).await?;
-            // What comes after is judged when its history is known.
+            // Later events are verified by the next check, once their revisions have been read.
             let new = events.iter().take_while(|event| event.revision <= last).count();
             let judged: Vec<Event> = events.drain(..new).collect();
             for event in judged.iter().filter(|event| event.change.value.is_none()) {
@@ -150,7 +149,7 @@ fn note_gone(lease: &mut lease::Watched, at: Position) {
     lease.seen_gone = Some(lease.seen_gone.map_or(at, |before| before.min(at)));
 }
 
-/// Events of one revision together.
+/// Groups events by revision.
 fn by_revision(events: &[Event]) -> impl Iterator<Item = (i64, Vec<Change>)> {
     let same = |a: &Event, b: &Event| a.revision == b.revision;
     events

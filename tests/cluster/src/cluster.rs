@@ -1,4 +1,4 @@
-//! Members and the network between them, and questions to all of them. It injects no fault by itself.
+//! Starts, reconfigures and queries a cluster of member processes.
 
 use crate::Failure;
 use crate::api::{Api, Fault};
@@ -15,12 +15,12 @@ use tokio::net::TcpStream;
 use tokio::process::Command;
 use tokio::time::Instant;
 
-/// The longest a healthy cluster may take to elect, catch up or expire leases. No test measures time: this only ends
-/// one that would hang.
+/// How long to wait for an election, a catch-up or a lease expiry. This only prevents hangs; it is not a performance
+/// requirement.
 pub const PATIENCE: Duration = Duration::from_secs(60);
-/// Pause between two looks at something awaited.
+/// The polling interval while waiting for a condition.
 pub const POLL: Duration = Duration::from_millis(20);
-/// The longest one question takes.
+/// The timeout of a single call.
 const QUESTION_TIMEOUT: Duration = Duration::from_secs(7);
 
 #[derive(Debug)]
@@ -35,19 +35,19 @@ pub struct Cluster {
 /// How members of a cluster are set up.
 #[derive(Clone, Debug, Default)]
 pub struct Setup {
-    /// The server of each member, and flags for it.
+    /// The server binary and extra flags of each member.
     pub servers: Vec<(PathBuf, Vec<String>)>,
-    /// Members that may join later.
+    /// The number of members that may join later.
     pub spare: usize,
-    /// MiB of the file system of each, in memory; None: a directory on disk.
+    /// The size of each member's tmpfs in MiB, or `None` to use a plain directory.
     pub disk_size: Option<u32>,
 }
 
 impl Cluster {
-    /// Lays the network and makes the members, not started, in an emptied directory.
+    /// Creates the network and the members, without starting them. Empties `directory` first.
     ///
     /// # Errors
-    /// As those of [`Network::new`] and [`Member::new`].
+    /// See [`Network::new`] and [`Member::new`].
     pub fn new(directory: &Path, setup: &Setup) -> Result<Cluster, Failure> {
         let network = Network::new(setup.servers.len() + setup.spare)?;
         let (members, disk_size) = (Vec::new(), setup.disk_size);
@@ -56,10 +56,10 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Ends all members and makes new ones on the same network.
+    /// Kills all members and creates new ones on the same network.
     ///
     /// # Errors
-    /// As those of [`Member::new`].
+    /// See [`Member::new`].
     pub fn renew(&mut self, setup: &Setup) -> Result<(), Failure> {
         self.members.clear();
         self.network.heal()?;
@@ -75,10 +75,10 @@ impl Cluster {
         Ok(())
     }
 
-    /// Starts all and waits until they serve.
+    /// Starts all members and waits until they serve.
     ///
     /// # Errors
-    /// One does not.
+    /// A member does not start or serve.
     pub async fn start(&mut self) -> Result<(), Failure> {
         for member in &mut self.members {
             member.start()?;
@@ -86,10 +86,10 @@ impl Cluster {
         self.all_serve().await
     }
 
-    /// Adds a member, which starts empty, and waits until it serves.
+    /// Adds a member without data and waits until it serves.
     ///
     /// # Errors
-    /// The others refuse, or it does not come up.
+    /// The cluster rejects the change, or the member does not serve.
     pub async fn join(&mut self, server: &Path, flags: Vec<String>) -> Result<usize, Failure> {
         let number = self.members.len() + 1;
         reconfigure(1, &method::MEMBER_ADD, addition(number, false)).await?;
@@ -100,10 +100,10 @@ impl Cluster {
         Ok(number)
     }
 
-    /// Removes the member that joined last, and waits until it has ended by itself.
+    /// Removes the member that joined last, and waits until it exits by itself.
     ///
     /// # Errors
-    /// The others refuse, or it does not end.
+    /// The cluster rejects the change, or the member does not exit.
     pub async fn leave(&mut self) -> Result<(), Failure> {
         let number = self.members.len();
         self.remove(number, 1).await?;
@@ -111,10 +111,10 @@ impl Cluster {
         Ok(())
     }
 
-    /// Removes a member by asking another, and lets it come again without data: as a learner that is promoted.
+    /// Removes a member, wipes its data, adds it as a learner and promotes it. Requests go to member `via`.
     ///
     /// # Errors
-    /// The others refuse, it does not end, or does not come up.
+    /// The cluster rejects a change, or the member does not exit or does not serve afterwards.
     pub async fn replace(&mut self, number: usize, asked: usize) -> Result<(), Failure> {
         self.remove(number, asked).await?;
         reconfigure(asked, &method::MEMBER_ADD, addition(number, true)).await?;
@@ -127,15 +127,14 @@ impl Cluster {
         self.serves(number).await.map(|_| ())
     }
 
-    /// A host is lost with its data, and an operator puts another in its place with `etcdctl member replace`. The data are
-    /// laid aside.
+    /// Simulates the loss of a host: kills the member, moves its data aside and runs `etcdctl member replace`.
     ///
     /// # Errors
-    /// The command fails, or the new member does not come up.
+    /// The command fails, or the new member does not serve.
     pub async fn lose_host(&mut self, number: usize, asked: usize, etcdctl: &Path) -> Result<(), Failure> {
         let member = self.member(number);
         member.kill()?;
-        // What was laid aside before is older still.
+        // This discards any data that was moved aside earlier.
         member.exchange_data()?;
         member.wipe()?;
         let mut command = Command::new(etcdctl);
@@ -163,10 +162,10 @@ impl Cluster {
         }
     }
 
-    /// The host that was lost comes back with its old data, at the address of its successor. It must end by itself.
+    /// Starts a lost host with its old data at its successor's address, and checks that it exits by itself.
     ///
     /// # Errors
-    /// It does not, or its successor does not come up again.
+    /// The old member keeps running, or its successor does not serve afterwards.
     pub async fn host_returns(&mut self, number: usize) -> Result<(), Failure> {
         let member = self.member(number);
         member.stop().await?;
@@ -184,7 +183,7 @@ impl Cluster {
         self.member(number).ended().await.map(|_| ())
     }
 
-    /// A member's id, as soon as it answers at all.
+    /// Returns a member's ID, retrying until the member responds.
     async fn identity(&mut self, number: usize) -> Result<u64, Failure> {
         let deadline = Instant::now() + PATIENCE;
         loop {
@@ -206,10 +205,10 @@ impl Cluster {
         self.members.iter().map(|member| member.number).collect()
     }
 
-    /// Waits until every member answers a linearizable read.
+    /// Waits until every member serves a linearizable read.
     ///
     /// # Errors
-    /// One has ended, or does not answer for [`PATIENCE`].
+    /// A member has exited, or does not respond within [`WAIT_MAX`].
     pub async fn all_serve(&mut self) -> Result<(), Failure> {
         for number in self.numbers() {
             self.serves(number).await?;
@@ -217,8 +216,10 @@ impl Cluster {
         Ok(())
     }
 
+    /// Waits until a member serves a linearizable read, and returns the revision.
+    ///
     /// # Errors
-    /// As [`Cluster::all_serve`], of one member.
+    /// The member has exited, or does not respond within [`WAIT_MAX`].
     pub async fn serves(&mut self, number: usize) -> Result<i64, Failure> {
         let deadline = Instant::now() + PATIENCE;
         loop {
@@ -236,10 +237,10 @@ impl Cluster {
         }
     }
 
-    /// The leader as a majority of the running members see it.
+    /// Returns the member that a majority reports as the leader.
     ///
     /// # Errors
-    /// None for [`PATIENCE`].
+    /// There is none within [`WAIT_MAX`].
     pub async fn leader(&mut self) -> Result<usize, Failure> {
         let deadline = Instant::now() + PATIENCE;
         let majority = self.members.len() / 2 + 1;
@@ -262,10 +263,10 @@ impl Cluster {
         Err("no leader".to_owned())
     }
 
-    /// Waits until all members have applied as much, and compares their hashes of all keys.
+    /// Compares all members' hashes at the current revision, and returns that revision.
     ///
     /// # Errors
-    /// They differ, or one stays behind.
+    /// The hashes differ, or a member does not catch up.
     pub async fn same_hash(&mut self) -> Result<i64, Failure> {
         let mut highest = 0;
         for number in self.numbers() {
@@ -282,10 +283,10 @@ impl Cluster {
         Ok(highest)
     }
 
-    /// Waits until a member leads.
+    /// Transfers leadership to a member and waits until it is the leader.
     ///
     /// # Errors
-    /// It does not get to.
+    /// The transfer still fails after [`WAIT_MAX`].
     pub async fn lead(&mut self, number: usize) -> Result<(), Failure> {
         let deadline = Instant::now() + PATIENCE;
         let target_id = status(number).await?.header.unwrap_or_default().member_id;
@@ -305,10 +306,10 @@ impl Cluster {
         }
     }
 
-    /// Nothing is left to look at.
+    /// Kills the members and deletes their data and logs, after a plan has passed.
     pub fn remove_files(mut self) {
         self.members.clear();
-        // What cannot be removed is only space.
+        // A failed cleanup does not fail the plan.
         let _ = std::fs::remove_dir_all(&self.directory);
     }
 }
@@ -317,8 +318,8 @@ fn addition(number: usize, is_learner: bool) -> pb::MemberAddRequest {
     pb::MemberAddRequest { peer_ur_ls: vec![peer_url(number)], is_learner }
 }
 
-/// Asks a member for a change of members until it agrees: others must have been connected for a while, or a learner
-/// have come up. A change that was asked for twice because an answer was lost is refused for good.
+/// Retries a membership change at member `via` until it succeeds: the members must have been connected for a while, and
+/// a learner must have caught up. If a successful response is lost, all retries are rejected and this fails.
 async fn reconfigure<Req, Resp>(
     asked: usize,
     method: &method::Unary<Req, Resp>,
@@ -351,7 +352,7 @@ pub async fn status(number: usize) -> Result<pb::StatusResponse, Fault> {
     Api::new(number, QUESTION_TIMEOUT).call(&method::STATUS, pb::StatusRequest::default()).await
 }
 
-/// The cluster version, as `/version` tells it.
+/// Returns the cluster version from `/version`.
 pub async fn cluster_version(number: usize) -> Result<String, Failure> {
     let error = |e: std::io::Error| format!("/version of member {number}: {e}");
     let mut stream = TcpStream::connect((address(number), CLIENT_PORT)).await.map_err(error)?;
@@ -363,7 +364,7 @@ pub async fn cluster_version(number: usize) -> Result<String, Failure> {
     version.map(str::to_owned).ok_or_else(|| format!("/version of member {number} is {text}"))
 }
 
-/// The hash at a revision, as soon as the member has come that far.
+/// Returns a member's hash at `revision`, retrying until the member has applied it.
 pub async fn hash(number: usize, revision: i64) -> Result<pb::HashKvResponse, Failure> {
     let deadline = Instant::now() + PATIENCE;
     loop {

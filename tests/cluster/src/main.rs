@@ -1,8 +1,8 @@
-//! Clusters of real member processes, each in a network of its own, and what may happen to them. It sees members only
-//! from outside, so any etcd will do: Go's releases and ours, also mixed.
+//! Tests clusters of real member processes, each in its own network namespace. Members are observed only from outside,
+//! so they can be Go etcd, Quorate or a mix of both.
 //!
-//! Everything happens in a [`room`]: namespaces that the kernel takes down with all processes in them, however the
-//! program ends. A plan (in [`plans`]) is one sub-command; it builds a [`cluster`], loads it, and fails with a sentence.
+//! Everything runs in a [`sandbox`], which the kernel cleans up however this program exits. Each of the [`plans`] is a
+//! subcommand that builds a [`cluster`], runs a scenario and reports the result. This needs root; see `run.sh`.
 
 mod api;
 mod arguments;
@@ -33,7 +33,7 @@ cluster lagging  --server ETCD [--writes 1000000]   a member is down for that lo
 without them nothing is run, and the exit code is 3.
 ";
 
-/// Why a plan cannot go on, in a sentence.
+/// The message with which a plan fails.
 type Failure = String;
 
 fn main() -> ExitCode {

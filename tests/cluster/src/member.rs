@@ -1,7 +1,7 @@
-//! One member: a server process in its network namespace, started as an operator starts it. It knows no other member.
+//! Controls one server process in its network namespace, started the way an operator would.
 //!
-//! Its directory appears to it as `/mnt`; the data are in `/mnt/data `, whose name ends in a space, and a directory
-//! without the space lies beside it.
+//! The member's directory is mounted at `/mnt`. Its data directory is `/mnt/data `, with a trailing space. A second
+//! directory without the space detects a server that trims the path.
 
 use crate::Failure;
 use crate::network::{client_url, namespace, peer_url, run};
@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
-/// What an operator types. The first argument is the member's directory, the rest the server and its flags.
+/// The operator's start script. Its first argument is the member's directory; the rest are the server and its flags.
 const START: &str = "
 mount --bind \"$1\" /mnt || exit 97
 shift
@@ -23,12 +23,12 @@ exec \"$@\"";
 const DATA: &str = "data ";
 const DATA_WITHOUT_SPACE: &str = "data";
 const FILLER: &str = "filler";
-/// Data of the member that was here before.
+/// Holds the data of a replaced member.
 const OLD_DATA: &str = "old data";
-/// How long a server may take to end after SIGTERM, and how often that is looked at.
+/// How long a server may take to exit.
 const END_WAIT: Duration = Duration::from_secs(20);
 const END_POLL: Duration = Duration::from_millis(10);
-/// Lines of its log that a failure shows.
+/// The number of log lines included in a failure message.
 const TAIL_LINES: usize = 12;
 
 /// How a cluster is started or joined.
@@ -37,7 +37,7 @@ pub struct Launch {
     /// Members of `--initial-cluster`.
     pub initial: Vec<usize>,
     pub existing: bool,
-    /// More flags.
+    /// Additional server flags.
     pub flags: Vec<String>,
 }
 
@@ -47,16 +47,16 @@ pub struct Member {
     pub server: PathBuf,
     pub launch: Launch,
     root: PathBuf,
-    /// Its directory is a file system of its own.
+    /// Whether `root` is a tmpfs that must be unmounted.
     mounted: bool,
     process: Option<Child>,
 }
 
 impl Member {
-    /// With a directory of its own under `directory`, empty. Of the size given in MiB it is a file system of its own.
+    /// Creates a member with an empty directory under `directory`. With `size`, that is a tmpfs of `size` MiB.
     ///
     /// # Errors
-    /// The directory could not be made.
+    /// The directory could not be created or mounted.
     pub fn new(
         number: usize,
         server: &Path,
@@ -76,10 +76,10 @@ impl Member {
         Ok(Member { number, server: server.to_owned(), launch, root, mounted: size.is_some(), process: None })
     }
 
-    /// Starts the server, on the data that are there.
+    /// Starts the server on its current data directory.
     ///
     /// # Errors
-    /// No process could be started.
+    /// The process could not be spawned.
     pub fn start(&mut self) -> Result<(), Failure> {
         let error = |e: std::io::Error| format!("member {}: {e}", self.number);
         let log = OpenOptions::new().append(true).create(true).open(self.log()).map_err(error)?;
@@ -109,7 +109,7 @@ impl Member {
         self.exited().is_none() && self.process.is_some()
     }
 
-    /// How it ended, if it did by itself. Never waits.
+    /// Returns the exit status if the process has exited, without blocking.
     pub fn exited(&mut self) -> Option<ExitStatus> {
         let status = self.process.as_mut()?.try_wait().ok().flatten()?;
         self.process = None;
@@ -117,35 +117,35 @@ impl Member {
     }
 
     /// # Errors
-    /// It is not running.
+    /// The member is not running.
     pub fn signal(&mut self, signal: Signal) -> Result<(), Failure> {
         let pid = self.pid().ok_or_else(|| format!("member {} is not running", self.number))?;
         kill(pid, signal).map_err(|e| format!("member {}: {signal}: {e}", self.number))
     }
 
-    /// Ends it at once.
+    /// Kills the process with SIGKILL.
     ///
     /// # Errors
-    /// It is not running.
+    /// The member is not running.
     pub fn kill(&mut self) -> Result<(), Failure> {
         self.signal(Signal::SIGKILL)?;
         self.process.take().map(|mut process| process.wait());
         Ok(())
     }
 
-    /// Asks it to end and waits until it has.
+    /// Sends SIGTERM and waits for the process to exit.
     ///
     /// # Errors
-    /// It is not running, or does not end.
+    /// The member is not running, or does not exit.
     pub async fn stop(&mut self) -> Result<(), Failure> {
         self.signal(Signal::SIGTERM)?;
         self.ended().await.map(|_| ())
     }
 
-    /// Waits until it has ended.
+    /// Waits for the process to exit.
     ///
     /// # Errors
-    /// It does not.
+    /// It is still running after [`END_WAIT`].
     pub async fn ended(&mut self) -> Result<ExitStatus, Failure> {
         let deadline = tokio::time::Instant::now() + END_WAIT;
         while tokio::time::Instant::now() < deadline {
@@ -157,10 +157,10 @@ impl Member {
         Err(format!("member {} does not end", self.number))
     }
 
-    /// Removes its data.
+    /// Empties the data directory.
     ///
     /// # Errors
-    /// They could not be removed.
+    /// The directory could not be removed or recreated.
     pub fn wipe(&self) -> Result<(), Failure> {
         let data = self.root.join(DATA);
         std::fs::remove_dir_all(&data)
@@ -168,10 +168,10 @@ impl Member {
             .map_err(|e| format!("member {}: {e}", self.number))
     }
 
-    /// Exchanges its data and those laid aside, of which there may be none: then it has none. It must not be running.
+    /// Swaps the data directory with [`OLD_DATA`], which is initially empty. The member must be stopped.
     ///
     /// # Errors
-    /// They could not be moved.
+    /// A directory could not be renamed.
     pub fn exchange_data(&self) -> Result<(), Failure> {
         let [data, old, between] = [DATA, OLD_DATA, "between"].map(|name| self.root.join(name));
         std::fs::create_dir_all(&old)
@@ -181,10 +181,10 @@ impl Member {
             .map_err(|e| format!("member {}: {e}", self.number))
     }
 
-    /// Puts bytes in the place of others in its database, wherever they stand. It must not be running.
+    /// Replaces every occurrence of `from` in the database file with `to`. The member must be stopped.
     ///
     /// # Errors
-    /// They are not there, or the file cannot be read or written.
+    /// The file does not contain `from`, or cannot be read or written.
     pub fn exchange_in_database(&self, from: &[u8], to: &[u8]) -> Result<(), Failure> {
         assert_eq!(from.len(), to.len(), "nothing may move");
         let path = self.root.join(DATA).join("member/snap/db");
@@ -201,10 +201,10 @@ impl Member {
         std::fs::write(&path, bytes).map_err(error)
     }
 
-    /// Takes all free space of its file system.
+    /// Fills the member's file system with a file.
     ///
     /// # Errors
-    /// Something else went wrong before it was full.
+    /// A write failed for a reason other than a full disk.
     pub fn fill_disk(&self) -> Result<(), Failure> {
         let block = vec![0; 1 << 20];
         let mut file = File::create(self.root.join(FILLER)).map_err(|e| e.to_string())?;
@@ -215,23 +215,23 @@ impl Member {
                     Err(error) if error.kind() == std::io::ErrorKind::StorageFull => break,
                     Err(error) => return Err(format!("filling the disk: {error}")),
                 }
-                // A part of the last block may be written.
+                // The last block may be written only in part.
                 file.seek(SeekFrom::End(0)).map_err(|e| e.to_string())?;
             }
         }
         Ok(())
     }
 
-    /// Gives it back.
+    /// Undoes [`Member::fill_disk`].
     ///
     /// # Errors
-    /// It was not taken.
+    /// The filler file could not be removed.
     pub fn free_disk(&self) -> Result<(), Failure> {
         std::fs::remove_file(self.root.join(FILLER)).map_err(|e| format!("freeing the disk: {e}"))
     }
 
     /// # Errors
-    /// Something was put into the directory whose name lacks the space.
+    /// The data directory is empty, or the server wrote to the directory without the trailing space.
     pub fn check_directories(&self) -> Result<(), Failure> {
         let files = |name: &str| std::fs::read_dir(self.root.join(name)).map_or(0, Iterator::count);
         match (files(DATA), files(DATA_WITHOUT_SPACE)) {
@@ -242,26 +242,25 @@ impl Member {
         }
     }
 
-    /// Whether its log has a line with this text.
+    /// Whether the member's log contains `text`.
     pub fn has_logged(&self, text: &str) -> bool {
         std::fs::read_to_string(self.log()).is_ok_and(|log| log.contains(text))
     }
 
-    /// Resident memory, bytes.
     pub fn resident_bytes(&self) -> Option<u64> {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid()?)).ok()?;
         let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
         Some(line.trim().strip_suffix(" kB")?.parse::<u64>().ok()? * 1024)
     }
 
-    /// The end of its log.
+    /// Returns the last lines of the member's log.
     pub fn tail(&self) -> String {
         let text = std::fs::read_to_string(self.log()).unwrap_or_default();
         let lines: Vec<&str> = text.lines().collect();
         lines[lines.len().saturating_sub(TAIL_LINES)..].join("\n")
     }
 
-    /// Beside its directory, which may be full.
+    /// The log's path. It is outside the member's directory, which may be full.
     fn log(&self) -> PathBuf {
         self.root.with_extension("log")
     }
@@ -275,12 +274,12 @@ impl Member {
 impl Drop for Member {
     fn drop(&mut self) {
         if let Some(mut process) = self.process.take() {
-            // Both fail only when it has ended already.
+            // Errors are ignored because the process may have exited already.
             let _ = process.kill();
             let _ = process.wait();
         }
         if self.mounted {
-            // What stays mounted goes with the room.
+            // If this fails, the mount disappears with the sandbox.
             let _ = run(&format!("umount {}", self.root.display()));
         }
     }

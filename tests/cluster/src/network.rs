@@ -1,9 +1,8 @@
-//! A bridge in the room's own network, a namespace per member behind it, and faults of the lines between. It knows no
-//! member.
+//! Connects the members' network namespaces through a bridge, and injects network faults.
 //!
-//! Members are numbered from 1: number i has address 10.77.0.i, namespace `mi` and, on the bridge's side, interface
-//! `hi`. The program itself has 10.77.0.254; cuts and losses are between members only, it always reaches them, except
-//! one whose line is unplugged.
+//! Members are numbered from 1. Member i has address 10.77.0.i, namespace `mi` and bridge port `hi`. This program has
+//! 10.77.0.254. Partitions and packet loss affect only traffic between members; a slow or unplugged link affects this
+//! program too.
 
 use crate::Failure;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,7 +10,7 @@ use std::fmt::Write as _;
 use std::io::Write as _;
 use std::process::{Command, Stdio};
 
-/// Rate of a slow line, each way, and the longest a packet waits in its queue.
+/// The rate of a slow link in each direction, and the longest time that a packet is queued.
 const SLOW_RATE: &str = "1mbit";
 const SLOW_WAIT: &str = "300ms";
 
@@ -19,7 +18,7 @@ pub const CLIENT_PORT: u16 = 2379;
 
 #[derive(Debug, Default)]
 pub struct Network {
-    /// Lines on which nothing passes from the first to the second.
+    /// The (source, destination) pairs of members whose packets are dropped.
     cuts: BTreeSet<(usize, usize)>,
     /// Percentage of packets lost, to and from a member.
     losses: BTreeMap<usize, u32>,
@@ -44,12 +43,12 @@ pub fn namespace(number: usize) -> String {
 }
 
 impl Network {
-    /// Lays the lines of members 1 to `members`.
+    /// Creates the bridge, and a namespace and link for members 1 to `members`.
     ///
     /// # Errors
-    /// The kernel or a tool refused.
+    /// A setup command failed.
     pub fn new(members: usize) -> Result<Network, Failure> {
-        // Names of namespaces live in /run; the machine's own stays untouched.
+        // `ip netns` keeps its names in /run. A private mount leaves the host's /run untouched.
         run("mount -t tmpfs none /run")?;
         run("ip link set lo up")?;
         run("ip link add br0 type bridge")?;
@@ -67,19 +66,19 @@ impl Network {
         Ok(Network::default())
     }
 
-    /// Nothing passes from one member to the other any more.
+    /// Drops all packets from member `from` to member `to`.
     pub fn cut(&mut self, from: usize, to: usize) -> Result<(), Failure> {
         self.cuts.insert((from, to));
         self.filter()
     }
 
-    /// A part of what a member sends to others and they to it is lost.
+    /// Drops `percent` percent of the packets between a member and the others.
     pub fn lose(&mut self, number: usize, percent: u32) -> Result<(), Failure> {
         self.losses.insert(number, percent);
         self.filter()
     }
 
-    /// A member's line gets slow, each way.
+    /// Limits a member's bandwidth in both directions.
     pub fn slow_down(&mut self, number: usize) -> Result<(), Failure> {
         self.slow.insert(number);
         let queue = format!("root tbf rate {SLOW_RATE} burst 16k latency {SLOW_WAIT}");
@@ -87,7 +86,7 @@ impl Network {
         run(&format!("tc -n {} qdisc add dev eth0 {queue}", namespace(number)))
     }
 
-    /// A member reaches nobody and nobody it, this program included.
+    /// Takes a member's link down, which also disconnects it from this program.
     pub fn unplug(&mut self, number: usize) -> Result<(), Failure> {
         self.unplugged.insert(number);
         run(&format!("ip link set h{number} down"))
@@ -107,7 +106,7 @@ impl Network {
         self.filter()
     }
 
-    /// Gives the kernel the present cuts and losses in place of those before, in one step.
+    /// Atomically replaces the nftables rules with the current partitions and losses.
     fn filter(&self) -> Result<(), Failure> {
         feed("nft -f -", &self.rules())
     }
@@ -130,10 +129,10 @@ impl Network {
     }
 }
 
-/// Runs a command of words without spaces.
+/// Runs a command line, which is split at spaces without quoting.
 ///
 /// # Errors
-/// What it said.
+/// The command failed. The message includes its standard error.
 pub fn run(line: &str) -> Result<(), Failure> {
     feed(line, "")
 }

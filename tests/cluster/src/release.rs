@@ -1,22 +1,22 @@
-//! Which etcd a program is, as far as its flags and its answers depend on it. It never runs a member.
+//! Detects a server binary's release, and chooses the flags that it supports.
 
 use crate::Failure;
 use std::path::Path;
 use std::process::Command;
 
-/// A minor release of etcd 3. Lower ones are less.
+/// A minor release of etcd 3, ordered from oldest to newest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Release {
     minor: u32,
-    /// It can be told to behave as an earlier one.
+    /// Whether the binary is Quorate, which can announce an earlier release.
     ours: bool,
 }
 
 impl Release {
-    /// Asks the program.
+    /// Runs `server --version`.
     ///
     /// # Errors
-    /// It does not run, or says something else.
+    /// The program cannot be run, or its output is not recognized.
     pub fn of(server: &Path) -> Result<Release, Failure> {
         let named = server.display();
         let output =
@@ -25,8 +25,8 @@ impl Release {
         parse(&text).ok_or_else(|| format!("{named} --version says '{}'", text.trim()))
     }
 
-    /// Flags for a cluster whose lowest release is given, with snapshots so often that members which were away need one.
-    /// 3.4 has no flag for the entries it keeps.
+    /// Returns flags to snapshot every `count` entries and keep `catch_up` entries, in a cluster whose oldest release
+    /// is `lowest`. Release 3.4 has no flag for `catch_up`.
     pub fn flags(self, count: u32, catch_up: u32, lowest: Release) -> Vec<String> {
         let mut flags = vec![format!("--snapshot-count={count}")];
         match self.minor {

@@ -1,26 +1,25 @@
-//! The namespaces that everything runs in: network, mounts and processes of its own. It starts the program again inside
-//! and does nothing else.
+//! Runs this program again inside new network, mount and PID namespaces.
 //!
-//! The program inside is process 1 of its namespace: when it ends, however it ends, the kernel kills every process it
-//! started and drops their networks and mounts. `unshare --kill-child` ends it when the outer side dies.
+//! The inner program is PID 1. However it exits, the kernel kills all its descendants and removes their networks and
+//! mounts. `unshare --kill-child` kills it when the outer program dies.
 
 use std::path::Path;
 use std::process::ExitCode;
 use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Set for the program inside.
+/// The environment variable that marks the inner program.
 const INSIDE: &str = "CLUSTER_ROOM";
-/// What a plan calls.
+/// The external programs that the plans need.
 const TOOLS: [&str; 8] = ["ip", "tc", "nft", "mount", "umount", "sh", "unshare", "setpriv"];
-/// Exit code when nothing could be run here.
+/// The exit code when the prerequisites are missing.
 const SKIPPED: u8 = 3;
 
 pub fn is_inside() -> bool {
     std::env::var_os(INSIDE).is_some()
 }
 
-/// Runs this program again with the same arguments, inside.
+/// Runs this program with the arguments `line` inside the sandbox.
 pub async fn enter(line: &[String]) -> ExitCode {
     if let Some(reason) = obstacle() {
         println!("cluster: SKIPPED: {reason}");
@@ -28,7 +27,7 @@ pub async fn enter(line: &[String]) -> ExitCode {
     }
     let program = std::env::current_exe().expect("the program's path");
     let mut command = Command::new("setpriv");
-    // No proxy of the machine can be reached from the room.
+    // The host's HTTP proxy is unreachable from the sandbox.
     command.env("NO_PROXY", "*");
     command.args([
         "--pdeathsig",
@@ -62,12 +61,12 @@ pub async fn enter(line: &[String]) -> ExitCode {
 
 async fn end(mut child: tokio::process::Child) -> ExitCode {
     println!("cluster: interrupted");
-    // A failure means that it has ended by itself.
+    // An error means that the child has exited already.
     let _ = child.kill().await;
     ExitCode::FAILURE
 }
 
-/// Why no plan can run here, if so.
+/// Describes a missing prerequisite, if there is one.
 fn obstacle() -> Option<String> {
     if !nix::unistd::geteuid().is_root() {
         return Some("members in networks of their own need root".to_owned());

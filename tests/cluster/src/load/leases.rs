@@ -1,4 +1,4 @@
-//! A client that grants leases, ties a key to each, renews some, and revokes, keeps or abandons them.
+//! A client that grants leases, attaches a key to each, and then renews, revokes or abandons them.
 
 use super::random::Random;
 use super::{CALL_TIMEOUT, Clients, Done, PAUSE_UNCONNECTED, unanswered};
@@ -9,13 +9,13 @@ use proto::etcdserverpb as pb;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Longer than any run, and as short as servers allow or a little more. Seconds.
+/// TTLs in seconds: one that outlasts any run, and one close to the server's minimum.
 const TTL_KEPT: i64 = 100_000;
 const TTL_ABANDONED: i64 = 2;
-/// Between two leases: each stays until its end.
+/// The pause between two grants. It bounds how fast leases accumulate.
 const PAUSE: Duration = Duration::from_millis(60);
 
-/// What becomes of a lease.
+/// The client's plan for a lease after granting it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fate {
     Abandoned,
@@ -29,7 +29,7 @@ pub async fn run(clients: Arc<Clients>, member: usize, client: u64, mut random: 
         if lessee.clients.are_stopped() {
             break;
         }
-        // Used once in a whole run.
+        // The ID is unique within a run.
         let id = ((lessee.clients.round << 32) + (client << 20)).cast_signed() + number + 1;
         let fate = [Fate::Abandoned, Fate::Revoked, Fate::Kept][random.below(3)];
         if lessee.one(id, fate).await.is_err() {
@@ -40,12 +40,12 @@ pub async fn run(clients: Arc<Clients>, member: usize, client: u64, mut random: 
     lessee.done
 }
 
-/// The key tied to a lease.
+/// The key that is attached to lease `id`.
 pub fn key(id: i64) -> String {
     format!("lease/{id:016x}")
 }
 
-/// The lease of a key, if it is tied to one.
+/// The inverse of [`key`]; `None` for other keys.
 pub fn of_key(key: &[u8]) -> Option<i64> {
     let digits = std::str::from_utf8(key).ok()?.strip_prefix("lease/")?;
     i64::from_str_radix(digits, 16).ok()
@@ -59,7 +59,7 @@ struct Lessee {
 }
 
 impl Lessee {
-    /// One lease with its key. It ends early when a call fails: what was recorded is true either way.
+    /// Grants one lease and carries out its fate. Stops at the first failed call; the recorded history stays valid.
     async fn one(&mut self, id: i64, fate: Fate) -> Result<(), Fault> {
         let ttl = if fate == Fate::Abandoned { TTL_ABANDONED } else { TTL_KEPT };
         let called = self.clients.clock.now();
@@ -75,7 +75,7 @@ impl Lessee {
                 self.api.call(&method::LEASE_REVOKE, pb::LeaseRevokeRequest { id }).await.map(|_| ())
             }
             Fate::Kept => {
-                // Members that do not lead ask the leader.
+                // On a follower, this exercises forwarding to the leader.
                 let called = self.clients.clock.now();
                 let renewed = self.api.keep_alive(id).await?;
                 if renewed.ttl > 0 {
@@ -106,7 +106,7 @@ impl Lessee {
                 let revision = answer.header.unwrap_or_default().revision;
                 Outcome::Answered(Answer { revision, seen: Seen::Put })
             }
-            // An abandoned lease may end before its key comes.
+            // An abandoned lease may expire before the put arrives.
             Err(fault) => unanswered(fault),
         };
         self.done.operations.push(Operation { client: self.client, call, called, ended, outcome });

@@ -1,4 +1,4 @@
-//! Clients on every member, all at once, until told to stop. What they did and saw is returned; nothing is judged here.
+//! Runs concurrent clients against every member and records their operations for the audit.
 
 mod leases;
 mod random;
@@ -18,21 +18,21 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-/// Clients of registers on each member.
+/// The number of register clients per member.
 const CLIENTS: u64 = 4;
-/// A client's number divided by this is its member's.
+/// A client's number divided by this gives its member's number.
 const CLIENTS_PER_MEMBER_MAX: u64 = 100;
-/// Every call ends within this; then it is unknown what became of it.
+/// The timeout of a call, after which its outcome is unknown.
 pub const CALL_TIMEOUT: Duration = Duration::from_secs(2);
-/// Pause after a call, and after one that found no connection.
+/// The pause after each call. A failed call is followed by the longer one below.
 const PAUSE: Duration = Duration::from_millis(3);
 const PAUSE_UNCONNECTED: Duration = Duration::from_millis(40);
 
-/// Zero of all positions, which are nanoseconds.
+/// The clock for recorded operations, in nanoseconds since its start.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock(Instant);
 
-/// What the clients of a load did.
+/// The operations and leases that a load's clients recorded.
 #[derive(Debug, Default)]
 pub struct Done {
     pub operations: Vec<Operation>,
@@ -48,16 +48,16 @@ pub struct Load {
 /// Shared by all clients of one load.
 #[derive(Debug)]
 struct Clients {
-    /// Part of all keys: those of two loads are apart.
+    /// Included in keys and lease IDs, so that different loads do not collide.
     round: u64,
     clock: Clock,
     stopped: AtomicBool,
-    /// Operations that had an answer.
+    /// The number of successful operations.
     answered: AtomicU64,
 }
 
 impl Load {
-    /// On the members given.
+    /// Starts clients on each of `members`.
     pub fn start(members: &[usize], round: u64, clock: Clock, random: &mut Random) -> Load {
         let (stopped, answered) = (AtomicBool::new(false), AtomicU64::new(0));
         let clients = Arc::new(Clients { round, clock, stopped, answered });
@@ -72,10 +72,10 @@ impl Load {
         Load { clients, tasks }
     }
 
-    /// Waits until so many more operations are answered.
+    /// Waits until `count` more operations have succeeded.
     ///
     /// # Errors
-    /// It takes longer than [`PATIENCE`].
+    /// That takes longer than [`WAIT_MAX`].
     pub async fn more(&self, count: u64) -> Result<(), Failure> {
         let answered = || self.clients.answered.load(Ordering::Relaxed);
         let (enough, deadline) = (answered() + count, Instant::now() + PATIENCE);
@@ -92,7 +92,7 @@ impl Load {
         usize::try_from(client / CLIENTS_PER_MEMBER_MAX).expect("few members")
     }
 
-    /// Waits for calls under way.
+    /// Stops the clients and waits for their calls in flight.
     ///
     /// # Errors
     /// A client panicked.
@@ -123,7 +123,7 @@ impl Clock {
         Clock(Instant::now())
     }
 
-    /// A number that differs from run to run.
+    /// Returns a seed derived from the wall clock.
     pub fn of_day() -> u64 {
         let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).expect("after 1970");
         now.as_secs() << 20 | u64::from(now.subsec_micros())
@@ -134,7 +134,7 @@ impl Clock {
     }
 }
 
-/// What is known of a call that was not answered.
+/// Returns the outcome to record for a call that ended with an error.
 fn unanswered(fault: &Fault) -> Outcome {
     match fault {
         Fault::NotSent(_) | Fault::Refused(_) => Outcome::Failed,

@@ -1,4 +1,4 @@
-//! Random numbers that a seed repeats. Not for secrets.
+//! A seeded random number generator, not cryptographically secure.
 
 /// xorshift64*.
 #[derive(Clone, Debug)]
@@ -6,7 +6,7 @@ pub struct Random(u64);
 
 impl Random {
     pub fn new(seed: u64) -> Random {
-        // Any seed but the one state that stays zero; neighbours are spread.
+        // Scramble similar seeds, and avoid the state 0, which xorshift never leaves.
         Random((seed ^ 0x9e37_79b9_7f4a_7c15).wrapping_mul(0xd134_2543_de82_ef95) | 1)
     }
 
@@ -17,12 +17,12 @@ impl Random {
         self.0.wrapping_mul(0x2545_f491_4f6c_dd1d)
     }
 
-    /// Below `end`, which is not zero.
+    /// Returns a number below `end`, which must not be 0.
     pub fn below(&mut self, end: usize) -> usize {
         usize::try_from(self.next() % u64::try_from(end).expect("64 bits")).expect("below end")
     }
 
-    /// Another generator, apart from this one from now on.
+    /// Returns a new generator seeded from this one.
     pub fn fork(&mut self) -> Random {
         Random::new(self.next())
     }

@@ -10,23 +10,23 @@ use proto::etcdserverpb as pb;
 use proto::mvccpb::KeyValue;
 use std::sync::Arc;
 
-/// Keys of one load. Few enough for conflicts, enough to keep each one's history short.
+/// The number of keys per load: few enough to cause conflicts, but enough to keep each key's history short.
 const KEYS: usize = 8;
-/// One value in so many is of that many bytes, the others are short.
+/// On average, one value in this many is padded with [`LARGE_SIZE`] bytes.
 const LARGE_ONE_IN: usize = 10;
 const LARGE_SIZE: usize = 2000;
 
 pub async fn run(clients: Arc<Clients>, member: usize, client: u64, mut random: Random) -> Done {
     let mut api = Api::new(member, CALL_TIMEOUT);
     let mut operations = Vec::new();
-    // What this client last saw of each key: the base of a swap.
+    // The mod revision that this client last saw for each key, used for compare-and-swap.
     let mut seen = [0; KEYS];
     for number in 0.. {
         if clients.are_stopped() {
             break;
         }
         let key = random.below(KEYS);
-        // Written once in a whole run.
+        // Values are unique within a run, as the checkers require.
         let mut value = format!("{}.{client}.{number}", clients.round);
         if random.below(LARGE_ONE_IN) == 0 {
             value += &".".repeat(LARGE_SIZE);
@@ -58,7 +58,7 @@ fn draw(key: &str, value: String, expected: i64, random: &mut Random) -> Call {
     match random.below(24) {
         0..8 => get(Keys::one(key), 0, false),
         8 => get(Keys::one(key), 0, true),
-        // As it was when it was last seen; 0 is now.
+        // Read at the last seen mod revision; 0 reads the current state.
         9 => get(Keys::one(key), expected, false),
         10..12 => get(all_of_round(key), 0, false),
         12..18 => Call::Put { key: name, value, lease: 0 },
@@ -67,13 +67,13 @@ fn draw(key: &str, value: String, expected: i64, random: &mut Random) -> Call {
     }
 }
 
-/// The keys that have all but the number behind the last slash in common.
+/// Returns the range of keys that share `key`'s prefix up to its last slash.
 fn all_of_round(key: &str) -> Keys {
     let prefix = &key[..=key.rfind('/').expect("keys have slashes")];
     Keys::Between(prefix.to_owned().into(), client::prefix_range_end(prefix.as_bytes()).into())
 }
 
-/// The revision of the key's last change, as an answer lets one believe.
+/// Returns the key's mod revision according to a response, or 0 if the key does not exist.
 fn mod_revision(call: &Call, answer: &Answer) -> Option<i64> {
     match &answer.seen {
         Seen::Put | Seen::Swapped => Some(answer.revision),
@@ -116,7 +116,7 @@ async fn perform(api: &mut Api, call: &Call) -> Result<Answer, Fault> {
     }
 }
 
-/// Put if the key is of that revision, else get.
+/// Builds a transaction that puts the key if it has `mod_revision`, and otherwise gets it.
 fn swap(mod_revision: i64, put: pb::PutRequest) -> pb::TxnRequest {
     let compare = pb::Compare {
         result: pb::compare::CompareResult::Equal.into(),
@@ -143,7 +143,7 @@ fn not_swapped(answer: &pb::TxnResponse) -> Result<Seen, Fault> {
     }
 }
 
-/// Key and range end, as requests have them.
+/// Converts `keys` to a request's key and range end.
 fn ends(keys: Keys) -> (Bytes, Bytes) {
     match keys {
         Keys::One(key) => (key, Bytes::new()),

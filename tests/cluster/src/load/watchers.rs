@@ -1,5 +1,4 @@
-//! Watchers of everything, one on each member, that go on through all faults; and the history read anew. They hand events
-//! on in the order they came and judge nothing.
+//! Watchers of the whole key space: long-lived ones that reconnect after faults, and one-off reads of the history.
 
 use super::{CALL_TIMEOUT, Clock};
 use crate::Failure;
@@ -11,7 +10,7 @@ use proto::mvccpb::{Event as Wire, event::EventType};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-/// Events of one watcher that nobody has taken yet; beyond, the watcher reads no more.
+/// Limit on a watcher's queued events. The watcher stops reading while the queue is full.
 const EVENTS_WAITING_MAX: usize = 1 << 17;
 
 /// One change of one key.
@@ -19,11 +18,11 @@ const EVENTS_WAITING_MAX: usize = 1 << 17;
 pub struct Event {
     pub revision: i64,
     pub change: Change,
-    /// When it came.
+    /// When the watcher received the event.
     pub at: Position,
 }
 
-/// Watches a member from revision 1 on, over as many streams as it takes.
+/// Watches a member from revision 1 on, reopening the stream whenever it breaks.
 #[derive(Debug)]
 pub struct Watcher {
     pub member: usize,
@@ -37,10 +36,10 @@ impl Watcher {
         Watcher { member, events, task: tokio::spawn(watch(member, clock, sender)) }
     }
 
-    /// All events up to one of this revision or a higher one, which must come.
+    /// Appends events to `from` until one has at least `revision`.
     ///
     /// # Errors
-    /// Nothing came for [`PATIENCE`], or the member ended the watch.
+    /// No event arrived within [`WAIT_MAX`], or the member canceled the watch.
     pub async fn through(&mut self, revision: i64, from: &mut Vec<Event>) -> Result<(), Failure> {
         while from.last().is_none_or(|event| event.revision < revision) {
             match tokio::time::timeout(PATIENCE, self.events.recv()).await {
@@ -88,17 +87,17 @@ async fn watch(member: usize, clock: Clock, events: mpsc::Sender<Result<Event, F
     }
 }
 
-/// All events of the revisions from `first` to `last`, which the member has already or gets.
+/// Reads the events of the revisions `first..=last` from a member, waiting for it to catch up.
 ///
 /// # Errors
-/// They do not come.
+/// The watch fails or times out.
 pub async fn history(member: usize, first: i64, last: i64, clock: Clock) -> Result<Vec<Event>, Failure> {
     let mut events: Vec<Event> = Vec::new();
     if first > last {
         return Ok(events);
     }
     let (_sender, mut answers) = Api::new(member, CALL_TIMEOUT).watch(first).await?;
-    // A revision comes whole: all its events are in one answer.
+    // All events of a revision arrive in one response.
     while events.last().is_none_or(|event| event.revision < last) {
         let answer: pb::WatchResponse = tokio::time::timeout(PATIENCE, answers.message())
             .await

@@ -1,5 +1,4 @@
-//! One member's file is changed behind its back: the check before the start, the leader's periodic one and the one of
-//! compactions must each name it. It injects no other fault.
+//! Changes a value in one member's database file. The initial, periodic and compaction hash checks must each detect it.
 
 use crate::Failure;
 use crate::api::Api;
@@ -12,7 +11,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(7);
-/// A value, and one as long that takes its place in the file.
+/// The original value, and a replacement of the same length.
 const RIGHT: &[u8] = b"what-every-member-holds";
 const WRONG: &[u8] = b"what-no-one-else-holds!";
 const AT_START: &str = "--feature-gates=InitialCorruptCheck=true";
@@ -81,7 +80,7 @@ async fn found(cluster: &mut Cluster, compact: bool, flags: Vec<String>) -> Resu
     }
 }
 
-/// Whether a CORRUPT alarm is on for this member, and for no other.
+/// Whether member `id` has a CORRUPT alarm. Any other alarm is an error.
 async fn is_named(asked: usize, id: u64) -> Result<bool, Failure> {
     let get = pb::AlarmRequest { action: pb::alarm_request::AlarmAction::Get as i32, ..Default::default() };
     let alarms = call(asked, &method::ALARM, get).await?.alarms;

@@ -1,5 +1,5 @@
-//! The time without writes after the leader's death, with the timers that are the default. A measurement: it fails only
-//! when the cluster does not come back.
+//! Measures how long writes are unavailable after the leader is killed, with the default timeouts. The plan fails only
+//! if the cluster does not recover.
 
 use crate::Failure;
 use crate::api::Api;
@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 const MEMBERS: usize = 3;
-/// A put that hangs longer is tried anew on the other member, as clients do. Both survivors are asked in turn.
+/// After this timeout, a put is retried on the other surviving member, as a client would do.
 const TRY_TIMEOUT: Duration = Duration::from_millis(200);
 const PAUSE: Duration = Duration::from_millis(2);
 
@@ -50,7 +50,7 @@ async fn one(cluster: &mut Cluster) -> Result<Duration, Failure> {
     let survivors: Vec<usize> = cluster.numbers().into_iter().filter(|number| *number != leader).collect();
     let mut apis: Vec<Api> = survivors.iter().map(|number| Api::new(*number, TRY_TIMEOUT)).collect();
     for api in &mut apis {
-        // Opens the connection; the first call may take longer than the bound.
+        // Open the connection in advance. This first call may time out.
         let _ = put(api).await;
     }
     cluster.member(leader).kill()?;

@@ -1,5 +1,4 @@
-//! Rounds of load with one fault each, and verification after it healed. What may go wrong is in [`Fault`]; what must
-//! hold is judged in `audit`.
+//! Runs rounds of load with one [`Fault`] each. After a fault has healed, the [`Audit`] verifies the history.
 
 use crate::Failure;
 use crate::api::Api;
@@ -16,26 +15,26 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 const MEMBERS: usize = 3;
-/// Rounds before a new cluster takes over: the history of one is kept in memory.
+/// The cluster is recreated after this many rounds, because its whole history is kept in memory.
 const ROUNDS_PER_CLUSTER: u64 = 25;
-/// Every so many rounds, what was judged is compacted.
+/// The verified revisions are compacted at this interval.
 const ROUNDS_PER_COMPACTION: u64 = 4;
-/// Load before the fault; load with it, the least and the most.
+/// How long the load runs before a fault, and the range of a fault's duration.
 const BEFORE_MS: u64 = 700;
 const DURING_MS: std::ops::Range<u64> = 1200..2600;
-/// One in so many is that much longer: members give their connections up after 5 s of silence.
+/// One fault in this many lasts [`LONG_MS`] longer, because members close connections after 5 s of silence.
 const LONG_ONE_IN: usize = 5;
 const LONG_MS: u64 = 6000;
-/// How long a member is away that needs a snapshot then, and what follows while it gets it, at most.
+/// How long a member stays down so that it needs a snapshot, and the longest delay until it is killed again.
 const AWAY: Duration = Duration::from_millis(2000);
 const CATCHING_UP_MS: usize = 400;
-/// After it healed, so many operations must be answered.
+/// The number of operations that must succeed after a fault has healed.
 const ANSWERED_AFTER: u64 = 600;
-/// How long a member with a full disk is waited for: it may need no space for a while.
+/// How long to wait for a member with a full disk to exit. It may not need more space for a while.
 const FULL_DISK_WAIT: Duration = Duration::from_secs(4);
-/// MiB of each member's disk, in memory: log segments of 64 MiB and the database.
+/// The size of each member's tmpfs in MiB, for log segments of 64 MiB and the database.
 const DISK_SIZE: u32 = 900;
-/// So that the leader of a healed cluster is old news soon, and snapshots are sent.
+/// Short timeouts, so that a new leader is elected within the duration of a fault.
 const FLAGS: [&str; 2] = ["--heartbeat-interval=50", "--election-timeout=500"];
 const SNAPSHOT_COUNT: u32 = 1000;
 const CATCH_UP_ENTRIES: u32 = 200;
@@ -44,43 +43,43 @@ const CATCH_UP_ENTRIES: u32 = 200;
 enum Fault {
     KillLeader,
     KillFollower,
-    /// Two of three, the leader among them.
+    /// Kills the leader and one follower.
     KillMajority,
     KillAll,
-    /// While it gets a snapshot.
+    /// Kills a follower while it receives a snapshot.
     KillCatchingUp,
-    /// Asked to end, so it hands leadership on.
+    /// Sends SIGTERM, so the leader transfers leadership.
     StopLeader,
     PauseLeader,
     PauseFollower,
     PauseAll,
     IsolateLeader,
     IsolateFollower,
-    /// What the leader sends is lost; it hears.
+    /// Drops the leader's outgoing packets only.
     MuteLeader,
-    /// It hears nothing; what it sends arrives.
+    /// Drops the leader's incoming packets only.
     DeafLeader,
     DeafFollower,
-    /// Between the leader and one follower only.
+    /// Partitions the leader from one follower.
     CutPair,
     UnplugLeader,
     SlowLeader,
     SlowAll,
-    /// The line of a member that gets a snapshot.
+    /// Slows the link of a follower that receives a snapshot.
     SlowCatchingUp,
     LossyLeader,
     LossyAll,
     FillDiskOfLeader,
     FillDiskOfFollower,
     MoveLeader,
-    /// Removed, and back without data as a learner.
+    /// Removes the member, wipes it and adds it again as a learner.
     ReplaceLeader,
     ReplaceFollower,
     DefragmentAll,
-    /// Its data are gone, too; `etcdctl member replace` puts another in its place.
+    /// Kills the member, takes away its data and runs `etcdctl member replace`.
     LoseHostOfLeader,
     LoseHostOfFollower,
-    /// The same, and the old one comes back.
+    /// Like `LoseHostOfFollower`, but the old member then starts again.
     LostHostReturns,
 }
 
@@ -116,7 +115,7 @@ const FAULTS: [Fault; 30] = [
     Fault::LoseHostOfFollower,
     Fault::LostHostReturns,
 ];
-/// Those for which an etcdctl is needed that can replace members.
+/// The faults that need an etcdctl with `member replace`.
 const BY_ETCDCTL: [Fault; 3] = [Fault::LoseHostOfLeader, Fault::LoseHostOfFollower, Fault::LostHostReturns];
 
 pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Failure> {
@@ -147,7 +146,7 @@ pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Fail
     ))
 }
 
-/// One for all, or one each.
+/// Returns each member's binary. `--server` names either one for all members or one for each.
 fn servers(arguments: &Arguments) -> Result<Vec<PathBuf>, Failure> {
     let given = arguments.files("server")?;
     match given.len() {
@@ -169,7 +168,7 @@ pub fn with_flags(servers: Vec<PathBuf>) -> Result<Vec<(PathBuf, Vec<String>)>, 
     Ok(servers.into_iter().zip(flags).collect())
 }
 
-/// The faults to draw from: all that can be made, or the one that is named, or `hosts` that are lost.
+/// Returns the faults that `--fault` selects: one by name, the host losses for `hosts`, or by default all available.
 fn drawn(arguments: &Arguments) -> Result<Vec<Fault>, Failure> {
     let possible = |fault: &Fault| arguments.text("etcdctl").is_some() || !BY_ETCDCTL.contains(fault);
     let name = match arguments.text("fault") {
@@ -183,11 +182,11 @@ fn drawn(arguments: &Arguments) -> Result<Vec<Fault>, Failure> {
     }
 }
 
-/// Draws every fault once before any comes again.
+/// Yields the faults in random order, each once before any repeats.
 struct Plan {
     faults: Vec<Fault>,
     waiting: Vec<Fault>,
-    /// Empty: no fault needs it.
+    /// Empty if `--etcdctl` was not given.
     etcdctl: PathBuf,
 }
 
@@ -245,7 +244,7 @@ async fn compact(revision: i64, random: &mut Random) -> Result<(), Failure> {
     Api::new(member, PATIENCE).call(&method::COMPACT, request).await.map(|_| ()).map_err(Failure::from)
 }
 
-/// Load alone, load with the fault, and load after it until enough is answered.
+/// Injects a fault under load, heals it, and waits until operations succeed again.
 async fn inject(
     cluster: &mut Cluster,
     load: &Load,
@@ -335,7 +334,7 @@ async fn begin(
     }
 }
 
-/// A member is gone for so many writes that the others have compacted what it lacks.
+/// Kills a member and waits long enough for the others to compact the log entries that it misses.
 async fn away(cluster: &mut Cluster, number: usize) -> Result<(), Failure> {
     cluster.member(number).kill()?;
     tokio::time::sleep(AWAY).await;
@@ -351,7 +350,7 @@ async fn kill_catching_up(cluster: &mut Cluster, number: usize, random: &mut Ran
 
 async fn move_leader(leader: usize, to: usize) -> Result<(), Failure> {
     let target_id = status(to).await?.header.unwrap_or_default().member_id;
-    // It may fail under load, or because the leader is another by now.
+    // The transfer may fail under load, or because the leader has changed.
     let _ =
         Api::new(leader, CALL_TIMEOUT).call(&method::MOVE_LEADER, pb::MoveLeaderRequest { target_id }).await;
     Ok(())
@@ -379,7 +378,7 @@ async fn until_ended(cluster: &mut Cluster, number: usize) {
     }
 }
 
-/// Ends the fault, and starts who is not running, which only some faults explain.
+/// Ends the fault and restarts stopped members. Fails if a member has exited and the fault does not explain it.
 fn heal(cluster: &mut Cluster, fault: Fault) -> Result<(), Failure> {
     cluster.network.heal()?;
     let explained = matches!(
@@ -395,7 +394,7 @@ fn heal(cluster: &mut Cluster, fault: Fault) -> Result<(), Failure> {
     );
     for member in &mut cluster.members {
         if member.is_running() {
-            // Wakes those that pause; to others it means nothing.
+            // Resumes a paused member, and has no effect on the others.
             member.signal(Signal::SIGCONT)?;
         } else if explained {
             member.start()?;

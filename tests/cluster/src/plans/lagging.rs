@@ -1,5 +1,5 @@
-//! A member is away for many writes and comes back: it needs a snapshot, and the others go on serving meanwhile. Prints
-//! memory and latency; a measurement that fails only when the member does not catch up or holds other keys.
+//! Measures memory and latency while a member is down for many writes and then catches up from a snapshot. The plan
+//! fails only if the member does not catch up or its hash differs.
 
 use crate::Failure;
 use crate::api::Api;
@@ -16,10 +16,10 @@ use tokio::time::Instant;
 
 const MEMBERS: usize = 3;
 const WRITERS: usize = 64;
-/// Different keys, and bytes of each value.
+/// The number of distinct keys.
 const KEYS: u64 = 100_000;
 const VALUE_SIZE: usize = 256;
-/// Load after the member is back, at the least.
+/// The minimum duration of the load after the member has restarted.
 const AFTER: Duration = Duration::from_secs(5);
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 const SAMPLE: Duration = Duration::from_millis(50);
@@ -60,7 +60,8 @@ impl Writers {
     }
 }
 
-/// Writes until the last, or until a member has come as far as a revision and for [`AFTER`] at the least.
+/// Writes until the writers' limit is reached or, with `until`, until that member has reached that revision and
+/// [`AFTER`] has passed. Returns a summary of latency and memory.
 async fn load(
     cluster: &mut Cluster,
     serving: &[usize],

@@ -1,5 +1,5 @@
-//! Go's members and ours in one cluster, for each release of Go: ours joins and leads, ours takes over the data of all
-//! and gives them back, each sends the other snapshots, and all share users. It injects no fault.
+//! Tests clusters that mix Quorate with each Go release: joining and leading, taking over data directories in both
+//! directions, exchanging snapshots, and sharing users.
 
 use super::users;
 use crate::Failure;
@@ -15,7 +15,7 @@ use proto::etcdserverpb as pb;
 use std::path::{Path, PathBuf};
 use tokio::task::JoinSet;
 
-/// Directories with a Go etcd below the one given.
+/// The subdirectories of `--go` that contain a Go etcd.
 const GO: [&str; 4] = ["3.4", "3.5", "last-release", "."];
 const SNAPSHOT_COUNT: u32 = 500;
 const CATCH_UP_ENTRIES: u32 = 100;
@@ -23,14 +23,14 @@ const CATCH_UP_ENTRIES: u32 = 100;
 const WRITES: usize = 2000;
 const WRITES_3_4: usize = 7000;
 const WRITERS: usize = 32;
-/// How often a write is tried.
+/// The maximum number of attempts for a put.
 const PUT_TRIES_MAX: usize = 3;
-/// What a member logs that got one.
+/// The log message of a member that has received a snapshot.
 const RECEIVED: &str = "received and saved database snapshot";
-/// Operations that must be answered at each step of a take-over, with the member away and after.
+/// The number of operations that must succeed before, during and after each member's switch.
 const ANSWERED: u64 = 300;
 
-/// One Go release and ours.
+/// The binaries and flags of one Go release and of Quorate.
 struct Pair {
     go: PathBuf,
     ours: PathBuf,
@@ -73,7 +73,7 @@ impl Pair {
     }
 }
 
-/// A new cluster of Go's members, or of ours, with room for one to join.
+/// Starts a new cluster that runs `server`, on a network with space for four members.
 async fn fresh<'a>(
     cluster: &'a mut Option<Cluster>,
     directory: &Path,
@@ -97,7 +97,7 @@ async fn fresh<'a>(
     Ok(cluster)
 }
 
-/// Ours comes to two members of Go's, is needed for a majority, leads, and is removed.
+/// A Quorate member joins two Go members, is needed for a quorum, leads, and is removed.
 async fn joins_and_leads(slot: &mut Option<Cluster>, directory: &Path, pair: &Pair) -> Result<(), Failure> {
     let cluster = fresh(slot, directory, &pair.go, &pair.go_flags, 2).await?;
     put_many(&[1, 2], 0..200).await?;
@@ -105,7 +105,7 @@ async fn joins_and_leads(slot: &mut Option<Cluster>, directory: &Path, pair: &Pa
     cluster.same_hash().await?;
     cluster.lead(1).await?;
     served_by_all(cluster).await?;
-    // Two of three, one of them ours: nothing is committed without it.
+    // With one Go member stopped, every commit needs the Quorate member.
     cluster.member(2).stop().await?;
     put_many(&[1, ours], 200..400).await?;
     cluster.member(2).start()?;
@@ -113,7 +113,7 @@ async fn joins_and_leads(slot: &mut Option<Cluster>, directory: &Path, pair: &Pa
     cluster.lead(ours).await?;
     served_by_all(cluster).await?;
     put_many(&[1, 2, ours], 400..600).await?;
-    // A Go member that was away catches up from ours.
+    // A stopped Go member catches up from the Quorate leader.
     cluster.member(2).stop().await?;
     put_many(&[1, ours], 600..1400).await?;
     cluster.member(2).start()?;
@@ -127,7 +127,7 @@ async fn joins_and_leads(slot: &mut Option<Cluster>, directory: &Path, pair: &Pa
     Ok(())
 }
 
-/// Every member does what it may have to ask the leader for.
+/// Checks on every member the calls that a follower forwards to the leader.
 async fn served_by_all(cluster: &mut Cluster) -> Result<(), Failure> {
     for number in cluster.numbers() {
         let at = |text: Failure| format!("at member {number}: {text}");
@@ -161,7 +161,7 @@ async fn serves_all(number: usize) -> Result<(), Failure> {
     if got.kvs.is_empty() { Ok(()) } else { Err("a key outlives its lease".to_owned()) }
 }
 
-/// Under load, each member in turn goes on with the other program on the same data; then back.
+/// Under load, switches each member from Go to Quorate on the same data, and then back.
 async fn takes_over(slot: &mut Option<Cluster>, directory: &Path, pair: &Pair) -> Result<(), Failure> {
     let cluster = fresh(slot, directory, &pair.go, &pair.go_flags, 3).await?;
     let clock = Clock::start();
@@ -211,7 +211,7 @@ async fn change(
     load.more(ANSWERED).await
 }
 
-/// Only at the member that was away may calls have failed.
+/// Checks that only calls to the restarted member have an unknown outcome.
 fn none_failed(done: &Done, away: usize) -> Result<(), Failure> {
     let elsewhere = |client: u64| Load::member_of(client) != away;
     let failed = done.operations.iter().find(|o| o.outcome == Outcome::Unknown && elsewhere(o.client));
@@ -231,7 +231,7 @@ async fn check_version(cluster: &mut Cluster, pair: &Pair) -> Result<(), Failure
     Ok(())
 }
 
-/// A joining member gets a snapshot: Go's from ours, ours from Go's.
+/// Sends a snapshot to a joining member, from Quorate to Go and from Go to Quorate.
 async fn snapshots(slot: &mut Option<Cluster>, directory: &Path, pair: &Pair) -> Result<(), Failure> {
     let go = (&pair.go, &pair.go_flags, "Go's");
     let ours = (&pair.ours, &pair.our_flags, "ours");
@@ -253,7 +253,7 @@ async fn snapshots(slot: &mut Option<Cluster>, directory: &Path, pair: &Pair) ->
     Ok(())
 }
 
-/// Keys of these numbers, written through all the members given.
+/// Puts one key for each of `numbers`, spreading the requests over `members`.
 async fn put_many(members: &[usize], numbers: std::ops::Range<usize>) -> Result<(), Failure> {
     let mut writers = JoinSet::new();
     for writer in 0..WRITERS {
@@ -264,7 +264,7 @@ async fn put_many(members: &[usize], numbers: std::ops::Range<usize>) -> Result<
             for number in own {
                 let (key, value) = (format!("many/{number:06}"), format!("{number:064}"));
                 let request = pb::PutRequest { key: key.into(), value: value.into(), ..Default::default() };
-                // A member that falls behind takes a snapshot of its leader's, and loses what it had forwarded.
+                // Retry, because a lagging member that installs a snapshot loses track of its forwarded proposals.
                 let mut tries = 1;
                 while let Err(failure) = api.call(&method::PUT, request.clone()).await {
                     if tries == PUT_TRIES_MAX {

@@ -1,4 +1,4 @@
-//! The sub-commands. Each runs inside the room and returns one sentence.
+//! The subcommands. Each runs inside the sandbox and returns a one-line summary.
 
 mod corruption;
 mod failover;
@@ -14,7 +14,7 @@ use crate::arguments::Arguments;
 use std::path::PathBuf;
 
 /// # Errors
-/// No such plan, or an option it does not have.
+/// The plan is unknown, or does not accept one of the options.
 pub fn check(plan: &str, arguments: &Arguments) -> Result<(), Failure> {
     match plan {
         "runbook" => arguments.only(&["dir", "server", "etcdctl"]),
@@ -29,7 +29,7 @@ pub fn check(plan: &str, arguments: &Arguments) -> Result<(), Failure> {
 }
 
 /// # Errors
-/// What was seen and must not be.
+/// The plan failed.
 pub async fn run(plan: &str, arguments: &Arguments) -> Result<String, Failure> {
     let directory = directory(arguments)?.join(plan);
     match plan {

@@ -1,6 +1,6 @@
-//! A cluster under load is upgraded member by member, and downgraded again.
+//! Upgrades a cluster under load member by member, and downgrades it again.
 //!
-//! Each exchanged member leads for a while, so both builds lead and follow each other. The audit judges every step.
+//! Each switched member becomes the leader for a while, so each build leads the other. The audit verifies every step.
 
 use super::faults::with_flags;
 use crate::Failure;
@@ -11,7 +11,7 @@ use crate::load::{Clock, Load, Random};
 use std::path::Path;
 
 const MEMBERS: usize = 3;
-/// Operations answered between two actions.
+/// The number of operations that must succeed between two actions.
 const OPERATIONS: u64 = 1000;
 
 pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Failure> {
@@ -39,7 +39,7 @@ pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Fail
 
 async fn exchange(cluster: &mut Cluster, load: &Load, number: usize, server: &Path) -> Result<(), Failure> {
     load.more(OPERATIONS).await?;
-    // One member leaves its data as a crash does.
+    // Kill one member, so that the other build must also recover from a crash.
     match number {
         MEMBERS => cluster.member(number).kill()?,
         _ => cluster.member(number).stop().await?,

@@ -1,4 +1,4 @@
-//! Three members started by hand, in several orders, and what the operator then types. It injects no fault.
+//! Follows an operator's runbook: starts three members in several orders, then runs basic etcdctl commands.
 
 use crate::Failure;
 use crate::arguments::Arguments;
@@ -9,17 +9,17 @@ use std::process::Stdio;
 use std::time::Duration;
 use tokio::process::Command;
 
-/// Who is started when, in ms after the first.
+/// Start orders, as pairs of member number and milliseconds after the first start.
 const ORDERS: [[(usize, u64); 3]; 5] = [
     [(1, 0), (2, 0), (3, 0)],
     [(3, 0), (2, 0), (1, 0)],
     [(2, 0), (3, 1500), (1, 1500)],
-    // Two are a cluster; the third comes when they have long been serving.
+    // Two members form a quorum and serve before the third starts.
     [(1, 0), (3, 0), (2, 6000)],
-    // One alone waits for the others, longer than they take to find each other.
+    // One member waits alone for much longer than a normal bootstrap takes.
     [(3, 0), (1, 8000), (2, 10_000)],
 ];
-/// etcdctl ends within this.
+/// The timeout of an etcdctl command.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Failure> {

@@ -1,5 +1,4 @@
-//! Users, roles and tokens, which all members of a cluster share: made at one, asked for at another. It leaves a cluster
-//! that asks for no login.
+//! Checks that users, roles and tokens created on one member work on the others. Disables authentication at the end.
 
 use crate::Failure;
 use crate::api::Api;
@@ -11,11 +10,11 @@ use std::time::Duration;
 const ROOT: &str = "root";
 const USER: &str = "alice";
 const ROLE: &str = "own-keys";
-/// A login is known to the other members once they have applied it.
+/// Attempts with a new token, which other members accept only after they have applied the login.
 const TRIES_MAX: usize = 100;
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Members of which the first and the last are of different kinds.
+/// Runs the checks. The first and last of `members` must run different implementations.
 pub async fn shared(members: &[usize]) -> Result<(), Failure> {
     let (first, last) = (members[0], members[members.len() - 1]);
     make(first, ROOT, ROOT).await?;
@@ -42,7 +41,7 @@ pub async fn shared(members: &[usize]) -> Result<(), Failure> {
     if log_in(last, USER, USER).await.is_ok() {
         return Err("the old password is still good".to_owned());
     }
-    // The change has ended all tokens.
+    // The password change has invalidated all tokens.
     let mut root = at(last).with_token(log_in(last, ROOT, ROOT).await?);
     root.call(&method::AUTH_DISABLE, pb::AuthDisableRequest {}).await?;
     Ok(())
@@ -52,7 +51,7 @@ fn at(member: usize) -> Api {
     Api::new(member, PATIENCE)
 }
 
-/// A user, whose password is his name, with a role of his own.
+/// Creates a user whose password equals the user name, and grants it a new role.
 async fn make(member: usize, user: &str, role: &str) -> Result<(), Failure> {
     let mut api = at(member);
     let request = pb::AuthUserAddRequest { name: user.into(), password: user.into(), ..Default::default() };
