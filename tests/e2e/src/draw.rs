@@ -1,4 +1,4 @@
-//! Chance from a seed (splitmix64): the same seed draws the same again.
+//! A seeded random number generator (splitmix64).
 
 #[derive(Clone, Debug)]
 pub struct Draw(u64);
@@ -16,22 +16,22 @@ impl Draw {
         z ^ (z >> 31)
     }
 
-    /// Below `bound`, which is not 0.
+    /// Returns a number below `bound`, which must not be 0.
     pub fn below(&mut self, bound: u64) -> u64 {
         self.number() % bound
     }
 
-    /// True so many times in a thousand.
+    /// Returns true with a probability of `permille` thousandths.
     pub fn permille(&mut self, permille: u64) -> bool {
         self.below(1000) < permille
     }
 
-    /// One of `from`, which is not empty.
+    /// Picks an item of `from`, which must not be empty.
     pub fn pick<'a, T>(&mut self, from: &'a [T]) -> &'a T {
         &from[usize::try_from(self.below(from.len() as u64)).expect("an index")]
     }
 
-    /// One of `from`, each as often as its weight says.
+    /// Picks an item of `from` with a probability proportional to its weight.
     pub fn weighted<'a, T>(&mut self, from: &'a [(u64, T)]) -> &'a T {
         let mut at = self.below(from.iter().map(|(weight, _)| weight).sum());
         for (weight, item) in from {

@@ -1,11 +1,11 @@
-//! Scripts of gRPC requests with the answers Go etcd 3.7.4 gives, run against a real server binary.
+//! Runs scripts of gRPC requests against a server binary, and compares the responses with those of Go etcd 3.7.4.
 //!
-//! A script (`scripts/*.txt`) is a list of steps: a request, a line of dashes, the answer in protobuf text form,
-//! with what must differ between servers (identifiers, terms, sizes) masked. `cargo run -p e2e -- --server ETCD`
-//! compares a server with the recorded answers; `--rewrite` records them anew, which is only right with Go etcd.
-//! Nothing here knows our server's code: messages are read by reflection from the `.proto` files.
+//! A script (`scripts/*.txt`) is a list of steps: a request, a line of dashes, and the response in protobuf text
+//! format. Values that vary between servers (IDs, terms, sizes) are masked. `cargo run -p e2e -- --server ETCD`
+//! compares a server with the recorded responses; `--rewrite` records them again and must be used with Go etcd.
+//! Messages are handled by reflection from the `.proto` files, independently of the server's code.
 //!
-//! Start at [`script::parse`] for the language and [`session::run`] for its meaning.
+//! [`script`] describes the language, and [`session::run`] executes it.
 
 pub mod allowance;
 pub mod draw;

@@ -1,4 +1,4 @@
-//! Runs the scripts against server binaries and shows where their answers differ from the recorded ones.
+//! Runs the scripts against server binaries and shows where their responses differ from the recorded ones.
 
 use e2e::schema::Schema;
 use e2e::{script, session};
@@ -18,7 +18,7 @@ Runs tests/e2e/scripts (or SCRIPTs) against each server and compares with the re
 /// The script whose answers are not Go's.
 const INTENDED_DIFFERENCES: &str = "differences.txt";
 
-/// Differences shown for one script.
+/// Limit on the differences shown per script.
 const SHOWN_MAX: usize = 20;
 
 struct Arguments {

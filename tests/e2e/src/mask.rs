@@ -1,12 +1,12 @@
-//! Makes answers of different servers comparable: what must differ becomes a fixed value, everything else stays.
+//! Makes responses comparable by replacing the values that vary between servers with fixed ones.
 //!
-//! A masked number keeps whether it is zero, for an identifier or a term that is missing is a difference.
+//! Zero is not masked, so that a missing ID or term still shows as a difference.
 
 use prost_reflect::{DynamicMessage, MapKey, ReflectMessage, Value};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 
-/// Message and field, `*` any message: numbers that become 1 unless they are 0.
+/// The numeric fields, by message and field name, that are masked as 1 unless they are 0.
 const NUMBERS: &[(&str, &str)] = &[
     ("etcdserverpb.ResponseHeader", "cluster_id"),
     ("etcdserverpb.ResponseHeader", "member_id"),
@@ -21,19 +21,19 @@ const NUMBERS: &[(&str, &str)] = &[
     ("etcdserverpb.StatusResponse", "raftAppliedIndex"),
     ("etcdserverpb.HashResponse", "hash"),
 ];
-/// Longer bytes are shown by length and digest.
+/// Byte strings above this length are replaced by their length and digest.
 const BYTES_SHOWN_MAX: usize = 96;
-/// A lease ID the server made, in a lock key, has so many hexadecimal digits at least.
+/// A run of at least this many hexadecimal digits is masked, such as a server-chosen lease ID in a lock key.
 const HEX_DIGITS_MIN: usize = 14;
-/// Kept numbers are shown as this plus their place.
+/// A number stored by `let` is masked as this value plus the variable's index.
 const KEPT_BASE: i64 = 777_000_000;
 
-/// What is known of this server and run.
+/// The values that are specific to one server and run.
 #[derive(Debug, Default)]
 pub struct Known {
-    /// Texts to replace: the server's URLs.
+    /// The server's URLs and their placeholders.
     pub texts: Vec<(String, &'static str)>,
-    /// What `let` kept, by name.
+    /// The variables set by `let`, by name.
     pub kept: BTreeMap<String, Kept>,
 }
 
@@ -44,7 +44,7 @@ pub enum Kept {
 }
 
 impl Known {
-    /// A request with `$NAME` replaced.
+    /// Replaces each `$NAME` in `text` with the variable's value.
     pub fn insert_kept(&self, text: &str) -> String {
         let mut text = text.to_owned();
         for (name, value) in &self.kept {
@@ -117,7 +117,8 @@ fn mask_value(value: &mut Value, known: &Known) {
     }
 }
 
-/// Members come in the order of their IDs, which contain the time: checked here, then ordered by URL.
+/// Sorts members by URL, since their IDs depend on the time. A list that is not sorted by ID, as it must be, is left
+/// unchanged.
 fn by_url(members: &mut [Value]) {
     let field = |member: &Value, name: &str| {
         member.as_message().and_then(|m| m.get_field_by_name(name)).map(std::borrow::Cow::into_owned)
@@ -128,10 +129,10 @@ fn by_url(members: &mut [Value]) {
     }
 }
 
-/// A lease ends later by the election timeout, one second, once its leader was elected anew.
+/// A new leader extends every lease by the election timeout.
 const EXTENSION_SECONDS: i64 = 1;
 
-/// The remaining time of a lease runs while we look: it is shown as the granted time if it is positive and not more.
+/// Masks a lease's remaining TTL as the granted TTL, if it is within the valid range.
 fn near_granted(message: &mut DynamicMessage) {
     let number = |name: &str| message.get_field_by_name(name).and_then(|value| value.as_i64()).unwrap_or(0);
     let (left, granted) = (number("TTL"), number("grantedTTL"));
@@ -140,8 +141,8 @@ fn near_granted(message: &mut DynamicMessage) {
     }
 }
 
-/// Texts: URLs of this server, long hexadecimal numbers, and the protobuf text of an alarm in Status, where Go's
-/// library varies the spaces.
+/// Masks the server's URLs, long hexadecimal numbers, and the member ID and spacing of an alarm's text in Status. Go's
+/// protobuf library varies that spacing.
 pub fn mask_text(text: &str, known: &Known) -> String {
     // Go's protobuf library picks a space or a no-break space here, depending on a hash of the binary.
     let mut text = text.replace("proto:\u{a0}", "proto: ");

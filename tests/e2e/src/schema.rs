@@ -1,4 +1,4 @@
-//! Method names to message types, read from the `.proto` files and `contract/api-services.tsv`.
+//! Maps method names to message types, using the `.proto` files and `contract/api-services.tsv`.
 
 use prost_reflect::{DescriptorPool, MessageDescriptor};
 use std::collections::BTreeMap;
@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 #[derive(Clone, Debug)]
 pub struct Method {
-    /// `/etcdserverpb.KV/Put`.
+    /// For example `/etcdserverpb.KV/Put`.
     pub path: String,
     pub request: MessageDescriptor,
     pub response: MessageDescriptor,
@@ -25,7 +25,7 @@ fn root() -> PathBuf {
 }
 
 impl Schema {
-    /// Panics if the files of this repository contradict each other.
+    /// Loads the schema. Panics if the table and the `.proto` files disagree.
     pub fn load() -> Schema {
         let protos = root().join("core/proto/proto");
         let files = std::fs::read_dir(&protos)
@@ -45,7 +45,7 @@ impl Schema {
             else {
                 panic!("a short line in api-services.tsv: {line}")
             };
-            // Later releases of the health protocol have List; our copy of its file need not.
+            // Newer versions of the health protocol have a List method, which our `.proto` file may lack.
             if pool.get_message_by_name(request).is_none() {
                 assert_eq!(request, "grpc.health.v1.HealthListRequest");
                 continue;

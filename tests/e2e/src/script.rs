@@ -30,7 +30,7 @@ use std::fmt::Write;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Step {
-    /// Comment lines before it, for writing the script back.
+    /// The preceding comment lines, kept for `--rewrite`.
     pub comments: Vec<String>,
     pub command: String,
     pub expected: String,
@@ -59,7 +59,7 @@ pub fn parse(text: &str) -> Script {
         } else if line.starts_with('#') {
             comments.push(line.to_owned());
         } else if line.trim().is_empty() {
-            // A comment that an empty line ends belongs to nobody: it stays where it is.
+            // Preserve an empty line after a comment.
             if !comments.is_empty() {
                 comments.push(String::new());
             }
@@ -83,7 +83,7 @@ pub fn parse(text: &str) -> Script {
     script
 }
 
-/// The script with other answers.
+/// Formats the script with `responses` in place of the recorded ones.
 pub fn write(script: &Script, answers: &[String]) -> String {
     assert_eq!(script.steps.len(), answers.len(), "an answer for each step");
     let mut text = String::new();

@@ -1,4 +1,4 @@
-//! A server process of one member, its ports and its data directory.
+//! Runs a single-member server process.
 
 use nix::sys::signal::{self, Signal};
 use nix::unistd::Pid;
@@ -38,7 +38,7 @@ impl Server {
         format!("http://127.0.0.1:{}", self.port + 1)
     }
 
-    /// How it ended, if it has.
+    /// Returns the exit status if the process has exited.
     pub fn ended(&mut self) -> io::Result<Option<ExitStatus>> {
         self.child.try_wait()
     }
@@ -47,12 +47,12 @@ impl Server {
         &self.data
     }
 
-    /// The flags from the next start on.
+    /// Sets the flags for the next start.
     pub fn set_flags(&mut self, flags: Vec<String>) {
         self.flags = flags;
     }
 
-    /// Ends the process with `signal` and starts `binary`, or itself, on its data again.
+    /// Stops the process with `signal` and starts it again on the same data, switching to `binary` if given.
     pub fn restart(&mut self, signal: Signal, binary: Option<&Path>) -> io::Result<()> {
         self.end(signal)?;
         if let Some(binary) = binary {
@@ -62,13 +62,13 @@ impl Server {
         Ok(())
     }
 
-    /// Ends the process and starts `binary` on other data.
+    /// Stops the process and starts `binary` on another data directory.
     pub fn move_to(&mut self, data: &Path, binary: &Path) -> io::Result<()> {
         self.data = data.into();
         self.restart(Signal::SIGTERM, Some(binary))
     }
 
-    /// Ends the process with `signal` and waits for it; nothing, if it has ended.
+    /// Sends `signal` and waits for the process to exit, unless it has exited already.
     pub fn end(&mut self, signal: Signal) -> io::Result<()> {
         if self.ended()?.is_some() {
             return Ok(());
@@ -87,7 +87,7 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // Both fail if it has ended, which is what is wanted.
+        // Errors are ignored because the process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }

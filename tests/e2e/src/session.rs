@@ -1,4 +1,4 @@
-//! Runs a script's steps against a server and gives the answers as text. It compares nothing.
+//! Runs a script's steps against a server and returns the masked responses as text.
 
 use crate::allowance::Allowance;
 use crate::mask::{Kept, Known, mask, mask_text};
@@ -19,15 +19,15 @@ use tokio::sync::mpsc;
 use tonic::Status;
 use tonic::transport::{Channel, Endpoint};
 
-/// The server must answer its first request within this time.
+/// How long a server may take to start serving.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
-/// Requests and answers buffered for a stream.
+/// The number of messages buffered in each direction of a stream.
 const STREAM_BUFFER: usize = 64;
-/// Steps without any answer after which a script is given up: each may have taken [`ANSWER_TIMEOUT`].
+/// A script is abandoned after this many failed steps, since each may take [`ANSWER_TIMEOUT`].
 const FAILURES_MAX: usize = 20;
-/// Messages of a server stream that are printed; a longer stream is an error.
+/// Limit on the messages of a server stream. A longer stream is an error.
 const STREAM_MESSAGES_MAX: usize = 10_000;
-/// Wider answers are spread over lines.
+/// A response longer than this is printed on several lines.
 const LINE_WIDTH: usize = 110;
 
 const CODES: [&str; 17] = [
@@ -52,42 +52,42 @@ const CODES: [&str; 17] = [
 
 struct Stream {
     method: Method,
-    /// None: the client's side is closed.
+    /// `None` once the client has closed its side.
     requests: Option<mpsc::Sender<Bytes>>,
     items: mpsc::Receiver<Item>,
     task: tokio::task::JoinHandle<()>,
 }
 
-/// What a script runs on.
+/// The binaries, directory and port that a script runs with.
 #[derive(Clone, Copy, Debug)]
 pub struct Place<'a> {
     pub binary: &'a Path,
-    /// Takes the data over at each second `switch`; else the same binary does.
+    /// The binary that `switch` alternates with. If `None`, `switch` restarts `binary`.
     pub other: Option<&'a Path>,
-    /// For `restore`.
+    /// The program that the `restore` step runs.
     pub etcdutl: Option<&'a Path>,
     pub data: &'a Path,
     /// Client port; the peer port is the next one.
     pub port: u16,
-    /// Flags of `binary` alone, besides the script's.
+    /// Flags for `binary` but not `other`, in addition to the script's.
     pub flags: &'a [String],
 }
 
 impl Place<'_> {
-    /// The flags of a binary: the first one, or the other.
+    /// Returns the flags for the main binary or, if `other` is set, for the other one.
     fn flags_of(&self, other: bool, script: &Script) -> Vec<String> {
         let own = if other && self.other.is_some() { &[] } else { self.flags };
         script.flags.iter().chain(own).cloned().collect()
     }
 }
 
-/// A server, and what a script has open on it.
+/// A running server, with a script's open streams and variables.
 pub struct Session<'a> {
     pub allowance: Allowance,
     schema: &'a Schema,
     script: &'a Script,
     place: &'a Place<'a>,
-    /// The other binary runs.
+    /// Whether the other binary is running.
     switched: bool,
     server: Server,
     channel: Channel,
@@ -95,14 +95,14 @@ pub struct Session<'a> {
     streams: BTreeMap<String, Stream>,
 }
 
-/// A call as a script writes it.
+/// A parsed call of a script.
 struct Call {
     method: Method,
     metadata: Vec<(String, String)>,
     body: Bytes,
 }
 
-/// Runs all steps on a fresh server; one text for each.
+/// Runs all steps on a fresh server and returns the output of each.
 pub async fn run(script: &Script, schema: &Schema, place: &Place<'_>) -> Result<Vec<String>, Failure> {
     let mut session = Session::start(script, schema, place).await?;
     let mut answers = Vec::with_capacity(script.steps.len());
@@ -118,13 +118,13 @@ pub async fn run(script: &Script, schema: &Schema, place: &Place<'_>) -> Result<
     Ok(answers)
 }
 
-/// Waits until the server answers.
+/// Waits until the server serves requests.
 pub async fn ready(server: &mut Server) -> Result<Channel, Failure> {
     let begun = Instant::now();
     let endpoint = Endpoint::from_shared(server.client_url()).map_err(|e| e.to_string())?;
     loop {
         let answer = match endpoint.connect().await {
-            // A linearizable range of one absent key. With authentication on, a refusal is an answer too.
+            // A linearizable read of an absent key. With authentication on, a rejection also shows readiness.
             Ok(channel) => {
                 match unary(&channel, "/etcdserverpb.KV/Range", &[], Bytes::from_static(&[0x0a, 1, 0])).await
                 {
@@ -168,13 +168,13 @@ impl<'a> Session<'a> {
         Ok(Session { allowance, schema, script, place, server, channel, known, streams, switched: false })
     }
 
-    /// What has come on a stream by now and was not received; nothing if there is no such stream.
+    /// Takes a stream's queued messages without waiting. An unknown stream has none.
     pub fn arrived(&mut self, name: &str) -> Vec<Item> {
         let items = self.streams.get_mut(name).map(|stream| &mut stream.items);
         items.into_iter().flat_map(|items| std::iter::from_fn(|| items.try_recv().ok())).collect()
     }
 
-    /// One step of a script, whatever it expects.
+    /// Runs one step and returns its output.
     pub async fn step(&mut self, command: &str) -> Result<String, Failure> {
         let (word, rest) = command.split_once(' ').unwrap_or((command, ""));
         match word {
@@ -243,7 +243,7 @@ impl<'a> Session<'a> {
         Ok(prost_reflect::prost::Message::encode_to_vec(&message).into())
     }
 
-    /// The answer of a call: its message, its messages, or its error.
+    /// Makes a call and formats its response messages or its error.
     async fn answer(&self, call: &Call) -> Result<String, Failure> {
         if call.method.server_stream {
             return self.server_stream(call).await;
@@ -320,7 +320,7 @@ impl<'a> Session<'a> {
         Ok(format!("{value}\n"))
     }
 
-    /// Calls, and takes a field from the answer.
+    /// Makes a call and extracts a field from the response.
     async fn field(&self, field: &str, text: &str) -> Result<(Method, Bytes, Value), Failure> {
         let call = self.call(text)?;
         let body = unary(&self.channel, &call.method.path, &call.metadata, call.body.clone())
@@ -449,14 +449,14 @@ impl<'a> Session<'a> {
         Ok(String::new())
     }
 
-    /// Which binary `switch` starts; the server has its flags from now on.
+    /// Returns the binary to switch to, and sets the server's flags for it.
     fn next_binary(&mut self) -> &'a Path {
         self.switched = !self.switched;
         self.server.set_flags(self.place.flags_of(self.switched, self.script));
         if self.switched { self.place.other.unwrap_or(self.place.binary) } else { self.place.binary }
     }
 
-    /// The other binary must end by itself, in failure, when it is started on the data; then the first goes on.
+    /// Checks that the other binary exits with an error on this data, then restarts the main binary.
     async fn refused(&mut self) -> Result<String, Failure> {
         self.streams.clear();
         let other = self.place.other.ok_or("refused needs --other")?;
@@ -479,7 +479,7 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Saves a snapshot, restores it with etcdutl into a new directory, and goes on there with the next binary.
+    /// Saves a snapshot, restores it with etcdutl into a new directory, and starts the next binary there.
     async fn restore(&mut self) -> Result<String, Failure> {
         let etcdutl = self.place.etcdutl.ok_or("restore needs --etcdutl")?;
         let call = self.call("Maintenance/Snapshot")?;
@@ -493,7 +493,7 @@ impl<'a> Session<'a> {
             whole.extend_from_slice(blob.as_bytes().ok_or("no blob")?);
         }
         std::fs::write(&file, whole).map_err(|e| e.to_string())?;
-        // It may be absent.
+        // The directory may not exist.
         let _ = std::fs::remove_dir_all(&restored);
         let peer = self.server.peer_url();
         let done = std::process::Command::new(etcdutl)
@@ -531,7 +531,7 @@ impl<'a> Session<'a> {
     }
 }
 
-/// A snapshot's frame: file size and content differ, the way it is cut and its digest do not.
+/// Summarizes a snapshot stream by its chunking and checksum, since its size and content vary between servers.
 fn snapshot(method: &Method, bodies: &[Bytes]) -> Result<String, Failure> {
     let mut messages = Vec::new();
     for body in bodies {

@@ -1,4 +1,4 @@
-//! gRPC calls whose messages are bytes. It knows no message type.
+//! gRPC calls with messages as raw bytes.
 
 use bytes::{Buf, BufMut, Bytes};
 use std::time::Duration;
@@ -8,13 +8,13 @@ use tonic::metadata::MetadataKey;
 use tonic::transport::Channel;
 use tonic::{Request, Status};
 
-/// No awaited message may take longer.
+/// The longest wait for a response message.
 pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Why a script cannot go on.
+/// The reason why a step failed.
 pub type Failure = String;
 
-/// Message, or how the stream ended.
+/// A stream's next message, or its final status.
 pub type Item = Result<Bytes, Status>;
 
 pub async fn client(channel: &Channel) -> Result<tonic::client::Grpc<Channel>, Failure> {
@@ -51,7 +51,7 @@ pub fn request<T>(metadata: &[(String, String)], body: T) -> Result<Request<T>, 
     Ok(request)
 }
 
-/// Carries a stream's messages into `items`, and at last its status.
+/// Forwards a stream's messages to `items`, followed by its final status.
 pub async fn pump(
     channel: Channel,
     path: tonic::codegen::http::uri::PathAndQuery,
@@ -69,11 +69,11 @@ pub async fn pump(
         Ok(())
     };
     let status = end.await.err().unwrap_or_else(|| Status::new(tonic::Code::Ok, ""));
-    // Nobody listens any more if the step that opened the stream has dropped it.
+    // The receiver is gone if the script has dropped the stream.
     let _ = items.send(Err(status)).await;
 }
 
-/// Requests of a stream: a first one, then what the script sends.
+/// A stream's requests: an optional first one, then those that the script sends.
 #[derive(Debug)]
 pub struct Requests {
     pub first: Option<Bytes>,
@@ -94,7 +94,7 @@ impl tonic::codegen::tokio_stream::Stream for Requests {
     }
 }
 
-/// Messages as bytes.
+/// A codec that passes messages through as bytes.
 #[derive(Clone, Copy, Debug)]
 pub struct Raw;
 

@@ -1,4 +1,4 @@
-//! The recorded scripts against our own server binary: `target/PROFILE/etcd` of this build, or `$QUORATE_ETCD`.
+//! Runs the recorded scripts against this build's `target/PROFILE/etcd`, or against `$QUORATE_ETCD`.
 
 use e2e::{schema::Schema, script, session};
 use std::path::{Path, PathBuf};

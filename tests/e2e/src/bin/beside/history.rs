@@ -1,7 +1,7 @@
-//! The steps of a history, drawn from its seed and from what the reference server answered so far. It runs none.
+//! Generates the steps of a random history from a seed and from the reference server's responses so far.
 //!
-//! What a server may do a little later (tell watchers, remove what was compacted) must be done before a request that can
-//! tell the difference: such requests follow a rest.
+//! Servers deliver watch events and remove compacted revisions asynchronously. A request that could observe the timing
+//! of that work is preceded by a step that waits for it, such as [`QUIESCE`].
 
 use crate::pair::REST;
 use crate::request::Author;
@@ -24,18 +24,18 @@ enum Kind {
     Compact,
     Hash,
     Alarm,
-    /// More keys than are read at once.
+    /// Writes more keys than the server reads in one batch.
     Many,
-    /// Values that do not fit into one answer together, or not into a request.
+    /// Writes values that together exceed one watch response, or that exceed the request limit.
     Large,
-    /// A transaction in a transaction, and so on.
+    /// Deeply nested transactions.
     Deep,
-    /// A while with authentication.
+    /// A phase with authentication enabled.
     Users,
     Restart,
 }
 
-/// How often each comes, of 10,000.
+/// The relative weight of each kind of step.
 const KINDS: &[(u64, Kind)] = &[
     (2900, Kind::Call("KV/Put")),
     (2200, Kind::Call("KV/Range")),
@@ -73,15 +73,16 @@ const KINDS: &[(u64, Kind)] = &[
     (10, Kind::Call("Health/Check")),
 ];
 const STREAMS: u64 = 3;
-/// Requests while an alarm is on.
+/// The number of steps for which an alarm stays active.
 const ALARM_STEPS: u64 = 12;
-/// Ten transactions with as many puts as one may have.
+/// Enough keys for ten transactions with the maximum number of puts.
 const MANY_KEYS: Range<u32> = 0..1280;
 const KEYS_PER_TXN: usize = 128;
-/// Three of the first fit into a request, one of the second does not, one of the third is too large for any message.
+/// Weighted value sizes: three of the first fit into a request, the second exceeds the request limit, and the third
+/// exceeds the gRPC message limit.
 const LARGE_BYTES: &[(u64, u32)] = &[(8, 400_000), (1, 1_600_000), (1, 2_200_000)];
 const DEPTH: Range<u64> = 5..25;
-/// Asked at the end, when everything else is over: all there is, and a lease that must end by itself.
+/// The final steps of every history: read the whole state, then watch a lease expire.
 const CLOSING: [&str; 12] = [
     REST,
     "KV/Range key: '\\000' range_end: '\\000'",
@@ -100,15 +101,15 @@ const CLOSING: [&str; 12] = [
 pub struct History<'a> {
     schema: &'a Schema,
     author: Author,
-    /// Steps until the closing ones.
+    /// The number of steps until [`CLOSING`].
     left: usize,
-    /// Leases with IDs of the server's choice.
+    /// The number of leases granted with a server-chosen ID.
     made: u32,
-    /// Steps that belong together.
+    /// Steps that were generated but not yet returned.
     planned: VecDeque<String>,
-    /// Something happened since the last rest.
+    /// Whether the last step was anything other than [`QUIESCE`].
     restless: bool,
-    /// How many steps from now on an alarm is put out, by which request.
+    /// While an alarm is active: the steps until it is deactivated, and the request that does so.
     alarm: Option<(u64, String)>,
 }
 
@@ -133,13 +134,13 @@ impl<'a> History<'a> {
         self.planned.extend((0..STREAMS).map(|number| format!("open w{number} Watch/Watch")));
     }
 
-    /// What the reference answered to a step decides what is asked later.
+    /// Tracks the current and compacted revisions from the reference's response to a step.
     pub fn learn(&mut self, command: &str, answer: &str) {
         let number = |text: &str| {
             let digits = text.trim_start().split(|c: char| !c.is_ascii_digit()).next()?;
             digits.parse::<i64>().ok()
         };
-        // The first one is the header's.
+        // The first `revision:` in the text belongs to the header.
         if let Some(revision) = answer.split_once("revision:").and_then(|(_, rest)| number(rest)) {
             self.author.revision = revision;
             if let Some((_, compacted)) = command.split_once("KV/Compact revision:") {
@@ -190,7 +191,7 @@ impl<'a> History<'a> {
                 self.rest();
                 let (stream, id) = (self.stream(), self.author.draw.below(6));
                 self.planned.push_back(format!("send {stream} cancel_request {{ watch_id: {id} }}"));
-                // Refused, and answered after the other: so that one has been answered as well, if it is at all.
+                // A cancel may get no response. This invalid request always gets one, and so acts as a barrier.
                 self.planned.push_back(format!("send {stream} create_request {{ start_revision: -1 }}"));
             }
             Kind::Progress => {
@@ -252,7 +253,7 @@ impl<'a> History<'a> {
         }
     }
 
-    /// Refused, but only answered when all that was compacted before is removed.
+    /// Waits for the last compaction to finish by repeating it: the request is rejected, but only after that.
     fn settle_compaction(&mut self) {
         let compacted = self.author.compacted;
         if compacted > 0 {
@@ -291,7 +292,8 @@ impl<'a> History<'a> {
         }
     }
 
-    /// All three keys change in one revision, whose events with their previous values are then too long for one answer.
+    /// Puts three large values in one revision, whose events with previous values do not fit into one watch response. A
+    /// value above the request limit is put alone.
     fn large(&mut self) {
         let bytes = *self.author.draw.weighted(LARGE_BYTES);
         let put = |key| format!(" success {{ request_put {{ key: 'l/{key}' value: '$pad{{{bytes}}}' }} }}");
@@ -307,7 +309,7 @@ impl<'a> History<'a> {
             let at = usize::try_from(self.author.draw.below(bytes.len() as u64)).expect("an index");
             bytes[at] = self.author.draw.number().to_le_bytes()[0];
         }
-        // Go passes over a field whose wire type is not the declared one, as if it did not know the field; we refuse it.
+        // Go skips a field with the wrong wire type as unknown, whereas Quorate rejects the request.
         let decoded = DynamicMessage::decode(method.request.clone(), &bytes[..]);
         if decoded.is_err_and(|e| e.to_string().contains("invalid wire type:")) {
             return;
@@ -317,16 +319,16 @@ impl<'a> History<'a> {
     }
 }
 
-/// A request's name and text. `made` counts the leases whose ID is the server's choice.
+/// Generates a step that calls method `name`. `auto_leases` counts the leases with a server-chosen ID.
 fn request(schema: &Schema, author: &mut Author, made: &mut u32, name: &str) -> String {
     let method = schema.method(name).expect("a method of the table");
     let mut message = author.message(&method.request);
     match name {
-        // Go sorts each chunk, and then goes on behind its last key: keys are lost or come twice.
+        // Go sorts each chunk and then continues after its last key, so it skips or repeats keys.
         "KV/RangeStream" if !message.has_field_by_name("sort_order") => {
             message.clear_field_by_name("sort_target")
         }
-        // The server makes the ID, which is another one each time.
+        // Each server chooses a different ID. Storing it with `let` masks it in later responses.
         "Lease/LeaseGrant" if !message.has_field_by_name("ID") => {
             *made += 1;
             return format!("let MADE{made:04} ID {name} {}", message.to_text_format());

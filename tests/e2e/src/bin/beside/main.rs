@@ -1,19 +1,19 @@
-//! Asks Go etcd and our server the same random requests, and shows where an answer differs. It judges no answer itself.
+//! Differential test: sends the same random requests to Go etcd and Quorate, and compares every response.
 //!
-//! A seed decides a history: all requests with all options, streams of watchers, leases, compactions, restarts, users with
-//! permissions, and moments at which nothing is asked and everything still to come must come ([`history`]). A history that
-//! shows a difference is kept as a file, to be run again, or made as short as it can be while it still shows one
-//! ([`shrink`]). Before the seeds everything is asked once as everybody ([`users`]).
+//! A seed determines a [`history`]: requests with all their options, watch streams, leases, compactions, restarts,
+//! users with permissions, and pauses in which pending events must arrive. A history that shows a difference is saved
+//! to a file, which can be replayed or minimized ([`shrink`]). A permission matrix ([`users`]) runs before the seeds.
 //!
-//! Not asked, or not compared, and why:
-//! - A field whose wire type is not the declared one. Go passes over it, we refuse the request; no client writes one.
-//! - `RangeStream` with a target to sort by and no order. Go loses keys or sends them twice.
-//! - Leases in keys-only ranges, which Go omits. Go is also told the order that we imply ([`e2e::allowance`]).
-//! - A transaction that deletes an open range and then puts into it, keeping value or lease. Go ends.
-//! - What a user may do with a range that ends before its key, and so holds nothing. The shape of a tree decides it in Go.
-//! - The order of equal items where more than twelve are sorted, and of leases that end together. Go leaves it open.
-//! - How history is cut into answers for a new watcher. Time decides it.
-//! - The storage version in a server's first seconds. Go writes it down when it comes to it.
+//! These cases are not generated or not compared:
+//! - A field with the wrong wire type. Go skips it and Quorate rejects the request; no client sends one.
+//! - `RangeStream` with a sort target but no order. Go skips or repeats keys.
+//! - A transaction that deletes an open range and then puts into it, keeping the value or lease. Go crashes.
+//! - Permissions for a range that ends before its key. In Go, the result depends on the shape of an internal tree.
+//! - The order of equal items when more than twelve are sorted, and of leases that expire together. Go's is
+//!   unspecified.
+//! - How past events are batched for a new watcher, which depends on timing.
+//! - The storage version in a server's first seconds, since Go sets it asynchronously.
+//! - Leases in keys-only ranges, which Go omits, and implied sort orders. See [`e2e::allowance`].
 
 mod history;
 mod pair;
@@ -43,11 +43,11 @@ Runs the histories of seeds A to B (0..20), N requests each (3000), against both
 --shrink   looks for fewer steps of a file that still show a difference, and writes them to FILE.short.
 ";
 
-/// Differences after which a history is given up: what follows from the first is of no interest.
+/// A history is abandoned after this many differences, since later ones tend to follow from the first.
 const DIFFERENCES_MAX: usize = 5;
-/// The servers' answers must be the same after this time: much, for other work may load the machine.
+/// How long the servers' watch streams may take to agree. It is generous because the machine may be busy.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// Two servers with two ports each.
+/// Ports per job: two servers with two ports each.
 const PORTS: u16 = 4;
 
 struct Arguments {
@@ -62,19 +62,19 @@ struct Arguments {
     shrink: Option<PathBuf>,
 }
 
-/// Where a history runs: ports and directories of its own.
+/// Runs histories on one job's ports and directories.
 struct Bench<'a> {
     arguments: &'a Arguments,
     schema: Schema,
     job: u16,
 }
 
-/// What came of a history.
+/// The result of running a history.
 #[derive(Default)]
 struct Outcome {
     steps: Vec<String>,
     refused: usize,
-    /// With the number of the step.
+    /// Each difference with the index of its step.
     differences: Vec<(usize, Difference)>,
 }
 
@@ -101,7 +101,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Who may what, then the seeds: how many showed a difference.
+/// Runs the permission matrix and all seeds. Returns how many of these runs failed.
 fn run_seeds(arguments: &Arguments) -> u64 {
     let of_users = match run_users(&Bench::new(arguments, 0)) {
         Ok(same) => u64::from(!same),
@@ -132,7 +132,7 @@ fn run_seeds(arguments: &Arguments) -> u64 {
     different + of_users
 }
 
-/// False if there was a difference.
+/// Runs the permission matrix. Returns whether the servers agreed.
 fn run_users(bench: &Bench<'_>) -> Result<bool, Failure> {
     let steps = users::matrix();
     let outcome = bench.replay(&steps, PATIENCE)?;
@@ -140,7 +140,7 @@ fn run_users(bench: &Bench<'_>) -> Result<bool, Failure> {
     Ok(outcome.differences.is_empty())
 }
 
-/// False if there was a difference.
+/// Runs one seed's history. Returns whether the servers agreed.
 fn run_seed(bench: &Bench<'_>, seed: u64) -> bool {
     let mut history = History::new(&bench.schema, seed, bench.arguments.requests);
     let outcome = bench.play(PATIENCE, |_, last| {
@@ -192,13 +192,12 @@ impl<'a> Bench<'a> {
         Bench { arguments, schema: Schema::load(), job }
     }
 
-    /// Runs given steps.
     fn replay(&self, steps: &[String], patience: Duration) -> Result<Outcome, Failure> {
         self.play(patience, |done, _| steps.get(done).cloned())
     }
 
-    /// Runs what `next` says on fresh servers. It gets the number of steps done, and the last one with its answer unless
-    /// that was a difference.
+    /// Runs the steps from `next` on fresh servers. `next` gets the number of completed steps, and the last step with
+    /// its response if the servers agreed on it.
     fn play(
         &self,
         patience: Duration,

@@ -1,4 +1,4 @@
-//! Two servers that are asked the same, one request at a time, and the comparison of what they say. It chooses no request.
+//! Runs each step on two servers and compares their responses.
 
 use crate::watched::Watched;
 use e2e::allowance::Allowance;
@@ -8,21 +8,21 @@ use e2e::session::{Place, Session};
 use e2e::transport::Failure;
 use std::time::{Duration, Instant};
 
-/// Besides the steps of a script: wait until both servers have told their watchers the same, and nothing more comes.
+/// An extra step besides those of scripts: waits until both servers' watch streams agree and are quiet.
 pub const REST: &str = "rest";
-/// Streams of watchers have names that begin so.
+/// The first letter of every watch stream's name.
 pub const WATCH_STREAM: char = 'w';
-/// Nothing came for so long: longer than Go's watchers take from history to the present (100 ms), and than the interval of
-/// progress notifications.
+/// Streams are quiet after this long without an event. It exceeds both the interval at which Go syncs lagging watchers
+/// (100 ms) and that of progress notifications.
 const QUIET: Duration = Duration::from_millis(150);
-/// Go writes the version of its storage down some seconds after it started, and until then tells the first.
+/// Go reports the first version until it updates its storage to the second, some seconds after it starts.
 const STORAGE_VERSIONS: [&str; 2] = ["\"3.5.0\"", "\"3.7.0\""];
 const POLL: Duration = Duration::from_millis(2);
-/// The shortest interval, so that idle moments have notifications; no waiting for a disk, nor for passwords.
+/// Server flags: the shortest progress interval, so that pauses include notifications, and no slow syncs or hashes.
 pub const FLAGS: [&str; 4] =
     ["--watch-progress-notify-interval=100ms", "--unsafe-no-fsync", "--log-level=error", "--bcrypt-cost=4"];
 
-/// What the servers did not agree on.
+/// A mismatch between the two servers.
 #[derive(Clone, Debug)]
 pub struct Difference {
     pub command: String,
@@ -37,7 +37,7 @@ struct Side<'a> {
 }
 
 impl Side<'_> {
-    /// True if something came.
+    /// Records the queued watch responses. Returns whether any was not a periodic progress notification.
     fn take(&mut self, streams: &[String]) -> bool {
         streams.iter().fold(false, |news, name| self.watched.take(name, self.session.arrived(name)) | news)
     }
@@ -52,7 +52,7 @@ pub struct Pair<'a> {
     reference: Side<'a>,
     ours: Side<'a>,
     streams: Vec<String>,
-    /// How long the servers have to come to the same.
+    /// How long the servers' watch streams may take to agree.
     patience: Duration,
 }
 
@@ -73,7 +73,7 @@ impl<'a> Pair<'a> {
         Ok(Pair { reference: side(reference), ours: side(ours), streams: Vec::new(), patience })
     }
 
-    /// Both do one step. The reference's answer, or the difference.
+    /// Runs one step on both servers. Returns their common response, or the difference.
     pub async fn step(&mut self, command: &str) -> Result<String, Difference> {
         if command == REST {
             return self.rest().await;
@@ -114,7 +114,7 @@ impl<'a> Pair<'a> {
         self.reference.watched.created == count && self.ours.watched.created == count
     }
 
-    /// Takes what comes until both are as wanted. False: they did not get there.
+    /// Records watch responses until `wanted` holds. Returns false on timeout.
     async fn until(&mut self, wanted: impl Fn(&Pair<'_>) -> bool) -> bool {
         let begun = Instant::now();
         loop {

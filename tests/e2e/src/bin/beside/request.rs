@@ -1,12 +1,12 @@
-//! Random requests: a message is filled from its descriptor, so that no option is forgotten. It sends nothing.
+//! Generates random requests. Messages are filled from their descriptors, so that every field is covered.
 //!
-//! Values come from pools by the name of their field. The pools are small: requests have to meet each other's keys,
-//! leases and revisions. What Go etcd leaves open, or dies of, is not asked for; [`Author::make_sense`] says what.
+//! Values come from pools chosen by field name. The pools are small, so that requests hit the same keys, leases and
+//! revisions. [`Author::make_sense`] avoids requests that crash Go etcd or for which its result is unspecified.
 
 use e2e::draw::Draw;
 use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, ReflectMessage, Value};
 
-/// How often a field is set, of 1,000; the others are set [`OTHERS_SET`] times.
+/// The probability that a field is set, in thousandths. Unlisted fields use [`OTHERS_SET`].
 const SET: &[(&str, u64)] = &[
     ("key", 995),
     ("value", 900),
@@ -33,37 +33,38 @@ const SET: &[(&str, u64)] = &[
     ("max_create_revision", 40),
 ];
 const OTHERS_SET: u64 = 120;
-/// Keys are `a/0` to `f/9`. Go sorts up to twelve items in a way that keeps the order of equal ones.
+/// Keys are `a/0` to `f/9`. Directories are small because Go's sort is stable only for up to twelve items.
 const DIRECTORIES: &[u8] = b"abcdef";
 const ODD_KEYS: &[&[u8]] = &[b"\0", b"a", b"a/", b"c/5\0", b"\xff", b"\xff\xff", b"zz"];
 const VALUES: &[&[u8]] = &[b"", b"0", b"1", b"2", b"10", b"a longer value", b"\0\xff\x80", b"\xff"];
 const LIMITS: &[i64] = &[1, 1, 2, 3, 5, 10, 11, 20, 100, -1, i64::MAX, i64::MIN];
-/// More than may be granted.
+/// TTLs above the server's maximum.
 const TTLS_REFUSED: &[i64] = &[9_000_000_001, i64::MAX];
-/// Leases are listed by the time they have left: no two have nearly the same, and none ends while a history runs.
+/// TTLs are distinct multiples of this, in seconds. Leases are listed by remaining time, so they must be far apart, and
+/// none may expire during a history.
 const TTL_STEP: i64 = 10_000;
-/// Two numbers without a common divisor scatter the steps.
+/// A coprime multiplier and modulus, which permute the multiples.
 const TTL_STEPS: (i64, i64) = (7919, 10_007);
 const LEASES: i64 = 8;
 const ODD_LEASES: &[i64] = &[-3, i64::MAX, i64::MIN, 99];
 const WATCH_IDS: &[i64] = &[1, 2, 3, 10, -5, i64::MAX];
 const TEXTS: &[&str] = &["", "3.6", "3.7.0", "3.5", "x"];
-/// Operations of a transaction at its top, and below it.
+/// Weighted lengths of repeated fields, such as the operations of a transaction.
 const OPERATIONS: &[(u64, u64)] = &[(200, 0), (350, 1), (250, 2), (120, 3), (60, 4), (20, 8)];
-/// Around the limit of 128.
+/// Lengths around the limit of 128 operations.
 const MANY_OPERATIONS: &[usize] = &[127, 128, 129];
 const DEPTH_MAX: u32 = 4;
-/// Range, put, delete, transaction.
+/// Weights of the `RequestOp` variants: range, put, delete, transaction.
 const KINDS: &[(u64, usize)] = &[(30, 0), (45, 1), (12, 2), (13, 3)];
 
-/// Writes requests that fit the state the servers are in.
+/// Generates requests that suit the servers' current revisions.
 pub struct Author {
     pub draw: Draw,
     pub revision: i64,
     pub compacted: i64,
-    /// No range ends before its key.
+    /// Whether to avoid ranges that end before their key.
     pub in_order: bool,
-    /// Leases asked for.
+    /// The number of TTLs generated so far.
     ttls: i64,
 }
 
@@ -90,7 +91,7 @@ impl Author {
         for oneof in descriptor.oneofs() {
             let fields: Vec<_> = oneof.fields().collect();
             let chosen = match descriptor.name() {
-                // The last kind is a transaction, which has an end somewhere.
+                // At the maximum depth, exclude the last variant, a nested transaction.
                 "RequestOp" => *self.draw.weighted(&KINDS[..KINDS.len() - usize::from(depth >= DEPTH_MAX)]),
                 _ => usize::try_from(self.draw.below(fields.len() as u64)).expect("an index"),
             };
@@ -114,7 +115,7 @@ impl Author {
             let item = self.value(field, DEPTH_MAX);
             return vec![item; *self.draw.pick(MANY_OPERATIONS)];
         }
-        // Filters of a watcher, or addresses, are rarer than operations.
+        // Lists of scalars, such as watch filters and URLs, are usually left empty.
         if !matches!(field.kind(), Kind::Message(_)) && !self.draw.permille(OTHERS_SET) {
             return Vec::new();
         }
@@ -154,7 +155,7 @@ impl Author {
         vec![*self.draw.pick(DIRECTORIES), b'/', *self.draw.pick(b"0123456789")]
     }
 
-    /// The keys of a permission, as its fields: one key, a directory, or all behind one.
+    /// Returns the key fields of a random permission: one key, a directory, or all keys from a directory on.
     pub fn keys(&mut self) -> String {
         let directory = char::from(*self.draw.pick(DIRECTORIES));
         match self.draw.below(8) {
@@ -180,7 +181,7 @@ impl Author {
         i64::try_from(self.draw.below(u64::try_from(bound).expect("not negative"))).expect("below")
     }
 
-    /// Mostly one that can be read.
+    /// Returns a revision that is usually readable, and sometimes compacted, in the future or extreme.
     pub fn revision(&mut self) -> i64 {
         let readable = self.revision - self.compacted;
         match self.draw.below(100) {
@@ -194,7 +195,7 @@ impl Author {
         }
     }
 
-    /// Fields that only mean something together.
+    /// Makes related fields consistent, and avoids the cases that cannot be compared with Go.
     fn make_sense(&mut self, message: &mut DynamicMessage, depth: u32) {
         if message.has_field_by_name("range_end") {
             self.set_range(message);
@@ -214,11 +215,11 @@ impl Author {
                 let target = i32::try_from(target).expect("one of five");
                 message.set_field_by_name("target", Value::EnumNumber(target));
             }
-            // Go ends when a transaction deletes an open range and then puts into it, keeping the value or the lease.
+            // Go crashes when a transaction deletes an open range and then puts into it, keeping the value or lease.
             "DeleteRangeRequest" if depth > 0 && is(message, "range_end", b"\0") => {
                 message.clear_field_by_name("range_end");
             }
-            // Equal items may come in any order, unless there are few.
+            // Limit a sorted range to one directory, since Go's sort is stable only for few items.
             "RangeRequest"
                 if message.has_field_by_name("sort_target") && message.has_field_by_name("range_end") =>
             {
@@ -228,7 +229,7 @@ impl Author {
         }
     }
 
-    /// An end that mostly leaves something between.
+    /// Adjusts the range so that it usually contains keys.
     fn set_range(&mut self, message: &mut DynamicMessage) {
         match self.draw.below(100) {
             0..55 => self.set_directory(message),

@@ -1,14 +1,14 @@
-//! Makes a history short: leaves out steps as long as what remains still ends in a difference. It explains none.
+//! Minimizes a history by removing steps for as long as a difference remains.
 
 use crate::{Bench, steps_of};
 use e2e::transport::Failure;
 use std::path::Path;
 use std::time::Duration;
 
-/// Shorter than in a run: a history that seems to differ only because of this is found out when it is replayed.
+/// A shorter timeout than in a normal run. If it causes a false difference, replaying the result reveals that.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// Writes the short history beside the long one. The number of differences it has: one, or none if there was none.
+/// Writes the minimized history next to `file`. Returns 1 if there is a difference, and otherwise 0.
 pub fn run(bench: &Bench<'_>, file: &Path) -> Result<u64, Failure> {
     let Some(mut steps) = up_to_difference(bench, steps_of(file)?)? else {
         println!("no difference");
@@ -18,7 +18,7 @@ pub fn run(bench: &Bench<'_>, file: &Path) -> Result<u64, Failure> {
     loop {
         let before = steps.len();
         let mut end = steps.len() - 1;
-        // From the end, for the last steps decide most. The last itself shows the difference.
+        // Remove chunks back to front, always keeping the last step, which shows the difference.
         while end > 0 {
             let start = end.saturating_sub(size);
             let rest = [&steps[..start], &steps[end..]].concat();

@@ -1,12 +1,12 @@
-//! Requests of users: what each may, and may not. It runs none.
+//! Generates steps that exercise authentication and permissions.
 //!
-//! [`matrix`] asks everything as everybody; [`phase`] is a while with authentication in a random history.
+//! [`matrix`] sends a fixed list of requests as every user; [`phase`] is the authenticated part of a random history.
 
 use crate::request::Author;
 
-/// Everybody has his name as his password.
+/// The root user's name. Every user's password equals the user name.
 const ROOT: &str = "root";
-/// What the roles of the matrix allow, named as their users are. All keys `k/…` are theirs, `z` is nobody's.
+/// The roles of the matrix, each granted to the user of the same name. Only `everything` covers the key `z`.
 const ROLES: &[(&str, &str)] = &[
     ("reader", "permType: READ key: 'k/' range_end: 'k0'"),
     ("writer", "permType: WRITE key: 'k/' range_end: 'k0'"),
@@ -16,7 +16,7 @@ const ROLES: &[(&str, &str)] = &[
 ];
 const STRANGER: &str = "stranger";
 
-/// Asked by everybody. Those that change members or users could not succeed for anybody.
+/// The requests that every user sends. Changes to members and users are invalid on purpose, so that none succeeds.
 const REQUESTS: &[&str] = &[
     "KV/Range key: 'k/1'",
     "KV/Range key: 'k/1' serializable: true",
@@ -75,7 +75,7 @@ const REQUESTS: &[&str] = &[
     "Auth/RoleRevokePermission role: 'reader' key: 'nothing'",
 ];
 
-/// Of a transaction, in every place that it can stand.
+/// Transaction operations, each of which is tried in all [`PLACES`].
 const OPERATIONS: &[&str] = &[
     "request_range { key: 'k/1' }",
     "request_range { key: 'z' }",
@@ -88,7 +88,7 @@ const OPERATIONS: &[&str] = &[
     "request_delete_range { key: 'k/3' prev_kv: true }",
     "request_delete_range { key: 'k/' range_end: 'z' }",
 ];
-/// `$` is the operation. The compare without a target holds for no key that exists, and for all that do not.
+/// Transaction templates in which `$` is the operation. A version compare without a value holds only for absent keys.
 const PLACES: &[&str] = &[
     "success { $ }",
     "failure { $ }",
@@ -100,7 +100,7 @@ const PLACES: &[&str] = &[
     "success { request_txn { compare { target: VERSION key: 'z' } success { $ } } }",
 ];
 
-/// Requests of one of a random history's users.
+/// The number of requests in a [`phase`].
 const PHASE_REQUESTS: u64 = 60;
 const PHASE_CALLS: &[(u64, &str)] = &[
     (30, "KV/Range"),
@@ -115,7 +115,7 @@ const PHASE_CALLS: &[(u64, &str)] = &[
     (1, "Cluster/MemberList"),
 ];
 
-/// The same step with a token that [`log_in`] has kept.
+/// Adds to `step` the token that [`log_in`] stored for `user`.
 fn as_user(step: &str, user: &str) -> String {
     with_token(step, &format!("$token-{user}."))
 }
@@ -125,7 +125,7 @@ fn with_token(step: &str, token: &str) -> String {
     step.replacen(name, &format!("{name} @token={token}"), 1)
 }
 
-/// The name has an end, so that none is the beginning of another.
+/// Stores a user's token in a variable. Its name ends with a dot, so that it is not a prefix of another name.
 fn log_in(user: &str) -> String {
     format!("let token-{user}. token Auth/Authenticate name: '{user}' password: '{user}'")
 }
@@ -136,7 +136,7 @@ fn found(user: &str, roles: &[String]) -> Vec<String> {
     [add].into_iter().chain(roles.iter().map(grant)).collect()
 }
 
-/// Everything, asked by everybody, by nobody and with a wrong token.
+/// Sends every request without a token, with an invalid token, and as each user.
 pub fn matrix() -> Vec<String> {
     let mut steps = found(ROOT, &[ROOT.into()]);
     for (name, permission) in ROLES {
@@ -145,7 +145,7 @@ pub fn matrix() -> Vec<String> {
         steps.extend(found(name, &[(*name).into()]));
     }
     steps.extend(found(STRANGER, &[]));
-    // Lease 9 holds a key that most may not touch.
+    // Lease 9 gets a key that most users may not access.
     for key in ["k/1", "k/2", "k/3", "z"] {
         steps.push(format!("KV/Put key: '{key}' value: '0'"));
     }
@@ -166,8 +166,8 @@ pub fn matrix() -> Vec<String> {
     steps
 }
 
-/// A while with authentication: users with random permissions, whose permissions also change. `request` makes a request by its
-/// method's name.
+/// Enables authentication, sends random requests as users with random and changing permissions, and disables it again.
+/// `request` generates a request for a method name.
 pub fn phase(author: &mut Author, mut request: impl FnMut(&mut Author, &str) -> String) -> Vec<String> {
     const USERS: [&str; 3] = ["u", "v", "w"];
     author.in_order = true;

@@ -1,8 +1,8 @@
-//! What came on the watch streams of one server, in a form that does not depend on time. It waits for nothing.
+//! Records one server's watch responses in a form that does not depend on timing.
 //!
-//! Between watchers there is no order, so each has its own lines. A watcher that is up to date gets one answer for each
-//! revision, which is compared as it is; one that was created since the last rest may read history, cut as time will
-//! have it, and only its events are compared. Of the periodic progress notifications the last one counts.
+//! Responses are ordered only per watcher, so each has its own log. A synced watcher gets one response per revision,
+//! which is compared in full. A watcher created since the last `rest` step may be reading past events in batches that
+//! depend on timing, so only its events are compared. Only the last periodic progress notification is compared.
 
 use e2e::transport::Item;
 use prost::Message;
@@ -10,20 +10,20 @@ use proto::{etcdserverpb as pb, mvccpb};
 use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The watch ID of an answer that is about the stream: progress that was asked for, a refused watcher.
+/// The watch ID of responses for the whole stream: requested progress, and rejected watchers.
 const STREAM: i64 = -1;
-/// Lines shown of a difference.
+/// The number of lines shown for a difference.
 const LINES_SHOWN: usize = 5;
-/// Characters of a line that are kept.
+/// Lines above this length are abbreviated.
 const LINE_MAX: usize = 2000;
 
 #[derive(Debug, Default)]
 struct Watcher {
-    /// All that came since the last rest.
+    /// The responses since the last `rest` step, as text.
     lines: Vec<String>,
     /// Revision of the last periodic notification.
     progress: Option<i64>,
-    /// Everything up to this revision came already, or so a notification said.
+    /// The revision up to which a progress notification has declared all events delivered.
     complete: Option<i64>,
     up_to_date: bool,
 }
@@ -32,12 +32,12 @@ struct Watcher {
 #[derive(Debug, Default)]
 pub struct Watched {
     watchers: BTreeMap<(String, i64), Watcher>,
-    /// Answers to requests for a watcher.
+    /// The number of responses to create requests in the current step.
     pub created: usize,
 }
 
 impl Watched {
-    /// Takes what came on a stream. True if there was more than a periodic notification.
+    /// Records a stream's responses. Returns whether any was not a periodic progress notification.
     pub fn take(&mut self, stream: &str, items: Vec<Item>) -> bool {
         let mut news = false;
         for item in items {
@@ -103,7 +103,7 @@ impl Watched {
         self.line(stream, id, format!("progress at revision {revision}"))
     }
 
-    /// The first watcher that was told something else on the other server: its name, and what it was told here and there.
+    /// Finds the first watcher whose responses differ. Returns its name and the differing lines of `self` and `other`.
     pub fn difference(&self, other: &Watched) -> Option<(String, String, String)> {
         let none = Watcher::default();
         let names: BTreeSet<_> = self.watchers.keys().chain(other.watchers.keys()).collect();
@@ -123,7 +123,7 @@ impl Watched {
         })
     }
 
-    /// Both servers told the same: what comes from now on is compared anew.
+    /// Clears the compared responses after a `rest` step. All existing watchers now count as synced.
     pub fn rested(&mut self) {
         for watcher in self.watchers.values_mut() {
             watcher.lines.clear();
@@ -131,13 +131,13 @@ impl Watched {
         }
     }
 
-    /// The stream was given up; all if there is no name.
+    /// Forgets the watchers of a closed stream, or of all streams for `None`.
     pub fn forget(&mut self, stream: Option<&str>) {
         self.watchers.retain(|(name, _), _| stream.is_some_and(|stream| stream != name));
     }
 }
 
-/// Long lines are kept by their beginning, length and digest.
+/// Abbreviates a long line to its beginning, length and digest.
 fn short(line: String) -> String {
     if line.len() <= LINE_MAX {
         return line;
@@ -161,7 +161,7 @@ mod tests {
         answer(5, |answer| answer.created = true)
     }
 
-    /// Events at these revisions, in one answer.
+    /// Builds one response with an event for each revision in `at`.
     fn events(revision: i64, at: &[i64]) -> Item {
         let event = |mod_revision: &i64| mvccpb::Event {
             kv: Some(mvccpb::KeyValue { mod_revision: *mod_revision, ..Default::default() }),
@@ -170,7 +170,7 @@ mod tests {
         answer(revision, |answer| answer.events = at.iter().map(event).collect())
     }
 
-    /// What two servers said before a rest and after it; is it the same at the end?
+    /// Whether two servers agree, given their responses before and after a `rest` step.
     fn same(before: [Vec<Item>; 2], after: [Vec<Item>; 2]) -> bool {
         let mut servers = [Watched::default(), Watched::default()];
         for (server, items) in servers.iter_mut().zip(before) {

@@ -1,4 +1,4 @@
-//! Writers that run until the server is gone, and the reader of everything they wrote.
+//! Writers that run until the server is killed, and a reader for verifying their keys.
 
 use crate::model::{Found, Kind, Operation, value};
 use bytes::Bytes;
@@ -8,11 +8,11 @@ use proto::etcdserverpb as pb;
 use std::collections::BTreeMap;
 use tonic::transport::Channel;
 
-/// Every so many puts a writer deletes the key before.
+/// A writer deletes one in this many of its keys, right after the put.
 const PUTS_PER_DELETE: u32 = 5;
-/// Every so many puts the first writer compacts, or defragments in a round that does.
+/// The first writer compacts after this many puts. In some rounds it also defragments.
 const PUTS_PER_COMPACTION: u32 = 40;
-/// Keys of one page of the reader.
+/// The number of keys that the reader requests at a time.
 const PAGE_KEYS: i64 = 5000;
 const PREFIX: &str = "c/";
 const PREFIX_END: &str = "c0";
@@ -22,7 +22,7 @@ async fn call<R: Message + Default>(channel: &Channel, path: &str, request: &imp
     R::decode(unary(channel, path, &[], body).await.ok()?).ok()
 }
 
-/// Writes keys of its own until a call fails; that one may or may not have happened.
+/// Writes new keys until a call fails. That last call may or may not have taken effect.
 pub async fn write(channel: Channel, round: u32, writer: u32, defragments: bool) -> Vec<Operation> {
     let mut operations: Vec<Operation> = Vec::new();
     for number in 0.. {
@@ -44,7 +44,7 @@ pub async fn write(channel: Channel, round: u32, writer: u32, defragments: bool)
             }
         }
         if writer == 0 && number % PUTS_PER_COMPACTION == PUTS_PER_COMPACTION - 1 {
-            // Whether these two are answered does not matter: they change nothing a reader sees.
+            // Failures are ignored, because neither call changes the current keys.
             let request = pb::CompactionRequest { revision, physical: false };
             let _: Option<pb::CompactionResponse> =
                 call(&channel, "/etcdserverpb.KV/Compact", &request).await;
@@ -57,7 +57,7 @@ pub async fn write(channel: Channel, round: u32, writer: u32, defragments: bool)
     operations
 }
 
-/// All keys of all writers.
+/// Reads the keys of all writers.
 pub async fn read(channel: &Channel) -> Result<BTreeMap<String, Found>, Failure> {
     let mut found = BTreeMap::new();
     let mut next = Bytes::from_static(PREFIX.as_bytes());
@@ -85,7 +85,7 @@ pub async fn read(channel: &Channel) -> Result<BTreeMap<String, Found>, Failure>
     }
 }
 
-/// The hash of everything up to the current revision, and that revision.
+/// Returns the hash of the store at the current revision, and that revision.
 pub async fn hash(channel: &Channel) -> Result<(u32, i64), Failure> {
     let answer: pb::HashKvResponse =
         call(channel, "/etcdserverpb.Maintenance/HashKV", &pb::HashKvRequest::default())

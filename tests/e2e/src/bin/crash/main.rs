@@ -1,7 +1,7 @@
-//! Kills a server at random instants under load, and checks after each restart that it kept its word: every
-//! acknowledged write is there, nothing is there twice, the database file is sound.
+//! Kills a server at random instants under load. After each restart it checks that every acknowledged write is present,
+//! that none was applied twice, and that the database file is intact.
 //!
-//! It looks at a server only from outside. Promises are kept in [`model`], calls made in [`load`].
+//! [`load`] makes the calls, and [`model`] tracks the expected state.
 
 mod load;
 mod model;
@@ -28,11 +28,11 @@ Runs N rounds (100): writers, SIGKILL after 5 to 400 ms, restart, verification.
 ";
 
 const WRITERS: u32 = 24;
-/// When the kill comes after the writers began.
+/// The range of delays from the start of the writers to the kill.
 const KILL_MS: std::ops::Range<u64> = 5..400;
-/// Every so many rounds the first writer defragments too.
+/// The first writer also defragments in one of this many rounds.
 const ROUNDS_PER_DEFRAGMENTATION: u32 = 5;
-/// Elections, which every restart waits for, in a tenth of a second; many raft snapshots.
+/// Server flags for fast elections, which speed up restarts, and for frequent raft snapshots.
 const FLAGS: [&str; 4] =
     ["--heartbeat-interval=10", "--election-timeout=100", "--snapshot-count=300", "--log-level=warn"];
 
@@ -127,7 +127,7 @@ async fn load_and_kill(
     Ok(())
 }
 
-/// Go's `etcdutl snapshot status` walks every page and reports what is unsound. It gets a copy.
+/// Checks a copy of the database with Go's `etcdutl snapshot status`, which verifies every page.
 fn check_file(etcdutl: &Path, data: &Path) -> Result<(), Failure> {
     let copy = data.with_extension("db");
     std::fs::copy(data.join("member/snap/db"), &copy).map_err(|e| e.to_string())?;

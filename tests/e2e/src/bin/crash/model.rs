@@ -1,7 +1,7 @@
-//! What the server promised: every key that was ever written, and what may have become of it. It does no I/O.
+//! The states that each written key may be in after a crash.
 //!
-//! Each key is put once and deleted at most once, so a key with a version above 1, or at another revision than its
-//! acknowledgement named, was applied twice or out of order.
+//! Each key is put once and deleted at most once. A version above 1, or a revision other than the acknowledged one,
+//! therefore means that a write was applied twice or out of order.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct Operation {
     pub key: String,
     pub kind: Kind,
-    /// The revision of the answer; None: no answer came.
+    /// The revision in the response, or `None` if there was no response.
     pub acknowledged: Option<i64>,
 }
 
@@ -20,7 +20,7 @@ pub enum Kind {
     Delete,
 }
 
-/// What the server holds of a key.
+/// A key as read back from the server.
 #[derive(Clone, Debug)]
 pub struct Found {
     pub value: Vec<u8>,
@@ -31,11 +31,11 @@ pub struct Found {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
-    /// At this revision.
+    /// The key was put at this revision.
     There(i64),
-    /// Put without an answer.
+    /// The put was not acknowledged.
     MaybeThere,
-    /// Put at this revision, then deleted without an answer.
+    /// The key was put at this revision, and its delete was not acknowledged.
     MaybeDeleted(i64),
     Gone,
 }
@@ -46,13 +46,13 @@ pub struct Model {
     acknowledged: u64,
 }
 
-/// The value a key is put with: long enough to fill pages, and its own.
+/// Derives a key's value, which is unique to the key and long enough to fill pages quickly.
 pub fn value(key: &str) -> Vec<u8> {
     key.bytes().cycle().take(64 + key.len() * 7 % 200).collect()
 }
 
 impl Model {
-    /// Takes an operation in. Those of one key must come in their order.
+    /// Records an operation. The operations on each key must be recorded in order.
     pub fn record(&mut self, operation: &Operation) {
         self.acknowledged += u64::from(operation.acknowledged.is_some());
         let before = self.keys.get(&operation.key).copied();
@@ -70,7 +70,8 @@ impl Model {
         self.acknowledged
     }
 
-    /// Compares with all the server holds, and settles what was open. The text names the first violation.
+    /// Checks the server's keys against the model, and resolves unacknowledged operations. Fails at the first
+    /// violation.
     pub fn verify(&mut self, found: &BTreeMap<String, Found>) -> Result<(), String> {
         let mut revisions = BTreeSet::new();
         for (key, held) in found {
@@ -126,7 +127,7 @@ mod tests {
         let all = [found("a", 2), found("b", 4), found("c", 3)];
         assert!(written().verify(&all.clone().into()).is_ok());
         assert!(written().verify(&[all[0].clone(), all[2].clone()].into()).is_ok());
-        // Lost, moved, invented, twice, mangled.
+        // A lost key, a wrong revision, an unknown key, a double apply and a corrupt value.
         assert!(written().verify(&[all[0].clone()].into()).is_err());
         assert!(written().verify(&[all[0].clone(), found("c", 5)].into()).is_err());
         assert!(written().verify(&[all[0].clone(), all[2].clone(), found("d", 9)].into()).is_err());

@@ -1,13 +1,13 @@
-//! Which servers and clients meet. It never says what must come of it: Go does.
+//! The test matrix of server TLS configurations and clients. The expected results come from running Go etcd.
 
 use crate::certificates::Files;
 use std::slice::from_ref;
 use tls::{Pair, Settings};
 
-/// Verdicts that are not Go's, by the beginning of their names, and why.
+/// Known differences from Go, as a prefix of the case's name and a reason.
 pub const DIFFERENCES: &[(&str, &str)] = &[];
 
-/// One way to set a server up, and those who come to it.
+/// One server configuration, and the clients that are tried against it.
 pub struct Cell {
     pub name: &'static str,
     flags: Vec<String>,
@@ -23,7 +23,7 @@ pub enum How {
 }
 
 impl Cell {
-    /// With listeners: `port` for clients, the next for members, the fourth after it plain.
+    /// Returns the server's flags. It listens on `port` for clients, `port + 1` for peers and `port + 4` without TLS.
     pub fn flags(&self, port: u16) -> Vec<String> {
         let secure = self.flags.iter().any(|flag| flag.starts_with("--peer-cert-file"));
         let (client, plain) = (format!("https://127.0.0.1:{port}"), format!("http://127.0.0.1:{}", port + 4));

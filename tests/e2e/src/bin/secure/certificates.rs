@@ -1,4 +1,4 @@
-//! Authorities and certificates for the cells, good and bad, as PEM files. It never makes the same key twice.
+//! Generates CAs, valid and invalid certificates, and a revocation list. Every run uses new keys.
 
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer, DistinguishedName,
@@ -12,10 +12,10 @@ use std::{
 
 type Authority = CertifiedIssuer<'static, KeyPair>;
 
-/// The serial number that the list of revoked certificates has.
+/// The serial number on the revocation list.
 const REVOKED: u64 = 66;
 
-/// A directory of certificates, and who signed them.
+/// A directory of generated certificates.
 pub struct Files {
     pub dir: PathBuf,
 }
@@ -68,7 +68,7 @@ impl Files {
         Ok(())
     }
 
-    /// `name.pem` and `name.key`, for both sides of a connection.
+    /// Writes `name.pem` and `name.key`. Unless `change` alters it, the certificate is valid for servers and clients.
     pub fn issue(
         &self,
         authority: &Authority,
@@ -84,7 +84,7 @@ impl Files {
         change(&mut params);
         let key = KeyPair::generate()?;
         let certificate = params.signed_by(&key, authority)?;
-        // The certificate first, as tools do that know nothing of each other: for a moment they do not fit.
+        // The two writes are deliberately not atomic: as with real tools, certificate and key briefly do not match.
         self.write(&format!("{name}.pem"), &certificate.pem())?;
         self.write(&format!("{name}.key"), &key.serialize_pem())
     }

@@ -1,4 +1,4 @@
-//! One `GET /version`, plain or secure. It never keeps a connection.
+//! Sends `GET /version` on a new connection, with or without TLS.
 
 use std::{
     io::{Read, Write},
@@ -13,7 +13,7 @@ pub fn plain(port: u16) -> Result<(), String> {
     ask(connect(port)?)
 }
 
-/// With a new connector: files are read again.
+/// Like [`with`], using a new connector that reads the certificate files again.
 pub fn secure(port: u16, settings: &tls::Settings) -> Result<(), String> {
     with(port, &Connector::new(settings.clone(), &[])?)
 }

@@ -1,8 +1,8 @@
-//! Who is let in over TLS: servers and clients, ours and Go's, with good and bad certificates. Every verdict must be that
-//! of Go's server and Go's client; then certificates are replaced under load.
+//! Tests which TLS clients are accepted, for each combination of Go's and Quorate's server and client. Every result
+//! must match that of Go's server with Go's client; error messages are not compared. Then tests certificate rotation.
 //!
-//! Usage: `secure --reference ETCD --reference-ctl ETCDCTL --server ETCD --ctl ETCDCTL --dir DIR [--port N]`, Go's first.
-//! It never judges texts.
+//! Usage: `secure --reference ETCD --reference-ctl ETCDCTL --server ETCD --ctl ETCDCTL --dir DIR [--port N]`. The
+//! references are Go's programs.
 
 mod cells;
 mod certificates;
@@ -20,13 +20,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// How long a server may take until it answers.
+/// How long a server may take to start serving.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
-/// For one request of etcdctl; who is refused uses all of it.
+/// The timeout of etcdctl. A rejected client waits for all of it.
 const COMMAND_TIMEOUT: &str = "--command-timeout=5s";
 
 pub struct Options {
-    /// Go's, then ours.
+    /// Go's binary, then Quorate's. `clients` has the same order.
     servers: [PathBuf; 2],
     clients: [PathBuf; 2],
     dir: PathBuf,
@@ -75,7 +75,7 @@ fn options(mut arguments: impl Iterator<Item = String>) -> Result<Options, Strin
     }
 }
 
-/// How many verdicts there were, and how many are not Go's.
+/// Returns the number of cases, and how many of them differ from Go unexpectedly.
 fn run(options: &Options) -> Result<(usize, usize), String> {
     let files = Files::make(&options.dir.join("certificates"))?;
     let (mut verdicts, mut wrong) = (0, 0);
@@ -100,7 +100,8 @@ fn run(options: &Options) -> Result<(usize, usize), String> {
     Ok((verdicts, wrong))
 }
 
-/// Whether each client is let in: Go's server and client, our server, our client, both ours.
+/// Returns whether each client is accepted, for these (server, client) pairs: (Go, Go), (Quorate, Go), (Go, Quorate)
+/// and (Quorate, Quorate).
 fn judge(options: &Options, cell: &Cell) -> Result<Vec<(&'static str, [bool; 4])>, String> {
     let start = |index: usize| {
         let data = options.dir.join(format!("data-{index}"));
@@ -111,7 +112,7 @@ fn judge(options: &Options, cell: &Cell) -> Result<Vec<(&'static str, [bool; 4])
     let mut servers = [start(0)?, start(1)?];
     for (index, (server, port)) in servers.iter_mut().enumerate() {
         let begun = Instant::now();
-        // The plain listener that every cell has beside the one it is about.
+        // Poll the plain listener, which works whatever the TLS configuration is.
         while get::plain(*port + 4).is_err() {
             let ended = server.ended().map_err(|error| error.to_string())?;
             if ended.is_some() || begun.elapsed() > START_TIMEOUT {

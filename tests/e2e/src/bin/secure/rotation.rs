@@ -1,4 +1,4 @@
-//! Certificates and authorities are replaced again and again while clients connect. No request may fail.
+//! Rotates certificates and CAs repeatedly while clients connect. No request may fail.
 
 use crate::{Options, START_TIMEOUT, certificates, certificates::Files, get};
 use e2e::server::Server;
@@ -12,7 +12,7 @@ use tls::{Connector, Pair, Settings};
 const ROUNDS: usize = 100;
 const CLIENTS: usize = 3;
 
-/// Waits until every client has made a connection since; bounded, since a failed one makes none.
+/// Waits for two more requests per client on average. It times out, because a failed client makes no more.
 fn settle(requests: &AtomicUsize) {
     let (seen, begun) = (requests.load(Relaxed), Instant::now());
     while requests.load(Relaxed) < seen + 2 * CLIENTS && begun.elapsed() < Duration::from_secs(5) {
@@ -61,7 +61,7 @@ pub fn run(options: &Options, files: &Files) -> Result<(), String> {
         let replaced = (1..=ROUNDS).try_for_each(|round| {
             let next = certificates::authority(&round.to_string()).map_err(|error| error.to_string())?;
             files.write("turn-ca.pem", &(before.pem() + &next.pem())).map_err(words)?;
-            // Both sides must know the new authority before anybody shows its certificates.
+            // Both sides must trust the new CA before either presents a certificate from it.
             settle(&requests);
             files.issue(&next, "turn", "turn", &["127.0.0.1"], |_| {}).map_err(words)?;
             settle(&requests);
