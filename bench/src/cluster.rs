@@ -1,6 +1,6 @@
 //! A local cluster of one or three members, of which the leader is measured.
 //!
-//! The same code runs Go etcd and Quorate: it uses their common flags and finds the leader through `/metrics`.
+//! This module runs both Go etcd and Quorate: it uses their common flags and finds the leader through `/metrics`.
 
 use crate::process::{Server, Setup, Target, Usage};
 use std::fs;

@@ -17,7 +17,7 @@ PREVIOUS=ad6a5493aa738d59aae8dcdb72da9f9b9f2e72b2
 say() { echo "cluster: $*"; }
 
 if [ "$(id -u)" != 0 ]; then
-    say "SKIPPED: members in networks of their own need root"
+    say "SKIPPED: network namespaces need root"
     exit 3
 fi
 missing=()

@@ -44,14 +44,14 @@ impl Discovery {
         }
         log::info!("srv-server" = self.domain.as_str(), endpoints:serde = urls(&found);
             "validating discovered SRV endpoints");
-        let (sound, errors) = self.validate(found).await;
+        let (valid, errors) = self.validate(found).await;
         match errors.is_empty() {
-            true => log::info!("srv-server" = self.domain.as_str(), endpoints:serde = urls(&sound);
+            true => log::info!("srv-server" = self.domain.as_str(), endpoints:serde = urls(&valid);
                 "using validated discovered SRV endpoints"),
-            false => log::warn!("srv-server" = self.domain.as_str(), endpoints:serde = urls(&sound),
+            false => log::warn!("srv-server" = self.domain.as_str(), endpoints:serde = urls(&valid),
                 error = errors.join(","); "failed to validate discovered endpoints"),
         }
-        Ok(sound)
+        Ok(valid)
     }
 
     /// Returns the endpoints that have a valid certificate for the domain, and an error for each of the others.
@@ -65,19 +65,19 @@ impl Discovery {
             Ok(connector) => connector,
             Err(error) => return (Vec::new(), vec![error]),
         };
-        let (mut sound, mut errors) = (Vec::new(), Vec::new());
+        let (mut valid, mut errors) = (Vec::new(), Vec::new());
         for (url, target) in found {
             if !url.starts_with("https://") {
                 errors.push(format!("{url:?} is insecure"));
                 continue;
             }
             match timeout(CONNECT_TIMEOUT, dial(&connector, &url)).await {
-                Ok(Ok(())) => sound.push((url, target)),
+                Ok(Ok(())) => valid.push((url, target)),
                 Ok(Err(error)) => errors.push(format!("{url:?} failed to dial ({error})")),
                 Err(_) => errors.push(format!("{url:?} failed to dial (i/o timeout)")),
             }
         }
-        (sound, errors)
+        (valid, errors)
     }
 }
 

@@ -19,7 +19,7 @@ use notation::GoDuration;
 
 /// The result of parsing a command line.
 #[derive(Debug)]
-pub enum Chosen {
+pub enum Parsed {
     Text(String),
     Gateway(l4::Settings),
     GrpcProxy { settings: Box<l7::Settings>, debug: bool },
@@ -73,13 +73,13 @@ static PROGRAM: Program<Start> = Program {
 ///
 /// # Errors
 /// The command line is invalid or requests an unsupported feature.
-pub fn read(arguments: &[String]) -> Result<Chosen, Failure> {
+pub fn read(arguments: &[String]) -> Result<Parsed, Failure> {
     let words: Vec<Arg> = arguments.iter().skip(1).map(|word| word.as_bytes().to_vec()).collect();
     match resolve(PROGRAM.root, &words) {
         // Unlike the subcommands of etcdctl and etcdutl, `start` cannot be abbreviated.
         Resolved::Run(Invocation { path, .. }) if !words.iter().any(|word| word == b"start") => {
             let parent = Path { commands: path.commands[..path.commands.len() - 1].to_vec() };
-            Ok(Chosen::Text(help(&PROGRAM, &parent)))
+            Ok(Parsed::Text(help(&PROGRAM, &parent)))
         }
         Resolved::Run(Invocation { path, flags, .. }) => match path.command().action {
             Some(Start::GrpcProxy) => {
@@ -87,22 +87,22 @@ pub fn read(arguments: &[String]) -> Result<Chosen, Failure> {
                 if u32::try_from(streams).is_err() {
                     let reason = format!("strconv.ParseUint: parsing \"{streams}\": value out of range");
                     let error = format!("invalid argument \"{streams}\" for \"--{STREAMS}\" flag: {reason}");
-                    return Err(mistake(&path, &error));
+                    return Err(usage_error(&path, &error));
                 }
                 let debug = flags.bool("debug");
-                Ok(Chosen::GrpcProxy { settings: Box::new(grpc_proxy(&flags)?), debug })
+                Ok(Parsed::GrpcProxy { settings: Box::new(grpc_proxy(&flags)?), debug })
             }
-            _ => Ok(Chosen::Gateway(gateway(&flags)?)),
+            _ => Ok(Parsed::Gateway(gateway(&flags)?)),
         },
-        Resolved::Help(path) => Ok(Chosen::Text(help(&PROGRAM, &path))),
+        Resolved::Help(path) => Ok(Parsed::Text(help(&PROGRAM, &path))),
         Resolved::BadUsage(path, error) | Resolved::UnknownCommand(path, error) => {
-            Err(mistake(&path, &error))
+            Err(usage_error(&path, &error))
         }
     }
 }
 
 /// As in etcd, the error appears before and after the usage, the second time without a newline.
-fn mistake(path: &Path<Start>, error: &str) -> Failure {
+fn usage_error(path: &Path<Start>, error: &str) -> Failure {
     Failure::Usage(format!("Error: {error}\n{}\n{error}", usage(&PROGRAM, path)))
 }
 
@@ -123,7 +123,7 @@ const ENDPOINTS: Flag =
     Flag::new("endpoints", Kind::Strings, "127.0.0.1:2379", "members' client addresses, separated by commas");
 const DISCOVERY_SRV: Flag = Flag::string("discovery-srv", "", "domain whose SRV records name the members");
 const DISCOVERY_SRV_NAME: Flag =
-    Flag::string("discovery-srv-name", "", "suffix that tells clusters of that domain apart");
+    Flag::string("discovery-srv-name", "", "service name suffix that selects a cluster in that domain");
 const INSECURE_DISCOVERY: Flag = Flag::bool("insecure-discovery", "use discovered members without TLS, too");
 
 static GATEWAY: [Flag; 7] = [
@@ -132,7 +132,7 @@ static GATEWAY: [Flag; 7] = [
     DISCOVERY_SRV,
     DISCOVERY_SRV_NAME,
     INSECURE_DISCOVERY,
-    Flag::string("trusted-ca-file", "", "authorities that vouch for discovered members"),
+    Flag::string("trusted-ca-file", "", "CA file for verifying discovered members"),
     Flag::new("retry-delay", Kind::Duration, "1m0s", "time between attempts to reach a lost member"),
 ];
 
@@ -142,12 +142,12 @@ static GRPC_PROXY: [Flag; 39] = [
     DISCOVERY_SRV,
     DISCOVERY_SRV_NAME,
     INSECURE_DISCOVERY,
-    Flag::string("metrics-addr", "", "URL of one more address for health and metrics"),
+    Flag::string("metrics-addr", "", "additional URL that serves health and metrics"),
     Flag::new(
         AUTO_SYNC,
         Kind::Duration,
         "0s",
-        "time between questions for the members' addresses (0: never)",
+        "interval for syncing the endpoints with the member list (0: never)",
     ),
     Flag::new(
         "dial-keepalive-time",
@@ -155,16 +155,16 @@ static GRPC_PROXY: [Flag; 39] = [
         "0s",
         "idle time after which a member is pinged (0: never)",
     ),
-    Flag::new("dial-keepalive-timeout", Kind::Duration, "20s", "time a member has for the answer to a ping"),
+    Flag::new("dial-keepalive-timeout", Kind::Duration, "20s", "time a member has to acknowledge a ping"),
     Flag::bool("permit-without-stream", "ping members also while there are no calls"),
-    Flag::string("advertise-client-url", "127.0.0.1:23790", "address that clients are told of"),
-    Flag::string("resolver-prefix", "", "prefix of the keys by which proxies know each other"),
-    Flag::int("resolver-ttl", "seconds after which a lost proxy is forgotten"),
-    Flag::string("namespace", "", "prefix that all keys get"),
+    Flag::string("advertise-client-url", "127.0.0.1:23790", "address advertised to clients"),
+    Flag::string("resolver-prefix", "", "key prefix under which proxies register"),
+    Flag::int("resolver-ttl", "TTL of this proxy's registration, in seconds"),
+    Flag::string("namespace", "", "prefix added to all keys"),
     Flag::bool("enable-pprof", "serve profiles under /debug/pprof/ (not in this build)"),
     Flag::string("data-dir", "default.proxy", "directory for certificates made by --auto-tls"),
-    Flag::new("max-send-bytes", Kind::Int, "1572864", "greatest request to members"),
-    Flag::new("max-recv-bytes", Kind::Int, "2147483647", "greatest response of members"),
+    Flag::new("max-send-bytes", Kind::Int, "1572864", "maximum size of a request to a member"),
+    Flag::new("max-recv-bytes", Kind::Int, "2147483647", "maximum size of a member's response"),
     Flag::new(
         "grpc-keepalive-min-time",
         Kind::Duration,
@@ -177,16 +177,16 @@ static GRPC_PROXY: [Flag; 39] = [
         "2h0m0s",
         "idle time after which a client is pinged (0: never)",
     ),
-    Flag::new("grpc-keepalive-timeout", Kind::Duration, "20s", "time a client has for the answer to a ping"),
-    Flag::string("cert", "", "certificate shown to members"),
-    Flag::string("key", "", "key of that certificate"),
-    Flag::string("cacert", "", "authorities that vouch for members"),
-    Flag::bool("insecure-skip-tls-verify", "take any member's certificate (for tests only)"),
-    Flag::string("cert-file", "", "certificate shown to clients"),
-    Flag::string("key-file", "", "key of that certificate"),
-    Flag::string("trusted-ca-file", "", "authorities that vouch for clients"),
+    Flag::new("grpc-keepalive-timeout", Kind::Duration, "20s", "time a client has to acknowledge a ping"),
+    Flag::string("cert", "", "certificate presented to members"),
+    Flag::string("key", "", "private key for --cert"),
+    Flag::string("cacert", "", "CA file for verifying members"),
+    Flag::bool("insecure-skip-tls-verify", "do not verify members' certificates (for tests only)"),
+    Flag::string("cert-file", "", "certificate presented to clients"),
+    Flag::string("key-file", "", "private key for --cert-file"),
+    Flag::string("trusted-ca-file", "", "CA file for verifying clients"),
     Flag::new("listen-cipher-suites", Kind::Strings, "", "cipher suites for clients, separated by commas"),
-    Flag::bool("auto-tls", "make a certificate for clients"),
+    Flag::bool("auto-tls", "serve TLS with a generated certificate"),
     Flag::string("client-crl-file", "", "list of clients' revoked certificates"),
     Flag::new(
         "self-signed-cert-validity",
@@ -194,21 +194,21 @@ static GRPC_PROXY: [Flag; 39] = [
         "1",
         "years a certificate made by --auto-tls is valid",
     ),
-    Flag::string("tls-min-version", "TLS1.2", "least version of TLS for clients: TLS1.2 or TLS1.3"),
-    Flag::string("tls-max-version", "", "greatest version of TLS for clients: TLS1.2, TLS1.3, or the newest"),
-    Flag::bool("experimental-serializable-ordering", "reads never go back in time, whichever member answers"),
+    Flag::string("tls-min-version", "TLS1.2", "minimum TLS version for clients: TLS1.2 or TLS1.3"),
+    Flag::string("tls-max-version", "", "maximum TLS version for clients: TLS1.2, TLS1.3, or the newest"),
+    Flag::bool("experimental-serializable-ordering", "keep revisions of reads monotonic across members"),
     Flag::string(
         "experimental-leasing-prefix",
         "",
-        "prefix of the keys by which proxies own others, to answer reads of those",
+        "prefix for ownership keys; lets the proxy serve linearizable reads of keys it owns",
     ),
     Flag::bool("experimental-enable-grpc-logging", "log all requests and responses (not in this build)"),
-    Flag::bool("debug", "log details"),
+    Flag::bool("debug", "enable debug logging"),
     Flag::new(
         "max-concurrent-streams",
         Kind::Uint,
         "4294967295",
-        "calls that a connection may carry at a time",
+        "maximum concurrent streams per client connection",
     ),
 ];
 
@@ -247,11 +247,11 @@ fn grpc_proxy(flags: &Flags) -> Result<l7::Settings, Failure> {
     };
     // Client pings are not rate-limited, so a limit stricter than the default cannot be honoured.
     if flags.duration("grpc-keepalive-min-time") > MIN_PING_TIME {
-        return Err(not_built("grpc-keepalive-min-time"));
+        return Err(unsupported("grpc-keepalive-min-time"));
     }
     for name in ["enable-pprof", "experimental-enable-grpc-logging"] {
         if flags.bool(name) {
-            return Err(not_built(name));
+            return Err(unsupported(name));
         }
     }
     Ok(l7::Settings {
@@ -299,7 +299,7 @@ fn grpc_proxy(flags: &Flags) -> Result<l7::Settings, Failure> {
     })
 }
 
-fn not_built(name: &str) -> Failure {
+fn unsupported(name: &str) -> Failure {
     Failure::error(format!("--{name} is not supported by this build"))
 }
 
@@ -311,7 +311,7 @@ mod tests {
     fn pings_have_a_minimum_interval_and_a_default_timeout() {
         let line =
             ["etcd", "grpc-proxy", "start", "--grpc-keepalive-interval=1ns", "--grpc-keepalive-timeout=0"];
-        let Ok(Chosen::GrpcProxy { settings, .. }) = read(&line.map(String::from)) else { panic!("refused") };
+        let Ok(Parsed::GrpcProxy { settings, .. }) = read(&line.map(String::from)) else { panic!("refused") };
         assert_eq!(
             [settings.keepalive_interval, settings.keepalive_timeout],
             [1, 20].map(GoDuration::from_secs)

@@ -7,14 +7,14 @@ mod failure;
 mod flags;
 mod l4;
 mod l7;
-mod lot;
 mod metrics;
+mod random;
 mod serve;
 
 pub use metrics::include_metrics;
 
 use failure::Failure;
-use flags::Chosen;
+use flags::Parsed;
 use std::{
     io::{self, Write},
     process::ExitCode,
@@ -35,15 +35,15 @@ pub const COMMANDS: [&str; 2] = ["gateway", "grpc-proxy"];
 /// Runs a proxy until the process ends, or prints why it cannot start. `arguments` start with the program's name.
 pub fn run(arguments: &[String], process: Process) -> ExitCode {
     let outcome = match flags::read(arguments) {
-        Ok(Chosen::Text(text)) => {
-            say(&mut io::stdout(), &text);
+        Ok(Parsed::Text(text)) => {
+            print(&mut io::stdout(), &text);
             return ExitCode::SUCCESS;
         }
-        Ok(Chosen::Gateway(settings)) => {
+        Ok(Parsed::Gateway(settings)) => {
             log::info!(args:serde = arguments; "Running: ");
             start(l4::run(settings, process.ready))
         }
-        Ok(Chosen::GrpcProxy { settings, debug }) => {
+        Ok(Parsed::GrpcProxy { settings, debug }) => {
             if debug {
                 (process.debug)();
             }
@@ -53,9 +53,9 @@ pub fn run(arguments: &[String], process: Process) -> ExitCode {
     };
     match outcome {
         Ok(()) => return ExitCode::SUCCESS,
-        Err(Failure::Out(text)) => say(&mut io::stdout(), &text),
-        Err(Failure::Err(text)) => say(&mut io::stderr(), &format!("{text}\n")),
-        Err(Failure::Usage(text)) => say(&mut io::stderr(), &text),
+        Err(Failure::Out(text)) => print(&mut io::stdout(), &text),
+        Err(Failure::Err(text)) => print(&mut io::stderr(), &format!("{text}\n")),
+        Err(Failure::Usage(text)) => print(&mut io::stderr(), &text),
         Err(Failure::Logged) => {}
     }
     ExitCode::FAILURE
@@ -67,6 +67,6 @@ fn start(proxy: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure
 }
 
 /// Writes `text`, ignoring errors such as a closed pipe.
-fn say(stream: &mut impl Write, text: &str) {
+fn print(stream: &mut impl Write, text: &str) {
     let _gone = stream.write_all(text.as_bytes()).and_then(|()| stream.flush());
 }

@@ -18,7 +18,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// How a call failed.
 #[derive(Clone, Debug)]
-pub enum Fault {
+pub enum CallError {
     /// There was no connection, so nothing was sent.
     NotSent(String),
     /// The member rejected the request, so it has no effect.
@@ -51,7 +51,11 @@ impl Api {
         Api { token: Some(token), ..self }
     }
 
-    pub async fn call<Req, Resp>(&mut self, method: &Unary<Req, Resp>, request: Req) -> Result<Resp, Fault>
+    pub async fn call<Req, Resp>(
+        &mut self,
+        method: &Unary<Req, Resp>,
+        request: Req,
+    ) -> Result<Resp, CallError>
     where
         Req: Message + Default + 'static,
         Resp: Message + Default + 'static,
@@ -68,9 +72,9 @@ impl Api {
             grpc.unary(request, path, ProstCodec::<Req, Resp>::default()).await
         };
         match tokio::time::timeout(self.timeout, call).await {
-            Ok(Ok(answer)) => Ok(answer.into_inner()),
+            Ok(Ok(response)) => Ok(response.into_inner()),
             Ok(Err(status)) => Err(self.failed(status)),
-            Err(_) => Err(self.late()),
+            Err(_) => Err(self.timed_out()),
         }
     }
 
@@ -78,7 +82,7 @@ impl Api {
     pub async fn watch(
         &mut self,
         start_revision: i64,
-    ) -> Result<Duplex<pb::WatchRequest, pb::WatchResponse>, Fault> {
+    ) -> Result<Duplex<pb::WatchRequest, pb::WatchResponse>, CallError> {
         let (key, range_end) = (vec![0].into(), vec![0].into());
         let create = pb::WatchCreateRequest { key, range_end, start_revision, ..Default::default() };
         let union = pb::watch_request::RequestUnion::CreateRequest(create);
@@ -86,14 +90,14 @@ impl Api {
     }
 
     /// Renews a lease once.
-    pub async fn keep_alive(&mut self, id: i64) -> Result<pb::LeaseKeepAliveResponse, Fault> {
-        let (_sender, mut answers) =
+    pub async fn keep_alive(&mut self, id: i64) -> Result<pb::LeaseKeepAliveResponse, CallError> {
+        let (_sender, mut responses) =
             self.open(&method::LEASE_KEEP_ALIVE, pb::LeaseKeepAliveRequest { id }).await?;
-        match tokio::time::timeout(self.timeout, answers.message()).await {
-            Ok(Ok(Some(answer))) => Ok(answer),
-            Ok(Ok(None)) => Err(Fault::Unknown("the stream ended".to_owned())),
+        match tokio::time::timeout(self.timeout, responses.message()).await {
+            Ok(Ok(Some(response))) => Ok(response),
+            Ok(Ok(None)) => Err(CallError::Unknown("the stream ended".to_owned())),
             Ok(Err(status)) => Err(self.failed(status)),
-            Err(_) => Err(self.late()),
+            Err(_) => Err(self.timed_out()),
         }
     }
 
@@ -101,7 +105,7 @@ impl Api {
         &mut self,
         method: &Bidirectional<Req, Resp>,
         first: Req,
-    ) -> Result<Duplex<Req, Resp>, Fault>
+    ) -> Result<Duplex<Req, Resp>, CallError>
     where
         Req: Message + Default + 'static,
         Resp: Message + Default + 'static,
@@ -116,48 +120,48 @@ impl Api {
             grpc.streaming(Request::new(ReceiverStream::new(requests)), http_path(method.path), codec).await
         };
         match tokio::time::timeout(self.timeout, call).await {
-            Ok(Ok(answer)) => Ok((sender, answer.into_inner())),
+            Ok(Ok(response)) => Ok((sender, response.into_inner())),
             Ok(Err(status)) => Err(self.failed(status)),
-            Err(_) => Err(self.late()),
+            Err(_) => Err(self.timed_out()),
         }
     }
 
-    async fn connect(&mut self) -> Result<Channel, Fault> {
+    async fn connect(&mut self) -> Result<Channel, CallError> {
         if let Some(channel) = &self.channel {
             return Ok(channel.clone());
         }
         let connected = tokio::time::timeout(self.timeout, self.endpoint.connect()).await;
         match connected {
             Ok(Ok(channel)) => Ok(self.channel.insert(channel).clone()),
-            Ok(Err(error)) => Err(Fault::NotSent(deepest(&error))),
-            Err(_) => Err(Fault::NotSent("no connection in time".to_owned())),
+            Ok(Err(error)) => Err(CallError::NotSent(root_cause(&error))),
+            Err(_) => Err(CallError::NotSent("no connection in time".to_owned())),
         }
     }
 
-    fn late(&mut self) -> Fault {
+    fn timed_out(&mut self) -> CallError {
         self.channel = None;
-        Fault::Unknown("no answer in time".to_owned())
+        CallError::Unknown("the call timed out".to_owned())
     }
 
-    fn failed(&mut self, status: Status) -> Fault {
+    fn failed(&mut self, status: Status) -> CallError {
         use Code::{
             AlreadyExists, FailedPrecondition, InvalidArgument, NotFound, OutOfRange, ResourceExhausted,
         };
         let rejections =
             [AlreadyExists, FailedPrecondition, InvalidArgument, NotFound, OutOfRange, ResourceExhausted];
         if rejections.contains(&status.code()) {
-            return Fault::Refused(status);
+            return CallError::Refused(status);
         }
         self.channel = None;
-        Fault::Unknown(format!("{}: {}", status.code(), status.message()))
+        CallError::Unknown(format!("{}: {}", status.code(), status.message()))
     }
 }
 
-impl From<Fault> for Failure {
-    fn from(fault: Fault) -> Failure {
-        match fault {
-            Fault::NotSent(text) | Fault::Unknown(text) => text,
-            Fault::Refused(status) => format!("{}: {}", status.code(), status.message()),
+impl From<CallError> for Failure {
+    fn from(error: CallError) -> Failure {
+        match error {
+            CallError::NotSent(text) | CallError::Unknown(text) => text,
+            CallError::Refused(status) => format!("{}: {}", status.code(), status.message()),
         }
     }
 }
@@ -167,7 +171,7 @@ fn http_path(path: &'static str) -> tonic::codegen::http::uri::PathAndQuery {
 }
 
 /// Returns the message of an error's innermost source.
-fn deepest(error: &dyn std::error::Error) -> String {
+fn root_cause(error: &dyn std::error::Error) -> String {
     let mut error = error;
     while let Some(source) = error.source() {
         error = source;

@@ -38,7 +38,7 @@ impl Arguments {
     /// There is an option that is not one of `known`.
     pub fn only(&self, known: &[&str]) -> Result<(), Failure> {
         match self.values.keys().find(|name| !known.contains(&name.as_str())) {
-            Some(name) => Err(format!("--{name} is no option of this plan")),
+            Some(name) => Err(format!("--{name} is not an option of this plan")),
             None => Ok(()),
         }
     }
@@ -59,7 +59,7 @@ impl Arguments {
     /// # Errors
     /// The option is missing, or a file does not exist.
     pub fn files(&self, name: &str) -> Result<Vec<PathBuf>, Failure> {
-        let given = self.values.get(name).ok_or_else(|| format!("want --{name}"))?;
+        let given = self.values.get(name).ok_or_else(|| format!("--{name} is required"))?;
         given.iter().map(|path| absolute(Path::new(path))).collect()
     }
 
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_incomplete_is_refused() {
+    fn incomplete_options_are_rejected() {
         assert!(parse("x --server a").is_err());
         assert!(parse("--server --rounds 7").is_err());
         assert!(parse("--rounds x").unwrap().number("rounds", 1).is_err());

@@ -1,9 +1,9 @@
 //! Collects the operations, watch events and hashes of one cluster, and verifies them with the `history` crate.
 
 use crate::Failure;
-use crate::cluster::{Cluster, PATIENCE, POLL, hash};
+use crate::cluster::{Cluster, POLL, WAIT_MAX, hash};
 use crate::load::watchers::{Event, Watcher, history};
-use crate::load::{Clock, Done, lease_of_key};
+use crate::load::{Clock, Recorded, lease_of_key};
 use history::watch::Received;
 use history::{Change, Hashes, Keys, Operation, Position, Revisions, Violation, lease, linear, order, watch};
 use std::collections::BTreeMap;
@@ -36,7 +36,7 @@ impl Audit {
     }
 
     /// The number of successful operations so far.
-    pub fn answered(&self) -> usize {
+    pub fn succeeded(&self) -> usize {
         self.operations.iter().filter(|operation| operation.answer().is_some()).count()
     }
 
@@ -44,7 +44,7 @@ impl Audit {
     ///
     /// # Errors
     /// A checker found a violation, or a member did not respond.
-    pub async fn check(&mut self, cluster: &mut Cluster, done: Done) -> Result<(), Failure> {
+    pub async fn check(&mut self, cluster: &mut Cluster, done: Recorded) -> Result<(), Failure> {
         let text = |violation: Violation| violation.to_string();
         if linear::check(&done.operations).map_err(text)? == linear::Verdict::Undecided {
             self.undecided += 1;
@@ -62,7 +62,7 @@ impl Audit {
     }
 
     /// The last verified revision. All watchers have received it, so it may be compacted.
-    pub fn judged(&self) -> i64 {
+    pub fn verified(&self) -> i64 {
         self.revisions.last()
     }
 
@@ -70,10 +70,10 @@ impl Audit {
     ///
     /// # Errors
     /// A key remains after [`WAIT_MAX`], or verification fails.
-    pub async fn check_ends(&mut self, cluster: &mut Cluster) -> Result<(), Failure> {
-        let deadline = Instant::now() + PATIENCE;
+    pub async fn check_lease_expiry(&mut self, cluster: &mut Cluster) -> Result<(), Failure> {
+        let deadline = Instant::now() + WAIT_MAX;
         loop {
-            self.check(cluster, Done::default()).await?;
+            self.check(cluster, Recorded::default()).await?;
             let Some(id) = self.overdue() else { return Ok(()) };
             if Instant::now() > deadline {
                 return Err(format!("the key of lease {id:x}, which has ended, is still there"));
@@ -103,7 +103,7 @@ impl Audit {
     async fn gather(&mut self, cluster: &mut Cluster, first: i64) -> Result<i64, Failure> {
         let mut last = first - 1;
         for number in cluster.numbers() {
-            last = last.max(cluster.serves(number).await?);
+            last = last.max(cluster.wait_serving(number).await?);
         }
         for number in cluster.numbers() {
             let source = format!("member {number}");
@@ -127,13 +127,13 @@ impl Audit {
             watcher.through(last, events).await?;
             // Later events are verified by the next check, once their revisions have been read.
             let new = events.iter().take_while(|event| event.revision <= last).count();
-            let judged: Vec<Event> = events.drain(..new).collect();
-            for event in judged.iter().filter(|event| event.change.value.is_none()) {
+            let verified: Vec<Event> = events.drain(..new).collect();
+            for event in verified.iter().filter(|event| event.change.value.is_none()) {
                 if let Some(lease) = lease_of_key(&event.change.key).and_then(|id| self.leases.get_mut(&id)) {
                     note_gone(lease, event.at);
                 }
             }
-            let received = judged
+            let received = verified
                 .into_iter()
                 .map(|event| Received::Event { revision: event.revision, change: event.change })
                 .collect();

@@ -1,7 +1,7 @@
 //! Starts, reconfigures and queries a cluster of member processes.
 
 use crate::Failure;
-use crate::api::{Api, Fault};
+use crate::api::{Api, CallError};
 use crate::member::{Launch, Member, name};
 use crate::network::{CLIENT_PORT, Network, address, client_url, peer_url};
 use client::method;
@@ -17,11 +17,11 @@ use tokio::time::Instant;
 
 /// How long to wait for an election, a catch-up or a lease expiry. This only prevents hangs; it is not a performance
 /// requirement.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const WAIT_MAX: Duration = Duration::from_secs(60);
 /// The polling interval while waiting for a condition.
 pub const POLL: Duration = Duration::from_millis(20);
 /// The timeout of a single call.
-const QUESTION_TIMEOUT: Duration = Duration::from_secs(7);
+const CALL_TIMEOUT: Duration = Duration::from_secs(7);
 
 #[derive(Debug)]
 pub struct Cluster {
@@ -52,7 +52,7 @@ impl Cluster {
         let network = Network::new(setup.servers.len() + setup.spare)?;
         let (members, disk_size) = (Vec::new(), setup.disk_size);
         let mut cluster = Cluster { network, members, directory: directory.to_owned(), disk_size };
-        cluster.renew(setup)?;
+        cluster.recreate(setup)?;
         Ok(cluster)
     }
 
@@ -60,7 +60,7 @@ impl Cluster {
     ///
     /// # Errors
     /// See [`Member::new`].
-    pub fn renew(&mut self, setup: &Setup) -> Result<(), Failure> {
+    pub fn recreate(&mut self, setup: &Setup) -> Result<(), Failure> {
         self.members.clear();
         self.network.heal()?;
         if self.directory.exists() {
@@ -83,7 +83,7 @@ impl Cluster {
         for member in &mut self.members {
             member.start()?;
         }
-        self.all_serve().await
+        self.wait_all_serving().await
     }
 
     /// Adds a member without data and waits until it serves.
@@ -96,7 +96,7 @@ impl Cluster {
         let launch = Launch { initial: (1..=number).collect(), existing: true, flags };
         self.members.push(Member::new(number, server, launch, &self.directory, self.disk_size)?);
         self.member(number).start()?;
-        self.serves(number).await?;
+        self.wait_serving(number).await?;
         Ok(number)
     }
 
@@ -115,38 +115,38 @@ impl Cluster {
     ///
     /// # Errors
     /// The cluster rejects a change, or the member does not exit or does not serve afterwards.
-    pub async fn replace(&mut self, number: usize, asked: usize) -> Result<(), Failure> {
-        self.remove(number, asked).await?;
-        reconfigure(asked, &method::MEMBER_ADD, addition(number, true)).await?;
+    pub async fn replace(&mut self, number: usize, via: usize) -> Result<(), Failure> {
+        self.remove(number, via).await?;
+        reconfigure(via, &method::MEMBER_ADD, addition(number, true)).await?;
         let member = self.member(number);
         member.wipe()?;
         member.launch.existing = true;
         member.start()?;
-        let id = self.identity(number).await?;
-        reconfigure(asked, &method::MEMBER_PROMOTE, pb::MemberPromoteRequest { id }).await?;
-        self.serves(number).await.map(|_| ())
+        let id = self.member_id(number).await?;
+        reconfigure(via, &method::MEMBER_PROMOTE, pb::MemberPromoteRequest { id }).await?;
+        self.wait_serving(number).await.map(|_| ())
     }
 
     /// Simulates the loss of a host: kills the member, moves its data aside and runs `etcdctl member replace`.
     ///
     /// # Errors
     /// The command fails, or the new member does not serve.
-    pub async fn lose_host(&mut self, number: usize, asked: usize, etcdctl: &Path) -> Result<(), Failure> {
+    pub async fn lose_host(&mut self, number: usize, via: usize, etcdctl: &Path) -> Result<(), Failure> {
         let member = self.member(number);
         member.kill()?;
         // This discards any data that was moved aside earlier.
-        member.exchange_data()?;
+        member.swap_data()?;
         member.wipe()?;
         let mut command = Command::new(etcdctl);
-        command.args(["--endpoints", &client_url(asked), "member", "replace", &name(number)]);
+        command.args(["--endpoints", &client_url(via), "member", "replace", &name(number)]);
         command.args(["--peer-urls", &peer_url(number)]).stdin(Stdio::null()).stdout(Stdio::piped());
         let mut replacing = command.kill_on_drop(true).spawn().map_err(|e| format!("etcdctl: {e}"))?;
         let output = replacing.stdout.take().expect("it is piped");
         let mut lines = BufReader::new(output).lines();
-        let mut said = String::new();
+        let mut printed = String::new();
         let replaced = async {
             while let Some(line) = lines.next_line().await.map_err(|e| e.to_string())? {
-                said += &line;
+                printed += &line;
                 if line.contains("added as learner") {
                     let member = &mut self.members[number - 1];
                     member.launch.existing = true;
@@ -155,10 +155,10 @@ impl Cluster {
             }
             replacing.wait().await.map_err(|e| e.to_string())
         };
-        match tokio::time::timeout(PATIENCE, replaced).await {
-            Ok(Ok(status)) if status.success() => self.serves(number).await.map(|_| ()),
-            Ok(outcome) => Err(format!("etcdctl member replace: {outcome:?} after {said}")),
-            Err(_) => Err(format!("etcdctl member replace does not end after {said}")),
+        match tokio::time::timeout(WAIT_MAX, replaced).await {
+            Ok(Ok(status)) if status.success() => self.wait_serving(number).await.map(|_| ()),
+            Ok(outcome) => Err(format!("etcdctl member replace: {outcome:?} after {printed}")),
+            Err(_) => Err(format!("etcdctl member replace does not exit after {printed}")),
         }
     }
 
@@ -169,28 +169,28 @@ impl Cluster {
     pub async fn host_returns(&mut self, number: usize) -> Result<(), Failure> {
         let member = self.member(number);
         member.stop().await?;
-        member.exchange_data()?;
+        member.swap_data()?;
         member.start()?;
-        member.ended().await.map_err(|text| format!("with its old data: {text}"))?;
-        member.exchange_data()?;
+        member.wait_for_exit().await.map_err(|text| format!("with its old data: {text}"))?;
+        member.swap_data()?;
         member.start()?;
-        self.serves(number).await.map(|_| ())
+        self.wait_serving(number).await.map(|_| ())
     }
 
-    async fn remove(&mut self, number: usize, asked: usize) -> Result<(), Failure> {
-        let id = self.identity(number).await?;
-        reconfigure(asked, &method::MEMBER_REMOVE, pb::MemberRemoveRequest { id }).await?;
-        self.member(number).ended().await.map(|_| ())
+    async fn remove(&mut self, number: usize, via: usize) -> Result<(), Failure> {
+        let id = self.member_id(number).await?;
+        reconfigure(via, &method::MEMBER_REMOVE, pb::MemberRemoveRequest { id }).await?;
+        self.member(number).wait_for_exit().await.map(|_| ())
     }
 
     /// Returns a member's ID, retrying until the member responds.
-    async fn identity(&mut self, number: usize) -> Result<u64, Failure> {
-        let deadline = Instant::now() + PATIENCE;
+    async fn member_id(&mut self, number: usize) -> Result<u64, Failure> {
+        let deadline = Instant::now() + WAIT_MAX;
         loop {
             match status(number).await {
                 Ok(status) => return Ok(status.header.unwrap_or_default().member_id),
-                Err(fault) if Instant::now() > deadline => {
-                    return Err(format!("status of member {number}: {}", Failure::from(fault)));
+                Err(error) if Instant::now() > deadline => {
+                    return Err(format!("status of member {number}: {}", Failure::from(error)));
                 }
                 Err(_) => tokio::time::sleep(POLL).await,
             }
@@ -209,9 +209,9 @@ impl Cluster {
     ///
     /// # Errors
     /// A member has exited, or does not respond within [`WAIT_MAX`].
-    pub async fn all_serve(&mut self) -> Result<(), Failure> {
+    pub async fn wait_all_serving(&mut self) -> Result<(), Failure> {
         for number in self.numbers() {
-            self.serves(number).await?;
+            self.wait_serving(number).await?;
         }
         Ok(())
     }
@@ -220,17 +220,17 @@ impl Cluster {
     ///
     /// # Errors
     /// The member has exited, or does not respond within [`WAIT_MAX`].
-    pub async fn serves(&mut self, number: usize) -> Result<i64, Failure> {
-        let deadline = Instant::now() + PATIENCE;
+    pub async fn wait_serving(&mut self, number: usize) -> Result<i64, Failure> {
+        let deadline = Instant::now() + WAIT_MAX;
         loop {
             if !self.member(number).is_running() {
                 return Err(format!("member {number} has ended:\n{}", self.member(number).tail()));
             }
             match revision(number).await {
                 Ok(revision) => return Ok(revision),
-                Err(fault) if Instant::now() > deadline => {
+                Err(error) if Instant::now() > deadline => {
                     let tail = self.member(number).tail();
-                    return Err(format!("member {number} does not serve: {}\n{tail}", Failure::from(fault)));
+                    return Err(format!("member {number} does not serve: {}\n{tail}", Failure::from(error)));
                 }
                 Err(_) => tokio::time::sleep(POLL).await,
             }
@@ -242,7 +242,7 @@ impl Cluster {
     /// # Errors
     /// There is none within [`WAIT_MAX`].
     pub async fn leader(&mut self) -> Result<usize, Failure> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_MAX;
         let majority = self.members.len() / 2 + 1;
         while Instant::now() < deadline {
             let mut seen: Vec<(u64, u64, usize)> = Vec::new();
@@ -267,10 +267,10 @@ impl Cluster {
     ///
     /// # Errors
     /// The hashes differ, or a member does not catch up.
-    pub async fn same_hash(&mut self) -> Result<i64, Failure> {
+    pub async fn compare_hashes(&mut self) -> Result<i64, Failure> {
         let mut highest = 0;
         for number in self.numbers() {
-            highest = highest.max(self.serves(number).await?);
+            highest = highest.max(self.wait_serving(number).await?);
         }
         let mut hashes = Vec::new();
         for number in self.numbers() {
@@ -287,8 +287,8 @@ impl Cluster {
     ///
     /// # Errors
     /// The transfer still fails after [`WAIT_MAX`].
-    pub async fn lead(&mut self, number: usize) -> Result<(), Failure> {
-        let deadline = Instant::now() + PATIENCE;
+    pub async fn make_leader(&mut self, number: usize) -> Result<(), Failure> {
+        let deadline = Instant::now() + WAIT_MAX;
         let target_id = status(number).await?.header.unwrap_or_default().member_id;
         loop {
             let leader = self.leader().await?;
@@ -296,11 +296,11 @@ impl Cluster {
                 return Ok(());
             }
             let request = pb::MoveLeaderRequest { target_id };
-            let moved = Api::new(leader, QUESTION_TIMEOUT).call(&method::MOVE_LEADER, request).await;
-            if let Err(fault) = moved
+            let moved = Api::new(leader, CALL_TIMEOUT).call(&method::MOVE_LEADER, request).await;
+            if let Err(error) = moved
                 && Instant::now() > deadline
             {
-                return Err(format!("member {number} cannot lead: {}", Failure::from(fault)));
+                return Err(format!("member {number} cannot lead: {}", Failure::from(error)));
             }
             tokio::time::sleep(POLL).await;
         }
@@ -321,7 +321,7 @@ fn addition(number: usize, is_learner: bool) -> pb::MemberAddRequest {
 /// Retries a membership change at member `via` until it succeeds: the members must have been connected for a while, and
 /// a learner must have caught up. If a successful response is lost, all retries are rejected and this fails.
 async fn reconfigure<Req, Resp>(
-    asked: usize,
+    via: usize,
     method: &method::Unary<Req, Resp>,
     request: Req,
 ) -> Result<(), Failure>
@@ -329,12 +329,12 @@ where
     Req: Message + Clone + Default + 'static,
     Resp: Message + Default + 'static,
 {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_MAX;
     loop {
-        match Api::new(asked, QUESTION_TIMEOUT).call(method, request.clone()).await {
+        match Api::new(via, CALL_TIMEOUT).call(method, request.clone()).await {
             Ok(_) => return Ok(()),
-            Err(fault) if Instant::now() > deadline => {
-                return Err(format!("{} at member {asked}: {}", method.path, Failure::from(fault)));
+            Err(error) if Instant::now() > deadline => {
+                return Err(format!("{} at member {via}: {}", method.path, Failure::from(error)));
             }
             Err(_) => tokio::time::sleep(POLL * 10).await,
         }
@@ -342,14 +342,14 @@ where
 }
 
 /// The current revision by a linearizable read.
-pub async fn revision(number: usize) -> Result<i64, Fault> {
+pub async fn revision(number: usize) -> Result<i64, CallError> {
     let request = pb::RangeRequest { key: "none".into(), ..Default::default() };
-    let answer = Api::new(number, QUESTION_TIMEOUT).call(&method::RANGE, request).await?;
-    Ok(answer.header.unwrap_or_default().revision)
+    let response = Api::new(number, CALL_TIMEOUT).call(&method::RANGE, request).await?;
+    Ok(response.header.unwrap_or_default().revision)
 }
 
-pub async fn status(number: usize) -> Result<pb::StatusResponse, Fault> {
-    Api::new(number, QUESTION_TIMEOUT).call(&method::STATUS, pb::StatusRequest::default()).await
+pub async fn status(number: usize) -> Result<pb::StatusResponse, CallError> {
+    Api::new(number, CALL_TIMEOUT).call(&method::STATUS, pb::StatusRequest::default()).await
 }
 
 /// Returns the cluster version from `/version`.
@@ -358,20 +358,20 @@ pub async fn cluster_version(number: usize) -> Result<String, Failure> {
     let mut stream = TcpStream::connect((address(number), CLIENT_PORT)).await.map_err(error)?;
     stream.write_all(b"GET /version HTTP/1.0\r\nHost: x\r\n\r\n").await.map_err(error)?;
     let mut text = String::new();
-    let read = tokio::time::timeout(QUESTION_TIMEOUT, stream.read_to_string(&mut text));
-    read.await.map_err(|_| format!("/version of member {number} does not come"))?.map_err(error)?;
+    let read = tokio::time::timeout(CALL_TIMEOUT, stream.read_to_string(&mut text));
+    read.await.map_err(|_| format!("/version of member {number} timed out"))?.map_err(error)?;
     let version = text.split("\"etcdcluster\":\"").nth(1).and_then(|rest| rest.split('"').next());
     version.map(str::to_owned).ok_or_else(|| format!("/version of member {number} is {text}"))
 }
 
 /// Returns a member's hash at `revision`, retrying until the member has applied it.
 pub async fn hash(number: usize, revision: i64) -> Result<pb::HashKvResponse, Failure> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_MAX;
     loop {
         let request = pb::HashKvRequest { revision };
-        match Api::new(number, QUESTION_TIMEOUT).call(&method::HASH_KV, request).await {
-            Ok(answer) => return Ok(answer),
-            Err(fault) if Instant::now() > deadline => return Err(fault.into()),
+        match Api::new(number, CALL_TIMEOUT).call(&method::HASH_KV, request).await {
+            Ok(response) => return Ok(response),
+            Err(error) if Instant::now() > deadline => return Err(error.into()),
             Err(_) => tokio::time::sleep(POLL).await,
         }
     }

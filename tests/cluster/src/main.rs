@@ -13,7 +13,7 @@ mod member;
 mod network;
 mod plans;
 mod release;
-mod room;
+mod sandbox;
 
 use arguments::Arguments;
 use std::process::ExitCode;
@@ -21,15 +21,15 @@ use std::process::ExitCode;
 const HELP: &str = "\
 cluster runbook  --server ETCD --etcdctl ETCDCTL    three members started as an operator does, in several orders
 cluster faults   --server ETCD...                   load, one fault a round, verification
-                 [--rounds 50] [--seed S] [--fault NAME|hosts] [--etcdctl ETCDCTL]  with ours, lost hosts are replaced, too
-cluster mixed    --ours ETCD --go DIR               Go's members and ours in one cluster; DIR has etcd, 3.4/etcd, 3.5/etcd
-                 [--release 3.4|3.5|3.7]
+                 [--rounds 50] [--seed S] [--fault NAME|hosts] [--etcdctl ETCDCTL]  Quorate's etcdctl adds the lost-host faults
+cluster mixed    --ours ETCD --go DIR               Go's members and ours in one cluster; DIR has etcd,
+                 [--release 3.4|3.5|3.6|3.7]        3.4/etcd, 3.5/etcd and last-release/etcd
 cluster corruption --server ETCD                    a value changed in one member's file is found
 cluster roll     --from ETCD --to ETCD              an upgrade under load, member by member, and back
-cluster failover --server ETCD... [--rounds 20]     time without writes after the leader's death, of each server
-cluster lagging  --server ETCD [--writes 1000000]   a member is down for that long and catches up by snapshot
+cluster failover --server ETCD... [--rounds 20]     write downtime after the leader is killed, for each server
+cluster lagging  --server ETCD [--writes 1000000]   a member misses that many writes and catches up by snapshot
 
-[--dir D] (target/cluster) gets data and logs; they stay when a plan fails. Needs root, ip, tc, nft, unshare, setpriv;
+[--dir D] (target/cluster) holds data and logs, which are kept when a plan fails. Needs root, ip, tc, nft, unshare, setpriv;
 without them nothing is run, and the exit code is 3.
 ";
 
@@ -52,8 +52,8 @@ fn main() -> ExitCode {
         }
     };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-    if !room::is_inside() {
-        return runtime.block_on(room::enter(&line));
+    if !sandbox::is_inside() {
+        return runtime.block_on(sandbox::enter(&line));
     }
     match runtime.block_on(plans::run(plan, &arguments)) {
         Ok(text) => {

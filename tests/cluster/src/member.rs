@@ -139,14 +139,14 @@ impl Member {
     /// The member is not running, or does not exit.
     pub async fn stop(&mut self) -> Result<(), Failure> {
         self.signal(Signal::SIGTERM)?;
-        self.ended().await.map(|_| ())
+        self.wait_for_exit().await.map(|_| ())
     }
 
     /// Waits for the process to exit.
     ///
     /// # Errors
     /// It is still running after [`END_WAIT`].
-    pub async fn ended(&mut self) -> Result<ExitStatus, Failure> {
+    pub async fn wait_for_exit(&mut self) -> Result<ExitStatus, Failure> {
         let deadline = tokio::time::Instant::now() + END_WAIT;
         while tokio::time::Instant::now() < deadline {
             if let Some(status) = self.exited() {
@@ -154,7 +154,7 @@ impl Member {
             }
             tokio::time::sleep(END_POLL).await;
         }
-        Err(format!("member {} does not end", self.number))
+        Err(format!("member {} does not exit", self.number))
     }
 
     /// Empties the data directory.
@@ -172,7 +172,7 @@ impl Member {
     ///
     /// # Errors
     /// A directory could not be renamed.
-    pub fn exchange_data(&self) -> Result<(), Failure> {
+    pub fn swap_data(&self) -> Result<(), Failure> {
         let [data, old, between] = [DATA, OLD_DATA, "between"].map(|name| self.root.join(name));
         std::fs::create_dir_all(&old)
             .and_then(|()| std::fs::rename(&data, &between))
@@ -185,7 +185,7 @@ impl Member {
     ///
     /// # Errors
     /// The file does not contain `from`, or cannot be read or written.
-    pub fn exchange_in_database(&self, from: &[u8], to: &[u8]) -> Result<(), Failure> {
+    pub fn replace_in_database(&self, from: &[u8], to: &[u8]) -> Result<(), Failure> {
         assert_eq!(from.len(), to.len(), "nothing may move");
         let path = self.root.join(DATA).join("member/snap/db");
         let error = |e: std::io::Error| format!("{}: {e}", path.display());

@@ -1,6 +1,6 @@
 //! The intended differences from Go etcd (`docs/differences.md`) that random requests run into.
 //!
-//! Each is removed on one side only, and only from the ranges that it concerns, so that every other difference still shows.
+//! Each is removed on one side only, and only from the ranges that it concerns, so that other differences still show.
 
 use crate::schema::Method;
 use bytes::Bytes;

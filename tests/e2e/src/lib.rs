@@ -8,8 +8,8 @@
 //! [`script`] describes the language, and [`session::run`] executes it.
 
 pub mod allowance;
-pub mod draw;
 pub mod mask;
+pub mod rng;
 pub mod schema;
 pub mod script;
 pub mod server;

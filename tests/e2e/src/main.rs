@@ -9,13 +9,13 @@ const HELP: &str = "\
 e2e --server ETCD [--server ETCD ...] [--server-flag FLAG ...] [--other ETCD] [--etcdutl ETCDUTL] [--rewrite] [--port P]
     [--dir D] [SCRIPT ...]
 
-Runs tests/e2e/scripts (or SCRIPTs) against each server and compares with the recorded answers.
---server-flag is for the servers and not for the other.
---other goes on with the data in scripts that `switch` or `restore`.
---rewrite records the answers of the server anew; only right with Go etcd of the release we follow.
+Runs tests/e2e/scripts (or SCRIPTs) against each server and compares with the recorded responses.
+--server-flag applies to each --server, but not to --other.
+--other takes over the data in scripts that `switch` or `restore`.
+--rewrite records the server's responses; use it only with the reference release of Go etcd.
 ";
 
-/// The script whose answers are not Go's.
+/// The script whose responses differ from Go's on purpose.
 const INTENDED_DIFFERENCES: &str = "differences.txt";
 
 /// Limit on the differences shown per script.
@@ -75,7 +75,7 @@ async fn compare(
     let text = std::fs::read_to_string(path).map_err(|e| e.to_string())?;
     let script = script::parse(&text);
     let data = arguments.directory.join(path.file_stem().ok_or("a script has a name")?);
-    let place = session::Place {
+    let setup = session::Setup {
         binary: server,
         other: arguments.other.as_deref(),
         etcdutl: arguments.etcdutl.as_deref(),
@@ -83,25 +83,25 @@ async fn compare(
         port: arguments.port,
         flags: &arguments.server_flags,
     };
-    let answers = session::run(&script, schema, &place).await?;
+    let responses = session::run(&script, schema, &setup).await?;
     if arguments.rewrite {
-        if let Some(answer) = answers.iter().find(|answer| answer.starts_with("FAILED")) {
-            return Err(format!("not recorded: {answer}"));
+        if let Some(response) = responses.iter().find(|response| response.starts_with("FAILED")) {
+            return Err(format!("not recorded: {response}"));
         }
-        std::fs::write(path, script::write(&script, &answers)).map_err(|e| e.to_string())?;
-        return Ok((answers.len(), 0));
+        std::fs::write(path, script::write(&script, &responses)).map_err(|e| e.to_string())?;
+        return Ok((responses.len(), 0));
     }
     let mut found = 0;
-    for (step, answer) in script.steps.iter().zip(&answers) {
-        if step.expected != *answer {
+    for (step, response) in script.steps.iter().zip(&responses) {
+        if step.expected != *response {
             found += 1;
             if found <= SHOWN_MAX {
                 println!("{}:{}: {}\n--- recorded", path.display(), step.line, step.command);
-                println!("{}+++ {}\n{answer}", step.expected, server.display());
+                println!("{}+++ {}\n{response}", step.expected, server.display());
             }
         }
     }
-    Ok((answers.len(), found))
+    Ok((responses.len(), found))
 }
 
 fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Arguments, String> {
@@ -125,7 +125,7 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Arguments, Strin
             "--rewrite" => parsed.rewrite = true,
             "--port" => parsed.port = value()?.parse().map_err(|_| "--port wants a number")?,
             "--dir" => parsed.directory = value()?.into(),
-            _ if name.starts_with('-') => return Err(format!("{name} is no option")),
+            _ if name.starts_with('-') => return Err(format!("{name} is not an option")),
             _ => parsed.scripts.push(name.into()),
         }
     }

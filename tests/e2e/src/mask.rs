@@ -26,31 +26,31 @@ const BYTES_SHOWN_MAX: usize = 96;
 /// A run of at least this many hexadecimal digits is masked, such as a server-chosen lease ID in a lock key.
 const HEX_DIGITS_MIN: usize = 14;
 /// A number stored by `let` is masked as this value plus the variable's index.
-const KEPT_BASE: i64 = 777_000_000;
+const VARIABLE_BASE: i64 = 777_000_000;
 
 /// The values that are specific to one server and run.
 #[derive(Debug, Default)]
-pub struct Known {
+pub struct MaskContext {
     /// The server's URLs and their placeholders.
     pub texts: Vec<(String, &'static str)>,
     /// The variables set by `let`, by name.
-    pub kept: BTreeMap<String, Kept>,
+    pub variables: BTreeMap<String, Variable>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Kept {
+pub enum Variable {
     Number(i128),
     Text(String),
 }
 
-impl Known {
+impl MaskContext {
     /// Replaces each `$NAME` in `text` with the variable's value.
-    pub fn insert_kept(&self, text: &str) -> String {
+    pub fn substitute(&self, text: &str) -> String {
         let mut text = text.to_owned();
-        for (name, value) in &self.kept {
+        for (name, value) in &self.variables {
             let value = match value {
-                Kept::Number(number) => number.to_string(),
-                Kept::Text(text) => text.clone(),
+                Variable::Number(number) => number.to_string(),
+                Variable::Text(text) => text.clone(),
             };
             text = text.replace(&format!("${name}"), &value);
         }
@@ -59,10 +59,10 @@ impl Known {
 }
 
 /// Masks a message in place.
-pub fn mask(message: &mut DynamicMessage, known: &Known) {
+pub fn mask(message: &mut DynamicMessage, context: &MaskContext) {
     let name = message.descriptor().full_name().to_owned();
     if name == "etcdserverpb.LeaseTimeToLiveResponse" {
-        near_granted(message);
+        mask_ttl(message);
         // Keys of a lease come in any order.
         if let Some(Value::List(keys)) = message.get_field_by_name_mut("keys") {
             keys.sort_by(|a, b| a.as_bytes().cmp(&b.as_bytes()));
@@ -74,37 +74,38 @@ pub fn mask(message: &mut DynamicMessage, known: &Known) {
         let token = name == "etcdserverpb.AuthenticateResponse" && field.name() == "token";
         let value = message.get_field_mut(&field);
         if let (Value::List(members), "members") = (&mut *value, field.name()) {
-            by_url(members);
+            sort_by_url(members);
         }
         match value {
             Value::U64(number) if hidden => *number = (*number).min(1),
             Value::U32(number) if hidden => *number = (*number).min(1),
             Value::I64(number) if hidden => *number = i64::from(*number != 0),
             Value::String(text) if token => "TOKEN".clone_into(text),
-            other => mask_value(other, known),
+            other => mask_value(other, context),
         }
     }
 }
 
-fn mask_value(value: &mut Value, known: &Known) {
+fn mask_value(value: &mut Value, context: &MaskContext) {
     match value {
-        Value::Message(inner) => mask(inner, known),
-        Value::List(list) => list.iter_mut().for_each(|item| mask_value(item, known)),
-        Value::Map(map) => map.iter_mut().for_each(|(_, item): (&MapKey, _)| mask_value(item, known)),
-        Value::String(text) => *text = mask_text(text, known),
+        Value::Message(inner) => mask(inner, context),
+        Value::List(list) => list.iter_mut().for_each(|item| mask_value(item, context)),
+        Value::Map(map) => map.iter_mut().for_each(|(_, item): (&MapKey, _)| mask_value(item, context)),
+        Value::String(text) => *text = mask_text(text, context),
         Value::Bytes(bytes) if bytes.len() > BYTES_SHOWN_MAX => {
             let digest = Sha256::digest(&bytes[..]);
             *bytes = format!("<{} bytes, SHA-256 {:02x}{:02x}>", bytes.len(), digest[0], digest[1]).into();
         }
         Value::Bytes(bytes) => {
             if let Ok(text) = std::str::from_utf8(bytes) {
-                *bytes = mask_text(text, known).into();
+                *bytes = mask_text(text, context).into();
             }
         }
         Value::I64(number) => {
-            if let Some(place) = known.kept.values().position(|kept| *kept == Kept::Number((*number).into()))
+            if let Some(index) =
+                context.variables.values().position(|value| *value == Variable::Number((*number).into()))
             {
-                *number = KEPT_BASE + i64::try_from(place).expect("few");
+                *number = VARIABLE_BASE + i64::try_from(index).expect("few");
             }
         }
         Value::Bool(_)
@@ -119,7 +120,7 @@ fn mask_value(value: &mut Value, known: &Known) {
 
 /// Sorts members by URL, since their IDs depend on the time. A list that is not sorted by ID, as it must be, is left
 /// unchanged.
-fn by_url(members: &mut [Value]) {
+fn sort_by_url(members: &mut [Value]) {
     let field = |member: &Value, name: &str| {
         member.as_message().and_then(|m| m.get_field_by_name(name)).map(std::borrow::Cow::into_owned)
     };
@@ -133,7 +134,7 @@ fn by_url(members: &mut [Value]) {
 const EXTENSION_SECONDS: i64 = 1;
 
 /// Masks a lease's remaining TTL as the granted TTL, if it is within the valid range.
-fn near_granted(message: &mut DynamicMessage) {
+fn mask_ttl(message: &mut DynamicMessage) {
     let number = |name: &str| message.get_field_by_name(name).and_then(|value| value.as_i64()).unwrap_or(0);
     let (left, granted) = (number("TTL"), number("grantedTTL"));
     if granted > 0 && (1..=granted + EXTENSION_SECONDS).contains(&left) {
@@ -143,10 +144,10 @@ fn near_granted(message: &mut DynamicMessage) {
 
 /// Masks the server's URLs, long hexadecimal numbers, and the member ID and spacing of an alarm's text in Status. Go's
 /// protobuf library varies that spacing.
-pub fn mask_text(text: &str, known: &Known) -> String {
+pub fn mask_text(text: &str, context: &MaskContext) -> String {
     // Go's protobuf library picks a space or a no-break space here, depending on a hash of the binary.
     let mut text = text.replace("proto:\u{a0}", "proto: ");
-    for (from, to) in &known.texts {
+    for (from, to) in &context.texts {
         text = text.replace(from, to);
     }
     if text.starts_with("memberID:") {
@@ -175,14 +176,17 @@ mod tests {
 
     #[test]
     fn texts() {
-        let known = Known { texts: vec![("http://127.0.0.1:1".into(), "CLIENT_URL")], kept: BTreeMap::new() };
+        let context = MaskContext {
+            texts: vec![("http://127.0.0.1:1".into(), "CLIENT_URL")],
+            variables: BTreeMap::new(),
+        };
         for (text, masked) in [
             ("http://127.0.0.1:1/x", "CLIENT_URL/x"),
             ("memberID:99  alarm:NOSPACE", "memberID:1 alarm:NOSPACE"),
             ("lock/694d9a1b2c3d4e5f", "lock/HEX"),
             ("lock/7b", "lock/7b"),
         ] {
-            assert_eq!(mask_text(text, &known), masked);
+            assert_eq!(mask_text(text, &context), masked);
         }
     }
 }

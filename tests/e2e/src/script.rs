@@ -1,4 +1,4 @@
-//! The script language. It parses and writes scripts; it runs nothing.
+//! Parses and writes the script language.
 //!
 //! ```text
 //! flags --quota-backend-bytes=100000      server flags; before the first step
@@ -6,25 +6,25 @@
 //! # A comment.
 //! KV/Put @hasleader=true key: "a"         a call; @NAME=VALUE is metadata, the rest the request in text form
 //! ----
-//! header { revision: 2 }                  the answer, up to the empty line
+//! header { revision: 2 }                  the response, up to the empty line
 //! ```
 //!
 //! Steps besides calls:
-//! - `times N CALL`: N times, `%d` in it counts from 0; only the last answer is shown.
-//! - `quiet CALL`: a call that must succeed; its answer is not shown.
-//! - `let NAME PATH CALL`: keeps a field of the answer (`header.member_id`) for `$NAME` in later steps.
-//! - `pick PATH CALL`: shows one field of the answer alone.
-//! - `until PATH VALUE CALL`: repeats the call until the field has that value; its answers are not shown.
+//! - `times N CALL`: repeats the call N times, with `%d` counting from 0; only the last response is shown.
+//! - `quiet CALL`: a call that must succeed; its response is not shown.
+//! - `let NAME PATH CALL`: keeps a field of the response (`header.member_id`) for `$NAME` in later steps.
+//! - `pick PATH CALL`: shows one field of the response alone.
+//! - `until PATH VALUE CALL`: repeats the call until the field has that value; its responses are not shown.
 //! - `raw PATH HEX`: a call with any path and body.
-//! - `open NAME CALL`, `send NAME REQUEST`, `recv NAME [N]`: streams, and calls that do not answer at once.
-//! - `events NAME N`: receives until N events came, shown without the responses around them.
-//! - `finish NAME`: says that no more requests come, and waits for the status. `drop NAME`: cancels.
-//! - `restart`, `kill`: the server, by SIGTERM or SIGKILL and anew on its data.
-//! - `switch`, `switch kill`: as these, but the other binary goes on with the data; the next time the first again.
-//! - `restore`: saves a snapshot, restores it with etcdutl, and goes on from there as `switch` does.
-//! - `refused`: the other binary must refuse the data; then this one goes on.
+//! - `open NAME CALL`, `send NAME REQUEST`, `recv NAME [N]`: streams, and calls that do not complete at once.
+//! - `events NAME N`: receives N watch events and shows them without their enclosing responses.
+//! - `finish NAME`: closes the client's side and waits for the status. `drop NAME`: cancels the stream.
+//! - `restart`, `kill`: stops the server with SIGTERM or SIGKILL, and starts it again on its data.
+//! - `switch`, `switch kill`: like `restart` and `kill`, but alternates between the two binaries.
+//! - `restore`: saves a snapshot, restores it with etcdutl, and starts the next binary on the result.
+//! - `refused`: the other binary must refuse to start on the data; the main one is then restarted.
 //!
-//! `$pad{N}` in a request is N times `x`.
+//! `$pad{N}` in a request expands to N copies of `x`.
 
 use std::fmt::Write;
 
@@ -66,8 +66,8 @@ pub fn parse(text: &str) -> Script {
         } else {
             let mut expected = String::new();
             if lines.next_if(|(_, next)| *next == SEPARATOR).is_some() {
-                while let Some((_, answer)) = lines.next_if(|(_, next)| !next.is_empty()) {
-                    expected.push_str(answer);
+                while let Some((_, response)) = lines.next_if(|(_, next)| !next.is_empty()) {
+                    expected.push_str(response);
                     expected.push('\n');
                 }
             }
@@ -84,20 +84,20 @@ pub fn parse(text: &str) -> Script {
 }
 
 /// Formats the script with `responses` in place of the recorded ones.
-pub fn write(script: &Script, answers: &[String]) -> String {
-    assert_eq!(script.steps.len(), answers.len(), "an answer for each step");
+pub fn write(script: &Script, responses: &[String]) -> String {
+    assert_eq!(script.steps.len(), responses.len(), "a response for each step");
     let mut text = String::new();
     for line in &script.head {
         let _ = writeln!(text, "{line}");
     }
-    for (step, answer) in script.steps.iter().zip(answers) {
+    for (step, response) in script.steps.iter().zip(responses) {
         if !text.is_empty() {
             text.push('\n');
         }
         for comment in &step.comments {
             let _ = writeln!(text, "{comment}");
         }
-        let _ = write!(text, "{}\n{SEPARATOR}\n{answer}", step.command);
+        let _ = write!(text, "{}\n{SEPARATOR}\n{response}", step.command);
     }
     text
 }
@@ -115,12 +115,12 @@ mod tests {
         assert_eq!(script.steps[0].expected, "header {\n}\n");
         assert_eq!(script.steps[1].expected, "");
         assert_eq!(script.steps[2].line, 14);
-        let answers: Vec<String> = script.steps.iter().map(|step| step.expected.clone()).collect();
-        assert_eq!(write(&script, &answers), text);
+        let responses: Vec<String> = script.steps.iter().map(|step| step.expected.clone()).collect();
+        assert_eq!(write(&script, &responses), text);
     }
 
     #[test]
-    fn steps_without_answers_parse() {
+    fn steps_without_responses_parse() {
         let script = parse("KV/Put key: \"a\"\nKV/Put key: \"b\"\n");
         assert_eq!(script.steps.len(), 2);
         assert!(script.steps.iter().all(|step| step.expected.is_empty()));

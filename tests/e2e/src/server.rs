@@ -74,9 +74,9 @@ impl Server {
             return Ok(());
         }
         signal::kill(Pid::from_raw(i32::try_from(self.child.id()).expect("a pid")), signal)?;
-        let begun = Instant::now();
+        let started = Instant::now();
         while self.child.try_wait()?.is_none() {
-            if begun.elapsed() > STOP_TIMEOUT {
+            if started.elapsed() > STOP_TIMEOUT {
                 return Err(io::Error::other("the server does not end"));
             }
             std::thread::sleep(Duration::from_millis(2));

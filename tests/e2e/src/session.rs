@@ -1,11 +1,11 @@
 //! Runs a script's steps against a server and returns the masked responses as text.
 
 use crate::allowance::Allowance;
-use crate::mask::{Kept, Known, mask, mask_text};
+use crate::mask::{MaskContext, Variable, mask, mask_text};
 use crate::schema::{Method, Schema};
 use crate::script::Script;
 use crate::server::Server;
-use crate::transport::{ANSWER_TIMEOUT, Failure, Item, Raw, Requests, client, path, pump, request, unary};
+use crate::transport::{Failure, Item, RESPONSE_TIMEOUT, Raw, Requests, client, path, pump, request, unary};
 use bytes::Bytes;
 use nix::sys::signal::Signal;
 use prost_reflect::text_format::FormatOptions;
@@ -23,7 +23,7 @@ use tonic::transport::{Channel, Endpoint};
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 /// The number of messages buffered in each direction of a stream.
 const STREAM_BUFFER: usize = 64;
-/// A script is abandoned after this many failed steps, since each may take [`ANSWER_TIMEOUT`].
+/// A script is abandoned after this many failed steps, since each may take [`RESPONSE_TIMEOUT`].
 const FAILURES_MAX: usize = 20;
 /// Limit on the messages of a server stream. A longer stream is an error.
 const STREAM_MESSAGES_MAX: usize = 10_000;
@@ -60,7 +60,7 @@ struct Stream {
 
 /// The binaries, directory and port that a script runs with.
 #[derive(Clone, Copy, Debug)]
-pub struct Place<'a> {
+pub struct Setup<'a> {
     pub binary: &'a Path,
     /// The binary that `switch` alternates with. If `None`, `switch` restarts `binary`.
     pub other: Option<&'a Path>,
@@ -73,7 +73,7 @@ pub struct Place<'a> {
     pub flags: &'a [String],
 }
 
-impl Place<'_> {
+impl Setup<'_> {
     /// Returns the flags for the main binary or, if `other` is set, for the other one.
     fn flags_of(&self, other: bool, script: &Script) -> Vec<String> {
         let own = if other && self.other.is_some() { &[] } else { self.flags };
@@ -86,12 +86,12 @@ pub struct Session<'a> {
     pub allowance: Allowance,
     schema: &'a Schema,
     script: &'a Script,
-    place: &'a Place<'a>,
+    setup: &'a Setup<'a>,
     /// Whether the other binary is running.
     switched: bool,
     server: Server,
     channel: Channel,
-    known: Known,
+    context: MaskContext,
     streams: BTreeMap<String, Stream>,
 }
 
@@ -103,27 +103,27 @@ struct Call {
 }
 
 /// Runs all steps on a fresh server and returns the output of each.
-pub async fn run(script: &Script, schema: &Schema, place: &Place<'_>) -> Result<Vec<String>, Failure> {
-    let mut session = Session::start(script, schema, place).await?;
-    let mut answers = Vec::with_capacity(script.steps.len());
+pub async fn run(script: &Script, schema: &Schema, setup: &Setup<'_>) -> Result<Vec<String>, Failure> {
+    let mut session = Session::start(script, schema, setup).await?;
+    let mut responses = Vec::with_capacity(script.steps.len());
     let mut failures = 0;
     for step in &script.steps {
-        let answer = session.step(&step.command).await.or_else(|text| {
+        let response = session.step(&step.command).await.or_else(|text| {
             failures += 1;
             let text = format!("FAILED: {text}\n");
             if failures < FAILURES_MAX { Ok(text) } else { Err(format!("line {}: {text}", step.line)) }
         });
-        answers.push(answer?);
+        responses.push(response?);
     }
-    Ok(answers)
+    Ok(responses)
 }
 
 /// Waits until the server serves requests.
 pub async fn ready(server: &mut Server) -> Result<Channel, Failure> {
-    let begun = Instant::now();
+    let started = Instant::now();
     let endpoint = Endpoint::from_shared(server.client_url()).map_err(|e| e.to_string())?;
     loop {
-        let answer = match endpoint.connect().await {
+        let response = match endpoint.connect().await {
             // A linearizable read of an absent key. With authentication on, a rejection also shows readiness.
             Ok(channel) => {
                 match unary(&channel, "/etcdserverpb.KV/Range", &[], Bytes::from_static(&[0x0a, 1, 0])).await
@@ -135,9 +135,9 @@ pub async fn ready(server: &mut Server) -> Result<Channel, Failure> {
             }
             Err(e) => Err(e.to_string()),
         };
-        match answer {
+        match response {
             Ok(channel) => return Ok(channel),
-            Err(text) if begun.elapsed() > READY_TIMEOUT => return Err(text),
+            Err(text) if started.elapsed() > READY_TIMEOUT => return Err(text),
             Err(_) => {}
         }
         if let Some(status) = server.ended().map_err(|e| e.to_string())? {
@@ -155,17 +155,17 @@ impl<'a> Session<'a> {
     pub async fn start(
         script: &'a Script,
         schema: &'a Schema,
-        place: &'a Place<'a>,
+        setup: &'a Setup<'a>,
     ) -> Result<Session<'a>, Failure> {
-        let flags = place.flags_of(false, script);
+        let flags = setup.flags_of(false, script);
         let mut server =
-            Server::start(place.binary, &flags, place.data, place.port).map_err(|e| e.to_string())?;
+            Server::start(setup.binary, &flags, setup.data, setup.port).map_err(|e| e.to_string())?;
         let channel = ready(&mut server).await?;
         let texts = vec![(server.client_url(), "CLIENT_URL"), (server.peer_url(), "PEER_URL")];
-        let known = Known { texts, kept: BTreeMap::new() };
+        let context = MaskContext { texts, variables: BTreeMap::new() };
         let streams = BTreeMap::new();
         let allowance = Allowance::None;
-        Ok(Session { allowance, schema, script, place, server, channel, known, streams, switched: false })
+        Ok(Session { allowance, schema, script, setup, server, channel, context, streams, switched: false })
     }
 
     /// Takes a stream's queued messages without waiting. An unknown stream has none.
@@ -180,12 +180,13 @@ impl<'a> Session<'a> {
         match word {
             "quiet" => {
                 let call = self.call(rest)?;
-                let answer = unary(&self.channel, &call.method.path, &call.metadata, call.body.clone()).await;
-                answer.map(|_| String::new()).map_err(|status| status.to_string())
+                let response =
+                    unary(&self.channel, &call.method.path, &call.metadata, call.body.clone()).await;
+                response.map(|_| String::new()).map_err(|status| status.to_string())
             }
             "times" => self.times(rest).await,
             "until" => self.until(rest).await,
-            "let" => self.keep(rest).await,
+            "let" => self.set_variable(rest).await,
             "pick" => self.pick(rest).await,
             "raw" => self.raw(rest).await,
             "open" => self.open(rest),
@@ -209,7 +210,7 @@ impl<'a> Session<'a> {
             "refused" => self.refused().await,
             _ => {
                 let call = self.call(command)?;
-                self.answer(&call).await
+                self.perform(&call).await
             }
         }
     }
@@ -218,7 +219,7 @@ impl<'a> Session<'a> {
         let (name, rest) = text.split_once(' ').unwrap_or((text, ""));
         let method = self.schema.method(name).ok_or_else(|| format!("no method {name}"))?.clone();
         let mut metadata = Vec::new();
-        let rest = self.known.insert_kept(rest);
+        let rest = self.context.substitute(rest);
         let mut rest = rest.as_str();
         while let Some(pair) = rest.strip_prefix('@') {
             let (pair, after) = pair.split_once(' ').unwrap_or((pair, ""));
@@ -244,7 +245,7 @@ impl<'a> Session<'a> {
     }
 
     /// Makes a call and formats its response messages or its error.
-    async fn answer(&self, call: &Call) -> Result<String, Failure> {
+    async fn perform(&self, call: &Call) -> Result<String, Failure> {
         if call.method.server_stream {
             return self.server_stream(call).await;
         }
@@ -279,7 +280,10 @@ impl<'a> Session<'a> {
             Err(status) => return Ok((bodies, self.error(&status))),
         };
         loop {
-            match tokio::time::timeout(ANSWER_TIMEOUT, messages.message()).await.map_err(|_| "no answer")? {
+            match tokio::time::timeout(RESPONSE_TIMEOUT, messages.message())
+                .await
+                .map_err(|_| "no response")?
+            {
                 Ok(Some(body)) if bodies.len() < STREAM_MESSAGES_MAX => bodies.push(body),
                 Ok(Some(_)) => return Err("the stream does not end".into()),
                 Ok(None) => return Ok((bodies, String::new())),
@@ -294,23 +298,23 @@ impl<'a> Session<'a> {
         let mut last = String::new();
         for number in 0..count {
             let text = text.replace("%d", &number.to_string());
-            last = self.answer(&self.call(&text)?).await?;
+            last = self.perform(&self.call(&text)?).await?;
         }
         Ok(last)
     }
 
-    async fn keep(&mut self, rest: &str) -> Result<String, Failure> {
+    async fn set_variable(&mut self, rest: &str) -> Result<String, Failure> {
         let [name, field, text] = rest.splitn(3, ' ').collect::<Vec<_>>()[..] else {
             return Err("let NAME PATH CALL".into());
         };
         let (method, body, value) = self.field(field, text).await?;
-        let kept = match value {
-            Value::I64(number) => Kept::Number(number.into()),
-            Value::U64(number) => Kept::Number(number.into()),
-            Value::String(text) => Kept::Text(text),
+        let variable = match value {
+            Value::I64(number) => Variable::Number(number.into()),
+            Value::U64(number) => Variable::Number(number.into()),
+            Value::String(text) => Variable::Text(text),
             _ => return Err("only texts and 64-bit numbers are kept".into()),
         };
-        self.known.kept.insert(name.to_owned(), kept);
+        self.context.variables.insert(name.to_owned(), variable);
         self.show(&method, &body)
     }
 
@@ -341,9 +345,9 @@ impl<'a> Session<'a> {
             return Err("until PATH VALUE CALL".into());
         };
         let value = wanted.parse().map_or_else(|_| Value::String(wanted.to_owned()), Value::I64);
-        let begun = Instant::now();
+        let started = Instant::now();
         while self.field(field, text).await?.2 != value {
-            if begun.elapsed() > ANSWER_TIMEOUT {
+            if started.elapsed() > RESPONSE_TIMEOUT {
                 return Err(format!("{field} does not become {wanted}"));
             }
             tokio::time::sleep(Duration::from_millis(1)).await;
@@ -381,7 +385,7 @@ impl<'a> Session<'a> {
     async fn send(&mut self, rest: &str) -> Result<String, Failure> {
         let (name, text) = rest.split_once(' ').unwrap_or((rest, ""));
         let stream = self.streams.get(name).ok_or("no such stream")?;
-        let body = self.encode(&stream.method, &self.known.insert_kept(text))?;
+        let body = self.encode(&stream.method, &self.context.substitute(text))?;
         let requests = stream.requests.as_ref().ok_or("its requests are finished")?;
         requests.send(body).await.map_err(|_| "the stream has ended")?;
         Ok(String::new())
@@ -389,7 +393,7 @@ impl<'a> Session<'a> {
 
     async fn next(&mut self, name: &str) -> Result<Item, Failure> {
         let stream = self.streams.get_mut(name).ok_or("no such stream")?;
-        match tokio::time::timeout(ANSWER_TIMEOUT, stream.items.recv()).await {
+        match tokio::time::timeout(RESPONSE_TIMEOUT, stream.items.recv()).await {
             Ok(Some(item)) => Ok(item),
             Ok(None) => Err("the stream ended before".into()),
             Err(_) => Err("nothing came".into()),
@@ -420,7 +424,7 @@ impl<'a> Session<'a> {
             let events = message.get_field_by_name("events").ok_or("no watch stream")?;
             for event in events.as_list().ok_or("no watch stream")? {
                 let mut event = event.as_message().ok_or("an event is a message")?.clone();
-                mask(&mut event, &self.known);
+                mask(&mut event, &self.context);
                 text += &format(&event);
                 got += 1;
             }
@@ -452,26 +456,28 @@ impl<'a> Session<'a> {
     /// Returns the binary to switch to, and sets the server's flags for it.
     fn next_binary(&mut self) -> &'a Path {
         self.switched = !self.switched;
-        self.server.set_flags(self.place.flags_of(self.switched, self.script));
-        if self.switched { self.place.other.unwrap_or(self.place.binary) } else { self.place.binary }
+        self.server.set_flags(self.setup.flags_of(self.switched, self.script));
+        if self.switched { self.setup.other.unwrap_or(self.setup.binary) } else { self.setup.binary }
     }
 
     /// Checks that the other binary exits with an error on this data, then restarts the main binary.
     async fn refused(&mut self) -> Result<String, Failure> {
         self.streams.clear();
-        let other = self.place.other.ok_or("refused needs --other")?;
-        self.server.set_flags(self.place.flags_of(true, self.script));
+        let other = self.setup.other.ok_or("refused needs --other")?;
+        self.server.set_flags(self.setup.flags_of(true, self.script));
         self.server.restart(Signal::SIGTERM, Some(other)).map_err(|e| e.to_string())?;
-        let begun = Instant::now();
+        let started = Instant::now();
         let ended = loop {
             match self.server.ended().map_err(|e| e.to_string())? {
                 Some(status) => break status,
-                None if begun.elapsed() > READY_TIMEOUT => return Err("the other binary goes on".into()),
+                None if started.elapsed() > READY_TIMEOUT => {
+                    return Err("the other binary keeps running".into());
+                }
                 None => tokio::time::sleep(Duration::from_millis(10)).await,
             }
         };
-        self.server.set_flags(self.place.flags_of(false, self.script));
-        self.restart(Signal::SIGTERM, Some(self.place.binary)).await?;
+        self.server.set_flags(self.setup.flags_of(false, self.script));
+        self.restart(Signal::SIGTERM, Some(self.setup.binary)).await?;
         if ended.success() {
             Err("the other binary ended without failure".into())
         } else {
@@ -481,10 +487,10 @@ impl<'a> Session<'a> {
 
     /// Saves a snapshot, restores it with etcdutl into a new directory, and starts the next binary there.
     async fn restore(&mut self) -> Result<String, Failure> {
-        let etcdutl = self.place.etcdutl.ok_or("restore needs --etcdutl")?;
+        let etcdutl = self.setup.etcdutl.ok_or("restore needs --etcdutl")?;
         let call = self.call("Maintenance/Snapshot")?;
         let (file, restored) =
-            (self.place.data.with_extension("saved"), self.place.data.with_extension("restored"));
+            (self.setup.data.with_extension("saved"), self.setup.data.with_extension("restored"));
         let mut whole = Vec::new();
         for body in self.collect(&call).await?.0 {
             let message =
@@ -518,8 +524,8 @@ impl<'a> Session<'a> {
     fn show(&self, method: &Method, body: &Bytes) -> Result<String, Failure> {
         let decoded = DynamicMessage::decode(method.response.clone(), body.clone());
         let mut message =
-            decoded.map_err(|e| format!("the answer is no {}: {e}", method.response.full_name()))?;
-        mask(&mut message, &self.known);
+            decoded.map_err(|e| format!("the response is not a {}: {e}", method.response.full_name()))?;
+        mask(&mut message, &self.context);
         Ok(format(&message))
     }
 
@@ -527,7 +533,7 @@ impl<'a> Session<'a> {
         let code = CODES[usize::try_from(i32::from(status.code())).expect("codes are 0 to 16")];
         // Go's protobuf library puts a no-break space into its texts in some builds.
         let text = status.message().replace('\u{a0}', " ");
-        format!("{code}: {}\n", mask_text(&text, &self.known))
+        format!("{code}: {}\n", mask_text(&text, &self.context))
     }
 }
 

@@ -9,7 +9,7 @@ use tonic::transport::Channel;
 use tonic::{Request, Status};
 
 /// The longest wait for a response message.
-pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The reason why a step failed.
 pub type Failure = String;
@@ -31,9 +31,9 @@ pub async fn unary(
 ) -> Result<Bytes, Status> {
     let mut grpc = client(channel).await.map_err(Status::unavailable)?;
     let request = request(metadata, body).map_err(Status::internal)?;
-    let answer = grpc.unary(request, path(to).map_err(Status::internal)?, Raw);
-    match tokio::time::timeout(ANSWER_TIMEOUT, answer).await {
-        Ok(answer) => answer.map(tonic::Response::into_inner),
+    let response = grpc.unary(request, path(to).map_err(Status::internal)?, Raw);
+    match tokio::time::timeout(RESPONSE_TIMEOUT, response).await {
+        Ok(response) => response.map(tonic::Response::into_inner),
         Err(_) => Err(Status::unknown("the test waited too long")),
     }
 }

@@ -17,7 +17,7 @@ fn binary() -> PathBuf {
 }
 
 #[test]
-fn answers_are_the_recorded_ones() {
+fn responses_match_the_recorded_ones() {
     let schema = Schema::load();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let binary = binary();
@@ -28,7 +28,7 @@ fn answers_are_the_recorded_ones() {
         let name = path.file_stem().unwrap();
         let script = script::parse(&std::fs::read_to_string(&path).unwrap());
         let data = data.join(name);
-        let place = session::Place {
+        let setup = session::Setup {
             binary: &binary,
             other: None,
             etcdutl: None,
@@ -36,12 +36,12 @@ fn answers_are_the_recorded_ones() {
             port: PORT,
             flags: &[],
         };
-        let run = session::run(&script, &schema, &place);
-        let answers = runtime.block_on(run).unwrap_or_else(|e| panic!("{}: {e}", path.display()));
-        for (step, answer) in script.steps.iter().zip(answers) {
-            if step.expected != answer {
+        let run = session::run(&script, &schema, &setup);
+        let responses = runtime.block_on(run).unwrap_or_else(|e| panic!("{}: {e}", path.display()));
+        for (step, response) in script.steps.iter().zip(responses) {
+            if step.expected != response {
                 let (at, command) = (format!("{}:{}", name.display(), step.line), &step.command);
-                differences.push(format!("{at}: {command}\nexpected\n{}got\n{answer}", step.expected));
+                differences.push(format!("{at}: {command}\nexpected\n{}got\n{response}", step.expected));
             }
         }
     }

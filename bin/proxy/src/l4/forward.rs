@@ -14,12 +14,12 @@ const BUFFER_BYTES: usize = 64 * 1024;
 pub async fn serve(listener: TcpListener, remotes: Arc<Remotes>) {
     loop {
         let stream = crate::serve::accept(&listener).await;
-        tokio::spawn(pass_on(stream, Arc::clone(&remotes)));
+        tokio::spawn(forward(stream, Arc::clone(&remotes)));
     }
 }
 
 /// Copies bytes both ways. As in etcd's gateway, both connections close when either side reaches end of stream.
-async fn pass_on(client: TcpStream, remotes: Arc<Remotes>) {
+async fn forward(client: TcpStream, remotes: Arc<Remotes>) {
     let Some(member) = remotes.connect().await else { return };
     // Disable Nagle's algorithm, so that small messages are not delayed.
     let (_, _) = (client.set_nodelay(true), member.set_nodelay(true));

@@ -31,7 +31,7 @@ pub async fn run(settings: Settings, ready: fn()) -> Result<(), Failure> {
         true => settings.endpoints.iter().map(|endpoint| target(endpoint)).collect::<Result<Vec<_>, _>>()?,
         false => discovered.into_iter().map(|(_, target)| target).collect(),
     };
-    check_for_circle(&settings.listen, &targets)?;
+    check_for_loop(&settings.listen, &targets)?;
     if targets.is_empty() {
         return Err(Failure::line("no endpoints found"));
     }
@@ -40,7 +40,7 @@ pub async fn run(settings: Settings, ready: fn()) -> Result<(), Failure> {
     let retry_delay = if settings.retry_delay.0 == 0 { RETRY_DELAY } else { settings.retry_delay };
     let remotes = Arc::new(Remotes::new(targets.into_iter().map(Remote::new).collect(), retry_delay));
     log::info!(endpoints:serde = remotes.addresses(); "ready to proxy client requests");
-    tokio::spawn(Arc::clone(&remotes).look_after());
+    tokio::spawn(Arc::clone(&remotes).retry_inactive());
     forward::serve(listener, remotes).await;
     Ok(())
 }
@@ -58,7 +58,7 @@ fn target(endpoint: &str) -> Result<Target, Failure> {
 }
 
 /// Rejects an endpoint that resolves to the listen address, since the gateway would connect to itself endlessly.
-fn check_for_circle(listen: &str, targets: &[Target]) -> Result<(), Failure> {
+fn check_for_loop(listen: &str, targets: &[Target]) -> Result<(), Failure> {
     let refused = |text: &str, name: &str| Failure::line(format!("{text}: {name}"));
     let (host, port) =
         split_host_port(listen).ok_or_else(|| refused("failed to validate listen address", listen))?;
@@ -103,11 +103,11 @@ mod tests {
 
     #[test]
     fn no_gateway_is_its_own_endpoint() {
-        let check =
-            |listen: &str, endpoint: &str| match check_for_circle(listen, &[target(endpoint).unwrap()]) {
-                Err(Failure::Out(text)) => text,
-                other => format!("{other:?}"),
-            };
+        let check = |listen: &str, endpoint: &str| match check_for_loop(listen, &[target(endpoint).unwrap()])
+        {
+            Err(Failure::Out(text)) => text,
+            other => format!("{other:?}"),
+        };
         assert_eq!(check("127.0.0.1:1", "127.0.0.1:2"), "Ok(())");
         assert_eq!(
             check("127.0.0.1:1", "localhost:1"),

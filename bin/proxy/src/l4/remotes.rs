@@ -3,7 +3,7 @@
 //! Only the reachable members with the lowest SRV priority are candidates. Weighted members are picked at random in
 //! proportion to their weights; unweighted members are picked round-robin.
 
-use crate::lot::lot;
+use crate::random::random_below;
 use client::srv::Target;
 use notation::{GoDuration, os_error};
 use std::{
@@ -82,7 +82,7 @@ impl Remotes {
 
     /// Picks members until one accepts a connection, and marks the others as inactive.
     pub async fn connect(&self) -> Option<TcpStream> {
-        while let Some(remote) = self.pick(lot) {
+        while let Some(remote) = self.pick(random_below) {
             match remote.connect().await {
                 Ok(stream) => return Some(stream),
                 Err(error) => {
@@ -96,7 +96,7 @@ impl Remotes {
     }
 
     /// Periodically reactivates the members that are reachable again.
-    pub async fn look_after(self: Arc<Self>) {
+    pub async fn retry_inactive(self: Arc<Self>) {
         loop {
             tokio::time::sleep(self.retry_delay.to_std()).await;
             for at in (0..self.all.len()).filter(|at| !self.all[*at].is_active()) {
@@ -107,7 +107,7 @@ impl Remotes {
     }
 
     /// Picks an active member. `random_below(n)` must return a number below `n`.
-    fn pick(&self, lot: impl Fn(usize) -> usize) -> Option<&Remote> {
+    fn pick(&self, random_below: impl Fn(usize) -> usize) -> Option<&Remote> {
         let active = || self.all.iter().filter(|remote| remote.is_active());
         let best = active().map(|remote| remote.target.priority).min()?;
         let (weighted, unweighted): (Vec<&Remote>, Vec<&Remote>) = active()
@@ -115,11 +115,11 @@ impl Remotes {
             .partition(|remote| remote.target.weight > 0);
         let sum = weighted.iter().map(|remote| usize::from(remote.target.weight)).sum();
         // If there are weighted members, the unweighted ones share 1 % of the connections.
-        if weighted.is_empty() || (!unweighted.is_empty() && lot(100) == 1) {
+        if weighted.is_empty() || (!unweighted.is_empty() && random_below(100) == 1) {
             let turn = self.turns.fetch_add(1, Ordering::Relaxed);
             return unweighted.get(turn % unweighted.len()).copied();
         }
-        let mut left = lot(sum);
+        let mut left = random_below(sum);
         weighted.into_iter().find(|remote| {
             let weight = usize::from(remote.target.weight);
             let found = left < weight;
@@ -144,12 +144,12 @@ mod tests {
         Remotes::new(rows.iter().enumerate().map(target).map(Remote::new).collect(), GoDuration(1))
     }
 
-    fn picked(remotes: &Remotes, lots: &[usize]) -> Vec<u16> {
-        lots.iter().filter_map(|drawn| Some(remotes.pick(|_| *drawn)?.target.port)).collect()
+    fn picked(remotes: &Remotes, draws: &[usize]) -> Vec<u16> {
+        draws.iter().filter_map(|drawn| Some(remotes.pick(|_| *drawn)?.target.port)).collect()
     }
 
     #[test]
-    fn without_weights_they_take_turns() {
+    fn unweighted_members_are_picked_round_robin() {
         let remotes = remotes(&[(0, 0), (0, 0), (0, 0)]);
         assert_eq!(picked(&remotes, &[0; 4]), [0, 1, 2, 0]);
         remotes.all[1].inactive.store(true, Ordering::Relaxed);

@@ -3,7 +3,7 @@
 use super::upstream::Upstream;
 use crate::serve::{
     Request, Response,
-    grpc::{self, Caller, Outbox, Requests, passed_on, retold},
+    grpc::{self, Caller, Outbox, Requests, clientv3_status, upstream_status},
 };
 use client::{
     Error, Raw, ServerStream,
@@ -52,7 +52,7 @@ static UNARY: [Unary<Raw, Raw>; 35] = [
 ];
 
 /// Unary methods for which Go's proxy reports etcd's errors with the code `UNKNOWN`.
-static RETOLD: [Unary<Raw, Raw>; 2] = [method::LEASE_REVOKE.raw(), method::LEASE_LEASES.raw()];
+static UNARY_WITHOUT_CODE: [Unary<Raw, Raw>; 2] = [method::LEASE_REVOKE.raw(), method::LEASE_LEASES.raw()];
 
 /// Server-streaming methods.
 static STREAMS: [ServerStreaming<Raw, Raw>; 2] = [method::SNAPSHOT.raw(), method::OBSERVE.raw()];
@@ -70,8 +70,8 @@ impl Method {
         let unary = |methods: &'static [Unary<Raw, Raw>]| methods.iter().find(|method| method.path == path);
         let stream = || STREAMS.iter().find(|method| method.path == path);
         unary(&UNARY)
-            .map(|method| Method::Unary(method, passed_on))
-            .or_else(|| Some(Method::Unary(unary(&RETOLD)?, retold)))
+            .map(|method| Method::Unary(method, upstream_status))
+            .or_else(|| Some(Method::Unary(unary(&UNARY_WITHOUT_CODE)?, clientv3_status)))
             .or_else(|| stream().map(Method::Stream))
     }
 }
@@ -82,25 +82,25 @@ pub fn serves(service: &str) -> bool {
     UNARY.iter().any(|method| of(method.path))
 }
 
-pub async fn answer(upstream: &Arc<Upstream>, method: Method, request: Request) -> Response {
+pub async fn handle(upstream: &Arc<Upstream>, method: Method, request: Request) -> Response {
     match method {
-        Method::Unary(method, told) => {
-            let answer = |caller: Caller, message: Raw| async move {
-                upstream.call(&caller, method, message).await.map_err(|error| told(&error))
+        Method::Unary(method, to_status) => {
+            let handle = |caller: Caller, message: Raw| async move {
+                upstream.call(&caller, method, message).await.map_err(|error| to_status(&error))
             };
-            grpc::unary(request, answer).await
+            grpc::unary(request, handle).await
         }
         Method::Stream(method) => {
             let upstream = Arc::clone(upstream);
             let work = move |caller, requests, responses| async move {
-                pass_on(&upstream, method, caller, requests, responses).await
+                forward_stream(&upstream, method, caller, requests, responses).await
             };
             grpc::streaming(request, "server_stream", work).await
         }
     }
 }
 
-async fn pass_on(
+async fn forward_stream(
     upstream: &Upstream,
     method: &'static ServerStreaming<Raw, Raw>,
     caller: Caller,
@@ -109,8 +109,8 @@ async fn pass_on(
 ) -> Result<(), Status> {
     let message = requests.next().await?.ok_or_else(|| Status::internal("Missing request message."))?;
     let opened = ServerStream::open(&upstream.client_of(&caller), method, caller.call, message).await;
-    let mut stream = opened.map_err(|error| passed_on(&error))?;
-    while let Some(response) = stream.next().await.map_err(|error| passed_on(&error))? {
+    let mut stream = opened.map_err(|error| upstream_status(&error))?;
+    while let Some(response) = stream.next().await.map_err(|error| upstream_status(&error))? {
         responses.send(response).await;
     }
     Ok(())

@@ -23,8 +23,8 @@ pub use settings::{Files, Settings, file};
 
 use crate::{
     failure::Failure,
-    lot::lot,
-    serve::{self, Terms},
+    random::random_below,
+    serve::{self, ConnectionOptions},
 };
 use client::{Call, Client, Config, Tls, method};
 use cluster::{Cluster, Registry};
@@ -57,7 +57,7 @@ pub async fn run(settings: Settings, ready: fn()) -> Result<(), Failure> {
     })?;
     let listener = serve::listen(&settings.listen_addr)?;
     log::info!(address = settings.listen_addr.as_str(); "listening for gRPC proxy client requests");
-    let terms = Terms {
+    let options = ConnectionOptions {
         tls: tls.map(Arc::new),
         streams_max: settings.max_concurrent_streams,
         ping_every: Some(settings.keepalive_interval.to_std()).filter(|interval| !interval.is_zero()),
@@ -65,11 +65,11 @@ pub async fn run(settings: Settings, ready: fn()) -> Result<(), Failure> {
     };
     let services = services(&settings, client_tls).await?;
     if !settings.metrics_addr.is_empty() {
-        serve_metrics(&settings.metrics_addr, terms.clone(), Arc::clone(&services)).await?;
+        serve_metrics(&settings.metrics_addr, options.clone(), Arc::clone(&services)).await?;
     }
     log::info!(address = settings.listen_addr.as_str(); "started gRPC proxy");
     ready();
-    serve::serve(listener, terms, move |request| Arc::clone(&services).answer(request)).await;
+    serve::serve(listener, options, move |request| Arc::clone(&services).handle(request)).await;
     Ok(())
 }
 
@@ -103,7 +103,7 @@ async fn services(settings: &Settings, client_tls: Option<tls::Settings>) -> Res
     let web = Web {
         upstream: Arc::clone(&upstream),
         own: own_client(settings, client_tls).await?,
-        member: endpoints[lot(endpoints.len())].clone(),
+        member: endpoints[random_below(endpoints.len())].clone(),
     };
     Ok(Arc::new(Services {
         kv: Kv::new(Arc::clone(&store), leasing),
@@ -163,10 +163,14 @@ async fn own_client(settings: &Settings, tls: Option<tls::Settings>) -> Result<O
 }
 
 /// Serves the health and metrics endpoints on `--metrics-addr`. The URL's scheme selects TLS.
-async fn serve_metrics(url: &str, terms: Terms, services: Arc<Services>) -> Result<(), Failure> {
+async fn serve_metrics(
+    url: &str,
+    options: ConnectionOptions,
+    services: Arc<Services>,
+) -> Result<(), Failure> {
     let parts =
         UrlParts::parse(url).map_err(|_| Failure::Err(format!("cannot parse {}", notation::quote(url))))?;
-    let tls = terms.tls.filter(|_| parts.scheme == "https");
+    let tls = options.tls.filter(|_| parts.scheme == "https");
     if parts.scheme == "https" && tls.is_none() {
         let text = "KeyFile and CertFile are not presented";
         return Err(Failure::error(format!("cannot listen on TLS for {}: {text}", parts.host)));
@@ -174,10 +178,10 @@ async fn serve_metrics(url: &str, terms: Terms, services: Arc<Services>) -> Resu
     let listener = serve::listen(&parts.host)?;
     log::info!(address = url; "gRPC proxy listening for metrics");
     log::info!("gRPC proxy server metrics URL serving");
-    let answer = move |request: serve::Request| {
+    let handle = move |request: serve::Request| {
         let services = Arc::clone(&services);
-        async move { services.web.answer(request.method(), request.uri().path()).await }
+        async move { services.web.handle(request.method(), request.uri().path()).await }
     };
-    tokio::spawn(serve::serve(listener, Terms { tls, ..terms }, answer));
+    tokio::spawn(serve::serve(listener, ConnectionOptions { tls, ..options }, handle));
     Ok(())
 }

@@ -23,7 +23,7 @@ impl Namespace {
     }
 
     /// Adds the prefix to a request's key and range end.
-    pub fn enter(&self, key: &mut Bytes, end: &mut Bytes) {
+    pub fn add_prefix(&self, key: &mut Bytes, end: &mut Bytes) {
         if self.is_empty() {
             return;
         }
@@ -43,58 +43,60 @@ impl Namespace {
         whole.freeze()
     }
 
-    pub fn enter_txn(&self, txn: &mut TxnRequest) {
+    pub fn prefix_txn(&self, txn: &mut TxnRequest) {
         for compare in &mut txn.compare {
-            self.enter(&mut compare.key, &mut compare.range_end);
+            self.add_prefix(&mut compare.key, &mut compare.range_end);
         }
         for part in txn.success.iter_mut().chain(&mut txn.failure) {
-            self.enter_part(part);
+            self.prefix_op(part);
         }
     }
 
-    fn enter_part(&self, part: &mut RequestOp) {
+    fn prefix_op(&self, part: &mut RequestOp) {
         match &mut part.request {
-            Some(Request::RequestRange(range)) => self.enter(&mut range.key, &mut range.range_end),
-            Some(Request::RequestPut(put)) => self.enter(&mut put.key, &mut Bytes::new()),
-            Some(Request::RequestDeleteRange(delete)) => self.enter(&mut delete.key, &mut delete.range_end),
-            Some(Request::RequestTxn(txn)) => self.enter_txn(txn),
+            Some(Request::RequestRange(range)) => self.add_prefix(&mut range.key, &mut range.range_end),
+            Some(Request::RequestPut(put)) => self.add_prefix(&mut put.key, &mut Bytes::new()),
+            Some(Request::RequestDeleteRange(delete)) => {
+                self.add_prefix(&mut delete.key, &mut delete.range_end)
+            }
+            Some(Request::RequestTxn(txn)) => self.prefix_txn(txn),
             None => {}
         }
     }
 
-    pub fn leave<'a>(&self, pairs: impl IntoIterator<Item = &'a mut KeyValue>) {
+    pub fn strip_pairs<'a>(&self, pairs: impl IntoIterator<Item = &'a mut KeyValue>) {
         for pair in pairs {
-            self.leave_key(&mut pair.key);
+            self.strip_key(&mut pair.key);
         }
     }
 
-    pub fn leave_key(&self, key: &mut Bytes) {
+    pub fn strip_key(&self, key: &mut Bytes) {
         if key.starts_with(&self.0) {
             *key = key.slice(self.0.len()..);
         }
     }
 
-    pub fn leave_range(&self, mut range: RangeResponse) -> RangeResponse {
-        self.leave(&mut range.kvs);
+    pub fn strip_range(&self, mut range: RangeResponse) -> RangeResponse {
+        self.strip_pairs(&mut range.kvs);
         range
     }
 
-    pub fn leave_txn(&self, txn: &mut TxnResponse) {
+    pub fn strip_txn(&self, txn: &mut TxnResponse) {
         for ResponseOp { response } in &mut txn.responses {
             match response {
-                Some(Response::ResponseRange(range)) => self.leave(&mut range.kvs),
-                Some(Response::ResponsePut(put)) => self.leave(&mut put.prev_kv),
-                Some(Response::ResponseDeleteRange(delete)) => self.leave(&mut delete.prev_kvs),
-                Some(Response::ResponseTxn(txn)) => self.leave_txn(txn),
+                Some(Response::ResponseRange(range)) => self.strip_pairs(&mut range.kvs),
+                Some(Response::ResponsePut(put)) => self.strip_pairs(&mut put.prev_kv),
+                Some(Response::ResponseDeleteRange(delete)) => self.strip_pairs(&mut delete.prev_kvs),
+                Some(Response::ResponseTxn(txn)) => self.strip_txn(txn),
                 None => {}
             }
         }
     }
 
     /// Strips the prefix from a lease's keys, and hides the keys outside the namespace.
-    pub fn leave_lease(&self, lease: &mut LeaseTimeToLiveResponse) {
+    pub fn strip_lease(&self, lease: &mut LeaseTimeToLiveResponse) {
         lease.keys.retain(|key| key.starts_with(&self.0));
-        lease.keys.iter_mut().for_each(|key| self.leave_key(key));
+        lease.keys.iter_mut().for_each(|key| self.strip_key(key));
     }
 }
 
@@ -102,9 +104,9 @@ impl Namespace {
 mod tests {
     use super::*;
 
-    fn entered(namespace: &Namespace, key: &'static str, end: &'static str) -> (Bytes, Bytes) {
+    fn prefixed(namespace: &Namespace, key: &'static str, end: &'static str) -> (Bytes, Bytes) {
         let (mut key, mut end) = (key.into(), end.into());
-        namespace.enter(&mut key, &mut end);
+        namespace.add_prefix(&mut key, &mut end);
         (key, end)
     }
 
@@ -117,17 +119,17 @@ mod tests {
             ("a", "\0", ("pfx/a", "pfx0")),
             ("", "\0", ("pfx/", "pfx0")),
         ] {
-            assert_eq!(entered(&namespace, key, end), (expected.0.into(), expected.1.into()));
+            assert_eq!(prefixed(&namespace, key, end), (expected.0.into(), expected.1.into()));
         }
-        assert_eq!(entered(&Namespace::default(), "a", "\0"), ("a".into(), "\0".into()));
-        assert_eq!(entered(&Namespace::new(b"\xff\xff".as_slice()), "a", "\0").1, "\0");
+        assert_eq!(prefixed(&Namespace::default(), "a", "\0"), ("a".into(), "\0".into()));
+        assert_eq!(prefixed(&Namespace::new(b"\xff\xff".as_slice()), "a", "\0").1, "\0");
     }
 
     #[test]
     fn a_lease_shows_its_keys_of_the_namespace() {
         let keys = ["a/1", "b/2", "a/3"].map(Bytes::from).into();
         let mut lease = LeaseTimeToLiveResponse { keys, ..LeaseTimeToLiveResponse::default() };
-        Namespace::new("a/").leave_lease(&mut lease);
+        Namespace::new("a/").strip_lease(&mut lease);
         assert_eq!(lease.keys, ["1", "3"]);
     }
 }

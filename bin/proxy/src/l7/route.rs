@@ -24,9 +24,9 @@ pub struct Services {
 }
 
 impl Services {
-    pub async fn answer(self: Arc<Self>, request: Request) -> Response {
+    pub async fn handle(self: Arc<Self>, request: Request) -> Response {
         if request.version() != Version::HTTP_2 {
-            return self.web.answer(request.method(), request.uri().path()).await;
+            return self.web.handle(request.method(), request.uri().path()).await;
         }
         let content_type = request.headers().get(CONTENT_TYPE);
         let content_type = content_type.and_then(|value| value.to_str().ok()).unwrap_or_default();
@@ -87,7 +87,7 @@ impl Services {
                 grpc::unary(request, members).await
             }
             path => match forward::Method::with_path(path) {
-                Some(method) => forward::answer(&self.upstream, method, request).await,
+                Some(method) => forward::handle(&self.upstream, method, request).await,
                 None => unknown(path).into_http(),
             },
         }

@@ -129,9 +129,9 @@ impl Settings {
             }
             (true, false) => return Ok(None),
         };
-        let unsound = tls::check_cipher_suites(&self.listen_cipher_suites).map_err(Failure::error)?;
-        if !unsound.is_empty() {
-            log::warn!("cipher-suites":serde = unsound; "cipher suites without forward secrecy, or broken ones, are left out");
+        let insecure = tls::check_cipher_suites(&self.listen_cipher_suites).map_err(Failure::error)?;
+        if !insecure.is_empty() {
+            log::warn!("cipher-suites":serde = insecure; "cipher suites without forward secrecy, or broken ones, are left out");
         }
         settings.cipher_suites = self.listen_cipher_suites.clone();
         settings.versions = Versions {

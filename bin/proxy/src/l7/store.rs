@@ -20,7 +20,7 @@ use tonic::Code;
 /// that any member has reached the required revision.
 const ROUNDS_MAX: usize = 5;
 const KEY_MISSING: &str = "etcdserver: key is not provided";
-const NOBODY_NEWER: &str =
+const NO_HIGHER_REVISION: &str =
     "etcdclient: no cluster members have a revision higher than the previously received revision";
 
 #[derive(Debug)]
@@ -34,10 +34,10 @@ pub struct Store {
 impl Store {
     pub async fn range(&self, caller: &Caller, mut request: RangeRequest) -> Result<RangeResponse, Error> {
         self.check_key(&request.key)?;
-        self.namespace.enter(&mut request.key, &mut request.range_end);
+        self.namespace.add_prefix(&mut request.key, &mut request.range_end);
         let Some(newest) = &self.newest else {
             let response = self.upstream.call(caller, &method::RANGE, request).await?;
-            return Ok(self.namespace.leave_range(response));
+            return Ok(self.namespace.strip_range(response));
         };
         let client = self.upstream.client_of(caller);
         let seen = newest.load(Relaxed);
@@ -46,17 +46,17 @@ impl Store {
             let revision = response.header.map_or(0, |header| header.revision);
             if revision >= seen {
                 newest.fetch_max(revision, Relaxed);
-                return Ok(self.namespace.leave_range(response));
+                return Ok(self.namespace.strip_range(response));
             }
         }
-        Err(Error::Plain(NOBODY_NEWER.into()))
+        Err(Error::Plain(NO_HIGHER_REVISION.into()))
     }
 
     pub async fn put(&self, caller: &Caller, mut request: PutRequest) -> Result<PutResponse, Error> {
         self.check_key(&request.key)?;
-        self.namespace.enter(&mut request.key, &mut bytes::Bytes::new());
+        self.namespace.add_prefix(&mut request.key, &mut bytes::Bytes::new());
         let mut response = self.upstream.call(caller, &method::PUT, request).await?;
-        self.namespace.leave(&mut response.prev_kv);
+        self.namespace.strip_pairs(&mut response.prev_kv);
         Ok(response)
     }
 
@@ -66,16 +66,16 @@ impl Store {
         mut request: DeleteRangeRequest,
     ) -> Result<DeleteRangeResponse, Error> {
         self.check_key(&request.key)?;
-        self.namespace.enter(&mut request.key, &mut request.range_end);
+        self.namespace.add_prefix(&mut request.key, &mut request.range_end);
         let mut response = self.upstream.call(caller, &method::DELETE_RANGE, request).await?;
-        self.namespace.leave(&mut response.prev_kvs);
+        self.namespace.strip_pairs(&mut response.prev_kvs);
         Ok(response)
     }
 
     pub async fn txn(&self, caller: &Caller, mut request: TxnRequest) -> Result<TxnResponse, Error> {
-        self.namespace.enter_txn(&mut request);
+        self.namespace.prefix_txn(&mut request);
         let mut response = self.upstream.call(caller, &method::TXN, request).await?;
-        self.namespace.leave_txn(&mut response);
+        self.namespace.strip_txn(&mut response);
         Ok(response)
     }
 

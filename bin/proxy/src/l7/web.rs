@@ -5,7 +5,7 @@ use crate::{
     metrics,
     serve::{
         Response,
-        http::{TEXT, answer, error},
+        http::{TEXT, error, respond},
     },
 };
 use client::{Call, Client, method, watch::Watcher};
@@ -33,7 +33,7 @@ pub struct Web {
 }
 
 impl Web {
-    pub async fn answer(&self, method: &Method, path: &str) -> Response {
+    pub async fn handle(&self, method: &Method, path: &str) -> Response {
         match path {
             "/health" => health(method, self.members_health()).await,
             "/proxy/health" => health(method, self.own_health()).await,
@@ -44,10 +44,10 @@ impl Web {
             )
             .await
             {
-                Ok(metrics) => answer(StatusCode::OK, METRICS_TYPE, metrics),
+                Ok(metrics) => respond(StatusCode::OK, METRICS_TYPE, metrics),
                 Err(_) => error(StatusCode::INTERNAL_SERVER_ERROR, "Internal server error"),
             },
-            "/proxy/metrics" => answer(StatusCode::OK, OWN_METRICS_TYPE, metrics::text()),
+            "/proxy/metrics" => respond(StatusCode::OK, OWN_METRICS_TYPE, metrics::text()),
             _ => error(StatusCode::NOT_FOUND, "404 page not found"),
         }
     }
@@ -60,11 +60,11 @@ impl Web {
         let client = self.own.as_ref().ok_or("no connection to proxy")?;
         get(client).await?;
         let mut watcher = Watcher::without_leader(client).telling_created();
-        let begun = async {
+        let created = async {
             let request = WatchCreateRequest { key: "a".into(), ..WatchCreateRequest::default() };
             watcher.create(request).await.is_err() || watcher.next().await.is_some()
         };
-        timeout(WATCH_TIMEOUT, begun).await.map(drop).map_err(|_| "WATCH TIMEOUT".to_owned())
+        timeout(WATCH_TIMEOUT, created).await.map(drop).map_err(|_| "WATCH TIMEOUT".to_owned())
     }
 }
 
@@ -85,7 +85,7 @@ async fn health(method: &Method, check: impl Future<Output = Result<(), String>>
         return response;
     }
     match check.await {
-        Ok(()) => answer(StatusCode::OK, TEXT, "{\"health\":\"true\",\"reason\":\"\"}"),
+        Ok(()) => respond(StatusCode::OK, TEXT, "{\"health\":\"true\",\"reason\":\"\"}"),
         Err(reason) => {
             let output = format!("{{\"health\":\"false\",\"reason\":{}}}", Value::from(reason));
             log::warn!(output = output.as_str(), "status-code" = 503; "/health error");

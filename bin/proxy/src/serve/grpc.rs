@@ -70,7 +70,7 @@ where
 }
 
 /// Serves a unary call with `handler`.
-pub async fn unary<Req, Resp, F>(request: Request, answer: impl Fn(Caller, Req) -> F) -> Response
+pub async fn unary<Req, Resp, F>(request: Request, handler: impl Fn(Caller, Req) -> F) -> Response
 where
     Req: Message + Default + 'static,
     Resp: Message + 'static,
@@ -81,21 +81,21 @@ where
         let counted = metrics::Call::begin(&path, "unary");
         counted.received();
         let caller = Caller::of(request.metadata());
-        let answer = answer(caller, request.into_inner());
+        let response = handler(caller, request.into_inner());
         async move {
-            let answered = answer.await;
-            match &answered {
+            let result = response.await;
+            match &result {
                 Ok(_) => {
                     counted.sent();
                     counted.ended(Code::Ok);
                 }
                 Err(status) => counted.ended(status.code()),
             }
-            answered.map(tonic::Response::new)
+            result.map(tonic::Response::new)
         }
     });
     let mut grpc = framing::<Req, Resp>(&request);
-    reworded(grpc.unary(service, request).await)
+    translate_size_error(grpc.unary(service, request).await)
 }
 
 /// Serves a streaming call. The stream ends when `work` returns; `work` is dropped if the client disconnects.
@@ -121,7 +121,7 @@ where
         async move { Ok::<_, Status>(tonic::Response::new(responses)) }
     });
     let mut grpc = framing::<Req, Resp>(&request);
-    reworded(grpc.streaming(service, request).await)
+    translate_size_error(grpc.streaming(service, request).await)
 }
 
 async fn run<T: Message>(work: impl Future<Output = Result<(), Status>>, outbox: Outbox<T>) {
@@ -159,45 +159,45 @@ type Queued<T> = (Result<T, Status>, Option<OwnedSemaphorePermit>);
 #[derive(Debug)]
 pub struct Outbox<T> {
     queue: mpsc::Sender<Queued<T>>,
-    room: Arc<Semaphore>,
+    capacity: Arc<Semaphore>,
     call: Arc<metrics::Call>,
 }
 
 impl<T> Clone for Outbox<T> {
     fn clone(&self) -> Outbox<T> {
-        let Outbox { queue, room, call } = self;
-        Outbox { queue: queue.clone(), room: Arc::clone(room), call: Arc::clone(call) }
+        let Outbox { queue, capacity, call } = self;
+        Outbox { queue: queue.clone(), capacity: Arc::clone(capacity), call: Arc::clone(call) }
     }
 }
 
 impl<T: Message> Outbox<T> {
     fn new(call: Arc<metrics::Call>) -> (Outbox<T>, mpsc::Receiver<Queued<T>>) {
         let (queue, responses) = mpsc::channel(RESPONSES_MAX);
-        (Outbox { queue, room: Arc::new(Semaphore::new(RESPONSE_BYTES_MAX)), call }, responses)
+        (Outbox { queue, capacity: Arc::new(Semaphore::new(RESPONSE_BYTES_MAX)), call }, responses)
     }
 
     /// Queues a response, waiting for space. The response is discarded if the client has disconnected.
     pub async fn send(&self, response: T) {
         let bytes = response.encoded_len().min(RESPONSE_BYTES_MAX) as u32;
-        let room = Arc::clone(&self.room).acquire_many_owned(bytes).await.ok();
-        if self.queue.send((Ok(response), room)).await.is_ok() {
+        let capacity = Arc::clone(&self.capacity).acquire_many_owned(bytes).await.ok();
+        if self.queue.send((Ok(response), capacity)).await.is_ok() {
             self.call.sent();
         }
     }
 }
 
 /// Replaces tonic's error for an oversized request with grpc-go's.
-fn reworded(response: Response) -> Response {
+fn translate_size_error(response: Response) -> Response {
     match Status::from_header_map(response.headers()) {
         Some(status) if status.message().starts_with("Error, decoded message length too large") => {
-            passed_on(&Error::from_status(&status)).into_http()
+            upstream_status(&Error::from_status(&status)).into_http()
         }
         _ => response,
     }
 }
 
 /// Converts an upstream error into a status, keeping a member's code and message.
-pub fn passed_on(error: &Error) -> Status {
+pub fn upstream_status(error: &Error) -> Status {
     match error {
         Error::Etcd { code, message } | Error::Status { code, message } => Status::new(*code, message),
         // A member may have proposed the request, and clientv3 would repeat it after `DEADLINE_EXCEEDED`.
@@ -208,10 +208,10 @@ pub fn passed_on(error: &Error) -> Status {
 
 /// Like [`upstream_status`], but etcd's errors get the code `UNKNOWN`, as when Go's proxy returns an error from
 /// clientv3. Clients recognize them by their message.
-pub fn retold(error: &Error) -> Status {
+pub fn clientv3_status(error: &Error) -> Status {
     match error {
         Error::Etcd { message, .. } => Status::new(Code::Unknown, message),
-        other => passed_on(other),
+        other => upstream_status(other),
     }
 }
 
@@ -236,6 +236,6 @@ mod tests {
 
     #[test]
     fn a_deadline_of_the_proxy_invites_no_retry() {
-        assert_eq!(retold(&Error::DeadlineExceeded).code(), Code::Unavailable);
+        assert_eq!(clientv3_status(&Error::DeadlineExceeded).code(), Code::Unavailable);
     }
 }

@@ -11,14 +11,14 @@ use tonic::body::Body;
 
 pub const TEXT: &str = "text/plain; charset=utf-8";
 
-pub fn answer(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> Response {
+pub fn respond(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> Response {
     let response = http::Response::builder().status(status).header(CONTENT_TYPE, content_type);
     response.body(Body::new(Full::new(body.into()))).expect("constant headers are valid")
 }
 
 /// Builds an error response, as Go's `http.Error` does.
 pub fn error(status: StatusCode, text: &str) -> Response {
-    let mut response = answer(status, TEXT, format!("{text}\n"));
+    let mut response = respond(status, TEXT, format!("{text}\n"));
     response.headers_mut().insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     response
 }

@@ -38,7 +38,7 @@ const CONNECTION_WINDOW: u32 = 4 << 20;
 
 /// The settings for accepted connections.
 #[derive(Clone, Debug)]
-pub struct Terms {
+pub struct ConnectionOptions {
     pub tls: Option<Arc<tls::Acceptor>>,
     pub streams_max: u32,
     /// The interval between keep-alive pings; `None` disables them.
@@ -73,21 +73,21 @@ pub async fn accept(listener: &TcpListener) -> TcpStream {
 }
 
 /// Serves connections until the process ends, calling `handler` for each request.
-pub async fn serve<A, F>(listener: TcpListener, terms: Terms, answer: A)
+pub async fn serve<A, F>(listener: TcpListener, options: ConnectionOptions, handler: A)
 where
     A: Fn(Request) -> F + Clone + Send + Sync + 'static,
     F: Future<Output = Response> + Send + 'static,
 {
-    let terms = Arc::new(terms);
+    let options = Arc::new(options);
     loop {
         let stream = accept(&listener).await;
-        let (terms, answer) = (Arc::clone(&terms), answer.clone());
+        let (options, handler) = (Arc::clone(&options), handler.clone());
         tokio::spawn(async move {
             let _ = stream.set_nodelay(true);
-            match &terms.tls {
-                None => speak(stream, &terms, answer).await,
+            match &options.tls {
+                None => serve_connection(stream, &options, handler).await,
                 Some(tls) => match timeout(HANDSHAKE_TIMEOUT, secure(stream, tls)).await {
-                    Ok(Ok(stream)) => speak(stream, &terms, answer).await,
+                    Ok(Ok(stream)) => serve_connection(stream, &options, handler).await,
                     Ok(Err(error)) => log::debug!(error:% = error; "rejected connection"),
                     Err(_) => log::debug!("rejected connection: the handshake took too long"),
                 },
@@ -105,7 +105,7 @@ async fn secure(
     start.into_stream(config).await.map_err(tls::reword)
 }
 
-async fn speak<S, A, F>(stream: S, terms: &Terms, answer: A)
+async fn serve_connection<S, A, F>(stream: S, options: &ConnectionOptions, handler: A)
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     A: Fn(Request) -> F + Clone + Send + 'static,
@@ -118,12 +118,12 @@ where
         .timer(TokioTimer::new())
         .initial_stream_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
-        .max_concurrent_streams(terms.streams_max)
-        .keep_alive_interval(terms.ping_every)
-        .keep_alive_timeout(terms.ping_timeout);
+        .max_concurrent_streams(options.streams_max)
+        .keep_alive_interval(options.ping_every)
+        .keep_alive_timeout(options.ping_timeout);
     let service = service_fn(move |request| {
-        let answer = answer(request);
-        async move { Ok::<_, Infallible>(answer.await) }
+        let response = handler(request);
+        async move { Ok::<_, Infallible>(response.await) }
     });
     if let Err(error) = builder.serve_connection(TokioIo::new(stream), service).await {
         log::debug!(error:% = error; "a client's connection ended");

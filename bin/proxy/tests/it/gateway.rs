@@ -14,9 +14,9 @@ fn member() -> String {
     thread::spawn(move || {
         for stream in listener.incoming() {
             let mut stream = stream.unwrap();
-            let mut heard = [0; 5];
-            if stream.read_exact(&mut heard).is_ok() {
-                stream.write_all(&heard.to_ascii_uppercase()).unwrap();
+            let mut request = [0; 5];
+            if stream.read_exact(&mut request).is_ok() {
+                stream.write_all(&request.to_ascii_uppercase()).unwrap();
             }
         }
     });
@@ -24,16 +24,16 @@ fn member() -> String {
 }
 
 #[test]
-fn connections_reach_the_members_that_are_there() {
+fn unreachable_members_are_skipped() {
     // Nothing listens on port 1.
     let endpoints = format!("--endpoints=127.0.0.1:1,http://{}", member());
     let gateway = start("gateway", &[&endpoints]);
     for _ in 0..3 {
         let mut stream = TcpStream::connect(gateway).unwrap();
         stream.write_all(b"hello").unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).unwrap();
-        assert_eq!(answer, "HELLO");
+        let mut response = String::new();
+        stream.read_to_string(&mut response).unwrap();
+        assert_eq!(response, "HELLO");
     }
 }
 

@@ -20,7 +20,7 @@ const RANGE: &str = "/etcdserverpb.KV/Range";
 const WATCH: &str = "/etcdserverpb.Watch/Watch";
 
 /// A member with one key, `ns/k`, which changed at revision 7.
-fn answer(call: &Call) -> Reply {
+fn respond(call: &Call) -> Reply {
     assert_eq!((call.api_version, call.require_leader), (client::API_VERSION, false));
     let header = Some(pb::ResponseHeader { revision: 7, ..pb::ResponseHeader::default() });
     let kv = KeyValue { key: "ns/k".into(), value: "v".into(), mod_revision: 7, ..KeyValue::default() };
@@ -49,7 +49,7 @@ fn answer(call: &Call) -> Reply {
 }
 
 async fn proxy(flags: &[&str]) -> (Fake, SocketAddr) {
-    let member = Fake::start(answer).await;
+    let member = Fake::start(respond).await;
     let endpoints = format!("--endpoints={}", member.address);
     let flags: Vec<String> = flags.iter().map(|flag| (*flag).to_owned()).chain([endpoints]).collect();
     let start = move || start("grpc-proxy", &flags.iter().map(String::as_str).collect::<Vec<_>>());
@@ -68,7 +68,7 @@ fn range(serializable: bool) -> pb::RangeRequest {
 }
 
 #[tokio::test]
-async fn reads_that_may_be_stale_are_answered_from_memory_until_the_key_is_written() {
+async fn serializable_reads_are_cached_until_the_key_is_written() {
     let (member, proxy) = proxy(&["--namespace=ns/"]).await;
     let client = client(proxy, "").await;
     let read = async |serializable| {
@@ -88,7 +88,7 @@ async fn reads_that_may_be_stale_are_answered_from_memory_until_the_key_is_writt
 }
 
 #[tokio::test]
-async fn nobody_reads_what_another_may_read() {
+async fn cached_responses_are_not_shared_between_tokens() {
     let (_member, proxy) = proxy(&["--namespace=ns/"]).await;
     let read = async |token| {
         client(proxy, token).await.call(&method::RANGE, client::Call::default(), range(true)).await
@@ -117,7 +117,7 @@ async fn watchers_of_the_same_keys_share_a_watch() {
 }
 
 #[tokio::test]
-async fn other_calls_are_passed_on_with_what_members_say() {
+async fn other_calls_are_forwarded_with_their_status() {
     let (member, proxy) = proxy(&["--advertise-client-url=http://here:1"]).await;
     let client = client(proxy, "").await;
     let call = client::Call::default();
@@ -131,15 +131,15 @@ async fn other_calls_are_passed_on_with_what_members_say() {
 }
 
 #[tokio::test]
-async fn a_call_ends_with_its_clients_patience() {
+async fn a_call_ends_at_its_deadline() {
     let (_member, proxy) = proxy(&[]).await;
     let call = client::Call::within(Duration::from_millis(100));
-    let answer = client(proxy, "").await.call(&method::STATUS, call, pb::StatusRequest {}).await;
-    assert_eq!(answer.unwrap_err(), client::Error::DeadlineExceeded);
+    let response = client(proxy, "").await.call(&method::STATUS, call, pb::StatusRequest {}).await;
+    assert_eq!(response.unwrap_err(), client::Error::DeadlineExceeded);
 }
 
 #[tokio::test]
-async fn a_lost_member_is_asked_again_and_nobody_hears_anything_twice() {
+async fn a_watch_resumes_without_repeating_events() {
     let (member, proxy) = proxy(&["--namespace=ns/"]).await;
     let mut watcher = Watcher::without_leader(&client(proxy, "").await).telling_created();
     let request =
@@ -164,9 +164,9 @@ async fn plain_http_is_answered_on_the_same_address() {
         tokio::task::spawn_blocking(move || {
             let mut stream = TcpStream::connect(proxy).unwrap();
             write!(stream, "GET {path} HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n").unwrap();
-            let mut answer = String::new();
-            stream.read_to_string(&mut answer).unwrap();
-            answer
+            let mut response = String::new();
+            stream.read_to_string(&mut response).unwrap();
+            response
         })
     };
     let healthy = get("/health").await.unwrap();

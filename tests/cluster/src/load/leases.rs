@@ -1,8 +1,8 @@
 //! A client that grants leases, attaches a key to each, and then renews, revokes or abandons them.
 
 use super::random::Random;
-use super::{CALL_TIMEOUT, Clients, Done, PAUSE_UNCONNECTED, unanswered};
-use crate::api::{Api, Fault};
+use super::{CALL_TIMEOUT, Clients, PAUSE_UNCONNECTED, Recorded, error_outcome};
+use crate::api::{Api, CallError};
 use client::method;
 use history::{Answer, Call, Operation, Outcome, Position, Seen, lease};
 use proto::etcdserverpb as pb;
@@ -23,21 +23,22 @@ enum Fate {
     Kept,
 }
 
-pub async fn run(clients: Arc<Clients>, member: usize, client: u64, mut random: Random) -> Done {
-    let mut lessee = Lessee { clients, client, api: Api::new(member, CALL_TIMEOUT), done: Done::default() };
+pub async fn run(clients: Arc<Clients>, member: usize, client: u64, mut random: Random) -> Recorded {
+    let mut lease_client =
+        LeaseClient { clients, client, api: Api::new(member, CALL_TIMEOUT), done: Recorded::default() };
     for number in 0i64.. {
-        if lessee.clients.are_stopped() {
+        if lease_client.clients.are_stopped() {
             break;
         }
         // The ID is unique within a run.
-        let id = ((lessee.clients.round << 32) + (client << 20)).cast_signed() + number + 1;
+        let id = ((lease_client.clients.round << 32) + (client << 20)).cast_signed() + number + 1;
         let fate = [Fate::Abandoned, Fate::Revoked, Fate::Kept][random.below(3)];
-        if lessee.one(id, fate).await.is_err() {
+        if lease_client.one(id, fate).await.is_err() {
             tokio::time::sleep(PAUSE_UNCONNECTED).await;
         }
         tokio::time::sleep(PAUSE).await;
     }
-    lessee.done
+    lease_client.done
 }
 
 /// The key that is attached to lease `id`.
@@ -51,16 +52,16 @@ pub fn of_key(key: &[u8]) -> Option<i64> {
     i64::from_str_radix(digits, 16).ok()
 }
 
-struct Lessee {
+struct LeaseClient {
     clients: Arc<Clients>,
     client: u64,
     api: Api,
-    done: Done,
+    done: Recorded,
 }
 
-impl Lessee {
+impl LeaseClient {
     /// Grants one lease and carries out its fate. Stops at the first failed call; the recorded history stays valid.
-    async fn one(&mut self, id: i64, fate: Fate) -> Result<(), Fault> {
+    async fn one(&mut self, id: i64, fate: Fate) -> Result<(), CallError> {
         let ttl = if fate == Fate::Abandoned { TTL_ABANDONED } else { TTL_KEPT };
         let called = self.clients.clock.now();
         let granted = self.api.call(&method::LEASE_GRANT, pb::LeaseGrantRequest { ttl, id }).await?;
@@ -89,7 +90,7 @@ impl Lessee {
         }
     }
 
-    async fn put(&mut self, id: i64) -> Result<(), Fault> {
+    async fn put(&mut self, id: i64) -> Result<(), CallError> {
         let call = Call::Put { key: key(id).into(), value: format!("{id:016x}").into(), lease: id };
         let request = pb::PutRequest {
             key: key(id).into(),
@@ -98,19 +99,19 @@ impl Lessee {
             ..Default::default()
         };
         let called = self.clients.clock.now();
-        let answer = self.api.call(&method::PUT, request).await;
+        let response = self.api.call(&method::PUT, request).await;
         let ended = self.clients.clock.now();
-        let outcome = match &answer {
-            Ok(answer) => {
+        let outcome = match &response {
+            Ok(response) => {
                 self.clients.count();
-                let revision = answer.header.unwrap_or_default().revision;
+                let revision = response.header.unwrap_or_default().revision;
                 Outcome::Answered(Answer { revision, seen: Seen::Put })
             }
             // An abandoned lease may expire before the put arrives.
-            Err(fault) => unanswered(fault),
+            Err(error) => error_outcome(error),
         };
         self.done.operations.push(Operation { client: self.client, call, called, ended, outcome });
-        answer.map(|_| ())
+        response.map(|_| ())
     }
 
     fn renewal(&self, called: Position, ttl_seconds: i64) -> lease::Renewal {

@@ -9,8 +9,8 @@ pub use leases::of_key as lease_of_key;
 pub use random::Random;
 
 use crate::Failure;
-use crate::api::Fault;
-use crate::cluster::{PATIENCE, POLL};
+use crate::api::CallError;
+use crate::cluster::{POLL, WAIT_MAX};
 use history::{Operation, Outcome, Position, lease};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -34,7 +34,7 @@ pub struct Clock(Instant);
 
 /// The operations and leases that a load's clients recorded.
 #[derive(Debug, Default)]
-pub struct Done {
+pub struct Recorded {
     pub operations: Vec<Operation>,
     pub leases: Vec<lease::Watched>,
 }
@@ -42,7 +42,7 @@ pub struct Done {
 #[derive(Debug)]
 pub struct Load {
     clients: Arc<Clients>,
-    tasks: JoinSet<Done>,
+    tasks: JoinSet<Recorded>,
 }
 
 /// Shared by all clients of one load.
@@ -53,14 +53,14 @@ struct Clients {
     clock: Clock,
     stopped: AtomicBool,
     /// The number of successful operations.
-    answered: AtomicU64,
+    succeeded: AtomicU64,
 }
 
 impl Load {
     /// Starts clients on each of `members`.
     pub fn start(members: &[usize], round: u64, clock: Clock, random: &mut Random) -> Load {
-        let (stopped, answered) = (AtomicBool::new(false), AtomicU64::new(0));
-        let clients = Arc::new(Clients { round, clock, stopped, answered });
+        let (stopped, succeeded) = (AtomicBool::new(false), AtomicU64::new(0));
+        let clients = Arc::new(Clients { round, clock, stopped, succeeded });
         let mut tasks = JoinSet::new();
         for member in members {
             let base = *member as u64 * CLIENTS_PER_MEMBER_MAX;
@@ -76,12 +76,12 @@ impl Load {
     ///
     /// # Errors
     /// That takes longer than [`WAIT_MAX`].
-    pub async fn more(&self, count: u64) -> Result<(), Failure> {
-        let answered = || self.clients.answered.load(Ordering::Relaxed);
-        let (enough, deadline) = (answered() + count, Instant::now() + PATIENCE);
-        while answered() < enough {
+    pub async fn wait_for_operations(&self, count: u64) -> Result<(), Failure> {
+        let succeeded = || self.clients.succeeded.load(Ordering::Relaxed);
+        let (enough, deadline) = (succeeded() + count, Instant::now() + WAIT_MAX);
+        while succeeded() < enough {
             if Instant::now() > deadline {
-                return Err("hardly any operation is answered though a majority serves".to_owned());
+                return Err("too few operations succeed although a quorum is serving".to_owned());
             }
             tokio::time::sleep(POLL).await;
         }
@@ -96,9 +96,9 @@ impl Load {
     ///
     /// # Errors
     /// A client panicked.
-    pub async fn stop(mut self) -> Result<Done, Failure> {
+    pub async fn stop(mut self) -> Result<Recorded, Failure> {
         self.clients.stopped.store(true, Ordering::Relaxed);
-        let mut all = Done::default();
+        let mut all = Recorded::default();
         while let Some(done) = self.tasks.join_next().await {
             let done = done.map_err(|e| format!("a client: {e}"))?;
             all.operations.extend(done.operations);
@@ -114,7 +114,7 @@ impl Clients {
     }
 
     fn count(&self) {
-        self.answered.fetch_add(1, Ordering::Relaxed);
+        self.succeeded.fetch_add(1, Ordering::Relaxed);
     }
 }
 
@@ -124,7 +124,7 @@ impl Clock {
     }
 
     /// Returns a seed derived from the wall clock.
-    pub fn of_day() -> u64 {
+    pub fn seed() -> u64 {
         let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).expect("after 1970");
         now.as_secs() << 20 | u64::from(now.subsec_micros())
     }
@@ -135,9 +135,9 @@ impl Clock {
 }
 
 /// Returns the outcome to record for a call that ended with an error.
-fn unanswered(fault: &Fault) -> Outcome {
-    match fault {
-        Fault::NotSent(_) | Fault::Refused(_) => Outcome::Failed,
-        Fault::Unknown(_) => Outcome::Unknown,
+fn error_outcome(error: &CallError) -> Outcome {
+    match error {
+        CallError::NotSent(_) | CallError::Refused(_) => Outcome::Failed,
+        CallError::Unknown(_) => Outcome::Unknown,
     }
 }

@@ -1,8 +1,8 @@
 //! A client that reads, puts, swaps and deletes a few keys that all clients share.
 
 use super::random::Random;
-use super::{CALL_TIMEOUT, Clients, Done, PAUSE, PAUSE_UNCONNECTED, unanswered};
-use crate::api::{Api, Fault};
+use super::{CALL_TIMEOUT, Clients, PAUSE, PAUSE_UNCONNECTED, Recorded, error_outcome};
+use crate::api::{Api, CallError};
 use client::method;
 use history::{Answer, Call, Keys, Kv, Operation, Outcome, Seen};
 use prost::bytes::Bytes;
@@ -16,7 +16,7 @@ const KEYS: usize = 8;
 const LARGE_ONE_IN: usize = 10;
 const LARGE_SIZE: usize = 2000;
 
-pub async fn run(clients: Arc<Clients>, member: usize, client: u64, mut random: Random) -> Done {
+pub async fn run(clients: Arc<Clients>, member: usize, client: u64, mut random: Random) -> Recorded {
     let mut api = Api::new(member, CALL_TIMEOUT);
     let mut operations = Vec::new();
     // The mod revision that this client last saw for each key, used for compare-and-swap.
@@ -33,23 +33,23 @@ pub async fn run(clients: Arc<Clients>, member: usize, client: u64, mut random: 
         }
         let call = draw(&format!("register/{:04}/{key}", clients.round), value, seen[key], &mut random);
         let called = clients.clock.now();
-        let answer = perform(&mut api, &call).await;
+        let response = perform(&mut api, &call).await;
         let ended = clients.clock.now();
-        let outcome = match answer {
-            Ok(answer) => {
-                if let Some(revision) = mod_revision(&call, &answer) {
+        let outcome = match response {
+            Ok(response) => {
+                if let Some(revision) = mod_revision(&call, &response) {
                     seen[key] = revision;
                 }
                 clients.count();
-                Outcome::Answered(answer)
+                Outcome::Answered(response)
             }
-            Err(fault) => unanswered(&fault),
+            Err(error) => error_outcome(&error),
         };
         let pause = if outcome == Outcome::Failed { PAUSE_UNCONNECTED } else { PAUSE };
         operations.push(Operation { client, call, called, ended, outcome });
         tokio::time::sleep(pause).await;
     }
-    Done { operations, ..Done::default() }
+    Recorded { operations, ..Recorded::default() }
 }
 
 fn draw(key: &str, value: String, expected: i64, random: &mut Random) -> Call {
@@ -74,9 +74,9 @@ fn all_of_round(key: &str) -> Keys {
 }
 
 /// Returns the key's mod revision according to a response, or 0 if the key does not exist.
-fn mod_revision(call: &Call, answer: &Answer) -> Option<i64> {
-    match &answer.seen {
-        Seen::Put | Seen::Swapped => Some(answer.revision),
+fn mod_revision(call: &Call, response: &Answer) -> Option<i64> {
+    match &response.seen {
+        Seen::Put | Seen::Swapped => Some(response.revision),
         Seen::Found(kvs) if matches!(call, Call::Get { keys: Keys::One(_), .. }) => {
             Some(kvs.first().map_or(0, |kv| kv.mod_revision))
         }
@@ -86,32 +86,32 @@ fn mod_revision(call: &Call, answer: &Answer) -> Option<i64> {
     }
 }
 
-async fn perform(api: &mut Api, call: &Call) -> Result<Answer, Fault> {
+async fn perform(api: &mut Api, call: &Call) -> Result<Answer, CallError> {
     match call.clone() {
         Call::Get { keys, revision, serializable } => {
             let (key, range_end) = ends(keys);
             let request = pb::RangeRequest { key, range_end, revision, serializable, ..Default::default() };
-            let answer = api.call(&method::RANGE, request).await?;
-            let found = answer.kvs.into_iter().map(kv).collect();
-            Ok(Answer { revision: header_revision(answer.header), seen: Seen::Found(found) })
+            let response = api.call(&method::RANGE, request).await?;
+            let found = response.kvs.into_iter().map(kv).collect();
+            Ok(Answer { revision: header_revision(response.header), seen: Seen::Found(found) })
         }
         Call::Put { key, value, lease } => {
             let request = pb::PutRequest { key, value, lease, ..Default::default() };
-            let answer = api.call(&method::PUT, request).await?;
-            Ok(Answer { revision: header_revision(answer.header), seen: Seen::Put })
+            let response = api.call(&method::PUT, request).await?;
+            Ok(Answer { revision: header_revision(response.header), seen: Seen::Put })
         }
         Call::Delete { keys } => {
             let (key, range_end) = ends(keys);
             let request = pb::DeleteRangeRequest { key, range_end, ..Default::default() };
-            let answer = api.call(&method::DELETE_RANGE, request).await?;
-            let seen = Seen::Deleted(answer.deleted.unsigned_abs());
-            Ok(Answer { revision: header_revision(answer.header), seen })
+            let response = api.call(&method::DELETE_RANGE, request).await?;
+            let seen = Seen::Deleted(response.deleted.unsigned_abs());
+            Ok(Answer { revision: header_revision(response.header), seen })
         }
         Call::Swap { key, expected, value } => {
             let put = pb::PutRequest { key: key.clone(), value, ..Default::default() };
-            let answer = api.call(&method::TXN, swap(expected, put)).await?;
-            let seen = if answer.succeeded { Seen::Swapped } else { not_swapped(&answer)? };
-            Ok(Answer { revision: header_revision(answer.header), seen })
+            let response = api.call(&method::TXN, swap(expected, put)).await?;
+            let seen = if response.succeeded { Seen::Swapped } else { not_swapped(&response)? };
+            Ok(Answer { revision: header_revision(response.header), seen })
         }
     }
 }
@@ -134,12 +134,12 @@ fn swap(mod_revision: i64, put: pb::PutRequest) -> pb::TxnRequest {
     }
 }
 
-fn not_swapped(answer: &pb::TxnResponse) -> Result<Seen, Fault> {
-    match answer.responses.first().and_then(|first| first.response.as_ref()) {
+fn not_swapped(response: &pb::TxnResponse) -> Result<Seen, CallError> {
+    match response.responses.first().and_then(|first| first.response.as_ref()) {
         Some(pb::response_op::Response::ResponseRange(range)) => {
             Ok(Seen::NotSwapped(range.kvs.first().cloned().map(kv)))
         }
-        _ => Err(Fault::Unknown("a txn failed without the read it asked for".to_owned())),
+        _ => Err(CallError::Unknown("a txn failed without the read it asked for".to_owned())),
     }
 }
 

@@ -3,7 +3,7 @@
 use super::{CALL_TIMEOUT, Clock};
 use crate::Failure;
 use crate::api::Api;
-use crate::cluster::{PATIENCE, POLL};
+use crate::cluster::{POLL, WAIT_MAX};
 use history::{Change, Position};
 use proto::etcdserverpb as pb;
 use proto::mvccpb::{Event as Wire, event::EventType};
@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
 /// Limit on a watcher's queued events. The watcher stops reading while the queue is full.
-const EVENTS_WAITING_MAX: usize = 1 << 17;
+const QUEUED_EVENTS_MAX: usize = 1 << 17;
 
 /// One change of one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,7 +32,7 @@ pub struct Watcher {
 
 impl Watcher {
     pub fn start(member: usize, clock: Clock) -> Watcher {
-        let (sender, events) = mpsc::channel(EVENTS_WAITING_MAX);
+        let (sender, events) = mpsc::channel(QUEUED_EVENTS_MAX);
         Watcher { member, events, task: tokio::spawn(watch(member, clock, sender)) }
     }
 
@@ -42,7 +42,7 @@ impl Watcher {
     /// No event arrived within [`WAIT_MAX`], or the member canceled the watch.
     pub async fn through(&mut self, revision: i64, from: &mut Vec<Event>) -> Result<(), Failure> {
         while from.last().is_none_or(|event| event.revision < revision) {
-            match tokio::time::timeout(PATIENCE, self.events.recv()).await {
+            match tokio::time::timeout(WAIT_MAX, self.events.recv()).await {
                 Ok(Some(event)) => from.push(event?),
                 Ok(None) => return Err("the watcher has ended".to_owned()),
                 Err(_) => {
@@ -66,15 +66,15 @@ async fn watch(member: usize, clock: Clock, events: mpsc::Sender<Result<Event, F
     let mut api = Api::new(member, CALL_TIMEOUT);
     let mut next = 1;
     while !events.is_closed() {
-        if let Ok((_sender, mut answers)) = api.watch(next).await {
-            while let Ok(Some(answer)) = answers.message().await {
-                if answer.canceled {
-                    let reason = format!("the watch from {next} was canceled: {answer:?}");
+        if let Ok((_sender, mut responses)) = api.watch(next).await {
+            while let Ok(Some(response)) = responses.message().await {
+                if response.canceled {
+                    let reason = format!("the watch from {next} was canceled: {response:?}");
                     // The receiver is gone only when the test is over.
                     let _ = events.send(Err(reason)).await;
                     return;
                 }
-                for event in answer.events {
+                for event in response.events {
                     let event = from_wire(event, clock.now());
                     next = event.revision + 1;
                     if events.send(Ok(event)).await.is_err() {
@@ -96,18 +96,18 @@ pub async fn history(member: usize, first: i64, last: i64, clock: Clock) -> Resu
     if first > last {
         return Ok(events);
     }
-    let (_sender, mut answers) = Api::new(member, CALL_TIMEOUT).watch(first).await?;
+    let (_sender, mut responses) = Api::new(member, CALL_TIMEOUT).watch(first).await?;
     // All events of a revision arrive in one response.
     while events.last().is_none_or(|event| event.revision < last) {
-        let answer: pb::WatchResponse = tokio::time::timeout(PATIENCE, answers.message())
+        let response: pb::WatchResponse = tokio::time::timeout(WAIT_MAX, responses.message())
             .await
-            .map_err(|_| format!("member {member}: the history from {first} to {last} does not come"))?
+            .map_err(|_| format!("member {member}: the history from {first} to {last} timed out"))?
             .map_err(|status| status.to_string())?
             .ok_or("the watch ended")?;
-        if answer.canceled {
-            return Err(format!("member {member}: the watch from {first} was canceled: {answer:?}"));
+        if response.canceled {
+            return Err(format!("member {member}: the watch from {first} was canceled: {response:?}"));
         }
-        events.extend(answer.events.into_iter().map(|event| from_wire(event, clock.now())));
+        events.extend(response.events.into_iter().map(|event| from_wire(event, clock.now())));
     }
     events.retain(|event| event.revision <= last);
     Ok(events)

@@ -3,7 +3,7 @@
 use crate::Failure;
 use crate::api::Api;
 use crate::arguments::Arguments;
-use crate::cluster::{Cluster, PATIENCE, POLL, Setup, status};
+use crate::cluster::{Cluster, POLL, Setup, WAIT_MAX, status};
 use client::method;
 use proto::etcdserverpb as pb;
 use std::path::Path;
@@ -28,12 +28,14 @@ pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Fail
         let setup = Setup { servers: vec![(server.clone(), flags.clone()); 3], ..Setup::default() };
         let cluster = match &mut cluster {
             Some(cluster) => {
-                cluster.renew(&setup)?;
+                cluster.recreate(&setup)?;
                 cluster
             }
             none => none.insert(Cluster::new(directory, &setup)?),
         };
-        found(cluster, name == "compaction", flags).await.map_err(|text| format!("{name} check: {text}"))?;
+        corrupt_and_detect(cluster, name == "compaction", flags)
+            .await
+            .map_err(|text| format!("{name} check: {text}"))?;
     }
     if let Some(cluster) = cluster {
         cluster.remove_files();
@@ -42,48 +44,48 @@ pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Fail
         .to_owned())
 }
 
-async fn found(cluster: &mut Cluster, compact: bool, flags: Vec<String>) -> Result<(), Failure> {
+async fn corrupt_and_detect(cluster: &mut Cluster, compact: bool, flags: Vec<String>) -> Result<(), Failure> {
     cluster.start().await?;
     let put = pb::PutRequest { key: "k".into(), value: RIGHT.into(), ..Default::default() };
     call(1, &method::PUT, put).await?;
-    cluster.same_hash().await?;
+    cluster.compare_hashes().await?;
     let leader = cluster.leader().await?;
     let victim = cluster.numbers().into_iter().find(|number| *number != leader).expect("three members");
     let id = status(victim).await?.header.unwrap_or_default().member_id;
     cluster.member(victim).stop().await?;
-    cluster.member(victim).exchange_in_database(RIGHT, WRONG)?;
+    cluster.member(victim).replace_in_database(RIGHT, WRONG)?;
 
     cluster.member(victim).launch.flags = vec![AT_START.to_owned()];
     cluster.member(victim).start()?;
-    let ended = cluster.member(victim).ended().await?;
+    let ended = cluster.member(victim).wait_for_exit().await?;
     if ended.success() || !cluster.member(victim).has_logged("found data inconsistency with peers") {
-        return Err(format!("it started all the same, or did not say why not ({ended})"));
+        return Err(format!("the corrupt member started, or did not log the cause ({ended})"));
     }
 
     cluster.member(victim).launch.flags = flags;
     cluster.member(victim).start()?;
-    let revision = cluster.serves(victim).await?;
+    let revision = cluster.wait_serving(victim).await?;
     if compact {
         call(leader, &method::COMPACT, pb::CompactionRequest { revision, physical: true }).await?;
     }
-    let deadline = Instant::now() + PATIENCE;
-    while !is_named(leader, id).await? {
+    let deadline = Instant::now() + WAIT_MAX;
+    while !has_corrupt_alarm(leader, id).await? {
         if Instant::now() > deadline {
-            return Err("no alarm names it".to_owned());
+            return Err("the corrupt member has no alarm".to_owned());
         }
         tokio::time::sleep(POLL).await;
     }
     let put = pb::PutRequest { key: "k".into(), ..Default::default() };
     match call(leader, &method::PUT, put).await {
         Err(text) if text.ends_with("etcdserver: corrupt cluster") => Ok(()),
-        other => Err(format!("a put came to {other:?}")),
+        other => Err(format!("a put returned {other:?}")),
     }
 }
 
 /// Whether member `id` has a CORRUPT alarm. Any other alarm is an error.
-async fn is_named(asked: usize, id: u64) -> Result<bool, Failure> {
+async fn has_corrupt_alarm(via: usize, id: u64) -> Result<bool, Failure> {
     let get = pb::AlarmRequest { action: pb::alarm_request::AlarmAction::Get as i32, ..Default::default() };
-    let alarms = call(asked, &method::ALARM, get).await?.alarms;
+    let alarms = call(via, &method::ALARM, get).await?.alarms;
     let expected = pb::AlarmMember { member_id: id, alarm: pb::AlarmType::Corrupt as i32 };
     if alarms.iter().any(|alarm| *alarm != expected) {
         return Err(format!("alarms {alarms:?}, but only {id:x} is wrong"));

@@ -4,7 +4,7 @@
 use crate::Failure;
 use crate::api::Api;
 use crate::arguments::Arguments;
-use crate::cluster::{Cluster, PATIENCE, Setup};
+use crate::cluster::{Cluster, Setup, WAIT_MAX};
 use client::method;
 use proto::etcdserverpb as pb;
 use std::path::Path;
@@ -24,7 +24,7 @@ pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Fail
         let setup = Setup { servers: vec![(server.clone(), Vec::new()); MEMBERS], ..Setup::default() };
         let cluster = match &mut cluster {
             Some(cluster) => {
-                cluster.renew(&setup)?;
+                cluster.recreate(&setup)?;
                 cluster
             }
             none => none.insert(Cluster::new(directory, &setup)?),
@@ -37,7 +37,7 @@ pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Fail
         times.sort_unstable();
         let at = |percent: usize| times[(times.len() - 1) * percent / 100].as_millis();
         println!("{}: {times:?}", server.display());
-        text.push(format!("{} median {} ms, least {}, most {}", server.display(), at(50), at(0), at(100)));
+        text.push(format!("{} median {} ms, min {}, max {}", server.display(), at(50), at(0), at(100)));
     }
     if let Some(cluster) = cluster {
         cluster.remove_files();
@@ -61,14 +61,14 @@ async fn one(cluster: &mut Cluster) -> Result<Duration, Failure> {
         if put(&mut apis[tries % count]).await {
             break died.elapsed();
         }
-        if died.elapsed() > PATIENCE {
+        if died.elapsed() > WAIT_MAX {
             return Err("no write succeeds after the leader's death".to_owned());
         }
         tries += 1;
         tokio::time::sleep(PAUSE).await;
     };
     cluster.member(leader).start()?;
-    cluster.all_serve().await?;
+    cluster.wait_all_serving().await?;
     Ok(time)
 }
 

@@ -4,7 +4,7 @@ use crate::Failure;
 use crate::api::Api;
 use crate::arguments::Arguments;
 use crate::audit::Audit;
-use crate::cluster::{Cluster, PATIENCE, POLL, Setup, status};
+use crate::cluster::{Cluster, POLL, Setup, WAIT_MAX, status};
 use crate::load::{CALL_TIMEOUT, Clock, Load, Random};
 use crate::release::Release;
 use client::method;
@@ -29,7 +29,7 @@ const LONG_MS: u64 = 6000;
 const AWAY: Duration = Duration::from_millis(2000);
 const CATCHING_UP_MS: usize = 400;
 /// The number of operations that must succeed after a fault has healed.
-const ANSWERED_AFTER: u64 = 600;
+const OPERATIONS_AFTER: u64 = 600;
 /// How long to wait for a member with a full disk to exit. It may not need more space for a while.
 const FULL_DISK_WAIT: Duration = Duration::from_secs(4);
 /// The size of each member's tmpfs in MiB, for log segments of 64 MiB and the database.
@@ -121,28 +121,31 @@ const BY_ETCDCTL: [Fault; 3] = [Fault::LoseHostOfLeader, Fault::LoseHostOfFollow
 pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Failure> {
     let servers = servers(arguments)?;
     let rounds = arguments.number("rounds", 50)?;
-    let seed = arguments.number("seed", u64::from(std::process::id()) ^ Clock::of_day())?;
+    let seed = arguments.number("seed", u64::from(std::process::id()) ^ Clock::seed())?;
     println!("cluster faults: seed {seed}");
     let mut random = Random::new(seed);
     let setup = Setup { servers: with_flags(servers)?, spare: 0, disk_size: Some(DISK_SIZE) };
     let mut cluster = Cluster::new(directory, &setup)?;
     let etcdctl = arguments.text("etcdctl").map(|_| arguments.file("etcdctl")).transpose()?;
-    let mut plan =
-        Plan { faults: drawn(arguments)?, waiting: Vec::new(), etcdctl: etcdctl.unwrap_or_default() };
-    let mut sum = Sum::default();
+    let mut plan = Plan {
+        faults: selected_faults(arguments)?,
+        waiting: Vec::new(),
+        etcdctl: etcdctl.unwrap_or_default(),
+    };
+    let mut totals = Totals::default();
     for first in (0..rounds).step_by(usize::try_from(ROUNDS_PER_CLUSTER).expect("a small number")) {
         if first > 0 {
-            cluster.renew(&setup)?;
+            cluster.recreate(&setup)?;
         }
         let last = rounds.min(first + ROUNDS_PER_CLUSTER);
-        one_cluster(&mut cluster, first..last, &mut plan, &mut random, &mut sum)
+        one_cluster(&mut cluster, first..last, &mut plan, &mut random, &mut totals)
             .await
             .map_err(|text| format!("{text}\n(seed {seed}, logs in {})", directory.display()))?;
     }
     cluster.remove_files();
     Ok(format!(
-        "{rounds} faults, {} operations answered, all as a single store would; undecided searches: {}",
-        sum.answered, sum.undecided
+        "{rounds} faults, {} successful operations, no violation; undecided searches: {}",
+        totals.succeeded, totals.undecided
     ))
 }
 
@@ -169,7 +172,7 @@ pub fn with_flags(servers: Vec<PathBuf>) -> Result<Vec<(PathBuf, Vec<String>)>, 
 }
 
 /// Returns the faults that `--fault` selects: one by name, the host losses for `hosts`, or by default all available.
-fn drawn(arguments: &Arguments) -> Result<Vec<Fault>, Failure> {
+fn selected_faults(arguments: &Arguments) -> Result<Vec<Fault>, Failure> {
     let possible = |fault: &Fault| arguments.text("etcdctl").is_some() || !BY_ETCDCTL.contains(fault);
     let name = match arguments.text("fault") {
         None => return Ok(FAULTS.into_iter().filter(possible).collect()),
@@ -201,8 +204,8 @@ impl Plan {
 }
 
 #[derive(Debug, Default)]
-struct Sum {
-    answered: usize,
+struct Totals {
+    succeeded: usize,
     undecided: usize,
 }
 
@@ -211,7 +214,7 @@ async fn one_cluster(
     rounds: std::ops::Range<u64>,
     plan: &mut Plan,
     random: &mut Random,
-    sum: &mut Sum,
+    totals: &mut Totals,
 ) -> Result<(), Failure> {
     cluster.start().await?;
     let clock = Clock::start();
@@ -228,20 +231,24 @@ async fn one_cluster(
         };
         checked.map_err(|text| format!("round {round}, {fault:?}: {text}"))?;
         if round % ROUNDS_PER_COMPACTION == ROUNDS_PER_COMPACTION - 1 {
-            compact(audit.judged(), random).await.map_err(|text| format!("round {round}: {text}"))?;
+            compact(audit.verified(), random).await.map_err(|text| format!("round {round}: {text}"))?;
         }
-        println!("round {round}: {fault:?}, revision {}, {} ms", audit.judged(), began.elapsed().as_millis());
+        println!(
+            "round {round}: {fault:?}, revision {}, {} ms",
+            audit.verified(),
+            began.elapsed().as_millis()
+        );
     }
-    audit.check_ends(cluster).await?;
-    sum.answered += audit.answered();
-    sum.undecided += audit.undecided;
+    audit.check_lease_expiry(cluster).await?;
+    totals.succeeded += audit.succeeded();
+    totals.undecided += audit.undecided;
     Ok(())
 }
 
 async fn compact(revision: i64, random: &mut Random) -> Result<(), Failure> {
     let member = random.below(MEMBERS) + 1;
     let request = pb::CompactionRequest { revision, physical: false };
-    Api::new(member, PATIENCE).call(&method::COMPACT, request).await.map(|_| ()).map_err(Failure::from)
+    Api::new(member, WAIT_MAX).call(&method::COMPACT, request).await.map(|_| ()).map_err(Failure::from)
 }
 
 /// Injects a fault under load, heals it, and waits until operations succeed again.
@@ -277,8 +284,8 @@ async fn inject(
         tokio::time::sleep(Duration::from_millis(during_ms)).await;
     }
     heal(cluster, fault)?;
-    cluster.all_serve().await?;
-    load.more(ANSWERED_AFTER).await
+    cluster.wait_all_serving().await?;
+    load.wait_for_operations(OPERATIONS_AFTER).await
 }
 
 async fn begin(
@@ -316,7 +323,7 @@ async fn begin(
         Fault::SlowLeader => network.slow_down(leader),
         Fault::SlowAll => (1..=MEMBERS).try_for_each(|number| network.slow_down(number)),
         Fault::SlowCatchingUp => {
-            away(cluster, follower).await?;
+            fall_behind(cluster, follower).await?;
             cluster.network.slow_down(follower)?;
             cluster.member(follower).start()
         }
@@ -335,14 +342,14 @@ async fn begin(
 }
 
 /// Kills a member and waits long enough for the others to compact the log entries that it misses.
-async fn away(cluster: &mut Cluster, number: usize) -> Result<(), Failure> {
+async fn fall_behind(cluster: &mut Cluster, number: usize) -> Result<(), Failure> {
     cluster.member(number).kill()?;
     tokio::time::sleep(AWAY).await;
     Ok(())
 }
 
 async fn kill_catching_up(cluster: &mut Cluster, number: usize, random: &mut Random) -> Result<(), Failure> {
-    away(cluster, number).await?;
+    fall_behind(cluster, number).await?;
     cluster.member(number).start()?;
     tokio::time::sleep(Duration::from_millis(random.below(CATCHING_UP_MS) as u64)).await;
     cluster.member(number).kill()
@@ -358,7 +365,7 @@ async fn move_leader(leader: usize, to: usize) -> Result<(), Failure> {
 
 async fn defragment(members: &[usize]) -> Result<(), Failure> {
     for member in members {
-        Api::new(*member, PATIENCE).call(&method::DEFRAGMENT, pb::DefragmentRequest {}).await?;
+        Api::new(*member, WAIT_MAX).call(&method::DEFRAGMENT, pb::DefragmentRequest {}).await?;
     }
     Ok(())
 }

@@ -4,7 +4,7 @@
 use crate::Failure;
 use crate::api::Api;
 use crate::arguments::Arguments;
-use crate::cluster::{Cluster, PATIENCE, Setup, status};
+use crate::cluster::{Cluster, Setup, WAIT_MAX, status};
 use client::method;
 use proto::etcdserverpb as pb;
 use std::path::Path;
@@ -44,12 +44,12 @@ pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Fail
     let began = Instant::now();
     let while_away = load(&mut cluster, &serving, &Arc::new(Writers::up_to(writes)), None).await?;
     println!("{writes} writes in {:.1} s, member {away} away: {while_away}", began.elapsed().as_secs_f64());
-    let target = cluster.serves(leader).await?;
+    let target = cluster.wait_serving(leader).await?;
     cluster.member(away).start()?;
     let while_catching_up =
         load(&mut cluster, &serving, &Arc::new(Writers::up_to(u64::MAX)), Some((away, target))).await?;
     println!("member {away} catches up: {while_catching_up}");
-    cluster.same_hash().await?;
+    cluster.compare_hashes().await?;
     cluster.remove_files();
     Ok(format!("caught up with {writes} writes, equal hashes"))
 }
@@ -88,7 +88,7 @@ async fn load(
         {
             if status(away).await.is_ok_and(|status| status.header.unwrap_or_default().revision >= revision) {
                 caught_up = Some(began.elapsed());
-            } else if began.elapsed() > PATIENCE * 10 {
+            } else if began.elapsed() > WAIT_MAX * 10 {
                 return Err(format!("member {away} does not catch up:\n{}", cluster.member(away).tail()));
             }
         }
@@ -109,7 +109,7 @@ async fn load(
     let memory: Vec<String> = most.iter().map(|bytes| format!("{} MiB", bytes >> 20)).collect();
     let after = caught_up.map_or(String::new(), |at| format!("after {:.1} s, ", at.as_secs_f64()));
     Ok(format!(
-        "{after}{} puts, {failed} failed, {:.1} ms median, {:.1} p99, {:.1} p999, {:.1} most; resident at most {}",
+        "{after}{} puts, {failed} failed, {:.1} ms median, {:.1} p99, {:.1} p999, {:.1} max; resident at most {}",
         latencies.len(),
         at(500),
         at(990),

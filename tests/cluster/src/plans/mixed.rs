@@ -6,8 +6,8 @@ use crate::Failure;
 use crate::api::Api;
 use crate::arguments::{Arguments, absolute};
 use crate::audit::Audit;
-use crate::cluster::{Cluster, PATIENCE, Setup, cluster_version};
-use crate::load::{Clock, Done, Load, Random};
+use crate::cluster::{Cluster, Setup, WAIT_MAX, cluster_version};
+use crate::load::{Clock, Load, Random, Recorded};
 use crate::release::Release;
 use client::method;
 use history::Outcome;
@@ -28,7 +28,7 @@ const PUT_TRIES_MAX: usize = 3;
 /// The log message of a member that has received a snapshot.
 const RECEIVED: &str = "received and saved database snapshot";
 /// The number of operations that must succeed before, during and after each member's switch.
-const ANSWERED: u64 = 300;
+const OPERATIONS: u64 = 300;
 
 /// The binaries and flags of one Go release and of Quorate.
 struct Pair {
@@ -88,7 +88,7 @@ async fn fresh<'a>(
     };
     let cluster = match cluster {
         Some(cluster) => {
-            cluster.renew(&setup)?;
+            cluster.recreate(&setup)?;
             cluster
         }
         none => none.insert(Cluster::new(directory, &setup)?),
@@ -102,42 +102,42 @@ async fn joins_and_leads(slot: &mut Option<Cluster>, directory: &Path, pair: &Pa
     let cluster = fresh(slot, directory, &pair.go, &pair.go_flags, 2).await?;
     put_many(&[1, 2], 0..200).await?;
     let ours = cluster.join(&pair.ours, pair.our_flags.clone()).await?;
-    cluster.same_hash().await?;
-    cluster.lead(1).await?;
-    served_by_all(cluster).await?;
+    cluster.compare_hashes().await?;
+    cluster.make_leader(1).await?;
+    check_forwarding(cluster).await?;
     // With one Go member stopped, every commit needs the Quorate member.
     cluster.member(2).stop().await?;
     put_many(&[1, ours], 200..400).await?;
     cluster.member(2).start()?;
-    cluster.all_serve().await?;
-    cluster.lead(ours).await?;
-    served_by_all(cluster).await?;
+    cluster.wait_all_serving().await?;
+    cluster.make_leader(ours).await?;
+    check_forwarding(cluster).await?;
     put_many(&[1, 2, ours], 400..600).await?;
     // A stopped Go member catches up from the Quorate leader.
     cluster.member(2).stop().await?;
     put_many(&[1, ours], 600..1400).await?;
     cluster.member(2).start()?;
-    cluster.all_serve().await?;
-    cluster.same_hash().await?;
+    cluster.wait_all_serving().await?;
+    cluster.compare_hashes().await?;
     check_version(cluster, pair).await?;
-    cluster.lead(1).await?;
+    cluster.make_leader(1).await?;
     cluster.leave().await?;
-    cluster.all_serve().await?;
+    cluster.wait_all_serving().await?;
     println!("{}: ours joined, voted, led, was removed", pair.release);
     Ok(())
 }
 
 /// Checks on every member the calls that a follower forwards to the leader.
-async fn served_by_all(cluster: &mut Cluster) -> Result<(), Failure> {
+async fn check_forwarding(cluster: &mut Cluster) -> Result<(), Failure> {
     for number in cluster.numbers() {
         let at = |text: Failure| format!("at member {number}: {text}");
-        serves_all(number).await.map_err(at)?;
+        check_forwarding_at(number).await.map_err(at)?;
     }
     Ok(())
 }
 
-async fn serves_all(number: usize) -> Result<(), Failure> {
-    let mut api = Api::new(number, PATIENCE);
+async fn check_forwarding_at(number: usize) -> Result<(), Failure> {
+    let mut api = Api::new(number, WAIT_MAX);
     let key = format!("served/{number}");
     let granted = api.call(&method::LEASE_GRANT, pb::LeaseGrantRequest { ttl: 100, id: 0 }).await?;
     let put = pb::PutRequest {
@@ -184,11 +184,11 @@ async fn takes_over(slot: &mut Option<Cluster>, directory: &Path, pair: &Pair) -
         }
         check_version(cluster, pair).await?;
     }
-    audit.check_ends(cluster).await?;
+    audit.check_lease_expiry(cluster).await?;
     println!(
         "{}: ours took over member by member and gave back, {} operations",
         pair.release,
-        audit.answered()
+        audit.succeeded()
     );
     Ok(())
 }
@@ -200,19 +200,19 @@ async fn change(
     flags: &[String],
     load: &Load,
 ) -> Result<(), Failure> {
-    load.more(ANSWERED).await?;
+    load.wait_for_operations(OPERATIONS).await?;
     cluster.member(number).stop().await?;
-    load.more(ANSWERED).await?;
+    load.wait_for_operations(OPERATIONS).await?;
     let member = cluster.member(number);
     member.server = server.to_owned();
     member.launch.flags = flags.to_vec();
     member.start()?;
-    cluster.all_serve().await?;
-    load.more(ANSWERED).await
+    cluster.wait_all_serving().await?;
+    load.wait_for_operations(OPERATIONS).await
 }
 
 /// Checks that only calls to the restarted member have an unknown outcome.
-fn none_failed(done: &Done, away: usize) -> Result<(), Failure> {
+fn none_failed(done: &Recorded, away: usize) -> Result<(), Failure> {
     let elsewhere = |client: u64| Load::member_of(client) != away;
     let failed = done.operations.iter().find(|o| o.outcome == Outcome::Unknown && elsewhere(o.client));
     match failed {
@@ -240,14 +240,14 @@ async fn snapshots(slot: &mut Option<Cluster>, directory: &Path, pair: &Pair) ->
         let writes = if from.1.len() > 1 { WRITES } else { WRITES_3_4 };
         put_many(&[1, 2, 3], 0..writes).await?;
         let joined = cluster.join(to.0, to.1.clone()).await?;
-        cluster.same_hash().await?;
+        cluster.compare_hashes().await?;
         if !cluster.member(joined).has_logged(RECEIVED) {
             return Err(format!("{} joined without a snapshot from {}", to.2, from.2));
         }
-        cluster.lead(joined).await?;
-        served_by_all(cluster).await?;
+        cluster.make_leader(joined).await?;
+        check_forwarding(cluster).await?;
         users::shared(&cluster.numbers()).await.map_err(|text| format!("users, {} leads: {text}", to.2))?;
-        cluster.same_hash().await?;
+        cluster.compare_hashes().await?;
     }
     println!("{}: snapshots both ways, shared users", pair.release);
     Ok(())
@@ -260,7 +260,7 @@ async fn put_many(members: &[usize], numbers: std::ops::Range<usize>) -> Result<
         let member = members[writer % members.len()];
         let own: Vec<usize> = numbers.clone().skip(writer).step_by(WRITERS).collect();
         writers.spawn(async move {
-            let mut api = Api::new(member, PATIENCE);
+            let mut api = Api::new(member, WAIT_MAX);
             for number in own {
                 let (key, value) = (format!("many/{number:06}"), format!("{number:064}"));
                 let request = pb::PutRequest { key: key.into(), value: value.into(), ..Default::default() };

@@ -19,7 +19,7 @@ pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Fail
     let setup = Setup { servers: with_flags(vec![old.clone(); MEMBERS])?, ..Setup::default() };
     let mut cluster = Cluster::new(directory, &setup)?;
     cluster.start().await?;
-    let (clock, mut random) = (Clock::start(), Random::new(Clock::of_day()));
+    let (clock, mut random) = (Clock::start(), Random::new(Clock::seed()));
     let mut audit = Audit::start(&cluster.numbers(), clock);
     let steps = [&new, &old].into_iter().flat_map(|server| (1..=MEMBERS).map(move |number| (number, server)));
     for (round, (number, server)) in (0..).zip(steps) {
@@ -28,26 +28,26 @@ pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Fail
         exchange(&mut cluster, &load, number, server).await.map_err(failed)?;
         audit.check(&mut cluster, load.stop().await?).await.map_err(failed)?;
     }
-    audit.check_ends(&mut cluster).await?;
-    let revision = cluster.same_hash().await?;
+    audit.check_lease_expiry(&mut cluster).await?;
+    let revision = cluster.compare_hashes().await?;
     cluster.remove_files();
     Ok(format!(
-        "there and back: {} operations answered, none lost, equal hashes at revision {revision}",
-        audit.answered()
+        "upgraded and downgraded: {} successful operations, none lost, equal hashes at revision {revision}",
+        audit.succeeded()
     ))
 }
 
 async fn exchange(cluster: &mut Cluster, load: &Load, number: usize, server: &Path) -> Result<(), Failure> {
-    load.more(OPERATIONS).await?;
+    load.wait_for_operations(OPERATIONS).await?;
     // Kill one member, so that the other build must also recover from a crash.
     match number {
         MEMBERS => cluster.member(number).kill()?,
         _ => cluster.member(number).stop().await?,
     }
-    load.more(OPERATIONS).await?;
+    load.wait_for_operations(OPERATIONS).await?;
     cluster.member(number).server = server.to_owned();
     cluster.member(number).start()?;
-    cluster.all_serve().await?;
-    cluster.lead(number).await?;
-    load.more(OPERATIONS).await
+    cluster.wait_all_serving().await?;
+    cluster.make_leader(number).await?;
+    load.wait_for_operations(OPERATIONS).await
 }

@@ -30,7 +30,7 @@ pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Fail
     for (round, order) in ORDERS.iter().enumerate() {
         let started = format!("members started {order:?} (number, ms)");
         if round > 0 {
-            cluster.renew(&setup)?;
+            cluster.recreate(&setup)?;
         }
         follow(&mut cluster, order, &etcdctl).await.map_err(|text| format!("{started}: {text}"))?;
         println!("{started}: served");
@@ -46,13 +46,13 @@ async fn follow(cluster: &mut Cluster, order: &[(usize, u64)], etcdctl: &Path) -
         if place == 2 && at - passed > 5000 {
             // A majority serves without the third.
             for (number, _) in &order[..2] {
-                cluster.serves(*number).await?;
+                cluster.wait_serving(*number).await?;
             }
         }
         passed = *at;
         cluster.member(*number).start()?;
     }
-    cluster.all_serve().await?;
+    cluster.wait_all_serving().await?;
     let one = |number: usize| client_url(number);
     let all = [one(1), one(2), one(3)].join(",");
     let ctl = Etcdctl { program: etcdctl };
@@ -101,7 +101,7 @@ impl Etcdctl<'_> {
         command.arg("--endpoints").arg(endpoints).args(arguments).stdin(Stdio::null()).kill_on_drop(true);
         let output = tokio::time::timeout(COMMAND_TIMEOUT, command.output())
             .await
-            .map_err(|_| format!("{named} does not end"))?
+            .map_err(|_| format!("{named} does not exit"))?
             .map_err(|e| format!("{named}: {e}"))?;
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         if output.status.success() {

@@ -2,7 +2,7 @@
 
 use crate::Failure;
 use crate::api::Api;
-use crate::cluster::PATIENCE;
+use crate::cluster::WAIT_MAX;
 use client::method;
 use proto::{authpb, etcdserverpb as pb};
 use std::time::Duration;
@@ -25,9 +25,9 @@ pub async fn shared(members: &[usize]) -> Result<(), Failure> {
     at(last).call(&method::AUTH_ENABLE, pb::AuthEnableRequest {}).await?;
     for logged_in_at in members {
         let token = log_in(*logged_in_at, USER, USER).await?;
-        for asked in members {
-            let step = |text| format!("with a token of member {logged_in_at} at member {asked}: {text}");
-            may_do_what_is_granted(*asked, &token).await.map_err(step)?;
+        for via in members {
+            let step = |text| format!("with a token of member {logged_in_at} at member {via}: {text}");
+            check_permissions(*via, &token).await.map_err(step)?;
         }
     }
     let mut root = at(first).with_token(log_in(first, ROOT, ROOT).await?);
@@ -48,7 +48,7 @@ pub async fn shared(members: &[usize]) -> Result<(), Failure> {
 }
 
 fn at(member: usize) -> Api {
-    Api::new(member, PATIENCE)
+    Api::new(member, WAIT_MAX)
 }
 
 /// Creates a user whose password equals the user name, and grants it a new role.
@@ -67,12 +67,12 @@ async fn log_in(member: usize, name: &str, password: &str) -> Result<String, Fai
     Ok(at(member).call(&method::AUTHENTICATE, request).await?.token)
 }
 
-async fn may_do_what_is_granted(member: usize, token: &str) -> Result<(), Failure> {
+async fn check_permissions(member: usize, token: &str) -> Result<(), Failure> {
     let mut api = at(member).with_token(token.to_owned());
     let put = |key: &'static str| pb::PutRequest { key: key.into(), value: "v".into(), ..Default::default() };
     let mut tries = 0;
-    while let Err(fault) = api.call(&method::PUT, put("alice/key")).await {
-        let text = Failure::from(fault);
+    while let Err(error) = api.call(&method::PUT, put("alice/key")).await {
+        let text = Failure::from(error);
         tries += 1;
         if tries == TRIES_MAX || !text.contains("invalid auth token") {
             return Err(text);

@@ -58,7 +58,7 @@ impl Registry {
         let grant = LeaseGrantRequest { ttl, id: 0 };
         let lease = client.call(&method::LEASE_GRANT, Call::default(), grant).await?.id;
         let (mut key, mut end) = (Bytes::from(format!("{}/{url}", self.prefix)), Bytes::new());
-        self.store.namespace.enter(&mut key, &mut end);
+        self.store.namespace.add_prefix(&mut key, &mut end);
         let put = PutRequest { key, value: describe(url).into(), lease, ..PutRequest::default() };
         client.call(&method::PUT, Call::default(), put).await?;
         Ok(KeepAlive::new(&client, lease))
@@ -79,7 +79,7 @@ impl Registry {
         let client = self.upstream().client();
         let mut key = Bytes::from(format!("{}/", self.prefix));
         let mut range_end = Bytes::from(prefix_range_end(&key));
-        self.store.namespace.enter(&mut key, &mut range_end);
+        self.store.namespace.add_prefix(&mut key, &mut range_end);
         let all = RangeRequest { key: key.clone(), range_end: range_end.clone(), ..RangeRequest::default() };
         let found = client.call(&method::RANGE, Call::default(), all).await?;
         let known = found.kvs.iter().filter_map(entry).take(PROXIES_MAX).collect();
@@ -133,7 +133,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_one_proxy_writes_another_reads() {
+    fn a_registration_round_trips() {
         let value = describe("http://a:1");
         assert!(
             value.starts_with("{\"Op\":0,\"Addr\":\"http://a:1\",\"Metadata\":\"{\\\"name\\\":"),

@@ -19,7 +19,7 @@ const CHANGES_MAX: usize = 1024;
 
 /// Identifies a cacheable range request.
 #[derive(Clone, Debug)]
-pub struct Question {
+pub struct Query {
     /// The cache key: the caller's token and the encoded request.
     pub id: Vec<u8>,
     pub keys: Keys,
@@ -29,13 +29,13 @@ pub struct Question {
 
 /// The number of invalidations so far, taken when a request is sent upstream.
 #[derive(Clone, Copy, Debug)]
-pub struct Moment(u64);
+pub struct Generation(u64);
 
 #[derive(Debug, PartialEq, Eq)]
-pub enum Found {
-    Answer(Bytes),
+pub enum Lookup {
+    Hit(Bytes),
     Compacted,
-    Nothing,
+    Miss,
 }
 
 #[derive(Debug, Default)]
@@ -55,40 +55,40 @@ struct Inner {
 
 #[derive(Debug)]
 struct Entry {
-    answer: Bytes,
+    cached: Bytes,
     keys: Keys,
     revision: i64,
     used: u64,
 }
 
 impl Cache {
-    pub fn now(&self) -> Moment {
-        Moment(self.lock().changes_total)
+    pub fn generation(&self) -> Generation {
+        Generation(self.lock().changes_total)
     }
 
-    pub fn get(&self, question: &Question) -> Found {
+    pub fn get(&self, query: &Query) -> Lookup {
         let mut inner = self.lock();
-        if question.revision > 0 && question.revision < inner.compacted {
-            inner.remove(&question.id);
-            return Found::Compacted;
+        if query.revision > 0 && query.revision < inner.compacted {
+            inner.remove(&query.id);
+            return Lookup::Compacted;
         }
-        inner.touch(&question.id).map_or(Found::Nothing, Found::Answer)
+        inner.touch(&query.id).map_or(Lookup::Miss, Lookup::Hit)
     }
 
-    pub fn add(&self, question: Question, answer: Bytes, asked: Moment) {
+    pub fn add(&self, query: Query, cached: Bytes, sent_at: Generation) {
         let mut inner = self.lock();
-        let compacted = question.revision > 0 && question.revision < inner.compacted;
-        let changed = question.revision == 0 && inner.changed_since(asked, &question.keys);
-        if compacted || changed || answer.len() > BYTES_MAX {
+        let compacted = query.revision > 0 && query.revision < inner.compacted;
+        let changed = query.revision == 0 && inner.changed_since(sent_at, &query.keys);
+        if compacted || changed || cached.len() > BYTES_MAX {
             return;
         }
-        inner.remove(&question.id);
-        inner.bytes += answer.len();
+        inner.remove(&query.id);
+        inner.bytes += cached.len();
         inner.uses_total += 1;
         let used = inner.uses_total;
-        inner.uses.insert(used, question.id.clone());
-        let Question { id, keys, revision } = question;
-        inner.entries.insert(id, Entry { answer, keys, revision, used });
+        inner.uses.insert(used, query.id.clone());
+        let Query { id, keys, revision } = query;
+        inner.entries.insert(id, Entry { cached, keys, revision, used });
         while inner.entries.len() > ENTRIES_MAX || inner.bytes > BYTES_MAX {
             let Some((_, oldest)) = inner.uses.pop_first() else { break };
             inner.remove(&oldest);
@@ -130,18 +130,18 @@ impl Inner {
         self.uses_total += 1;
         entry.used = self.uses_total;
         self.uses.insert(entry.used, id);
-        Some(entry.answer.clone())
+        Some(entry.cached.clone())
     }
 
     fn remove(&mut self, id: &[u8]) {
         if let Some(entry) = self.entries.remove(id) {
             self.uses.remove(&entry.used);
-            self.bytes -= entry.answer.len();
+            self.bytes -= entry.cached.len();
         }
     }
 
-    fn changed_since(&self, moment: Moment, keys: &Keys) -> bool {
-        let since = usize::try_from(self.changes_total - moment.0).unwrap_or(usize::MAX);
+    fn changed_since(&self, generation: Generation, keys: &Keys) -> bool {
+        let since = usize::try_from(self.changes_total - generation.0).unwrap_or(usize::MAX);
         since > self.changes.len() || self.changes.iter().rev().take(since).any(|change| change.overlap(keys))
     }
 }
@@ -154,57 +154,57 @@ mod tests {
         Keys { key: key.into(), end: end.into() }
     }
 
-    fn question(key: &'static str, end: &'static str, revision: i64) -> Question {
-        Question { id: format!("{key}-{end}-{revision}").into(), keys: keys(key, end), revision }
+    fn query(key: &'static str, end: &'static str, revision: i64) -> Query {
+        Query { id: format!("{key}-{end}-{revision}").into(), keys: keys(key, end), revision }
     }
 
-    fn keep(cache: &Cache, question: &Question) {
-        cache.add(question.clone(), "x".into(), cache.now());
+    fn keep(cache: &Cache, query: &Query) {
+        cache.add(query.clone(), "x".into(), cache.generation());
     }
 
     #[test]
-    fn what_is_written_is_forgotten_and_old_revisions_are_not() {
+    fn a_write_invalidates_only_reads_of_the_current_revision() {
         let cache = Cache::default();
-        let (newest, old, other) = (question("a", "c", 0), question("a", "c", 3), question("x", "", 0));
-        for question in [&newest, &old, &other] {
-            keep(&cache, question);
+        let (newest, old, other) = (query("a", "c", 0), query("a", "c", 3), query("x", "", 0));
+        for query in [&newest, &old, &other] {
+            keep(&cache, query);
         }
         cache.invalidate(keys("b", ""));
-        assert_eq!(cache.get(&newest), Found::Nothing);
-        assert_eq!(cache.get(&old), Found::Answer("x".into()));
-        assert_eq!(cache.get(&other), Found::Answer("x".into()));
+        assert_eq!(cache.get(&newest), Lookup::Miss);
+        assert_eq!(cache.get(&old), Lookup::Hit("x".into()));
+        assert_eq!(cache.get(&other), Lookup::Hit("x".into()));
         cache.compact(4);
-        assert_eq!(cache.get(&old), Found::Compacted);
+        assert_eq!(cache.get(&old), Lookup::Compacted);
         assert_eq!(cache.len(), 1);
     }
 
     #[test]
-    fn an_answer_that_was_overtaken_by_a_write_is_not_kept() {
+    fn a_read_that_overlaps_a_write_is_not_cached() {
         let cache = Cache::default();
-        let (asked, a) = (cache.now(), question("a", "", 0));
+        let (sent_at, a) = (cache.generation(), query("a", "", 0));
         cache.invalidate(keys("b", ""));
-        cache.add(a.clone(), "1".into(), asked);
-        assert_eq!(cache.get(&a), Found::Answer("1".into()));
+        cache.add(a.clone(), "1".into(), sent_at);
+        assert_eq!(cache.get(&a), Lookup::Hit("1".into()));
         cache.invalidate(keys("a", ""));
-        cache.add(a.clone(), "1".into(), asked);
-        assert_eq!(cache.get(&a), Found::Nothing);
+        cache.add(a.clone(), "1".into(), sent_at);
+        assert_eq!(cache.get(&a), Lookup::Miss);
         for _ in 0..CHANGES_MAX {
             cache.invalidate(keys("b", ""));
         }
-        cache.add(a.clone(), "1".into(), asked);
-        assert_eq!(cache.get(&a), Found::Nothing);
+        cache.add(a.clone(), "1".into(), sent_at);
+        assert_eq!(cache.get(&a), Lookup::Miss);
     }
 
     #[test]
-    fn the_longest_unused_goes_first() {
+    fn the_least_recently_used_entry_is_evicted() {
         let cache = Cache::default();
         for revision in 1..=ENTRIES_MAX as i64 {
-            keep(&cache, &question("a", "", revision));
+            keep(&cache, &query("a", "", revision));
         }
-        assert_eq!(cache.get(&question("a", "", 1)), Found::Answer("x".into()));
-        keep(&cache, &question("b", "", 1));
-        assert_eq!(cache.get(&question("a", "", 2)), Found::Nothing);
-        assert_eq!(cache.get(&question("a", "", 1)), Found::Answer("x".into()));
+        assert_eq!(cache.get(&query("a", "", 1)), Lookup::Hit("x".into()));
+        keep(&cache, &query("b", "", 1));
+        assert_eq!(cache.get(&query("a", "", 2)), Lookup::Miss);
+        assert_eq!(cache.get(&query("a", "", 1)), Lookup::Hit("x".into()));
         assert_eq!(cache.len(), ENTRIES_MAX);
     }
 }

@@ -5,10 +5,10 @@ mod cache;
 use super::{keys::Keys, leasing::Leasing, store::Store};
 use crate::{
     metrics,
-    serve::grpc::{Caller, retold},
+    serve::grpc::{Caller, clientv3_status},
 };
 use bytes::Bytes;
-use cache::{Cache, Found, Moment, Question};
+use cache::{Cache, Generation, Lookup, Query};
 use client::Raw;
 use prost::Message;
 use proto::etcdserverpb::{
@@ -34,38 +34,38 @@ impl Kv {
     }
 
     pub async fn range(&self, caller: Caller, request: RangeRequest) -> Result<Raw, Status> {
-        let question = question(&caller, &request);
+        let query = query(&caller, &request);
         if request.serializable {
-            match self.cache.get(&question) {
-                Found::Nothing => metrics::CACHE_MISSES.add(1),
+            match self.cache.get(&query) {
+                Lookup::Miss => metrics::CACHE_MISSES.add(1),
                 found => {
                     metrics::CACHE_HITS.add(1);
                     return match found {
-                        Found::Answer(answer) => Ok(Raw(answer)),
+                        Lookup::Hit(cached) => Ok(Raw(cached)),
                         _ => Err(Status::out_of_range(COMPACTED)),
                     };
                 }
             }
         }
-        let asked = self.cache.now();
+        let sent_at = self.cache.generation();
         let response = match &self.leasing {
             Some(leasing) => leasing.range(&caller, request).await,
             None => self.store.range(&caller, request).await,
         };
-        let response = response.map_err(|error| retold(&error))?;
-        let answer = Bytes::from(response.encode_to_vec());
-        self.cache.add(question, answer.clone(), asked);
-        self.count();
-        Ok(Raw(answer))
+        let response = response.map_err(|error| clientv3_status(&error))?;
+        let cached = Bytes::from(response.encode_to_vec());
+        self.cache.add(query, cached.clone(), sent_at);
+        self.update_metric();
+        Ok(Raw(cached))
     }
 
     pub async fn put(&self, caller: Caller, request: PutRequest) -> Result<PutResponse, Status> {
-        let _written = self.writes(vec![Keys::one(&request.key)]);
+        let _written = self.begin_write(vec![Keys::one(&request.key)]);
         let response = match &self.leasing {
             Some(leasing) => leasing.put(&caller, request).await,
             None => self.store.put(&caller, request).await,
         };
-        response.map_err(|error| retold(&error))
+        response.map_err(|error| clientv3_status(&error))
     }
 
     pub async fn delete(
@@ -73,12 +73,12 @@ impl Kv {
         caller: Caller,
         request: DeleteRangeRequest,
     ) -> Result<DeleteRangeResponse, Status> {
-        let _written = self.writes(vec![Keys::of(&request.key, &request.range_end)]);
+        let _written = self.begin_write(vec![Keys::of(&request.key, &request.range_end)]);
         let response = match &self.leasing {
             Some(leasing) => leasing.delete(&caller, request).await,
             None => self.store.delete(&caller, request).await,
         };
-        response.map_err(|error| retold(&error))
+        response.map_err(|error| clientv3_status(&error))
     }
 
     pub async fn txn(&self, caller: Caller, request: TxnRequest) -> Result<TxnResponse, Status> {
@@ -86,14 +86,14 @@ impl Kv {
         for compare in &request.compare {
             self.cache.invalidate(Keys::of(&compare.key, &compare.range_end));
         }
-        let _written = self.writes(Keys::written_by(&request));
-        let asked = self.cache.now();
+        let _written = self.begin_write(Keys::written_by(&request));
+        let sent_at = self.cache.generation();
         let response = match &self.leasing {
             Some(leasing) => leasing.txn(&caller, request.clone()).await,
             None => self.store.txn(&caller, request.clone()).await,
         };
-        let response = response.map_err(|error| retold(&error))?;
-        self.learn(&caller, &request, &response, asked);
+        let response = response.map_err(|error| clientv3_status(&error))?;
+        self.cache_reads(&caller, &request, &response, sent_at);
         Ok(response)
     }
 
@@ -102,21 +102,27 @@ impl Kv {
         caller: Caller,
         request: CompactionRequest,
     ) -> Result<CompactionResponse, Status> {
-        let response = self.store.compact(&caller, request).await.map_err(|error| retold(&error))?;
+        let response = self.store.compact(&caller, request).await.map_err(|error| clientv3_status(&error))?;
         self.cache.compact(request.revision);
         Ok(response)
     }
 
     /// Caches the range responses within a transaction.
-    fn learn(&self, caller: &Caller, request: &TxnRequest, response: &TxnResponse, asked: Moment) {
+    fn cache_reads(
+        &self,
+        caller: &Caller,
+        request: &TxnRequest,
+        response: &TxnResponse,
+        sent_at: Generation,
+    ) {
         let requests = if response.succeeded { &request.success } else { &request.failure };
         for (RequestOp { request }, ResponseOp { response }) in requests.iter().zip(&response.responses) {
             match (request, response) {
-                (Some(Request::RequestRange(range)), Some(Response::ResponseRange(answer))) => {
-                    self.cache.add(question(caller, range), answer.encode_to_vec().into(), asked);
+                (Some(Request::RequestRange(range)), Some(Response::ResponseRange(cached))) => {
+                    self.cache.add(query(caller, range), cached.encode_to_vec().into(), sent_at);
                 }
                 (Some(Request::RequestTxn(request)), Some(Response::ResponseTxn(response))) => {
-                    self.learn(caller, request, response, asked);
+                    self.cache_reads(caller, request, response, sent_at);
                 }
                 _ => {}
             }
@@ -124,35 +130,35 @@ impl Kv {
     }
 
     /// Invalidates `keys` now and again when the guard is dropped, since reads during the write may cache old values.
-    fn writes(&self, keys: Vec<Keys>) -> Write<'_> {
+    fn begin_write(&self, keys: Vec<Keys>) -> WriteGuard<'_> {
         keys.iter().for_each(|keys| self.cache.invalidate(keys.clone()));
-        Write { kv: self, keys }
+        WriteGuard { kv: self, keys }
     }
 
-    fn count(&self) {
+    fn update_metric(&self) {
         metrics::CACHE_KEYS.set(self.cache.len());
     }
 }
 
 /// Invalidates its keys when the write completes or its client cancels it.
-struct Write<'a> {
+struct WriteGuard<'a> {
     kv: &'a Kv,
     keys: Vec<Keys>,
 }
 
-impl Drop for Write<'_> {
+impl Drop for WriteGuard<'_> {
     fn drop(&mut self) {
         self.keys.drain(..).for_each(|keys| self.kv.cache.invalidate(keys));
-        self.kv.count();
+        self.kv.update_metric();
     }
 }
 
 /// Builds the cache query. It ignores `serializable`, so that a linearizable read fills the cache too.
-fn question(caller: &Caller, request: &RangeRequest) -> Question {
+fn query(caller: &Caller, request: &RangeRequest) -> Query {
     let mut id = caller.token.as_ref().map_or_else(Vec::new, |token| token.as_bytes().to_vec());
     id.push(0);
     let stale = RangeRequest { serializable: true, ..request.clone() };
     stale.encode(&mut id).expect("a vector has room");
     let keys = Keys::of(&request.key, &request.range_end);
-    Question { id, keys, revision: request.revision }
+    Query { id, keys, revision: request.revision }
 }

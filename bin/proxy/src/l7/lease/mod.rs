@@ -3,7 +3,7 @@
 mod renewals;
 
 use super::{namespace::Namespace, upstream::Upstream};
-use crate::serve::grpc::{Caller, Outbox, Requests, retold};
+use crate::serve::grpc::{Caller, Outbox, Requests, clientv3_status};
 use client::{Error, method};
 use proto::etcdserverpb::{
     LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use tonic::Status;
 
 /// Limit on the renewals in flight per client stream.
-const WAITING_MAX: usize = 256;
+const IN_FLIGHT_MAX: usize = 256;
 
 #[derive(Debug)]
 pub struct Leases {
@@ -36,8 +36,8 @@ impl Leases {
         request: LeaseTimeToLiveRequest,
     ) -> Result<LeaseTimeToLiveResponse, Status> {
         let response = self.upstream.call(&caller, &method::LEASE_TIME_TO_LIVE, request).await;
-        let mut response = response.map_err(|error| retold(&error))?;
-        self.namespace.leave_lease(&mut response);
+        let mut response = response.map_err(|error| clientv3_status(&error))?;
+        self.namespace.strip_lease(&mut response);
         Ok(response)
     }
 
@@ -64,19 +64,19 @@ impl Leases {
         // Permissions depend on the token, so an authenticated client gets its own upstream stream.
         let own = caller.token.clone().map(|token| Renewals::new(Arc::clone(&self.upstream), Some(token)));
         let renewals = own.as_ref().unwrap_or(&self.renewals);
-        let mut waiting = JoinSet::new();
+        let mut in_flight = JoinSet::new();
         loop {
             tokio::select! {
-                request = requests.next(), if waiting.len() < WAITING_MAX => {
+                request = requests.next(), if in_flight.len() < IN_FLIGHT_MAX => {
                     let Some(LeaseKeepAliveRequest { id }) = request? else { break };
                     let renewed = renewals.renew(id);
                     let (upstream, caller) = (Arc::clone(&self.upstream), caller.clone());
-                    waiting.spawn(async move { answer(&upstream, &caller, id, renewed.await).await });
+                    in_flight.spawn(async move { keep_alive_response(&upstream, &caller, id, renewed.await).await });
                 }
-                Some(renewed) = waiting.join_next() => send(renewed, &outbox).await?,
+                Some(renewed) = in_flight.join_next() => send(renewed, &outbox).await?,
             }
         }
-        while let Some(renewed) = waiting.join_next().await {
+        while let Some(renewed) = in_flight.join_next().await {
             send(renewed, &outbox).await?;
         }
         Ok(())
@@ -87,13 +87,13 @@ type Renewed = Result<Result<LeaseKeepAliveResponse, Error>, tokio::task::JoinEr
 
 async fn send(renewed: Renewed, outbox: &Outbox<LeaseKeepAliveResponse>) -> Result<(), Status> {
     let response = renewed.map_err(|error| Status::internal(error.to_string()))?;
-    outbox.send(response.map_err(|error| retold(&error))?).await;
+    outbox.send(response.map_err(|error| clientv3_status(&error))?).await;
     Ok(())
 }
 
 /// Builds the response to a renewal. If the lease is missing or the renewal was rejected, it falls back to
 /// `LeaseTimeToLive`, as etcd's proxy does.
-async fn answer(
+async fn keep_alive_response(
     upstream: &Upstream,
     caller: &Caller,
     id: i64,

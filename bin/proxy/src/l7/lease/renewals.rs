@@ -11,33 +11,33 @@ use tokio::sync::{mpsc, oneshot};
 use tonic::metadata::AsciiMetadataValue;
 
 /// Limit on the renewals queued for the worker. Further callers wait.
-const QUESTIONS_MAX: usize = 1024;
+const QUEUED_MAX: usize = 1024;
 /// The delay before a broken stream is reopened.
 const PAUSE: Duration = Duration::from_millis(500);
 
-type Answer = oneshot::Sender<LeaseKeepAliveResponse>;
+type Waiter = oneshot::Sender<LeaseKeepAliveResponse>;
 type Stream = (Sender<LeaseKeepAliveRequest>, Receiver<LeaseKeepAliveResponse>);
 
 #[derive(Debug)]
 pub struct Renewals {
-    questions: mpsc::Sender<(i64, Answer)>,
+    queue: mpsc::Sender<(i64, Waiter)>,
 }
 
 impl Renewals {
     /// Needs a tokio runtime.
     pub fn new(upstream: Arc<Upstream>, token: Option<AsciiMetadataValue>) -> Renewals {
-        let (questions, asked) = mpsc::channel(QUESTIONS_MAX);
-        tokio::spawn(Worker { upstream, token, asked, waiting: HashMap::new() }.run());
-        Renewals { questions }
+        let (queue, incoming) = mpsc::channel(QUEUED_MAX);
+        tokio::spawn(Worker { upstream, token, incoming, pending: HashMap::new() }.run());
+        Renewals { queue }
     }
 
     /// Renews a lease. Resolves to `None` if the cluster rejects the request.
     pub fn renew(&self, id: i64) -> impl Future<Output = Option<LeaseKeepAliveResponse>> + Send + use<> {
-        let questions = self.questions.clone();
+        let queue = self.queue.clone();
         async move {
-            let (answer, answered) = oneshot::channel();
-            let _ended = questions.send((id, answer)).await;
-            answered.await.ok()
+            let (waiter, response) = oneshot::channel();
+            let _ended = queue.send((id, waiter)).await;
+            response.await.ok()
         }
     }
 }
@@ -45,39 +45,39 @@ impl Renewals {
 struct Worker {
     upstream: Arc<Upstream>,
     token: Option<AsciiMetadataValue>,
-    asked: mpsc::Receiver<(i64, Answer)>,
+    incoming: mpsc::Receiver<(i64, Waiter)>,
     /// The callers waiting for each renewal in flight, by lease ID.
-    waiting: HashMap<i64, Vec<Answer>>,
+    pending: HashMap<i64, Vec<Waiter>>,
 }
 
 impl Worker {
     /// Runs until the last [`Renewals`] is dropped.
     async fn run(mut self) {
-        while self.wait_for_question().await {
+        while self.wait_for_request().await {
             if let Some(stream) = self.open().await {
                 self.serve(stream).await;
             }
-            if !self.waiting.is_empty() {
+            if !self.pending.is_empty() {
                 tokio::time::sleep(PAUSE).await;
             }
         }
     }
 
-    async fn wait_for_question(&mut self) -> bool {
-        self.waiting.retain(|_, answers| {
-            answers.retain(|answer| !answer.is_closed());
-            !answers.is_empty()
+    async fn wait_for_request(&mut self) -> bool {
+        self.pending.retain(|_, waiters| {
+            waiters.retain(|waiter| !waiter.is_closed());
+            !waiters.is_empty()
         });
-        if self.waiting.is_empty() {
-            let Some((id, answer)) = self.asked.recv().await else { return false };
-            self.waiting.insert(id, vec![answer]);
+        if self.pending.is_empty() {
+            let Some((id, waiter)) = self.incoming.recv().await else { return false };
+            self.pending.insert(id, vec![waiter]);
         }
         true
     }
 
     /// Opens a stream and sends all pending renewals on it.
     async fn open(&mut self) -> Option<Stream> {
-        let mut requests = self.waiting.keys().map(|id| LeaseKeepAliveRequest { id: *id });
+        let mut requests = self.pending.keys().map(|id| LeaseKeepAliveRequest { id: *id });
         let first = requests.next()?;
         let client = self.upstream.client().with_token(self.token.clone());
         match client.duplex(&method::LEASE_KEEP_ALIVE, Call::default(), first).await {
@@ -88,16 +88,16 @@ impl Worker {
                 Some(stream)
             }
             Err(error) => {
-                self.lose(&error);
+                self.handle_error(&error);
                 None
             }
         }
     }
 
-    fn lose(&mut self, error: &Error) {
+    fn handle_error(&mut self, error: &Error) {
         log::debug!(error:% = error; "failed to renew leases");
         if error.is_halt() {
-            self.waiting.clear();
+            self.pending.clear();
         }
     }
 
@@ -108,17 +108,17 @@ impl Worker {
                     let response = match response {
                         Ok(Some(response)) => response,
                         Ok(None) => return,
-                        Err(error) => return self.lose(&error),
+                        Err(error) => return self.handle_error(&error),
                     };
-                    for answer in self.waiting.remove(&response.id).unwrap_or_default() {
-                        let _gone = answer.send(response);
+                    for waiter in self.pending.remove(&response.id).unwrap_or_default() {
+                        let _gone = waiter.send(response);
                     }
                 }
-                question = self.asked.recv() => {
-                    let Some((id, answer)) = question else { return };
-                    let answers = self.waiting.entry(id).or_default();
-                    answers.push(answer);
-                    if answers.len() == 1 {
+                request = self.incoming.recv() => {
+                    let Some((id, waiter)) = request else { return };
+                    let waiters = self.pending.entry(id).or_default();
+                    waiters.push(waiter);
+                    if waiters.len() == 1 {
                         sender.send(LeaseKeepAliveRequest { id }).await;
                     }
                 }

@@ -45,7 +45,7 @@ impl Leasing {
     pub fn start(store: Arc<Store>, prefix: Namespace) -> Arc<Leasing> {
         let leasing = Leasing { store, prefix, owned: Owned::default(), session: watch::channel(None).0 };
         let leasing = Arc::new(leasing);
-        tokio::spawn(session::keep(Arc::clone(&leasing)));
+        tokio::spawn(session::maintain(Arc::clone(&leasing)));
         leasing
     }
 
@@ -54,15 +54,15 @@ impl Leasing {
         let Some(lease) = lease.filter(|_| request.range_end.is_empty() && request.revision <= 0) else {
             return self.store.range(caller, request).await;
         };
-        let learner = match self.owned.read(&request.key, &caller.token) {
-            Read::Known(response) => return Ok(select(response, &request)),
-            Read::Learn(learner) if !request.serializable && !request.key.is_empty() => learner,
+        let fill = match self.owned.read(&request.key, &caller.token) {
+            Read::Cached(response) => return Ok(select(response, &request)),
+            Read::Fill(fill) if !request.serializable && !request.key.is_empty() => fill,
             _ => return self.store.range(caller, request).await,
         };
         let (response, owned) = self.acquire(caller, &request.key, lease).await?;
         // A key with a lease is not cached, because its expiry would not revoke the ownership.
         if owned && response.kvs.iter().all(|kv| kv.lease == 0) {
-            learner.learn(response.clone());
+            fill.complete(response.clone());
         }
         Ok(select(response, &request))
     }
@@ -74,7 +74,7 @@ impl Leasing {
         key: &Bytes,
         lease: i64,
     ) -> Result<(RangeResponse, bool), Error> {
-        let own = self.own(key);
+        let own = self.ownership_key(key);
         let read = Request::RequestRange(RangeRequest { key: key.clone(), ..RangeRequest::default() });
         let claim = PutRequest { key: own.clone(), lease, ..PutRequest::default() };
         let look = RangeRequest { key: own.clone(), ..RangeRequest::default() };
@@ -83,13 +83,13 @@ impl Leasing {
                 compare(Keys::one(&own), CompareResult::Equal, TargetUnion::CreateRevision(0)),
                 compare(Keys::one(key), CompareResult::Equal, TargetUnion::Lease(0)),
             ],
-            success: vec![part(read.clone()), part(Request::RequestPut(claim))],
-            failure: vec![part(read), part(Request::RequestRange(look))],
+            success: vec![op(read.clone()), op(Request::RequestPut(claim))],
+            failure: vec![op(read), op(Request::RequestRange(look))],
         };
         let response = self.store.txn(caller, request).await?;
         let header = response.header;
         let revision = header.map_or(0, |header| header.revision);
-        let mut parts = response.responses.into_iter().map(|part| part.response);
+        let mut parts = response.responses.into_iter().map(|op| op.response);
         let Some(Some(Response::ResponseRange(mut read))) = parts.next() else {
             return Err(Error::UnexpectedEof);
         };
@@ -152,14 +152,14 @@ impl Leasing {
     ) -> Result<(Option<ResponseHeader>, Response), Error> {
         let _writing = self.owned.write(keys.clone());
         loop {
-            let mut txn = TxnRequest { success: vec![part(request.clone())], ..TxnRequest::default() };
+            let mut txn = TxnRequest { success: vec![op(request.clone())], ..TxnRequest::default() };
             for keys in &keys {
                 let newest = match keys.end.is_empty() {
                     true => self.owned.revision(&keys.key),
-                    false => self.free(caller, keys).await?,
+                    false => self.revoke_range(caller, keys).await?,
                 };
                 let owners = self.owners(keys);
-                txn.failure.push(part(Request::RequestRange(all(&owners))));
+                txn.failure.push(op(Request::RequestRange(all(&owners))));
                 txn.compare.push(compare(
                     owners,
                     CompareResult::Less,
@@ -167,12 +167,12 @@ impl Leasing {
                 ));
             }
             let response = self.store.txn(caller, txn).await?;
-            let mut parts = response.responses.into_iter().filter_map(|part| part.response);
+            let mut parts = response.responses.into_iter().filter_map(|op| op.response);
             if response.succeeded {
                 return Ok((response.header, parts.next().ok_or(Error::UnexpectedEof)?));
             }
-            for part in parts {
-                if let Response::ResponseRange(owners) = part {
+            for op in parts {
+                if let Response::ResponseRange(owners) = op {
                     self.revoke(caller, owners.kvs).await?;
                 }
             }
@@ -181,12 +181,12 @@ impl Leasing {
 
     /// Revokes other proxies' ownership within a range. Returns the highest create revision among this proxy's
     /// ownership keys in the range, or 0.
-    async fn free(&self, caller: &Caller, keys: &Keys) -> Result<i64, Error> {
+    async fn revoke_range(&self, caller: &Caller, keys: &Keys) -> Result<i64, Error> {
         let owners = self.store.range(caller, all(&self.owners(keys))).await?.kvs;
         self.revoke(caller, owners).await
     }
 
-    /// Like [`Leasing::free`], for the given ownership keys.
+    /// Like [`Leasing::revoke_range`], for the given ownership keys.
     async fn revoke(&self, caller: &Caller, owners: Vec<KeyValue>) -> Result<i64, Error> {
         let lease = *self.session.borrow();
         let mut newest = 0;
@@ -194,7 +194,7 @@ impl Leasing {
             if Some(owner.lease) == lease {
                 newest = newest.max(owner.create_revision);
                 let mut key = owner.key.clone();
-                self.prefix.leave_key(&mut key);
+                self.prefix.strip_key(&mut key);
                 self.owned.own(key, owner.create_revision);
             } else {
                 self.revoke_one(caller, owner).await?;
@@ -213,7 +213,7 @@ impl Leasing {
         let still = TargetUnion::CreateRevision(owner.create_revision);
         let request = TxnRequest {
             compare: vec![compare(Keys::one(&owner.key), CompareResult::Equal, still)],
-            success: vec![part(Request::RequestPut(revoke))],
+            success: vec![op(Request::RequestPut(revoke))],
             failure: vec![],
         };
         let response = self.store.txn(caller, request).await?;
@@ -221,7 +221,7 @@ impl Leasing {
             return Ok(());
         }
         let (mut key, mut range_end) = (owner.key, Bytes::new());
-        self.store.namespace.enter(&mut key, &mut range_end);
+        self.store.namespace.add_prefix(&mut key, &mut range_end);
         let start_revision = response.header.map_or(0, |header| header.revision) + 1;
         let mut watcher = Watcher::without_leader(&self.store.upstream.client_of(caller));
         watcher.create(WatchCreateRequest { key, start_revision, ..WatchCreateRequest::default() }).await?;
@@ -241,13 +241,13 @@ impl Leasing {
     }
 
     /// Returns the key that records the owner of `key`.
-    fn own(&self, key: &Bytes) -> Bytes {
+    fn ownership_key(&self, key: &Bytes) -> Bytes {
         self.owners(&Keys::one(key)).key
     }
 
     fn owners(&self, keys: &Keys) -> Keys {
         let mut keys = keys.clone();
-        self.prefix.enter(&mut keys.key, &mut keys.end);
+        self.prefix.add_prefix(&mut keys.key, &mut keys.end);
         keys
     }
 }
@@ -270,7 +270,7 @@ fn all(keys: &Keys) -> RangeRequest {
     RangeRequest { key: keys.key.clone(), range_end: keys.end.clone(), ..RangeRequest::default() }
 }
 
-fn part(request: Request) -> RequestOp {
+fn op(request: Request) -> RequestOp {
     RequestOp { request: Some(request) }
 }
 

@@ -31,15 +31,15 @@ struct Inner {
     values: HashMap<Bytes, Value>,
     bytes: usize,
     writes: HashMap<u64, Vec<Keys>>,
-    given_up: HashMap<Bytes, Instant>,
+    released: HashMap<Bytes, Instant>,
     numbers: u64,
 }
 
 #[derive(Debug)]
 enum Value {
     /// The read with this number is fetching the value.
-    Awaited(u64),
-    Known {
+    Pending(u64),
+    Cached {
         response: RangeResponse,
         bytes: usize,
         token: Token,
@@ -52,45 +52,45 @@ type Token = Option<AsciiMetadataValue>;
 /// How to serve a single-key read.
 #[derive(Debug)]
 pub enum Read<'a> {
-    Known(RangeResponse),
+    Cached(RangeResponse),
     /// Read from the cluster and cache the response through the [`CacheFill`].
-    Learn(Learner<'a>),
+    Fill(CacheFill<'a>),
     /// Read from the cluster without caching.
-    Ask,
+    Forward,
 }
 
 impl Owned {
     pub fn read(&self, key: &Bytes, token: &Token) -> Read<'_> {
         let mut inner = self.lock();
         match inner.values.get(key) {
-            Some(Value::Known { response, token: known, .. }) if known == token => {
-                return Read::Known(response.clone());
+            Some(Value::Cached { response, token: known, .. }) if known == token => {
+                return Read::Cached(response.clone());
             }
-            Some(_) => return Read::Ask,
+            Some(_) => return Read::Forward,
             None => {}
         }
         let now = Instant::now();
-        inner.given_up.retain(|_, since| now.duration_since(*since) < PAUSE);
+        inner.released.retain(|_, since| now.duration_since(*since) < PAUSE);
         let keys = Keys::one(key);
         let written = inner.writes.values().flatten().any(|write| write.overlap(&keys));
         let full = inner.revisions.len().max(inner.values.len()) >= KEYS_MAX || inner.bytes >= BYTES_MAX;
-        if written || full || inner.given_up.contains_key(key) {
-            return Read::Ask;
+        if written || full || inner.released.contains_key(key) {
+            return Read::Forward;
         }
         let number = inner.number();
-        inner.values.insert(key.clone(), Value::Awaited(number));
-        Read::Learn(Learner { owned: self, key: key.clone(), token: token.clone(), number })
+        inner.values.insert(key.clone(), Value::Pending(number));
+        Read::Fill(CacheFill { owned: self, key: key.clone(), token: token.clone(), number })
     }
 
     /// Evicts the values of `keys`, and keeps them uncached until the guard is dropped.
-    pub fn write(&self, keys: Vec<Keys>) -> Writer<'_> {
+    pub fn write(&self, keys: Vec<Keys>) -> WriteGuard<'_> {
         let mut inner = self.lock();
         for keys in &keys {
-            inner.forget(keys);
+            inner.evict(keys);
         }
         let number = inner.number();
         inner.writes.insert(number, keys);
-        Writer { owned: self, number }
+        WriteGuard { owned: self, number }
     }
 
     /// Returns the create revision of the key's ownership key, or 0 if this proxy does not own it.
@@ -103,11 +103,11 @@ impl Owned {
     }
 
     /// Releases a key because another proxy has requested it.
-    pub fn give_up(&self, key: &Bytes) {
+    pub fn release(&self, key: &Bytes) {
         let mut inner = self.lock();
-        inner.forget(&Keys::one(key));
+        inner.evict(&Keys::one(key));
         inner.revisions.remove(key);
-        inner.given_up.insert(key.clone(), Instant::now());
+        inner.released.insert(key.clone(), Instant::now());
     }
 
     /// Drops all ownership and values when the session ends.
@@ -129,10 +129,10 @@ impl Inner {
         self.numbers
     }
 
-    fn forget(&mut self, keys: &Keys) {
+    fn evict(&mut self, keys: &Keys) {
         let bytes = &mut self.bytes;
         let mut gone = |value: &Value| {
-            if let Value::Known { bytes: held, .. } = value {
+            if let Value::Cached { bytes: held, .. } = value {
                 *bytes -= held;
             }
         };
@@ -152,31 +152,31 @@ impl Inner {
 
 /// A read in flight whose response may be cached.
 #[derive(Debug)]
-pub struct Learner<'a> {
+pub struct CacheFill<'a> {
     owned: &'a Owned,
     key: Bytes,
     token: Token,
     number: u64,
 }
 
-impl Learner<'_> {
+impl CacheFill<'_> {
     /// Caches a response that was read while the key was owned, unless the key was written or released since.
-    pub fn learn(self, response: RangeResponse) {
+    pub fn complete(self, response: RangeResponse) {
         let mut inner = self.owned.lock();
-        if matches!(inner.values.get(&self.key), Some(Value::Awaited(number)) if *number == self.number) {
+        if matches!(inner.values.get(&self.key), Some(Value::Pending(number)) if *number == self.number) {
             let bytes = response.kvs.iter().map(|kv| kv.key.len() + kv.value.len()).sum();
             inner.bytes += bytes;
             inner
                 .values
-                .insert(self.key.clone(), Value::Known { response, bytes, token: self.token.clone() });
+                .insert(self.key.clone(), Value::Cached { response, bytes, token: self.token.clone() });
         }
     }
 }
 
-impl Drop for Learner<'_> {
+impl Drop for CacheFill<'_> {
     fn drop(&mut self) {
         let mut inner = self.owned.lock();
-        if matches!(inner.values.get(&self.key), Some(Value::Awaited(number)) if *number == self.number) {
+        if matches!(inner.values.get(&self.key), Some(Value::Pending(number)) if *number == self.number) {
             inner.values.remove(&self.key);
         }
     }
@@ -184,12 +184,12 @@ impl Drop for Learner<'_> {
 
 /// Marks a write as in flight.
 #[derive(Debug)]
-pub struct Writer<'a> {
+pub struct WriteGuard<'a> {
     owned: &'a Owned,
     number: u64,
 }
 
-impl Drop for Writer<'_> {
+impl Drop for WriteGuard<'_> {
     fn drop(&mut self) {
         self.owned.lock().writes.remove(&self.number);
     }
@@ -201,43 +201,46 @@ mod tests {
 
     const KEY: Bytes = Bytes::from_static(b"k");
 
-    fn learner(owned: &Owned) -> Learner<'_> {
+    fn fill(owned: &Owned) -> CacheFill<'_> {
         match owned.read(&KEY, &None) {
-            Read::Learn(learner) => learner,
+            Read::Fill(fill) => fill,
             other => panic!("{other:?}"),
         }
     }
 
     #[test]
-    fn a_value_is_known_until_a_write_begins() {
+    fn a_value_is_cached_until_a_write_begins() {
         let owned = Owned::default();
-        learner(&owned).learn(RangeResponse { count: 1, ..RangeResponse::default() });
-        assert!(matches!(owned.read(&KEY, &None), Read::Known(response) if response.count == 1));
-        let somebody = Some(AsciiMetadataValue::from_static("token"));
-        assert!(matches!(owned.read(&KEY, &somebody), Read::Ask), "the members know whether he may");
+        fill(&owned).complete(RangeResponse { count: 1, ..RangeResponse::default() });
+        assert!(matches!(owned.read(&KEY, &None), Read::Cached(response) if response.count == 1));
+        let other_token = Some(AsciiMetadataValue::from_static("token"));
+        assert!(
+            matches!(owned.read(&KEY, &other_token), Read::Forward),
+            "only the cluster can check another token"
+        );
         let write = owned.write(vec![Keys { key: "a".into(), end: "z".into() }]);
-        assert!(matches!(owned.read(&KEY, &None), Read::Ask));
+        assert!(matches!(owned.read(&KEY, &None), Read::Forward));
         drop(write);
-        drop(learner(&owned));
+        drop(fill(&owned));
     }
 
     #[test]
-    fn a_read_that_a_write_came_across_teaches_nothing() {
+    fn a_read_that_overlaps_a_write_is_not_cached() {
         let owned = Owned::default();
-        let learner = learner(&owned);
-        assert!(matches!(owned.read(&KEY, &None), Read::Ask));
+        let fill = fill(&owned);
+        assert!(matches!(owned.read(&KEY, &None), Read::Forward));
         drop(owned.write(vec![Keys::one(&KEY)]));
-        learner.learn(RangeResponse::default());
-        assert!(matches!(owned.read(&KEY, &None), Read::Learn(_)));
+        fill.complete(RangeResponse::default());
+        assert!(matches!(owned.read(&KEY, &None), Read::Fill(_)));
     }
 
     #[test]
-    fn a_key_that_was_given_up_is_left_alone() {
+    fn a_released_key_is_not_claimed_again_at_once() {
         let owned = Owned::default();
         owned.own(KEY, 5);
         assert_eq!(owned.revision(&KEY), 5);
-        owned.give_up(&KEY);
+        owned.release(&KEY);
         assert_eq!(owned.revision(&KEY), 0);
-        assert!(matches!(owned.read(&KEY, &None), Read::Ask));
+        assert!(matches!(owned.read(&KEY, &None), Read::Forward));
     }
 }

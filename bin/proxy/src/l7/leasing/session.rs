@@ -1,6 +1,6 @@
 //! The leasing session: a lease for the ownership keys, and a watch for revocations. It ends when either ends.
 
-use super::{Leasing, REVOKE, compare, part};
+use super::{Leasing, REVOKE, compare, op};
 use crate::l7::keys::Keys;
 use bytes::Bytes;
 use client::{Call, Error, lease::KeepAlive, method, watch::Watcher};
@@ -22,7 +22,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Maintains a session, starting a new one whenever it ends.
-pub async fn keep(leasing: Arc<Leasing>) {
+pub async fn maintain(leasing: Arc<Leasing>) {
     loop {
         if let Err(error) = run(&leasing).await {
             log::warn!(error:% = error; "the session for owning keys ended");
@@ -40,7 +40,7 @@ async fn run(leasing: &Leasing) -> Result<(), Error> {
     let (lease, revision) = (granted.id, granted.header.map_or(0, |header| header.revision));
     let mut keep_alive = KeepAlive::new(&client, lease);
     let mut watcher = Watcher::without_leader(&client);
-    watcher.create(requests(leasing, revision + 1)).await?;
+    watcher.create(ownership_watch(leasing, revision + 1)).await?;
     leasing.session.send_replace(Some(lease));
     let ended = loop {
         tokio::select! {
@@ -53,7 +53,7 @@ async fn run(leasing: &Leasing) -> Result<(), Error> {
                 if let Some(error) = notification.error() {
                     break Err(error);
                 }
-                if let Err(error) = hear(leasing, lease, notification.events).await {
+                if let Err(error) = handle_revocations(leasing, lease, notification.events).await {
                     break Err(error);
                 }
             }
@@ -68,15 +68,15 @@ async fn run(leasing: &Leasing) -> Result<(), Error> {
 }
 
 /// Builds a watch request for all ownership keys.
-fn requests(leasing: &Leasing, start_revision: i64) -> WatchCreateRequest {
+fn ownership_watch(leasing: &Leasing, start_revision: i64) -> WatchCreateRequest {
     let (mut key, mut range_end) = (Bytes::new(), Bytes::from_static(b"\0"));
-    leasing.prefix.enter(&mut key, &mut range_end);
-    leasing.store.namespace.enter(&mut key, &mut range_end);
+    leasing.prefix.add_prefix(&mut key, &mut range_end);
+    leasing.store.namespace.add_prefix(&mut key, &mut range_end);
     WatchCreateRequest { key, range_end, start_revision, ..WatchCreateRequest::default() }
 }
 
 /// Releases the keys that other proxies have revoked.
-async fn hear(leasing: &Leasing, lease: i64, events: Vec<Event>) -> Result<(), Error> {
+async fn handle_revocations(leasing: &Leasing, lease: i64, events: Vec<Event>) -> Result<(), Error> {
     let client = leasing.store.upstream.client();
     for event in events {
         let Some(kv) = event.kv else { continue };
@@ -84,14 +84,14 @@ async fn hear(leasing: &Leasing, lease: i64, events: Vec<Event>) -> Result<(), E
             continue;
         }
         let mut key = kv.key.clone();
-        leasing.store.namespace.leave_key(&mut key);
-        leasing.prefix.leave_key(&mut key);
-        leasing.owned.give_up(&key);
+        leasing.store.namespace.strip_key(&mut key);
+        leasing.prefix.strip_key(&mut key);
+        leasing.owned.release(&key);
         let delete = DeleteRangeRequest { key: kv.key.clone(), ..DeleteRangeRequest::default() };
         let same = TargetUnion::ModRevision(kv.mod_revision);
         let request = TxnRequest {
             compare: vec![compare(Keys::one(&kv.key), CompareResult::Equal, same)],
-            success: vec![part(Request::RequestDeleteRange(delete))],
+            success: vec![op(Request::RequestDeleteRange(delete))],
             failure: vec![],
         };
         client.call(&method::TXN, Call::within(CALL_TIMEOUT), request).await?;

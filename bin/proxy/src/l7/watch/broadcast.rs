@@ -25,7 +25,7 @@ use std::{
 use tokio::task::AbortHandle;
 
 /// A broadcast with at least this many watchers is not merged into another.
-const POPULAR: usize = 5;
+const UNMERGED_WATCHERS_MIN: usize = 5;
 
 #[derive(Debug)]
 pub struct Broadcasts {
@@ -42,7 +42,7 @@ struct Group {
     /// Watchers whose upstream watch has ended. They stay here until their clients cancel them.
     ended: Vec<Watcher>,
     /// The group became empty and was removed from the map, so it must not be joined.
-    over: bool,
+    removed: bool,
     /// This group's current contribution to [`metrics::WATCHERS_COALESCING`].
     coalescing: i64,
 }
@@ -53,7 +53,7 @@ struct Broadcast {
     /// The first revision that has not been delivered.
     next_revision: i64,
     /// Whether the upstream watch has sent its first response.
-    begun: bool,
+    started: bool,
     watchers: Vec<Watcher>,
     task: Option<AbortHandle>,
 }
@@ -68,7 +68,7 @@ impl Broadcasts {
         loop {
             let shared = Arc::clone(self.ranges().entry(range.clone()).or_default());
             let mut group = shared.lock().await;
-            if group.over {
+            if group.removed {
                 continue;
             }
             let Some(watcher) = group.join(watcher).await else { return };
@@ -80,7 +80,7 @@ impl Broadcasts {
             group.broadcasts.push(Broadcast {
                 number,
                 next_revision,
-                begun: false,
+                started: false,
                 watchers: vec![watcher],
                 task,
             });
@@ -93,7 +93,7 @@ impl Broadcasts {
         let shared = Arc::clone(self.ranges().get(range)?);
         let mut group = shared.lock().await;
         let watcher = group.remove(stream, id);
-        self.forget_if_over(range, &mut group);
+        self.remove_if_empty(range, &mut group);
         watcher
     }
 
@@ -107,7 +107,7 @@ impl Broadcasts {
     ) {
         let mut watch = watch::Watcher::without_leader(&client).telling_created();
         let (mut key, mut range_end) = range.clone();
-        self.namespace.enter(&mut key, &mut range_end);
+        self.namespace.add_prefix(&mut key, &mut range_end);
         let request = WatchCreateRequest {
             key,
             range_end,
@@ -119,30 +119,30 @@ impl Broadcasts {
         if let Err(error) = watch.create(request).await {
             log::warn!(error:% = error; "failed to watch");
         }
-        let mut told = false;
+        let mut cancel_sent = false;
         while let Some((_, mut notification)) = watch.next().await {
             for event in &mut notification.events {
-                self.namespace.leave(event.kv.iter_mut().chain(&mut event.prev_kv));
+                self.namespace.strip_pairs(event.kv.iter_mut().chain(&mut event.prev_kv));
             }
             let mut group = shared.lock().await;
-            if !group.tell(number, &notification).await {
+            if !group.deliver(number, &notification).await {
                 return;
             }
-            told = notification.canceled;
-            if told {
+            cancel_sent = notification.canceled;
+            if cancel_sent {
                 break;
             }
         }
         // The upstream watch has ended, so cancel the remaining watchers.
         let mut group = shared.lock().await;
-        group.end(number, told).await;
-        self.forget_if_over(&range, &mut group);
+        group.end(number, cancel_sent).await;
+        self.remove_if_empty(&range, &mut group);
     }
 
-    fn forget_if_over(&self, range: &Range, group: &mut Group) {
-        group.count();
-        if group.broadcasts.is_empty() && group.ended.is_empty() && !group.over {
-            group.over = true;
+    fn remove_if_empty(&self, range: &Range, group: &mut Group) {
+        group.update_metric();
+        if group.broadcasts.is_empty() && group.ended.is_empty() && !group.removed {
+            group.removed = true;
             self.ranges().remove(range);
         }
     }
@@ -161,17 +161,17 @@ impl Group {
         };
         let Some(broadcast) = self.broadcasts.iter_mut().find(fits) else { return Some(watcher) };
         // The upstream `created` response has already been delivered, so synthesize one for this watcher.
-        if broadcast.begun {
+        if broadcast.started {
             let created = WatchResponse {
                 header: Some(ResponseHeader { revision: first, ..ResponseHeader::default() }),
                 watch_id: watcher.id,
                 created: true,
                 ..WatchResponse::default()
             };
-            watcher.stream.post(created).await;
+            watcher.stream.send(created).await;
         }
         broadcast.watchers.push(watcher);
-        self.count();
+        self.update_metric();
         None
     }
 
@@ -195,16 +195,16 @@ impl Group {
     }
 
     /// Delivers a notification to a broadcast's watchers. Returns false if the broadcast was removed or merged.
-    async fn tell(&mut self, number: u64, notification: &Notification) -> bool {
+    async fn deliver(&mut self, number: u64, notification: &Notification) -> bool {
         let Some(at) = self.position(number) else { return false };
         let broadcast = &mut self.broadcasts[at];
         // With an explicit start revision, events older than the `created` response's revision may still follow.
-        if broadcast.begun || broadcast.next_revision == 0 {
+        if broadcast.started || broadcast.next_revision == 0 {
             broadcast.next_revision = notification.header.revision + 1;
         }
-        broadcast.begun = true;
+        broadcast.started = true;
         for watcher in &mut broadcast.watchers {
-            watcher.tell(notification).await;
+            watcher.deliver(notification).await;
         }
         metrics::EVENTS_COALESCING.add(broadcast.watchers.len() as i64 - 1);
         notification.canceled || !self.merge(at)
@@ -217,32 +217,33 @@ impl Group {
     /// Moves the watchers to another broadcast that is not ahead of theirs. Returns whether it did.
     fn merge(&mut self, at: usize) -> bool {
         let Broadcast { number, next_revision, ref watchers, .. } = self.broadcasts[at];
-        if watchers.len() >= POPULAR {
+        if watchers.len() >= UNMERGED_WATCHERS_MIN {
             return false;
         }
-        let fits =
-            |other: &Broadcast| other.number != number && other.begun && other.next_revision <= next_revision;
+        let fits = |other: &Broadcast| {
+            other.number != number && other.started && other.next_revision <= next_revision
+        };
         let Some(other) = self.broadcasts.iter().position(fits) else { return false };
         let watchers = std::mem::take(&mut self.broadcasts[at].watchers);
         self.broadcasts[other].watchers.extend(watchers);
         self.broadcasts.swap_remove(at);
-        self.count();
+        self.update_metric();
         true
     }
 
-    async fn end(&mut self, number: u64, told: bool) {
+    async fn end(&mut self, number: u64, cancel_sent: bool) {
         let Some(at) = self.position(number) else { return };
         let mut watchers = self.broadcasts.swap_remove(at).watchers;
-        if !told {
+        if !cancel_sent {
             let canceled = Notification { canceled: true, ..Notification::default() };
             for watcher in &mut watchers {
-                watcher.tell(&canceled).await;
+                watcher.deliver(&canceled).await;
             }
         }
         self.ended.append(&mut watchers);
     }
 
-    fn count(&mut self) {
+    fn update_metric(&mut self) {
         let shared = |broadcast: &Broadcast| broadcast.watchers.len() as i64 - 1;
         let coalescing = self.broadcasts.iter().map(shared).sum();
         metrics::WATCHERS_COALESCING.add(coalescing - std::mem::replace(&mut self.coalescing, coalescing));

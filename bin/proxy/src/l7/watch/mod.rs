@@ -50,7 +50,7 @@ impl Watches {
             watches: self,
             caller,
             stream: Arc::clone(&stream),
-            own: Own {
+            registrations: Registrations {
                 broadcasts: Arc::clone(&self.broadcasts),
                 stream: stream.id(),
                 ranges: HashMap::new(),
@@ -59,13 +59,13 @@ impl Watches {
         };
         tokio::select! {
             () = session.read(requests) => {}
-            () = stream.cut() => {}
+            () = stream.timed_out() => {}
         }
         Err(Status::cancelled("context canceled"))
     }
 
     /// Checks that the caller may read the range, by reading it with the caller's token.
-    async fn check(&self, caller: &Caller, (key, end): &Range) -> Result<(), Error> {
+    async fn check_permission(&self, caller: &Caller, (key, end): &Range) -> Result<(), Error> {
         let all = || Bytes::from_static(b"\0");
         let (key, range_end) = if key.is_empty() { (all(), all()) } else { (key.clone(), end.clone()) };
         let request = RangeRequest {
@@ -81,13 +81,13 @@ impl Watches {
 }
 
 /// The watchers of one stream. Dropping this removes them from their broadcasts.
-struct Own {
+struct Registrations {
     broadcasts: Arc<Broadcasts>,
     stream: usize,
     ranges: HashMap<i64, Range>,
 }
 
-impl Drop for Own {
+impl Drop for Registrations {
     fn drop(&mut self) {
         let (broadcasts, stream) = (Arc::clone(&self.broadcasts), self.stream);
         let ranges = std::mem::take(&mut self.ranges);
@@ -103,7 +103,7 @@ struct Session<'a> {
     watches: &'a Watches,
     caller: Caller,
     stream: Arc<Stream>,
-    own: Own,
+    registrations: Registrations,
     next_id: i64,
 }
 
@@ -125,7 +125,7 @@ impl Session<'_> {
             return self.refuse(COMPACTED).await;
         }
         let range = (request.key.clone(), request.range_end.clone());
-        if let Err(error) = self.watches.check(&self.caller, &range).await {
+        if let Err(error) = self.watches.check_permission(&self.caller, &range).await {
             return self.refuse(&error.to_string()).await;
         }
         let (key, end) = &range;
@@ -133,21 +133,21 @@ impl Session<'_> {
             return self.refuse("").await;
         }
         let watcher = Watcher::new(Arc::clone(&self.stream), self.next_id, &request);
-        self.own.ranges.insert(self.next_id, range.clone());
+        self.registrations.ranges.insert(self.next_id, range.clone());
         self.next_id += 1;
         self.watches.broadcasts.add(range, watcher, &self.caller).await;
     }
 
     async fn cancel(&mut self, id: i64) {
-        let Some(range) = self.own.ranges.remove(&id) else { return };
-        if let Some(watcher) = self.watches.broadcasts.remove(&range, self.own.stream, id).await {
+        let Some(range) = self.registrations.ranges.remove(&id) else { return };
+        if let Some(watcher) = self.watches.broadcasts.remove(&range, self.registrations.stream, id).await {
             let response = WatchResponse {
                 header: watcher.last_header,
                 watch_id: id,
                 canceled: true,
                 ..WatchResponse::default()
             };
-            self.stream.post(response).await;
+            self.stream.send(response).await;
         }
     }
 
@@ -160,6 +160,6 @@ impl Session<'_> {
             cancel_reason: reason.to_owned(),
             ..WatchResponse::default()
         };
-        self.stream.post(response).await;
+        self.stream.send(response).await;
     }
 }

@@ -10,18 +10,18 @@ use std::{sync::Arc, time::Duration};
 use tokio::{sync::Notify, time::timeout};
 
 /// How long a response may wait for space in the outbox before the stream is closed.
-const PATIENCE: Duration = Duration::from_millis(50);
+const SEND_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// A client's watch stream, shared by all of its watchers.
 #[derive(Debug)]
 pub struct Stream {
     outbox: Outbox<WatchResponse>,
-    cut: Notify,
+    timed_out: Notify,
 }
 
 impl Stream {
     pub fn new(outbox: Outbox<WatchResponse>) -> Stream {
-        Stream { outbox, cut: Notify::new() }
+        Stream { outbox, timed_out: Notify::new() }
     }
 
     /// An ID that is unique among the open streams.
@@ -30,20 +30,20 @@ impl Stream {
     }
 
     /// Queues a response. If the client is too slow, closes the stream and returns false.
-    pub async fn post(&self, response: WatchResponse) -> bool {
-        let sent = timeout(PATIENCE, self.outbox.send(response)).await.is_ok();
+    pub async fn send(&self, response: WatchResponse) -> bool {
+        let sent = timeout(SEND_TIMEOUT, self.outbox.send(response)).await.is_ok();
         if !sent {
             log::error!(
                 "failed to put a watch response on the watcher's proxy stream channel,err is timeout"
             );
-            self.cut.notify_one();
+            self.timed_out.notify_one();
         }
         sent
     }
 
     /// Resolves once a send has timed out.
-    pub async fn cut(&self) {
-        self.cut.notified().await;
+    pub async fn timed_out(&self) {
+        self.timed_out.notified().await;
     }
 }
 
@@ -74,9 +74,9 @@ impl Watcher {
     }
 
     /// Sends the client the part of a notification that it requested, if any.
-    pub async fn tell(&mut self, notification: &Notification) {
+    pub async fn deliver(&mut self, notification: &Notification) {
         if let Some(response) = self.select(notification) {
-            self.stream.post(response).await;
+            self.stream.send(response).await;
         }
     }
 
@@ -92,7 +92,7 @@ impl Watcher {
         let revision = |event: &Event| event.kv.as_ref().map_or(0, |kv| kv.mod_revision);
         let new = events.iter().filter(|event| revision(event) >= self.next_revision);
         let wanted = new.clone().filter(|event| !self.filters.contains(&filter_against(event)));
-        let events: Vec<Event> = wanted.map(|event| self.without_secrets(event)).collect();
+        let events: Vec<Event> = wanted.map(|event| self.copy_for_client(event)).collect();
         // Advance only after filtering, because a revision may have several events.
         self.next_revision = new.map(revision).last().map_or(self.next_revision, |last| last + 1);
         if !progress && !created && !canceled && events.is_empty() && *compact_revision == 0 {
@@ -111,7 +111,7 @@ impl Watcher {
     }
 
     /// Copies an event, dropping `prev_kv` unless the client requested it. The upstream watch always requests it.
-    fn without_secrets(&self, event: &Event) -> Event {
+    fn copy_for_client(&self, event: &Event) -> Event {
         let prev_kv = event.prev_kv.clone().filter(|_| self.prev_kv);
         Event { prev_kv, ..event.clone() }
     }

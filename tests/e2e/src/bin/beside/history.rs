@@ -3,8 +3,8 @@
 //! Servers deliver watch events and remove compacted revisions asynchronously. A request that could observe the timing
 //! of that work is preceded by a step that waits for it, such as [`QUIESCE`].
 
-use crate::pair::REST;
-use crate::request::Author;
+use crate::pair::QUIESCE;
+use crate::request::Generator;
 use crate::users;
 use e2e::schema::Schema;
 use prost_reflect::{DynamicMessage, prost::Message};
@@ -84,7 +84,7 @@ const LARGE_BYTES: &[(u64, u32)] = &[(8, 400_000), (1, 1_600_000), (1, 2_200_000
 const DEPTH: Range<u64> = 5..25;
 /// The final steps of every history: read the whole state, then watch a lease expire.
 const CLOSING: [&str; 12] = [
-    REST,
+    QUIESCE,
     "KV/Range key: '\\000' range_end: '\\000'",
     "Lease/LeaseLeases",
     "Maintenance/HashKV",
@@ -95,34 +95,34 @@ const CLOSING: [&str; 12] = [
     "send end create_request { key: 'a' prev_kv: true }",
     "recv end",
     "events end 1",
-    REST,
+    QUIESCE,
 ];
 
 pub struct History<'a> {
     schema: &'a Schema,
-    author: Author,
+    generator: Generator,
     /// The number of steps until [`CLOSING`].
     left: usize,
     /// The number of leases granted with a server-chosen ID.
-    made: u32,
+    auto_leases: u32,
     /// Steps that were generated but not yet returned.
     planned: VecDeque<String>,
     /// Whether the last step was anything other than [`QUIESCE`].
-    restless: bool,
+    needs_quiesce: bool,
     /// While an alarm is active: the steps until it is deactivated, and the request that does so.
     alarm: Option<(u64, String)>,
 }
 
 impl<'a> History<'a> {
     pub fn new(schema: &'a Schema, seed: u64, steps: usize) -> History<'a> {
-        let author = Author::new(seed);
+        let generator = Generator::new(seed);
         let mut history = History {
             schema,
-            author,
+            generator,
             left: steps,
-            made: 0,
+            auto_leases: 0,
             planned: VecDeque::new(),
-            restless: false,
+            needs_quiesce: false,
             alarm: None,
         };
         history.open_streams();
@@ -135,16 +135,16 @@ impl<'a> History<'a> {
     }
 
     /// Tracks the current and compacted revisions from the reference's response to a step.
-    pub fn learn(&mut self, command: &str, answer: &str) {
+    pub fn observe(&mut self, command: &str, response: &str) {
         let number = |text: &str| {
             let digits = text.trim_start().split(|c: char| !c.is_ascii_digit()).next()?;
             digits.parse::<i64>().ok()
         };
         // The first `revision:` in the text belongs to the header.
-        if let Some(revision) = answer.split_once("revision:").and_then(|(_, rest)| number(rest)) {
-            self.author.revision = revision;
+        if let Some(revision) = response.split_once("revision:").and_then(|(_, rest)| number(rest)) {
+            self.generator.revision = revision;
             if let Some((_, compacted)) = command.split_once("KV/Compact revision:") {
-                self.author.compacted = number(compacted).unwrap_or(0);
+                self.generator.compacted = number(compacted).unwrap_or(0);
             }
         }
     }
@@ -158,7 +158,7 @@ impl<'a> History<'a> {
             self.plan();
         }
         let step = self.planned.pop_front();
-        self.restless = step.as_deref() != Some(REST);
+        self.needs_quiesce = step.as_deref() != Some(QUIESCE);
         step
     }
 
@@ -176,41 +176,41 @@ impl<'a> History<'a> {
             }
             self.alarm = Some((left - 1, request));
         }
-        match *self.author.draw.weighted(KINDS) {
+        match *self.generator.rng.weighted(KINDS) {
             Kind::Call(name) => {
                 let request = self.request(name);
                 self.planned.push_back(request);
             }
             Kind::Broken(name) => self.broken(name),
             Kind::KeepAlive => {
-                let lease = self.author.lease();
+                let lease = self.generator.lease();
                 self.planned.extend([format!("send k ID: {lease}"), "recv k".into()]);
             }
             Kind::Watch => self.watch(),
             Kind::Cancel => {
-                self.rest();
-                let (stream, id) = (self.stream(), self.author.draw.below(6));
+                self.quiesce();
+                let (stream, id) = (self.stream(), self.generator.rng.below(6));
                 self.planned.push_back(format!("send {stream} cancel_request {{ watch_id: {id} }}"));
                 // A cancel may get no response. This invalid request always gets one, and so acts as a barrier.
                 self.planned.push_back(format!("send {stream} create_request {{ start_revision: -1 }}"));
             }
             Kind::Progress => {
-                self.rest();
+                self.quiesce();
                 let stream = self.stream();
-                self.planned.extend([format!("send {stream} progress_request {{}}"), REST.into()]);
+                self.planned.extend([format!("send {stream} progress_request {{}}"), QUIESCE.into()]);
             }
             Kind::DropStream => {
                 let stream = self.stream();
                 self.planned.extend([format!("drop {stream}"), format!("open {stream} Watch/Watch")]);
             }
             Kind::Compact => {
-                self.rest();
-                let (revision, physical) = (self.author.revision(), self.author.draw.permille(500));
+                self.quiesce();
+                let (revision, physical) = (self.generator.revision(), self.generator.rng.permille(500));
                 self.planned.push_back(format!("KV/Compact revision: {revision} physical: {physical}"));
             }
             Kind::Hash => {
                 self.settle_compaction();
-                let revision = if self.author.draw.permille(500) { 0 } else { self.author.revision() };
+                let revision = if self.generator.rng.permille(500) { 0 } else { self.generator.revision() };
                 self.planned.push_back(format!("Maintenance/HashKV revision: {revision}"));
             }
             Kind::Alarm => self.raise_alarm(),
@@ -219,43 +219,44 @@ impl<'a> History<'a> {
             Kind::Deep => {
                 let innermost = self.request("KV/Txn");
                 let innermost = innermost.split_once(' ').map_or("", |(_, text)| text);
-                let depth = DEPTH.start + self.author.draw.below(DEPTH.end - DEPTH.start);
+                let depth = DEPTH.start + self.generator.rng.below(DEPTH.end - DEPTH.start);
                 let text = (0..depth)
                     .fold(innermost.to_owned(), |text, _| format!("success {{ request_txn {{ {text} }} }}"));
                 self.planned.push_back(format!("KV/Txn {text}"));
             }
             Kind::Users => {
-                let (schema, made) = (self.schema, &mut self.made);
-                let steps =
-                    users::phase(&mut self.author, |author, name| request(schema, author, made, name));
+                let (schema, auto_leases) = (self.schema, &mut self.auto_leases);
+                let steps = users::phase(&mut self.generator, |generator, name| {
+                    request(schema, generator, auto_leases, name)
+                });
                 self.planned.extend(steps);
             }
             Kind::Restart => {
                 self.settle_compaction();
-                self.rest();
-                self.planned.push_back((*self.author.draw.pick(&["restart", "kill"])).into());
+                self.quiesce();
+                self.planned.push_back((*self.generator.rng.pick(&["restart", "kill"])).into());
                 self.open_streams();
             }
         }
     }
 
     fn request(&mut self, name: &str) -> String {
-        request(self.schema, &mut self.author, &mut self.made, name)
+        request(self.schema, &mut self.generator, &mut self.auto_leases, name)
     }
 
     fn stream(&mut self) -> String {
-        format!("w{}", self.author.draw.below(STREAMS))
+        format!("w{}", self.generator.rng.below(STREAMS))
     }
 
-    fn rest(&mut self) {
-        if self.restless {
-            self.planned.push_back(REST.into());
+    fn quiesce(&mut self) {
+        if self.needs_quiesce {
+            self.planned.push_back(QUIESCE.into());
         }
     }
 
     /// Waits for the last compaction to finish by repeating it: the request is rejected, but only after that.
     fn settle_compaction(&mut self) {
-        let compacted = self.author.compacted;
+        let compacted = self.generator.compacted;
         if compacted > 0 {
             self.planned.push_back(format!("KV/Compact revision: {compacted} physical: true"));
         }
@@ -265,15 +266,15 @@ impl<'a> History<'a> {
         let method = self.schema.method("Watch/Watch").expect("it is there");
         let create = method.request.get_field_by_name("create_request").expect("a field of it");
         let create = create.kind().as_message().expect("a message").clone();
-        let message = self.author.message(&create).to_text_format();
+        let message = self.generator.message(&create).to_text_format();
         let stream = self.stream();
         self.planned.push_back(format!("send {stream} create_request {{ {message} }}"));
     }
 
     fn raise_alarm(&mut self) {
         if self.alarm.is_none() {
-            let kind = *self.author.draw.pick(&["NOSPACE", "NOSPACE", "CORRUPT", "NONE"]);
-            let member = self.author.draw.below(2);
+            let kind = *self.generator.rng.pick(&["NOSPACE", "NOSPACE", "CORRUPT", "NONE"]);
+            let member = self.generator.rng.below(2);
             let request =
                 |action: &str| format!("Maintenance/Alarm action: {action} memberID: {member} alarm: {kind}");
             self.planned.extend([request("ACTIVATE"), "Maintenance/Alarm".into()]);
@@ -283,7 +284,7 @@ impl<'a> History<'a> {
 
     fn many(&mut self) {
         let keys: Vec<u32> = MANY_KEYS.collect();
-        let lease = self.author.draw.below(2);
+        let lease = self.generator.rng.below(2);
         for keys in keys.chunks(KEYS_PER_TXN) {
             let put = |key| {
                 format!(" success {{ request_put {{ key: 'm/{key:04}' value: '{key}' lease: {lease} }} }}")
@@ -295,7 +296,7 @@ impl<'a> History<'a> {
     /// Puts three large values in one revision, whose events with previous values do not fit into one watch response. A
     /// value above the request limit is put alone.
     fn large(&mut self) {
-        let bytes = *self.author.draw.weighted(LARGE_BYTES);
+        let bytes = *self.generator.rng.weighted(LARGE_BYTES);
         let put = |key| format!(" success {{ request_put {{ key: 'l/{key}' value: '$pad{{{bytes}}}' }} }}");
         let puts: String = if bytes > LARGE_BYTES[0].1 { put(0) } else { (0..3).map(put).collect() };
         self.planned.push_back(format!("KV/Txn{puts}"));
@@ -303,11 +304,11 @@ impl<'a> History<'a> {
 
     fn broken(&mut self, name: &str) {
         let method = self.schema.method(name).expect("a method of the table");
-        let mut bytes = self.author.message(&method.request).encode_to_vec();
+        let mut bytes = self.generator.message(&method.request).encode_to_vec();
         bytes.push(0);
-        for _ in 0..=self.author.draw.below(2) {
-            let at = usize::try_from(self.author.draw.below(bytes.len() as u64)).expect("an index");
-            bytes[at] = self.author.draw.number().to_le_bytes()[0];
+        for _ in 0..=self.generator.rng.below(2) {
+            let at = usize::try_from(self.generator.rng.below(bytes.len() as u64)).expect("an index");
+            bytes[at] = self.generator.rng.number().to_le_bytes()[0];
         }
         // Go skips a field with the wrong wire type as unknown, whereas Quorate rejects the request.
         let decoded = DynamicMessage::decode(method.request.clone(), &bytes[..]);
@@ -320,9 +321,9 @@ impl<'a> History<'a> {
 }
 
 /// Generates a step that calls method `name`. `auto_leases` counts the leases with a server-chosen ID.
-fn request(schema: &Schema, author: &mut Author, made: &mut u32, name: &str) -> String {
+fn request(schema: &Schema, generator: &mut Generator, auto_leases: &mut u32, name: &str) -> String {
     let method = schema.method(name).expect("a method of the table");
-    let mut message = author.message(&method.request);
+    let mut message = generator.message(&method.request);
     match name {
         // Go sorts each chunk and then continues after its last key, so it skips or repeats keys.
         "KV/RangeStream" if !message.has_field_by_name("sort_order") => {
@@ -330,8 +331,8 @@ fn request(schema: &Schema, author: &mut Author, made: &mut u32, name: &str) -> 
         }
         // Each server chooses a different ID. Storing it with `let` masks it in later responses.
         "Lease/LeaseGrant" if !message.has_field_by_name("ID") => {
-            *made += 1;
-            return format!("let MADE{made:04} ID {name} {}", message.to_text_format());
+            *auto_leases += 1;
+            return format!("let MADE{auto_leases:04} ID {name} {}", message.to_text_format());
         }
         _ => {}
     }

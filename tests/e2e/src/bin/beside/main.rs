@@ -24,7 +24,7 @@ mod watched;
 
 use e2e::schema::Schema;
 use e2e::script::Script;
-use e2e::session::Place;
+use e2e::session::Setup;
 use e2e::transport::Failure;
 use history::History;
 use pair::{Difference, FLAGS, Pair};
@@ -46,7 +46,7 @@ Runs the histories of seeds A to B (0..20), N requests each (3000), against both
 /// A history is abandoned after this many differences, since later ones tend to follow from the first.
 const DIFFERENCES_MAX: usize = 5;
 /// How long the servers' watch streams may take to agree. It is generous because the machine may be busy.
-const PATIENCE: Duration = Duration::from_secs(10);
+const AGREE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Ports per job: two servers with two ports each.
 const PORTS: u16 = 4;
 
@@ -63,7 +63,7 @@ struct Arguments {
 }
 
 /// Runs histories on one job's ports and directories.
-struct Bench<'a> {
+struct Runner<'a> {
     arguments: &'a Arguments,
     schema: Schema,
     job: u16,
@@ -88,7 +88,7 @@ fn main() -> ExitCode {
     };
     let different = match (&arguments.replay, &arguments.shrink) {
         (Some(file), _) => replay(&arguments, file),
-        (_, Some(file)) => shrink::run(&Bench::new(&arguments, 0), file),
+        (_, Some(file)) => shrink::run(&Runner::new(&arguments, 0), file),
         _ => Ok(run_seeds(&arguments)),
     };
     match different {
@@ -103,7 +103,7 @@ fn main() -> ExitCode {
 
 /// Runs the permission matrix and all seeds. Returns how many of these runs failed.
 fn run_seeds(arguments: &Arguments) -> u64 {
-    let of_users = match run_users(&Bench::new(arguments, 0)) {
+    let of_users = match run_users(&Runner::new(arguments, 0)) {
         Ok(same) => u64::from(!same),
         Err(text) => {
             println!("users: FAILED: {text}");
@@ -115,13 +115,13 @@ fn run_seeds(arguments: &Arguments) -> u64 {
         for job in 0..arguments.jobs {
             let (next, different) = (&next, &different);
             scope.spawn(move || {
-                let bench = Bench::new(arguments, job);
+                let runner = Runner::new(arguments, job);
                 loop {
                     let seed = next.fetch_add(1, Ordering::Relaxed);
                     if seed >= arguments.seeds.end {
                         return;
                     }
-                    different.fetch_add(u64::from(!run_seed(&bench, seed)), Ordering::Relaxed);
+                    different.fetch_add(u64::from(!run_seed(&runner, seed)), Ordering::Relaxed);
                 }
             });
         }
@@ -133,19 +133,19 @@ fn run_seeds(arguments: &Arguments) -> u64 {
 }
 
 /// Runs the permission matrix. Returns whether the servers agreed.
-fn run_users(bench: &Bench<'_>) -> Result<bool, Failure> {
+fn run_users(runner: &Runner<'_>) -> Result<bool, Failure> {
     let steps = users::matrix();
-    let outcome = bench.replay(&steps, PATIENCE)?;
+    let outcome = runner.replay(&steps, AGREE_TIMEOUT)?;
     println!("users: {} requests, {} refused\n{}", steps.len(), outcome.refused, show(&outcome));
     Ok(outcome.differences.is_empty())
 }
 
 /// Runs one seed's history. Returns whether the servers agreed.
-fn run_seed(bench: &Bench<'_>, seed: u64) -> bool {
-    let mut history = History::new(&bench.schema, seed, bench.arguments.requests);
-    let outcome = bench.play(PATIENCE, |_, last| {
-        if let Some((command, answer)) = last {
-            history.learn(command, answer);
+fn run_seed(runner: &Runner<'_>, seed: u64) -> bool {
+    let mut history = History::new(&runner.schema, seed, runner.arguments.requests);
+    let outcome = runner.play(AGREE_TIMEOUT, |_, last| {
+        if let Some((command, response)) = last {
+            history.observe(command, response);
         }
         history.step()
     });
@@ -155,7 +155,7 @@ fn run_seed(bench: &Bench<'_>, seed: u64) -> bool {
             true
         }
         Ok(outcome) => {
-            let file = bench.arguments.directory.join(format!("seed-{seed}.txt"));
+            let file = runner.arguments.directory.join(format!("seed-{seed}.txt"));
             let kept = std::fs::write(&file, outcome.steps.join("\n") + "\n");
             let kept = kept.map_or_else(|e| e.to_string(), |()| format!("kept in {}", file.display()));
             println!("seed {seed}: {} differences, {kept}\n{}", outcome.differences.len(), show(&outcome));
@@ -169,7 +169,7 @@ fn run_seed(bench: &Bench<'_>, seed: u64) -> bool {
 }
 
 fn replay(arguments: &Arguments, file: &Path) -> Result<u64, Failure> {
-    let outcome = Bench::new(arguments, 0).replay(&steps_of(file)?, PATIENCE)?;
+    let outcome = Runner::new(arguments, 0).replay(&steps_of(file)?, AGREE_TIMEOUT)?;
     println!("{}{} differences", show(&outcome), outcome.differences.len());
     Ok(outcome.differences.len() as u64)
 }
@@ -187,46 +187,47 @@ fn show(outcome: &Outcome) -> String {
     outcome.differences.iter().map(one).collect()
 }
 
-impl<'a> Bench<'a> {
-    fn new(arguments: &'a Arguments, job: u16) -> Bench<'a> {
-        Bench { arguments, schema: Schema::load(), job }
+impl<'a> Runner<'a> {
+    fn new(arguments: &'a Arguments, job: u16) -> Runner<'a> {
+        Runner { arguments, schema: Schema::load(), job }
     }
 
-    fn replay(&self, steps: &[String], patience: Duration) -> Result<Outcome, Failure> {
-        self.play(patience, |done, _| steps.get(done).cloned())
+    fn replay(&self, steps: &[String], timeout: Duration) -> Result<Outcome, Failure> {
+        self.play(timeout, |done, _| steps.get(done).cloned())
     }
 
     /// Runs the steps from `next` on fresh servers. `next` gets the number of completed steps, and the last step with
     /// its response if the servers agreed on it.
     fn play(
         &self,
-        patience: Duration,
+        timeout: Duration,
         mut next: impl FnMut(usize, Option<(&str, &str)>) -> Option<String>,
     ) -> Result<Outcome, Failure> {
         let port = self.arguments.port + self.job * PORTS;
         let data =
             ["reference", "ours"].map(|name| self.arguments.directory.join(format!("{}/{name}", self.job)));
-        let place = |binary, data, port| Place { binary, other: None, etcdutl: None, data, port, flags: &[] };
-        let places = [
-            place(&self.arguments.reference, &data[0], port),
-            place(&self.arguments.server, &data[1], port + PORTS / 2),
+        let setup = |binary, data, port| Setup { binary, other: None, etcdutl: None, data, port, flags: &[] };
+        let setups = [
+            setup(&self.arguments.reference, &data[0], port),
+            setup(&self.arguments.server, &data[1], port + PORTS / 2),
         ];
         let script = Script { flags: FLAGS.map(str::to_owned).into(), ..Script::default() };
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|e| e.to_string())?;
         runtime.block_on(async {
-            let mut pair = Pair::start(&script, &self.schema, &places, patience).await?;
+            let mut pair = Pair::start(&script, &self.schema, &setups, timeout).await?;
             let mut outcome = Outcome::default();
-            let mut answer = None;
+            let mut response = None;
             loop {
                 let done = outcome.steps.len();
-                let last = outcome.steps.last().map(String::as_str).zip(answer.as_deref());
+                let last = outcome.steps.last().map(String::as_str).zip(response.as_deref());
                 let step = next(done, last);
                 let Some(step) = step else { return Ok(outcome) };
-                let said = pair.step(&step).await;
+                let result = pair.step(&step).await;
                 outcome.steps.push(step);
-                outcome.refused += usize::from(said.as_ref().is_ok_and(|text| text.contains("etcdserver: ")));
-                answer = said.map_err(|difference| outcome.differences.push((done, difference))).ok();
+                outcome.refused +=
+                    usize::from(result.as_ref().is_ok_and(|text| text.contains("etcdserver: ")));
+                response = result.map_err(|difference| outcome.differences.push((done, difference))).ok();
                 if outcome.differences.len() == DIFFERENCES_MAX {
                     return Ok(outcome);
                 }
@@ -256,7 +257,7 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Arguments, Strin
             "--dir" => directory = value.into(),
             "--replay" => replay = Some(value.into()),
             "--shrink" => shrink = Some(value.into()),
-            _ => return Err(format!("{name} is no option")),
+            _ => return Err(format!("{name} is not an option")),
         }
     }
     let (reference, server) = reference.zip(server).ok_or("want a reference and a server")?;

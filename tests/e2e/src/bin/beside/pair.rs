@@ -1,15 +1,15 @@
 //! Runs each step on two servers and compares their responses.
 
-use crate::watched::Watched;
+use crate::watched::WatchLog;
 use e2e::allowance::Allowance;
 use e2e::schema::Schema;
 use e2e::script::Script;
-use e2e::session::{Place, Session};
+use e2e::session::{Session, Setup};
 use e2e::transport::Failure;
 use std::time::{Duration, Instant};
 
 /// An extra step besides those of scripts: waits until both servers' watch streams agree and are quiet.
-pub const REST: &str = "rest";
+pub const QUIESCE: &str = "rest";
 /// The first letter of every watch stream's name.
 pub const WATCH_STREAM: char = 'w';
 /// Streams are quiet after this long without an event. It exceeds both the interval at which Go syncs lagging watchers
@@ -33,7 +33,7 @@ pub struct Difference {
 
 struct Side<'a> {
     session: Session<'a>,
-    watched: Watched,
+    watched: WatchLog,
 }
 
 impl Side<'_> {
@@ -53,30 +53,30 @@ pub struct Pair<'a> {
     ours: Side<'a>,
     streams: Vec<String>,
     /// How long the servers' watch streams may take to agree.
-    patience: Duration,
+    timeout: Duration,
 }
 
 impl<'a> Pair<'a> {
     pub async fn start(
         script: &'a Script,
         schema: &'a Schema,
-        places: &'a [Place<'a>; 2],
-        patience: Duration,
+        setups: &'a [Setup<'a>; 2],
+        timeout: Duration,
     ) -> Result<Pair<'a>, Failure> {
         let (mut reference, mut ours) = tokio::try_join!(
-            Session::start(script, schema, &places[0]),
-            Session::start(script, schema, &places[1])
+            Session::start(script, schema, &setups[0]),
+            Session::start(script, schema, &setups[1])
         )?;
         reference.allowance = Allowance::ExplicitOrder;
         ours.allowance = Allowance::KeysWithoutLeases;
-        let side = |session| Side { session, watched: Watched::default() };
-        Ok(Pair { reference: side(reference), ours: side(ours), streams: Vec::new(), patience })
+        let side = |session| Side { session, watched: WatchLog::default() };
+        Ok(Pair { reference: side(reference), ours: side(ours), streams: Vec::new(), timeout })
     }
 
     /// Runs one step on both servers. Returns their common response, or the difference.
     pub async fn step(&mut self, command: &str) -> Result<String, Difference> {
-        if command == REST {
-            return self.rest().await;
+        if command == QUIESCE {
+            return self.quiesce().await;
         }
         (self.reference.watched.created, self.ours.watched.created) = (0, 0);
         let (reference, ours) = tokio::join!(self.reference.step(command), self.ours.step(command));
@@ -90,14 +90,14 @@ impl<'a> Pair<'a> {
             _ => {}
         }
         if reference != ours {
-            let about = "answer".to_owned();
+            let about = "response".to_owned();
             return Err(Difference { command: command.to_owned(), about, reference, ours });
         }
         let created =
             usize::from(stream.is_some() && rest.contains("create_request") && reference.is_empty());
         if !self.until(|pair| pair.created_are(created)).await {
             let [reference, ours] = [&self.reference, &self.ours].map(|side| {
-                format!("{} answers to requests for watchers, not {created}\n", side.watched.created)
+                format!("{} responses to watch create requests, not {created}\n", side.watched.created)
             });
             return Err(Difference { command: command.to_owned(), about: "stream".into(), reference, ours });
         }
@@ -116,13 +116,13 @@ impl<'a> Pair<'a> {
 
     /// Records watch responses until `wanted` holds. Returns false on timeout.
     async fn until(&mut self, wanted: impl Fn(&Pair<'_>) -> bool) -> bool {
-        let begun = Instant::now();
+        let started = Instant::now();
         loop {
             self.take();
             if wanted(self) {
                 return true;
             }
-            if begun.elapsed() > self.patience {
+            if started.elapsed() > self.timeout {
                 return false;
             }
             tokio::time::sleep(POLL).await;
@@ -133,20 +133,20 @@ impl<'a> Pair<'a> {
         self.reference.take(&self.streams) | self.ours.take(&self.streams)
     }
 
-    async fn rest(&mut self) -> Result<String, Difference> {
-        let (begun, mut last) = (Instant::now(), Instant::now());
+    async fn quiesce(&mut self) -> Result<String, Difference> {
+        let (started, mut last) = (Instant::now(), Instant::now());
         loop {
             if self.take() {
                 last = Instant::now();
             }
-            let waited = begun.elapsed() > self.patience;
+            let waited = started.elapsed() > self.timeout;
             if last.elapsed() >= QUIET || waited {
                 let difference = self.reference.watched.difference(&self.ours.watched);
                 if difference.is_none() || waited {
-                    self.reference.watched.rested();
-                    self.ours.watched.rested();
+                    self.reference.watched.mark_synced();
+                    self.ours.watched.mark_synced();
                     return difference.map_or(Ok(String::new()), |(about, reference, ours)| {
-                        Err(Difference { command: REST.into(), about, reference, ours })
+                        Err(Difference { command: QUIESCE.into(), about, reference, ours })
                     });
                 }
             }

@@ -1,13 +1,13 @@
 //! Generates random requests. Messages are filled from their descriptors, so that every field is covered.
 //!
 //! Values come from pools chosen by field name. The pools are small, so that requests hit the same keys, leases and
-//! revisions. [`Author::make_sense`] avoids requests that crash Go etcd or for which its result is unspecified.
+//! revisions. [`Generator::fix_up`] avoids requests that crash Go etcd or for which its result is unspecified.
 
-use e2e::draw::Draw;
+use e2e::rng::Rng;
 use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, ReflectMessage, Value};
 
-/// The probability that a field is set, in thousandths. Unlisted fields use [`OTHERS_SET`].
-const SET: &[(&str, u64)] = &[
+/// The probability that a field is set, in thousandths. Unlisted fields use [`DEFAULT_PERMILLE`].
+const SET_PERMILLE: &[(&str, u64)] = &[
     ("key", 995),
     ("value", 900),
     ("result", 700),
@@ -32,7 +32,7 @@ const SET: &[(&str, u64)] = &[
     ("min_create_revision", 40),
     ("max_create_revision", 40),
 ];
-const OTHERS_SET: u64 = 120;
+const DEFAULT_PERMILLE: u64 = 120;
 /// Keys are `a/0` to `f/9`. Directories are small because Go's sort is stable only for up to twelve items.
 const DIRECTORIES: &[u8] = b"abcdef";
 const ODD_KEYS: &[&[u8]] = &[b"\0", b"a", b"a/", b"c/5\0", b"\xff", b"\xff\xff", b"zz"];
@@ -58,8 +58,8 @@ const DEPTH_MAX: u32 = 4;
 const KINDS: &[(u64, usize)] = &[(30, 0), (45, 1), (12, 2), (13, 3)];
 
 /// Generates requests that suit the servers' current revisions.
-pub struct Author {
-    pub draw: Draw,
+pub struct Generator {
+    pub rng: Rng,
     pub revision: i64,
     pub compacted: i64,
     /// Whether to avoid ranges that end before their key.
@@ -68,9 +68,9 @@ pub struct Author {
     ttls: i64,
 }
 
-impl Author {
-    pub fn new(seed: u64) -> Author {
-        Author { draw: Draw::new(seed), revision: 1, compacted: 0, in_order: false, ttls: 0 }
+impl Generator {
+    pub fn new(seed: u64) -> Generator {
+        Generator { rng: Rng::new(seed), revision: 1, compacted: 0, in_order: false, ttls: 0 }
     }
 
     pub fn message(&mut self, descriptor: &MessageDescriptor) -> DynamicMessage {
@@ -92,34 +92,36 @@ impl Author {
             let fields: Vec<_> = oneof.fields().collect();
             let chosen = match descriptor.name() {
                 // At the maximum depth, exclude the last variant, a nested transaction.
-                "RequestOp" => *self.draw.weighted(&KINDS[..KINDS.len() - usize::from(depth >= DEPTH_MAX)]),
-                _ => usize::try_from(self.draw.below(fields.len() as u64)).expect("an index"),
+                "RequestOp" => *self.rng.weighted(&KINDS[..KINDS.len() - usize::from(depth >= DEPTH_MAX)]),
+                _ => usize::try_from(self.rng.below(fields.len() as u64)).expect("an index"),
             };
-            if !self.draw.permille(5) {
+            if !self.rng.permille(5) {
                 let value = self.value(&fields[chosen], depth + 1);
                 message.set_field(&fields[chosen], value);
             }
         }
-        self.make_sense(&mut message, depth);
+        self.fix_up(&mut message, depth);
         message
     }
 
     fn is_set(&mut self, name: &str) -> bool {
-        let permille =
-            SET.iter().find(|(field, _)| *field == name).map_or(OTHERS_SET, |(_, permille)| *permille);
-        self.draw.permille(permille)
+        let permille = SET_PERMILLE
+            .iter()
+            .find(|(field, _)| *field == name)
+            .map_or(DEFAULT_PERMILLE, |(_, permille)| *permille);
+        self.rng.permille(permille)
     }
 
     fn list(&mut self, field: &FieldDescriptor, depth: u32) -> Vec<Value> {
-        if depth == 0 && self.draw.permille(3) {
+        if depth == 0 && self.rng.permille(3) {
             let item = self.value(field, DEPTH_MAX);
-            return vec![item; *self.draw.pick(MANY_OPERATIONS)];
+            return vec![item; *self.rng.pick(MANY_OPERATIONS)];
         }
         // Lists of scalars, such as watch filters and URLs, are usually left empty.
-        if !matches!(field.kind(), Kind::Message(_)) && !self.draw.permille(OTHERS_SET) {
+        if !matches!(field.kind(), Kind::Message(_)) && !self.rng.permille(DEFAULT_PERMILLE) {
             return Vec::new();
         }
-        let count = *self.draw.weighted(OPERATIONS);
+        let count = *self.rng.weighted(OPERATIONS);
         (0..count).map(|_| self.value(field, depth)).collect()
     }
 
@@ -129,19 +131,19 @@ impl Author {
             Kind::Bool => Value::Bool(true),
             Kind::Enum(descriptor) => {
                 let numbers: Vec<i32> = descriptor.values().map(|value| value.number()).collect();
-                let undeclared = self.draw.permille(10);
-                Value::EnumNumber(if undeclared { 9 } else { *self.draw.pick(&numbers) })
+                let undeclared = self.rng.permille(10);
+                Value::EnumNumber(if undeclared { 9 } else { *self.rng.pick(&numbers) })
             }
-            Kind::String => Value::String((*self.draw.pick(TEXTS)).to_owned()),
-            Kind::Bytes if field.name() == "value" => Value::Bytes(self.draw.pick(VALUES).to_vec().into()),
+            Kind::String => Value::String((*self.rng.pick(TEXTS)).to_owned()),
+            Kind::Bytes if field.name() == "value" => Value::Bytes(self.rng.pick(VALUES).to_vec().into()),
             Kind::Bytes => Value::Bytes(self.key().into()),
-            Kind::Uint64 => Value::U64(self.draw.below(9)),
+            Kind::Uint64 => Value::U64(self.rng.below(9)),
             Kind::Int64 => Value::I64(match field.name() {
-                "limit" => *self.draw.pick(LIMITS),
+                "limit" => *self.rng.pick(LIMITS),
                 "lease" | "ID" => self.lease(),
                 "TTL" => self.ttl(),
-                "version" => i64::try_from(self.draw.below(6)).expect("small"),
-                "watch_id" => *self.draw.pick(WATCH_IDS),
+                "version" => i64::try_from(self.rng.below(6)).expect("small"),
+                "watch_id" => *self.rng.pick(WATCH_IDS),
                 _ => self.revision(),
             }),
             other => unreachable!("no request has a field of kind {other:?}"),
@@ -149,58 +151,58 @@ impl Author {
     }
 
     fn key(&mut self) -> Vec<u8> {
-        if self.draw.permille(30) {
-            return self.draw.pick(ODD_KEYS).to_vec();
+        if self.rng.permille(30) {
+            return self.rng.pick(ODD_KEYS).to_vec();
         }
-        vec![*self.draw.pick(DIRECTORIES), b'/', *self.draw.pick(b"0123456789")]
+        vec![*self.rng.pick(DIRECTORIES), b'/', *self.rng.pick(b"0123456789")]
     }
 
     /// Returns the key fields of a random permission: one key, a directory, or all keys from a directory on.
     pub fn keys(&mut self) -> String {
-        let directory = char::from(*self.draw.pick(DIRECTORIES));
-        match self.draw.below(8) {
-            0..3 => format!("key: '{directory}/{}'", self.draw.below(10)),
+        let directory = char::from(*self.rng.pick(DIRECTORIES));
+        match self.rng.below(8) {
+            0..3 => format!("key: '{directory}/{}'", self.rng.below(10)),
             3..7 => format!("key: '{directory}/' range_end: '{directory}0'"),
             _ => format!("key: '{directory}' range_end: '\\000'"),
         }
     }
 
     pub fn lease(&mut self) -> i64 {
-        if self.draw.permille(30) { *self.draw.pick(ODD_LEASES) } else { 1 + self.below(LEASES) }
+        if self.rng.permille(30) { *self.rng.pick(ODD_LEASES) } else { 1 + self.below(LEASES) }
     }
 
     fn ttl(&mut self) -> i64 {
-        if self.draw.permille(30) {
-            return *self.draw.pick(TTLS_REFUSED);
+        if self.rng.permille(30) {
+            return *self.rng.pick(TTLS_REFUSED);
         }
         self.ttls += 1;
         TTL_STEP * (1 + self.ttls * TTL_STEPS.0 % TTL_STEPS.1)
     }
 
     fn below(&mut self, bound: i64) -> i64 {
-        i64::try_from(self.draw.below(u64::try_from(bound).expect("not negative"))).expect("below")
+        i64::try_from(self.rng.below(u64::try_from(bound).expect("not negative"))).expect("below")
     }
 
     /// Returns a revision that is usually readable, and sometimes compacted, in the future or extreme.
     pub fn revision(&mut self) -> i64 {
         let readable = self.revision - self.compacted;
-        match self.draw.below(100) {
+        match self.rng.below(100) {
             0..70 => self.revision - self.below(readable.max(1)),
             70..80 => self.revision,
             80..86 => self.revision + 1 + self.below(3),
             86..90 => self.compacted,
             90..94 => self.compacted - 1,
             94..96 => 1,
-            _ => *self.draw.pick(&[-1, i64::MIN, i64::MAX]),
+            _ => *self.rng.pick(&[-1, i64::MIN, i64::MAX]),
         }
     }
 
     /// Makes related fields consistent, and avoids the cases that cannot be compared with Go.
-    fn make_sense(&mut self, message: &mut DynamicMessage, depth: u32) {
+    fn fix_up(&mut self, message: &mut DynamicMessage, depth: u32) {
         if message.has_field_by_name("range_end") {
             self.set_range(message);
         }
-        let usual = self.draw.permille(950);
+        let usual = self.rng.permille(950);
         match message.descriptor().name() {
             "PutRequest" if usual => {
                 for (ignored, field) in [("ignore_value", "value"), ("ignore_lease", "lease")] {
@@ -231,7 +233,7 @@ impl Author {
 
     /// Adjusts the range so that it usually contains keys.
     fn set_range(&mut self, message: &mut DynamicMessage) {
-        match self.draw.below(100) {
+        match self.rng.below(100) {
             0..55 => self.set_directory(message),
             55..65 => message.set_field_by_name("range_end", Value::Bytes(vec![0].into())),
             65..75 => {
@@ -244,7 +246,7 @@ impl Author {
     }
 
     fn set_directory(&mut self, message: &mut DynamicMessage) {
-        let directory = *self.draw.pick(DIRECTORIES);
+        let directory = *self.rng.pick(DIRECTORIES);
         message.set_field_by_name("key", Value::Bytes(vec![directory, b'/'].into()));
         message.set_field_by_name("range_end", Value::Bytes(vec![directory, b'/' + 1].into()));
     }

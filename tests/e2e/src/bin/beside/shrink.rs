@@ -1,16 +1,16 @@
 //! Minimizes a history by removing steps for as long as a difference remains.
 
-use crate::{Bench, steps_of};
+use crate::{Runner, steps_of};
 use e2e::transport::Failure;
 use std::path::Path;
 use std::time::Duration;
 
 /// A shorter timeout than in a normal run. If it causes a false difference, replaying the result reveals that.
-const PATIENCE: Duration = Duration::from_secs(2);
+const AGREE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Writes the minimized history next to `file`. Returns 1 if there is a difference, and otherwise 0.
-pub fn run(bench: &Bench<'_>, file: &Path) -> Result<u64, Failure> {
-    let Some(mut steps) = up_to_difference(bench, steps_of(file)?)? else {
+pub fn run(runner: &Runner<'_>, file: &Path) -> Result<u64, Failure> {
+    let Some(mut steps) = up_to_difference(runner, steps_of(file)?)? else {
         println!("no difference");
         return Ok(0);
     };
@@ -22,7 +22,7 @@ pub fn run(bench: &Bench<'_>, file: &Path) -> Result<u64, Failure> {
         while end > 0 {
             let start = end.saturating_sub(size);
             let rest = [&steps[..start], &steps[end..]].concat();
-            if let Some(shorter) = up_to_difference(bench, rest)? {
+            if let Some(shorter) = up_to_difference(runner, rest)? {
                 steps = shorter;
             }
             end = start.min(steps.len() - 1);
@@ -40,8 +40,8 @@ pub fn run(bench: &Bench<'_>, file: &Path) -> Result<u64, Failure> {
 }
 
 /// The steps up to the first difference, if there is one.
-fn up_to_difference(bench: &Bench<'_>, mut steps: Vec<String>) -> Result<Option<Vec<String>>, Failure> {
-    let outcome = bench.replay(&steps, PATIENCE)?;
+fn up_to_difference(runner: &Runner<'_>, mut steps: Vec<String>) -> Result<Option<Vec<String>>, Failure> {
+    let outcome = runner.replay(&steps, AGREE_TIMEOUT)?;
     Ok(outcome.differences.first().map(|(number, _)| {
         steps.truncate(number + 1);
         steps

@@ -2,7 +2,7 @@
 //!
 //! [`matrix`] sends a fixed list of requests as every user; [`phase`] is the authenticated part of a random history.
 
-use crate::request::Author;
+use crate::request::Generator;
 
 /// The root user's name. Every user's password equals the user name.
 const ROOT: &str = "root";
@@ -14,7 +14,7 @@ const ROLES: &[(&str, &str)] = &[
     ("narrow", "permType: READWRITE key: 'k/1'"),
     ("everything", "permType: READWRITE key: '\\000' range_end: '\\000'"),
 ];
-const STRANGER: &str = "stranger";
+const USER_WITHOUT_ROLES: &str = "stranger";
 
 /// The requests that every user sends. Changes to members and users are invalid on purpose, so that none succeeds.
 const REQUESTS: &[&str] = &[
@@ -75,7 +75,7 @@ const REQUESTS: &[&str] = &[
     "Auth/RoleRevokePermission role: 'reader' key: 'nothing'",
 ];
 
-/// Transaction operations, each of which is tried in all [`PLACES`].
+/// Transaction operations, each of which is tried in all [`TXN_TEMPLATES`].
 const OPERATIONS: &[&str] = &[
     "request_range { key: 'k/1' }",
     "request_range { key: 'z' }",
@@ -89,7 +89,7 @@ const OPERATIONS: &[&str] = &[
     "request_delete_range { key: 'k/' range_end: 'z' }",
 ];
 /// Transaction templates in which `$` is the operation. A version compare without a value holds only for absent keys.
-const PLACES: &[&str] = &[
+const TXN_TEMPLATES: &[&str] = &[
     "success { $ }",
     "failure { $ }",
     "success { request_txn { success { $ } } }",
@@ -130,7 +130,7 @@ fn log_in(user: &str) -> String {
     format!("let token-{user}. token Auth/Authenticate name: '{user}' password: '{user}'")
 }
 
-fn found(user: &str, roles: &[String]) -> Vec<String> {
+fn add_user(user: &str, roles: &[String]) -> Vec<String> {
     let add = format!("Auth/UserAdd name: '{user}' password: '{user}'");
     let grant = |role: &String| format!("Auth/UserGrantRole user: '{user}' role: '{role}'");
     [add].into_iter().chain(roles.iter().map(grant)).collect()
@@ -138,13 +138,13 @@ fn found(user: &str, roles: &[String]) -> Vec<String> {
 
 /// Sends every request without a token, with an invalid token, and as each user.
 pub fn matrix() -> Vec<String> {
-    let mut steps = found(ROOT, &[ROOT.into()]);
+    let mut steps = add_user(ROOT, &[ROOT.into()]);
     for (name, permission) in ROLES {
         steps.push(format!("Auth/RoleAdd name: '{name}'"));
         steps.push(format!("Auth/RoleGrantPermission name: '{name}' perm {{ {permission} }}"));
-        steps.extend(found(name, &[(*name).into()]));
+        steps.extend(add_user(name, &[(*name).into()]));
     }
-    steps.extend(found(STRANGER, &[]));
+    steps.extend(add_user(USER_WITHOUT_ROLES, &[]));
     // Lease 9 gets a key that most users may not access.
     for key in ["k/1", "k/2", "k/3", "z"] {
         steps.push(format!("KV/Put key: '{key}' value: '0'"));
@@ -152,10 +152,11 @@ pub fn matrix() -> Vec<String> {
     steps.extend(["Lease/LeaseGrant ID: 7 TTL: 1000", "Lease/LeaseGrant ID: 9 TTL: 5000"].map(str::to_owned));
     steps.push("KV/Put key: 'z' value: '0' lease: 9".into());
     steps.push("Auth/AuthEnable".into());
-    let users: Vec<&str> = [ROOT, STRANGER].into_iter().chain(ROLES.iter().map(|(name, _)| *name)).collect();
+    let users: Vec<&str> =
+        [ROOT, USER_WITHOUT_ROLES].into_iter().chain(ROLES.iter().map(|(name, _)| *name)).collect();
     steps.extend(users.iter().map(|user| log_in(user)));
     let transactions = OPERATIONS.iter().flat_map(|operation| {
-        PLACES.iter().map(move |place| format!("KV/Txn {}", place.replace('$', operation)))
+        TXN_TEMPLATES.iter().map(move |template| format!("KV/Txn {}", template.replace('$', operation)))
     });
     let requests: Vec<String> = REQUESTS.iter().map(|text| (*text).to_owned()).chain(transactions).collect();
     for request in &requests {
@@ -168,34 +169,37 @@ pub fn matrix() -> Vec<String> {
 
 /// Enables authentication, sends random requests as users with random and changing permissions, and disables it again.
 /// `request` generates a request for a method name.
-pub fn phase(author: &mut Author, mut request: impl FnMut(&mut Author, &str) -> String) -> Vec<String> {
+pub fn phase(
+    generator: &mut Generator,
+    mut request: impl FnMut(&mut Generator, &str) -> String,
+) -> Vec<String> {
     const USERS: [&str; 3] = ["u", "v", "w"];
-    author.in_order = true;
-    let mut steps = found(ROOT, &[ROOT.into()]);
+    generator.in_order = true;
+    let mut steps = add_user(ROOT, &[ROOT.into()]);
     for user in USERS {
         steps.push(format!("Auth/RoleAdd name: '{user}'"));
-        steps.extend((0..=author.draw.below(3)).map(|_| grant(author, user)));
-        steps.extend(found(user, &[user.to_owned()]));
+        steps.extend((0..=generator.rng.below(3)).map(|_| grant(generator, user)));
+        steps.extend(add_user(user, &[user.to_owned()]));
     }
     steps.push("Auth/AuthEnable".into());
     steps.extend([ROOT].into_iter().chain(USERS).map(log_in));
     for _ in 0..PHASE_REQUESTS {
-        let user = *author.draw.pick(&USERS);
-        steps.push(match author.draw.below(20) {
-            0 => as_user(&grant(author, user), ROOT),
+        let user = *generator.rng.pick(&USERS);
+        steps.push(match generator.rng.below(20) {
+            0 => as_user(&grant(generator, user), ROOT),
             1 => {
-                let other = *author.draw.pick(&USERS);
-                let change = *author.draw.pick(&["Grant", "Revoke"]);
+                let other = *generator.rng.pick(&USERS);
+                let change = *generator.rng.pick(&["Grant", "Revoke"]);
                 as_user(&format!("Auth/User{change}Role user: '{user}' role: '{other}'"), ROOT)
             }
             2 => log_in(user),
             _ => {
-                let name = *author.draw.weighted(PHASE_CALLS);
-                as_user(&request(author, name), user)
+                let name = *generator.rng.weighted(PHASE_CALLS);
+                as_user(&request(generator, name), user)
             }
         });
     }
-    author.in_order = false;
+    generator.in_order = false;
     steps.push(as_user("Auth/AuthDisable", ROOT));
     for user in [ROOT].into_iter().chain(USERS) {
         steps.extend([format!("Auth/UserDelete name: '{user}'"), format!("Auth/RoleDelete role: '{user}'")]);
@@ -203,9 +207,9 @@ pub fn phase(author: &mut Author, mut request: impl FnMut(&mut Author, &str) -> 
     steps
 }
 
-fn grant(author: &mut Author, role: &str) -> String {
-    let kind = *author.draw.pick(&["READ", "WRITE", "READWRITE"]);
-    let key = author.keys();
+fn grant(generator: &mut Generator, role: &str) -> String {
+    let kind = *generator.rng.pick(&["READ", "WRITE", "READWRITE"]);
+    let key = generator.keys();
     format!("Auth/RoleGrantPermission name: '{role}' perm {{ permType: {kind} {key} }}")
 }
 
@@ -214,7 +218,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tokens_stand_behind_the_method() {
+    fn the_token_follows_the_method() {
         assert_eq!(as_user("KV/Put key: 'a/1'", "u"), "KV/Put @token=$token-u. key: 'a/1'");
         let kept = as_user("let MADE1 ID Lease/LeaseGrant TTL: 1", "u");
         assert_eq!(kept, "let MADE1 ID Lease/LeaseGrant @token=$token-u. TTL: 1");

@@ -25,25 +25,25 @@ struct Watcher {
     progress: Option<i64>,
     /// The revision up to which a progress notification has declared all events delivered.
     complete: Option<i64>,
-    up_to_date: bool,
+    synced: bool,
 }
 
 /// Watchers by stream and ID.
 #[derive(Debug, Default)]
-pub struct Watched {
+pub struct WatchLog {
     watchers: BTreeMap<(String, i64), Watcher>,
     /// The number of responses to create requests in the current step.
     pub created: usize,
 }
 
-impl Watched {
+impl WatchLog {
     /// Records a stream's responses. Returns whether any was not a periodic progress notification.
     pub fn take(&mut self, stream: &str, items: Vec<Item>) -> bool {
         let mut news = false;
         for item in items {
             news |= match item {
                 Ok(body) => match pb::WatchResponse::decode(body) {
-                    Ok(answer) => self.answer(stream, answer),
+                    Ok(response) => self.record_response(stream, response),
                     Err(e) => self.line(stream, STREAM, format!("no watch response: {e}")),
                 },
                 Err(status) => {
@@ -63,24 +63,24 @@ impl Watched {
         true
     }
 
-    fn answer(&mut self, stream: &str, answer: pb::WatchResponse) -> bool {
-        let id = answer.watch_id;
-        let header = answer.header.unwrap_or_default();
+    fn record_response(&mut self, stream: &str, response: pb::WatchResponse) -> bool {
+        let id = response.watch_id;
+        let header = response.header.unwrap_or_default();
         let revision = header.revision;
-        if answer.events.is_empty() && !answer.created && !answer.canceled {
+        if response.events.is_empty() && !response.created && !response.canceled {
             return self.progress(stream, id, revision);
         }
         let watcher = self.watcher(stream, id);
-        if answer.created || answer.canceled {
-            (watcher.progress, watcher.complete, watcher.up_to_date) = (None, None, false);
+        if response.created || response.canceled {
+            (watcher.progress, watcher.complete, watcher.synced) = (None, None, false);
         }
         let early = |event: &mvccpb::Event| event.kv.as_ref().map(|kv| kv.mod_revision) <= watcher.complete;
-        if answer.events.iter().any(early) {
+        if response.events.iter().any(early) {
             watcher.lines.push(format!("too late: all up to {:?} had come", watcher.complete));
         }
         let whole = header.cluster_id != 0 && header.member_id != 0 && header.raft_term != 0;
-        let rest = pb::WatchResponse { header: None, ..answer };
-        if rest.events.is_empty() || watcher.up_to_date {
+        let rest = pb::WatchResponse { header: None, ..response };
+        if rest.events.is_empty() || watcher.synced {
             watcher.lines.push(short(format!("revision {revision}, whole header: {whole}, {rest:?}")));
         } else {
             watcher.lines.extend(rest.events.iter().map(|event| short(format!("{event:?}"))));
@@ -104,7 +104,7 @@ impl Watched {
     }
 
     /// Finds the first watcher whose responses differ. Returns its name and the differing lines of `self` and `other`.
-    pub fn difference(&self, other: &Watched) -> Option<(String, String, String)> {
+    pub fn difference(&self, other: &WatchLog) -> Option<(String, String, String)> {
         let none = Watcher::default();
         let names: BTreeSet<_> = self.watchers.keys().chain(other.watchers.keys()).collect();
         names.into_iter().find_map(|name| {
@@ -118,16 +118,16 @@ impl Watched {
             };
             let (here, there) = (show(here), show(there));
             (here != there).then(|| {
-                (format!("stream {}, watcher {}, from answer {from} on", name.0, name.1), here, there)
+                (format!("stream {}, watcher {}, from response {from} on", name.0, name.1), here, there)
             })
         })
     }
 
     /// Clears the compared responses after a `rest` step. All existing watchers now count as synced.
-    pub fn rested(&mut self) {
+    pub fn mark_synced(&mut self) {
         for watcher in self.watchers.values_mut() {
             watcher.lines.clear();
-            watcher.up_to_date = true;
+            watcher.synced = true;
         }
     }
 
@@ -150,15 +150,15 @@ fn short(line: String) -> String {
 mod tests {
     use super::*;
 
-    fn answer(revision: i64, change: impl FnOnce(&mut pb::WatchResponse)) -> Item {
+    fn response(revision: i64, change: impl FnOnce(&mut pb::WatchResponse)) -> Item {
         let header = Some(pb::ResponseHeader { revision, ..Default::default() });
-        let mut answer = pb::WatchResponse { header, ..Default::default() };
-        change(&mut answer);
-        Ok(answer.encode_to_vec().into())
+        let mut response = pb::WatchResponse { header, ..Default::default() };
+        change(&mut response);
+        Ok(response.encode_to_vec().into())
     }
 
     fn created() -> Item {
-        answer(5, |answer| answer.created = true)
+        response(5, |response| response.created = true)
     }
 
     /// Builds one response with an event for each revision in `at`.
@@ -167,12 +167,12 @@ mod tests {
             kv: Some(mvccpb::KeyValue { mod_revision: *mod_revision, ..Default::default() }),
             ..Default::default()
         };
-        answer(revision, |answer| answer.events = at.iter().map(event).collect())
+        response(revision, |response| response.events = at.iter().map(event).collect())
     }
 
     /// Whether two servers agree, given their responses before and after a `rest` step.
     fn same(before: [Vec<Item>; 2], after: [Vec<Item>; 2]) -> bool {
-        let mut servers = [Watched::default(), Watched::default()];
+        let mut servers = [WatchLog::default(), WatchLog::default()];
         for (server, items) in servers.iter_mut().zip(before) {
             server.take("w", items);
         }
@@ -180,14 +180,14 @@ mod tests {
             return false;
         }
         for (server, items) in servers.iter_mut().zip(after) {
-            server.rested();
+            server.mark_synced();
             server.take("w", items);
         }
         servers[0].difference(&servers[1]).is_none()
     }
 
     #[test]
-    fn history_may_be_cut_anyhow_but_the_present_may_not() {
+    fn batching_is_compared_only_for_synced_watchers() {
         let whole = || vec![events(4, &[3, 4])];
         let parts = || vec![events(3, &[3]), events(4, &[4])];
         let created = || vec![created()];
@@ -198,7 +198,7 @@ mod tests {
 
     #[test]
     fn an_event_after_its_progress_notification_is_a_difference() {
-        let progress = || answer(7, |_| {});
+        let progress = || response(7, |_| {});
         let early = || vec![events(7, &[7]), progress()];
         let late = || vec![progress(), events(7, &[7])];
         assert!(same([early(), early()], [vec![], vec![]]));

@@ -1,6 +1,6 @@
 //! Writers that run until the server is killed, and a reader for verifying their keys.
 
-use crate::model::{Found, Kind, Operation, value};
+use crate::model::{Kind, Operation, Stored, value};
 use bytes::Bytes;
 use e2e::transport::{Failure, unary};
 use prost::Message;
@@ -29,15 +29,15 @@ pub async fn write(channel: Channel, round: u32, writer: u32, defragments: bool)
         let key = format!("{PREFIX}{round:04}/{writer:02}/{number:06}");
         let request =
             pb::PutRequest { key: key.clone().into(), value: value(&key).into(), ..Default::default() };
-        let answer: Option<pb::PutResponse> = call(&channel, "/etcdserverpb.KV/Put", &request).await;
-        let acknowledged = answer.and_then(|answer| answer.header).map(|header| header.revision);
+        let response: Option<pb::PutResponse> = call(&channel, "/etcdserverpb.KV/Put", &request).await;
+        let acknowledged = response.and_then(|response| response.header).map(|header| header.revision);
         operations.push(Operation { key: key.clone(), kind: Kind::Put, acknowledged });
         let Some(revision) = acknowledged else { break };
         if number % PUTS_PER_DELETE == 0 {
             let request = pb::DeleteRangeRequest { key: key.clone().into(), ..Default::default() };
-            let answer: Option<pb::DeleteRangeResponse> =
+            let response: Option<pb::DeleteRangeResponse> =
                 call(&channel, "/etcdserverpb.KV/DeleteRange", &request).await;
-            let acknowledged = answer.and_then(|answer| answer.header).map(|header| header.revision);
+            let acknowledged = response.and_then(|response| response.header).map(|header| header.revision);
             operations.push(Operation { key, kind: Kind::Delete, acknowledged });
             if acknowledged.is_none() {
                 break;
@@ -58,7 +58,7 @@ pub async fn write(channel: Channel, round: u32, writer: u32, defragments: bool)
 }
 
 /// Reads the keys of all writers.
-pub async fn read(channel: &Channel) -> Result<BTreeMap<String, Found>, Failure> {
+pub async fn read(channel: &Channel) -> Result<BTreeMap<String, Stored>, Failure> {
     let mut found = BTreeMap::new();
     let mut next = Bytes::from_static(PREFIX.as_bytes());
     loop {
@@ -72,13 +72,13 @@ pub async fn read(channel: &Channel) -> Result<BTreeMap<String, Found>, Failure>
             call(channel, "/etcdserverpb.KV/Range", &request).await.ok_or("a range failed")?;
         for kv in &page.kvs {
             let key = String::from_utf8(kv.key.to_vec()).map_err(|e| e.to_string())?;
-            let held = Found {
+            let stored = Stored {
                 value: kv.value.to_vec(),
                 create_revision: kv.create_revision,
                 mod_revision: kv.mod_revision,
                 version: kv.version,
             };
-            found.insert(key, held);
+            found.insert(key, stored);
         }
         let Some(last) = page.kvs.last().filter(|_| page.more) else { return Ok(found) };
         next = [&last.key[..], b"\0"].concat().into();
@@ -87,9 +87,9 @@ pub async fn read(channel: &Channel) -> Result<BTreeMap<String, Found>, Failure>
 
 /// Returns the hash of the store at the current revision, and that revision.
 pub async fn hash(channel: &Channel) -> Result<(u32, i64), Failure> {
-    let answer: pb::HashKvResponse =
+    let response: pb::HashKvResponse =
         call(channel, "/etcdserverpb.Maintenance/HashKV", &pb::HashKvRequest::default())
             .await
             .ok_or("HashKV failed")?;
-    Ok((answer.hash, answer.hash_revision))
+    Ok((response.hash, response.hash_revision))
 }

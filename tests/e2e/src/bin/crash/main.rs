@@ -6,7 +6,7 @@
 mod load;
 mod model;
 
-use e2e::draw::Draw;
+use e2e::rng::Rng;
 use e2e::server::Server;
 use e2e::session::ready;
 use e2e::transport::Failure;
@@ -24,7 +24,7 @@ crash --server ETCD [--etcdutl ETCDUTL] [--other ETCD] [--rounds N] [--seed S] [
 Runs N rounds (100): writers, SIGKILL after 5 to 400 ms, restart, verification.
 --etcdutl checks the database file after each kill (of Go etcd: `snapshot status`).
 --other   at the end this server, Go's, must read the same from the data.
---seed    repeats the instants of another run; the operating system adds its own chance.
+--seed    repeats the kill delays of another run; scheduling still varies.
 ";
 
 const WRITERS: u32 = 24;
@@ -78,9 +78,9 @@ async fn run(arguments: &Arguments) -> Result<String, Failure> {
     let error = |e: std::io::Error| e.to_string();
     let mut server = Server::start(&arguments.server, &flags, &data, arguments.port).map_err(error)?;
     let mut channel = ready(&mut server).await?;
-    let (mut model, mut draw) = (Model::default(), Draw::new(arguments.seed));
+    let (mut model, mut rng) = (Model::default(), Rng::new(arguments.seed));
     for round in 0..arguments.rounds {
-        let length = Duration::from_millis(KILL_MS.start + draw.below(KILL_MS.end - KILL_MS.start));
+        let length = Duration::from_millis(KILL_MS.start + rng.below(KILL_MS.end - KILL_MS.start));
         load_and_kill(&mut server, channel, round, length, &mut model).await?;
         if let Some(etcdutl) = &arguments.etcdutl {
             check_file(etcdutl, &data)?;
@@ -136,7 +136,7 @@ fn check_file(etcdutl: &Path, data: &Path) -> Result<(), Failure> {
     if done.status.success() {
         Ok(())
     } else {
-        Err(format!("the database file is unsound: {}", String::from_utf8_lossy(&done.stderr)))
+        Err(format!("the database file is corrupt: {}", String::from_utf8_lossy(&done.stderr)))
     }
 }
 
@@ -157,7 +157,7 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Arguments, Strin
             "--seed" => seed = number()?,
             "--port" => port = number()?.try_into().map_err(narrow)?,
             "--dir" => directory = value.into(),
-            _ => return Err(format!("{name} is no option")),
+            _ => return Err(format!("{name} is not an option")),
         }
     }
     let server = server.ok_or("want a server")?;

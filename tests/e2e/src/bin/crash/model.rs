@@ -22,7 +22,7 @@ pub enum Kind {
 
 /// A key as read back from the server.
 #[derive(Clone, Debug)]
-pub struct Found {
+pub struct Stored {
     pub value: Vec<u8>,
     pub create_revision: i64,
     pub mod_revision: i64,
@@ -32,12 +32,12 @@ pub struct Found {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     /// The key was put at this revision.
-    There(i64),
+    Present(i64),
     /// The put was not acknowledged.
-    MaybeThere,
+    MaybePresent,
     /// The key was put at this revision, and its delete was not acknowledged.
     MaybeDeleted(i64),
-    Gone,
+    Absent,
 }
 
 #[derive(Debug, Default)]
@@ -57,10 +57,10 @@ impl Model {
         self.acknowledged += u64::from(operation.acknowledged.is_some());
         let before = self.keys.get(&operation.key).copied();
         let after = match (operation.kind, before, operation.acknowledged) {
-            (Kind::Put, None, Some(revision)) => State::There(revision),
-            (Kind::Put, None, None) => State::MaybeThere,
-            (Kind::Delete, Some(State::There(_)), Some(_)) => State::Gone,
-            (Kind::Delete, Some(State::There(revision)), None) => State::MaybeDeleted(revision),
+            (Kind::Put, None, Some(revision)) => State::Present(revision),
+            (Kind::Put, None, None) => State::MaybePresent,
+            (Kind::Delete, Some(State::Present(_)), Some(_)) => State::Absent,
+            (Kind::Delete, Some(State::Present(revision)), None) => State::MaybeDeleted(revision),
             (kind, before, _) => unreachable!("{kind:?} of a key that is {before:?}"),
         };
         self.keys.insert(operation.key.clone(), after);
@@ -72,31 +72,35 @@ impl Model {
 
     /// Checks the server's keys against the model, and resolves unacknowledged operations. Fails at the first
     /// violation.
-    pub fn verify(&mut self, found: &BTreeMap<String, Found>) -> Result<(), String> {
+    pub fn verify(&mut self, found: &BTreeMap<String, Stored>) -> Result<(), String> {
         let mut revisions = BTreeSet::new();
-        for (key, held) in found {
+        for (key, stored) in found {
             if !self.keys.contains_key(key) {
                 return Err(format!("{key} was never written"));
             }
-            if held.version != 1 || held.create_revision != held.mod_revision {
-                return Err(format!("{key} was applied more than once: {held:?}"));
+            if stored.version != 1 || stored.create_revision != stored.mod_revision {
+                return Err(format!("{key} was applied more than once: {stored:?}"));
             }
-            if held.value != value(key) {
+            if stored.value != value(key) {
                 return Err(format!("{key} has a wrong value"));
             }
-            if !revisions.insert(held.mod_revision) {
-                return Err(format!("two keys at revision {}", held.mod_revision));
+            if !revisions.insert(stored.mod_revision) {
+                return Err(format!("two keys at revision {}", stored.mod_revision));
             }
         }
         for (key, state) in &mut self.keys {
-            let held = found.get(key).map(|held| held.mod_revision);
-            *state = match (*state, held) {
-                (State::There(revision) | State::MaybeDeleted(revision), Some(held)) if revision == held => {
-                    State::There(revision)
+            let stored = found.get(key).map(|stored| stored.mod_revision);
+            *state = match (*state, stored) {
+                (State::Present(revision) | State::MaybeDeleted(revision), Some(stored))
+                    if revision == stored =>
+                {
+                    State::Present(revision)
                 }
-                (State::MaybeThere, Some(held)) => State::There(held),
-                (State::MaybeThere | State::MaybeDeleted(_) | State::Gone, None) => State::Gone,
-                (state, held) => return Err(format!("{key} should be {state:?}, its revision is {held:?}")),
+                (State::MaybePresent, Some(stored)) => State::Present(stored),
+                (State::MaybePresent | State::MaybeDeleted(_) | State::Absent, None) => State::Absent,
+                (state, stored) => {
+                    return Err(format!("{key} should be {state:?}, its revision is {stored:?}"));
+                }
             };
         }
         Ok(())
@@ -107,9 +111,10 @@ impl Model {
 mod tests {
     use super::*;
 
-    fn found(key: &str, revision: i64) -> (String, Found) {
-        let held = Found { value: value(key), create_revision: revision, mod_revision: revision, version: 1 };
-        (key.to_owned(), held)
+    fn found(key: &str, revision: i64) -> (String, Stored) {
+        let stored =
+            Stored { value: value(key), create_revision: revision, mod_revision: revision, version: 1 };
+        (key.to_owned(), stored)
     }
 
     fn model(operations: &[(&str, Kind, Option<i64>)]) -> Model {
@@ -140,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_open_is_settled_once() {
+    fn an_unacknowledged_put_is_resolved_once() {
         let mut model = model(&[("b", Kind::Put, None)]);
         assert!(model.verify(&BTreeMap::new()).is_ok());
         assert!(model.verify(&[found("b", 4)].into()).is_err(), "it appeared later");

@@ -11,11 +11,11 @@ pub const DIFFERENCES: &[(&str, &str)] = &[];
 pub struct Cell {
     pub name: &'static str,
     flags: Vec<String>,
-    pub clients: Vec<(&'static str, How)>,
+    pub clients: Vec<(&'static str, Client)>,
 }
 
 #[derive(Clone, Debug)]
-pub enum How {
+pub enum Client {
     /// `etcdctl get` with these flags.
     Ctl(Vec<String>),
     /// A request to the peer port, as another member makes it.
@@ -50,7 +50,7 @@ pub fn all(files: &Files) -> Vec<Cell> {
             file(&format!("{prefix}key-file"), &format!("{name}.key")),
         ]
     };
-    let ctl = |flags: Vec<String>| How::Ctl(flags);
+    let ctl = |flags: Vec<String>| Client::Ctl(flags);
     let with = |name: &str| {
         ctl(vec![
             file("cacert", "ca.pem"),
@@ -58,22 +58,22 @@ pub fn all(files: &Files) -> Vec<Cell> {
             file("key", &format!("{name}.key")),
         ])
     };
-    let anybody = || {
+    let anonymous = || {
         vec![
             ("the right authority", ctl(vec![file("cacert", "ca.pem")])),
             ("another authority", ctl(vec![file("cacert", "other-ca.pem")])),
             ("no authority", ctl(vec![])),
-            ("no questions", ctl(vec!["--insecure-skip-tls-verify".into()])),
+            ("no verification", ctl(vec!["--insecure-skip-tls-verify".into()])),
         ]
     };
-    let people = || {
-        let mut clients = anybody();
+    let all_clients = || {
+        let mut clients = anonymous();
         clients.extend([
             ("alice", with("alice")),
             ("bob", with("bob")),
             ("revoked", with("revoked")),
             ("expired", with("expired")),
-            ("a stranger", with("stranger")),
+            ("an untrusted certificate", with("stranger")),
             ("a certificate for servers", with("only-server")),
         ]);
         clients
@@ -86,28 +86,28 @@ pub fn all(files: &Files) -> Vec<Cell> {
     let mutual = file("trusted-ca-file", "ca.pem");
     let suites = |suite: &str| [format!("--cipher-suites={suite}"), "--tls-max-version=TLS1.2".into()];
     let mut cells = vec![
-        Cell { name: "plain", flags: Vec::new(), clients: anybody() },
-        Cell { name: "automatic", flags: vec!["--auto-tls".into()], clients: people() },
-        server("a certificate", &[], people()),
-        server("mutual", from_ref(&mutual), people()),
-        server("mutual by flag", &[mutual.clone(), "--client-cert-auth".into()], people()),
+        Cell { name: "plain", flags: Vec::new(), clients: anonymous() },
+        Cell { name: "automatic", flags: vec!["--auto-tls".into()], clients: all_clients() },
+        server("a certificate", &[], all_clients()),
+        server("mutual", from_ref(&mutual), all_clients()),
+        server("mutual by flag", &[mutual.clone(), "--client-cert-auth".into()], all_clients()),
         server(
             "allowed host",
             &[mutual.clone(), "--client-cert-allowed-hostname=b.invalid".into()],
-            people(),
+            all_clients(),
         ),
-        server("revoked", &[mutual.clone(), file("client-crl-file", "revoked.crl")], people()),
+        server("revoked", &[mutual.clone(), file("client-crl-file", "revoked.crl")], all_clients()),
         server(
-            "revoked, nobody knows who",
+            "missing revocation list",
             &[mutual.clone(), file("client-crl-file", "missing.crl")],
-            people(),
+            all_clients(),
         ),
-        server("TLS 1.2", &[mutual.clone(), "--tls-max-version=TLS1.2".into()], people()),
-        server("TLS 1.3", &[mutual, "--tls-min-version=TLS1.3".into()], people()),
-        server("a suite", &suites("TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256"), anybody()),
-        server("a suite for other keys", &suites("TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256"), anybody()),
-        Cell { name: "elsewhere", flags: pair("", "elsewhere"), clients: anybody() },
-        Cell { name: "expired", flags: pair("", "expired"), clients: anybody() },
+        server("TLS 1.2", &[mutual.clone(), "--tls-max-version=TLS1.2".into()], all_clients()),
+        server("TLS 1.3", &[mutual, "--tls-min-version=TLS1.3".into()], all_clients()),
+        server("a suite", &suites("TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256"), anonymous()),
+        server("a suite for other keys", &suites("TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256"), anonymous()),
+        Cell { name: "elsewhere", flags: pair("", "elsewhere"), clients: anonymous() },
+        Cell { name: "expired", flags: pair("", "expired"), clients: anonymous() },
     ];
     cells.extend(between_members(files, &pair, &file));
     cells
@@ -121,7 +121,7 @@ fn between_members(
     let get = |name: &str| {
         let path = |extension| files.dir.join(format!("{name}.{extension}"));
         let pair = (!name.is_empty()).then(|| Pair { certificate: path("pem"), key: path("key") });
-        How::Get(Box::new(Settings {
+        Client::Get(Box::new(Settings {
             certificate: pair,
             authorities: Some(files.dir.join("ca.pem")),
             ..Settings::default()
@@ -136,7 +136,7 @@ fn between_members(
             ("from elsewhere", get("elsewhere")),
             ("from no host", get("bob")),
             ("revoked", get("revoked")),
-            ("a stranger", get("stranger")),
+            ("an untrusted certificate", get("stranger")),
         ]
     };
     let member = |name, more: &[String]| {
@@ -152,6 +152,6 @@ fn between_members(
         member("members, allowed name", &[mutual.clone(), "--peer-cert-allowed-cn=alice,server".into()]),
         member("members, allowed host", &[mutual.clone(), "--peer-cert-allowed-hostname=localhost".into()]),
         member("members, revoked", &[mutual.clone(), file("peer-crl-file", "revoked.crl")]),
-        member("members, revoked, nobody knows who", &[mutual, file("peer-crl-file", "missing.crl")]),
+        member("members, missing revocation list", &[mutual, file("peer-crl-file", "missing.crl")]),
     ]
 }

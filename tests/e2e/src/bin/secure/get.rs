@@ -10,7 +10,7 @@ use tls::Connector;
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 pub fn plain(port: u16) -> Result<(), String> {
-    ask(connect(port)?)
+    send_request(connect(port)?)
 }
 
 /// Like [`with`], using a new connector that reads the certificate files again.
@@ -22,7 +22,7 @@ pub fn with(port: u16, connector: &Connector) -> Result<(), String> {
     let name = tls::server_name("127.0.0.1")?;
     let session =
         rustls::ClientConnection::new(connector.config(), name).map_err(|error| error.to_string())?;
-    ask(rustls::StreamOwned::new(session, connect(port)?))
+    send_request(rustls::StreamOwned::new(session, connect(port)?))
 }
 
 fn connect(port: u16) -> Result<TcpStream, String> {
@@ -31,7 +31,7 @@ fn connect(port: u16) -> Result<TcpStream, String> {
     Ok(stream)
 }
 
-fn ask(mut stream: impl Read + Write) -> Result<(), String> {
+fn send_request(mut stream: impl Read + Write) -> Result<(), String> {
     let request = b"GET /version HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: close\r\n\r\n";
     stream.write_all(request).map_err(|error| error.to_string())?;
     let mut start = [0; 12];

@@ -9,7 +9,7 @@ mod certificates;
 mod get;
 mod rotation;
 
-use cells::{Cell, DIFFERENCES, How};
+use cells::{Cell, Client, DIFFERENCES};
 use certificates::Files;
 use e2e::server::Server;
 use std::{
@@ -70,7 +70,7 @@ fn options(mut arguments: impl Iterator<Item = String>) -> Result<Options, Strin
     let dir = path("--dir")?;
     let port = values.remove("--port").map_or(Ok(21700), |port| port.parse());
     match values.keys().next() {
-        Some(name) => Err(format!("{name} is no option")),
+        Some(name) => Err(format!("{name} is not an option")),
         None => Ok(Options { servers, clients, dir, port: port.map_err(|_| "--port needs a number")? }),
     }
 }
@@ -81,7 +81,7 @@ fn run(options: &Options) -> Result<(usize, usize), String> {
     let (mut verdicts, mut wrong) = (0, 0);
     for cell in cells::all(&files) {
         println!("{}", cell.name);
-        for (name, [expected, found @ ..]) in judge(options, &cell)? {
+        for (name, [expected, found @ ..]) in try_clients(options, &cell)? {
             for (who, found) in ["our server", "our client", "both ours"].into_iter().zip(found) {
                 verdicts += 1;
                 let name = format!("{}, {name}, {who}", cell.name);
@@ -89,7 +89,7 @@ fn run(options: &Options) -> Result<(usize, usize), String> {
                 if (found == expected) == known {
                     wrong += 1;
                     println!(
-                        "{name}: let in: {found}, Go's: {expected}{}",
+                        "{name}: accepted: {found}, Go's: {expected}{}",
                         if known { "; a listed difference is gone" } else { "" }
                     );
                 }
@@ -102,7 +102,7 @@ fn run(options: &Options) -> Result<(usize, usize), String> {
 
 /// Returns whether each client is accepted, for these (server, client) pairs: (Go, Go), (Quorate, Go), (Go, Quorate)
 /// and (Quorate, Quorate).
-fn judge(options: &Options, cell: &Cell) -> Result<Vec<(&'static str, [bool; 4])>, String> {
+fn try_clients(options: &Options, cell: &Cell) -> Result<Vec<(&'static str, [bool; 4])>, String> {
     let start = |index: usize| {
         let data = options.dir.join(format!("data-{index}"));
         let port = options.port + 10 * index as u16;
@@ -111,11 +111,11 @@ fn judge(options: &Options, cell: &Cell) -> Result<Vec<(&'static str, [bool; 4])
     };
     let mut servers = [start(0)?, start(1)?];
     for (index, (server, port)) in servers.iter_mut().enumerate() {
-        let begun = Instant::now();
+        let started = Instant::now();
         // Poll the plain listener, which works whatever the TLS configuration is.
         while get::plain(*port + 4).is_err() {
             let ended = server.ended().map_err(|error| error.to_string())?;
-            if ended.is_some() || begun.elapsed() > START_TIMEOUT {
+            if ended.is_some() || started.elapsed() > START_TIMEOUT {
                 return Err(format!("{}: server {index} does not serve: {ended:?}", cell.name));
             }
             thread::sleep(Duration::from_millis(20));
@@ -124,19 +124,19 @@ fn judge(options: &Options, cell: &Cell) -> Result<Vec<(&'static str, [bool; 4])
     let ports = servers.each_ref().map(|(_, port)| *port);
     let pairs = [(0, 0), (1, 0), (0, 1), (1, 1)];
     let verdicts = thread::scope(|scope| {
-        let ask = |how: &How| {
+        let send_request = |kind: &Client| {
             let one = |(server, client): (usize, usize)| {
-                let how = how.clone();
-                scope.spawn(move || match how {
-                    How::Ctl(flags) => ctl(&options.clients[client], ports[server], &flags),
-                    How::Get(settings) => get::secure(ports[server] + 1, &settings).is_ok(),
+                let kind = kind.clone();
+                scope.spawn(move || match kind {
+                    Client::Ctl(flags) => ctl(&options.clients[client], ports[server], &flags),
+                    Client::Get(settings) => get::secure(ports[server] + 1, &settings).is_ok(),
                 })
             };
             pairs.map(one)
         };
-        let asked: Vec<_> = cell.clients.iter().map(|(name, how)| (*name, ask(how))).collect();
+        let attempts: Vec<_> = cell.clients.iter().map(|(name, kind)| (*name, send_request(kind))).collect();
         let verdict = |thread: thread::ScopedJoinHandle<'_, bool>| thread.join().expect("it does not panic");
-        asked.into_iter().map(|(name, threads)| (name, threads.map(verdict))).collect()
+        attempts.into_iter().map(|(name, threads)| (name, threads.map(verdict))).collect()
     });
     Ok(verdicts)
 }

@@ -14,8 +14,8 @@ const CLIENTS: usize = 3;
 
 /// Waits for two more requests per client on average. It times out, because a failed client makes no more.
 fn settle(requests: &AtomicUsize) {
-    let (seen, begun) = (requests.load(Relaxed), Instant::now());
-    while requests.load(Relaxed) < seen + 2 * CLIENTS && begun.elapsed() < Duration::from_secs(5) {
+    let (seen, started) = (requests.load(Relaxed), Instant::now());
+    while requests.load(Relaxed) < seen + 2 * CLIENTS && started.elapsed() < Duration::from_secs(5) {
         thread::sleep(Duration::from_millis(1));
     }
 }
@@ -30,15 +30,15 @@ pub fn run(options: &Options, files: &Files) -> Result<(), String> {
         format!("--key-file={}", files.path("turn.key")),
         format!("--trusted-ca-file={}", files.path("turn-ca.pem")),
     ];
-    let words = |error: Box<dyn std::error::Error>| error.to_string();
+    let message = |error: Box<dyn std::error::Error>| error.to_string();
     let mut before = certificates::authority("0").map_err(|error| error.to_string())?;
-    files.write("turn-ca.pem", &before.pem()).map_err(words)?;
-    files.issue(&before, "turn", "turn", &["127.0.0.1"], |_| {}).map_err(words)?;
+    files.write("turn-ca.pem", &before.pem()).map_err(message)?;
+    files.issue(&before, "turn", "turn", &["127.0.0.1"], |_| {}).map_err(message)?;
     let server = Server::start(&options.servers[1], &flags, &options.dir.join("rotation"), port);
     let _server = server.map_err(|error| error.to_string())?;
-    let begun = Instant::now();
+    let started = Instant::now();
     while get::plain(port + 4).is_err() {
-        if begun.elapsed() > START_TIMEOUT {
+        if started.elapsed() > START_TIMEOUT {
             return Err("the server whose certificates are replaced does not serve".into());
         }
         thread::sleep(Duration::from_millis(20));
@@ -47,10 +47,10 @@ pub fn run(options: &Options, files: &Files) -> Result<(), String> {
     let authorities = Some(files.dir.join("turn-ca.pem"));
     let settings = Settings { certificate: Some(pair), authorities, ..Settings::default() };
     let connector = Connector::new(settings, &[])?;
-    let (requests, over) = (AtomicUsize::new(0), AtomicBool::new(false));
+    let (requests, stop) = (AtomicUsize::new(0), AtomicBool::new(false));
     thread::scope(|scope| {
         let client = || {
-            while !over.load(Relaxed) {
+            while !stop.load(Relaxed) {
                 get::with(port + 1, &connector)
                     .map_err(|error| format!("a request failed while certificates were replaced: {error}"))?;
                 requests.fetch_add(1, Relaxed);
@@ -60,15 +60,15 @@ pub fn run(options: &Options, files: &Files) -> Result<(), String> {
         let clients: Vec<_> = (0..CLIENTS).map(|_| scope.spawn(client)).collect();
         let replaced = (1..=ROUNDS).try_for_each(|round| {
             let next = certificates::authority(&round.to_string()).map_err(|error| error.to_string())?;
-            files.write("turn-ca.pem", &(before.pem() + &next.pem())).map_err(words)?;
+            files.write("turn-ca.pem", &(before.pem() + &next.pem())).map_err(message)?;
             // Both sides must trust the new CA before either presents a certificate from it.
             settle(&requests);
-            files.issue(&next, "turn", "turn", &["127.0.0.1"], |_| {}).map_err(words)?;
+            files.issue(&next, "turn", "turn", &["127.0.0.1"], |_| {}).map_err(message)?;
             settle(&requests);
             before = next;
             Ok::<(), String>(())
         });
-        over.store(true, Relaxed);
+        stop.store(true, Relaxed);
         for client in clients {
             client.join().expect("it does not panic")?;
         }

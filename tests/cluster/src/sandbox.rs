@@ -9,7 +9,7 @@ use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// The environment variable that marks the inner program.
-const INSIDE: &str = "CLUSTER_ROOM";
+const INSIDE: &str = "CLUSTER_SANDBOX";
 /// The external programs that the plans need.
 const TOOLS: [&str; 8] = ["ip", "tc", "nft", "mount", "umount", "sh", "unshare", "setpriv"];
 /// The exit code when the prerequisites are missing.
@@ -21,7 +21,7 @@ pub fn is_inside() -> bool {
 
 /// Runs this program with the arguments `line` inside the sandbox.
 pub async fn enter(line: &[String]) -> ExitCode {
-    if let Some(reason) = obstacle() {
+    if let Some(reason) = missing_prerequisite() {
         println!("cluster: SKIPPED: {reason}");
         return ExitCode::from(SKIPPED);
     }
@@ -67,9 +67,9 @@ async fn end(mut child: tokio::process::Child) -> ExitCode {
 }
 
 /// Describes a missing prerequisite, if there is one.
-fn obstacle() -> Option<String> {
+fn missing_prerequisite() -> Option<String> {
     if !nix::unistd::geteuid().is_root() {
-        return Some("members in networks of their own need root".to_owned());
+        return Some("network namespaces need root".to_owned());
     }
     let path = std::env::var("PATH").unwrap_or_default();
     let missing: Vec<&str> = TOOLS
