@@ -1,4 +1,5 @@
-//! The lookups that the C library lacks. Each blocks for some seconds at most, and nothing is cached.
+//! DNS lookups that the C library lacks: SRV records, and all names of an address. Lookups block, with a timeout for
+//! each name server, and are not cached.
 
 mod query;
 pub mod reverse;

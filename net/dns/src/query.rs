@@ -1,4 +1,4 @@
-//! Sends one question to the servers of `/etc/resolv.conf`: by UDP, and by TCP if the answer does not fit.
+//! Sends one query to the name servers of `/etc/resolv.conf`: over UDP, then over TCP if the response is truncated.
 
 use simple_dns::{CLASS, Name, Packet, PacketFlag, Question, RCODE, TYPE, rdata::RData};
 use std::{
@@ -10,7 +10,7 @@ use std::{
 };
 
 const PORT: u16 = 53;
-// The defaults of resolv.conf(5): name servers that are used, the wait for each, and the rounds over all of them.
+// The defaults of resolv.conf(5): the number of name servers used, the timeout for each, and the attempts for each.
 const SERVERS_MAX: usize = 3;
 const TIMEOUT: Duration = Duration::from_secs(5);
 const ATTEMPTS: usize = 2;
@@ -31,7 +31,7 @@ pub(crate) fn name_servers(configuration: &str) -> Vec<SocketAddr> {
     if servers.is_empty() { vec![(Ipv4Addr::LOCALHOST, PORT).into()] } else { servers }
 }
 
-/// Returns at least one record of type `kind`, or an error in Go's words.
+/// Returns at least one record of type `kind`, or an error worded like that of Go's resolver.
 pub(crate) fn records(name: &str, kind: TYPE, servers: &[SocketAddr]) -> Result<Vec<RData<'static>>, String> {
     let mut last = "no servers".to_owned();
     for server in (0..ATTEMPTS).flat_map(|_| servers) {
@@ -49,9 +49,9 @@ pub(crate) fn records(name: &str, kind: TYPE, servers: &[SocketAddr]) -> Result<
     Err(last)
 }
 
-/// Returns `None` if the server's answer is unusable.
+/// Returns `None` if the response is malformed, does not match the query, or reports a server failure.
 fn exchange(name: &str, kind: TYPE, server: SocketAddr) -> io::Result<Option<Vec<RData<'static>>>> {
-    // A random ID makes an answer hard to forge.
+    // A random ID makes a response hard to forge.
     let mut request = Packet::new_query(RandomState::new().build_hasher().finish() as u16);
     request.set_flags(PacketFlag::RECURSION_DESIRED);
     let owner = Name::new(name).map_err(io::Error::other)?;
@@ -123,7 +123,7 @@ pub(crate) mod tests {
         packet.build_bytes_vec().unwrap()
     }
 
-    /// Starts a server for one question. It applies `change` to its datagram, and sends a long answer by TCP.
+    /// Starts a server for one query. It applies `change` to its UDP response, and sends a long response over TCP.
     pub(crate) fn serve(records: Vec<RData<'static>>, change: fn(&mut [u8])) -> SocketAddr {
         let same_port = (0..100).find_map(|_| {
             let socket = UdpSocket::bind("127.0.0.1:0").unwrap();

@@ -1,7 +1,6 @@
 //! Looks up all names of an address; the C library's `getnameinfo` returns only the first.
 //!
-//! As in Go's resolver, the hosts file answers if it lists the address, and otherwise the PTR records of the configured
-//! name servers do.
+//! As in Go's resolver, the hosts file takes precedence. PTR records are queried only if it does not list the address.
 
 use crate::query;
 use simple_dns::{TYPE, rdata::RData};

@@ -1,25 +1,25 @@
-//! SRV records: which hosts and ports offer a service of a domain. The system's own resolver gives addresses only.
+//! Looks up SRV records: the hosts and ports that offer a service in a domain. `getaddrinfo` returns only addresses.
 
 use crate::query;
 use simple_dns::{TYPE, rdata::RData};
 use std::net::SocketAddr;
 
-/// Where a service is offered.
+/// The data of one SRV record.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Target {
-    /// The lowest is to be tried first.
+    /// Targets with a lower value are tried first.
     pub priority: u16,
     pub weight: u16,
-    /// As in the record, with a dot at its end.
+    /// The fully qualified name, with its trailing dot.
     pub host: String,
     pub port: u16,
 }
 
-/// Members' client endpoints as a domain offers them, each with its record; secure ones come first. `name` tells clusters
-/// of one domain apart.
+/// Returns the etcd client URLs that `domain` publishes, each with its record, `https` first. `name` selects one of
+/// several clusters in the domain.
 ///
 /// # Errors
-/// In Go's words: there are none.
+/// Both the `https` and the `http` lookup failed. The text is etcd's.
 pub fn client_endpoints(domain: &str, name: &str) -> Result<Vec<(String, Target)>, String> {
     let suffix = if name.is_empty() { String::new() } else { format!("-{name}") };
     let (mut endpoints, mut errors) = (Vec::new(), Vec::new());
@@ -37,10 +37,10 @@ pub fn client_endpoints(domain: &str, name: &str) -> Result<Vec<(String, Target)
     }
 }
 
-/// The targets of `_service._tcp.domain`, by priority; at least one.
+/// Returns the targets of `_service._tcp.domain`, sorted by priority. The list is never empty.
 ///
 /// # Errors
-/// In Go's words: there is no such name, or nobody answers.
+/// The name does not exist, or no name server responds. The text is that of Go's resolver.
 pub fn look_up(service: &str, domain: &str) -> Result<Vec<Target>, String> {
     let configuration = query::configuration();
     let (name, servers) = (format!("_{service}._tcp.{domain}"), query::name_servers(&configuration));
@@ -55,8 +55,8 @@ pub fn look_up(service: &str, domain: &str) -> Result<Vec<Target>, String> {
     Err(failure)
 }
 
-/// The names to ask for, in the order of resolv.conf(5). A name that ends in a dot is complete. Any other is also tried in each
-/// search domain, and there first if it has fewer than `ndots` dots.
+/// Returns the names to query, in the order of resolv.conf(5). A name with a trailing dot is absolute. Any other name
+/// is also tried in each search domain; the search domains come first if it has fewer than `ndots` dots.
 fn candidates(name: &str, configuration: &str) -> Vec<String> {
     if let Some(complete) = name.strip_suffix('.') {
         return vec![complete.to_owned()];
