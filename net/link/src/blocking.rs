@@ -1,4 +1,4 @@
-//! A connection for a thread that may wait. It never waits longer than its socket's timeouts.
+//! A blocking connection, with or without TLS. The socket's timeouts limit every read and write.
 
 use crate::session::{self, Broken, Session, Shaken};
 use socket2::Socket;
@@ -23,10 +23,11 @@ impl Blocking {
         (self.socket, self.session)
     }
 
-    /// Speaks TLS from now on. `host` is the name or address that the other side's certificate must be valid for.
+    /// Performs the client side of a TLS handshake. The server's certificate must be valid for `host`, a name or an
+    /// address.
     ///
     /// # Errors
-    /// In Go's words: it is not whom we trust, or the deadline has come.
+    /// The handshake failed or the deadline passed. The text follows Go's.
     pub fn secure(
         mut self,
         connector: &tls::Connector,
@@ -53,13 +54,13 @@ impl Blocking {
         }
     }
 
-    /// For every single read and write; `WouldBlock` tells that it is over.
+    /// Sets the timeout of each read and write. An operation that times out returns `WouldBlock`.
     pub fn set_timeout(&self, timeout: Duration) -> io::Result<()> {
         self.socket.set_read_timeout(Some(timeout))?;
         self.socket.set_write_timeout(Some(timeout))
     }
 
-    /// Ends our direction: the other side reads what was written, then the end.
+    /// Shuts down the write half: the remote side reads all written data, then EOF.
     pub fn end_output(&mut self) -> io::Result<()> {
         if let Some(session) = &mut self.session {
             session.end(&mut self.socket)?;
@@ -74,7 +75,7 @@ impl From<TcpStream> for Blocking {
     }
 }
 
-/// A connected one.
+/// The socket must be connected.
 impl From<Socket> for Blocking {
     fn from(socket: Socket) -> Blocking {
         Blocking::new(socket, None)
@@ -91,7 +92,7 @@ impl Read for Blocking {
 }
 
 impl Write for Blocking {
-    /// After `WouldBlock` it is to be called again with the same bytes.
+    /// After `WouldBlock`, the caller must retry with the same bytes.
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         match &mut self.session {
             Some(session) => session.write(&mut self.socket, bytes),

@@ -1,8 +1,12 @@
-//! TLS handshakes, each of which may cost a millisecond, on threads of their own: no connection that stands and no owner
-//! of state ever waits for one.
+//! Runs TLS handshakes on dedicated threads. A handshake can cost a millisecond of CPU time, which must not delay
+//! established connections or the main loop.
 //!
-//! It never keeps a connection: one leaves as soon as it is secure, or failed, or [`TIMEOUT`] is over. Who is slow makes
-//! room for who waits, here or before the door ([`Handshakes::make_room`]): strangers keep nobody out.
+//! The caller submits a connection and gets it back through a callback, as a [`Stream`] that encrypts transparently.
+//! One port can serve both `http` and `https`: the first byte tells them apart.
+//!
+//! A handshake ends when it succeeds, fails or exceeds [`TIMEOUT`]. While other connections wait for capacity, in the
+//! inbox or in a listener's backlog, the oldest handshake is evicted after a grace period. Slow clients therefore
+//! cannot lock others out.
 
 use crate::{
     Mailbox, Stream, give_way,
@@ -25,34 +29,33 @@ use std::{
 };
 use tls::{Origin, Refused, Subject};
 
-/// etcd's bound for one handshake.
+/// etcd's time limit for one handshake.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// Certificates whose hosts are looked up at once; more fail.
+/// Limit on concurrent DNS lookups of certificate host names, per handshake thread. Further connections are rejected.
 const LOOKUPS_MAX: usize = 64;
 const EVENTS_PER_TURN: usize = 256;
-/// Begun between two looks at those under way: who has answered must not be overtaken.
+/// Limit on handshakes started between two polls, so that new connections do not starve handshakes in flight.
 const BEGUN_PER_TURN: usize = 32;
-/// What a thread needs for a handshake, roughly. All that may be under way have as much time as it takes to serve them all
-/// before anybody has to make room.
+/// Approximate CPU time of one handshake. The grace period is this time multiplied by the limit on handshakes in
+/// flight: long enough for the thread to complete them all.
 const EACH: Duration = Duration::from_micros(500);
-/// The first byte of everything that speaks TLS.
+/// The content type of a TLS handshake record, which is the first byte that a TLS client sends.
 const HANDSHAKE_RECORD: u8 = 0x16;
 const WAKER: Token = Token(usize::MAX);
 
-/// A connection that is to be made secure.
+/// A connection that needs a TLS handshake.
 pub struct Handshake {
-    /// Connected, and watched by nobody.
+    /// Must be connected and not registered with any poll.
     pub stream: Stream,
-    /// `None`: a unix socket.
+    /// `None` for a Unix socket.
     pub remote: Option<SocketAddr>,
     pub side: Side,
     pub done: Done,
 }
 
-/// What a listener does with the outcome of its handshake.
 type Hear = Box<dyn FnOnce(Result<Stream, Failure>) + Send>;
 
-/// Hears once what came of a handshake, on another thread, whatever becomes of that.
+/// Receives the result of a handshake exactly once, on another thread. If dropped before that, it reports a failure.
 pub struct Done(Option<Hear>);
 
 impl Done {
@@ -75,29 +78,29 @@ impl Drop for Done {
     }
 }
 
-/// Which side of the connection we are.
+/// The local role in the handshake.
 #[derive(Clone, Debug)]
 pub enum Side {
-    /// They came to us. `plain`: they may as well speak without TLS; then the stream comes back as it is.
+    /// The server. If `plain` is set, the client may skip TLS; its stream is then returned unchanged.
     Accept { acceptor: Arc<tls::Acceptor>, plain: bool },
-    /// We went to them, by this name or address.
+    /// The client. The server's certificate must be valid for `host`, a name or an address.
     Connect { connector: Arc<tls::Connector>, host: String },
 }
 
-/// Why a connection was not secured, and what it had said.
+/// The reason why a handshake failed, with details about the remote side for the log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Failure {
     pub error: String,
-    /// The other side ended it without a word.
+    /// True if the connection was merely closed or abandoned. Such a failure is logged at debug level.
     pub ended: bool,
-    /// Whom it asked for.
+    /// The server name that the client requested (SNI).
     pub server_name: String,
-    /// Of the certificate it showed.
+    /// The subject of the rejected certificate.
     pub subject: Option<Box<Subject>>,
 }
 
 impl Failure {
-    /// One line of etcd's about somebody who wanted to connect to us.
+    /// Logs a rejected incoming connection with etcd's fields.
     pub fn log(&self, message: &str, remote: Option<SocketAddr>) {
         let remote = remote_text(remote);
         let Failure { error, ended, server_name, subject } = self;
@@ -144,7 +147,7 @@ impl From<io::Error> for Failure {
     }
 }
 
-/// The threads, from outside. They end with it.
+/// A pool of handshake threads. Dropping it stops and joins them.
 #[derive(Debug)]
 pub struct Handshakes {
     threads: Vec<Thread>,
@@ -154,23 +157,24 @@ pub struct Handshakes {
 #[derive(Debug)]
 struct Thread {
     inbox: Arc<Mailbox<Inbox>>,
-    /// `None` once it is waited for.
+    /// `None` once the thread is joined.
     handle: Option<JoinHandle<()>>,
 }
 
 #[derive(Debug, Default)]
 struct Inbox {
     handshakes: VecDeque<Handshake>,
-    /// Somebody is not even accepted for want of room.
+    /// True if a listener has stopped accepting because its connection limit is reached.
     pressed: bool,
     stops: bool,
 }
 
 impl Handshakes {
-    /// `name` is the threads'; `under_way_max` counts for each of them. `urgent`: they do not give way to others.
+    /// Starts threads named `<name>-0`, `<name>-1` and so on. `in_flight_max` applies to each thread. Unless `urgent`
+    /// is set, the threads run at a lower priority.
     ///
     /// # Errors
-    /// The system refuses a poll or a thread.
+    /// A poll instance or a thread cannot be created.
     pub fn start(name: &str, threads: usize, under_way_max: usize, urgent: bool) -> io::Result<Handshakes> {
         let start = |number| {
             let poll = Poll::new()?;
@@ -206,7 +210,7 @@ impl Handshakes {
         self.threads[thread].inbox.put(|inbox| inbox.handshakes.push_back(handshake));
     }
 
-    /// Ends the oldest handshake of each thread as soon as it has had its time.
+    /// Evicts the oldest handshake of each thread as soon as its grace period is over.
     pub fn make_room(&self) {
         self.threads.iter().for_each(|thread| thread.inbox.put(|inbox| inbox.pressed = true));
     }
@@ -226,14 +230,14 @@ impl Drop for Handshakes {
 struct Work {
     poll: Poll,
     inbox: Arc<Mailbox<Inbox>>,
-    /// By token; the oldest first.
+    /// Keyed by poll token. Tokens increase, so the oldest handshake comes first.
     under_way: BTreeMap<usize, UnderWay>,
     under_way_max: usize,
-    /// So long nobody has to make room.
+    /// A handshake younger than this is not evicted.
     share: Duration,
-    /// Others wait until one of those under way is through.
+    /// True while `in_flight` is full and more handshakes wait in the inbox.
     crowded: bool,
-    /// One is to go for somebody at the door.
+    /// True from a listener's eviction request until a handshake is evicted.
     pressed: bool,
     last: usize,
     lookups: Arc<AtomicUsize>,
@@ -247,16 +251,16 @@ struct UnderWay {
 }
 
 enum Phase {
-    /// TLS or not?
+    /// Waits for the first byte, which shows whether the client uses TLS.
     FirstByte,
-    /// Waits for the client's first message, which says how to go on.
+    /// Waits for the ClientHello, which selects the server configuration.
     Hello(Box<Acceptor>),
     Shaking(Box<Connection>),
 }
 
-/// What a look at a handshake has led to.
+/// The result of advancing a handshake.
 enum Step {
-    /// The socket has no more for now.
+    /// The socket would block.
     Waits,
     Plain,
     Secure {
@@ -297,12 +301,13 @@ impl Work {
         }
     }
 
-    /// Ends those whose time is over, and the oldest if somebody waits and it had its share.
+    /// Fails handshakes that have timed out. If connections are waiting, also evicts the oldest handshake once its
+    /// grace period is over.
     fn end_late(&mut self) {
         let now = Instant::now();
         while let Some(entry) = self.under_way.first_entry().filter(|entry| entry.get().deadline <= now) {
             let under_way = entry.remove();
-            // Who said nothing was perhaps no client of TLS's.
+            // A client that has sent nothing may not be a TLS client at all, so it causes no warning.
             let ended = matches!(under_way.phase, Phase::FirstByte);
             self.fail(under_way, Failure { error: "i/o timeout".into(), ended, ..Failure::default() });
         }
@@ -342,7 +347,7 @@ impl Work {
             Ok((phase, ())) => {
                 under_way.phase = phase;
                 self.under_way.insert(self.last, under_way);
-                // A client speaks first, and a socket that was ready before may stay silent.
+                // Do not wait for an event: as the client we must write first, and the socket may be ready already.
                 self.go_on(self.last);
             }
             Err(failure) => self.fail(under_way, failure),
@@ -364,7 +369,8 @@ impl Work {
         }
     }
 
-    /// The handshake is over; the certificate may still come from elsewhere than it says.
+    /// Completes a successful handshake. If the acceptor requires it, first checks that the client's certificate names
+    /// the address that the client connects from.
     fn admit(&self, under_way: UnderWay, more: bool) {
         let UnderWay { handshake: Handshake { stream, remote, side, done }, phase, server_name, .. } =
             under_way;
@@ -416,7 +422,7 @@ impl UnderWay {
         self.deadline - TIMEOUT
     }
 
-    /// Goes as far as the socket allows.
+    /// Advances the handshake until the socket would block.
     fn advance(&mut self) -> Result<Step, Failure> {
         let Handshake { stream, side, .. } = &mut self.handshake;
         loop {

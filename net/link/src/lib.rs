@@ -1,8 +1,8 @@
-//! What two processes of ours are connected by: a byte stream, plain or in TLS, and HTTP/1.1 on it.
+//! Connections between processes: byte streams with or without TLS, and an HTTP/1.1 codec.
 //!
-//! It never decides: who may connect, for how long and with how many bytes is up to the crates that stand on it. A
-//! [`Stream`] never waits, a [`Blocking`] is for threads that may; [`Handshakes`] makes the one secure, on a thread of its
-//! own. [`Mailbox`] is how threads with a poll hand things over, [`give_way`] for those that are not urgent.
+//! [`Stream`] is non-blocking and [`Blocking`] is its blocking counterpart. [`Handshakes`] upgrades a [`Stream`] to TLS
+//! on a separate thread. [`Mailbox`] passes data to a thread that runs a poll loop. Access control and limits on
+//! established connections belong to the calling crates.
 
 mod blocking;
 mod handshakes;

@@ -1,4 +1,4 @@
-//! Listening sockets, bound and not blocking. They never accept on their own.
+//! Non-blocking TCP and Unix listening sockets.
 
 use crate::Stream;
 use mio::{Interest, Registry, Token, event::Source};
@@ -11,20 +11,19 @@ use std::{
     time::Duration,
 };
 
-/// Connections that wait in the kernel (which may bound it lower, `net.core.somaxconn`).
+/// Length of the kernel's accept queue. `net.core.somaxconn` may lower it.
 const BACKLOG: i32 = 4096;
 const TCP_KEEPALIVE: Duration = Duration::from_secs(30);
 
-/// Where a socket listens.
+/// The address of a listening socket.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Address {
     Tcp(SocketAddr),
-    /// A file.
     Unix(PathBuf),
 }
 
 impl Address {
-    /// `None`: a unix socket.
+    /// Returns `None` for a Unix socket.
     pub fn tcp(&self) -> Option<SocketAddr> {
         match self {
             Address::Tcp(address) => Some(*address),
@@ -32,7 +31,7 @@ impl Address {
         }
     }
 
-    /// As Go calls it in its errors.
+    /// Returns the network name that Go uses in error messages.
     pub fn network(&self) -> &'static str {
         match self {
             Address::Tcp(_) => "tcp",
@@ -50,12 +49,12 @@ impl fmt::Display for Address {
     }
 }
 
-/// Who has connected, as Go shows it; `None` came by a unix socket.
+/// Formats a client's address as Go does. `None` stands for a client of a Unix socket.
 pub fn remote_text(remote: Option<SocketAddr>) -> String {
     remote.map_or_else(|| "@".to_owned(), |remote| remote.to_string())
 }
 
-/// The file of a unix socket goes with it.
+/// A listening socket. Dropping it removes the file of a Unix socket.
 #[derive(Debug)]
 pub struct Listener {
     socket: Listening,
@@ -69,8 +68,8 @@ enum Listening {
 }
 
 impl Listener {
-    /// Takes the place of a unix socket that a process left behind. `reuse_port`: other processes may listen at the same
-    /// port.
+    /// Binds `address`, replacing an existing Unix socket file. With `reuse_port`, other processes may listen on the
+    /// same port.
     pub fn bind(address: &Address, reuse_port: bool) -> io::Result<Listener> {
         let (socket, address) = match address {
             Address::Tcp(address) => {
@@ -83,12 +82,12 @@ impl Listener {
         Ok(Listener { socket, address })
     }
 
-    /// With the port that the system chose if none was given.
+    /// Returns the bound address. If port 0 was requested, it has the port that the system chose.
     pub fn address(&self) -> &Address {
         &self.address
     }
 
-    /// Edge-triggered.
+    /// Registers for edge-triggered readiness events.
     pub fn register(&mut self, registry: &Registry, token: Token) -> io::Result<()> {
         let source: &mut dyn Source = match &mut self.socket {
             Listening::Tcp(socket) => socket,
@@ -97,12 +96,12 @@ impl Listener {
         source.register(registry, token, Interest::READABLE)
     }
 
-    /// The next connection and where it comes from; `None`: a unix socket.
+    /// Returns the next connection and its remote address, which is `None` for a Unix socket.
     pub fn accept(&self) -> io::Result<(Stream, Option<SocketAddr>)> {
         match &self.socket {
             Listening::Tcp(socket) => {
                 let (stream, mut remote) = socket.accept()?;
-                // A socket for both families shows an IPv4 client as `::ffff:a.b.c.d`, which no certificate names.
+                // A dual-stack socket reports an IPv4 client as `::ffff:a.b.c.d`, which matches no certificate.
                 remote.set_ip(remote.ip().to_canonical());
                 if let Err(error) = configure(&stream) {
                     log::debug!(error:% = error; "failed to set options of a connection");
@@ -124,8 +123,8 @@ impl Drop for Listener {
     }
 }
 
-/// A listening socket that does not block. As in Go, `0.0.0.0` and `::` both mean every address of both families, or of IPv4 alone
-/// where IPv6 is switched off.
+/// Binds a non-blocking TCP listener. As in Go, `0.0.0.0` and `::` both mean all IPv4 and IPv6 addresses, or all IPv4
+/// addresses if IPv6 is disabled.
 pub fn bind_port(address: SocketAddr, reuse_port: bool) -> io::Result<TcpListener> {
     let open =
         |address: SocketAddr| Ok((Socket::new(Domain::for_address(address), Type::STREAM, None)?, address));

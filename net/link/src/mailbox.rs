@@ -1,5 +1,6 @@
-//! What one thread leaves for another, once a turn. It never holds the lock while anybody works, and wakes the other
-//! thread only if that one sleeps.
+//! Passes data to a thread that runs a poll loop, and wakes that thread only if it is asleep.
+//!
+//! The closures run under the lock, so they must only move or inspect data.
 
 use mio::Waker;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -7,14 +8,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 #[derive(Debug)]
 pub struct Mailbox<T> {
     state: Mutex<State<T>>,
-    /// Of the thread that takes.
+    /// Wakes the receiving thread.
     waker: Arc<Waker>,
 }
 
 #[derive(Debug, Default)]
 struct State<T> {
     content: T,
-    /// The thread that takes is in its poll, or will be without another look.
+    /// True if the receiver is blocked in its poll, or will block without checking the mailbox again.
     sleeps: bool,
 }
 
@@ -23,7 +24,7 @@ impl<T: Default> Mailbox<T> {
         Mailbox { state: Mutex::default(), waker }
     }
 
-    /// Leaves something; `act` does no more than that.
+    /// Lets a sender add to the content, then wakes the receiver if it is asleep.
     pub fn put<R>(&self, act: impl FnOnce(&mut T) -> R) -> R {
         let mut state = self.lock();
         let result = act(&mut state.content);
@@ -35,19 +36,19 @@ impl<T: Default> Mailbox<T> {
         result
     }
 
-    /// Takes something; whoever does is awake.
+    /// Lets the receiver take from the content, and marks the receiver as awake.
     pub fn take<R>(&self, act: impl FnOnce(&mut T) -> R) -> R {
         let mut state = self.lock();
         state.sleeps = false;
         act(&mut state.content)
     }
 
-    /// Looks, from the side of who leaves things.
+    /// Lets a sender access the content without waking the receiver.
     pub fn look<R>(&self, act: impl FnOnce(&mut T) -> R) -> R {
         act(&mut self.lock().content)
     }
 
-    /// True: nothing is there, and whoever puts something wakes.
+    /// Called by the receiver before it polls. Returns true if it may block; the next `put` then wakes it.
     pub fn sleep(&self, is_empty: impl FnOnce(&T) -> bool) -> bool {
         let mut state = self.lock();
         state.sleeps = is_empty(&state.content);
@@ -60,7 +61,7 @@ impl<T: Default> Mailbox<T> {
         }
     }
 
-    /// A thread that panicked has left whole content: nobody works under the lock.
+    /// Ignores poisoning: the closures only move data, so a panic leaves the content consistent.
     fn lock(&self) -> MutexGuard<'_, State<T>> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }

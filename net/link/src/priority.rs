@@ -1,10 +1,11 @@
-//! Threads that give way: what strangers and newcomers cost must not come out of the time of those who are served.
+//! Lowers the priority of threads that work for new or unauthenticated clients, so that they take little CPU time from
+//! established clients.
 
-/// Of 19; such a thread gets about a third of what others get while processors are short.
+/// The nice value, out of 19. Under CPU contention, such a thread gets about a third of a normal thread's time.
 const NICENESS: i32 = 5;
 
-/// Lets all threads of usual priority go first from now on. That cannot be taken back.
+/// Lowers the scheduling priority of the calling thread permanently.
 pub fn give_way() {
-    // A system that refuses this has them all alike.
+    // If the system refuses, the thread keeps its normal priority.
     let _ = rustix::process::setpriority_process(None, NICENESS);
 }

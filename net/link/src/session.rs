@@ -1,4 +1,4 @@
-//! A TLS session over somebody else's socket, after its handshake. It never decides who may have one.
+//! TLS handshakes and established sessions on a socket that the caller owns.
 
 use rustls::{ClientConnection, Connection};
 use std::{
@@ -6,27 +6,27 @@ use std::{
     io::{self, ErrorKind, Read, Write},
 };
 
-/// What records may take beyond what is in them, in bytes, until others have their turn: a byte may come in a record of
-/// its own.
+/// Bytes of TLS record overhead after which a read returns, so that other connections are served. A sender may put
+/// every byte in a record of its own.
 const WRAPPING_BYTES_MAX: usize = 16 << 10;
 
 pub struct Session {
     connection: Connection,
-    /// Of the bytes that the caller still holds: so many are encrypted, and the socket has not taken all of it.
+    /// The number of bytes from the caller's last write that are encrypted but not yet fully flushed to the socket.
     accepted: usize,
-    /// Something is decrypted and not read, or the end has come and the caller has not heard of it.
+    /// True if decrypted data or EOF is pending and the caller has not read it.
     more: bool,
-    /// Bytes taken from the socket.
+    /// Bytes read from the socket during the current `read_all`.
     taken: usize,
 }
 
 impl Session {
-    /// `more`: the handshake's last bytes had others behind them.
+    /// `more` is true if application data or EOF arrived together with the end of the handshake.
     pub(crate) fn new(connection: Connection, more: bool) -> Session {
         Session { connection, accepted: 0, more, taken: 0 }
     }
 
-    /// The common name of the certificate that the other side has shown; empty if that has none.
+    /// Returns the common name of the remote certificate, which may be empty, or `None` without a certificate.
     pub(crate) fn common_name(&self) -> Option<String> {
         let leaf = self.connection.peer_certificates()?.first()?;
         tls::Subject::of(leaf).map(|subject| subject.common_name)
@@ -36,12 +36,12 @@ impl Session {
         self.connection.alpn_protocol()
     }
 
-    /// No readiness of the socket will tell of what there is to read.
+    /// True if input is pending that no readiness event will announce.
     pub(crate) fn has_more(&self) -> bool {
         self.more
     }
 
-    /// Reads until the buffer is full or the socket empty, or little comes of much.
+    /// Reads until the buffer is full, the socket is drained, or the record overhead exceeds its limit.
     pub(crate) fn read_all(
         &mut self,
         socket: &mut (impl Read + Write),
@@ -68,7 +68,7 @@ impl Session {
         Ok(filled)
     }
 
-    /// Reads what one record or more bring; 0: the end.
+    /// Reads the plaintext of one or more records. Returns 0 at EOF.
     pub(crate) fn read_some(
         &mut self,
         socket: &mut (impl Read + Write),
@@ -76,14 +76,15 @@ impl Session {
     ) -> io::Result<usize> {
         loop {
             match self.connection.reader().read(buffer) {
-                // Without a last word of TLS: the protocol above knows whether it misses anything.
+                // EOF without close_notify. The application protocol detects truncation itself.
                 Err(error) if error.kind() == ErrorKind::UnexpectedEof => return Ok(0),
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {}
                 result => return result,
             }
             self.taken += self.connection.read_tls(socket)?;
             let processed = self.connection.process_new_packets();
-            // An answer of TLS's own, such as a new key, or why this is the end. It may wait for the next write.
+            // TLS has its own message to send, such as a key update or an alert. If the socket would block, the next
+            // write sends it.
             if self.connection.wants_write()
                 && let Err(error) = self.connection.write_tls(socket)
                 && error.kind() != ErrorKind::WouldBlock
@@ -94,7 +95,7 @@ impl Session {
         }
     }
 
-    /// Bytes count as written once the socket has taken all that they became.
+    /// Reports bytes as written only when the socket has accepted all of their ciphertext.
     pub(crate) fn write(&mut self, socket: &mut impl Write, bytes: &[u8]) -> io::Result<usize> {
         if self.accepted == 0 {
             self.accepted = self.connection.writer().write(bytes)?;
@@ -112,7 +113,7 @@ impl Session {
         Ok(())
     }
 
-    /// Says that nothing more will come.
+    /// Sends close_notify.
     pub(crate) fn end(&mut self, socket: &mut impl Write) -> io::Result<()> {
         self.connection.send_close_notify();
         self.flush(socket)
@@ -127,21 +128,20 @@ impl fmt::Debug for Session {
     }
 }
 
-/// What a look at a handshake has led to.
+/// The result of advancing a handshake.
 pub(crate) enum Shaken {
-    /// The socket has no more for now.
+    /// The socket would block.
     Waits,
     Secure {
-        /// The last bytes had others behind them.
+        /// Application data or EOF arrived together with the end of the handshake.
         more: bool,
     },
 }
 
-/// Why a handshake failed.
 pub(crate) enum Broken {
-    /// The other side has gone without a word.
+    /// The remote side closed the connection without an alert.
     Ended,
-    /// In Go's words.
+    /// The text of an I/O error.
     Error(String),
     Tls(rustls::Error),
 }
@@ -158,16 +158,16 @@ impl From<rustls::Error> for Broken {
     }
 }
 
-/// Begins the handshake with a host that we are connected to.
+/// Creates the client state for a handshake with `host`.
 ///
 /// # Errors
-/// In words: its name is none.
+/// `host` is not a valid server name, or rustls rejects the configuration.
 pub(crate) fn begin(connector: &tls::Connector, host: &str) -> Result<Box<Connection>, String> {
     let connection = ClientConnection::new(connector.config(), connector.name_of(host)?);
     Ok(Box::new(connection.map_err(|error| tls::words(&error))?.into()))
 }
 
-/// Goes on with a handshake as far as the socket allows.
+/// Advances a handshake until it completes or the socket would block.
 pub(crate) fn shake(
     connection: &mut Connection,
     socket: &mut (impl io::Read + io::Write),
@@ -201,7 +201,7 @@ pub(crate) fn shake(
     }
 }
 
-/// Why we end it; the other side may be gone.
+/// Logs a failure to send a TLS alert. This is harmless: the remote side may have closed the connection already.
 pub(crate) fn last_words(written: io::Result<()>) {
     if let Err(error) = written {
         log::debug!(error:% = error; "failed to say why a connection ends");

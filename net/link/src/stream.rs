@@ -1,4 +1,4 @@
-//! A connection that does not block, of whatever kind. It never buffers more than TLS has to.
+//! A non-blocking TCP or Unix connection, with or without TLS. Only the TLS layer buffers data.
 
 use crate::{Blocking, session::Session};
 use mio::{
@@ -16,7 +16,7 @@ use std::{
 #[derive(Debug)]
 pub struct Stream {
     socket: Socket,
-    /// `None`: what is read and written is what goes over the wire.
+    /// `None` for a plaintext connection.
     session: Option<Box<Session>>,
 }
 
@@ -39,7 +39,7 @@ impl From<UnixStream> for Stream {
 }
 
 impl Stream {
-    /// From a thread that may wait to one with a poll.
+    /// Switches a blocking connection to non-blocking mode, for use in a poll loop.
     pub fn from_blocking(blocking: Blocking) -> io::Result<Stream> {
         let (socket, session) = blocking.into_parts();
         socket.set_nonblocking(true)?;
@@ -50,7 +50,7 @@ impl Stream {
         Ok(Stream { socket, session })
     }
 
-    /// Edge-triggered, both ways.
+    /// Registers for edge-triggered read and write events.
     pub fn register(&mut self, registry: &Registry, token: Token) -> io::Result<()> {
         self.socket.source().register(registry, token, Interest::READABLE | Interest::WRITABLE)
     }
@@ -61,7 +61,7 @@ impl Stream {
         }
     }
 
-    /// `None` while the connection is not made yet.
+    /// Returns the result of a non-blocking connect, or `None` while it is in progress.
     pub fn connected(&self) -> Option<io::Result<()>> {
         let Socket::Tcp(stream) = &self.socket else { return Some(Ok(())) };
         match stream.take_error() {
@@ -79,12 +79,12 @@ impl Stream {
         self.session.is_some()
     }
 
-    /// There is something to read of which the system knows nothing, so that no readiness will tell of it.
+    /// True if the TLS layer has pending input that no readiness event will announce.
     pub fn has_more(&self) -> bool {
         self.session.as_ref().is_some_and(|session| session.has_more())
     }
 
-    /// For a thread that may block; it must not be registered any more.
+    /// Switches to blocking mode. The stream must be deregistered first.
     pub fn into_blocking(self) -> io::Result<Blocking> {
         let socket: socket2::Socket = match self.socket {
             Socket::Tcp(stream) => std::net::TcpStream::from(stream).into(),
@@ -94,7 +94,7 @@ impl Stream {
         Ok(Blocking::new(socket, self.session))
     }
 
-    /// Ends our direction: the other side reads what was written, then the end.
+    /// Shuts down the write half: the remote side reads all written data, then EOF.
     pub fn end_output(&mut self) -> io::Result<()> {
         if let Some(session) = &mut self.session {
             session.end(&mut self.socket)?;
@@ -105,7 +105,7 @@ impl Stream {
         }
     }
 
-    /// Bounds how long written bytes may stay unacknowledged before the connection is given up, as grpc-go does.
+    /// Limits how long written bytes may stay unacknowledged before the kernel closes the connection, as grpc-go does.
     pub fn set_user_timeout(&self, timeout: Duration) {
         if let Socket::Tcp(stream) = &self.socket
             && let Err(error) = SockRef::from(stream).set_tcp_user_timeout(Some(timeout))
@@ -114,22 +114,22 @@ impl Stream {
         }
     }
 
-    /// The common name of the certificate that the other side has shown; empty if that has none.
+    /// Returns the common name of the remote certificate, which may be empty, or `None` without a certificate.
     pub fn common_name(&self) -> Option<String> {
         self.session.as_ref()?.common_name()
     }
 
-    /// True if the TLS handshake has chosen HTTP/2.
+    /// True if the TLS handshake negotiated HTTP/2 (ALPN).
     pub fn agreed_on_http2(&self) -> bool {
         self.session.as_ref().is_some_and(|session| session.protocol() == Some(b"h2"))
     }
 
-    /// The first byte that waits, left where it is. `None`: the end.
+    /// Returns the next byte without consuming it, or `None` at EOF.
     pub(crate) fn peek(&self) -> io::Result<Option<u8>> {
         let mut first = [0];
         let length = match &self.socket {
             Socket::Tcp(stream) => stream.peek(&mut first)?,
-            // Nobody speaks TLS on a unix socket of his own accord.
+            // Detecting TLS by the first byte is only supported on TCP.
             Socket::Unix(_) => return Err(io::ErrorKind::Unsupported.into()),
         };
         Ok((length > 0).then_some(first[0]))
@@ -145,7 +145,8 @@ impl Stream {
 }
 
 impl Read for Stream {
-    /// Fills the buffer as far as it can: a short read means that nothing more is there, TLS or not.
+    /// Fills the buffer as far as possible. A short read means that the input is drained, unless [`Stream::has_more`]
+    /// returns true.
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         match &mut self.session {
             Some(session) => session.read_all(&mut self.socket, buffer),
@@ -155,8 +156,8 @@ impl Read for Stream {
 }
 
 impl Write for Stream {
-    /// `WouldBlock`: to be called again with the same bytes, and perhaps more behind them. TLS may have some of them
-    /// already.
+    /// After `WouldBlock`, the caller must retry with the same bytes, optionally followed by more: the TLS layer may
+    /// have encrypted some of them already.
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         match &mut self.session {
             Some(session) => session.write(&mut self.socket, bytes),

@@ -1,17 +1,18 @@
-//! Bodies as they come: a known length, chunks (RFC 9112, section 7.1), or all up to the end of the connection.
+//! Decodes bodies incrementally: fixed-length, chunked (RFC 9112, section 7.1), or delimited by the end of the
+//! connection.
 //!
-//! It never keeps bytes: what belongs to the body moves from the connection's buffer to the caller's, so endless
-//! bodies work. Chunk extensions and trailers are skipped.
+//! The decoder buffers nothing. It moves body bytes from the connection's buffer to the caller's, so a body can be
+//! endless. Chunk extensions and trailers are skipped.
 
 use super::Broken;
 use bytes::{Buf, BytesMut};
 
-/// A chunk's size line, or a trailer line, in bytes.
+/// Maximum length of a chunk size line or a trailer line, in bytes.
 const LINE_BYTES_MAX: usize = 4096;
-/// Trailer lines.
+/// Maximum number of trailer lines.
 const TRAILERS_MAX: usize = 64;
 
-/// How a head says its body is delimited.
+/// The way a body is delimited, as declared by its head.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Framing {
     Length(u64),
@@ -25,9 +26,9 @@ enum Next {
     Counted(u64),
     ChunkSize,
     Chunk(u64),
-    /// The line end that follows a chunk's bytes.
+    /// The CRLF after a chunk's data.
     ChunkEnd,
-    /// Trailer lines seen.
+    /// Holds the number of trailer lines read so far.
     Trailers(usize),
     UntilClose,
     Done,
@@ -49,17 +50,17 @@ impl Body {
         Body { next }
     }
 
-    /// True once the whole body was moved.
+    /// True once the whole body is decoded.
     pub fn is_done(&self) -> bool {
         self.next == Next::Done
     }
 
-    /// True for a body that the end of the connection ends.
+    /// True if the body is delimited by the end of the connection.
     pub fn ends_with_connection(&self) -> bool {
         self.next == Next::UntilClose
     }
 
-    /// Moves what belongs to the body from `input` to `out`. What follows the body stays.
+    /// Moves body bytes from `input` to `out`. Bytes after the end of the body stay in `input`.
     pub fn advance(&mut self, input: &mut BytesMut, out: &mut BytesMut) -> Result<(), Broken> {
         loop {
             match &mut self.next {
@@ -115,7 +116,7 @@ fn move_bytes(input: &mut BytesMut, out: &mut BytesMut, left: &mut u64) {
     *left -= taken as u64;
 }
 
-/// Reads a line, without its end, and drops it.
+/// Passes the next line, without its CRLF, to `read` and consumes it. Returns `None` if the line is incomplete.
 fn line<T>(input: &mut BytesMut, read: impl FnOnce(&[u8]) -> T) -> Result<Option<T>, Broken> {
     let Some(end) = input.iter().take(LINE_BYTES_MAX).position(|&byte| byte == b'\n') else {
         return if input.len() < LINE_BYTES_MAX { Ok(None) } else { Err(Broken::TooLarge) };
@@ -126,7 +127,7 @@ fn line<T>(input: &mut BytesMut, read: impl FnOnce(&[u8]) -> T) -> Result<Option
     Ok(Some(value))
 }
 
-/// Hexadecimal, up to an extension.
+/// Parses a hexadecimal chunk size and ignores any extension.
 fn chunk_size(line: &[u8]) -> Result<u64, Broken> {
     let digits = line.split(|&byte| byte == b';').next().unwrap_or_default().trim_ascii_end();
     if digits.is_empty() || digits.len() > 15 || !digits.iter().all(u8::is_ascii_hexdigit) {
@@ -140,7 +141,7 @@ fn chunk_size(line: &[u8]) -> Result<u64, Broken> {
 mod tests {
     use super::*;
 
-    /// What became of a body, what it held and what followed, in whatever pieces it came.
+    /// Decodes `text` with several read sizes. `expected` is (body complete, decoded body, remaining input).
     fn check(framing: Framing, text: &str, expected: Result<(bool, &str, &str), Broken>) {
         for piece in [1, 3, text.len().max(1)] {
             let (mut body, mut input, mut out) = (Body::new(framing), BytesMut::new(), BytesMut::new());

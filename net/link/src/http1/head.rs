@@ -1,17 +1,18 @@
-//! Heads of requests and responses: read with `httparse`, written by hand.
+//! Parses request and response heads with `httparse`, and serializes them.
 //!
-//! It never accepts what two readers could understand differently: two lengths, a length beside chunks.
+//! Ambiguous framing, which two parsers could read differently, is rejected: conflicting `Content-Length` headers, or a
+//! length together with chunked encoding.
 
 use super::{Body, Broken, Framing, find};
 use bytes::{Buf, Bytes, BytesMut};
 use call::{HttpRequest, HttpResponse, http::plain};
 use std::fmt::Write;
 
-/// A whole head, in bytes. Go's server allows 1 MiB; no member sends more than a few hundred bytes.
+/// Maximum size of a head in bytes. Go's server allows 1 MiB; no member sends more than a few hundred bytes.
 const HEAD_BYTES_MAX: usize = 64 << 10;
 const HEADERS_MAX: usize = 100;
 
-/// A request up to its body.
+/// The request line and headers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RequestHead {
     pub method: String,
@@ -23,14 +24,14 @@ pub struct RequestHead {
     pub expects_continue: bool,
 }
 
-/// What of a request decides about its answer.
+/// The properties of a request that determine how its response is written.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Manner {
-    /// The answer has no body (HEAD).
+    /// The response has no body, because the method is HEAD.
     pub head_only: bool,
-    /// The connection serves nothing after it.
+    /// The connection closes after the response.
     pub close: bool,
-    /// No chunks (HTTP/1.0).
+    /// The client uses HTTP/1.0, which has no chunked encoding.
     pub old: bool,
 }
 
@@ -57,7 +58,7 @@ impl RequestHead {
     }
 }
 
-/// A response up to its body.
+/// The status line and headers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ResponseHead {
     pub status: u16,
@@ -72,7 +73,7 @@ impl ResponseHead {
     }
 }
 
-/// Takes a request's head out of the buffer once it is whole.
+/// Parses and consumes a request head. Returns `None` if it is incomplete.
 pub fn request_head(input: &mut BytesMut) -> Result<Option<RequestHead>, Broken> {
     let mut space = [httparse::EMPTY_HEADER; HEADERS_MAX];
     let mut parsed = httparse::Request::new(&mut space);
@@ -99,7 +100,7 @@ pub fn request_head(input: &mut BytesMut) -> Result<Option<RequestHead>, Broken>
     Ok(Some(head))
 }
 
-/// Takes a response's head out of the buffer once it is whole. Interim ones (1xx) are skipped.
+/// Parses and consumes a response head, skipping interim (1xx) responses. Returns `None` if it is incomplete.
 pub fn response_head(input: &mut BytesMut) -> Result<Option<ResponseHead>, Broken> {
     loop {
         let mut space = [httparse::EMPTY_HEADER; HEADERS_MAX];
@@ -135,7 +136,7 @@ fn whole(
     }
 }
 
-/// What of the headers tells how to read on.
+/// All headers, and the parsed values of those that control framing and connection reuse.
 #[derive(Default)]
 struct Fields {
     headers: Vec<(String, String)>,
@@ -147,7 +148,8 @@ struct Fields {
 }
 
 impl Fields {
-    /// Returns the path of a target. If the target is a whole URL, its host overrides the header (RFC 9112, section 3.2.2).
+    /// Returns the path of a request target. The host of an absolute URL overrides the `Host` header (RFC 9112, section
+    /// 3.2.2).
     fn take_authority<'a>(&mut self, target: &'a str) -> &'a str {
         let Some((_, rest)) = target.split_once("://").filter(|_| !target.starts_with('/')) else {
             return target;
@@ -195,7 +197,7 @@ fn decimal(text: &str) -> Option<u64> {
     digits.then(|| text.parse().ok()).flatten()
 }
 
-/// Writes a request's head. `headers` are whole lines, each with its end.
+/// Writes a request head. Each element of `headers` consists of complete lines, including their CRLF.
 pub fn put_request(
     out: &mut BytesMut,
     method: &str,
@@ -229,7 +231,7 @@ pub fn put_response(out: &mut BytesMut, response: &HttpResponse, manner: Manner)
     }
 }
 
-/// Writes the head of a response whose body follows as `framing` says; [`Framing::UntilClose`] says nothing.
+/// Writes a response head with the header that declares `framing`. [`Framing::UntilClose`] needs no header.
 pub fn put_response_head(
     out: &mut BytesMut,
     status: u16,
@@ -262,12 +264,12 @@ fn is_bodiless(status: u16) -> bool {
     matches!(status, 204 | 304)
 }
 
-/// A status in its own words, for requests that are none.
+/// Returns a response whose body is the status code and reason phrase, for requests that cannot be parsed.
 pub fn in_words(status: u16) -> HttpResponse {
     plain(status, "text/plain; charset=utf-8", format!("{status} {}\n", reason(status)))
 }
 
-/// The reason phrase of the statuses that servers of ours answer with.
+/// Returns the reason phrase of a status, or an empty string for a status that this project never sends.
 pub fn reason(status: u16) -> &'static str {
     match status {
         101 => "Switching Protocols",
@@ -308,7 +310,7 @@ pub fn reason(status: u16) -> &'static str {
 mod tests {
     use super::*;
 
-    /// A head read in every way of cutting it; what follows stays.
+    /// Parses a head both at once and byte by byte. Checks that the results agree and that only the head is consumed.
     fn request(text: &str) -> Result<Option<RequestHead>, Broken> {
         let mut whole = BytesMut::from(format!("{text}rest").as_bytes());
         let at_once = request_head(&mut whole);

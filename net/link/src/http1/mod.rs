@@ -1,4 +1,4 @@
-//! HTTP/1.1 without I/O: heads and bodies of both directions. Never a policy: bounds come from the caller.
+//! Parses and serializes HTTP/1.1 requests and responses, without I/O. The caller limits body sizes and time.
 
 mod body;
 mod head;
@@ -15,18 +15,18 @@ pub fn find<'a>(headers: &'a [(String, String)], name: &str) -> Option<&'a str> 
     headers.iter().find(|(other, _)| other.eq_ignore_ascii_case(name)).map(|(_, value)| value.as_str())
 }
 
-/// Why bytes are no HTTP of ours.
+/// The reason why an HTTP message cannot be parsed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Broken {
     Malformed,
-    /// A head, line or body beyond its bound.
+    /// A head, line or body exceeds its size limit.
     TooLarge,
-    /// A transfer coding we do not know.
+    /// The transfer coding is not supported.
     Unsupported,
 }
 
 impl Broken {
-    /// What a head that is like this is answered with.
+    /// Returns the response status for a request head that has this error.
     pub fn status(self) -> u16 {
         match self {
             Broken::Malformed => 400,
@@ -52,7 +52,7 @@ mod tests {
     use bytes::BytesMut;
     use proptest::{collection::vec, prelude::*};
 
-    /// Requests and responses whose pieces are in any order, some of them damaged.
+    /// Generates fragments of requests and responses in random order, mixed with random bytes.
     fn http_like() -> impl Strategy<Value = Vec<u8>> {
         const PIECES: [&str; 16] = [
             "GET / HTTP/1.1\r\n",
@@ -79,7 +79,7 @@ mod tests {
         vec(piece, 0..12).prop_map(|pieces| pieces.concat())
     }
 
-    /// Everything read from bytes that come in such pieces: heads and bodies in turn, or why it ended.
+    /// Parses `bytes` in chunks of the given size. Returns the heads and bodies in order, and the error, if any.
     fn read(bytes: &[u8], piece: usize, requests: bool) -> (Vec<String>, Option<Broken>) {
         let (mut input, mut body, mut read) = (BytesMut::new(), None::<Body>, Vec::new());
         let mut out = BytesMut::new();
@@ -115,7 +115,7 @@ mod tests {
     }
 
     proptest! {
-        /// Whatever comes, in whatever pieces, is read the same, without a panic.
+        /// Arbitrary input causes no panic, and the result does not depend on how the input is split.
         #[test]
         fn hostile_bytes_are_read_the_same_however_they_are_cut(bytes in http_like(), piece in 1..40usize) {
             for requests in [true, false] {
