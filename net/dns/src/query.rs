@@ -33,20 +33,20 @@ pub(crate) fn name_servers(configuration: &str) -> Vec<SocketAddr> {
 
 /// Returns at least one record of type `kind`, or an error worded like that of Go's resolver.
 pub(crate) fn records(name: &str, kind: TYPE, servers: &[SocketAddr]) -> Result<Vec<RData<'static>>, String> {
-    let mut last = "no servers".to_owned();
+    let mut last_error = "no servers".to_owned();
     for server in (0..ATTEMPTS).flat_map(|_| servers) {
         let failed = |reason: &str| format!("lookup {name} on {server}: {reason}");
         match exchange(name, kind, *server) {
             Ok(Some(records)) if !records.is_empty() => return Ok(records),
             Ok(Some(_)) => return Err(failed("no such host")),
-            Ok(None) => last = failed("server misbehaving"),
+            Ok(None) => last_error = failed("server misbehaving"),
             Err(error) if matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut) => {
-                last = failed("i/o timeout");
+                last_error = failed("i/o timeout");
             }
-            Err(error) => last = failed(&notation::os_error(&error)),
+            Err(error) => last_error = failed(&notation::os_error(&error)),
         }
     }
-    Err(last)
+    Err(last_error)
 }
 
 /// Returns `None` if the response is malformed, does not match the query, or reports a server failure.
@@ -62,12 +62,15 @@ fn exchange(name: &str, kind: TYPE, server: SocketAddr) -> io::Result<Option<Vec
         response = exchange_tcp(server, &encoded)?;
     }
     let Ok(response) = Packet::parse(&response) else { return Ok(None) };
-    let is_answer = response.id() == request.id()
+    let is_valid = response.id() == request.id()
         && response.has_flags(PacketFlag::RESPONSE)
-        && response.questions.first().is_some_and(|asked| asked.qname.to_string().eq_ignore_ascii_case(name))
+        && response
+            .questions
+            .first()
+            .is_some_and(|question| question.qname.to_string().eq_ignore_ascii_case(name))
         && matches!(response.rcode(), RCODE::NoError | RCODE::NameError);
     let records = response.answers.into_iter().map(|record| record.rdata.into_owned());
-    Ok(is_answer.then(|| records.filter(|data| data.type_code() == kind).collect()))
+    Ok(is_valid.then(|| records.filter(|data| data.type_code() == kind).collect()))
 }
 
 fn exchange_udp(server: SocketAddr, request: &[u8]) -> io::Result<Vec<u8>> {
@@ -159,11 +162,11 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn an_answer_must_match_the_question() {
+    fn a_response_must_match_the_query() {
         let data = vec![RData::A(A { address: 7 })];
-        let ask = |change| exchange("a.example", TYPE::A, serve(data.clone(), change)).unwrap();
-        assert_eq!(ask(|_| {}), Some(data.clone()));
-        assert_eq!(ask(|datagram| datagram[0] ^= 1), None, "another ID");
-        assert_eq!(ask(|datagram| datagram[13] = b'b'), None, "another name");
+        let query = |change| exchange("a.example", TYPE::A, serve(data.clone(), change)).unwrap();
+        assert_eq!(query(|_| {}), Some(data.clone()));
+        assert_eq!(query(|datagram| datagram[0] ^= 1), None, "another ID");
+        assert_eq!(query(|datagram| datagram[13] = b'b'), None, "another name");
     }
 }

@@ -13,10 +13,14 @@ use std::{
 pub fn names_of(address: IpAddr) -> Vec<String> {
     let hosts = fs::read("/etc/hosts").unwrap_or_default();
     let listed = names_in_hosts(&String::from_utf8_lossy(&hosts), address);
-    if listed.is_empty() { ask(address, &query::name_servers(&query::configuration())) } else { listed }
+    if listed.is_empty() {
+        query_names(address, &query::name_servers(&query::configuration()))
+    } else {
+        listed
+    }
 }
 
-fn ask(address: IpAddr, servers: &[SocketAddr]) -> Vec<String> {
+fn query_names(address: IpAddr, servers: &[SocketAddr]) -> Vec<String> {
     let records = query::records(&pointer_name(address), TYPE::PTR, servers).unwrap_or_default();
     let names = records.iter().filter_map(|data| match data {
         RData::PTR(pointer) => Some(pointer.0.to_string()),
@@ -66,8 +70,8 @@ mod tests {
     }
 
     #[test]
-    fn every_record_counts() {
+    fn all_ptr_records_are_returned() {
         let records = NAMES.map(|name| RData::PTR(PTR(Name::new_unchecked(name))));
-        assert_eq!(ask(ADDRESS, &[query::tests::serve(records.into(), |_| {})]), NAMES);
+        assert_eq!(query_names(ADDRESS, &[query::tests::serve(records.into(), |_| {})]), NAMES);
     }
 }

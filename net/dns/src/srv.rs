@@ -46,7 +46,7 @@ pub fn look_up(service: &str, domain: &str) -> Result<Vec<Target>, String> {
     let (name, servers) = (format!("_{service}._tcp.{domain}"), query::name_servers(&configuration));
     let mut failure = String::new();
     for candidate in candidates(&name, &configuration) {
-        match ask(&candidate, &servers) {
+        match query_targets(&candidate, &servers) {
             Ok(targets) => return Ok(targets),
             Err(error) if candidate == name.trim_end_matches('.') => failure = error,
             Err(_) => {}
@@ -58,8 +58,8 @@ pub fn look_up(service: &str, domain: &str) -> Result<Vec<Target>, String> {
 /// Returns the names to query, in the order of resolv.conf(5). A name with a trailing dot is absolute. Any other name
 /// is also tried in each search domain; the search domains come first if it has fewer than `ndots` dots.
 fn candidates(name: &str, configuration: &str) -> Vec<String> {
-    if let Some(complete) = name.strip_suffix('.') {
-        return vec![complete.to_owned()];
+    if let Some(absolute) = name.strip_suffix('.') {
+        return vec![absolute.to_owned()];
     }
     let (mut names, mut ndots) = (Vec::new(), 1);
     for mut words in configuration.lines().map(str::split_whitespace) {
@@ -80,7 +80,7 @@ fn candidates(name: &str, configuration: &str) -> Vec<String> {
     names
 }
 
-fn ask(name: &str, servers: &[SocketAddr]) -> Result<Vec<Target>, String> {
+fn query_targets(name: &str, servers: &[SocketAddr]) -> Result<Vec<Target>, String> {
     let mut targets: Vec<Target> = query::records(name, TYPE::SRV, servers)?
         .iter()
         .filter_map(|data| match data {
@@ -109,15 +109,15 @@ mod tests {
     }
 
     #[test]
-    fn short_long_and_missing_answers() {
+    fn short_long_and_missing_responses() {
         for records in [1, 3, 100] {
-            let targets = ask("_etcd-server._tcp.example", &[serve(records)]).unwrap();
+            let targets = query_targets("_etcd-server._tcp.example", &[serve(records)]).unwrap();
             let ports: Vec<u16> = targets.iter().map(|target| target.port).collect();
             assert_eq!(ports, Vec::from_iter(1..=records));
             assert_eq!(targets[0].host, "member.example.");
         }
         let server = serve(0);
-        let missing = ask("_x._tcp.example", &[server]).unwrap_err();
+        let missing = query_targets("_x._tcp.example", &[server]).unwrap_err();
         assert_eq!(missing, format!("lookup _x._tcp.example on {server}: no such host"));
     }
 

@@ -1,6 +1,6 @@
 //! A blocking connection, with or without TLS. The socket's timeouts limit every read and write.
 
-use crate::session::{self, Broken, Session, Shaken};
+use crate::session::{self, HandshakeError, Progress, Session};
 use socket2::Socket;
 use std::{
     io::{self, Read, Write},
@@ -34,22 +34,22 @@ impl Blocking {
         host: &str,
         deadline: Instant,
     ) -> Result<Blocking, String> {
-        let mut connection = session::begin(connector, host)?;
+        let mut connection = session::new_client(connector, host)?;
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
             if left.is_zero() {
                 return Err("net/http: TLS handshake timeout".into());
             }
             self.set_timeout(left).map_err(|error| error.to_string())?;
-            match session::shake(&mut connection, &mut self.socket) {
-                Ok(Shaken::Waits) => {}
-                Ok(Shaken::Secure { more }) => {
+            match session::advance_handshake(&mut connection, &mut self.socket) {
+                Ok(Progress::Pending) => {}
+                Ok(Progress::Secure { more }) => {
                     self.session = Some(Box::new(Session::new(*connection, more)));
                     return Ok(self);
                 }
-                Err(Broken::Ended) => return Err("EOF".into()),
-                Err(Broken::Error(error)) => return Err(error),
-                Err(Broken::Tls(error)) => return Err(tls::words(&error)),
+                Err(HandshakeError::Eof) => return Err("EOF".into()),
+                Err(HandshakeError::Error(error)) => return Err(error),
+                Err(HandshakeError::Tls(error)) => return Err(tls::words(&error)),
             }
         }
     }
@@ -63,7 +63,7 @@ impl Blocking {
     /// Shuts down the write half: the remote side reads all written data, then EOF.
     pub fn end_output(&mut self) -> io::Result<()> {
         if let Some(session) = &mut self.session {
-            session.end(&mut self.socket)?;
+            session.send_close_notify(&mut self.socket)?;
         }
         self.socket.shutdown(Shutdown::Write)
     }

@@ -11,7 +11,7 @@
 use crate::{
     Mailbox, Stream, give_way,
     listener::remote_text,
-    session::{self, Broken, Session, Shaken, last_words},
+    session::{self, HandshakeError, Progress, Session, log_alert_error},
 };
 use mio::{Events, Poll, Token, Waker};
 use rustls::{Connection, server::Acceptor};
@@ -33,12 +33,12 @@ use tls::{Origin, Refused, Subject};
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// Limit on concurrent DNS lookups of certificate host names, per handshake thread. Further connections are rejected.
 const LOOKUPS_MAX: usize = 64;
-const EVENTS_PER_TURN: usize = 256;
+const EVENTS_PER_POLL: usize = 256;
 /// Limit on handshakes started between two polls, so that new connections do not starve handshakes in flight.
-const BEGUN_PER_TURN: usize = 32;
+const STARTS_PER_POLL: usize = 32;
 /// Approximate CPU time of one handshake. The grace period is this time multiplied by the limit on handshakes in
 /// flight: long enough for the thread to complete them all.
-const EACH: Duration = Duration::from_micros(500);
+const HANDSHAKE_COST: Duration = Duration::from_micros(500);
 /// The content type of a TLS handshake record, which is the first byte that a TLS client sends.
 const HANDSHAKE_RECORD: u8 = 0x16;
 const WAKER: Token = Token(usize::MAX);
@@ -53,27 +53,27 @@ pub struct Handshake {
     pub done: Done,
 }
 
-type Hear = Box<dyn FnOnce(Result<Stream, Failure>) + Send>;
+type Callback = Box<dyn FnOnce(Result<Stream, Failure>) + Send>;
 
 /// Receives the result of a handshake exactly once, on another thread. If dropped before that, it reports a failure.
-pub struct Done(Option<Hear>);
+pub struct Done(Option<Callback>);
 
 impl Done {
-    pub fn new(hear: impl FnOnce(Result<Stream, Failure>) + Send + 'static) -> Done {
-        Done(Some(Box::new(hear)))
+    pub fn new(callback: impl FnOnce(Result<Stream, Failure>) + Send + 'static) -> Done {
+        Done(Some(Box::new(callback)))
     }
 
-    fn say(mut self, result: Result<Stream, Failure>) {
-        if let Some(hear) = self.0.take() {
-            hear(result);
+    fn call(mut self, result: Result<Stream, Failure>) {
+        if let Some(callback) = self.0.take() {
+            callback(result);
         }
     }
 }
 
 impl Drop for Done {
     fn drop(&mut self) {
-        if let Some(hear) = self.0.take() {
-            hear(Err(Failure { error: "given up".into(), ended: true, ..Failure::default() }));
+        if let Some(callback) = self.0.take() {
+            callback(Err(Failure { error: "given up".into(), ended: true, ..Failure::default() }));
         }
     }
 }
@@ -124,12 +124,12 @@ impl From<String> for Failure {
     }
 }
 
-impl From<Broken> for Failure {
-    fn from(broken: Broken) -> Failure {
-        match broken {
-            Broken::Ended => ended(),
-            Broken::Error(error) => error.into(),
-            Broken::Tls(error) => error.into(),
+impl From<HandshakeError> for Failure {
+    fn from(error: HandshakeError) -> Failure {
+        match error {
+            HandshakeError::Eof => eof(),
+            HandshakeError::Error(error) => error.into(),
+            HandshakeError::Tls(error) => error.into(),
         }
     }
 }
@@ -165,8 +165,8 @@ struct Thread {
 struct Inbox {
     handshakes: VecDeque<Handshake>,
     /// True if a listener has stopped accepting because its connection limit is reached.
-    pressed: bool,
-    stops: bool,
+    eviction_requested: bool,
+    stopping: bool,
 }
 
 impl Handshakes {
@@ -175,26 +175,27 @@ impl Handshakes {
     ///
     /// # Errors
     /// A poll instance or a thread cannot be created.
-    pub fn start(name: &str, threads: usize, under_way_max: usize, urgent: bool) -> io::Result<Handshakes> {
+    pub fn start(name: &str, threads: usize, in_flight_max: usize, urgent: bool) -> io::Result<Handshakes> {
         let start = |number| {
             let poll = Poll::new()?;
             let inbox = Arc::new(Mailbox::new(Arc::new(Waker::new(poll.registry(), WAKER)?)));
-            let work = Work {
+            let worker = Worker {
                 poll,
                 inbox: inbox.clone(),
-                under_way: BTreeMap::new(),
-                under_way_max,
-                share: (EACH * u32::try_from(under_way_max).unwrap_or(u32::MAX)).min(TIMEOUT),
-                crowded: false,
-                pressed: false,
-                last: 0,
+                in_flight: BTreeMap::new(),
+                in_flight_max,
+                grace_period: (HANDSHAKE_COST * u32::try_from(in_flight_max).unwrap_or(u32::MAX))
+                    .min(TIMEOUT),
+                has_backlog: false,
+                eviction_requested: false,
+                last_token: 0,
                 lookups: Arc::default(),
             };
             let run = move || {
                 if !urgent {
                     give_way();
                 }
-                work.run();
+                worker.run();
             };
             let thread = thread::Builder::new().name(format!("{name}-{number}")).spawn(run)?;
             Ok(Thread { inbox, handle: Some(thread) })
@@ -212,14 +213,14 @@ impl Handshakes {
 
     /// Evicts the oldest handshake of each thread as soon as its grace period is over.
     pub fn make_room(&self) {
-        self.threads.iter().for_each(|thread| thread.inbox.put(|inbox| inbox.pressed = true));
+        self.threads.iter().for_each(|thread| thread.inbox.put(|inbox| inbox.eviction_requested = true));
     }
 }
 
 impl Drop for Handshakes {
     fn drop(&mut self) {
         for Thread { inbox, handle } in &mut self.threads {
-            inbox.put(|inbox| inbox.stops = true);
+            inbox.put(|inbox| inbox.stopping = true);
             if handle.take().is_some_and(|handle| handle.join().is_err()) {
                 log::error!("a thread of TLS handshakes panicked");
             }
@@ -227,23 +228,23 @@ impl Drop for Handshakes {
     }
 }
 
-struct Work {
+struct Worker {
     poll: Poll,
     inbox: Arc<Mailbox<Inbox>>,
     /// Keyed by poll token. Tokens increase, so the oldest handshake comes first.
-    under_way: BTreeMap<usize, UnderWay>,
-    under_way_max: usize,
+    in_flight: BTreeMap<usize, InFlight>,
+    in_flight_max: usize,
     /// A handshake younger than this is not evicted.
-    share: Duration,
+    grace_period: Duration,
     /// True while `in_flight` is full and more handshakes wait in the inbox.
-    crowded: bool,
+    has_backlog: bool,
     /// True from a listener's eviction request until a handshake is evicted.
-    pressed: bool,
-    last: usize,
+    eviction_requested: bool,
+    last_token: usize,
     lookups: Arc<AtomicUsize>,
 }
 
-struct UnderWay {
+struct InFlight {
     handshake: Handshake,
     phase: Phase,
     deadline: Instant,
@@ -255,78 +256,83 @@ enum Phase {
     FirstByte,
     /// Waits for the ClientHello, which selects the server configuration.
     Hello(Box<Acceptor>),
-    Shaking(Box<Connection>),
+    Handshaking(Box<Connection>),
 }
 
 /// The result of advancing a handshake.
 enum Step {
     /// The socket would block.
-    Waits,
+    Pending,
     Plain,
     Secure {
         more: bool,
     },
 }
 
-impl Work {
+impl Worker {
     fn run(mut self) {
-        let mut events = Events::with_capacity(EVENTS_PER_TURN);
+        let mut events = Events::with_capacity(EVENTS_PER_POLL);
         loop {
-            let full = self.under_way.len() >= self.under_way_max;
-            let idle = self
-                .inbox
-                .sleep(|inbox| !inbox.stops && !inbox.pressed && (full || inbox.handshakes.is_empty()));
-            if let Err(error) = self.poll.poll(&mut events, self.patience(idle))
+            let full = self.in_flight.len() >= self.in_flight_max;
+            let idle = self.inbox.sleep(|inbox| {
+                !inbox.stopping && !inbox.eviction_requested && (full || inbox.handshakes.is_empty())
+            });
+            if let Err(error) = self.poll.poll(&mut events, self.poll_timeout(idle))
                 && error.kind() != ErrorKind::Interrupted
             {
-                panic!("the poll and its arguments are ours: {error}");
+                panic!("poll failed despite valid arguments: {error}");
             }
             for event in &events {
-                self.go_on(event.token().0);
+                self.advance(event.token().0);
             }
-            let room = self.under_way_max.saturating_sub(self.under_way.len()).min(BEGUN_PER_TURN);
-            let (arrived, others_wait, stops) = self.inbox.take(|inbox| {
-                let arrived: Vec<_> = inbox.handshakes.drain(..room.min(inbox.handshakes.len())).collect();
-                self.pressed |= std::mem::take(&mut inbox.pressed);
-                (arrived, !inbox.handshakes.is_empty(), inbox.stops)
+            let capacity = self.in_flight_max.saturating_sub(self.in_flight.len()).min(STARTS_PER_POLL);
+            let (arrived, more_queued, stopping) = self.inbox.take(|inbox| {
+                let arrived: Vec<_> =
+                    inbox.handshakes.drain(..capacity.min(inbox.handshakes.len())).collect();
+                self.eviction_requested |= std::mem::take(&mut inbox.eviction_requested);
+                (arrived, !inbox.handshakes.is_empty(), inbox.stopping)
             });
-            if stops {
+            if stopping {
                 return;
             }
             for handshake in arrived {
                 self.begin(handshake);
             }
-            self.crowded = others_wait && self.under_way.len() >= self.under_way_max;
-            self.end_late();
+            self.has_backlog = more_queued && self.in_flight.len() >= self.in_flight_max;
+            self.expire_and_evict();
         }
     }
 
     /// Fails handshakes that have timed out. If connections are waiting, also evicts the oldest handshake once its
     /// grace period is over.
-    fn end_late(&mut self) {
+    fn expire_and_evict(&mut self) {
         let now = Instant::now();
-        while let Some(entry) = self.under_way.first_entry().filter(|entry| entry.get().deadline <= now) {
-            let under_way = entry.remove();
+        while let Some(entry) = self.in_flight.first_entry().filter(|entry| entry.get().deadline <= now) {
+            let in_flight = entry.remove();
             // A client that has sent nothing may not be a TLS client at all, so it causes no warning.
-            let ended = matches!(under_way.phase, Phase::FirstByte);
-            self.fail(under_way, Failure { error: "i/o timeout".into(), ended, ..Failure::default() });
+            let ended = matches!(in_flight.phase, Phase::FirstByte);
+            self.fail(in_flight, Failure { error: "i/o timeout".into(), ended, ..Failure::default() });
         }
-        if (self.crowded || self.pressed)
-            && let Some(oldest) = self.under_way.first_entry()
-            && oldest.get().begun() + self.share <= now
+        if (self.has_backlog || self.eviction_requested)
+            && let Some(oldest) = self.in_flight.first_entry()
+            && oldest.get().started_at() + self.grace_period <= now
         {
             let oldest = oldest.remove();
-            self.pressed = false;
+            self.eviction_requested = false;
             self.fail(oldest, "too many handshakes under way; closed the oldest".to_owned().into());
         }
     }
 
-    fn patience(&self, idle: bool) -> Option<Duration> {
+    fn poll_timeout(&self, idle: bool) -> Option<Duration> {
         if !idle {
             return Some(Duration::ZERO);
         }
-        let (_, oldest) = self.under_way.first_key_value()?;
-        let until = if self.crowded || self.pressed { oldest.begun() + self.share } else { oldest.deadline };
+        let (_, oldest) = self.in_flight.first_key_value()?;
+        let until = if self.has_backlog || self.eviction_requested {
+            oldest.started_at() + self.grace_period
+        } else {
+            oldest.deadline
+        };
         Some(until.saturating_duration_since(Instant::now()))
     }
 
@@ -335,46 +341,46 @@ impl Work {
             Side::Accept { plain: true, .. } => Ok(Phase::FirstByte),
             Side::Accept { plain: false, .. } => Ok(Phase::Hello(Box::default())),
             Side::Connect { connector, host } => {
-                session::begin(connector, host).map(Phase::Shaking).map_err(Failure::from)
+                session::new_client(connector, host).map(Phase::Handshaking).map_err(Failure::from)
             }
         };
         let deadline = Instant::now() + TIMEOUT;
-        let mut under_way =
-            UnderWay { handshake, phase: Phase::FirstByte, deadline, server_name: String::new() };
-        self.last += 1;
-        let watched = under_way.handshake.stream.register(self.poll.registry(), Token(self.last));
-        match phase.and_then(|phase| Ok((phase, watched?))) {
+        let mut in_flight =
+            InFlight { handshake, phase: Phase::FirstByte, deadline, server_name: String::new() };
+        self.last_token += 1;
+        let registered = in_flight.handshake.stream.register(self.poll.registry(), Token(self.last_token));
+        match phase.and_then(|phase| Ok((phase, registered?))) {
             Ok((phase, ())) => {
-                under_way.phase = phase;
-                self.under_way.insert(self.last, under_way);
+                in_flight.phase = phase;
+                self.in_flight.insert(self.last_token, in_flight);
                 // Do not wait for an event: as the client we must write first, and the socket may be ready already.
-                self.go_on(self.last);
+                self.advance(self.last_token);
             }
-            Err(failure) => self.fail(under_way, failure),
+            Err(failure) => self.fail(in_flight, failure),
         }
     }
 
-    fn go_on(&mut self, token: usize) {
-        let Some(under_way) = self.under_way.get_mut(&token) else { return };
-        let step = under_way.advance();
-        if matches!(step, Ok(Step::Waits)) {
+    fn advance(&mut self, token: usize) {
+        let Some(in_flight) = self.in_flight.get_mut(&token) else { return };
+        let step = in_flight.advance();
+        if matches!(step, Ok(Step::Pending)) {
             return;
         }
-        let Some(mut under_way) = self.under_way.remove(&token) else { return };
-        under_way.handshake.stream.deregister(self.poll.registry());
+        let Some(mut in_flight) = self.in_flight.remove(&token) else { return };
+        in_flight.handshake.stream.deregister(self.poll.registry());
         match step {
-            Ok(Step::Secure { more }) => self.admit(under_way, more),
-            Ok(Step::Plain | Step::Waits) => under_way.handshake.done.say(Ok(under_way.handshake.stream)),
-            Err(failure) => self.fail(under_way, failure),
+            Ok(Step::Secure { more }) => self.complete(in_flight, more),
+            Ok(Step::Plain | Step::Pending) => in_flight.handshake.done.call(Ok(in_flight.handshake.stream)),
+            Err(failure) => self.fail(in_flight, failure),
         }
     }
 
     /// Completes a successful handshake. If the acceptor requires it, first checks that the client's certificate names
     /// the address that the client connects from.
-    fn admit(&self, under_way: UnderWay, more: bool) {
-        let UnderWay { handshake: Handshake { stream, remote, side, done }, phase, server_name, .. } =
-            under_way;
-        let Phase::Shaking(connection) = phase else { unreachable!("nothing else becomes secure") };
+    fn complete(&self, in_flight: InFlight, more: bool) {
+        let InFlight { handshake: Handshake { stream, remote, side, done }, phase, server_name, .. } =
+            in_flight;
+        let Phase::Handshaking(connection) = phase else { unreachable!("nothing else becomes secure") };
         let origin = match &side {
             Side::Accept { acceptor, .. } if acceptor.checks_origin() => {
                 let leaf = connection.peer_certificates().and_then(|chain| chain.first());
@@ -387,20 +393,20 @@ impl Work {
         let (subject, remote) = match (origin, remote) {
             (Origin::Wrong(subject, error), _) => {
                 let subject = Some(Box::new(subject));
-                return done.say(Err(Failure { error, ended: false, server_name, subject }));
+                return done.call(Err(Failure { error, ended: false, server_name, subject }));
             }
             (Origin::Unknown(subject), Some(remote)) => (subject, remote),
-            (Origin::Right | Origin::Unknown(_), _) => return done.say(Ok(stream)),
+            (Origin::Right | Origin::Unknown(_), _) => return done.call(Ok(stream)),
         };
         let lookups = self.lookups.clone();
         if lookups.fetch_add(1, Relaxed) >= LOOKUPS_MAX {
             lookups.fetch_sub(1, Relaxed);
-            return done.say(Err("too many names of certificates to look up".to_owned().into()));
+            return done.call(Err("too many names of certificates to look up".to_owned().into()));
         }
         let look_up = move || {
             let found = subject.resolves_to(remote.ip());
             lookups.fetch_sub(1, Relaxed);
-            done.say(match found {
+            done.call(match found {
                 Ok(()) => Ok(stream),
                 Err(error) => {
                     Err(Failure { error, ended: false, server_name, subject: Some(Box::new(subject)) })
@@ -412,13 +418,13 @@ impl Work {
         }
     }
 
-    fn fail(&self, under_way: UnderWay, failure: Failure) {
-        under_way.handshake.done.say(Err(Failure { server_name: under_way.server_name, ..failure }));
+    fn fail(&self, in_flight: InFlight, failure: Failure) {
+        in_flight.handshake.done.call(Err(Failure { server_name: in_flight.server_name, ..failure }));
     }
 }
 
-impl UnderWay {
-    fn begun(&self) -> Instant {
+impl InFlight {
+    fn started_at(&self) -> Instant {
         self.deadline - TIMEOUT
     }
 
@@ -430,24 +436,24 @@ impl UnderWay {
                 Phase::FirstByte => match stream.peek() {
                     Ok(Some(HANDSHAKE_RECORD)) => self.phase = Phase::Hello(Box::default()),
                     Ok(_) => return Ok(Step::Plain),
-                    Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(Step::Waits),
+                    Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(Step::Pending),
                     Err(error) => return Err(error.into()),
                 },
                 Phase::Hello(acceptor) => {
                     let Side::Accept { acceptor: settings, .. } = side else {
-                        unreachable!("who connects speaks first")
+                        unreachable!("only a server waits for a ClientHello")
                     };
                     match acceptor.read_tls(stream.socket()) {
-                        Ok(0) => return Err(ended()),
+                        Ok(0) => return Err(eof()),
                         Ok(_) => {}
-                        Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(Step::Waits),
+                        Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(Step::Pending),
                         Err(error) => return Err(error.into()),
                     }
                     let accepted = match acceptor.accept() {
                         Ok(None) => continue,
                         Ok(Some(accepted)) => accepted,
                         Err((error, mut alert)) => {
-                            last_words(alert.write_all(stream.socket()));
+                            log_alert_error(alert.write_all(stream.socket()));
                             return Err(error.into());
                         }
                     };
@@ -455,17 +461,17 @@ impl UnderWay {
                     self.server_name = hello.server_name().unwrap_or_default().to_owned();
                     let config = settings.config(&hello);
                     match accepted.into_connection(config) {
-                        Ok(connection) => self.phase = Phase::Shaking(Box::new(connection.into())),
+                        Ok(connection) => self.phase = Phase::Handshaking(Box::new(connection.into())),
                         Err((error, mut alert)) => {
-                            last_words(alert.write_all(stream.socket()));
+                            log_alert_error(alert.write_all(stream.socket()));
                             return Err(error.into());
                         }
                     }
                 }
-                Phase::Shaking(connection) => {
-                    return Ok(match session::shake(connection, stream.socket())? {
-                        Shaken::Waits => Step::Waits,
-                        Shaken::Secure { more } => Step::Secure { more },
+                Phase::Handshaking(connection) => {
+                    return Ok(match session::advance_handshake(connection, stream.socket())? {
+                        Progress::Pending => Step::Pending,
+                        Progress::Secure { more } => Step::Secure { more },
                     });
                 }
             }
@@ -473,7 +479,7 @@ impl UnderWay {
     }
 }
 
-fn ended() -> Failure {
+fn eof() -> Failure {
     Failure { error: "EOF".into(), ended: true, ..Failure::default() }
 }
 

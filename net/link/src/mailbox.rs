@@ -16,7 +16,7 @@ pub struct Mailbox<T> {
 struct State<T> {
     content: T,
     /// True if the receiver is blocked in its poll, or will block without checking the mailbox again.
-    sleeps: bool,
+    asleep: bool,
 }
 
 impl<T: Default> Mailbox<T> {
@@ -25,34 +25,34 @@ impl<T: Default> Mailbox<T> {
     }
 
     /// Lets a sender add to the content, then wakes the receiver if it is asleep.
-    pub fn put<R>(&self, act: impl FnOnce(&mut T) -> R) -> R {
+    pub fn put<R>(&self, access: impl FnOnce(&mut T) -> R) -> R {
         let mut state = self.lock();
-        let result = act(&mut state.content);
-        let sleeps = std::mem::take(&mut state.sleeps);
+        let result = access(&mut state.content);
+        let asleep = std::mem::take(&mut state.asleep);
         drop(state);
-        if sleeps {
+        if asleep {
             self.wake();
         }
         result
     }
 
     /// Lets the receiver take from the content, and marks the receiver as awake.
-    pub fn take<R>(&self, act: impl FnOnce(&mut T) -> R) -> R {
+    pub fn take<R>(&self, access: impl FnOnce(&mut T) -> R) -> R {
         let mut state = self.lock();
-        state.sleeps = false;
-        act(&mut state.content)
+        state.asleep = false;
+        access(&mut state.content)
     }
 
     /// Lets a sender access the content without waking the receiver.
-    pub fn look<R>(&self, act: impl FnOnce(&mut T) -> R) -> R {
-        act(&mut self.lock().content)
+    pub fn look<R>(&self, access: impl FnOnce(&mut T) -> R) -> R {
+        access(&mut self.lock().content)
     }
 
     /// Called by the receiver before it polls. Returns true if it may block; the next `put` then wakes it.
     pub fn sleep(&self, is_empty: impl FnOnce(&T) -> bool) -> bool {
         let mut state = self.lock();
-        state.sleeps = is_empty(&state.content);
-        state.sleeps
+        state.asleep = is_empty(&state.content);
+        state.asleep
     }
 
     pub fn wake(&self) {

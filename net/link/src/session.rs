@@ -8,22 +8,22 @@ use std::{
 
 /// Bytes of TLS record overhead after which a read returns, so that other connections are served. A sender may put
 /// every byte in a record of its own.
-const WRAPPING_BYTES_MAX: usize = 16 << 10;
+const OVERHEAD_BYTES_MAX: usize = 16 << 10;
 
 pub struct Session {
     connection: Connection,
     /// The number of bytes from the caller's last write that are encrypted but not yet fully flushed to the socket.
-    accepted: usize,
+    unflushed: usize,
     /// True if decrypted data or EOF is pending and the caller has not read it.
     more: bool,
     /// Bytes read from the socket during the current `read_all`.
-    taken: usize,
+    socket_bytes_read: usize,
 }
 
 impl Session {
     /// `more` is true if application data or EOF arrived together with the end of the handshake.
     pub(crate) fn new(connection: Connection, more: bool) -> Session {
-        Session { connection, accepted: 0, more, taken: 0 }
+        Session { connection, unflushed: 0, more, socket_bytes_read: 0 }
     }
 
     /// Returns the common name of the remote certificate, which may be empty, or `None` without a certificate.
@@ -48,10 +48,10 @@ impl Session {
         buffer: &mut [u8],
     ) -> io::Result<usize> {
         self.more = false;
-        self.taken = 0;
+        self.socket_bytes_read = 0;
         let mut filled = 0;
         while filled < buffer.len() {
-            if filled > 0 && self.taken > filled + WRAPPING_BYTES_MAX {
+            if filled > 0 && self.socket_bytes_read > filled + OVERHEAD_BYTES_MAX {
                 self.more = true;
                 break;
             }
@@ -81,7 +81,7 @@ impl Session {
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {}
                 result => return result,
             }
-            self.taken += self.connection.read_tls(socket)?;
+            self.socket_bytes_read += self.connection.read_tls(socket)?;
             let processed = self.connection.process_new_packets();
             // TLS has its own message to send, such as a key update or an alert. If the socket would block, the next
             // write sends it.
@@ -97,11 +97,11 @@ impl Session {
 
     /// Reports bytes as written only when the socket has accepted all of their ciphertext.
     pub(crate) fn write(&mut self, socket: &mut impl Write, bytes: &[u8]) -> io::Result<usize> {
-        if self.accepted == 0 {
-            self.accepted = self.connection.writer().write(bytes)?;
+        if self.unflushed == 0 {
+            self.unflushed = self.connection.writer().write(bytes)?;
         }
         self.flush(socket)?;
-        Ok(std::mem::take(&mut self.accepted))
+        Ok(std::mem::take(&mut self.unflushed))
     }
 
     fn flush(&mut self, socket: &mut impl Write) -> io::Result<()> {
@@ -114,7 +114,7 @@ impl Session {
     }
 
     /// Sends close_notify.
-    pub(crate) fn end(&mut self, socket: &mut impl Write) -> io::Result<()> {
+    pub(crate) fn send_close_notify(&mut self, socket: &mut impl Write) -> io::Result<()> {
         self.connection.send_close_notify();
         self.flush(socket)
     }
@@ -129,32 +129,32 @@ impl fmt::Debug for Session {
 }
 
 /// The result of advancing a handshake.
-pub(crate) enum Shaken {
+pub(crate) enum Progress {
     /// The socket would block.
-    Waits,
+    Pending,
     Secure {
         /// Application data or EOF arrived together with the end of the handshake.
         more: bool,
     },
 }
 
-pub(crate) enum Broken {
+pub(crate) enum HandshakeError {
     /// The remote side closed the connection without an alert.
-    Ended,
+    Eof,
     /// The text of an I/O error.
     Error(String),
     Tls(rustls::Error),
 }
 
-impl From<io::Error> for Broken {
-    fn from(error: io::Error) -> Broken {
-        Broken::Error(error.to_string())
+impl From<io::Error> for HandshakeError {
+    fn from(error: io::Error) -> HandshakeError {
+        HandshakeError::Error(error.to_string())
     }
 }
 
-impl From<rustls::Error> for Broken {
-    fn from(error: rustls::Error) -> Broken {
-        Broken::Tls(error)
+impl From<rustls::Error> for HandshakeError {
+    fn from(error: rustls::Error) -> HandshakeError {
+        HandshakeError::Tls(error)
     }
 }
 
@@ -162,39 +162,39 @@ impl From<rustls::Error> for Broken {
 ///
 /// # Errors
 /// `host` is not a valid server name, or rustls rejects the configuration.
-pub(crate) fn begin(connector: &tls::Connector, host: &str) -> Result<Box<Connection>, String> {
+pub(crate) fn new_client(connector: &tls::Connector, host: &str) -> Result<Box<Connection>, String> {
     let connection = ClientConnection::new(connector.config(), connector.name_of(host)?);
     Ok(Box::new(connection.map_err(|error| tls::words(&error))?.into()))
 }
 
 /// Advances a handshake until it completes or the socket would block.
-pub(crate) fn shake(
+pub(crate) fn advance_handshake(
     connection: &mut Connection,
     socket: &mut (impl io::Read + io::Write),
-) -> Result<Shaken, Broken> {
+) -> Result<Progress, HandshakeError> {
     let mut more = false;
     loop {
         while connection.wants_write() {
             match connection.write_tls(socket) {
                 Ok(_) => {}
-                Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(Shaken::Waits),
-                Err(error) if error.kind() == ErrorKind::BrokenPipe => return Err(Broken::Ended),
+                Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(Progress::Pending),
+                Err(error) if error.kind() == ErrorKind::BrokenPipe => return Err(HandshakeError::Eof),
                 Err(error) => return Err(error.into()),
             }
         }
         if !connection.is_handshaking() {
-            return Ok(Shaken::Secure { more });
+            return Ok(Progress::Secure { more });
         }
         match connection.read_tls(socket) {
-            Ok(0) => return Err(Broken::Ended),
+            Ok(0) => return Err(HandshakeError::Eof),
             Ok(_) => {}
-            Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(Shaken::Waits),
+            Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(Progress::Pending),
             Err(error) => return Err(error.into()),
         }
         match connection.process_new_packets() {
             Ok(state) => more = state.plaintext_bytes_to_read() > 0 || state.peer_has_closed(),
             Err(error) => {
-                last_words(connection.write_tls(socket).map(|_| ()));
+                log_alert_error(connection.write_tls(socket).map(|_| ()));
                 return Err(error.into());
             }
         }
@@ -202,7 +202,7 @@ pub(crate) fn shake(
 }
 
 /// Logs a failure to send a TLS alert. This is harmless: the remote side may have closed the connection already.
-pub(crate) fn last_words(written: io::Result<()>) {
+pub(crate) fn log_alert_error(written: io::Result<()>) {
     if let Err(error) = written {
         log::debug!(error:% = error; "failed to say why a connection ends");
     }

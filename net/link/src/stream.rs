@@ -97,7 +97,7 @@ impl Stream {
     /// Shuts down the write half: the remote side reads all written data, then EOF.
     pub fn end_output(&mut self) -> io::Result<()> {
         if let Some(session) = &mut self.session {
-            session.end(&mut self.socket)?;
+            session.send_close_notify(&mut self.socket)?;
         }
         match &self.socket {
             Socket::Tcp(stream) => stream.shutdown(Shutdown::Write),

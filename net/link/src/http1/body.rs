@@ -23,7 +23,7 @@ pub enum Framing {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Next {
-    Counted(u64),
+    FixedLength(u64),
     ChunkSize,
     Chunk(u64),
     /// The CRLF after a chunk's data.
@@ -43,7 +43,7 @@ impl Body {
     pub fn new(framing: Framing) -> Body {
         let next = match framing {
             Framing::Length(0) => Next::Done,
-            Framing::Length(length) => Next::Counted(length),
+            Framing::Length(length) => Next::FixedLength(length),
             Framing::Chunked => Next::ChunkSize,
             Framing::UntilClose => Next::UntilClose,
         };
@@ -70,7 +70,7 @@ impl Body {
                     input.clear();
                     return Ok(());
                 }
-                Next::Counted(left) => {
+                Next::FixedLength(left) => {
                     move_bytes(input, out, left);
                     if *left > 0 {
                         return Ok(());
@@ -143,10 +143,10 @@ mod tests {
 
     /// Decodes `text` with several read sizes. `expected` is (body complete, decoded body, remaining input).
     fn check(framing: Framing, text: &str, expected: Result<(bool, &str, &str), Broken>) {
-        for piece in [1, 3, text.len().max(1)] {
+        for read_size in [1, 3, text.len().max(1)] {
             let (mut body, mut input, mut out) = (Body::new(framing), BytesMut::new(), BytesMut::new());
             let mut result = body.advance(&mut input, &mut out);
-            for bytes in text.as_bytes().chunks(piece) {
+            for bytes in text.as_bytes().chunks(read_size) {
                 input.extend_from_slice(bytes);
                 result = body.advance(&mut input, &mut out);
                 if result.is_err() {
@@ -155,7 +155,7 @@ mod tests {
             }
             let result = result.map(|()| (body.is_done(), &out[..], &input[..]));
             let expected = expected.map(|(done, out, rest)| (done, out.as_bytes(), rest.as_bytes()));
-            assert_eq!(result, expected, "{text:?} by {piece}");
+            assert_eq!(result, expected, "{text:?} by {read_size}");
         }
     }
 

@@ -77,7 +77,7 @@ impl ResponseHead {
 pub fn request_head(input: &mut BytesMut) -> Result<Option<RequestHead>, Broken> {
     let mut space = [httparse::EMPTY_HEADER; HEADERS_MAX];
     let mut parsed = httparse::Request::new(&mut space);
-    let Some(length) = whole(parsed.parse(input), input)? else { return Ok(None) };
+    let Some(length) = head_length(parsed.parse(input), input)? else { return Ok(None) };
     let old = parsed.version == Some(0);
     let mut fields = Fields::read(parsed.headers)?;
     if old && fields.chunked {
@@ -92,7 +92,7 @@ pub fn request_head(input: &mut BytesMut) -> Result<Option<RequestHead>, Broken>
         path: path.to_owned(),
         query: query.to_owned(),
         framing: if fields.chunked { Framing::Chunked } else { Framing::Length(fields.length.unwrap_or(0)) },
-        manner: Manner { head_only: method == "HEAD", close: fields.close || old && !fields.keep, old },
+        manner: Manner { head_only: method == "HEAD", close: fields.close || old && !fields.keep_alive, old },
         expects_continue: fields.expects_continue,
         headers: fields.headers,
     };
@@ -105,7 +105,7 @@ pub fn response_head(input: &mut BytesMut) -> Result<Option<ResponseHead>, Broke
     loop {
         let mut space = [httparse::EMPTY_HEADER; HEADERS_MAX];
         let mut parsed = httparse::Response::new(&mut space);
-        let Some(length) = whole(parsed.parse(input), input)? else { return Ok(None) };
+        let Some(length) = head_length(parsed.parse(input), input)? else { return Ok(None) };
         let old = parsed.version == Some(0);
         let status = parsed.code.ok_or(Broken::Malformed)?;
         let fields = Fields::read(parsed.headers)?;
@@ -119,12 +119,12 @@ pub fn response_head(input: &mut BytesMut) -> Result<Option<ResponseHead>, Broke
             (_, false, Some(length)) => Framing::Length(length),
             (_, false, None) => Framing::UntilClose,
         };
-        let close = fields.close || old && !fields.keep || framing == Framing::UntilClose;
+        let close = fields.close || old && !fields.keep_alive || framing == Framing::UntilClose;
         return Ok(Some(ResponseHead { status, headers: fields.headers, framing, close }));
     }
 }
 
-fn whole(
+fn head_length(
     parsed: Result<httparse::Status<usize>, httparse::Error>,
     input: &BytesMut,
 ) -> Result<Option<usize>, Broken> {
@@ -143,7 +143,7 @@ struct Fields {
     length: Option<u64>,
     chunked: bool,
     close: bool,
-    keep: bool,
+    keep_alive: bool,
     expects_continue: bool,
 }
 
@@ -179,7 +179,7 @@ impl Fields {
             } else if is("connection") {
                 let has = |token: &str| value.split(',').any(|part| part.trim().eq_ignore_ascii_case(token));
                 fields.close |= has("close");
-                fields.keep |= has("keep-alive");
+                fields.keep_alive |= has("keep-alive");
             } else if is("expect") {
                 fields.expects_continue = value.eq_ignore_ascii_case("100-continue");
             }
@@ -406,7 +406,7 @@ mod tests {
     }
 
     #[test]
-    fn a_whole_url_names_the_host() {
+    fn an_absolute_url_overrides_the_host_header() {
         for (target, host, path) in
             [("http://u@b:1/x?y", "b:1", "/x"), ("https://b?/", "b", "/"), ("/x://b", "a", "/x://b")]
         {

@@ -54,7 +54,7 @@ mod tests {
 
     /// Generates fragments of requests and responses in random order, mixed with random bytes.
     fn http_like() -> impl Strategy<Value = Vec<u8>> {
-        const PIECES: [&str; 16] = [
+        const FRAGMENTS: [&str; 16] = [
             "GET / HTTP/1.1\r\n",
             "POST /raft?x HTTP/1.0\r\n",
             "HTTP/1.1 200 OK\r\n",
@@ -72,25 +72,25 @@ mod tests {
             "\n",
             "abc",
         ];
-        let piece = prop_oneof![
-            6 => prop::sample::select(&PIECES[..]).prop_map(|piece| piece.as_bytes().to_vec()),
+        let chunk = prop_oneof![
+            6 => prop::sample::select(&FRAGMENTS[..]).prop_map(|chunk| chunk.as_bytes().to_vec()),
             1 => vec(any::<u8>(), 1..4),
         ];
-        vec(piece, 0..12).prop_map(|pieces| pieces.concat())
+        vec(chunk, 0..12).prop_map(|chunks| chunks.concat())
     }
 
     /// Parses `bytes` in chunks of the given size. Returns the heads and bodies in order, and the error, if any.
-    fn read(bytes: &[u8], piece: usize, requests: bool) -> (Vec<String>, Option<Broken>) {
+    fn read(bytes: &[u8], chunk: usize, requests: bool) -> (Vec<String>, Option<Broken>) {
         let (mut input, mut body, mut read) = (BytesMut::new(), None::<Body>, Vec::new());
         let mut out = BytesMut::new();
-        for bytes in bytes.chunks(piece) {
+        for bytes in bytes.chunks(chunk) {
             input.extend_from_slice(bytes);
             loop {
-                if let Some(under_way) = &mut body {
-                    if let Err(broken) = under_way.advance(&mut input, &mut out) {
-                        return (read, Some(broken));
+                if let Some(decoder) = &mut body {
+                    if let Err(error) = decoder.advance(&mut input, &mut out) {
+                        return (read, Some(error));
                     }
-                    if !under_way.is_done() {
+                    if !decoder.is_done() {
                         break;
                     }
                     read.push(format!("{:?}", out.split()));
@@ -107,7 +107,7 @@ mod tests {
                         read.push(text);
                         body = Some(Body::new(framing));
                     }
-                    Err(broken) => return (read, Some(broken)),
+                    Err(error) => return (read, Some(error)),
                 }
             }
         }
@@ -117,9 +117,9 @@ mod tests {
     proptest! {
         /// Arbitrary input causes no panic, and the result does not depend on how the input is split.
         #[test]
-        fn hostile_bytes_are_read_the_same_however_they_are_cut(bytes in http_like(), piece in 1..40usize) {
+        fn parsing_does_not_depend_on_read_boundaries(bytes in http_like(), chunk in 1..40usize) {
             for requests in [true, false] {
-                prop_assert_eq!(read(&bytes, piece, requests), read(&bytes, bytes.len().max(1), requests));
+                prop_assert_eq!(read(&bytes, chunk, requests), read(&bytes, bytes.len().max(1), requests));
             }
         }
     }
