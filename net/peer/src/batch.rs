@@ -1,6 +1,6 @@
-//! Messages on their way up, and how many of them the owner has not taken yet. Never reorders them.
+//! Received raft messages that the main loop has not taken yet, bounded for each sender.
 //!
-//! Two counts for each member, as in etcd: proposals, which may wait for a leader, never crowd out the rest.
+//! As in etcd, proposals have a separate limit. They may wait for a leader and must not displace other messages.
 
 use proto::raftpb::{Message, MessageType};
 use std::sync::{
@@ -8,17 +8,17 @@ use std::sync::{
     atomic::{AtomicUsize, Ordering::Relaxed},
 };
 
-/// Messages of one member that were not taken yet: of all kinds but proposals, and proposals.
+/// Limit on pending messages from one member. It applies separately to proposals and to all other types.
 pub(crate) const UNTAKEN_MAX: usize = 4096;
 
-/// How many messages are on their way up.
+/// Counts the pending messages from one member.
 #[derive(Debug, Default)]
 pub(crate) struct Untaken {
     others: AtomicUsize,
     proposals: AtomicUsize,
 }
 
-/// Messages of one member, in the order in which they came. Counted as waiting until taken or dropped.
+/// Messages from one member, in arrival order. They count towards its backlog until they are taken or dropped.
 #[derive(Debug)]
 pub struct Batch {
     messages: Vec<Message>,
@@ -30,10 +30,10 @@ impl Batch {
         Batch { messages: Vec::new(), untaken }
     }
 
-    /// Adds a message; false: too many wait.
+    /// Adds a message. Returns false, and drops the message, if the backlog is full.
     pub(crate) fn push(&mut self, message: Message) -> bool {
         let count = self.untaken.count(&message);
-        // The owner only lowers the count, so a look before the raise is enough.
+        // Other threads only decrease the count, so the check and the increment need not be one atomic operation.
         if count.load(Relaxed) >= UNTAKEN_MAX {
             return false;
         }
@@ -46,13 +46,13 @@ impl Batch {
         self.messages.is_empty()
     }
 
-    /// The messages; they no longer count as waiting.
+    /// Takes all messages and removes them from the backlog.
     pub fn take(mut self) -> Vec<Message> {
         self.release();
         std::mem::take(&mut self.messages)
     }
 
-    /// Only those of some kinds; the others stay, and count.
+    /// Takes the messages whose type is `wanted`. The others stay in the batch and in the backlog.
     pub fn take_some(&mut self, wanted: impl Fn(MessageType) -> bool) -> Vec<Message> {
         let messages = self.messages.extract_if(.., |message| wanted(message.r#type()));
         let taken = |message: &Message| {

@@ -1,5 +1,4 @@
-//! Connections that block, for threads that may wait: bootstrap before the start, snapshots after it. Every wait
-//! has a deadline.
+//! A blocking HTTP client for bootstrap requests and snapshot threads. Every socket operation has a deadline.
 
 use crate::{Answer, Dialer, endpoint::Endpoint};
 use bytes::BytesMut;
@@ -10,13 +9,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Bytes taken from a socket at once.
+/// Size of one socket read, in bytes.
 const READ_BYTES: usize = 64 << 10;
 
-/// Looks a name up and connects to the first of its addresses that answers, securely if the URL says so.
+/// Resolves the host and connects to the first address that accepts, with TLS if the URL's scheme requires it.
 ///
 /// # Errors
-/// In Go's words: the last address's failure.
+/// The lookup, the handshake or the last address failed. The text follows Go's.
 pub(crate) fn connect(endpoint: &Endpoint, dialer: &Dialer, timeout: Duration) -> Result<Blocking, String> {
     let deadline = Instant::now() + timeout;
     let addresses = match endpoint.address() {
@@ -28,7 +27,7 @@ pub(crate) fn connect(endpoint: &Endpoint, dialer: &Dialer, timeout: Duration) -
     };
     let mut last = format!("dial tcp: lookup {}: no such host", endpoint.host);
     for (untried, address) in (1..=addresses.len() as u32).rev().zip(addresses) {
-        // A silent address must leave time for the others.
+        // Share the remaining time, so that an unresponsive address does not use it all.
         let left = deadline.saturating_duration_since(Instant::now()) / untried;
         if left.is_zero() {
             return Err(dial_error(&address, &io::ErrorKind::TimedOut.into()));
@@ -44,7 +43,7 @@ pub(crate) fn connect(endpoint: &Endpoint, dialer: &Dialer, timeout: Duration) -
     Err(last)
 }
 
-/// The addresses of a name, in the system's order. It blocks for as long as the system's resolver does.
+/// Resolves a host name, keeping the system's address order. Only the system resolver's own timeouts apply.
 pub(crate) fn resolve(host: &str, port: u16) -> Result<Vec<SocketAddr>, String> {
     let addresses = (host, port).to_socket_addrs();
     let addresses = addresses.map_err(|_| format!("dial tcp: lookup {host}: no such host"))?;
@@ -59,7 +58,7 @@ pub(crate) fn dial_error(address: &Address, error: &io::Error) -> String {
     format!("dial {network} {address}: connect: {}", words(error))
 }
 
-/// A system error without Rust's number behind it, in lower case as Go has it.
+/// Formats an I/O error like Go: with a lower-case first letter and without the ` (os error N)` suffix.
 pub(crate) fn words(error: &io::Error) -> String {
     let text = error.to_string();
     let text = text.split(" (os error").next().unwrap_or(&text);
@@ -67,10 +66,10 @@ pub(crate) fn words(error: &io::Error) -> String {
     letters.next().map(|first| first.to_lowercase().chain(letters).collect()).unwrap_or_default()
 }
 
-/// Reads a response. Waiting ends at the deadline.
+/// Reads a complete response.
 ///
 /// # Errors
-/// In words.
+/// The connection failed, the deadline passed, or the response is malformed or too large.
 pub(crate) fn read_answer(
     stream: &mut Blocking,
     deadline: Instant,

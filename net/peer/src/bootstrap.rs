@@ -1,6 +1,5 @@
-//! What a member asks the others before it starts: who they are, and which versions they run. It blocks.
-//!
-//! It never decides whether to join: it fetches and parses. Every request has a timeout of its own, as in etcd.
+//! Blocking requests that a starting member sends to the others: for the member list, versions, downgrade status and
+//! key-value hashes. Each request has its own timeout, as in etcd.
 
 use crate::{
     Answer, Dialer,
@@ -15,21 +14,21 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Largest response, in bytes. A cluster's members take a few hundred bytes each.
+/// Maximum size of a response body, in bytes. A member list takes a few hundred bytes per member.
 const RESPONSE_BYTES_MAX: usize = 16 << 20;
 
-/// A running cluster as one of its members tells it.
+/// A running cluster, as reported by one of its members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cluster {
     pub id: u64,
-    /// In the order in which they came; at least one.
+    /// In response order. Never empty.
     pub members: Vec<Member>,
 }
 
-/// Asks each URL in turn for the members; the first usable answer counts. Failures are logged if `loud`.
+/// Requests the member list from each URL in order and returns the first valid response.
 ///
 /// # Errors
-/// etcd's words when none answers, or the answer names nobody.
+/// No URL returns a valid response, or the list is empty. The text is etcd's.
 pub fn members(urls: &[String], dialer: &Dialer, timeout: Duration, loud: bool) -> Result<Cluster, String> {
     for url in urls {
         match get_members(url, dialer, timeout) {
@@ -65,7 +64,7 @@ struct Failure {
 fn get_members(url: &str, dialer: &Dialer, timeout: Duration) -> Result<Cluster, Failure> {
     let failed = |stage| move |error| Failure { stage, error };
     let answer = get(url, "/members", dialer, timeout).map_err(failed(Stage::Fetch))?;
-    // `null` is Go's empty list.
+    // Go encodes a nil slice as `null`.
     let members: Option<Vec<Member>> = serde_json::from_slice(&answer.body)
         .map_err(|error| Failure { stage: Stage::Parse, error: error.to_string() })?;
     let id = answer.header("X-Etcd-Cluster-ID").unwrap_or_default();
@@ -76,19 +75,19 @@ fn get_members(url: &str, dialer: &Dialer, timeout: Duration) -> Result<Cluster,
     Ok(Cluster { id, members: members.unwrap_or_default() })
 }
 
-/// The versions a member runs, by one of its peer URLs.
+/// Fetches the versions of the member at a peer URL.
 ///
 /// # Errors
-/// In words: it cannot be reached, or its answer is none.
+/// The request failed or the response cannot be parsed.
 pub fn version(url: &str, dialer: &Dialer, timeout: Duration) -> Result<Versions, String> {
     let answer = get(url, "/version", dialer, timeout)?;
     serde_json::from_slice(&answer.body).map_err(|error| error.to_string())
 }
 
-/// Whether the cluster is being downgraded, by one of a member's peer URLs. etcd 3.4 does not know the question.
+/// Fetches from a peer URL whether the cluster is being downgraded. etcd 3.4 lacks this endpoint.
 ///
 /// # Errors
-/// In words: it cannot be reached, or its answer is neither yes nor no.
+/// The request failed or the response is not a boolean.
 pub fn downgrade_enabled(url: &str, dialer: &Dialer, timeout: Duration) -> Result<bool, String> {
     let answer = get(url, "/downgrade/enabled", dialer, timeout)?;
     match &answer.body[..] {
@@ -101,10 +100,10 @@ pub fn downgrade_enabled(url: &str, dialer: &Dialer, timeout: Duration) -> Resul
     }
 }
 
-/// A member's hash at a revision, by one of its peer URLs.
+/// Fetches the key-value hash at `revision` from the member at a peer URL.
 ///
 /// # Errors
-/// In words: it cannot be reached, or it has no hash at that revision and says why.
+/// The request failed, or the member has no hash at that revision; the error is then its response body.
 pub fn hash_kv(
     url: &str,
     dialer: &Dialer,
@@ -158,7 +157,7 @@ mod tests {
     use super::*;
     use std::{io::Read, net::TcpListener, thread};
 
-    /// A server that gives one answer to one request, and the request's first line.
+    /// Starts a server for one request. Returns its URL and a thread that yields the request line.
     fn serve(answer: &'static str) -> (String, thread::JoinHandle<String>) {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());

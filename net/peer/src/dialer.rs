@@ -1,5 +1,4 @@
-//! How connections to other members begin: from which address, and how those are met whose URLs are `https`. It never
-//! chooses whom to dial.
+//! Opens sockets to other members, and holds the source address and TLS configuration for them.
 
 use link::{Address, Blocking, Stream};
 use socket2::{Domain, SockAddr, Socket, Type};
@@ -12,7 +11,7 @@ use std::{
 
 #[derive(Clone, Debug)]
 pub struct Dialer {
-    /// `None`: the system chooses.
+    /// The source address. With `None`, the system chooses it.
     pub from: Option<IpAddr>,
     pub connector: Arc<tls::Connector>,
 }
@@ -34,14 +33,14 @@ impl Dialer {
         }
     }
 
-    /// Waits until there is a connection.
+    /// Blocks until the connection is established.
     pub(crate) fn connect(&self, to: &Address, timeout: Duration) -> io::Result<Blocking> {
         let (socket, to) = self.socket(to)?;
         socket.connect_timeout(&to, timeout)?;
         Ok(socket.into())
     }
 
-    /// The stream says when there is a connection.
+    /// Starts a non-blocking connect. [`Stream::connected`] reports the result.
     pub(crate) fn begin(&self, to: &Address) -> io::Result<Stream> {
         let (socket, to) = self.socket(to)?;
         socket.set_nonblocking(true)?;

@@ -1,23 +1,23 @@
-//! Where a member listens, by its URL, and the turn of a member's URLs. Never resolves a name.
+//! Parsed peer URLs, and failover among the URLs of one member.
 
 use link::Address;
 use notation::Url;
 use std::net::{IpAddr, SocketAddr};
 
-/// A peer URL taken apart.
+/// A parsed peer URL.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Endpoint {
     pub(crate) url: Url,
-    /// A name or an address, without brackets. A certificate must be valid for it, for that of a unix socket too.
+    /// A name or an IP address, without brackets. The server's certificate must be valid for it, even on a Unix socket.
     pub(crate) host: String,
-    /// 0 for a unix socket.
+    /// 0 for a Unix socket.
     pub(crate) port: u16,
     pub(crate) secure: bool,
 }
 
 impl Endpoint {
     /// # Errors
-    /// In words: no such URL.
+    /// The text is not a valid peer URL.
     pub(crate) fn parse(text: &str) -> Result<Endpoint, String> {
         let url = Url::parse(text)?;
         let (host, secure) = (url.host().to_owned(), url.scheme().is_tls());
@@ -29,12 +29,12 @@ impl Endpoint {
         Ok(Endpoint { host, port, secure, url })
     }
 
-    /// `host:port` as it stands in the `Host` header.
+    /// Returns `host:port`, for the `Host` header.
     pub(crate) fn authority(&self) -> &str {
         self.url.authority()
     }
 
-    /// `None`: the host is a name.
+    /// Returns `None` if the host is a name that must be resolved.
     pub(crate) fn address(&self) -> Option<Address> {
         if self.url.scheme().is_unix() {
             return Some(Address::Unix(self.url.socket().into()));
@@ -44,7 +44,7 @@ impl Endpoint {
     }
 }
 
-/// A member's URLs, one of them picked until it fails.
+/// The URLs of one member. The current URL is used until it fails.
 #[derive(Clone, Debug)]
 pub(crate) struct Picker {
     /// Never empty.
@@ -54,7 +54,7 @@ pub(crate) struct Picker {
 
 impl Picker {
     /// # Errors
-    /// In words: there is no URL, or one that is none of ours.
+    /// The list is empty or contains an invalid URL.
     pub(crate) fn parse<S: AsRef<str>>(urls: &[S]) -> Result<Picker, String> {
         let endpoints =
             urls.iter().map(|url| Endpoint::parse(url.as_ref())).collect::<Result<Vec<_>, _>>()?;
@@ -68,7 +68,7 @@ impl Picker {
         &self.endpoints[self.picked]
     }
 
-    /// Turns to the next URL, unless that happened since this one was picked.
+    /// Switches to the next URL if `endpoint` is still the current one.
     pub(crate) fn unreachable(&mut self, endpoint: &Endpoint) {
         if self.pick() == endpoint {
             self.picked = (self.picked + 1) % self.endpoints.len();

@@ -1,10 +1,10 @@
-//! A stream without a socket, for tests and fuzzers: bytes of another member in, frames out. Nothing that serves uses it.
+//! Exposes the stream decoders to tests and fuzzers. Production builds exclude this module.
 
 use crate::wire::{Decoder, Kind};
 use bytes::BytesMut;
 use std::fmt::Write;
 
-/// All frames of a stream that comes in these pieces, as text, and the error that ends it.
+/// Decodes a stream that arrives in the given chunks. Returns the frames and the final error, if any, as text.
 pub fn stream<'a>(appends: bool, pieces: impl IntoIterator<Item = &'a [u8]>) -> String {
     let kind = if appends { Kind::Append } else { Kind::Message };
     let (mut decoder, mut input, mut read) = (Decoder::new(kind, 2, 1), BytesMut::new(), String::new());

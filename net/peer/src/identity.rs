@@ -1,6 +1,6 @@
-//! Who we are on the wire, and whether another one belongs to us: IDs, versions, cluster. Never a socket.
+//! The headers that identify the local member, and the compatibility checks on the headers of other members.
 //!
-//! The checks and their texts are etcd's, in its order: versions first, then the cluster's ID.
+//! The checks, their messages and their order are etcd's: versions first, then the cluster ID.
 
 use crate::{
     Config,
@@ -11,10 +11,10 @@ use std::fmt;
 
 /// The oldest cluster version every release since 3.0 can join.
 pub(crate) const CLUSTER_VERSION_MIN: &str = "3.0.0";
-/// Where etcd takes a member without a version from.
+/// The version that etcd assumes when a version header is missing.
 const VERSION_WITHOUT_HEADER: &str = "2.0.0";
 
-/// Member and cluster IDs as headers, paths and log lines have them.
+/// Formats a member or cluster ID for headers, paths and log lines.
 pub(crate) fn hex(id: u64) -> String {
     format!("{id:x}")
 }
@@ -24,7 +24,7 @@ pub(crate) fn parse_id(text: &str) -> Option<u64> {
     digits.then(|| u64::from_str_radix(text, 16).ok()).flatten()
 }
 
-/// `X.Y.Z`, perhaps with a pre-release or build behind it.
+/// The first two numbers of a version `X.Y.Z`, which may have a pre-release or build suffix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct MajorMinor {
     major: u64,
@@ -43,7 +43,7 @@ impl MajorMinor {
     }
 }
 
-/// Why a request is answered 412, as the body says it.
+/// The reason for a 412 response. Its `Display` text is the response body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Foreign {
     Version,
@@ -62,11 +62,11 @@ impl fmt::Display for Foreign {
 #[derive(Debug)]
 pub(crate) struct Identity {
     pub(crate) member_id: u64,
-    /// [`hex`]: string equality is what etcd tests.
+    /// Formatted by [`hex`], because etcd compares cluster IDs as strings.
     pub(crate) cluster_id: String,
     pub(crate) version: String,
     own: MajorMinor,
-    /// Header lines of every request that raft makes.
+    /// The header lines sent with every raft request.
     pub(crate) headers: String,
     pub(crate) throttle: Throttle,
 }
@@ -94,7 +94,7 @@ impl Identity {
         }
     }
 
-    /// Tests a request's headers, and logs what does not fit.
+    /// Checks the versions and the cluster ID in a request's headers, and logs a mismatch.
     pub(crate) fn check(&self, headers: &[(String, String)]) -> Result<(), Foreign> {
         let header = |name| find(headers, name);
         let name = header("X-Server-From").unwrap_or_default();
@@ -138,7 +138,7 @@ impl Identity {
     fn check_versions(&self, name: &str, version: &str, minimum: &str) -> Result<(), String> {
         let oldest = MajorMinor::parse(CLUSTER_VERSION_MIN);
         let (server, cluster) = (MajorMinor::parse(version), MajorMinor::parse(minimum));
-        // etcd's handler panics on a version that is none. For us it is one that does not fit.
+        // etcd's handler panics on an unparsable version. Here it counts as incompatible.
         if server.is_none() || server < oldest {
             return Err(format!(
                 "remote version is too low: remote[{name}]={version}, local={}",
@@ -154,8 +154,8 @@ impl Identity {
         Ok(())
     }
 
-    /// Whether streams of a server that announces this version can be read: of any that is not older than ours, and
-    /// of those etcd's table has.
+    /// True if a server of this version supports our stream types: it is at least as new as the local member, or is in
+    /// etcd's table of supported streams.
     pub(crate) fn can_read(&self, version: Option<&str>) -> bool {
         let Some(version) = MajorMinor::parse(version.unwrap_or(VERSION_WITHOUT_HEADER)) else {
             return false;

@@ -1,12 +1,18 @@
-//! The transport between members: etcd's peer protocol (rafthttp) over HTTP/1.1. Messages in, messages out.
+//! The transport between members: etcd's peer protocol (rafthttp) over HTTP/1.1. Start at [`Transport::start`].
 //!
-//! It never knows what a raft message does, what a snapshot holds or who the leader is: the caller's loop steps what
-//! arrives ([`Event`]) and says whom to reach ([`Transport`]). One thread, `peer`, owns every socket; a snapshot on
-//! its way has a thread and a connection of its own, so that bulk never holds up heartbeats.
+//! The main loop sends messages through [`Transport`] and receives [`Event`]s. One thread, `peer`, runs all sockets in
+//! a poll loop. The exception is a snapshot transfer, which gets its own thread and connection so that it cannot delay
+//! heartbeats.
 //!
-//! Between two members there are four long-lived responses: each dials two (`msgapp`, `message`) and reads from them
-//! what the other writes. Messages without a stream are posted one by one (the pipeline). Every queue is bounded, and
-//! a full one drops: raft sends again. Start at [`Transport::start`].
+//! Two members share four streams, which are long-lived HTTP responses: each member dials two (`msgapp` and `message`)
+//! and reads from them. While no stream is open, each message is sent as a POST request (the pipeline). All message
+//! queues are bounded. A full queue drops messages, and raft retransmits them.
+//!
+//! The peer port reveals the cluster ID to any client, so knowing it proves nothing. Therefore:
+//! - raft requests must name a known member as their sender (`node/server.rs`, `node/inbound.rs`);
+//! - new members are learned from known members, never from the unknown sender (`node/member_lookup.rs`);
+//! - non-members and each member have separate connection limits (`node/slots.rs`);
+//! - a received database must pass [`DatabaseCheck`] before raft sees its snapshot.
 
 mod batch;
 mod blocking;
@@ -43,77 +49,77 @@ use std::{
     time::Duration,
 };
 
-/// Who we are, and where received databases go.
+/// The local member's identity and the transport's settings.
 #[derive(Clone, Debug)]
 pub struct Config {
     pub member_id: u64,
     pub cluster_id: u64,
-    /// `X.Y.Z`, announced to the other members; it must be a version of etcd's, or their streams to us stay closed.
+    /// The `X.Y.Z` version announced to other members. It must be an etcd version, or they refuse to open streams.
     pub server_version: String,
     /// Our advertised peer URLs.
     pub peer_urls: Vec<String>,
-    /// etcd: 1 s + the election timeout.
+    /// etcd uses 1 s plus the election timeout.
     pub dial_timeout: Duration,
-    /// Where `<index>.snap.db` files are saved.
+    /// The directory in which received databases are saved as `<index>.snap.db`.
     pub snap_dir: PathBuf,
     pub sync_snap_dir: DirectorySync,
-    /// Peer URLs of members that may be asked who the others are while the transport was told of none.
+    /// Peer URLs from which to fetch the member list while the transport knows no other member.
     pub introducers: Vec<String>,
-    /// Connections open at once to those who are no members. Beyond it the slowest make room.
+    /// Limit on open connections from non-members. At the limit, the connection with the oldest request is evicted.
     pub strangers_max: usize,
     pub dialer: Dialer,
-    /// A connection on which nothing moves for so long is lost: etcd's read and write deadlines.
+    /// With `write_timeout`, etcd's I/O deadlines: a connection that makes no progress for this long is closed.
     pub read_timeout: Duration,
     pub write_timeout: Duration,
 }
 
-/// A bound socket for the other members, and how those are met who connect: without an acceptor, in the clear.
+/// A bound peer port. Without an acceptor, it serves plaintext.
 #[derive(Debug)]
 pub struct Listener {
     pub socket: Socket,
     pub acceptor: Option<Arc<tls::Acceptor>>,
 }
 
-/// Takes the events of one turn of the peer thread, in order. It must not block: heartbeats wait meanwhile.
+/// Receives the events of one iteration of the peer thread, in order. It must not block, or heartbeats are delayed.
 pub type EventSink = Box<dyn FnMut(Vec<Event>) + Send>;
 
 /// Makes the names in a directory durable. A received snapshot is refused if this fails.
 pub type DirectorySync = fn(&Path) -> std::io::Result<()>;
 
-/// Whether a received file is the database that its message tells of; why not, in words. Called on the thread that
-/// received it, before anybody else hears of it.
+/// Checks that a received file is the database that the snapshot message describes. It runs on the receiving thread,
+/// before the file gets its final name and the main loop is notified.
 pub type DatabaseCheck = Arc<dyn Fn(&Path, &Message) -> Result<(), String> + Send + Sync>;
 
-/// What the world sent, or what became of what we sent.
+/// Input from other members, or the result of sending to them.
 #[derive(Debug)]
 pub enum Event {
-    /// Messages that one member sent or forwarded, addressed to us, none of them of a kind that raft keeps to itself, nor
-    /// a `MsgSnap` that came without its database.
+    /// Messages for the local member that one member sent or forwarded. They include no raft-local types and no
+    /// `MsgSnap`.
     Messages(Batch),
-    /// Messages to this member were dropped. At most once a turn.
+    /// Messages to this member were dropped. Reported at most once per iteration of the peer thread.
     Unreachable(u64),
-    /// What became of a snapshot given to [`Transport::send_snapshot`]. Sent exactly once for each.
+    /// The result of [`Transport::send_snapshot`]. Reported exactly once for each call.
     SnapshotSent { to: u64, delivered: bool, took: Duration },
-    /// A snapshot's database is durable as `<index>.snap.db`. Step the message, then answer 204 (or an error) with
-    /// [`Transport::respond`].
+    /// A received database is durable as `<index>.snap.db`. The caller must step the message, then send 204 or an error
+    /// with [`Transport::respond`].
     SnapshotReceived { message: Box<Message>, answer: RequestId },
-    /// A received snapshot was answered 204, so long after its request began.
+    /// A received snapshot was acknowledged with 204. `took` is measured from the start of its request.
     SnapshotTaken { from: u64, took: Duration },
-    /// A look at the smoothed round-trip time of one of a peer's two probes (zero: none succeeded yet).
+    /// A periodic sample of the smoothed round-trip time from one of a peer's two probers; zero until a probe succeeds.
     RoundTrip { id: u64, smoothed: Duration },
-    /// A peer says that this member was removed from the cluster for good. Sent once.
+    /// A peer reports that the local member was permanently removed from the cluster. Reported once.
     Removed,
-    /// A stream, post or snapshot succeeded after none had.
+    /// A stream, POST or snapshot to an inactive peer succeeded.
     Active(u64),
-    /// An active peer's stream, post or snapshot failed, or it was removed.
+    /// A stream, POST or snapshot to an active peer failed, or the peer was removed.
     Inactive { id: u64, reason: String },
-    /// A request on a peer port for anything but raft; its body has at most [`BODY_BYTES_MAX`].
+    /// A request on the peer port for a path other than raft's. Its body has at most [`BODY_BYTES_MAX`] bytes.
     Http { id: RequestId, request: HttpRequest },
-    /// The end of a [`Request`].
+    /// The result of a [`Request`].
     Response { token: u64, result: Result<Answer, RequestError> },
 }
 
-/// Largest body of a request that is handed up, in bytes. etcd's limit for lease requests.
+/// Maximum body size of an [`Event::Http`] request, in bytes. This is etcd's limit for lease requests.
 pub const BODY_BYTES_MAX: usize = 64 << 10;
 
 /// A database image and its exact length.
@@ -122,5 +128,5 @@ pub struct Image {
     pub reader: Box<dyn Read + Send>,
 }
 
-/// Requests under way at once.
+/// Limit on [`Request`]s in flight.
 pub const REQUESTS_MAX: usize = 1024;

@@ -1,7 +1,7 @@
-//! What the handle tells the peer thread. It never blocks either side: the lock is held for a push or a swap.
+//! The command queue of the peer thread. The lock is held only for a push or a swap.
 //!
-//! Messages that wait here are bounded by count; those beyond are dropped and their receivers remembered, so that
-//! the thread can report them as unreachable.
+//! The number of queued raft messages is bounded. Excess messages are dropped and their recipients recorded, so that
+//! the peer thread can report them as unreachable.
 
 use crate::{
     Image, Request, RequestId,
@@ -19,10 +19,10 @@ use std::{
     time::Duration,
 };
 
-/// Messages not yet taken by the peer thread, which takes them once a turn.
+/// Limit on queued raft messages. The peer thread empties the queue in every iteration.
 const MESSAGES_MAX: usize = 16 << 10;
 
-/// One wish of the owner, or word from a thread of ours.
+/// A call on [`crate::Transport`], or a result from a resolver, handshake or snapshot thread.
 pub(crate) enum Command {
     Send(Vec<Message>),
     SendSnapshot(Message, Image),
@@ -33,26 +33,26 @@ pub(crate) enum Command {
     Removed(Vec<u64>),
     Request(Request),
     Respond(RequestId, HttpResponse),
-    /// A name was looked up.
+    /// The result of a DNS lookup.
     Resolved {
         host: String,
         result: Result<Vec<SocketAddr>, String>,
     },
-    /// Somebody has connected, securely.
+    /// The TLS handshake of an incoming connection succeeded.
     Admitted {
         stream: Stream,
         remote: Option<SocketAddr>,
     },
-    /// Somebody was not let in.
+    /// The TLS handshake of an incoming connection failed.
     Dismissed,
-    /// What came of the handshake of a connection that we made.
+    /// The result of the TLS handshake of an outgoing connection.
     Secured {
         id: u64,
         result: Result<Stream, String>,
     },
     SnapshotSent(Sent),
     SnapshotSaved(Saved),
-    /// A receiving thread has ended; `took` if its snapshot was taken.
+    /// A thread that received a snapshot has ended. `took` is set if the snapshot was accepted.
     SnapshotTaken {
         thread: u64,
         from: u64,
@@ -64,13 +64,13 @@ pub(crate) enum Command {
 #[derive(Default)]
 pub(crate) struct Letters {
     pub(crate) commands: Vec<Command>,
-    /// Receivers of dropped messages.
+    /// The recipients of dropped messages.
     pub(crate) dropped: BTreeSet<u64>,
     messages: usize,
 }
 
 pub(crate) struct Mailbox {
-    /// A lock because every thread may write and one reads; see the module for how long it is held.
+    /// Any thread may write; only the peer thread reads.
     letters: Mutex<Letters>,
     waker: Waker,
 }
@@ -105,7 +105,7 @@ impl Mailbox {
 
     fn wake(&self) {
         if let Err(error) = self.waker.wake() {
-            // The descriptor is ours and open: only a full counter can refuse, and then the thread is awake.
+            // The eventfd is open, so the write fails only if its counter is full. A wake-up is then pending anyway.
             debug_assert_eq!(error.kind(), io::ErrorKind::WouldBlock);
         }
     }

@@ -8,7 +8,8 @@ use std::{
 
 /// A lasting refusal is logged again after this time, so that the end of a long log still shows it.
 const INTERVAL: Duration = Duration::from_secs(300);
-/// Members that one message is logged for in an interval. Anybody who reaches the peer port can invent member IDs.
+/// Limit on the members for which one message is logged per interval. Any client of the peer port can invent member
+/// IDs.
 const MEMBERS_MAX: usize = 32;
 
 /// When each message was last logged for each remote member.
@@ -29,7 +30,8 @@ impl Throttle {
     }
 }
 
-/// Logs a line unless it was logged for the same member recently: `throttled!(throttle, member, warn!(fields; "text"))`.
+/// Logs a line unless it was logged for the same member recently:
+/// `throttled!(throttle, member, warn!(fields; "text"))`.
 macro_rules! throttled {
     ($throttle:expr, $member:expr, $level:ident!($($key:tt $(:$capture:tt)? = $value:expr),+; $message:literal)) => {
         if $throttle.allows($message, $member, std::time::Instant::now()) {

@@ -1,7 +1,7 @@
-//! What was counted since the start, for metrics. Never reset.
+//! The transport's counters and gauges, for metrics.
 //!
-//! Written by the peer thread once for each read, write or failure, and by snapshot threads; read when somebody
-//! asks. The lock is held for a few additions or a copy.
+//! The peer thread updates them once per read, write or failure; snapshot threads update them too. The lock is held
+//! only for a few additions or a copy.
 
 use link::remote_text;
 use std::{
@@ -11,30 +11,30 @@ use std::{
     time::Duration,
 };
 
-/// Senders whose broken requests are counted apart. Later ones are not counted.
+/// Limit on the addresses for which malformed requests are counted. Requests from further addresses are not counted.
 const ADDRESSES_MAX: usize = 256;
 
-/// Members by ID. Those that were removed stay.
+/// Totals since the transport started. Removed members keep their entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Totals {
-    /// ID 0: link heartbeats received, and snapshots whose message could not be read.
+    /// Keyed by member ID. ID 0 counts received link heartbeats, and snapshots whose message could not be read.
     pub peers: BTreeMap<u64, PeerTotals>,
-    /// Requests that could not be read or decoded, by the sender's `ip:port`, or `@`.
+    /// Requests that could not be read or decoded, keyed by the sender's `ip:port`, or `@` for a Unix socket.
     pub broken: BTreeMap<String, u64>,
     /// Snapshots refused before their sender was known.
     pub snapshot_receive_failures_unknown: u64,
 }
 
-/// One member. `None` where etcd shows no series before the first use.
+/// The totals for one member. A field is `None` until its first use if etcd exports no series until then.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PeerTotals {
-    /// `Some` from the first success on.
+    /// `None` until the member is reached for the first time.
     pub active: Option<bool>,
     pub disconnects: u64,
     pub sent_bytes: u64,
     pub received_bytes: u64,
     pub sent_failures: u64,
-    /// Messages dropped because too many waited to be taken.
+    /// Messages from this member that were dropped because its backlog was full.
     pub received_failures: u64,
     pub snapshots_sent: u64,
     pub snapshot_send_failures: u64,
@@ -50,7 +50,6 @@ pub struct PeerTotals {
 pub(crate) struct Counts(Mutex<Totals>);
 
 impl Counts {
-    /// A copy.
     pub(crate) fn totals(&self) -> Totals {
         self.lock().clone()
     }

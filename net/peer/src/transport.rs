@@ -1,4 +1,4 @@
-//! The handle: what the owner's loop calls. No call blocks or fails; what cannot be done comes back as an event.
+//! The main loop's interface to the peer thread. Commands neither block nor fail; failures are reported as events.
 
 use crate::{
     Config, DatabaseCheck, EventSink, Image, Listener, Request, RequestId, Totals,
@@ -14,7 +14,7 @@ use std::{
     thread::{self, JoinHandle},
 };
 
-/// The peer thread, from outside.
+/// A handle to the peer thread. Dropping it stops the thread.
 pub struct Transport {
     mailbox: Arc<Mailbox>,
     counts: Arc<Counts>,
@@ -26,10 +26,10 @@ impl Transport {
     /// Starts the peer thread. Connections are accepted at once.
     ///
     /// # Errors
-    /// The system refuses a poll, a listener in it, or a thread.
+    /// A poll instance or a thread cannot be created, or a listener cannot be registered.
     ///
     /// # Panics
-    /// If `server_version` is not `X.Y.Z`, or one of our own URLs has characters that no header may carry.
+    /// If `server_version` is not `X.Y.Z`, or one of `peer_urls` has characters that are invalid in a header.
     pub fn start(
         config: Config,
         listeners: Vec<Listener>,
@@ -43,23 +43,23 @@ impl Transport {
         Ok(Transport { mailbox, counts, thread: Some(thread) })
     }
 
-    /// Sends each message to the member its `to` names; 0 means nobody. Snapshots go through
-    /// [`Transport::send_snapshot`].
+    /// Sends each message to the member in its `to` field, and discards it if that is 0. Use
+    /// [`Transport::send_snapshot`] for snapshots.
     pub fn send(&self, messages: Vec<Message>) {
         self.mailbox.post(Command::Send(messages));
     }
 
-    /// Sends a `MsgSnap` and the database it stands for. [`crate::Event::SnapshotSent`] tells the outcome.
+    /// Sends a `MsgSnap` with its database. [`crate::Event::SnapshotSent`] reports the result.
     pub fn send_snapshot(&self, message: Message, image: Image) {
         self.mailbox.post(Command::SendSnapshot(message, image));
     }
 
-    /// A member of the cluster: it is dialled, its streams are served. A known one stays as it is.
+    /// Adds a cluster member, dials its streams and serves its stream requests. Does nothing if it was added before.
     pub fn add_peer(&self, id: u64, urls: Vec<String>) {
         self.mailbox.post(Command::AddPeer(id, urls));
     }
 
-    /// A member that the local state does not list yet: messages to it are posted, nothing is dialled.
+    /// Adds a member that the local state does not list yet. It is reached through the pipeline only, without streams.
     pub fn add_remote(&self, id: u64, urls: Vec<String>) {
         self.mailbox.post(Command::AddRemote(id, urls));
     }
@@ -68,22 +68,22 @@ impl Transport {
         self.mailbox.post(Command::UpdatePeer(id, urls));
     }
 
-    /// Closes its streams and answers it with 410 and 403 from now on.
+    /// Closes a member's streams. Its later stream requests get status 410, and its POST requests 403.
     pub fn remove_peer(&self, id: u64) {
         self.mailbox.post(Command::RemovePeer(id));
     }
 
-    /// Members removed before the start.
+    /// Records the members that were removed before the transport started.
     pub fn removed(&self, ids: Vec<u64>) {
         self.mailbox.post(Command::Removed(ids));
     }
 
-    /// [`crate::Event::Response`] tells the outcome, once.
+    /// Sends an HTTP request to another member. [`crate::Event::Response`] reports the result exactly once.
     pub fn request(&self, request: Request) {
         self.mailbox.post(Command::Request(request));
     }
 
-    /// Answers a request. One whose sender is gone is forgotten.
+    /// Sends the response to a received request, or discards it if the client has disconnected.
     pub fn respond(&self, id: RequestId, response: HttpResponse) {
         self.mailbox.post(Command::Respond(id, response));
     }
@@ -92,8 +92,8 @@ impl Transport {
         self.counts.totals()
     }
 
-    /// Writes what the sockets take at once, closes them and waits for the thread. Threads of snapshots find their
-    /// sockets closed and end by themselves.
+    /// Flushes as much as the sockets accept without blocking, closes them and joins the peer thread. Snapshot threads
+    /// are told to stop but are not joined.
     pub fn stop(mut self) {
         self.end();
     }

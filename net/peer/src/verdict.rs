@@ -1,4 +1,4 @@
-//! What the answer to a posted message or snapshot says of it. Logs what a human should do something about.
+//! Interprets the response to a posted message or snapshot, and logs failures that need an operator's attention.
 
 use crate::{
     Answer,
@@ -12,10 +12,10 @@ use std::fmt;
 /// etcd's error for a member that learns of its own removal.
 pub(crate) const REMOVED: &str = "the member has been permanently removed from the cluster";
 
-/// Why a message did not arrive.
+/// The reason why a message was not delivered.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
-    /// We were removed from the cluster.
+    /// The local member was removed from the cluster.
     Removed,
     Foreign(Foreign),
     Failed(String),
@@ -33,7 +33,7 @@ impl fmt::Display for Verdict {
 
 impl Verdict {
     /// # Errors
-    /// Anything but 204.
+    /// The status is not 204.
     pub(crate) fn of(
         answer: &Answer,
         endpoint: &Endpoint,
@@ -44,8 +44,8 @@ impl Verdict {
         let text = String::from_utf8_lossy(&answer.body);
         match answer.status {
             204 => Ok(()),
-            // etcd takes any 403 as its own removal. It also answers 403 to a message for a member that was at this
-            // URL before, and so would stop a sound member that is merely behind: we look at what it says.
+            // etcd treats every 403 as its own removal. But 403 is also the response to a message for a member that
+            // previously had this URL, which would stop a healthy sender that is merely behind. So check the body too.
             403 if text.contains("removed member") => Err(Verdict::Removed),
             412 => Err(precondition(&text, answer, to, identity)),
             status => Err(Verdict::Failed(format!(

@@ -1,7 +1,6 @@
-//! A socket with its buffers and what it is used for. It never decides what its bytes mean.
+//! A socket with its buffers and its role.
 //!
-//! Sockets are edge-triggered: one is read until a read comes back short, and written until the system takes no
-//! more; then it is blocked until the next event.
+//! Readiness is edge-triggered, so a socket must be read until a short read and written until `WouldBlock`.
 
 use super::{Role, places::Place};
 use bytes::{Buf, BytesMut};
@@ -12,36 +11,35 @@ use std::{
     time::Instant,
 };
 
-/// An output buffer that grew beyond this is given back once it is written, in bytes.
+/// An output buffer with a larger capacity, in bytes, is freed once it is flushed.
 const KEPT_BYTES_MAX: usize = 4 << 20;
 
 #[derive(Debug)]
 pub(super) struct Connection {
     pub(super) socket: Stream,
-    /// `None`: by a unix socket.
+    /// `None` for a Unix socket.
     pub(super) remote: Option<SocketAddr>,
     pub(super) input: BytesMut,
     pub(super) output: BytesMut,
-    /// The system takes no more until it says so.
+    /// True from a `WouldBlock` on write until the next writable event.
     pub(super) blocked: bool,
-    /// The end is behind what there is to read, and no event will tell of it again.
+    /// True once the poll has reported a hang-up. No further event follows, so reading must continue until EOF.
     pub(super) closing: bool,
-    /// The other side sends no more.
+    /// True once a read has returned EOF.
     pub(super) ended: bool,
     pub(super) role: Role,
-    /// Of a connection that another made and that is no stream.
+    /// Set for accepted connections other than streams.
     pub(super) place: Option<Place>,
-    /// When it is given up, unless something happens.
+    /// The connection times out at this instant, unless progress extends it.
     pub(super) deadline: Option<Instant>,
 }
 
-/// What a read brought.
+/// The result of one read.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Filled {
     pub(super) bytes: usize,
-    /// The other side sends no more.
     pub(super) ended: bool,
-    /// There may be more to read at once.
+    /// More input may be available without another event.
     pub(super) more: bool,
 }
 
@@ -66,7 +64,7 @@ impl Connection {
         }
     }
 
-    /// Reads once.
+    /// Reads once and appends the bytes to `input`.
     pub(super) fn fill(&mut self, scratch: &mut [u8]) -> io::Result<Filled> {
         loop {
             match self.socket.read(scratch) {
@@ -87,7 +85,7 @@ impl Connection {
         }
     }
 
-    /// Writes what the system takes, and says how much that was.
+    /// Writes `output` until the socket would block. Returns the number of bytes written.
     pub(super) fn flush(&mut self) -> io::Result<usize> {
         let mut written = 0;
         while !self.output.is_empty() && !self.blocked {
@@ -107,7 +105,7 @@ impl Connection {
         Ok(written)
     }
 
-    /// Ends our direction: the other side reads what was written, then the end.
+    /// Shuts down the write half: the remote side reads all written data, then EOF.
     pub(super) fn end_output(&mut self) {
         if let Err(error) = self.socket.end_output() {
             log::debug!(error:% = error; "failed to end a connection");

@@ -1,13 +1,13 @@
 //! Tells the operator what to do about a cluster ID mismatch.
 //!
-//! Both sides see the same refusals, but only one has the wrong data. A member is told to move its data aside only if a
-//! majority of its own configured members answers with one other cluster ID; an incoming request proves nothing.
+//! Both sides see the same rejections, but only one has the wrong data. A member is told to move its data aside only if
+//! a majority of its configured members responds with one other cluster ID; an incoming request proves nothing.
 
 use super::Node;
 use crate::identity::hex;
 use std::time::{Duration, Instant};
 
-/// Time for the remaining peers to answer, so that the first refusal alone does not decide which side is wrong.
+/// Time for the remaining peers to respond, so that the first rejection alone does not decide which side is wrong.
 const SETTLE_TIME: Duration = Duration::from_secs(2);
 const CAUSES: &str = "a wrong --initial-cluster, --initial-cluster-token or --initial-cluster-state at the first start, \
                       or a data directory from before a restore";
@@ -27,7 +27,7 @@ enum WrongSide {
 }
 
 impl WrongSide {
-    /// Of all `peers`, `agreeing` have the local cluster ID and `disagreeing` share one other ID.
+    /// Among all `peers`, `agreeing` have the local cluster ID and `disagreeing` share one other ID.
     fn find(peers: usize, agreeing: usize, disagreeing: usize) -> WrongSide {
         let is_majority = |members: usize| members * 2 > peers + 1;
         if is_majority(agreeing + 1) {
@@ -57,7 +57,8 @@ impl Node {
         self.advise(side, &format!("the member at {}", self.peers[&id].urls.pick().url), cluster_id);
     }
 
-    /// A member that has founded a cluster of its own by mistake dials nobody, so incoming requests are its only sign.
+    /// Handles a request from another cluster. A member that has bootstrapped its own cluster by mistake has no peers
+    /// to dial, so incoming requests are its only sign of the mistake.
     pub(super) fn called_by_other_cluster(&self, cluster_id: u64) {
         if self.peers.is_empty() {
             self.advise(WrongSide::Unknown, "the member that connects to it", cluster_id);

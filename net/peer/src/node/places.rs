@@ -1,14 +1,14 @@
-//! Places for the connections that others make: strangers share theirs, every member has its own. Never closes one.
+//! Limits on accepted connections. Non-members share one pool of slots, and each member has its own pool.
 //!
-//! Whoever comes when all places of his kind are taken gets the one of the connection whose last request began the
-//! longest ago: slow ones make room, and a member can always come back.
+//! When a pool is full, a new connection evicts the one whose latest request started earliest. Slow clients are
+//! therefore evicted first, and a member can always reconnect.
 
 use std::collections::BTreeMap;
 
-/// Connections of one member, its streams left out.
+/// Limit on connections from one member, excluding its streams.
 const MEMBER_MAX: usize = 64;
 
-/// Holder of the strangers' places; no member has this ID.
+/// The ID of the non-members' pool. No member has this ID.
 pub(super) const STRANGERS: u64 = 0;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,18 +20,18 @@ pub(super) struct Place {
 #[derive(Debug)]
 pub(super) struct Places {
     strangers_max: usize,
-    /// Connections of each holder, by turn.
+    /// The connection keys of each pool, ordered by sequence number.
     taken: BTreeMap<u64, BTreeMap<u64, usize>>,
     turns: u64,
 }
 
 impl Places {
-    /// Connections of all who have not said which member they are: at most so many.
+    /// The argument limits the connections that have not identified themselves as a member.
     pub(super) fn new(strangers_max: usize) -> Places {
         Places { strangers_max, taken: BTreeMap::new(), turns: 0 }
     }
 
-    /// The youngest place of a holder, and the connection that must go for it.
+    /// Assigns the newest slot of a pool. If the pool was full, also returns the connection that the caller must close.
     pub(super) fn take(&mut self, holder: u64, key: usize) -> (Place, Option<usize>) {
         self.turns += 1;
         let places = self.taken.entry(holder).or_default();
@@ -41,7 +41,7 @@ impl Places {
         (Place { holder, turn: self.turns }, oldest.map(|(_, key)| key))
     }
 
-    /// Gives a place back; it may have been given to another already.
+    /// Releases a slot. Does nothing if its connection was evicted.
     pub(super) fn leave(&mut self, place: Place) {
         if let Some(places) = self.taken.get_mut(&place.holder) {
             places.remove(&place.turn);
@@ -51,7 +51,7 @@ impl Places {
         }
     }
 
-    /// The stranger that would have to go next.
+    /// Returns the non-member connection that would be evicted next.
     pub(super) fn oldest_stranger(&self) -> Option<usize> {
         self.taken.get(&STRANGERS)?.first_key_value().map(|(_, key)| *key)
     }
@@ -66,7 +66,7 @@ mod tests {
         let mut places = Places::new(10);
         let taken: Vec<Place> = (0..10).map(|key| places.take(STRANGERS, key).0).collect();
         assert_eq!(places.take(7, 5000).1, None, "a member has places of its own");
-        // The first begins another request.
+        // The first connection starts another request.
         places.leave(taken[0]);
         assert_eq!(places.take(STRANGERS, 0).1, None);
         assert_eq!(places.oldest_stranger(), Some(1));

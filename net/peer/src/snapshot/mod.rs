@@ -1,7 +1,6 @@
-//! A snapshot on its way: its message, then a database image of any size, on a connection and a thread of its own.
+//! Snapshot transfers. Each has its own thread and connection, and reports to the peer thread through the mailbox.
 //!
-//! `[u64 big-endian length][raftpb.Message]`, then the image to the end of the chunked body. It never touches the
-//! peer thread's sockets or state: what comes of it goes there as a letter.
+//! The request body is `[u64 big-endian length][raftpb.Message]`, followed by a database image of any size.
 
 mod patient;
 mod receive;
@@ -10,10 +9,10 @@ mod send;
 pub(crate) use receive::{Receiver, Saved};
 pub(crate) use send::{Sender, Sent};
 
-/// Image bytes read, or written, at once.
+/// Bytes of the image that are read or written at once.
 const PIECE_BYTES: usize = 256 << 10;
 
-/// `22 MB`: decimal units, one digit after the point below ten, as etcd's log lines have it beside the exact number.
+/// Formats a size as in etcd's log, such as `22 MB`: decimal units, with one decimal place for values below ten.
 fn size_text(bytes: u64) -> String {
     const UNITS: [&str; 7] = ["B", "kB", "MB", "GB", "TB", "PB", "EB"];
     if bytes < 10 {

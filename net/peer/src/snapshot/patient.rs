@@ -1,4 +1,4 @@
-//! A blocking socket that gives up: when nothing moves for too long, or when its thread is told to stop.
+//! A blocking socket whose operations time out and can be cancelled from another thread.
 
 use crate::blocking::words;
 use link::Blocking;
@@ -11,7 +11,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The thread looks this often whether it should stop.
+/// Interval at which a blocked operation checks the stop flag.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
 
 pub(super) struct Patient {
@@ -25,7 +25,7 @@ impl Patient {
         Ok(Patient { stream, stop })
     }
 
-    /// Reads what is there; 0: the other side has ended.
+    /// Reads the available bytes. Returns 0 at EOF.
     pub(super) fn read(&mut self, buffer: &mut [u8], patience: Duration) -> Result<usize, String> {
         let (stop, stream) = (&self.stop, &mut self.stream);
         patiently(stop, patience, || stream.read(buffer))
@@ -40,8 +40,8 @@ impl Patient {
         Ok(())
     }
 
-    /// Ends our direction, and reads on until the other side has ended its own: else the system would throw away
-    /// what it has not read yet.
+    /// Shuts down the write half and discards input until EOF. Closing with unread input would reset the connection,
+    /// and the remote side could lose the response.
     pub(super) fn close(mut self, patience: Duration) {
         let deadline = Instant::now() + patience;
         let mut rest = [0; 4096];

@@ -1,7 +1,7 @@
-//! Receives one snapshot: its message, then its database into a file that appears whole or not at all.
+//! Receives one snapshot and saves its database atomically.
 //!
-//! `tmp…`, checked, flushed, renamed to `<index>.snap.db`, directory flushed; only then the message goes up. A file of
-//! that name that is there already is kept: it is the same database.
+//! The database is written to a temporary file, checked, synced and renamed to `<index>.snap.db`. The message goes to
+//! the main loop only after the directory is synced. An existing file of that name is kept: it has the same data.
 
 use super::{PIECE_BYTES, patient::Patient, send::index_of, size_text};
 use crate::{
@@ -35,26 +35,26 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Largest message in front of an image, in bytes; the image itself is unlimited.
+/// Maximum size of the message that precedes the image, in bytes. The image itself is unlimited.
 const MESSAGE_BYTES_MAX: u64 = 64 << 20;
 /// etcd's read and write deadlines on accepted connections.
 const IO_PATIENCE: Duration = Duration::from_secs(5);
-/// How long the owner may take to step the message.
+/// Time limit for the main loop to step the message.
 const ANSWER_PATIENCE: Duration = Duration::from_secs(300);
-/// Names tried for a new file.
+/// The number of names to try for the temporary file.
 const NAMES_MAX: u32 = 10_000;
 
 pub(crate) struct Receiver {
     pub(crate) stop: Arc<AtomicBool>,
-    /// Taken when it begins.
+    /// `None` once the transfer has started.
     pub(crate) stream: Option<Blocking>,
     pub(crate) remote: Option<SocketAddr>,
-    /// The member that says it sends this.
+    /// The member ID in the request's `X-Server-From` header.
     pub(crate) sender: u64,
     pub(crate) framing: Framing,
-    /// Read before the connection was handed over.
+    /// Bytes that the peer thread read after the request head.
     pub(crate) input: BytesMut,
-    /// To be written first.
+    /// Bytes that the peer thread had not flushed. They are written first.
     pub(crate) output: BytesMut,
     pub(crate) directory: PathBuf,
     pub(crate) sync_directory: DirectorySync,
@@ -63,24 +63,24 @@ pub(crate) struct Receiver {
     pub(crate) counts: Arc<Counts>,
 }
 
-/// A database is durable; this is its message, and where the answer to it goes.
+/// The message of a snapshot whose database is durable, and the channel for the response to its sender.
 pub(crate) struct Saved {
     pub(crate) message: Message,
     pub(crate) answer: SyncSender<HttpResponse>,
 }
 
-/// A request's body as it comes.
+/// Reads the request body incrementally.
 struct Incoming {
     socket: Patient,
     input: BytesMut,
     body: Body,
-    /// Of the body, not used yet.
+    /// Decoded body bytes that are not consumed yet.
     bytes: BytesMut,
     piece: Vec<u8>,
 }
 
 impl Incoming {
-    /// Waits for more of the body; false: that was all.
+    /// Blocks until more body bytes are available. Returns false at the end of the body.
     fn more(&mut self) -> Result<bool, String> {
         let before = self.bytes.len();
         loop {
@@ -115,8 +115,8 @@ impl Incoming {
 }
 
 impl Receiver {
-    /// Sees the request through. `saved` hears of the database before the answer. If that was 204: how long after the
-    /// request.
+    /// Serves the request, calling `saved` once the database is durable. Returns the duration of the request if the
+    /// response is 204.
     pub(crate) fn run(mut self, saved: impl FnOnce(Saved)) -> Option<Duration> {
         let start = Instant::now();
         let mut incoming = match self.begin() {
@@ -137,7 +137,7 @@ impl Receiver {
         took
     }
 
-    /// As etcd does, a snapshot whose message cannot be read is counted as one of member 0.
+    /// Counts the result. As in etcd, `from` is 0 if the message could not be read.
     fn count(&self, from: u64, taken: bool) {
         self.counts.peer(from, |totals| {
             let total =
@@ -168,7 +168,7 @@ impl Receiver {
         text_error(400, &format!("failed to decode raft message ({error})"))
     }
 
-    /// The answer to the request.
+    /// Validates the message, saves the database and returns the response.
     fn receive(
         &self,
         incoming: &mut Incoming,
@@ -205,7 +205,7 @@ impl Receiver {
         response
     }
 
-    /// Makes the database durable, or says in an answer why not.
+    /// Makes the database durable, or returns an error response.
     fn save(
         &self,
         incoming: &mut Incoming,
@@ -256,7 +256,7 @@ impl Receiver {
     }
 }
 
-/// Sends the message up, and waits for the answer.
+/// Passes the message to the main loop and waits for its response.
 fn step(message: Message, saved: impl FnOnce(Saved)) -> HttpResponse {
     let (answer, answers) = sync_channel(1);
     saved(Saved { message, answer });
@@ -264,7 +264,7 @@ fn step(message: Message, saved: impl FnOnce(Saved)) -> HttpResponse {
     answered.unwrap_or_else(|error| text_error(500, &format!("failed to process raft message ({error})")))
 }
 
-/// Saves the rest of the body; how many bytes it had, and how long it took to sync them.
+/// Saves the rest of the body. Returns its size in bytes and the time that syncing took.
 fn save(
     incoming: &mut Incoming,
     directory: &Path,

@@ -1,4 +1,4 @@
-//! Sends one snapshot: connects, posts the message and exactly the announced image, waits for the answer.
+//! Sends one snapshot: connects, posts the message and the image, and waits for the response.
 
 use super::{PIECE_BYTES, patient::Patient, size_text};
 use crate::{
@@ -17,17 +17,18 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The receiver takes nothing for so long: it may be flushing to a slow disk. etcd's bound for the whole request.
+/// Time limit for one blocked write; the receiver may be flushing to a slow disk. etcd uses this limit for the whole
+/// request.
 const WRITE_PATIENCE: Duration = Duration::from_secs(300);
-/// The receiver saves the image, and its raft steps the message, before it answers.
+/// Time limit for the response head. The receiver first saves the image and steps the message.
 const ANSWER_PATIENCE: Duration = Duration::from_secs(300);
-/// The rest of an answer whose head is there.
+/// Time limit for each read of the response body.
 const BODY_PATIENCE: Duration = Duration::from_secs(5);
 const PATH: &str = "/raft/snapshot";
 const ANSWER_BYTES_MAX: usize = 64 << 10;
 
 pub(crate) struct Sender {
-    /// A number of the caller's.
+    /// The caller's ID for this transfer, returned in [`Sent`].
     pub(crate) thread: u64,
     pub(crate) stop: Arc<AtomicBool>,
     pub(crate) endpoint: Endpoint,
@@ -38,18 +39,18 @@ pub(crate) struct Sender {
     pub(crate) dial_timeout: Duration,
 }
 
-/// What came of it.
+/// The result of sending a snapshot.
 pub(crate) struct Sent {
     pub(crate) thread: u64,
     pub(crate) to: u64,
     pub(crate) endpoint: Endpoint,
-    /// Of the message and the image.
+    /// The combined size of the message and the image.
     pub(crate) bytes: u64,
     pub(crate) took: Duration,
     pub(crate) result: Result<(), Verdict>,
 }
 
-/// What ended a request early.
+/// The reason why the request could not be written completely.
 enum Broken {
     Image(String),
     Socket(String),
@@ -89,7 +90,7 @@ impl Sender {
         let answer = match self.write(&mut socket, envelope) {
             Ok(()) => read_answer(&mut socket, ANSWER_PATIENCE).map_err(failed)?,
             Err(Broken::Image(error)) => return Err(Verdict::Failed(error)),
-            // A receiver that refuses may answer and close before it has read everything.
+            // A receiver that rejects the snapshot may respond and close before it has read the whole request.
             Err(Broken::Socket(error)) => match read_answer(&mut socket, BODY_PATIENCE) {
                 Ok(answer) if answer.status != 204 => answer,
                 Ok(_) | Err(_) => return Err(failed(error)),

@@ -1,9 +1,9 @@
-//! `msgappv2` framing. Both ends keep the term and index that the next append will have if it follows the last one.
+//! `msgappv2` framing. Both ends track the term and index after the last append, so a consecutive append can omit them.
 //!
 //! ```text
-//! 00                                                        the link lives
-//! 01 | u64 n | n × ( u64 length | raftpb.Entry ) | u64 commit   an append that follows: term and index are known
-//! 02 | u64 length | raftpb.Message                          any append; then term = its term, index = its last entry's
+//! 00                                                            link heartbeat
+//! 01 | u64 n | n × ( u64 length | raftpb.Entry ) | u64 commit   consecutive append: term and index are implied
+//! 02 | u64 length | raftpb.Message                              any append; sets the tracked term and index
 //! ```
 //!
 //! Integers are big-endian. A frame is at most [`FRAME_BYTES_MAX`] long.
@@ -19,10 +19,10 @@ const HEARTBEAT: u8 = 0;
 const ENTRIES: u8 = 1;
 const APPEND: u8 = 2;
 const U64_BYTES: usize = 8;
-/// Where the entries begin: after the type and their number.
+/// Offset of the first entry, after the frame type and the entry count.
 const ENTRIES_START: usize = 1 + U64_BYTES;
 
-/// What both ends know of the append that would follow.
+/// The term and index that the next append has if it is consecutive.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Position {
     term: u64,
@@ -72,7 +72,7 @@ pub(crate) struct AppendDecoder {
     local: u64,
     remote: u64,
     position: Position,
-    /// How far the lengths of the entries at hand were followed, so that bytes are looked at once.
+    /// Progress through an incomplete frame, so that each entry length is scanned only once.
     scan: Option<Scan>,
 }
 
@@ -102,7 +102,7 @@ impl AppendDecoder {
     }
 
     fn append(&mut self, input: &mut BytesMut) -> Result<Option<Frame>, FrameError> {
-        // The type stays in the buffer until the message is whole.
+        // The type byte stays in the buffer until the message is complete.
         let Some(length) = u64_at(input, 1) else { return Ok(None) };
         if length > FRAME_BYTES_MAX {
             return Err(FrameError::TooLarge);
@@ -153,7 +153,7 @@ impl AppendDecoder {
     }
 }
 
-/// The entries of a frame whose lengths were followed to its end.
+/// Decodes the entries of a complete frame. The caller has validated their lengths.
 fn read_entries(frame: &Bytes, count: usize) -> Result<Vec<Entry>, FrameError> {
     let mut entries = Vec::with_capacity(count);
     let mut at = ENTRIES_START;
@@ -207,7 +207,7 @@ mod tests {
         Ok(frames)
     }
 
-    /// A term begins, goes on, is interrupted and jumps: which frames are used, and that they say the same.
+    /// Checks the chosen frame type and the round trip across consecutive appends, a retransmission and a new term.
     #[test]
     fn appends_that_follow_are_short() {
         let script = [

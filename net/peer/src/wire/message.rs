@@ -1,4 +1,4 @@
-//! `message` framing: `[u64 big-endian length][raftpb.Message]`, and nothing else.
+//! `message` framing: each frame is `[u64 big-endian length][raftpb.Message]`.
 
 use super::FrameError;
 use bytes::{Buf, BufMut, BytesMut};
@@ -13,7 +13,7 @@ pub(crate) fn encode(message: &Message, out: &mut BytesMut) {
     message.encode(out).expect("a BytesMut grows");
 }
 
-/// Takes a message out of the buffer once it is whole.
+/// Decodes and consumes one message. Returns `None` if it is incomplete.
 pub(crate) fn decode(input: &mut BytesMut, bytes_max: u64) -> Result<Option<Message>, FrameError> {
     let Some(prefix) = input.first_chunk::<LENGTH_BYTES>() else { return Ok(None) };
     let length = u64::from_be_bytes(*prefix);
@@ -68,7 +68,7 @@ mod tests {
         }
     }
 
-    /// gogo's members write every scalar, and 3.4 an empty snapshot.
+    /// etcd versions built with gogo/protobuf encode every scalar field, and 3.4 also encodes an empty snapshot.
     #[test]
     fn a_heartbeat_with_explicit_zeros_is_one() {
         let text =

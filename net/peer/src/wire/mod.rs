@@ -1,7 +1,7 @@
-//! The two framings of long-lived streams, without I/O: `message` for every kind, `msgappv2` for appends.
+//! The two stream codecs, without I/O: `message` for all message types, and `msgappv2` for appends.
 //!
-//! It never allocates for what was only announced: a frame's bytes are waited for, up to [`FRAME_BYTES_MAX`]. Entries
-//! are written once into the output and read as slices of one buffer.
+//! A declared length causes no allocation: the decoder waits until the frame has arrived, up to [`FRAME_BYTES_MAX`].
+//! Encoding copies each entry once. Decoded entries are slices of the input buffer.
 
 mod append;
 mod message;
@@ -14,7 +14,7 @@ use std::fmt;
 /// Largest frame, in bytes; etcd's bound for `message` frames.
 pub(crate) const FRAME_BYTES_MAX: u64 = 512 << 20;
 
-/// What a stream carries. Between two members there is one of each in each direction.
+/// The type of a stream. Two members have one stream of each type in each direction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Kind {
     Append,
@@ -24,7 +24,7 @@ pub(crate) enum Kind {
 impl Kind {
     pub(crate) const ALL: [Kind; 2] = [Kind::Append, Kind::Message];
 
-    /// Where it is asked for, up to the asker's ID.
+    /// Returns the request path, to which the requesting member appends its ID.
     pub(crate) fn path(self) -> &'static str {
         match self {
             Kind::Append => "/raft/stream/msgapp",
@@ -32,7 +32,7 @@ impl Kind {
         }
     }
 
-    /// As log lines have it.
+    /// Returns etcd's name for the stream type, for log lines.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Kind::Append => "stream MsgApp v2",
@@ -41,15 +41,15 @@ impl Kind {
     }
 }
 
-/// One thing that came.
+/// A decoded stream frame.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Frame {
-    /// The link lives.
+    /// A link heartbeat, which only keeps the connection alive.
     Heartbeat,
     Message(Box<raftpb::Message>),
 }
 
-/// Why a stream cannot be read on.
+/// The reason why a frame cannot be decoded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum FrameError {
     TooLarge,
@@ -67,7 +67,7 @@ impl fmt::Display for FrameError {
     }
 }
 
-/// One connection's writing side.
+/// The encoding state of one stream.
 #[derive(Debug)]
 pub(crate) enum Encoder {
     Append(AppendEncoder),
@@ -97,7 +97,7 @@ impl Encoder {
     }
 }
 
-/// One connection's reading side.
+/// The decoding state of one stream.
 #[derive(Debug)]
 pub(crate) enum Decoder {
     Append(AppendDecoder),
@@ -105,7 +105,7 @@ pub(crate) enum Decoder {
 }
 
 impl Decoder {
-    /// `local` and `remote` complete the appends whose frames leave them out.
+    /// `local` and `remote` are the member IDs for `to` and `from`, which consecutive appends omit.
     pub(crate) fn new(kind: Kind, local: u64, remote: u64) -> Decoder {
         match kind {
             Kind::Append => Decoder::Append(AppendDecoder::new(local, remote)),
@@ -113,7 +113,8 @@ impl Decoder {
         }
     }
 
-    /// Takes the next frame out of the buffer once it is whole. After an error the stream is lost.
+    /// Decodes and consumes the next frame. Returns `None` if it is incomplete. After an error, the stream must be
+    /// closed.
     pub(crate) fn decode(&mut self, input: &mut BytesMut) -> Result<Option<Frame>, FrameError> {
         match self {
             Decoder::Append(decoder) => decoder.decode(input),
@@ -142,7 +143,7 @@ mod tests {
     use crate::fuzz::stream;
     use proptest::{collection::vec, prelude::*};
 
-    /// Bytes that look like frames: small numbers are likely where lengths and types are.
+    /// Generates bytes that resemble frames, with small numbers as likely lengths and types.
     fn frame_like() -> impl Strategy<Value = Vec<u8>> {
         let number = prop_oneof![0u64..6, any::<u64>()].prop_map(|number| number.to_be_bytes().to_vec());
         let piece = prop_oneof![vec(0u8..4, 1..2), number, vec(any::<u8>(), 0..6)];
@@ -150,7 +151,7 @@ mod tests {
     }
 
     proptest! {
-        /// Whatever comes, in whatever pieces: the same frames, the same error, no panic.
+        /// Arbitrary input causes no panic, and the result does not depend on how the input is split.
         #[test]
         fn hostile_bytes_are_read_the_same_however_they_are_cut(
             bytes in frame_like(),

@@ -1,4 +1,4 @@
-//! Transports together, and against byte scripts of a well or an ill behaved other side.
+//! Tests transports against each other, and against scripted peers that send valid or invalid bytes.
 
 mod party;
 mod raw;

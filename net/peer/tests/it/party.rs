@@ -1,4 +1,4 @@
-//! A transport with its events in a channel. It never waits without a bound.
+//! A test member: a transport whose events go to a channel. Every wait has a timeout.
 
 use link::Address;
 use peer::{Config, Dialer, Event, Listener, Socket, Transport};
@@ -38,7 +38,7 @@ impl Party {
         Party::start_with(id, address, None, |_| ())
     }
 
-    /// `settings`: in TLS.
+    /// The member uses TLS if `settings` is given.
     pub fn start_with(
         id: u64,
         address: &Address,
@@ -79,7 +79,7 @@ impl Party {
         let (sender, events) = channel();
         let sink = Box::new(move |batch: Vec<Event>| {
             for event in batch {
-                // The test may be over.
+                // The test may have dropped the receiver already.
                 let _ = sender.send(event);
             }
         });
@@ -92,7 +92,7 @@ impl Party {
         self.url.clone()
     }
 
-    /// A connection that the test speaks on.
+    /// Opens a raw connection to the member's peer port.
     pub fn connect(&self) -> TcpStream {
         let stream = TcpStream::connect(self.address.tcp().expect("a port")).unwrap();
         stream.set_read_timeout(Some(PATIENCE)).unwrap();
@@ -103,7 +103,7 @@ impl Party {
         self.transport.add_peer(other.id, vec![other.url()]);
     }
 
-    /// The first event that fits; others are dropped.
+    /// Waits for the first event that `select` maps to a value. Earlier events are dropped.
     pub fn wait<T>(&self, what: &str, mut fits: impl FnMut(Event) -> Option<T>) -> T {
         loop {
             match self.events.recv_timeout(PATIENCE) {
@@ -117,7 +117,7 @@ impl Party {
         }
     }
 
-    /// So many messages, in the order in which they came.
+    /// Waits for at least `count` messages and returns them in arrival order.
     pub fn messages(&self, count: usize) -> Vec<Message> {
         let mut messages = Vec::new();
         while messages.len() < count {
@@ -136,7 +136,7 @@ impl Party {
     }
 }
 
-/// Databases that begin so do not fit their message.
+/// A database with this prefix fails the database check.
 pub const UNFIT: &[u8] = b"unfit";
 
 fn check(path: &Path, _: &Message) -> Result<(), String> {

@@ -1,4 +1,4 @@
-//! A transport against byte scripts: foreign requests, broken streams, readers that do not read.
+//! Tests a transport against scripted peers: invalid requests, broken streams and stalled readers.
 
 use crate::party::{PATIENCE, Party, beat, message};
 use peer::Event;
@@ -11,7 +11,7 @@ use std::{
     net::{TcpListener, TcpStream},
 };
 
-/// One exchange on a connection of its own: status, headers, body.
+/// Sends one request on a new connection. Returns the status, head and body of the response.
 pub fn exchange(party: &Party, request: &[u8]) -> (u16, String, Vec<u8>) {
     let mut stream = party.connect();
     stream.write_all(request).unwrap();
@@ -112,7 +112,7 @@ fn foreign_requests_are_answered_as_etcd_does() {
     assert_eq!(party.transport.totals().broken.len(), 1);
 }
 
-/// A connection serves one request after the other, even if they come at once.
+/// Pipelined requests on one connection are served in order.
 #[test]
 fn requests_on_one_connection() {
     let party = Party::start(1);
@@ -134,7 +134,7 @@ fn requests_on_one_connection() {
     assert_eq!(party.messages(3), votes);
 }
 
-/// The far end of the streams that a party dials: answers the next connection whose request fits.
+/// Accepts connections until one requests `path`, and sends the given response on it.
 fn serve_next(listener: &TcpListener, path: &str, answer: &[u8]) -> TcpStream {
     loop {
         let (stream, _) = listener.accept().unwrap();
@@ -156,7 +156,7 @@ fn streams_that_break_are_dialled_again() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     party.transport.add_peer(2, vec![format!("http://{}", listener.local_addr().unwrap())]);
     let path = "/raft/stream/msgapp/1";
-    // An unknown frame type, a frame beyond the bound, the end of the response, a reset.
+    // An unknown frame type, an oversized frame, the end of the response, and a dropped connection.
     for broken in [&b"1\r\n\x09\r\n"[..], b"9\r\n\x02\xff\xff\xff\xff\xff\xff\xff\xff\r\n", b"0\r\n\r\n", b""]
     {
         let mut stream = serve_next(&listener, path, OK);
@@ -166,7 +166,7 @@ fn streams_that_break_are_dialled_again() {
             assert_eq!(stream.read_to_end(&mut rest).unwrap_or(0), 0, "it is closed from the other side");
         }
     }
-    // Of an old release that has no such stream, and refusals.
+    // A release too old for this stream type, then three rejections.
     for refusal in [
         "HTTP/1.1 200 OK\r\nX-Server-Version: 2.0.0\r\nTransfer-Encoding: chunked\r\n\r\n",
         "HTTP/1.1 404 Not Found\r\nX-Server-Version: 3.4.23\r\nContent-Length: 0\r\n\r\n",
@@ -175,7 +175,7 @@ fn streams_that_break_are_dialled_again() {
     ] {
         serve_next(&listener, path, refusal.as_bytes());
     }
-    // A heartbeat, then an append in two chunks: it is read.
+    // A link heartbeat and an append, split across two chunks, are decoded.
     let mut stream = serve_next(&listener, path, OK);
     let append = message(MessageType::MsgApp, 2, 1).encode_to_vec();
     let mut frame = vec![0, 2];
@@ -196,7 +196,7 @@ fn streams_that_break_are_dialled_again() {
     party.wait("word of the removal", |event| matches!(event, Event::Removed).then_some(()));
 }
 
-/// Asks for a stream, and stays.
+/// Requests a stream and returns its connection, positioned after the response head.
 fn open_stream(party: &Party, path: &str) -> BufReader<TcpStream> {
     let mut stream = party.connect();
     stream.write_all(&get(path, &format!("{OURS}X-Raft-To: {:x}\r\n", party.id))).unwrap();
@@ -209,7 +209,7 @@ fn open_stream(party: &Party, path: &str) -> BufReader<TcpStream> {
     reader
 }
 
-/// The messages of a `message` stream, link heartbeats left out.
+/// Reads messages from a `message` stream, skipping link heartbeats.
 fn read_messages(reader: &mut BufReader<TcpStream>, count: usize) -> Vec<Message> {
     let (mut bytes, mut messages) = (Vec::new(), Vec::new());
     while messages.len() < count {
@@ -231,7 +231,7 @@ fn read_messages(reader: &mut BufReader<TcpStream>, count: usize) -> Vec<Message
     messages
 }
 
-/// A reader that does not read fills a bounded queue; what got into it arrives in order once it reads.
+/// A stalled reader fills the bounded send queue. The queued messages arrive in order once it resumes.
 #[test]
 fn a_slow_reader_is_unreachable_and_loses_the_rest() {
     let party = Party::start(1);
@@ -249,14 +249,14 @@ fn a_slow_reader_is_unreachable_and_loses_the_rest() {
         std::thread::yield_now();
     }
     party.wait("an unreachable peer", |event| matches!(event, Event::Unreachable(2)).then_some(()));
-    // At least a queue full of them is there, without a gap.
+    // At least one full queue of messages arrives without a gap.
     let messages = read_messages(&mut reader, 4096);
     for (index, message) in messages.iter().enumerate() {
         assert_eq!(message.index(), index as u64);
     }
 }
 
-/// A newer stream takes the place of an older one.
+/// A new stream replaces the existing one.
 #[test]
 fn streams_are_replaced() {
     let party = Party::start(1);

@@ -1,4 +1,4 @@
-//! Requests that are none of raft's: handed up and answered, and asked of others.
+//! Tests sending and serving requests other than raft's.
 
 use crate::party::Party;
 use bytes::Bytes;
@@ -25,7 +25,7 @@ pub fn response(party: &Party) -> (u64, Result<Answer, RequestError>) {
     })
 }
 
-/// Answers the next request.
+/// Responds to the next request and returns that request.
 pub fn answer(party: &Party, status: u16, body: Vec<u8>) -> peer::HttpRequest {
     let (id, request) = party.wait("a request", |event| match event {
         Event::Http { id, request } => Some((id, request)),

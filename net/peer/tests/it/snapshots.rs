@@ -1,4 +1,4 @@
-//! Snapshots: of any size while heartbeats flow, kept, refused, broken.
+//! Tests snapshot transfers: large, duplicate, rejected and truncated ones.
 
 use crate::{
     party::{PATIENCE, Party, beat, message},
@@ -30,7 +30,7 @@ fn byte(offset: u64) -> u8 {
     (offset ^ (offset >> 8) ^ (offset >> 16)) as u8
 }
 
-/// An image that stops half way until it is told to go on.
+/// An image reader that can pause halfway until the test resumes it.
 struct Halting {
     at: u64,
     length: u64,
@@ -73,7 +73,7 @@ pub fn sent(party: &Party) -> bool {
     })
 }
 
-/// Takes the next snapshot, and answers it.
+/// Waits for the next snapshot and responds with `status`.
 pub fn take(party: &Party, status: u16) -> Message {
     let (message, answer) = party.wait("a snapshot", |event| match event {
         Event::SnapshotReceived { message, answer } => Some((message, answer)),
@@ -129,19 +129,20 @@ fn a_database_that_is_there_is_kept() {
 #[test]
 fn what_does_not_arrive_is_reported() {
     let (leader, follower) = pair();
-    // The owner refuses it.
+    // The receiver's main loop rejects the snapshot.
     leader.transport.send_snapshot(snapshot(1, 2), image(0));
     take(&follower, 500);
     assert!(!sent(&leader));
     // The image is shorter than announced.
     leader.transport.send_snapshot(snapshot(1, 2), Image { bytes: 10, reader: Box::new(&b"short"[..]) });
     assert!(!sent(&leader));
-    // Nobody is there.
+    // The recipient is unknown.
     leader.transport.send_snapshot(snapshot(1, 9), image(1));
     leader.wait("the end", |event| {
         matches!(event, Event::SnapshotSent { to: 9, delivered: false, .. }).then_some(())
     });
-    // It goes to a directory that is gone. What was cut off before may just be making a file in it.
+    // The snapshot directory is missing. Removal is retried, because the truncated transfer above may still create a
+    // file in it.
     let end = Instant::now() + PATIENCE;
     while let Err(error) = fs::remove_dir_all(&follower.directory) {
         assert!(Instant::now() < end, "{error}");
@@ -182,7 +183,7 @@ fn broken_requests_leave_nothing() {
     let vote = framed(&message(MessageType::MsgVote, 2, 1));
     let (status, _, body) = exchange(&party, &post(&vote, vote.len()));
     assert_eq!((status, &body[..]), (400, &b"wrong raft message type\n"[..]));
-    // The sender dies half way.
+    // The sender disconnects halfway.
     let whole = framed(&snapshot(2, 1));
     let mut stream = party.connect();
     io::Write::write_all(&mut stream, &post(&whole, whole.len() + 1000)).unwrap();

@@ -1,5 +1,5 @@
-//! Whoever can reach the peer port and knows the cluster's ID, which the port tells: he takes no place, no thread and no
-//! word of a member's.
+//! Tests that a non-member that knows the cluster ID cannot displace members' connections, occupy threads or deliver
+//! messages.
 
 use crate::{
     party::{PATIENCE, Party, STRANGERS_MAX, UNFIT, message},
@@ -36,7 +36,7 @@ fn vote(from: u64) -> Vec<u8> {
 fn slow_requests_make_room() {
     let (party, other) = (Party::start(1), Party::start(2));
     let slow: Vec<TcpStream> = (0..2 * STRANGERS_MAX).map(|_| connect(&party, b"GET /members HTT")).collect();
-    // Those that have said nothing yet are no better.
+    // Connections that have sent nothing are evicted too.
     let silent: Vec<TcpStream> = (0..2 * STRANGERS_MAX).map(|_| connect(&party, b"")).collect();
     let (status, ..) = exchange(&party, &get("/raft/probing", ""));
     assert_eq!(status, 200);
@@ -47,7 +47,7 @@ fn slow_requests_make_room() {
     drop((slow, silent));
 }
 
-/// What a stranger says of himself is not believed: he could answer that we were removed.
+/// The URLs that a non-member advertises are ignored. If contacted, it could claim that the local member was removed.
 #[test]
 fn nobody_unknown_is_heard_or_written_to() {
     let party = Party::start(1);
@@ -60,14 +60,14 @@ fn nobody_unknown_is_heard_or_written_to() {
         exchange(&party, &get("/raft/stream/message/2", &format!("{OURS}{urls}X-Raft-To: 1\r\n")));
     assert_eq!(status, 404);
     party.transport.send(vec![message(MessageType::MsgVoteResp, 1, 2)]);
-    // The answer to a last request comes after all that went before it.
+    // Once this request completes, the peer thread has processed the earlier commands.
     exchange(&party, &get("/raft/probing", ""));
     stranger.set_nonblocking(true).unwrap();
     assert!(stranger.accept().is_err(), "it was written to");
     assert!(party.events.try_iter().next().is_none());
 }
 
-/// A member whose addition is not applied here: a known member tells who it is.
+/// A member whose addition is not applied locally yet is learned from a known member.
 #[test]
 fn a_member_that_others_know_is_heard() {
     let (party, other) = (Party::start(1), Party::start(2));
@@ -75,7 +75,7 @@ fn a_member_that_others_know_is_heard() {
     introduce(&party, &other);
 }
 
-/// A member that was stopped before its log told it of anybody.
+/// Covers a member that was stopped before its log listed any other member.
 #[test]
 fn introducers_are_asked_while_nobody_is_known() {
     let other = Party::start(2);
@@ -84,7 +84,7 @@ fn introducers_are_asked_while_nobody_is_known() {
     introduce(&party, &other);
 }
 
-/// Posts of member 3 until one is taken in, with `other` telling who the members are.
+/// Posts as member 3 until a message is accepted, while `other` serves the member list.
 fn introduce(party: &Party, other: &Party) {
     assert_eq!(exchange(party, &vote(3)).0, 404);
     let (id, request) = other.wait("a question", |event| match event {
@@ -110,7 +110,7 @@ fn threads_that_receive() -> usize {
 
 #[test]
 fn refused_snapshots_take_no_thread() {
-    /// More than all other tests together may have.
+    /// Exceeds the number of snapshot threads that all concurrent tests can have together.
     const THREADS_MAX: usize = 50;
     let party = Party::start(1);
     let members = 2..20;
@@ -122,7 +122,7 @@ fn refused_snapshots_take_no_thread() {
         format!("POST /raft/snapshot HTTP/1.1\r\n{ours}Transfer-Encoding: chunked\r\n\r\n").into_bytes()
     };
     let begun: Vec<TcpStream> = members.map(|id| connect(&party, &upload(id))).collect();
-    // At once: the first ones are given up after some seconds, and then there is room.
+    // Read the rejection now: the first uploads time out after a few seconds, which frees their threads.
     let mut start = [0; 12];
     begun.last().unwrap().read_exact(&mut start).unwrap();
     assert_eq!(start[9..], b"500"[..]);
@@ -149,7 +149,7 @@ fn databases_that_do_not_fit_are_refused() {
     assert!(party.events.try_iter().next().is_none());
 }
 
-/// A member's messages with any byte another: the port answers on.
+/// The peer port keeps serving after messages that are corrupted at each byte position.
 #[test]
 fn damaged_posts_do_no_harm() {
     let party = Party::start(1);

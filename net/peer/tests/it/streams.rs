@@ -1,4 +1,4 @@
-//! Messages between transports: all kinds, in bulk, over restarts, and after a removal.
+//! Tests messages between transports: all types, in bulk, across restarts, and after a removal.
 
 use crate::party::{PATIENCE, Party, beat, message};
 use bytes::Bytes;
@@ -80,7 +80,7 @@ fn every_kind_arrives_among_three() {
     }
 }
 
-/// A leader's appends with a window, as raft sends them: all arrive, whole.
+/// All appends arrive intact when they are sent with a bounded window, as raft sends them.
 #[test]
 fn appends_in_bulk() {
     const APPENDS: u64 = 2000;
@@ -182,7 +182,7 @@ fn a_removed_member_is_told() {
     );
 }
 
-/// A member that lists us before we list it: it can be posted to, and posts.
+/// A joining member that knows the leader only as a remote exchanges messages with it through the pipeline.
 #[test]
 fn a_joiner_is_reached_before_its_state_lists_anybody() {
     let (leader, joiner) = (Party::start(1), Party::start(2));
@@ -194,7 +194,7 @@ fn a_joiner_is_reached_before_its_state_lists_anybody() {
     assert_eq!(leader.messages(1), [message(MessageType::MsgHeartbeatResp, 2, 1)]);
 }
 
-/// Messages that nobody takes are bounded, and the bound is given back.
+/// The backlog of received messages is bounded, and delivery resumes once they are taken.
 #[test]
 fn messages_not_taken_are_dropped() {
     const UNTAKEN_MAX: usize = 4096;
@@ -218,7 +218,7 @@ fn messages_not_taken_are_dropped() {
     for batch in batches {
         waiting += batch.take().len();
     }
-    // A drop is counted before the turn that saw it hands its events up.
+    // The peer thread counts a drop before it delivers the events of the same iteration.
     while waiting < UNTAKEN_MAX {
         assert!(Instant::now() < end, "only {waiting} waited");
         if let Ok(Event::Messages(batch)) = second.events.recv_timeout(Duration::from_millis(10)) {
@@ -226,7 +226,7 @@ fn messages_not_taken_are_dropped() {
         }
     }
     let proposal = message(MessageType::MsgVote, 1, 2);
-    // It may be dropped itself while there is a queue somewhere.
+    // Retry, because this message may also be dropped while the queues drain.
     let mut arrived = false;
     while !arrived {
         assert!(Instant::now() < end, "nothing comes after the drops");

@@ -1,4 +1,4 @@
-//! Members behind unix sockets: all that goes between two of them, in the clear and in TLS.
+//! Tests all types of peer traffic over Unix sockets, with and without TLS.
 
 use crate::{
     party::{PATIENCE, Party, beat, message},
@@ -33,7 +33,7 @@ fn unix_sockets_carry_everything() {
 fn exchange_everything(directory: &Path, settings: Option<Settings>) {
     let [first, second] = [1, 2].map(|id| {
         let file = directory.join(id.to_string());
-        // One that was left behind is replaced.
+        // A stale socket file is replaced.
         drop(UnixListener::bind(&file).unwrap());
         Party::start_with(id, &Address::Unix(file), settings.clone(), |_| ())
     });
