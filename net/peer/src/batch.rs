@@ -9,11 +9,11 @@ use std::sync::{
 };
 
 /// Limit on pending messages from one member. It applies separately to proposals and to all other types.
-pub(crate) const UNTAKEN_MAX: usize = 4096;
+pub(crate) const BACKLOG_MAX: usize = 4096;
 
 /// Counts the pending messages from one member.
 #[derive(Debug, Default)]
-pub(crate) struct Untaken {
+pub(crate) struct Backlog {
     others: AtomicUsize,
     proposals: AtomicUsize,
 }
@@ -22,19 +22,19 @@ pub(crate) struct Untaken {
 #[derive(Debug)]
 pub struct Batch {
     messages: Vec<Message>,
-    untaken: Arc<Untaken>,
+    backlog: Arc<Backlog>,
 }
 
 impl Batch {
-    pub(crate) fn new(untaken: Arc<Untaken>) -> Batch {
-        Batch { messages: Vec::new(), untaken }
+    pub(crate) fn new(backlog: Arc<Backlog>) -> Batch {
+        Batch { messages: Vec::new(), backlog }
     }
 
     /// Adds a message. Returns false, and drops the message, if the backlog is full.
     pub(crate) fn push(&mut self, message: Message) -> bool {
-        let count = self.untaken.count(&message);
+        let count = self.backlog.count(&message);
         // Other threads only decrease the count, so the check and the increment need not be one atomic operation.
-        if count.load(Relaxed) >= UNTAKEN_MAX {
+        if count.load(Relaxed) >= BACKLOG_MAX {
             return false;
         }
         count.fetch_add(1, Relaxed);
@@ -56,14 +56,14 @@ impl Batch {
     pub fn take_some(&mut self, wanted: impl Fn(MessageType) -> bool) -> Vec<Message> {
         let messages = self.messages.extract_if(.., |message| wanted(message.r#type()));
         let taken = |message: &Message| {
-            self.untaken.count(message).fetch_sub(1, Relaxed);
+            self.backlog.count(message).fetch_sub(1, Relaxed);
         };
         messages.inspect(taken).collect()
     }
 
     fn release(&self) {
         for message in &self.messages {
-            self.untaken.count(message).fetch_sub(1, Relaxed);
+            self.backlog.count(message).fetch_sub(1, Relaxed);
         }
     }
 }
@@ -74,7 +74,7 @@ impl Drop for Batch {
     }
 }
 
-impl Untaken {
+impl Backlog {
     fn count(&self, message: &Message) -> &AtomicUsize {
         if message.r#type() == MessageType::MsgProp { &self.proposals } else { &self.others }
     }
@@ -89,18 +89,18 @@ mod tests {
     }
 
     #[test]
-    fn proposals_and_others_have_bounds_of_their_own() {
-        let untaken = Arc::new(Untaken::default());
-        let mut first = Batch::new(untaken.clone());
-        for _ in 0..UNTAKEN_MAX {
+    fn proposals_have_a_separate_limit() {
+        let backlog = Arc::new(Backlog::default());
+        let mut first = Batch::new(backlog.clone());
+        for _ in 0..BACKLOG_MAX {
             assert!(first.push(message(MessageType::MsgProp)));
         }
-        let mut second = Batch::new(untaken);
+        let mut second = Batch::new(backlog.clone());
         assert!(!second.push(message(MessageType::MsgProp)), "full");
         assert!(second.push(message(MessageType::MsgApp)));
-        assert_eq!(first.take().len(), UNTAKEN_MAX);
+        assert_eq!(first.take().len(), BACKLOG_MAX);
         assert!(second.push(message(MessageType::MsgProp)), "taken");
         drop(second);
-        assert_eq!(Arc::new(Untaken::default()).count(&message(MessageType::MsgApp)).load(Relaxed), 0);
+        assert_eq!(backlog.count(&message(MessageType::MsgApp)).load(Relaxed), 0);
     }
 }

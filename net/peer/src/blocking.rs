@@ -25,7 +25,7 @@ pub(crate) fn connect(endpoint: &Endpoint, dialer: &Dialer, timeout: Duration) -
             addresses.into_iter().map(Address::Tcp).collect()
         }
     };
-    let mut last = format!("dial tcp: lookup {}: no such host", endpoint.host);
+    let mut last_error = format!("dial tcp: lookup {}: no such host", endpoint.host);
     for (untried, address) in (1..=addresses.len() as u32).rev().zip(addresses) {
         // Share the remaining time, so that an unresponsive address does not use it all.
         let left = deadline.saturating_duration_since(Instant::now()) / untried;
@@ -37,10 +37,10 @@ pub(crate) fn connect(endpoint: &Endpoint, dialer: &Dialer, timeout: Duration) -
                 return stream.secure(&dialer.connector, &endpoint.host, deadline);
             }
             Ok(stream) => return Ok(stream),
-            Err(error) => last = dial_error(&address, &error),
+            Err(error) => last_error = dial_error(&address, &error),
         }
     }
-    Err(last)
+    Err(last_error)
 }
 
 /// Resolves a host name, keeping the system's address order. Only the system resolver's own timeouts apply.
@@ -55,29 +55,29 @@ pub(crate) fn dial_error(address: &Address, error: &io::Error) -> String {
     if matches!(error.kind(), io::ErrorKind::TimedOut | io::ErrorKind::WouldBlock) {
         return format!("dial {network} {address}: i/o timeout");
     }
-    format!("dial {network} {address}: connect: {}", words(error))
+    format!("dial {network} {address}: connect: {}", error_text(error))
 }
 
 /// Formats an I/O error like Go: with a lower-case first letter and without the ` (os error N)` suffix.
-pub(crate) fn words(error: &io::Error) -> String {
+pub(crate) fn error_text(error: &io::Error) -> String {
     let text = error.to_string();
     let text = text.split(" (os error").next().unwrap_or(&text);
-    let mut letters = text.chars();
-    letters.next().map(|first| first.to_lowercase().chain(letters).collect()).unwrap_or_default()
+    let mut chars = text.chars();
+    chars.next().map(|first| first.to_lowercase().chain(chars).collect()).unwrap_or_default()
 }
 
 /// Reads a complete response.
 ///
 /// # Errors
 /// The connection failed, the deadline passed, or the response is malformed or too large.
-pub(crate) fn read_answer(
+pub(crate) fn read_response(
     stream: &mut Blocking,
     deadline: Instant,
     body_bytes_max: usize,
 ) -> Result<Answer, String> {
     let (mut input, mut body_bytes) = (BytesMut::new(), BytesMut::new());
     let head = loop {
-        match response_head(&mut input).map_err(|broken| broken.to_string())? {
+        match response_head(&mut input).map_err(|error| error.to_string())? {
             Some(head) => break head,
             None if read_some(stream, &mut input, deadline)? == 0 => return Err("unexpected EOF".into()),
             None => {}
@@ -85,7 +85,7 @@ pub(crate) fn read_answer(
     };
     let mut body = head.body();
     loop {
-        body.advance(&mut input, &mut body_bytes).map_err(|broken| broken.to_string())?;
+        body.advance(&mut input, &mut body_bytes).map_err(|error| error.to_string())?;
         if body_bytes.len() > body_bytes_max {
             return Err("http: response body too large".into());
         }
@@ -107,7 +107,7 @@ fn read_some(stream: &mut Blocking, input: &mut BytesMut, deadline: Instant) -> 
     if left.is_zero() {
         return Err("i/o timeout".into());
     }
-    stream.set_timeout(left).map_err(|error| words(&error))?;
+    stream.set_timeout(left).map_err(|error| error_text(&error))?;
     let start = input.len();
     input.resize(start + READ_BYTES, 0);
     let result = loop {
@@ -119,6 +119,6 @@ fn read_some(stream: &mut Blocking, input: &mut BytesMut, deadline: Instant) -> 
     input.truncate(start + result.as_ref().copied().unwrap_or(0));
     result.map_err(|error| match error.kind() {
         io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => "i/o timeout".to_owned(),
-        _ => words(&error),
+        _ => error_text(&error),
     })
 }

@@ -3,7 +3,7 @@
 
 use crate::{
     Answer, Dialer,
-    blocking::{connect, read_answer, words},
+    blocking::{connect, error_text, read_response},
     endpoint::Endpoint,
 };
 use bytes::BytesMut;
@@ -29,14 +29,19 @@ pub struct Cluster {
 ///
 /// # Errors
 /// No URL returns a valid response, or the list is empty. The text is etcd's.
-pub fn members(urls: &[String], dialer: &Dialer, timeout: Duration, loud: bool) -> Result<Cluster, String> {
+pub fn members(
+    urls: &[String],
+    dialer: &Dialer,
+    timeout: Duration,
+    log_failures: bool,
+) -> Result<Cluster, String> {
     for url in urls {
         match get_members(url, dialer, timeout) {
             Ok(cluster) if cluster.members.is_empty() => {
                 return Err("failed to get raft cluster member(s) from the given URLs".into());
             }
             Ok(cluster) => return Ok(cluster),
-            Err(Failure { stage, error }) if loud => {
+            Err(Failure { stage, error }) if log_failures => {
                 let message = match stage {
                     Stage::Fetch => "failed to get cluster response",
                     Stage::Parse => "failed to unmarshal cluster response",
@@ -63,11 +68,11 @@ struct Failure {
 
 fn get_members(url: &str, dialer: &Dialer, timeout: Duration) -> Result<Cluster, Failure> {
     let failed = |stage| move |error| Failure { stage, error };
-    let answer = get(url, "/members", dialer, timeout).map_err(failed(Stage::Fetch))?;
+    let response = get(url, "/members", dialer, timeout).map_err(failed(Stage::Fetch))?;
     // Go encodes a nil slice as `null`.
-    let members: Option<Vec<Member>> = serde_json::from_slice(&answer.body)
+    let members: Option<Vec<Member>> = serde_json::from_slice(&response.body)
         .map_err(|error| Failure { stage: Stage::Parse, error: error.to_string() })?;
-    let id = answer.header("X-Etcd-Cluster-ID").unwrap_or_default();
+    let id = response.header("X-Etcd-Cluster-ID").unwrap_or_default();
     let id = u64::from_str_radix(id, 16).map_err(|error| Failure {
         stage: Stage::ClusterId,
         error: format!("strconv.ParseUint: parsing \"{id}\": {error}"),
@@ -80,8 +85,8 @@ fn get_members(url: &str, dialer: &Dialer, timeout: Duration) -> Result<Cluster,
 /// # Errors
 /// The request failed or the response cannot be parsed.
 pub fn version(url: &str, dialer: &Dialer, timeout: Duration) -> Result<Versions, String> {
-    let answer = get(url, "/version", dialer, timeout)?;
-    serde_json::from_slice(&answer.body).map_err(|error| error.to_string())
+    let response = get(url, "/version", dialer, timeout)?;
+    serde_json::from_slice(&response.body).map_err(|error| error.to_string())
 }
 
 /// Fetches from a peer URL whether the cluster is being downgraded. etcd 3.4 lacks this endpoint.
@@ -89,8 +94,8 @@ pub fn version(url: &str, dialer: &Dialer, timeout: Duration) -> Result<Versions
 /// # Errors
 /// The request failed or the response is not a boolean.
 pub fn downgrade_enabled(url: &str, dialer: &Dialer, timeout: Duration) -> Result<bool, String> {
-    let answer = get(url, "/downgrade/enabled", dialer, timeout)?;
-    match &answer.body[..] {
+    let response = get(url, "/downgrade/enabled", dialer, timeout)?;
+    match &response.body[..] {
         b"1" | b"t" | b"T" | b"true" | b"TRUE" | b"True" => Ok(true),
         b"0" | b"f" | b"F" | b"false" | b"FALSE" | b"False" => Ok(false),
         other => Err(format!(
@@ -113,18 +118,18 @@ pub fn hash_kv(
 ) -> Result<HashKvResponse, String> {
     let header = format!("X-Etcd-Cluster-ID: {cluster_id:x}\r\n");
     let body = format!("{{\"revision\":{revision}}}");
-    let answer = ask(url, "/members/hashkv", dialer, &[&header], body.as_bytes(), timeout)?;
-    if answer.status != 200 {
-        return Err(String::from_utf8_lossy(&answer.body).trim_end().to_owned());
+    let response = get_with_body(url, "/members/hashkv", dialer, &[&header], body.as_bytes(), timeout)?;
+    if response.status != 200 {
+        return Err(String::from_utf8_lossy(&response.body).trim_end().to_owned());
     }
-    serde_json::from_slice(&answer.body).map_err(|error| error.to_string())
+    serde_json::from_slice(&response.body).map_err(|error| error.to_string())
 }
 
 fn get(url: &str, path: &str, dialer: &Dialer, timeout: Duration) -> Result<Answer, String> {
-    ask(url, path, dialer, &[], &[], timeout)
+    get_with_body(url, path, dialer, &[], &[], timeout)
 }
 
-fn ask(
+fn get_with_body(
     url: &str,
     path: &str,
     dialer: &Dialer,
@@ -146,8 +151,8 @@ fn ask(
             Framing::Length(body.len() as u64),
         );
         request.extend_from_slice(body);
-        stream.set_timeout(timeout).and_then(|()| stream.write_all(&request)).map_err(|e| words(&e))?;
-        read_answer(&mut stream, deadline, RESPONSE_BYTES_MAX)
+        stream.set_timeout(timeout).and_then(|()| stream.write_all(&request)).map_err(|e| error_text(&e))?;
+        read_response(&mut stream, deadline, RESPONSE_BYTES_MAX)
     };
     exchange().map_err(|error| format!("Get \"{url}{path}\": {error}"))
 }
@@ -158,7 +163,7 @@ mod tests {
     use std::{io::Read, net::TcpListener, thread};
 
     /// Starts a server for one request. Returns its URL and a thread that yields the request line.
-    fn serve(answer: &'static str) -> (String, thread::JoinHandle<String>) {
+    fn serve(response: &'static str) -> (String, thread::JoinHandle<String>) {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         let thread = thread::spawn(move || {
@@ -168,7 +173,7 @@ mod tests {
                 stream.read_exact(&mut byte).unwrap();
                 request.push(byte[0]);
             }
-            stream.write_all(answer.as_bytes()).unwrap();
+            stream.write_all(response.as_bytes()).unwrap();
             String::from_utf8(request).unwrap().lines().next().unwrap().to_owned()
         });
         (url, thread)
@@ -182,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn members_come_from_the_first_that_answers_well() {
+    fn members_come_from_the_first_valid_response() {
         let (wrong, first) = serve("HTTP/1.1 404 Not Found\r\nContent-Length: 4\r\n\r\nno!\n");
         let (right, second) = serve(
             "HTTP/1.1 200 OK\r\nX-Etcd-Cluster-Id: cdf818194e3a8c32\r\nConnection: close\r\n\r\n\
@@ -201,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_that_name_nobody_are_errors() {
+    fn an_empty_member_list_is_an_error() {
         let (empty, thread) =
             serve("HTTP/1.1 200 OK\r\nX-Etcd-Cluster-Id: 1\r\nContent-Length: 3\r\n\r\n[]\n");
         assert_eq!(
@@ -226,15 +231,15 @@ mod tests {
         assert_eq!(versions.storage, "");
         assert_eq!(thread.join().unwrap(), "GET /version HTTP/1.1");
         for (body, expected) in [("true", Some(true)), ("false", Some(false)), ("nope!", None)] {
-            let answer = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len());
-            let (url, thread) = serve(answer.leak());
+            let response = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+            let (url, thread) = serve(response.leak());
             assert_eq!(downgrade_enabled(&url, &dialer(), TIMEOUT).ok(), expected);
             assert_eq!(thread.join().unwrap(), "GET /downgrade/enabled HTTP/1.1");
         }
     }
 
     #[test]
-    fn hashes_and_why_there_is_none() {
+    fn hashes_and_hash_errors() {
         let (url, thread) = serve(
             "HTTP/1.1 200 OK\r\nContent-Length: 54\r\n\r\n{\"header\":{\"revision\":9},\"hash\":77,\"hash_revision\":8}\n",
         );

@@ -41,7 +41,7 @@ impl Dialer {
     }
 
     /// Starts a non-blocking connect. [`Stream::connected`] reports the result.
-    pub(crate) fn begin(&self, to: &Address) -> io::Result<Stream> {
+    pub(crate) fn start_connect(&self, to: &Address) -> io::Result<Stream> {
         let (socket, to) = self.socket(to)?;
         socket.set_nonblocking(true)?;
         match socket.connect(&to) {
@@ -68,11 +68,11 @@ mod tests {
         for from in [None, Some(Ipv4Addr::new(127, 0, 0, 7).into())] {
             let dialer = Dialer { from, connector: connector.clone() };
             let expected = from.unwrap_or(local.ip());
-            let waited = dialer.connect(&to, Duration::from_secs(10)).unwrap();
+            let blocking = dialer.connect(&to, Duration::from_secs(10)).unwrap();
             assert_eq!(listener.accept().unwrap().1.ip(), expected);
-            let begun = dialer.begin(&to).unwrap();
+            let non_blocking = dialer.start_connect(&to).unwrap();
             assert_eq!(listener.accept().unwrap().1.ip(), expected);
-            drop((waited, begun));
+            drop((blocking, non_blocking));
         }
     }
 }

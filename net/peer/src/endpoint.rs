@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn urls_are_taken_apart() {
+    fn urls_are_parsed() {
         let good = [
             ("http://10.0.0.1:2380", "10.0.0.1", 2380, "10.0.0.1:2380"),
             ("http://[::1]:80", "::1", 80, "[::1]:80"),
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_url_gives_way_once() {
+    fn a_failed_url_is_skipped_once() {
         let mut picker = Picker::parse(&["http://a:1", "http://b:1"]).unwrap();
         let first = picker.pick().clone();
         picker.unreachable(&first);

@@ -1,15 +1,15 @@
 //! Exposes the stream decoders to tests and fuzzers. Production builds exclude this module.
 
-use crate::wire::{Decoder, Kind};
+use crate::wire::{Decoder, StreamKind};
 use bytes::BytesMut;
 use std::fmt::Write;
 
 /// Decodes a stream that arrives in the given chunks. Returns the frames and the final error, if any, as text.
-pub fn stream<'a>(appends: bool, pieces: impl IntoIterator<Item = &'a [u8]>) -> String {
-    let kind = if appends { Kind::Append } else { Kind::Message };
+pub fn stream<'a>(appends: bool, chunks: impl IntoIterator<Item = &'a [u8]>) -> String {
+    let kind = if appends { StreamKind::Append } else { StreamKind::Message };
     let (mut decoder, mut input, mut read) = (Decoder::new(kind, 2, 1), BytesMut::new(), String::new());
-    for piece in pieces {
-        input.extend_from_slice(piece);
+    for chunk in chunks {
+        input.extend_from_slice(chunk);
         loop {
             match decoder.decode(&mut input) {
                 Ok(None) => break,

@@ -45,16 +45,16 @@ impl MajorMinor {
 
 /// The reason for a 412 response. Its `Display` text is the response body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Foreign {
+pub(crate) enum Incompatible {
     Version,
     ClusterId,
 }
 
-impl fmt::Display for Foreign {
+impl fmt::Display for Incompatible {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Foreign::Version => "incompatible version",
-            Foreign::ClusterId => "cluster ID mismatch",
+            Incompatible::Version => "incompatible version",
+            Incompatible::ClusterId => "cluster ID mismatch",
         })
     }
 }
@@ -65,7 +65,7 @@ pub(crate) struct Identity {
     /// Formatted by [`hex`], because etcd compares cluster IDs as strings.
     pub(crate) cluster_id: String,
     pub(crate) version: String,
-    own: MajorMinor,
+    major_minor: MajorMinor,
     /// The header lines sent with every raft request.
     pub(crate) headers: String,
     pub(crate) throttle: Throttle,
@@ -75,7 +75,7 @@ impl Identity {
     /// # Panics
     /// See [`crate::Transport::start`].
     pub(crate) fn new(config: &Config) -> Identity {
-        let own = MajorMinor::parse(&config.server_version).expect("the announced version is X.Y.Z");
+        let major_minor = MajorMinor::parse(&config.server_version).expect("the announced version is X.Y.Z");
         let urls = config.peer_urls.join(",");
         assert!(urls.bytes().all(|byte| byte.is_ascii_graphic()), "our own URLs fit into a header");
         let (version, cluster_id) = (config.server_version.clone(), hex(config.cluster_id));
@@ -88,14 +88,14 @@ impl Identity {
             member_id: config.member_id,
             cluster_id,
             version,
-            own,
+            major_minor,
             headers,
             throttle: Throttle::default(),
         }
     }
 
     /// Checks the versions and the cluster ID in a request's headers, and logs a mismatch.
-    pub(crate) fn check(&self, headers: &[(String, String)]) -> Result<(), Foreign> {
+    pub(crate) fn check(&self, headers: &[(String, String)]) -> Result<(), Incompatible> {
         let header = |name| find(headers, name);
         let name = header("X-Server-From").unwrap_or_default();
         let sender = parse_id(name).unwrap_or_default();
@@ -114,7 +114,7 @@ impl Identity {
                     "failed version compatibility check"
                 )
             );
-            return Err(Foreign::Version);
+            return Err(Incompatible::Version);
         }
         let cluster_id = header("X-Etcd-Cluster-ID").unwrap_or_default();
         if cluster_id != self.cluster_id {
@@ -130,7 +130,7 @@ impl Identity {
                     "request cluster ID mismatch"
                 )
             );
-            return Err(Foreign::ClusterId);
+            return Err(Incompatible::ClusterId);
         }
         Ok(())
     }
@@ -145,7 +145,7 @@ impl Identity {
                 self.version
             ));
         }
-        if cluster.is_none() || cluster > Some(self.own) {
+        if cluster.is_none() || cluster > Some(self.major_minor) {
             return Err(format!(
                 "local version is too low: remote[{name}]={version}, local={}",
                 self.version
@@ -156,11 +156,11 @@ impl Identity {
 
     /// True if a server of this version supports our stream types: it is at least as new as the local member, or is in
     /// etcd's table of supported streams.
-    pub(crate) fn can_read(&self, version: Option<&str>) -> bool {
+    pub(crate) fn supports_streams(&self, version: Option<&str>) -> bool {
         let Some(version) = MajorMinor::parse(version.unwrap_or(VERSION_WITHOUT_HEADER)) else {
             return false;
         };
-        version >= self.own
+        version >= self.major_minor
             || matches!(
                 version,
                 MajorMinor { major: 2, minor: 1..=3 } | MajorMinor { major: 3, minor: 0..=7 }
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn headers_of_others() {
+    fn remote_headers_are_checked() {
         let check = |version: Option<&str>, minimum: Option<&str>, cluster: &str| {
             let mut headers = vec![("x-etcd-cluster-id".to_owned(), cluster.to_owned())];
             headers.extend(version.map(|version| ("X-Server-Version".to_owned(), version.to_owned())));
@@ -204,22 +204,26 @@ mod tests {
         assert_eq!(check(Some("3.4.23"), Some("3.0.0"), "cd"), Ok(()));
         assert_eq!(check(Some("3.8.0-alpha.1"), Some("3.7.9"), "cd"), Ok(()));
         assert_eq!(check(Some("3.7.1"), None, "cd"), Ok(()), "2.0.0 is low enough as a minimum");
-        assert_eq!(check(None, Some("3.0.0"), "0"), Err(Foreign::Version), "the version is tested first");
-        assert_eq!(check(Some("2.9.9"), Some("3.0.0"), "cd"), Err(Foreign::Version));
-        assert_eq!(check(Some("3.9.0"), Some("3.8.0"), "cd"), Err(Foreign::Version));
-        assert_eq!(check(Some("x"), Some("3.0.0"), "cd"), Err(Foreign::Version));
-        assert_eq!(check(Some("3.7.1"), Some("3.0.0"), "0cd"), Err(Foreign::ClusterId));
-        assert_eq!(check(Some("3.7.1"), Some("3.0.0"), "CD"), Err(Foreign::ClusterId));
+        assert_eq!(
+            check(None, Some("3.0.0"), "0"),
+            Err(Incompatible::Version),
+            "the version is tested first"
+        );
+        assert_eq!(check(Some("2.9.9"), Some("3.0.0"), "cd"), Err(Incompatible::Version));
+        assert_eq!(check(Some("3.9.0"), Some("3.8.0"), "cd"), Err(Incompatible::Version));
+        assert_eq!(check(Some("x"), Some("3.0.0"), "cd"), Err(Incompatible::Version));
+        assert_eq!(check(Some("3.7.1"), Some("3.0.0"), "0cd"), Err(Incompatible::ClusterId));
+        assert_eq!(check(Some("3.7.1"), Some("3.0.0"), "CD"), Err(Incompatible::ClusterId));
     }
 
     #[test]
     fn streams_of_known_releases_are_read() {
         let identity = identity();
         for version in ["2.1.0", "2.3.8", "3.0.0", "3.4.23", "3.6.14", "3.7.0", "3.8.0", "4.0.0"] {
-            assert!(identity.can_read(Some(version)), "{version}");
+            assert!(identity.supports_streams(Some(version)), "{version}");
         }
         for version in [None, Some("2.0.5"), Some("2.4.0"), Some("3.7"), Some("three")] {
-            assert!(!identity.can_read(version), "{version:?}");
+            assert!(!identity.supports_streams(version), "{version:?}");
         }
     }
 

@@ -24,11 +24,11 @@ pub mod fuzz;
 mod identity;
 mod mailbox;
 mod node;
+mod post_error;
 mod snapshot;
 mod throttle;
 mod totals;
 mod transport;
-mod verdict;
 mod wire;
 
 pub use batch::Batch;

@@ -39,21 +39,21 @@ pub(crate) enum Command {
         result: Result<Vec<SocketAddr>, String>,
     },
     /// The TLS handshake of an incoming connection succeeded.
-    Admitted {
+    IncomingSecured {
         stream: Stream,
         remote: Option<SocketAddr>,
     },
     /// The TLS handshake of an incoming connection failed.
-    Dismissed,
+    IncomingRejected,
     /// The result of the TLS handshake of an outgoing connection.
-    Secured {
+    OutgoingSecured {
         id: u64,
         result: Result<Stream, String>,
     },
     SnapshotSent(Sent),
     SnapshotSaved(Saved),
     /// A thread that received a snapshot has ended. `took` is set if the snapshot was accepted.
-    SnapshotTaken {
+    SnapshotReceiverEnded {
         thread: u64,
         from: u64,
         took: Option<Duration>,
@@ -62,7 +62,7 @@ pub(crate) enum Command {
 }
 
 #[derive(Default)]
-pub(crate) struct Letters {
+pub(crate) struct Inbox {
     pub(crate) commands: Vec<Command>,
     /// The recipients of dropped messages.
     pub(crate) dropped: BTreeSet<u64>,
@@ -71,35 +71,35 @@ pub(crate) struct Letters {
 
 pub(crate) struct Mailbox {
     /// Any thread may write; only the peer thread reads.
-    letters: Mutex<Letters>,
+    inbox: Mutex<Inbox>,
     waker: Waker,
 }
 
 impl Mailbox {
     pub(crate) fn new(waker: Waker) -> Mailbox {
-        Mailbox { letters: Mutex::new(Letters::default()), waker }
+        Mailbox { inbox: Mutex::new(Inbox::default()), waker }
     }
 
     pub(crate) fn post(&self, command: Command) {
-        let mut letters = self.lock();
-        let idle = letters.commands.is_empty() && letters.dropped.is_empty();
+        let mut inbox = self.lock();
+        let idle = inbox.commands.is_empty() && inbox.dropped.is_empty();
         if let Command::Send(messages) = &command {
-            if letters.messages + messages.len() > MESSAGES_MAX {
-                letters.dropped.extend(messages.iter().map(Message::to));
+            if inbox.messages + messages.len() > MESSAGES_MAX {
+                inbox.dropped.extend(messages.iter().map(Message::to));
             } else {
-                letters.messages += messages.len();
-                letters.commands.push(command);
+                inbox.messages += messages.len();
+                inbox.commands.push(command);
             }
         } else {
-            letters.commands.push(command);
+            inbox.commands.push(command);
         }
-        drop(letters);
+        drop(inbox);
         if idle {
             self.wake();
         }
     }
 
-    pub(crate) fn take(&self) -> Letters {
+    pub(crate) fn take(&self) -> Inbox {
         std::mem::take(&mut *self.lock())
     }
 
@@ -110,8 +110,8 @@ impl Mailbox {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Letters> {
-        self.letters.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, Inbox> {
+        self.inbox.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -131,11 +131,11 @@ mod tests {
         mailbox.post(messages(2, 1));
         mailbox.post(messages(3, 2));
         mailbox.post(Command::RemovePeer(9));
-        let letters = mailbox.take();
-        assert_eq!(letters.commands.len(), 2);
-        assert_eq!(Vec::from_iter(letters.dropped), [2, 3]);
+        let inbox = mailbox.take();
+        assert_eq!(inbox.commands.len(), 2);
+        assert_eq!(Vec::from_iter(inbox.dropped), [2, 3]);
         mailbox.post(messages(2, 1));
-        let letters = mailbox.take();
-        assert_eq!((letters.commands.len(), letters.dropped.len()), (1, 0));
+        let inbox = mailbox.take();
+        assert_eq!((inbox.commands.len(), inbox.dropped.len()), (1, 0));
     }
 }

@@ -58,7 +58,7 @@ impl Counts {
         change(self.lock().peers.entry(id).or_default());
     }
 
-    pub(crate) fn broken(&self, remote: Option<SocketAddr>) {
+    pub(crate) fn malformed_request(&self, remote: Option<SocketAddr>) {
         let (remote, broken) = (remote_text(remote), &mut self.lock().broken);
         if broken.len() < ADDRESSES_MAX || broken.contains_key(&remote) {
             *broken.entry(remote).or_default() += 1;

@@ -2,7 +2,7 @@
 //!
 //! Readiness is edge-triggered, so a socket must be read until a short read and written until `WouldBlock`.
 
-use super::{Role, places::Place};
+use super::{role::Role, slots::Slot};
 use bytes::{Buf, BytesMut};
 use link::Stream;
 use std::{
@@ -12,7 +12,7 @@ use std::{
 };
 
 /// An output buffer with a larger capacity, in bytes, is freed once it is flushed.
-const KEPT_BYTES_MAX: usize = 4 << 20;
+const RETAINED_BYTES_MAX: usize = 4 << 20;
 
 #[derive(Debug)]
 pub(super) struct Connection {
@@ -24,21 +24,21 @@ pub(super) struct Connection {
     /// True from a `WouldBlock` on write until the next writable event.
     pub(super) blocked: bool,
     /// True once the poll has reported a hang-up. No further event follows, so reading must continue until EOF.
-    pub(super) closing: bool,
+    pub(super) hung_up: bool,
     /// True once a read has returned EOF.
-    pub(super) ended: bool,
+    pub(super) eof: bool,
     pub(super) role: Role,
     /// Set for accepted connections other than streams.
-    pub(super) place: Option<Place>,
+    pub(super) slot: Option<Slot>,
     /// The connection times out at this instant, unless progress extends it.
     pub(super) deadline: Option<Instant>,
 }
 
 /// The result of one read.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Filled {
+pub(super) struct ReadResult {
     pub(super) bytes: usize,
-    pub(super) ended: bool,
+    pub(super) eof: bool,
     /// More input may be available without another event.
     pub(super) more: bool,
 }
@@ -56,29 +56,29 @@ impl Connection {
             input: BytesMut::new(),
             output: BytesMut::new(),
             blocked: false,
-            closing: false,
-            ended: false,
+            hung_up: false,
+            eof: false,
             role,
-            place: None,
+            slot: None,
             deadline: Some(deadline),
         }
     }
 
     /// Reads once and appends the bytes to `input`.
-    pub(super) fn fill(&mut self, scratch: &mut [u8]) -> io::Result<Filled> {
+    pub(super) fn fill(&mut self, scratch: &mut [u8]) -> io::Result<ReadResult> {
         loop {
             match self.socket.read(scratch) {
                 Ok(bytes) => {
                     self.input.extend_from_slice(&scratch[..bytes]);
-                    return Ok(Filled {
+                    return Ok(ReadResult {
                         bytes,
-                        ended: bytes == 0,
-                        more: bytes == scratch.len() || self.closing && bytes > 0 || self.socket.has_more(),
+                        eof: bytes == 0,
+                        more: bytes == scratch.len() || self.hung_up && bytes > 0 || self.socket.has_more(),
                     });
                 }
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                    return Ok(Filled { bytes: 0, ended: false, more: false });
+                    return Ok(ReadResult { bytes: 0, eof: false, more: false });
                 }
                 Err(error) => return Err(error),
             }
@@ -99,7 +99,7 @@ impl Connection {
                 Err(error) => return Err(error),
             }
         }
-        if self.output.is_empty() && self.output.capacity() > KEPT_BYTES_MAX {
+        if self.output.is_empty() && self.output.capacity() > RETAINED_BYTES_MAX {
             self.output = BytesMut::new();
         }
         Ok(written)

@@ -3,21 +3,14 @@
 //! Both sides see the same rejections, but only one has the wrong data. A member is told to move its data aside only if
 //! a majority of its configured members responds with one other cluster ID; an incoming request proves nothing.
 
-use super::Node;
+use super::context::Context;
 use crate::identity::hex;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Time for the remaining peers to respond, so that the first rejection alone does not decide which side is wrong.
 const SETTLE_TIME: Duration = Duration::from_secs(2);
 const CAUSES: &str = "a wrong --initial-cluster, --initial-cluster-token or --initial-cluster-state at the first start, \
                       or a data directory from before a restore";
-
-/// The other cluster's ID that a peer answers with.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Mismatch {
-    cluster_id: u64,
-    since: Instant,
-}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum WrongSide {
@@ -40,59 +33,53 @@ impl WrongSide {
     }
 }
 
-impl Node {
-    /// The peer `id` has refused a stream because it belongs to the cluster `cluster_id`.
-    pub(super) fn refused_by_other_cluster(&mut self, id: u64, cluster_id: u64) {
-        let Some(peer) = self.peers.get_mut(&id) else { return };
-        let since = peer.mismatch.map_or(self.now, |mismatch| mismatch.since);
-        peer.mismatch = Some(Mismatch { cluster_id, since });
-        if self.now < since + SETTLE_TIME {
-            return;
-        }
-        let peers = || self.peers.values().filter(|peer| peer.streams.is_some());
-        let agreeing = peers().filter(|peer| peer.active && peer.mismatch.is_none()).count();
-        let disagreeing =
-            peers().filter_map(|peer| peer.mismatch).filter(|m| m.cluster_id == cluster_id).count();
-        let side = WrongSide::find(peers().count(), agreeing, disagreeing);
-        self.advise(side, &format!("the member at {}", self.peers[&id].urls.pick().url), cluster_id);
+/// The peer `id` has refused a stream because it belongs to the cluster `cluster_id`.
+pub(super) fn refused_by_other_cluster(cx: &mut Context, id: u64, cluster_id: u64) {
+    let Some(since) = cx.peers.record_mismatch(id, cluster_id, cx.now) else { return };
+    if cx.now < since + SETTLE_TIME {
+        return;
     }
+    let Some(endpoint) = cx.peers.endpoint(id) else { return };
+    let (peers, agreeing, disagreeing) = cx.peers.count_by_cluster(cluster_id);
+    let side = WrongSide::find(peers, agreeing, disagreeing);
+    advise(cx, side, &format!("the member at {}", endpoint.url), cluster_id);
+}
 
-    /// Handles a request from another cluster. A member that has bootstrapped its own cluster by mistake has no peers
-    /// to dial, so incoming requests are its only sign of the mistake.
-    pub(super) fn called_by_other_cluster(&self, cluster_id: u64) {
-        if self.peers.is_empty() {
-            self.advise(WrongSide::Unknown, "the member that connects to it", cluster_id);
-        }
+/// Handles a request from another cluster. A member that has bootstrapped its own cluster by mistake has no peers
+/// to dial, so incoming requests are its only sign of the mistake.
+pub(super) fn called_by_other_cluster(cx: &Context, cluster_id: u64) {
+    if cx.peers.is_empty() {
+        advise(cx, WrongSide::Unknown, "the member that connects to it", cluster_id);
     }
+}
 
-    fn advise(&self, side: WrongSide, remote: &str, cluster_id: u64) {
-        let message = match side {
-            WrongSide::Local => "this data belongs to another cluster than that of the other members",
-            WrongSide::Remote => "a peer runs with the data of another cluster",
-            WrongSide::Unknown => "this member and a peer belong to different clusters",
-        };
-        if !self.identity.throttle.allows(message, cluster_id, self.now) {
-            return;
+fn advise(cx: &Context, side: WrongSide, remote: &str, cluster_id: u64) {
+    let message = match side {
+        WrongSide::Local => "this data belongs to another cluster than that of the other members",
+        WrongSide::Remote => "a peer runs with the data of another cluster",
+        WrongSide::Unknown => "this member and a peer belong to different clusters",
+    };
+    if !cx.identity.throttle.allows(message, cluster_id, cx.now) {
+        return;
+    }
+    // Snapshots are in `<data directory>/member/snap`.
+    let data_dir = cx.config.snap_dir.ancestors().nth(2).unwrap_or(&cx.config.snap_dir).display();
+    let steps = match side {
+        WrongSide::Local => {
+            format!("if the others have the keys that you need: stop this member, move {data_dir}")
         }
-        // Snapshots are in `<data directory>/member/snap`.
-        let data_dir = self.snap_dir.ancestors().nth(2).unwrap_or(&self.snap_dir).display();
-        let steps = match side {
-            WrongSide::Local => {
-                format!("if the others have the keys that you need: stop this member, move {data_dir}")
-            }
-            WrongSide::Remote => format!("stop {remote}, move its data directory"),
-            WrongSide::Unknown => format!(
-                "keep whichever has the keys that you need, this member ({data_dir}) or {remote}; \
+        WrongSide::Remote => format!("stop {remote}, move its data directory"),
+        WrongSide::Unknown => format!(
+            "keep whichever has the keys that you need, this member ({data_dir}) or {remote}; \
                  stop the other, move its data directory"
-            ),
-        };
-        log::error!(
-            "local-member-cluster-id" = self.identity.cluster_id, "remote-peer-cluster-id":% = hex(cluster_id),
-            "likely-cause" = CAUSES,
-            action:% = format!("{steps} (and any --wal-dir) aside, start it with --initial-cluster-state existing"),
-            see = "docs/errors.md"; "{message}"
-        );
-    }
+        ),
+    };
+    log::error!(
+        "local-member-cluster-id" = cx.identity.cluster_id, "remote-peer-cluster-id":% = hex(cluster_id),
+        "likely-cause" = CAUSES,
+        action:% = format!("{steps} (and any --wal-dir) aside, start it with --initial-cluster-state existing"),
+        see = "docs/errors.md"; "{message}"
+    );
 }
 
 #[cfg(test)]

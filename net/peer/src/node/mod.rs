@@ -1,429 +1,312 @@
-//! The peer thread: every socket, every other member, every timer. It never blocks but in the poll.
+//! The peer thread: one poll loop for all peer connections. It blocks only in the poll.
 //!
-//! A turn: take what the sockets brought, obey the owner, read, look at the clocks, write, and hand all events up at
-//! once. State lives here; the parts beside this file are its methods by subject.
+//! Each iteration handles socket events, executes queued commands, reads, runs due timers, writes, and finally delivers
+//! all events to the main loop in one batch.
+//!
+//! [`Node`] only routes. Each of its components owns its state, and reaches shared state through [`Context`].
+//! Components hold no references to each other: one that needs another queues a [`Task`]. `Node` must run the queued
+//! tasks before it handles the next event, command or connection, because tasks contain connection keys and the key of
+//! a closed connection is reused.
 
-mod accept;
 mod connection;
+mod connections;
+mod context;
 mod dial;
-mod enquiry;
 mod exchange;
-mod membership;
+mod inbound;
+mod listeners;
+mod member_lookup;
 mod mismatch;
-mod peer;
+mod outbox;
+mod peers;
 mod pipeline;
-mod places;
 mod probe;
 mod reader;
 mod request;
-mod serve;
+mod role;
+mod server;
+mod slots;
 mod snapshot;
-mod timer;
 mod writer;
 
 use crate::{
-    Config, DatabaseCheck, Dialer, Event, EventSink, Listener,
-    identity::Identity,
-    mailbox::{Command, Letters, Mailbox},
+    Answer, Config, DatabaseCheck, EventSink, Listener,
+    identity::hex,
+    mailbox::{Command, Inbox, Mailbox},
     totals::Counts,
-    wire::Kind,
 };
-use call::HttpResponse;
-use connection::Connection;
-use dial::{Attempt, Dialling};
-use enquiry::Enquiries;
-use exchange::{Answering, Exchange};
-use link::Handshakes;
+use connection::ReadResult;
+use context::{Context, Task};
+use dial::{Dials, Target};
+use exchange::{Exchange, ExchangeError, HttpClient, Purpose};
+use listeners::Listeners;
+use member_lookup::MemberLookup;
 use mio::{Events, Poll, Token, Waker};
-use peer::Peer;
-use pipeline::Post;
-use places::Places;
-use probe::Probe;
-use reader::Reading;
-use request::Asked;
-use serve::Serving;
-use slab::Slab;
-use std::{
-    collections::{BTreeMap, BTreeSet, HashMap, VecDeque},
-    fmt, io,
-    path::PathBuf,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-        mpsc::SyncSender,
-    },
-    time::{Duration, Instant},
-};
+use pipeline::Pipelines;
+use probe::Probes;
+use proto::raftpb::Message;
+use reader::Readers;
+use request::Requests;
+use role::{CloseReason, Role};
+use server::{Handover, Server, Serving};
+use snapshot::Snapshots;
+use std::{io, sync::Arc, time::Duration};
+use writer::Writers;
 
-/// Readiness events taken from the kernel in one turn.
-const EVENTS_PER_TURN: usize = 256;
-/// Bytes read from one connection at once, and how often in one turn.
-const READ_BYTES: usize = 256 << 10;
-const READS_PER_TURN: usize = 4;
-/// How long a request may wait for its answer: etcd's bound for a whole request.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(300);
-
-/// Connections that we make and that are not secure yet; each member has a few.
-const OUTWARD_HANDSHAKES_MAX: usize = 1024;
-
-/// The end of a chunked body.
-const LAST_CHUNK: &[u8] = b"0\r\n\r\n";
-
+/// Limit on readiness events returned by one poll.
+const EVENTS_PER_POLL: usize = 256;
+/// Limit on reads from one connection per iteration, so that a busy connection does not starve the others.
+const READS_PER_ITERATION: usize = 4;
+/// Listener tokens count down from this token; connection tokens count up from 0.
 const WAKER: Token = Token(usize::MAX);
-/// Listeners' tokens count down from the waker's, connections' up from 0.
-const LISTENERS_MAX: usize = 1024;
 
 pub(crate) struct Node {
-    poll: Poll,
-    mailbox: Arc<Mailbox>,
-    sink: EventSink,
-    counts: Arc<Counts>,
-    identity: Arc<Identity>,
-    dial_timeout: Duration,
-    snap_dir: PathBuf,
-    sync_snap_dir: crate::DirectorySync,
-    check: DatabaseCheck,
-    listeners: Vec<Listener>,
-    dialer: Dialer,
-    read_timeout: Duration,
-    write_timeout: Duration,
-    /// With those who come.
-    handshakes: Handshakes,
-    /// How many there are, and may be.
-    greeting: usize,
-    greeting_max: usize,
-    /// With members that we go to: strangers at the door take no place there.
-    outward_handshakes: Handshakes,
-    /// Dialled, and in their handshake with the other side.
-    securing: HashMap<u64, Dialling>,
-    connections: Slab<Connection>,
-    places: Places,
-    scratch: Box<[u8]>,
-    /// Connections with something to read.
-    ready: VecDeque<usize>,
-    peers: BTreeMap<u64, Peer>,
-    removed: BTreeSet<u64>,
-    enquiries: Enquiries,
-    /// Connections without a request, by URL; the youngest last.
-    idle: HashMap<String, Vec<usize>>,
-    /// Attempts that wait for a name's addresses.
-    lookups: HashMap<String, Vec<Attempt>>,
-    /// Requests that wait for the owner's answer.
-    waiting: HashMap<u64, Waiting>,
-    /// The last number given to a request or a snapshot's thread.
-    last_id: u64,
-    requests: usize,
-    snapshot_threads: HashMap<u64, SnapshotThread>,
-    events: Vec<Event>,
-    unreachable: BTreeSet<u64>,
-    told_removed: bool,
-    now: Instant,
-    /// When the clocks must be looked at next, at the latest.
-    due: Instant,
-    /// Something is left to write although its socket would take it.
-    busy: bool,
-    /// Listeners may have more than one turn takes.
-    reaccept: bool,
-}
-
-/// Who waits for an answer.
-enum Waiting {
-    Connection(usize),
-    Receiver(SyncSender<HttpResponse>),
-}
-
-/// A thread that sends or receives a snapshot.
-struct SnapshotThread {
-    /// Ends it soon.
-    stop: Arc<AtomicBool>,
-    /// The other side.
-    peer: u64,
-    sends: bool,
-}
-
-/// What a connection is used for.
-#[derive(Debug)]
-enum Role {
-    /// Accepted: requests of others.
-    Serving(Serving),
-    /// Accepted: a stream that we write.
-    Writing { peer: u64, kind: Kind },
-    /// Dialled, not connected yet.
-    Dialling(Dialling),
-    /// Dialled: a stream that we read, or ask for.
-    Reading(Reading),
-    /// Dialled: a request of ours under way.
-    Answering(Answering),
-    /// Dialled: kept for the next request to this URL.
-    Idle(String),
-    /// Its bytes are looked at right now.
-    Taken,
-}
-
-/// What a connection is wanted for.
-#[derive(Debug)]
-enum Target {
-    Stream { peer: u64, kind: Kind },
-    Exchange(Box<Exchange>),
-}
-
-/// Who asked.
-#[derive(Debug)]
-enum Purpose {
-    Post(Post),
-    Probe(Probe),
-    Request(Box<Asked>),
-    Enquiry,
-}
-
-/// Why a connection ends.
-#[derive(Clone, Debug, PartialEq, Eq)]
-enum Lost {
-    /// The other side ended it.
-    Ended,
-    TimedOut,
-    Error(String),
-}
-
-impl fmt::Display for Lost {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Lost::Ended => "EOF",
-            Lost::TimedOut => "i/o timeout",
-            Lost::Error(error) => error,
-        })
-    }
-}
-
-impl From<io::Error> for Lost {
-    fn from(error: io::Error) -> Lost {
-        Lost::Error(crate::blocking::words(&error))
-    }
+    cx: Context,
+    listeners: Listeners,
+    server: Server,
+    dials: Dials,
+    client: HttpClient,
+    readers: Readers,
+    writers: Writers,
+    pipelines: Pipelines,
+    snapshots: Snapshots,
+    probes: Probes,
+    requests: Requests,
+    member_lookup: MemberLookup,
 }
 
 impl Node {
     pub(crate) fn new(
         config: Config,
-        mut listeners: Vec<Listener>,
+        listeners: Vec<Listener>,
         sink: EventSink,
         check: DatabaseCheck,
         counts: Arc<Counts>,
     ) -> io::Result<Node> {
-        assert!(listeners.len() <= LISTENERS_MAX);
         let poll = Poll::new()?;
-        let waker = Waker::new(poll.registry(), WAKER)?;
-        for (index, listener) in listeners.iter_mut().enumerate() {
-            listener.socket.register(poll.registry(), listener_token(index))?;
-        }
-        let now = Instant::now();
+        let mailbox = Mailbox::new(Waker::new(poll.registry(), WAKER)?);
+        let listeners = Listeners::new(listeners, poll.registry(), config.strangers_max)?;
+        let cx = Context::new(config, poll, mailbox, sink, counts);
         Ok(Node {
-            poll,
-            mailbox: Arc::new(Mailbox::new(waker)),
-            sink,
-            counts,
-            identity: Arc::new(Identity::new(&config)),
-            dial_timeout: config.dial_timeout,
-            snap_dir: config.snap_dir,
-            sync_snap_dir: config.sync_snap_dir,
-            check,
             listeners,
-            dialer: config.dialer,
-            read_timeout: config.read_timeout,
-            write_timeout: config.write_timeout,
-            handshakes: Handshakes::start("peer-tls-in", 1, config.strangers_max, true)?,
-            greeting: 0,
-            greeting_max: config.strangers_max,
-            outward_handshakes: Handshakes::start("peer-tls-out", 1, OUTWARD_HANDSHAKES_MAX, true)?,
-            securing: HashMap::new(),
-            connections: Slab::new(),
-            places: Places::new(config.strangers_max),
-            scratch: vec![0; READ_BYTES].into_boxed_slice(),
-            ready: VecDeque::new(),
-            peers: BTreeMap::new(),
-            removed: BTreeSet::new(),
-            enquiries: Enquiries::new(&config.introducers, now),
-            idle: HashMap::new(),
-            lookups: HashMap::new(),
-            waiting: HashMap::new(),
-            last_id: 0,
-            requests: 0,
-            snapshot_threads: HashMap::new(),
-            events: Vec::new(),
-            unreachable: BTreeSet::new(),
-            told_removed: false,
-            now,
-            due: now,
-            busy: false,
-            reaccept: false,
+            server: Server::default(),
+            dials: Dials::new()?,
+            client: HttpClient::default(),
+            readers: Readers::default(),
+            writers: Writers::default(),
+            pipelines: Pipelines::default(),
+            snapshots: Snapshots::new(check),
+            probes: Probes::default(),
+            requests: Requests::default(),
+            member_lookup: MemberLookup::new(&cx.config.introducers, cx.now),
+            cx,
         })
     }
 
     pub(crate) fn mailbox(&self) -> Arc<Mailbox> {
-        self.mailbox.clone()
+        self.cx.mailbox.clone()
     }
 
-    /// Turns until it is told to stop.
+    /// Runs until [`Command::Stop`] arrives.
     pub(crate) fn run(mut self) {
-        let mut readiness = Events::with_capacity(EVENTS_PER_TURN);
-        loop {
-            let wait = if self.busy || self.reaccept || !self.ready.is_empty() {
-                Duration::ZERO
-            } else {
-                self.due.saturating_duration_since(Instant::now())
-            };
-            match self.poll.poll(&mut readiness, Some(wait)) {
+        let mut readiness = Events::with_capacity(EVENTS_PER_POLL);
+        let (mut running, mut more_to_write) = (true, false);
+        while running {
+            let busy =
+                more_to_write || self.listeners.needs_retry() || self.cx.connections.readable_count() > 0;
+            let timeout = if busy { Duration::ZERO } else { self.cx.time_until_timers() };
+            match self.cx.poll(&mut readiness, timeout) {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
-                result => result.expect("the poll and its arguments are ours"),
+                result => result.expect("poll failed despite valid arguments"),
             }
-            self.now = Instant::now();
             for event in &readiness {
-                self.ready(event);
+                self.on_readiness(event);
+                self.run_tasks();
             }
-            if std::mem::take(&mut self.reaccept) {
-                (0..self.listeners.len()).for_each(|index| self.accept(index));
+            self.listeners.retry(&mut self.cx);
+            self.run_tasks();
+            running = self.execute_all(self.cx.mailbox.take());
+            self.read_all();
+            if self.cx.take_timers_due() {
+                self.run_timers();
             }
-            let letters = self.mailbox.take();
-            let go_on = self.obey(letters);
-            self.read();
-            if self.now >= self.due {
-                self.look_at_clocks();
-            }
-            self.write();
-            self.hand_up();
-            if !go_on {
-                return self.end();
-            }
+            more_to_write = self.write_all();
+            self.cx.outbox.deliver();
         }
+        self.snapshots.cancel_all();
+        self.cx.connections.discard_if(|_| true);
     }
 
-    fn ready(&mut self, event: &mio::event::Event) {
+    fn on_readiness(&mut self, event: &mio::event::Event) {
         let token = event.token();
         if token == WAKER {
             return;
         }
-        if let Some(index) = listener_index(token, self.listeners.len()) {
-            return self.accept(index);
+        if let Some(index) = self.listeners.index_of(token) {
+            return self.listeners.accept(&mut self.cx, index);
         }
         let key = token.0;
         if event.is_writable() || event.is_error() {
-            self.writable(key);
+            self.on_writable(key);
         }
-        let closed = event.is_read_closed() || event.is_error();
-        if (event.is_readable() || closed)
-            && let Some(connection) = self.connections.get_mut(key)
-        {
-            connection.closing |= closed;
-            self.ready.push_back(key);
+        let hung_up = event.is_read_closed() || event.is_error();
+        if event.is_readable() || hung_up {
+            self.cx.connections.mark_readable(key, hung_up);
         }
     }
 
-    /// A connection's socket takes bytes again, or is connected, or has failed.
-    fn writable(&mut self, key: usize) {
-        let Some(connection) = self.connections.get_mut(key) else { return };
+    /// Handles a socket that has buffer space again, has connected, or has failed.
+    fn on_writable(&mut self, key: usize) {
+        let Some(connection) = self.cx.connections.get_mut(key) else { return };
         connection.blocked = false;
         match &connection.role {
-            Role::Dialling(_) => self.dialled(key),
-            // The stream's writer does it, which knows what waits.
+            Role::Dialling(_) => self.dials.on_writable(&mut self.cx, key),
+            // `write_all` flushes streams later in this iteration.
             Role::Writing { .. } => {}
-            _ => self.flush(key),
+            _ => self.cx.flush(key),
         }
     }
 
-    /// Does what the letters say; false: stop.
-    fn obey(&mut self, letters: Letters) -> bool {
-        for to in letters.dropped {
-            self.unreachable.insert(to);
-            self.counts.peer(to, |totals| totals.sent_failures += 1);
+    /// Returns false if the thread must stop after this iteration.
+    fn execute_all(&mut self, inbox: Inbox) -> bool {
+        for to in inbox.dropped {
+            self.cx.outbox.send_failed(to, 1);
         }
-        let mut go_on = true;
-        for command in letters.commands {
-            match command {
-                Command::Send(messages) => messages.into_iter().for_each(|message| self.send(message)),
-                Command::SendSnapshot(message, image) => self.send_snapshot(message, image),
-                Command::AddPeer(id, urls) => self.add_peer(id, &urls),
-                Command::AddRemote(id, urls) => self.add_remote(id, &urls),
-                Command::UpdatePeer(id, urls) => self.update_peer(id, &urls),
-                Command::RemovePeer(id) => self.remove_peer(id),
-                Command::Removed(ids) => self.removed.extend(ids),
-                Command::Request(request) => self.request(request),
-                Command::Respond(id, response) => self.respond(id.0, response),
-                Command::Resolved { host, result } => self.resolved(&host, result),
-                Command::Admitted { stream, remote } => {
-                    self.greeted();
-                    self.welcome(stream, remote);
-                }
-                Command::Dismissed => self.greeted(),
-                Command::Secured { id, result } => self.secured(id, result),
-                Command::SnapshotSent(sent) => self.snapshot_sent(sent),
-                Command::SnapshotSaved(saved) => self.snapshot_saved(saved),
-                Command::SnapshotTaken { thread, from, took } => self.snapshot_taken(thread, from, took),
-                Command::Stop => go_on = false,
-            }
+        let mut running = true;
+        for command in inbox.commands {
+            running &= !matches!(command, Command::Stop);
+            self.execute(command);
+            self.run_tasks();
         }
-        go_on
+        running
     }
 
-    fn respond(&mut self, id: u64, response: HttpResponse) {
-        match self.waiting.remove(&id) {
-            Some(Waiting::Connection(key)) => self.answer(key, &response),
-            Some(Waiting::Receiver(answer)) => {
-                // Its thread may have lost its patience.
-                if answer.try_send(response).is_err() {
-                    log::debug!("a snapshot's sender is gone before its answer");
+    fn execute(&mut self, command: Command) {
+        let cx = &mut self.cx;
+        match command {
+            Command::Send(messages) => messages.into_iter().for_each(|message| self.send(message)),
+            Command::SendSnapshot(message, image) => self.snapshots.send(cx, message, image),
+            Command::AddPeer(id, urls) => self.add_peer(id, &urls),
+            Command::AddRemote(id, urls) => cx.peers.add_remote(id, &urls),
+            Command::UpdatePeer(id, urls) => {
+                if cx.peers.update(id, &urls) {
+                    self.probes.reset(id, cx.now);
                 }
             }
-            None => log::debug!("a request is gone before its answer"),
-        }
-    }
-
-    /// Reads from every ready connection once or a few times.
-    fn read(&mut self) {
-        for _ in 0..self.ready.len() {
-            let Some(key) = self.ready.pop_front() else { break };
-            for turn in 1..=READS_PER_TURN {
-                let Some(connection) = self.connections.get_mut(key) else { break };
-                if matches!(connection.role, Role::Dialling(_)) {
-                    break;
-                }
-                match connection.fill(&mut self.scratch) {
-                    Ok(filled) => {
-                        if !self.came(key, filled.bytes, filled.ended) || !filled.more {
-                            break;
-                        }
-                    }
-                    Err(error) => {
-                        self.lose(key, error.into());
-                        break;
-                    }
-                }
-                if turn == READS_PER_TURN {
-                    self.ready.push_back(key);
+            Command::RemovePeer(id) => self.remove_peer(id),
+            Command::Removed(ids) => cx.peers.mark_removed(ids),
+            Command::Request(request) => self.requests.start(cx, request),
+            Command::Respond(id, response) => {
+                if let Some((key, serving)) = self.server.respond(cx, id, response) {
+                    self.serve(key, serving);
                 }
             }
+            Command::Resolved { host, result } => self.dials.on_resolved(cx, &host, result),
+            Command::IncomingSecured { stream, remote } => {
+                self.listeners.on_handshake_ended();
+                server::add_connection(cx, stream, remote);
+            }
+            Command::IncomingRejected => self.listeners.on_handshake_ended(),
+            Command::OutgoingSecured { id, result } => self.dials.on_handshake_ended(cx, id, result),
+            Command::SnapshotSent(sent) => self.snapshots.on_sent(cx, sent),
+            Command::SnapshotSaved(saved) => self.server.on_snapshot_saved(cx, saved),
+            Command::SnapshotReceiverEnded { thread, from, took } => {
+                self.snapshots.on_receiver_ended(cx, thread, from, took)
+            }
+            Command::Stop => {}
         }
     }
 
-    /// Bytes came, or the end, or neither; false: the connection is gone or another's.
-    fn came(&mut self, key: usize, bytes: usize, ended: bool) -> bool {
-        let connection = &mut self.connections[key];
-        connection.ended |= ended;
-        let role = std::mem::replace(&mut connection.role, Role::Taken);
-        let alive = match role {
-            Role::Serving(serving) if bytes > 0 => self.serve(key, serving),
-            Role::Reading(reading) if bytes > 0 => {
-                connection.deadline = Some(self.now + self.read_timeout);
-                self.read_stream(key, reading)
+    fn add_peer(&mut self, id: u64, urls: &[String]) {
+        if self.cx.peers.add(id, urls) {
+            self.readers.add(&mut self.cx, id);
+            self.probes.reset(id, self.cx.now);
+        }
+    }
+
+    fn remove_peer(&mut self, id: u64) {
+        self.snapshots.cancel(id);
+        self.dials.cancel(id);
+        self.readers.remove(id);
+        self.writers.remove(id);
+        self.pipelines.remove(id);
+        self.probes.remove(id);
+        self.cx.connections.discard_if(|role| role.peer() == Some(id));
+        self.cx.peers.remove(&mut self.cx.outbox, id);
+    }
+
+    /// Queues a message on a suitable open stream, or else on the pipeline.
+    fn send(&mut self, message: Message) {
+        let (to, from, kind) = (message.to(), message.from(), message.r#type());
+        if to == 0 {
+            return;
+        }
+        let cx = &mut self.cx;
+        let queued = if let Some(writer) = self.writers.select(to, kind) {
+            writer.push(message)
+        } else if cx.peers.contains(to) {
+            self.pipelines.push(message)
+        } else {
+            log::debug!(
+                "type" = kind.as_str_name(), "unknown-target-peer-id":% = hex(to);
+                "ignored message send request; unknown remote peer target"
+            );
+            return;
+        };
+        if !queued {
+            let active = cx.peers.is_active(to);
+            if !cx.outbox.is_unreachable(to) {
+                log::warn!(
+                    "message-type" = kind.as_str_name(), "local-member-id":% = hex(cx.identity.member_id),
+                    "from":% = hex(from), "remote-peer-id":% = hex(to), "remote-peer-active" = active;
+                    "dropped internal Raft message since sending buffer is full"
+                );
             }
-            Role::Answering(answering) => return self.read_answer(key, answering, bytes, ended),
-            Role::Writing { .. } => {
-                // Nobody says anything here after the request.
+            cx.outbox.message_dropped(to, kind);
+        }
+    }
+
+    fn read_all(&mut self) {
+        for _ in 0..self.cx.connections.readable_count() {
+            let Some(key) = self.cx.connections.pop_readable() else { break };
+            if (0..READS_PER_ITERATION).all(|_| self.read(key)) {
+                self.cx.connections.mark_readable(key, false);
+            }
+        }
+    }
+
+    /// Reads from a connection once. Returns true if it should be read again.
+    fn read(&mut self, key: usize) -> bool {
+        let again = match self.cx.connections.read(key) {
+            None => false,
+            Some(Ok(read)) => self.on_input(key, read) && read.more,
+            Some(Err(error)) => {
+                self.cx.close(key, error.into());
+                false
+            }
+        };
+        self.run_tasks();
+        again
+    }
+
+    /// Passes input to the component that uses the connection. Returns false if it closed or released the connection.
+    fn on_input(&mut self, key: usize, read: ReadResult) -> bool {
+        let cx = &mut self.cx;
+        let connection = &mut cx.connections[key];
+        connection.eof |= read.eof;
+        let open = match connection.role.take() {
+            Role::Serving(serving) if read.bytes > 0 => self.serve(key, serving),
+            Role::Reading(reading) if read.bytes > 0 => self.readers.on_input(cx, key, reading),
+            Role::Requesting(requesting) => return self.client.on_input(cx, key, requesting, read),
+            role @ Role::Writing { .. } => {
+                // The reader of a stream has nothing to send after its request.
                 connection.input.clear();
                 connection.role = role;
                 true
             }
-            Role::Idle(_) if bytes > 0 => {
+            role @ Role::Idle(_) if read.bytes > 0 => {
                 connection.role = role;
-                self.lose(key, Lost::Error("unsolicited response".into()));
+                cx.close(key, CloseReason::Error("unsolicited response".into()));
                 false
             }
             role => {
@@ -431,122 +314,99 @@ impl Node {
                 true
             }
         };
-        if alive && ended && !may_be_silent(&self.connections[key]) {
-            self.lose(key, Lost::Ended);
+        if open && read.eof && !self.cx.connections[key].role.allows_half_close() {
+            self.cx.close(key, CloseReason::Eof);
             return false;
         }
-        alive
+        open
     }
 
-    /// Writes a connection's output.
-    fn flush(&mut self, key: usize) {
-        let Some(connection) = self.connections.get_mut(key) else { return };
-        match connection.flush() {
-            Ok(written) => {
-                if written > 0 && !matches!(connection.role, Role::Serving(Serving::Waiting { .. })) {
-                    connection.deadline = Some(self.now + self.write_timeout);
+    /// Serves the buffered requests of a connection. Returns false if it was closed or moved to a snapshot thread.
+    fn serve(&mut self, key: usize, serving: Serving) -> bool {
+        let cx = &mut self.cx;
+        match self.server.serve(cx, key, serving) {
+            Some(Handover::Stream { peer, kind }) => self.writers.attach(cx, key, peer, kind),
+            Some(Handover::Snapshot { head, sender }) => {
+                if let Err(response) = self.snapshots.receive(cx, key, &head, sender) {
+                    let closing = server::queue_response(cx, key, &response, head.manner.last());
+                    return self.serve(key, closing);
                 }
-                if connection.output.is_empty() {
-                    self.written(key);
-                }
             }
-            Err(error) => self.lose(key, error.into()),
+            None => {}
         }
+        cx.connections.contains(key)
     }
 
-    /// All of a connection's output is written.
-    fn written(&mut self, key: usize) {
-        let connection = &mut self.connections[key];
-        match &connection.role {
-            Role::Serving(Serving::Closing { lingering: false }) => self.linger(key),
-            Role::Answering(answering) => {
-                connection.deadline = Some(answering.deadline(self.now, self.read_timeout))
-            }
-            _ => {}
+    /// Checks all timers together whenever the earliest is due. A cluster has few enough that a scan is cheap.
+    fn run_timers(&mut self) {
+        self.listeners.schedule_retry();
+        for key in self.cx.expired_connections() {
+            // Closing an earlier connection may have reused this one for another request.
+            self.cx.close_if_expired(key);
+            self.run_tasks();
         }
-        self.watch_deadline(key);
+        self.dials.expire_lookups(&mut self.cx);
+        self.run_tasks();
+        self.readers.dial_due(&mut self.cx);
+        self.run_tasks();
+        self.writers.send_heartbeats(&mut self.cx);
+        self.run_tasks();
+        self.probes.run_due(&mut self.cx);
+        self.run_tasks();
     }
 
-    /// Posts and streams take what waits for them.
-    fn write(&mut self) {
-        self.busy = false;
-        let ids: Vec<u64> = self.peers.keys().copied().collect();
-        for id in ids {
-            self.pump_writers(id);
-            self.pump_pipeline(id);
+    /// Sends queued messages. Returns true if a stream reached its limit for this iteration and may have more.
+    fn write_all(&mut self) -> bool {
+        let more = self.writers.write(&mut self.cx);
+        self.run_tasks();
+        // A POST that fails immediately frees capacity for the next one.
+        while self.pipelines.post_next(&mut self.cx) {
+            self.run_tasks();
         }
+        more
     }
 
-    fn hand_up(&mut self) {
-        self.events.extend(std::mem::take(&mut self.unreachable).into_iter().map(Event::Unreachable));
-        if !self.events.is_empty() {
-            (self.sink)(std::mem::take(&mut self.events));
-        }
-    }
-
-    /// Closes a connection and lets whoever used it know.
-    fn lose(&mut self, key: usize, lost: Lost) {
-        let Some(connection) = self.forget(key) else { return };
-        match connection.role {
-            Role::Serving(Serving::Waiting { id, .. }) => drop(self.waiting.remove(&id)),
-            Role::Serving(_) => {}
-            Role::Writing { peer, kind } => self.writer_lost(peer, kind, key, &lost),
-            Role::Dialling(dialling) => self.dial_lost(dialling, &lost),
-            Role::Reading(reading) => self.reader_lost(reading, &lost),
-            Role::Answering(answering) => self.exchange_lost(answering, &lost),
-            Role::Idle(authority) => self.forget_idle(&authority, key),
-            Role::Taken => unreachable!("a connection is lost by whoever has its role"),
-        }
-    }
-
-    /// Closes a connection that nobody uses any more. A stream of ours ends as its reader expects it to.
-    fn drop_connection(&mut self, key: usize) {
-        let Some(mut connection) = self.forget(key) else { return };
-        if matches!(connection.role, Role::Writing { .. }) {
-            connection.output.extend_from_slice(LAST_CHUNK);
-            if let Err(error) = connection.flush() {
-                log::debug!(error:% = error; "failed to end a stream");
+    fn run_tasks(&mut self) {
+        while let Some(task) = self.cx.next_task() {
+            let cx = &mut self.cx;
+            match task {
+                Task::Dial { target, endpoint } => self.dials.start(cx, target, endpoint),
+                Task::Dialled { target: Target::Stream { peer, kind }, endpoint, result } => match result {
+                    Ok(key) => reader::request_stream(cx, key, peer, kind, endpoint),
+                    Err(error) => self.readers.on_open_failed(cx, peer, kind, &endpoint, &error),
+                },
+                Task::Dialled { target: Target::Exchange(exchange), result, .. } => match result {
+                    Ok(key) => exchange.send(cx, key, false),
+                    Err(error) => self.on_exchange_done(*exchange, Err(ExchangeError::Error(error))),
+                },
+                Task::Exchange(exchange) => self.client.start(cx, exchange),
+                Task::ExchangeDone(exchange, result) => self.on_exchange_done(exchange, result),
+                Task::Closed { key, role, reason } => self.on_closed(key, role, &reason),
+                Task::LookUpMembers => self.member_lookup.start(cx),
             }
         }
     }
 
-    /// Takes a connection out of the poll, with the place it had.
-    fn forget(&mut self, key: usize) -> Option<Connection> {
-        let mut connection = self.connections.try_remove(key)?;
-        connection.socket.deregister(self.poll.registry());
-        if let Some(place) = connection.place {
-            self.places.leave(place);
-        }
-        Some(connection)
-    }
-
-    fn next_id(&mut self) -> u64 {
-        self.last_id += 1;
-        self.last_id
-    }
-
-    fn end(mut self) {
-        for thread in self.snapshot_threads.values() {
-            thread.stop.store(true, Ordering::Relaxed);
-        }
-        let keys: Vec<usize> = self.connections.iter().map(|(key, _)| key).collect();
-        for key in keys {
-            self.drop_connection(key);
+    fn on_exchange_done(&mut self, exchange: Exchange, result: Result<Answer, ExchangeError>) {
+        let (cx, endpoint) = (&mut self.cx, &exchange.endpoint);
+        match exchange.purpose {
+            Purpose::Post(post) => self.pipelines.on_result(cx, &post, endpoint, result),
+            Purpose::Probe(probe) => self.probes.on_result(cx.now, &probe, endpoint, result),
+            Purpose::Request(pending) => self.requests.on_result(cx, *pending, result),
+            Purpose::MemberLookup => self.member_lookup.on_result(cx, endpoint, result),
         }
     }
-}
 
-/// True for a connection whose other side may be silent for good.
-fn may_be_silent(connection: &Connection) -> bool {
-    // A client may end its direction and still wait for its answer.
-    matches!(connection.role, Role::Serving(Serving::Waiting { .. } | Serving::Closing { lingering: false }))
-}
-
-fn listener_token(index: usize) -> Token {
-    Token(WAKER.0 - 1 - index)
-}
-
-fn listener_index(token: Token, listeners: usize) -> Option<usize> {
-    let index = WAKER.0 - 1 - token.0;
-    (index < listeners).then_some(index)
+    fn on_closed(&mut self, key: usize, role: Role, reason: &CloseReason) {
+        let cx = &mut self.cx;
+        match role {
+            Role::Serving(serving) => self.server.on_closed(&serving),
+            Role::Writing { peer, kind } => self.writers.on_closed(cx, key, peer, kind, reason),
+            Role::Dialling(dialling) => dialling.on_closed(cx, reason),
+            Role::Reading(reading) => self.readers.on_closed(cx, reading, reason),
+            Role::Requesting(requesting) => requesting.on_closed(cx, reason),
+            Role::Idle(url) => self.client.remove_idle(&url, key),
+            Role::Taken => unreachable!("a component restores the role before it closes a connection"),
+        }
+    }
 }

@@ -1,23 +1,31 @@
-//! Messages posted one by one: for members whose streams are not open, and remotes. Never a snapshot with its
-//! database.
+//! Sends each message as its own POST request, to remotes and to members without an open stream.
 
 use super::{
-    Node, Purpose,
-    exchange::{Exchange, Failure},
-    peer::POSTS_MAX,
+    context::{Context, Task},
+    exchange::{Exchange, ExchangeError, Purpose},
 };
-use crate::{Answer, Event, endpoint::Endpoint, verdict::Verdict};
+use crate::{Answer, Event, endpoint::Endpoint, post_error::PostError};
 use bytes::BytesMut;
 use link::http1::{Framing, put_request};
-use proto::{Message as _, raftpb::MessageType};
-use std::time::Duration;
+use proto::{
+    Message as _,
+    raftpb::{Message, MessageType},
+};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    time::Duration,
+};
 
-/// For one post, however steadily its bytes move.
+/// Limit on messages queued for one member.
+const QUEUED_MAX: usize = 64;
+/// Limit on requests in flight to one member.
+const IN_FLIGHT_MAX: usize = 4;
+/// Time limit for one request, even if it makes steady progress.
 const POST_TIMEOUT: Duration = Duration::from_secs(60);
-/// Answers hold a line of text.
-const ANSWER_BYTES_MAX: usize = 64 << 10;
+/// Limit on a response body, which normally is at most one line of text.
+const RESPONSE_BYTES_MAX: usize = 64 << 10;
 
-/// A message on its way.
+/// A message in flight.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Post {
     pub(super) peer: u64,
@@ -25,56 +33,106 @@ pub(super) struct Post {
     bytes: u64,
 }
 
-impl Node {
-    pub(super) fn pump_pipeline(&mut self, id: u64) {
-        while let Some(peer) = self.peers.get_mut(&id)
-            && peer.pipeline.posting < POSTS_MAX
-            && let Some(message) = peer.pipeline.queue.pop_front()
-        {
-            peer.pipeline.posting += 1;
-            let endpoint = peer.urls.pick().clone();
-            let bytes = message.encoded_len();
-            let mut request = BytesMut::new();
-            let headers = ["Content-Type: application/protobuf\r\n", &self.identity.headers];
-            let framing = Framing::Length(bytes as u64);
-            put_request(&mut request, "POST", "/raft", endpoint.authority(), &headers, framing);
-            message.encode(&mut request).expect("a BytesMut grows");
-            let post = Post { peer: id, kind: message.r#type(), bytes: bytes as u64 };
-            self.exchange(Exchange {
-                purpose: Purpose::Post(post),
-                endpoint,
-                request: request.freeze(),
-                response_bytes_max: ANSWER_BYTES_MAX,
-                deadline: self.now + POST_TIMEOUT,
-                patient: false,
-            });
+#[derive(Default)]
+pub(super) struct Pipelines {
+    by_peer: BTreeMap<u64, Pipeline>,
+}
+
+#[derive(Default)]
+struct Pipeline {
+    queue: VecDeque<Message>,
+    in_flight: usize,
+}
+
+impl Pipelines {
+    /// Queues a message for a known member. Returns false if the queue is full.
+    pub(super) fn push(&mut self, message: Message) -> bool {
+        let queue = &mut self.by_peer.entry(message.to()).or_default().queue;
+        if queue.len() >= QUEUED_MAX {
+            return false;
         }
+        queue.push_back(message);
+        true
     }
 
-    pub(super) fn posted(&mut self, post: &Post, endpoint: &Endpoint, result: Result<Answer, Failure>) {
-        let Some(peer) = self.peers.get_mut(&post.peer) else { return };
-        peer.pipeline.posting -= 1;
+    pub(super) fn remove(&mut self, id: u64) {
+        self.by_peer.remove(&id);
+    }
+
+    /// Starts the request for one queued message. Returns false if none can be started.
+    pub(super) fn post_next(&mut self, cx: &mut Context) -> bool {
+        for (&id, pipeline) in &mut self.by_peer {
+            if pipeline.in_flight < IN_FLIGHT_MAX
+                && let Some(message) = pipeline.queue.pop_front()
+                && let Some(endpoint) = cx.peers.endpoint(id)
+            {
+                pipeline.in_flight += 1;
+                post(cx, &message, endpoint);
+                return true;
+            }
+        }
+        false
+    }
+
+    pub(super) fn on_result(
+        &mut self,
+        cx: &mut Context,
+        post: &Post,
+        endpoint: &Endpoint,
+        result: Result<Answer, ExchangeError>,
+    ) {
+        let to = post.peer;
+        let Some(pipeline) = self.by_peer.get_mut(&to) else { return };
+        pipeline.in_flight -= 1;
         let result = match result {
-            Ok(answer) => Verdict::of(&answer, endpoint, "/raft", post.peer, &self.identity),
-            Err(failure) => Err(Verdict::Failed(failure.to_string())),
+            Ok(response) => PostError::check(&response, endpoint, "/raft", to, &cx.identity),
+            Err(error) => Err(PostError::Failed(error.to_string())),
         };
-        let Err(verdict) = result else {
-            self.activate(post.peer);
-            self.counts.peer(post.peer, |totals| totals.sent_bytes += post.bytes);
+        let Err(error) = result else {
+            cx.peers.activate(&mut cx.outbox, to);
+            cx.counts.peer(to, |totals| totals.sent_bytes += post.bytes);
             if post.kind == MessageType::MsgSnap {
-                self.events.push(Event::SnapshotSent {
-                    to: post.peer,
-                    delivered: true,
-                    took: Duration::ZERO,
-                });
+                cx.outbox.push(Event::SnapshotSent { to, delivered: true, took: Duration::ZERO });
             }
             return;
         };
-        peer.urls.unreachable(endpoint);
-        if verdict == Verdict::Removed {
-            self.tell_removed();
+        cx.peers.endpoint_failed(to, endpoint);
+        if error == PostError::Removed {
+            cx.outbox.local_member_removed();
         }
-        self.deactivate(post.peer, "pipeline", "write", &verdict.to_string());
-        self.dropped(post.peer, post.kind, 1);
+        cx.peers.deactivate(&mut cx.outbox, to, "pipeline", "write", &error.to_string());
+        cx.outbox.message_dropped(to, post.kind);
+    }
+}
+
+fn post(cx: &mut Context, message: &Message, endpoint: Endpoint) {
+    let bytes = message.encoded_len() as u64;
+    let mut request = BytesMut::new();
+    let headers = ["Content-Type: application/protobuf\r\n", &cx.identity.headers];
+    put_request(&mut request, "POST", "/raft", endpoint.authority(), &headers, Framing::Length(bytes));
+    message.encode(&mut request).expect("a BytesMut grows");
+    cx.queue(Task::Exchange(Exchange {
+        purpose: Purpose::Post(Post { peer: message.to(), kind: message.r#type(), bytes }),
+        endpoint,
+        request: request.freeze(),
+        response_bytes_max: RESPONSE_BYTES_MAX,
+        deadline: cx.now + POST_TIMEOUT,
+        uses_read_timeout: true,
+    }));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_member_has_a_bounded_queue() {
+        let mut pipelines = Pipelines::default();
+        let message = |to| Message { to: Some(to), ..Message::default() };
+        for _ in 0..QUEUED_MAX {
+            assert!(pipelines.push(message(2)));
+        }
+        assert!(!pipelines.push(message(2)));
+        assert!(pipelines.push(message(3)));
     }
 }

@@ -1,79 +1,86 @@
-//! The owner's requests to other members, one URL after the other. Never interprets a status.
+//! Sends the main loop's requests to other members. Tries the URLs in order until one responds, with any status.
 
 use super::{
-    Node, Purpose,
-    exchange::{Exchange, Failure},
+    context::{Context, Task},
+    exchange::{Exchange, ExchangeError, Purpose},
 };
 use crate::{Answer, Event, REQUESTS_MAX, Request, RequestError, endpoint::Endpoint};
 use bytes::BytesMut;
 use link::http1::{Framing, put_request};
 use std::{fmt::Write, time::Instant};
 
-/// A request that has no answer yet.
-#[derive(Debug)]
-pub(super) struct Asked {
-    request: Request,
-    deadline: Instant,
-    /// URLs tried.
-    tried: usize,
+#[derive(Default)]
+pub(super) struct Requests {
+    in_flight: usize,
 }
 
-impl Node {
-    pub(super) fn request(&mut self, request: Request) {
-        if self.requests >= REQUESTS_MAX {
-            return self
-                .events
-                .push(Event::Response { token: request.token, result: Err(RequestError::TooMany) });
+#[derive(Debug)]
+pub(super) struct PendingRequest {
+    request: Request,
+    deadline: Instant,
+    urls_tried: usize,
+}
+
+impl Requests {
+    pub(super) fn start(&mut self, cx: &mut Context, request: Request) {
+        if self.in_flight >= REQUESTS_MAX {
+            cx.outbox.push(Event::Response { token: request.token, result: Err(RequestError::TooMany) });
+            return;
         }
-        self.requests += 1;
-        let deadline = self.now + request.timeout;
-        self.ask(Asked { request, deadline, tried: 0 }, Failure::Error("no valid urls given".into()));
+        self.in_flight += 1;
+        let pending = PendingRequest { deadline: cx.now + request.timeout, request, urls_tried: 0 };
+        self.try_next_url(cx, pending, ExchangeError::Error("no valid urls given".into()));
     }
 
-    /// Tries the next URL. `last` is why the one before failed.
-    fn ask(&mut self, mut asked: Asked, mut last: Failure) {
-        while let Some(url) = asked.request.urls.get(asked.tried)
-            && last != Failure::TooLarge
-            && self.now < asked.deadline
+    /// Fails the request with `last_error` if no URL is left.
+    fn try_next_url(&mut self, cx: &mut Context, mut pending: PendingRequest, mut last_error: ExchangeError) {
+        while let Some(url) = pending.request.urls.get(pending.urls_tried)
+            && last_error != ExchangeError::TooLarge
+            && cx.now < pending.deadline
         {
-            asked.tried += 1;
+            pending.urls_tried += 1;
             let endpoint = match Endpoint::parse(url) {
                 Ok(endpoint) => endpoint,
                 Err(error) => {
-                    last = Failure::Error(error);
+                    last_error = ExchangeError::Error(error);
                     continue;
                 }
             };
-            return self.exchange(Exchange {
-                request: asked.bytes(&endpoint).freeze(),
+            return cx.queue(Task::Exchange(Exchange {
+                request: pending.encode(&endpoint).freeze(),
                 endpoint,
-                response_bytes_max: asked.request.response_bytes_max,
-                deadline: asked.deadline,
-                patient: true,
-                purpose: Purpose::Request(Box::new(asked)),
-            });
+                response_bytes_max: pending.request.response_bytes_max,
+                deadline: pending.deadline,
+                uses_read_timeout: false,
+                purpose: Purpose::Request(Box::new(pending)),
+            }));
         }
-        if self.now >= asked.deadline {
-            last = Failure::TimedOut;
+        if cx.now >= pending.deadline {
+            last_error = ExchangeError::TimedOut;
         }
-        self.finish(asked.request.token, Err(last.into()));
+        self.finish(cx, pending.request.token, Err(last_error.into()));
     }
 
-    pub(super) fn asked(&mut self, asked: Asked, result: Result<Answer, Failure>) {
+    pub(super) fn on_result(
+        &mut self,
+        cx: &mut Context,
+        pending: PendingRequest,
+        result: Result<Answer, ExchangeError>,
+    ) {
         match result {
-            Ok(answer) => self.finish(asked.request.token, Ok(answer)),
-            Err(failure) => self.ask(asked, failure),
+            Ok(response) => self.finish(cx, pending.request.token, Ok(response)),
+            Err(error) => self.try_next_url(cx, pending, error),
         }
     }
 
-    fn finish(&mut self, token: u64, result: Result<Answer, RequestError>) {
-        self.requests -= 1;
-        self.events.push(Event::Response { token, result });
+    fn finish(&mut self, cx: &mut Context, token: u64, result: Result<Answer, RequestError>) {
+        self.in_flight -= 1;
+        cx.outbox.push(Event::Response { token, result });
     }
 }
 
-impl Asked {
-    fn bytes(&self, endpoint: &Endpoint) -> BytesMut {
+impl PendingRequest {
+    fn encode(&self, endpoint: &Endpoint) -> BytesMut {
         let Request { method, path, headers, body, .. } = &self.request;
         let mut lines = String::new();
         for (name, value) in headers {

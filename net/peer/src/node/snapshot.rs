@@ -1,20 +1,18 @@
-//! Snapshots from the thread's side: who sends or receives one, and what comes of it.
+//! Starts, limits and cancels the threads that transfer snapshots, and reports their results.
 
-use super::{
-    Node, Role, SnapshotThread, Waiting,
-    serve::{Serving, rejection},
-};
+use super::{context::Context, role::Role};
 use crate::{
-    Event, Image, RequestId,
+    DatabaseCheck, Event, Image,
     identity::hex,
     mailbox::Command,
-    snapshot::{Receiver, Saved, Sender, Sent},
-    verdict::Verdict,
+    post_error::PostError,
+    snapshot::{Receiver, Sender, Sent},
 };
-use call::http::text_error;
+use call::{HttpResponse, http::text_error};
 use link::http1::RequestHead;
 use proto::raftpb::{Message, MessageType};
 use std::{
+    collections::HashMap,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -23,103 +21,117 @@ use std::{
     time::Duration,
 };
 
-/// Snapshots on their way at once, out and in. Each has a thread.
+/// Limit on concurrent outgoing snapshots. Each has its own thread.
 const SENT_MAX: usize = 16;
+/// Limit on concurrent incoming snapshots. Each has its own thread.
 const RECEIVED_MAX: usize = 8;
 
-impl Node {
-    pub(super) fn send_snapshot(&mut self, message: Message, image: Image) {
+pub(super) struct Snapshots {
+    check: DatabaseCheck,
+    threads: HashMap<u64, SnapshotThread>,
+    last_id: u64,
+}
+
+struct SnapshotThread {
+    /// Setting this flag makes the thread's socket operations fail.
+    stop: Arc<AtomicBool>,
+    peer: u64,
+    sends: bool,
+}
+
+impl Snapshots {
+    pub(super) fn new(check: DatabaseCheck) -> Snapshots {
+        Snapshots { check, threads: HashMap::new(), last_id: 0 }
+    }
+
+    pub(super) fn send(&mut self, cx: &mut Context, message: Message, image: Image) {
         let to = message.to();
-        let member = self.peers.get(&to).filter(|peer| peer.streams.is_some());
-        let sending = self.snapshot_threads.values().filter(|thread| thread.sends).count();
-        let Some(peer) = member.filter(|_| sending < SENT_MAX) else {
+        let endpoint = cx.peers.endpoint(to).filter(|_| cx.peers.is_listed(to));
+        let sending = self.threads.values().filter(|thread| thread.sends).count();
+        let Some(endpoint) = endpoint.filter(|_| sending < SENT_MAX) else {
             log::warn!("remote-peer-id":% = hex(to); "ignored snapshot; unknown remote peer, or too many snapshots");
-            return self.dropped(to, MessageType::MsgSnap, 1);
+            return cx.outbox.message_dropped(to, MessageType::MsgSnap);
         };
-        let endpoint = peer.urls.pick().clone();
-        let (thread, stop) = self.snapshot_thread(to, true);
+        let (thread, stop) = self.add_thread(to, true);
         let sender = Sender {
             thread,
             stop,
             endpoint,
-            dialer: self.dialer.clone(),
+            dialer: cx.config.dialer.clone(),
             message,
             image,
-            identity: self.identity.clone(),
-            dial_timeout: self.dial_timeout,
+            identity: cx.identity.clone(),
+            dial_timeout: cx.config.dial_timeout,
         };
-        let mailbox = self.mailbox.clone();
-        self.counts.peer(to, |totals| *totals.snapshots_sending.get_or_insert_default() += 1);
+        let mailbox = cx.mailbox.clone();
+        cx.counts.peer(to, |totals| *totals.snapshots_sending.get_or_insert_default() += 1);
         let spawned = thread::Builder::new()
             .name("peer-snap-send".into())
             .spawn(move || mailbox.post(Command::SnapshotSent(sender.run())));
         if let Err(error) = spawned {
             log::error!(error:% = error; "failed to start a thread for a snapshot");
-            self.snapshot_thread_ended(thread);
-            self.dropped(to, MessageType::MsgSnap, 1);
+            self.remove_thread(cx, thread);
+            cx.outbox.message_dropped(to, MessageType::MsgSnap);
         }
     }
 
-    pub(super) fn snapshot_sent(&mut self, sent: Sent) {
+    pub(super) fn on_sent(&mut self, cx: &mut Context, sent: Sent) {
         let Sent { thread, to, endpoint, bytes, took, result } = sent;
-        self.snapshot_thread_ended(thread);
+        self.remove_thread(cx, thread);
         let delivered = result.is_ok();
         match result {
             Ok(()) => {
-                self.activate(to);
-                self.counts.peer(to, |totals| {
+                cx.peers.activate(&mut cx.outbox, to);
+                cx.counts.peer(to, |totals| {
                     totals.sent_bytes += bytes;
                     totals.snapshots_sent += 1;
                 });
             }
-            Err(verdict) => {
-                if verdict == Verdict::Removed {
-                    self.tell_removed();
+            Err(error) => {
+                if error == PostError::Removed {
+                    cx.outbox.local_member_removed();
                 }
-                if let Some(peer) = self.peers.get_mut(&to) {
-                    peer.urls.unreachable(&endpoint);
-                }
-                self.deactivate(to, "sendMsgSnap", "post", &verdict.to_string());
-                self.unreachable.insert(to);
-                self.counts.peer(to, |totals| {
+                cx.peers.endpoint_failed(to, &endpoint);
+                cx.peers.deactivate(&mut cx.outbox, to, "sendMsgSnap", "post", &error.to_string());
+                cx.outbox.mark_unreachable(to);
+                cx.counts.peer(to, |totals| {
                     totals.sent_failures += 1;
                     totals.snapshot_send_failures += 1;
                 });
             }
         }
-        self.events.push(Event::SnapshotSent { to, delivered, took });
+        cx.outbox.push(Event::SnapshotSent { to, delivered, took });
     }
 
-    /// Gives a connection whose snapshot begins to a thread of its own, or refuses it without one.
-    pub(super) fn receive_snapshot(
+    /// Moves the connection of a snapshot request to a new thread. At the thread limit, leaves the connection in place
+    /// and returns the response that rejects the request.
+    pub(super) fn receive(
         &mut self,
+        cx: &mut Context,
         key: usize,
         head: &RequestHead,
         sender: u64,
-    ) -> Option<Serving> {
-        // A member sends one at a time: it has given up the one before.
-        for thread in self.snapshot_threads.values().filter(|thread| !thread.sends && thread.peer == sender) {
-            thread.stop.store(true, Ordering::Relaxed);
-        }
-        if self.snapshot_threads.values().filter(|thread| !thread.sends).count() >= RECEIVED_MAX {
+    ) -> Result<(), HttpResponse> {
+        // A member sends one snapshot at a time, so it has abandoned any earlier transfer.
+        self.cancel_if(|thread| !thread.sends && thread.peer == sender);
+        if self.threads.values().filter(|thread| !thread.sends).count() >= RECEIVED_MAX {
             log::warn!("remote-snapshot-sender-id":% = hex(sender); "refused a snapshot; too many are coming in");
-            self.counts.peer(sender, |totals| totals.snapshot_receive_failures += 1);
-            let refusal = text_error(500, "failed to save KV snapshot (too many snapshots)");
-            return Some(self.put_answer(key, &refusal, head.manner.last()));
+            cx.counts.peer(sender, |totals| totals.snapshot_receive_failures += 1);
+            return Err(text_error(500, "failed to save KV snapshot (too many snapshots)"));
         }
-        let mut connection = self.forget(key).expect("its head was just read");
+        let mut connection = cx.connections.remove(key).expect("its head was just read");
         assert!(matches!(connection.role, Role::Taken), "its head was just read");
         let stream = match connection.socket.into_blocking() {
             Ok(stream) => stream,
             Err(error) => {
                 log::warn!(error:% = error; "failed to give a connection to its thread");
-                return None;
+                return Ok(());
             }
         };
         if head.expects_continue && connection.input.is_empty() {
             connection.output.extend_from_slice(b"HTTP/1.1 100 Continue\r\n\r\n");
         }
-        let (thread, stop) = self.snapshot_thread(sender, false);
+        let (thread, stop) = self.add_thread(sender, false);
         let receiver = Receiver {
             stop,
             stream: Some(stream),
@@ -128,54 +140,63 @@ impl Node {
             framing: head.framing,
             input: connection.input,
             output: connection.output,
-            directory: self.snap_dir.clone(),
-            sync_directory: self.sync_snap_dir,
+            directory: cx.config.snap_dir.clone(),
+            sync_directory: cx.config.sync_snap_dir,
             check: self.check.clone(),
-            identity: self.identity.clone(),
-            counts: self.counts.clone(),
+            identity: cx.identity.clone(),
+            counts: cx.counts.clone(),
         };
-        let mailbox = self.mailbox.clone();
+        let mailbox = cx.mailbox.clone();
         let spawned = thread::Builder::new().name("peer-snap-recv".into()).spawn(move || {
             let took = receiver.run(|saved| mailbox.post(Command::SnapshotSaved(saved)));
-            mailbox.post(Command::SnapshotTaken { thread, from: sender, took });
+            mailbox.post(Command::SnapshotReceiverEnded { thread, from: sender, took });
         });
         if let Err(error) = spawned {
             log::error!(error:% = error; "failed to start a thread for a snapshot");
-            self.snapshot_thread_ended(thread);
+            self.remove_thread(cx, thread);
         }
-        None
+        Ok(())
     }
 
-    /// A database is on disk; its message may go up.
-    pub(super) fn snapshot_saved(&mut self, saved: Saved) {
-        let Saved { message, answer } = saved;
-        if let Err(rejected) = self.examine_ends(&message) {
-            if answer.try_send(rejection(rejected)).is_err() {
-                log::debug!("a snapshot's sender is gone before its answer");
-            }
-            return;
-        }
-        let id = self.next_id();
-        self.waiting.insert(id, Waiting::Receiver(answer));
-        self.events.push(Event::SnapshotReceived { message: Box::new(message), answer: RequestId(id) });
-    }
-
-    pub(super) fn snapshot_taken(&mut self, thread: u64, from: u64, took: Option<Duration>) {
-        self.snapshot_thread_ended(thread);
+    pub(super) fn on_receiver_ended(
+        &mut self,
+        cx: &mut Context,
+        thread: u64,
+        from: u64,
+        took: Option<Duration>,
+    ) {
+        self.remove_thread(cx, thread);
         if let Some(took) = took {
-            self.events.push(Event::SnapshotTaken { from, took });
+            cx.outbox.push(Event::SnapshotTaken { from, took });
         }
     }
 
-    fn snapshot_thread(&mut self, peer: u64, sends: bool) -> (u64, Arc<AtomicBool>) {
-        let (thread, stop) = (self.next_id(), Arc::new(AtomicBool::new(false)));
-        self.snapshot_threads.insert(thread, SnapshotThread { stop: stop.clone(), peer, sends });
-        (thread, stop)
+    /// Cancels all transfers to and from a member.
+    pub(super) fn cancel(&self, id: u64) {
+        self.cancel_if(|thread| thread.peer == id);
     }
 
-    fn snapshot_thread_ended(&mut self, thread: u64) {
-        if let Some(SnapshotThread { peer, sends: true, .. }) = self.snapshot_threads.remove(&thread) {
-            self.counts.peer(peer, |totals| {
+    pub(super) fn cancel_all(&self) {
+        self.cancel_if(|_| true);
+    }
+
+    fn cancel_if(&self, matches: impl Fn(&SnapshotThread) -> bool) {
+        for thread in self.threads.values().filter(|thread| matches(thread)) {
+            thread.stop.store(true, Ordering::Relaxed);
+        }
+    }
+
+    /// Returns the ID and the stop flag for a new thread.
+    fn add_thread(&mut self, peer: u64, sends: bool) -> (u64, Arc<AtomicBool>) {
+        self.last_id += 1;
+        let stop = Arc::new(AtomicBool::new(false));
+        self.threads.insert(self.last_id, SnapshotThread { stop: stop.clone(), peer, sends });
+        (self.last_id, stop)
+    }
+
+    fn remove_thread(&mut self, cx: &Context, thread: u64) {
+        if let Some(SnapshotThread { peer, sends: true, .. }) = self.threads.remove(&thread) {
+            cx.counts.peer(peer, |totals| {
                 let sending = totals.snapshots_sending.get_or_insert_default();
                 *sending = sending.saturating_sub(1);
             });

@@ -1,149 +1,194 @@
-//! The streams that others dialled and we write: attached, fed in order, kept alive, lost.
+//! Outgoing streams: writes messages and link heartbeats to the streams that other members have requested.
 //!
-//! One chunk and one write for all that waits; entries are copied once, into the output. While the system takes no
-//! more, messages wait in the stream's bounded queue.
+//! Queued messages are batched into one HTTP chunk and one write, and entries are copied only once. While the socket
+//! would block, messages wait in the stream's bounded queue.
 
-use super::{Lost, Node};
+use super::{
+    context::Context,
+    role::{CloseReason, Role},
+};
 use crate::{
     identity::hex,
-    wire::{Encoder, Kind},
+    wire::{Encoder, StreamKind},
 };
 use bytes::BytesMut;
-use proto::raftpb::MessageType;
-use std::time::{Duration, Instant};
+use proto::raftpb::{Message, MessageType};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    time::{Duration, Instant},
+};
 
-/// A heartbeat goes out on every stream this often.
-pub(super) const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(5000 / 3);
-/// A chunk is ended when it has so many bytes.
+/// Limit on messages queued for one stream.
+const QUEUED_MAX: usize = 4096;
+/// Time between link heartbeats: a third of the default read timeout.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(5000 / 3);
+/// No further message is added to a chunk of this many bytes.
 const CHUNK_BYTES: usize = 1 << 20;
-/// Chunks written to one stream in one turn.
-const CHUNKS_PER_TURN: usize = 16;
-/// A chunk's size line with as many digits as any chunk needs.
+/// Limit on chunks written to one stream per iteration, so that a busy stream does not starve other connections.
+const CHUNKS_PER_ITERATION: usize = 16;
+/// A placeholder for a chunk's size line, wide enough for any chunk.
 const SIZE_LINE: &[u8; 10] = b"00000000\r\n";
 
-impl Node {
-    /// A stream's response has begun on this connection; it takes the place of an older one.
-    pub(super) fn attach(&mut self, key: usize, id: u64, kind: Kind) {
-        let now = self.now;
-        let Some(writer) = self.peers.get_mut(&id).and_then(|peer| peer.writer_mut(kind)) else { return };
-        let older = writer.connection.replace(key);
-        let waiting = std::mem::take(&mut writer.queue);
-        writer.encoder = Encoder::new(kind);
-        writer.heartbeat_at = now + HEARTBEAT_INTERVAL;
-        if let Some(older) = older {
-            self.drop_connection(older);
+#[derive(Default)]
+pub(super) struct Writers {
+    /// The open streams to each member, indexed by [`StreamKind`].
+    by_peer: BTreeMap<u64, [Option<Writer>; 2]>,
+}
+
+/// One open stream.
+pub(super) struct Writer {
+    peer: u64,
+    key: usize,
+    encoder: Encoder,
+    queue: VecDeque<Message>,
+    heartbeat_at: Instant,
+}
+
+impl Writers {
+    /// Returns the best open stream for a message, or `None` if it must use the pipeline.
+    pub(super) fn select(&mut self, to: u64, kind: MessageType) -> Option<&mut Writer> {
+        let [append, message] = self.by_peer.get_mut(&to)?;
+        match kind {
+            MessageType::MsgSnap => None,
+            MessageType::MsgApp => append.as_mut().or(message.as_mut()),
+            _ => message.as_mut(),
+        }
+    }
+
+    /// Takes over a connection whose response head is queued. It replaces an existing stream of the same kind.
+    pub(super) fn attach(&mut self, cx: &mut Context, key: usize, id: u64, kind: StreamKind) {
+        let connection = &mut cx.connections[key];
+        connection.role = Role::Writing { peer: id, kind };
+        connection.deadline = Some(cx.now + cx.config.write_timeout);
+        // A stream is never evicted; only a newer stream replaces it.
+        cx.connections.release_slot(key);
+        if let Some(older) = self.insert(key, id, kind, cx.now) {
+            cx.connections.discard(older.key);
             log::warn!(
-                "stream-writer-type" = kind.name(), "local-member-id":% = hex(self.identity.member_id),
+                "stream-writer-type" = kind.name(), "local-member-id":% = hex(cx.identity.member_id),
                 "remote-peer-id":% = hex(id); "closed TCP streaming connection with remote peer"
             );
+            if !older.queue.is_empty() {
+                cx.outbox.mark_unreachable(id);
+            }
         }
-        if !waiting.is_empty() {
-            self.unreachable.insert(id);
-        }
-        self.activate(id);
+        cx.peers.activate(&mut cx.outbox, id);
         log::info!(
-            "stream-writer-type" = kind.name(), "local-member-id":% = hex(self.identity.member_id),
+            "stream-writer-type" = kind.name(), "local-member-id":% = hex(cx.identity.member_id),
             "remote-peer-id":% = hex(id); "established TCP streaming connection with remote peer"
         );
-        self.wake_at(now + HEARTBEAT_INTERVAL);
+        cx.wake_at(cx.now + HEARTBEAT_INTERVAL);
     }
 
-    pub(super) fn pump_writers(&mut self, id: u64) {
-        for kind in Kind::ALL {
-            for turn in 1..=CHUNKS_PER_TURN {
-                if !self.pump_writer(id, kind) {
-                    break;
+    /// Returns the replaced stream.
+    fn insert(&mut self, key: usize, peer: u64, kind: StreamKind, now: Instant) -> Option<Writer> {
+        let heartbeat_at = now + HEARTBEAT_INTERVAL;
+        let writer = Writer { peer, key, encoder: Encoder::new(kind), queue: VecDeque::new(), heartbeat_at };
+        self.by_peer.entry(peer).or_default()[kind as usize].replace(writer)
+    }
+
+    pub(super) fn remove(&mut self, id: u64) {
+        self.by_peer.remove(&id);
+    }
+
+    /// Writes queued messages. Returns true if a stream reached its limit for this iteration and may have more.
+    pub(super) fn write(&mut self, cx: &mut Context) -> bool {
+        let mut more = false;
+        for writer in self.by_peer.values_mut().flatten().flatten() {
+            more |= (0..CHUNKS_PER_ITERATION).all(|_| writer.write_chunk(cx));
+        }
+        more
+    }
+
+    /// Sends the link heartbeats that are due.
+    pub(super) fn send_heartbeats(&mut self, cx: &mut Context) {
+        for writer in self.by_peer.values_mut().flatten().flatten() {
+            if writer.heartbeat_at <= cx.now {
+                writer.heartbeat_at = cx.now + HEARTBEAT_INTERVAL;
+                let output = &mut cx.connections[writer.key].output;
+                // Pending output makes a heartbeat unnecessary: it either arrives or causes a timeout.
+                if output.is_empty() {
+                    put_chunk(output, |out| writer.encoder.heartbeat(out));
+                    writer.flush(cx);
                 }
-                self.busy |= turn == CHUNKS_PER_TURN;
             }
+            cx.wake_at(writer.heartbeat_at);
         }
     }
 
-    /// Writes what is there, then the next chunk; true: there may be another.
-    fn pump_writer(&mut self, id: u64, kind: Kind) -> bool {
-        let Some(writer) = self.peers.get_mut(&id).and_then(|peer| peer.writer_mut(kind)) else {
+    pub(super) fn on_closed(
+        &mut self,
+        cx: &mut Context,
+        key: usize,
+        id: u64,
+        kind: StreamKind,
+        reason: &CloseReason,
+    ) {
+        let Some(writers) = self.by_peer.get_mut(&id) else { return };
+        let Some(writer) = writers[kind as usize].take_if(|writer| writer.key == key) else { return };
+        cx.peers.deactivate(&mut cx.outbox, id, kind.name(), "write", &reason.to_string());
+        log::warn!(
+            "stream-writer-type" = kind.name(), "local-member-id":% = hex(cx.identity.member_id),
+            "remote-peer-id":% = hex(id); "lost TCP streaming connection with remote peer"
+        );
+        cx.outbox.send_failed(id, writer.queue.len().max(1) as u64);
+    }
+}
+
+impl Writer {
+    /// Queues a message. Returns false if the queue is full.
+    pub(super) fn push(&mut self, message: Message) -> bool {
+        if self.queue.len() >= QUEUED_MAX {
             return false;
-        };
-        let Some(key) = writer.connection else { return false };
-        let connection = &mut self.connections[key];
-        if connection.output.is_empty() {
-            if writer.queue.is_empty() {
+        }
+        self.queue.push_back(message);
+        true
+    }
+
+    /// Writes pending output, or else the next chunk. Returns true if there was output and all of it was written.
+    fn write_chunk(&mut self, cx: &mut Context) -> bool {
+        let output = &mut cx.connections[self.key].output;
+        if output.is_empty() {
+            if self.queue.is_empty() {
                 return false;
             }
-            put_chunk(&mut connection.output, |out| {
+            put_chunk(output, |out| {
                 let start = out.len();
                 while out.len() - start < CHUNK_BYTES
-                    && let Some(message) = writer.queue.pop_front()
+                    && let Some(message) = self.queue.pop_front()
                 {
-                    writer.encoder.encode(&message, out);
+                    self.encoder.encode(&message, out);
                 }
             });
         }
-        self.write_stream(id, key)
+        self.flush(cx)
     }
 
-    /// True: all is written.
-    fn write_stream(&mut self, id: u64, key: usize) -> bool {
-        let connection = &mut self.connections[key];
+    /// Returns true if all output was written. Closes the connection on an error.
+    fn flush(&self, cx: &mut Context) -> bool {
+        let connection = &mut cx.connections[self.key];
         match connection.flush() {
             Ok(written) => {
                 let done = connection.output.is_empty();
                 if done {
                     connection.deadline = None;
                 } else if written > 0 || connection.deadline.is_none() {
-                    connection.deadline = Some(self.now + self.write_timeout);
+                    connection.deadline = Some(cx.now + cx.config.write_timeout);
                 }
                 if written > 0 {
-                    self.counts.peer(id, |totals| totals.sent_bytes += written as u64);
+                    cx.counts.peer(self.peer, |totals| totals.sent_bytes += written as u64);
                 }
                 done
             }
             Err(error) => {
-                self.lose(key, error.into());
+                cx.close(self.key, error.into());
                 false
             }
         }
     }
-
-    /// Heartbeats whose time has come; when the next one is due.
-    pub(super) fn beat(&mut self, id: u64) -> Option<Instant> {
-        let now = self.now;
-        let mut next = None;
-        for kind in Kind::ALL {
-            let writer = self.peers.get_mut(&id)?.writer_mut(kind)?;
-            let Some(key) = writer.connection else { continue };
-            let beats = writer.heartbeat_at <= now;
-            if beats {
-                writer.heartbeat_at = now + HEARTBEAT_INTERVAL;
-            }
-            next = next.into_iter().chain([writer.heartbeat_at]).min();
-            let connection = &mut self.connections[key];
-            // Where bytes wait, they are what keeps the link alive, or shows that it is dead.
-            if beats && connection.output.is_empty() {
-                put_chunk(&mut connection.output, |out| writer.encoder.heartbeat(out));
-                self.write_stream(id, key);
-            }
-        }
-        next
-    }
-
-    pub(super) fn writer_lost(&mut self, id: u64, kind: Kind, key: usize, lost: &Lost) {
-        let Some(writer) = self.peers.get_mut(&id).and_then(|peer| peer.writer_mut(kind)) else { return };
-        if writer.connection != Some(key) {
-            return;
-        }
-        writer.connection = None;
-        let waiting = std::mem::take(&mut writer.queue).len() as u64;
-        self.deactivate(id, kind.name(), "write", &lost.to_string());
-        log::warn!(
-            "stream-writer-type" = kind.name(), "local-member-id":% = hex(self.identity.member_id),
-            "remote-peer-id":% = hex(id); "lost TCP streaming connection with remote peer"
-        );
-        self.dropped(id, MessageType::MsgApp, waiting.max(1));
-    }
 }
 
-/// Writes one chunk of a response, its size afterwards.
+/// Appends one HTTP chunk whose data `fill` writes, then fills in its size.
 fn put_chunk(out: &mut BytesMut, fill: impl FnOnce(&mut BytesMut)) {
     let start = out.len();
     out.extend_from_slice(SIZE_LINE);
@@ -159,7 +204,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn chunks_say_their_size() {
+    fn messages_use_the_best_open_stream() {
+        use StreamKind::{Append, Message};
+        let selected = |open: &[StreamKind]| {
+            let mut writers = Writers::default();
+            for (key, kind) in open.iter().enumerate() {
+                writers.insert(key, 2, *kind, Instant::now());
+            }
+            [MessageType::MsgApp, MessageType::MsgProp, MessageType::MsgSnap]
+                .map(|kind| writers.select(2, kind).map(|writer| open[writer.key]))
+        };
+        assert_eq!(selected(&[]), [None; 3]);
+        assert_eq!(selected(&[Message]), [Some(Message), Some(Message), None]);
+        assert_eq!(selected(&[Message, Append]), [Some(Append), Some(Message), None]);
+        assert_eq!(selected(&[Append]), [Some(Append), None, None]);
+    }
+
+    #[test]
+    fn chunks_start_with_their_size() {
         let mut out = BytesMut::from(&b"x"[..]);
         put_chunk(&mut out, |out| out.extend_from_slice(&[b'a'; 17]));
         assert_eq!(out[..], *b"x00000011\r\naaaaaaaaaaaaaaaaa\r\n");

@@ -2,15 +2,15 @@
 //!
 //! The request body is `[u64 big-endian length][raftpb.Message]`, followed by a database image of any size.
 
-mod patient;
 mod receive;
 mod send;
+mod socket;
 
 pub(crate) use receive::{Receiver, Saved};
 pub(crate) use send::{Sender, Sent};
 
 /// Bytes of the image that are read or written at once.
-const PIECE_BYTES: usize = 256 << 10;
+const CHUNK_BYTES: usize = 256 << 10;
 
 /// Formats a size as in etcd's log, such as `22 MB`: decimal units, with one decimal place for values below ten.
 fn size_text(bytes: u64) -> String {

@@ -3,10 +3,10 @@
 //! The database is written to a temporary file, checked, synced and renamed to `<index>.snap.db`. The message goes to
 //! the main loop only after the directory is synced. An existing file of that name is kept: it has the same data.
 
-use super::{PIECE_BYTES, patient::Patient, send::index_of, size_text};
+use super::{CHUNK_BYTES, send::index_of, size_text, socket::CancellableSocket};
 use crate::{
     DatabaseCheck, DirectorySync,
-    blocking::words,
+    blocking::error_text,
     identity::{Identity, hex},
     totals::Counts,
     wire::{FrameError, decode_message},
@@ -38,9 +38,9 @@ use std::{
 /// Maximum size of the message that precedes the image, in bytes. The image itself is unlimited.
 const MESSAGE_BYTES_MAX: u64 = 64 << 20;
 /// etcd's read and write deadlines on accepted connections.
-const IO_PATIENCE: Duration = Duration::from_secs(5);
+const IO_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time limit for the main loop to step the message.
-const ANSWER_PATIENCE: Duration = Duration::from_secs(300);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(300);
 /// The number of names to try for the temporary file.
 const NAMES_MAX: u32 = 10_000;
 
@@ -66,34 +66,34 @@ pub(crate) struct Receiver {
 /// The message of a snapshot whose database is durable, and the channel for the response to its sender.
 pub(crate) struct Saved {
     pub(crate) message: Message,
-    pub(crate) answer: SyncSender<HttpResponse>,
+    pub(crate) responder: SyncSender<HttpResponse>,
 }
 
 /// Reads the request body incrementally.
-struct Incoming {
-    socket: Patient,
+struct BodyReader {
+    socket: CancellableSocket,
     input: BytesMut,
     body: Body,
     /// Decoded body bytes that are not consumed yet.
     bytes: BytesMut,
-    piece: Vec<u8>,
+    chunk: Vec<u8>,
 }
 
-impl Incoming {
+impl BodyReader {
     /// Blocks until more body bytes are available. Returns false at the end of the body.
-    fn more(&mut self) -> Result<bool, String> {
+    fn read_more(&mut self) -> Result<bool, String> {
         let before = self.bytes.len();
         loop {
-            self.body.advance(&mut self.input, &mut self.bytes).map_err(|broken| broken.to_string())?;
+            self.body.advance(&mut self.input, &mut self.bytes).map_err(|error| error.to_string())?;
             if self.bytes.len() > before {
                 return Ok(true);
             }
             if self.body.is_done() {
                 return Ok(false);
             }
-            match self.socket.read(&mut self.piece, IO_PATIENCE)? {
+            match self.socket.read(&mut self.chunk, IO_TIMEOUT)? {
                 0 => return Err("unexpected EOF".into()),
-                read => self.input.extend_from_slice(&self.piece[..read]),
+                read => self.input.extend_from_slice(&self.chunk[..read]),
             }
         }
     }
@@ -102,7 +102,7 @@ impl Incoming {
         loop {
             match decode_message(&mut self.bytes, MESSAGE_BYTES_MAX) {
                 Ok(Some(message)) => return Ok(message),
-                Ok(None) if !self.more()? => return Err("unexpected EOF".into()),
+                Ok(None) if !self.read_more()? => return Err("unexpected EOF".into()),
                 Ok(None) => {}
                 Err(
                     error @ (FrameError::TooLarge | FrameError::UnknownType(_) | FrameError::Protobuf(_)),
@@ -129,49 +129,49 @@ impl Receiver {
         };
         let (counted, response) = match incoming.message() {
             Ok(message) => (self.sender, self.receive(&mut incoming, message, start, saved)),
-            Err(error) => (0, self.unreadable(&error)),
+            Err(error) => (0, self.reject_unreadable(&error)),
         };
         let took = (response.status == 204).then(|| start.elapsed());
         self.count(counted, took.is_some());
-        self.answer(incoming, response);
+        self.respond(incoming, response);
         took
     }
 
     /// Counts the result. As in etcd, `from` is 0 if the message could not be read.
-    fn count(&self, from: u64, taken: bool) {
+    fn count(&self, from: u64, accepted: bool) {
         self.counts.peer(from, |totals| {
             let total =
-                if taken { &mut totals.snapshots_received } else { &mut totals.snapshot_receive_failures };
+                if accepted { &mut totals.snapshots_received } else { &mut totals.snapshot_receive_failures };
             *total += 1;
         });
     }
 
-    fn begin(&mut self) -> Result<Incoming, String> {
+    fn begin(&mut self) -> Result<BodyReader, String> {
         let stream = self.stream.take().expect("it begins once");
-        let mut socket = Patient::new(stream, self.stop.clone())?;
-        socket.write_all(&std::mem::take(&mut self.output), IO_PATIENCE)?;
-        Ok(Incoming {
+        let mut socket = CancellableSocket::new(stream, self.stop.clone())?;
+        socket.write_all(&std::mem::take(&mut self.output), IO_TIMEOUT)?;
+        Ok(BodyReader {
             socket,
             input: std::mem::take(&mut self.input),
             body: Body::new(self.framing),
             bytes: BytesMut::new(),
-            piece: vec![0; PIECE_BYTES],
+            chunk: vec![0; CHUNK_BYTES],
         })
     }
 
-    fn unreadable(&self, error: &str) -> HttpResponse {
+    fn reject_unreadable(&self, error: &str) -> HttpResponse {
         log::warn!(
             "local-member-id":% = hex(self.identity.member_id), "remote-snapshot-sender-id":% = hex(self.sender),
             error = error; "failed to decode Raft message"
         );
-        self.counts.broken(self.remote);
+        self.counts.malformed_request(self.remote);
         text_error(400, &format!("failed to decode raft message ({error})"))
     }
 
     /// Validates the message, saves the database and returns the response.
     fn receive(
         &self,
-        incoming: &mut Incoming,
+        incoming: &mut BodyReader,
         message: Message,
         start: Instant,
         saved: impl FnOnce(Saved),
@@ -208,7 +208,7 @@ impl Receiver {
     /// Makes the database durable, or returns an error response.
     fn save(
         &self,
-        incoming: &mut Incoming,
+        incoming: &mut BodyReader,
         message: &Message,
         message_bytes: u64,
         start: Instant,
@@ -243,12 +243,12 @@ impl Receiver {
         Ok(())
     }
 
-    fn answer(&self, mut incoming: Incoming, mut response: HttpResponse) {
+    fn respond(&self, mut incoming: BodyReader, mut response: HttpResponse) {
         response.headers.push(("X-Etcd-Cluster-ID", self.identity.cluster_id.clone()));
         let mut out = BytesMut::new();
         put_response(&mut out, &response, Manner::default().last());
-        match incoming.socket.write_all(&out, IO_PATIENCE) {
-            Ok(()) => incoming.socket.close(IO_PATIENCE),
+        match incoming.socket.write_all(&out, IO_TIMEOUT) {
+            Ok(()) => incoming.socket.close(IO_TIMEOUT),
             Err(error) => {
                 log::warn!("remote-addr" = remote_text(self.remote), error = error; "failed to answer a snapshot's sender");
             }
@@ -258,35 +258,35 @@ impl Receiver {
 
 /// Passes the message to the main loop and waits for its response.
 fn step(message: Message, saved: impl FnOnce(Saved)) -> HttpResponse {
-    let (answer, answers) = sync_channel(1);
-    saved(Saved { message, answer });
-    let answered = answers.recv_timeout(ANSWER_PATIENCE);
-    answered.unwrap_or_else(|error| text_error(500, &format!("failed to process raft message ({error})")))
+    let (responder, responses) = sync_channel(1);
+    saved(Saved { message, responder });
+    let response = responses.recv_timeout(RESPONSE_TIMEOUT);
+    response.unwrap_or_else(|error| text_error(500, &format!("failed to process raft message ({error})")))
 }
 
 /// Saves the rest of the body. Returns its size in bytes and the time that syncing took.
 fn save(
-    incoming: &mut Incoming,
+    incoming: &mut BodyReader,
     directory: &Path,
     index: u64,
     check: impl FnOnce(&Path) -> Result<(), String>,
     sync_directory: DirectorySync,
 ) -> Result<(u64, Duration), String> {
-    let (mut file, temporary) = create(directory).map_err(|error| words(&error))?;
+    let (mut file, temporary) = create(directory).map_err(|error| error_text(&error))?;
     let saved = copy(incoming, &mut file).and_then(|bytes| {
         check(&temporary)?;
         let name = directory.join(format!("{index:016x}.snap.db"));
-        let begun = Instant::now();
-        publish(&file, &temporary, &name).map_err(|error| words(&error))?;
-        // Also for a file that was there already: an earlier attempt may have ended before this sync.
-        sync_directory(directory).map_err(|error| words(&error)).inspect_err(|error| {
+        let start = Instant::now();
+        publish(&file, &temporary, &name).map_err(|error| error_text(&error))?;
+        // Sync even if the file existed: an earlier attempt may have ended before this sync.
+        sync_directory(directory).map_err(|error| error_text(&error)).inspect_err(|error| {
             log::warn!(
                 path:% = name.display(), error = error.as_str();
                 "failed to fsync snap directory after saving database snapshot"
             );
         })?;
         log::info!(path:% = name.display(), bytes = bytes, size = size_text(bytes); "saved database snapshot to disk");
-        Ok((bytes, begun.elapsed()))
+        Ok((bytes, start.elapsed()))
     });
     if saved.is_err()
         && let Err(error) = fs::remove_file(&temporary)
@@ -310,13 +310,13 @@ fn create(directory: &Path) -> io::Result<(File, PathBuf)> {
     Err(last.expect("at least one name was tried"))
 }
 
-fn copy(incoming: &mut Incoming, file: &mut File) -> Result<u64, String> {
+fn copy(incoming: &mut BodyReader, file: &mut File) -> Result<u64, String> {
     let mut total = 0;
     loop {
-        file.write_all(&incoming.bytes).map_err(|error| words(&error))?;
+        file.write_all(&incoming.bytes).map_err(|error| error_text(&error))?;
         total += incoming.bytes.len() as u64;
         incoming.bytes.clear();
-        if !incoming.more()? {
+        if !incoming.read_more()? {
             return Ok(total);
         }
     }

@@ -1,11 +1,11 @@
 //! Sends one snapshot: connects, posts the message and the image, and waits for the response.
 
-use super::{PIECE_BYTES, patient::Patient, size_text};
+use super::{CHUNK_BYTES, size_text, socket::CancellableSocket};
 use crate::{
     Answer, Dialer, Image, blocking,
     endpoint::Endpoint,
     identity::{Identity, hex},
-    verdict::Verdict,
+    post_error::PostError,
     wire::encode_message,
 };
 use bytes::BytesMut;
@@ -19,13 +19,13 @@ use std::{
 
 /// Time limit for one blocked write; the receiver may be flushing to a slow disk. etcd uses this limit for the whole
 /// request.
-const WRITE_PATIENCE: Duration = Duration::from_secs(300);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(300);
 /// Time limit for the response head. The receiver first saves the image and steps the message.
-const ANSWER_PATIENCE: Duration = Duration::from_secs(300);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(300);
 /// Time limit for each read of the response body.
-const BODY_PATIENCE: Duration = Duration::from_secs(5);
+const BODY_TIMEOUT: Duration = Duration::from_secs(5);
 const PATH: &str = "/raft/snapshot";
-const ANSWER_BYTES_MAX: usize = 64 << 10;
+const RESPONSE_BYTES_MAX: usize = 64 << 10;
 
 pub(crate) struct Sender {
     /// The caller's ID for this transfer, returned in [`Sent`].
@@ -47,11 +47,11 @@ pub(crate) struct Sent {
     /// The combined size of the message and the image.
     pub(crate) bytes: u64,
     pub(crate) took: Duration,
-    pub(crate) result: Result<(), Verdict>,
+    pub(crate) result: Result<(), PostError>,
 }
 
 /// The reason why the request could not be written completely.
-enum Broken {
+enum WriteError {
     Image(String),
     Socket(String),
 }
@@ -74,56 +74,58 @@ impl Sender {
                 "snapshot-index" = index, "remote-peer-id":% = hex(to), bytes = bytes, size = size.as_str();
                 "sent database snapshot"
             ),
-            Err(verdict) => log::warn!(
+            Err(error) => log::warn!(
                 "snapshot-index" = index, "remote-peer-id":% = hex(to), bytes = bytes, size = size.as_str(),
-                error:% = verdict; "failed to send database snapshot"
+                error:% = error; "failed to send database snapshot"
             ),
         }
         Sent { thread: self.thread, to, endpoint: self.endpoint, bytes, took: start.elapsed(), result }
     }
 
-    fn post(&mut self, envelope: &[u8]) -> Result<(), Verdict> {
+    fn post(&mut self, envelope: &[u8]) -> Result<(), PostError> {
         let url = format!("{}{PATH}", self.endpoint.url);
-        let failed = |error: String| Verdict::Failed(format!("Post {url:?}: {error}"));
+        let failed = |error: String| PostError::Failed(format!("Post {url:?}: {error}"));
         let stream = blocking::connect(&self.endpoint, &self.dialer, self.dial_timeout).map_err(failed)?;
-        let mut socket = Patient::new(stream, self.stop.clone()).map_err(failed)?;
-        let answer = match self.write(&mut socket, envelope) {
-            Ok(()) => read_answer(&mut socket, ANSWER_PATIENCE).map_err(failed)?,
-            Err(Broken::Image(error)) => return Err(Verdict::Failed(error)),
+        let mut socket = CancellableSocket::new(stream, self.stop.clone()).map_err(failed)?;
+        let response = match self.write(&mut socket, envelope) {
+            Ok(()) => read_response(&mut socket, RESPONSE_TIMEOUT).map_err(failed)?,
+            Err(WriteError::Image(error)) => return Err(PostError::Failed(error)),
             // A receiver that rejects the snapshot may respond and close before it has read the whole request.
-            Err(Broken::Socket(error)) => match read_answer(&mut socket, BODY_PATIENCE) {
-                Ok(answer) if answer.status != 204 => answer,
+            Err(WriteError::Socket(error)) => match read_response(&mut socket, BODY_TIMEOUT) {
+                Ok(response) if response.status != 204 => response,
                 Ok(_) | Err(_) => return Err(failed(error)),
             },
         };
-        Verdict::of(&answer, &self.endpoint, PATH, self.message.to(), &self.identity)
+        PostError::check(&response, &self.endpoint, PATH, self.message.to(), &self.identity)
     }
 
-    fn write(&mut self, socket: &mut Patient, envelope: &[u8]) -> Result<(), Broken> {
+    fn write(&mut self, socket: &mut CancellableSocket, envelope: &[u8]) -> Result<(), WriteError> {
         let mut out = BytesMut::new();
         let headers =
             ["Content-Type: application/octet-stream\r\n", &self.identity.headers, "Connection: close\r\n"];
         put_request(&mut out, "POST", PATH, self.endpoint.authority(), &headers, Framing::Chunked);
         put_chunk(&mut out, envelope);
-        socket.write_all(&out, WRITE_PATIENCE).map_err(Broken::Socket)?;
-        let mut piece = vec![0; PIECE_BYTES];
+        socket.write_all(&out, WRITE_TIMEOUT).map_err(WriteError::Socket)?;
+        let mut chunk = vec![0; CHUNK_BYTES];
         let mut left = self.image.bytes;
         while left > 0 {
-            let wanted = usize::try_from(left).unwrap_or(PIECE_BYTES).min(PIECE_BYTES);
-            let read = match self.image.reader.read(&mut piece[..wanted]) {
+            let wanted = usize::try_from(left).unwrap_or(CHUNK_BYTES).min(CHUNK_BYTES);
+            let read = match self.image.reader.read(&mut chunk[..wanted]) {
                 Ok(0) => {
-                    return Err(Broken::Image(format!("the image is {left} bytes shorter than announced")));
+                    return Err(WriteError::Image(format!(
+                        "the image is {left} bytes shorter than announced"
+                    )));
                 }
                 Ok(read) => read,
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
-                Err(error) => return Err(Broken::Image(blocking::words(&error))),
+                Err(error) => return Err(WriteError::Image(blocking::error_text(&error))),
             };
             left -= read as u64;
             out.clear();
-            put_chunk(&mut out, &piece[..read]);
-            socket.write_all(&out, WRITE_PATIENCE).map_err(Broken::Socket)?;
+            put_chunk(&mut out, &chunk[..read]);
+            socket.write_all(&out, WRITE_TIMEOUT).map_err(WriteError::Socket)?;
         }
-        socket.write_all(b"0\r\n\r\n", WRITE_PATIENCE).map_err(Broken::Socket)
+        socket.write_all(b"0\r\n\r\n", WRITE_TIMEOUT).map_err(WriteError::Socket)
     }
 }
 
@@ -138,26 +140,26 @@ fn put_chunk(out: &mut BytesMut, bytes: &[u8]) {
     out.extend_from_slice(b"\r\n");
 }
 
-fn read_answer(socket: &mut Patient, patience: Duration) -> Result<Answer, String> {
-    let (mut input, mut bytes, mut piece) = (BytesMut::new(), BytesMut::new(), [0; 4096]);
+fn read_response(socket: &mut CancellableSocket, timeout: Duration) -> Result<Answer, String> {
+    let (mut input, mut bytes, mut chunk) = (BytesMut::new(), BytesMut::new(), [0; 4096]);
     let head = loop {
-        if let Some(head) = response_head(&mut input).map_err(|broken| broken.to_string())? {
+        if let Some(head) = response_head(&mut input).map_err(|error| error.to_string())? {
             break head;
         }
-        match socket.read(&mut piece, patience)? {
+        match socket.read(&mut chunk, timeout)? {
             0 => return Err("EOF".into()),
-            read => input.extend_from_slice(&piece[..read]),
+            read => input.extend_from_slice(&chunk[..read]),
         }
     };
     let mut body = head.body();
     loop {
-        body.advance(&mut input, &mut bytes).map_err(|broken| broken.to_string())?;
-        if body.is_done() || bytes.len() > ANSWER_BYTES_MAX {
+        body.advance(&mut input, &mut bytes).map_err(|error| error.to_string())?;
+        if body.is_done() || bytes.len() > RESPONSE_BYTES_MAX {
             break;
         }
-        match socket.read(&mut piece, BODY_PATIENCE)? {
+        match socket.read(&mut chunk, BODY_TIMEOUT)? {
             0 => break,
-            read => input.extend_from_slice(&piece[..read]),
+            read => input.extend_from_slice(&chunk[..read]),
         }
     }
     Ok(Answer { status: head.status, headers: head.headers, body: bytes.freeze() })

@@ -195,9 +195,9 @@ mod tests {
         }
     }
 
-    fn decode_all(bytes: &[u8], piece: usize) -> Result<Vec<Frame>, FrameError> {
+    fn decode_all(bytes: &[u8], chunk: usize) -> Result<Vec<Frame>, FrameError> {
         let (mut decoder, mut input, mut frames) = (AppendDecoder::new(2, 1), BytesMut::new(), Vec::new());
-        for bytes in bytes.chunks(piece) {
+        for bytes in bytes.chunks(chunk) {
             input.extend_from_slice(bytes);
             while let Some(frame) = decoder.decode(&mut input)? {
                 frames.push(frame);
@@ -209,7 +209,7 @@ mod tests {
 
     /// Checks the chosen frame type and the round trip across consecutive appends, a retransmission and a new term.
     #[test]
-    fn appends_that_follow_are_short() {
+    fn consecutive_appends_use_the_short_frame() {
         let script = [
             (append(3, 2, 10, &["a", "b"], 9), APPEND),
             (append(3, 3, 12, &["c"], 12), ENTRIES),
@@ -228,8 +228,8 @@ mod tests {
             heartbeat(&mut out);
             expected.extend([Frame::Message(Box::new(message)), Frame::Heartbeat]);
         }
-        for piece in [1, 2, 5, 64, out.len()] {
-            assert_eq!(decode_all(&out, piece), Ok(expected.clone()), "by {piece}");
+        for chunk in [1, 2, 5, 64, out.len()] {
+            assert_eq!(decode_all(&out, chunk), Ok(expected.clone()), "by {chunk}");
         }
     }
 
@@ -262,8 +262,8 @@ mod tests {
         ];
         for (parts, expected) in script {
             let bytes = parts.concat();
-            for piece in [1, bytes.len()] {
-                match (decode_all(&bytes, piece), &expected) {
+            for chunk in [1, bytes.len()] {
+                match (decode_all(&bytes, chunk), &expected) {
                     (Err(FrameError::Protobuf(_)), FrameError::Protobuf(_)) => {}
                     (result, _) => assert_eq!(result, Err(expected.clone()), "{bytes:?}"),
                 }

@@ -32,7 +32,7 @@ pub(crate) fn decode(input: &mut BytesMut, bytes_max: u64) -> Result<Option<Mess
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wire::{Decoder, Encoder, FRAME_BYTES_MAX, Frame, Kind};
+    use crate::wire::{Decoder, Encoder, FRAME_BYTES_MAX, Frame, StreamKind};
     use bytes::Bytes;
     use proto::raftpb::{Entry, EntryType, MessageType};
 
@@ -49,15 +49,15 @@ mod tests {
     }
 
     #[test]
-    fn frames_come_whole_in_whatever_pieces() {
-        let (mut encoder, mut out) = (Encoder::new(Kind::Message), BytesMut::new());
+    fn frames_are_reassembled_from_chunks() {
+        let (mut encoder, mut out) = (Encoder::new(StreamKind::Message), BytesMut::new());
         encoder.heartbeat(&mut out);
         assert_eq!(out[..], [0, 0, 0, 0, 0, 0, 0, 2, 8, 8]);
         encoder.encode(&sample(), &mut out);
-        for piece in [1, 7, out.len()] {
-            let (mut decoder, mut input) = (Decoder::new(Kind::Message, 2, 1), BytesMut::new());
+        for chunk in [1, 7, out.len()] {
+            let (mut decoder, mut input) = (Decoder::new(StreamKind::Message, 2, 1), BytesMut::new());
             let mut frames = Vec::new();
-            for bytes in out.chunks(piece) {
+            for bytes in out.chunks(chunk) {
                 input.extend_from_slice(bytes);
                 while let Some(frame) = decoder.decode(&mut input).unwrap() {
                     frames.push(frame);
@@ -70,13 +70,13 @@ mod tests {
 
     /// etcd versions built with gogo/protobuf encode every scalar field, and 3.4 also encodes an empty snapshot.
     #[test]
-    fn a_heartbeat_with_explicit_zeros_is_one() {
+    fn a_heartbeat_with_explicit_zeros_is_recognized() {
         let text =
             [8, 8, 16, 0, 24, 0, 32, 0, 40, 0, 48, 0, 64, 0, 74, 8, 18, 6, 10, 0, 16, 0, 24, 0, 80, 0, 88, 0];
         let mut input = BytesMut::new();
         input.put_u64(text.len() as u64);
         input.extend_from_slice(&text);
-        assert_eq!(Decoder::new(Kind::Message, 1, 2).decode(&mut input), Ok(Some(Frame::Heartbeat)));
+        assert_eq!(Decoder::new(StreamKind::Message, 1, 2).decode(&mut input), Ok(Some(Frame::Heartbeat)));
     }
 
     #[test]

@@ -16,27 +16,27 @@ pub(crate) const FRAME_BYTES_MAX: u64 = 512 << 20;
 
 /// The type of a stream. Two members have one stream of each type in each direction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Kind {
+pub(crate) enum StreamKind {
     Append,
     Message,
 }
 
-impl Kind {
-    pub(crate) const ALL: [Kind; 2] = [Kind::Append, Kind::Message];
+impl StreamKind {
+    pub(crate) const ALL: [StreamKind; 2] = [StreamKind::Append, StreamKind::Message];
 
     /// Returns the request path, to which the requesting member appends its ID.
     pub(crate) fn path(self) -> &'static str {
         match self {
-            Kind::Append => "/raft/stream/msgapp",
-            Kind::Message => "/raft/stream/message",
+            StreamKind::Append => "/raft/stream/msgapp",
+            StreamKind::Message => "/raft/stream/message",
         }
     }
 
     /// Returns etcd's name for the stream type, for log lines.
     pub(crate) fn name(self) -> &'static str {
         match self {
-            Kind::Append => "stream MsgApp v2",
-            Kind::Message => "stream Message",
+            StreamKind::Append => "stream MsgApp v2",
+            StreamKind::Message => "stream Message",
         }
     }
 }
@@ -75,10 +75,10 @@ pub(crate) enum Encoder {
 }
 
 impl Encoder {
-    pub(crate) fn new(kind: Kind) -> Encoder {
+    pub(crate) fn new(kind: StreamKind) -> Encoder {
         match kind {
-            Kind::Append => Encoder::Append(AppendEncoder::default()),
-            Kind::Message => Encoder::Message,
+            StreamKind::Append => Encoder::Append(AppendEncoder::default()),
+            StreamKind::Message => Encoder::Message,
         }
     }
 
@@ -106,10 +106,10 @@ pub(crate) enum Decoder {
 
 impl Decoder {
     /// `local` and `remote` are the member IDs for `to` and `from`, which consecutive appends omit.
-    pub(crate) fn new(kind: Kind, local: u64, remote: u64) -> Decoder {
+    pub(crate) fn new(kind: StreamKind, local: u64, remote: u64) -> Decoder {
         match kind {
-            Kind::Append => Decoder::Append(AppendDecoder::new(local, remote)),
-            Kind::Message => Decoder::Message,
+            StreamKind::Append => Decoder::Append(AppendDecoder::new(local, remote)),
+            StreamKind::Message => Decoder::Message,
         }
     }
 
@@ -146,19 +146,19 @@ mod tests {
     /// Generates bytes that resemble frames, with small numbers as likely lengths and types.
     fn frame_like() -> impl Strategy<Value = Vec<u8>> {
         let number = prop_oneof![0u64..6, any::<u64>()].prop_map(|number| number.to_be_bytes().to_vec());
-        let piece = prop_oneof![vec(0u8..4, 1..2), number, vec(any::<u8>(), 0..6)];
-        vec(piece, 0..12).prop_map(|pieces| pieces.concat())
+        let chunk = prop_oneof![vec(0u8..4, 1..2), number, vec(any::<u8>(), 0..6)];
+        vec(chunk, 0..12).prop_map(|chunks| chunks.concat())
     }
 
     proptest! {
         /// Arbitrary input causes no panic, and the result does not depend on how the input is split.
         #[test]
-        fn hostile_bytes_are_read_the_same_however_they_are_cut(
+        fn decoding_does_not_depend_on_read_boundaries(
             bytes in frame_like(),
-            piece in 1..20usize,
+            chunk in 1..20usize,
         ) {
             for appends in [false, true] {
-                prop_assert_eq!(stream(appends, bytes.chunks(piece)), stream(appends, [&bytes[..]]));
+                prop_assert_eq!(stream(appends, bytes.chunks(chunk)), stream(appends, [&bytes[..]]));
             }
         }
     }

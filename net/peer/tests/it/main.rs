@@ -1,9 +1,9 @@
 //! Tests transports against each other, and against scripted peers that send valid or invalid bytes.
 
-mod party;
+mod member;
+mod non_members;
 mod raw;
 mod requests;
 mod snapshots;
-mod strangers;
 mod streams;
 mod unix;

@@ -1,6 +1,6 @@
 //! Tests a transport against scripted peers: invalid requests, broken streams and stalled readers.
 
-use crate::party::{PATIENCE, Party, beat, message};
+use crate::member::{Member, TIMEOUT, heartbeat, message};
 use peer::Event;
 use proto::{
     Message as _,
@@ -12,8 +12,8 @@ use std::{
 };
 
 /// Sends one request on a new connection. Returns the status, head and body of the response.
-pub fn exchange(party: &Party, request: &[u8]) -> (u16, String, Vec<u8>) {
-    let mut stream = party.connect();
+pub fn exchange(member: &Member, request: &[u8]) -> (u16, String, Vec<u8>) {
+    let mut stream = member.connect();
     stream.write_all(request).unwrap();
     let mut reader = BufReader::new(stream);
     let head = read_head(&mut reader);
@@ -34,7 +34,7 @@ pub fn read_head(reader: &mut BufReader<TcpStream>) -> String {
 }
 
 /// Headers of member 2 of the cluster.
-pub const OURS: &str = "X-Server-From: 2\r\nX-Server-Version: 3.7.1\r\nX-Min-Cluster-Version: 3.0.0\r\nX-Etcd-Cluster-ID: c0ffee\r\n";
+pub const MEMBER_HEADERS: &str = "X-Server-From: 2\r\nX-Server-Version: 3.7.1\r\nX-Min-Cluster-Version: 3.0.0\r\nX-Etcd-Cluster-ID: c0ffee\r\n";
 
 pub fn post(path: &str, headers: &str, body: &[u8]) -> Vec<u8> {
     let head = format!("POST {path} HTTP/1.1\r\nHost: x\r\n{headers}Content-Length: {}\r\n\r\n", body.len());
@@ -46,17 +46,17 @@ pub fn get(path: &str, headers: &str) -> Vec<u8> {
 }
 
 #[test]
-fn foreign_requests_are_answered_as_etcd_does() {
-    let party = Party::start(1);
-    let other = Party::start(2);
-    party.knows(&other);
-    party.transport.removed(vec![7]);
-    let foreign = OURS.replace("c0ffee", "bad");
-    let old = OURS.replace("X-Server-Version: 3.7.1\r\n", "");
-    let new = OURS.replace("3.0.0", "3.8.0");
-    let ours = OURS.to_owned();
-    let from = |id: &str| OURS.replace("X-Server-From: 2", &format!("X-Server-From: {id}"));
-    let to = |id: &str| format!("{OURS}X-Raft-To: {id}\r\n");
+fn invalid_requests_get_etcds_responses() {
+    let member = Member::start(1);
+    let other = Member::start(2);
+    member.add_peer(&other);
+    member.transport.removed(vec![7]);
+    let foreign = MEMBER_HEADERS.replace("c0ffee", "bad");
+    let old = MEMBER_HEADERS.replace("X-Server-Version: 3.7.1\r\n", "");
+    let new = MEMBER_HEADERS.replace("3.0.0", "3.8.0");
+    let ours = MEMBER_HEADERS.to_owned();
+    let from = |id: &str| MEMBER_HEADERS.replace("X-Server-From: 2", &format!("X-Server-From: {id}"));
+    let to = |id: &str| format!("{MEMBER_HEADERS}X-Raft-To: {id}\r\n");
     let vote = |from, to| message(MessageType::MsgVote, from, to).encode_to_vec();
     let mismatch = "{\"message\":\"cannot process message to mismatch member\"}";
     let removed = "{\"message\":\"cannot process message from removed member\"}";
@@ -94,7 +94,7 @@ fn foreign_requests_are_answered_as_etcd_does() {
     ];
     for (request, status, body) in script {
         let text = String::from_utf8_lossy(&request[..request.len().min(200)]).into_owned();
-        let (got, head, got_body) = exchange(&party, &request);
+        let (got, head, got_body) = exchange(&member, &request);
         assert_eq!((got, String::from_utf8_lossy(&got_body).as_ref()), (status, body), "{text}");
         if text.contains("/raft") && ![400, 405].contains(&status) {
             assert!(head.contains("X-Etcd-Cluster-ID: c0ffee\r\n"), "{text} {head}");
@@ -103,46 +103,48 @@ fn foreign_requests_are_answered_as_etcd_does() {
             assert!(head.contains("X-Server-Version: 3.7.1\r\n"), "{text} {head}");
         }
     }
-    assert_eq!(party.messages(1), [message(MessageType::MsgVote, 2, 1)]);
-    let (status, head, body) = exchange(&party, &get("/raft/probing", ""));
+    assert_eq!(member.messages(1), [message(MessageType::MsgVote, 2, 1)]);
+    let (status, head, body) = exchange(&member, &get("/raft/probing", ""));
     assert!(
         status == 200 && body.starts_with(b"{\"OK\":true,\"Now\":\"") && body.ends_with(b"\"}\n"),
         "{head}"
     );
-    assert_eq!(party.transport.totals().broken.len(), 1);
+    assert_eq!(member.transport.totals().broken.len(), 1);
 }
 
 /// Pipelined requests on one connection are served in order.
 #[test]
 fn requests_on_one_connection() {
-    let party = Party::start(1);
+    let member = Member::start(1);
     for id in [2, 3, 4] {
-        party.transport.add_remote(id, vec!["http://127.0.0.1:1".into()]);
+        member.transport.add_remote(id, vec!["http://127.0.0.1:1".into()]);
     }
     let votes: Vec<Message> =
         [2, 3, 4].map(|from| message(MessageType::MsgVote, from, 1)).into_iter().collect();
-    let request =
-        votes.iter().flat_map(|vote| post("/raft", OURS, &vote.encode_to_vec())).collect::<Vec<u8>>();
-    let mut stream = party.connect();
-    for piece in request.chunks(7) {
-        stream.write_all(piece).unwrap();
+    let request = votes
+        .iter()
+        .flat_map(|vote| post("/raft", MEMBER_HEADERS, &vote.encode_to_vec()))
+        .collect::<Vec<u8>>();
+    let mut stream = member.connect();
+    for chunk in request.chunks(7) {
+        stream.write_all(chunk).unwrap();
     }
     let mut reader = BufReader::new(stream);
     for _ in &votes {
         assert!(read_head(&mut reader).starts_with("HTTP/1.1 204 No Content\r\n"));
     }
-    assert_eq!(party.messages(3), votes);
+    assert_eq!(member.messages(3), votes);
 }
 
 /// Accepts connections until one requests `path`, and sends the given response on it.
-fn serve_next(listener: &TcpListener, path: &str, answer: &[u8]) -> TcpStream {
+fn serve_next(listener: &TcpListener, path: &str, response: &[u8]) -> TcpStream {
     loop {
         let (stream, _) = listener.accept().unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         let mut reader = BufReader::new(stream);
         if read_head(&mut reader).starts_with(&format!("GET {path} ")) {
             let mut stream = reader.into_inner();
-            stream.write_all(answer).unwrap();
+            stream.write_all(response).unwrap();
             return stream;
         }
     }
@@ -152,9 +154,9 @@ const OK: &[u8] = b"HTTP/1.1 200 OK\r\nX-Server-Version: 3.7.1\r\nTransfer-Encod
 
 #[test]
 fn streams_that_break_are_dialled_again() {
-    let party = Party::start(1);
+    let member = Member::start(1);
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    party.transport.add_peer(2, vec![format!("http://{}", listener.local_addr().unwrap())]);
+    member.transport.add_peer(2, vec![format!("http://{}", listener.local_addr().unwrap())]);
     let path = "/raft/stream/msgapp/1";
     // An unknown frame type, an oversized frame, the end of the response, and a dropped connection.
     for broken in [&b"1\r\n\x09\r\n"[..], b"9\r\n\x02\xff\xff\xff\xff\xff\xff\xff\xff\r\n", b"0\r\n\r\n", b""]
@@ -186,20 +188,20 @@ fn streams_that_break_are_dialled_again() {
         stream.write_all(half).unwrap();
         stream.write_all(b"\r\n").unwrap();
     }
-    assert_eq!(party.messages(1), [message(MessageType::MsgApp, 2, 1)]);
-    assert_eq!(party.transport.totals().peers[&0].received_bytes, 2, "one heartbeat");
+    assert_eq!(member.messages(1), [message(MessageType::MsgApp, 2, 1)]);
+    assert_eq!(member.transport.totals().peers[&0].received_bytes, 2, "one heartbeat");
     serve_next(
         &listener,
         "/raft/stream/message/1",
         b"HTTP/1.1 410 Gone\r\nX-Server-Version: 3.7.1\r\nContent-Length: 0\r\n\r\n",
     );
-    party.wait("word of the removal", |event| matches!(event, Event::Removed).then_some(()));
+    member.wait("the removal event", |event| matches!(event, Event::Removed).then_some(()));
 }
 
 /// Requests a stream and returns its connection, positioned after the response head.
-fn open_stream(party: &Party, path: &str) -> BufReader<TcpStream> {
-    let mut stream = party.connect();
-    stream.write_all(&get(path, &format!("{OURS}X-Raft-To: {:x}\r\n", party.id))).unwrap();
+fn open_stream(member: &Member, path: &str) -> BufReader<TcpStream> {
+    let mut stream = member.connect();
+    stream.write_all(&get(path, &format!("{MEMBER_HEADERS}X-Raft-To: {:x}\r\n", member.id))).unwrap();
     let mut reader = BufReader::new(stream);
     let head = read_head(&mut reader);
     assert!(
@@ -234,21 +236,21 @@ fn read_messages(reader: &mut BufReader<TcpStream>, count: usize) -> Vec<Message
 /// A stalled reader fills the bounded send queue. The queued messages arrive in order once it resumes.
 #[test]
 fn a_slow_reader_is_unreachable_and_loses_the_rest() {
-    let party = Party::start(1);
-    let nobody = TcpListener::bind("127.0.0.1:0").unwrap();
-    party.transport.add_peer(2, vec![format!("http://{}", nobody.local_addr().unwrap())]);
-    let mut reader = open_stream(&party, "/raft/stream/message/2");
-    party.wait_active(2);
+    let member = Member::start(1);
+    let unused = TcpListener::bind("127.0.0.1:0").unwrap();
+    member.transport.add_peer(2, vec![format!("http://{}", unused.local_addr().unwrap())]);
+    let mut reader = open_stream(&member, "/raft/stream/message/2");
+    member.wait_active(2);
     let numbered =
-        |index: u64| Message { index: Some(index), context: Some(vec![7; 4096].into()), ..beat(1, 2) };
+        |index: u64| Message { index: Some(index), context: Some(vec![7; 4096].into()), ..heartbeat(1, 2) };
     let mut sent = 0;
-    while party.transport.totals().peers.get(&2).is_none_or(|totals| totals.sent_failures == 0) {
+    while member.transport.totals().peers.get(&2).is_none_or(|totals| totals.sent_failures == 0) {
         assert!(sent < 100_000, "nothing is ever dropped");
-        party.transport.send((sent..sent + 64).map(numbered).collect());
+        member.transport.send((sent..sent + 64).map(numbered).collect());
         sent += 64;
         std::thread::yield_now();
     }
-    party.wait("an unreachable peer", |event| matches!(event, Event::Unreachable(2)).then_some(()));
+    member.wait("an unreachable peer", |event| matches!(event, Event::Unreachable(2)).then_some(()));
     // At least one full queue of messages arrives without a gap.
     let messages = read_messages(&mut reader, 4096);
     for (index, message) in messages.iter().enumerate() {
@@ -259,16 +261,16 @@ fn a_slow_reader_is_unreachable_and_loses_the_rest() {
 /// A new stream replaces the existing one.
 #[test]
 fn streams_are_replaced() {
-    let party = Party::start(1);
-    let nobody = TcpListener::bind("127.0.0.1:0").unwrap();
-    party.transport.add_peer(2, vec![format!("http://{}", nobody.local_addr().unwrap())]);
-    let mut older = open_stream(&party, "/raft/stream/message/2");
-    let mut newer = open_stream(&party, "/raft/stream/message/2");
-    party.transport.send(vec![beat(1, 2)]);
-    assert_eq!(read_messages(&mut newer, 1), [beat(1, 2)]);
+    let member = Member::start(1);
+    let unused = TcpListener::bind("127.0.0.1:0").unwrap();
+    member.transport.add_peer(2, vec![format!("http://{}", unused.local_addr().unwrap())]);
+    let mut older = open_stream(&member, "/raft/stream/message/2");
+    let mut newer = open_stream(&member, "/raft/stream/message/2");
+    member.transport.send(vec![heartbeat(1, 2)]);
+    assert_eq!(read_messages(&mut newer, 1), [heartbeat(1, 2)]);
     let mut rest = String::new();
     older.read_to_string(&mut rest).unwrap();
     assert_eq!(rest, "0\r\n\r\n", "it ends well");
     drop(newer);
-    party.wait("an inactive peer", |event| matches!(event, Event::Inactive { id: 2, .. }).then_some(()));
+    member.wait("an inactive peer", |event| matches!(event, Event::Inactive { id: 2, .. }).then_some(()));
 }

@@ -1,8 +1,8 @@
 //! Tests snapshot transfers: large, duplicate, rejected and truncated ones.
 
 use crate::{
-    party::{PATIENCE, Party, beat, message},
-    raw::{OURS, exchange},
+    member::{Member, TIMEOUT, heartbeat, message},
+    raw::{MEMBER_HEADERS, exchange},
 };
 use peer::{Event, HttpResponse, Image};
 use proto::{
@@ -31,19 +31,19 @@ fn byte(offset: u64) -> u8 {
 }
 
 /// An image reader that can pause halfway until the test resumes it.
-struct Halting {
+struct PausingReader {
     at: u64,
     length: u64,
     half_way: Option<(Sender<()>, Receiver<()>)>,
 }
 
-impl Read for Halting {
+impl Read for PausingReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         if self.at * 2 >= self.length
-            && let Some((arrived, go_on)) = self.half_way.take()
+            && let Some((arrived, resume)) = self.half_way.take()
         {
             arrived.send(()).unwrap();
-            go_on.recv_timeout(PATIENCE).unwrap();
+            resume.recv_timeout(TIMEOUT).unwrap();
         }
         let taken = buffer.len().min((self.length - self.at) as usize);
         for place in &mut buffer[..taken] {
@@ -55,53 +55,53 @@ impl Read for Halting {
 }
 
 pub fn image(bytes: u64) -> Image {
-    Image { bytes, reader: Box::new(Halting { at: 0, length: bytes, half_way: None }) }
+    Image { bytes, reader: Box::new(PausingReader { at: 0, length: bytes, half_way: None }) }
 }
 
-fn pair() -> (Party, Party) {
-    let (leader, follower) = (Party::start(1), Party::start(2));
-    leader.knows(&follower);
-    follower.knows(&leader);
+fn pair() -> (Member, Member) {
+    let (leader, follower) = (Member::start(1), Member::start(2));
+    leader.add_peer(&follower);
+    follower.add_peer(&leader);
     leader.wait_active(2);
     (leader, follower)
 }
 
-pub fn sent(party: &Party) -> bool {
-    party.wait("the snapshot's end", |event| match event {
+pub fn sent(member: &Member) -> bool {
+    member.wait("the snapshot's end", |event| match event {
         Event::SnapshotSent { to: 2, delivered, .. } => Some(delivered),
         _ => None,
     })
 }
 
 /// Waits for the next snapshot and responds with `status`.
-pub fn take(party: &Party, status: u16) -> Message {
-    let (message, answer) = party.wait("a snapshot", |event| match event {
-        Event::SnapshotReceived { message, answer } => Some((message, answer)),
+pub fn receive(member: &Member, status: u16) -> Message {
+    let (message, id) = member.wait("a snapshot", |event| match event {
+        Event::SnapshotReceived { message, answer: id } => Some((message, id)),
         _ => None,
     });
-    party.transport.respond(answer, HttpResponse { status, headers: Vec::new(), body: "no\n".into() });
+    member.transport.respond(id, HttpResponse { status, headers: Vec::new(), body: "no\n".into() });
     *message
 }
 
 #[test]
-fn heartbeats_flow_while_a_large_one_is_under_way() {
+fn heartbeats_flow_during_a_large_transfer() {
     const BYTES: u64 = 100 << 20;
     let (leader, follower) = pair();
-    let ((arrived, half_way), (go_on, gone_on)) = (channel(), channel());
-    let reader = Halting { at: 0, length: BYTES, half_way: Some((arrived, gone_on)) };
+    let ((arrived, half_way), (resume, resumed)) = (channel(), channel());
+    let reader = PausingReader { at: 0, length: BYTES, half_way: Some((arrived, resumed)) };
     leader.transport.send_snapshot(snapshot(1, 2), Image { bytes: BYTES, reader: Box::new(reader) });
-    half_way.recv_timeout(PATIENCE).unwrap();
+    half_way.recv_timeout(TIMEOUT).unwrap();
     for _ in 0..20 {
-        leader.transport.send(vec![beat(1, 2)]);
-        assert_eq!(follower.messages(1), [beat(1, 2)]);
+        leader.transport.send(vec![heartbeat(1, 2)]);
+        assert_eq!(follower.messages(1), [heartbeat(1, 2)]);
         follower.transport.send(vec![message(MessageType::MsgHeartbeatResp, 2, 1)]);
         assert_eq!(leader.messages(1).len(), 1);
     }
     assert!(!follower.directory.join(NAME).exists(), "it appears whole or not at all");
     assert_eq!(leader.transport.totals().peers[&2].snapshots_sending, Some(1));
     assert_eq!(follower.transport.totals().peers[&1].snapshots_receiving, Some(1));
-    go_on.send(()).unwrap();
-    assert_eq!(take(&follower, 204), snapshot(1, 2));
+    resume.send(()).unwrap();
+    assert_eq!(receive(&follower, 204), snapshot(1, 2));
     assert!(sent(&leader));
     let file = fs::read(follower.directory.join(NAME)).unwrap();
     assert_eq!(file.len() as u64, BYTES);
@@ -115,23 +115,23 @@ fn heartbeats_flow_while_a_large_one_is_under_way() {
 }
 
 #[test]
-fn a_database_that_is_there_is_kept() {
+fn an_existing_database_is_kept() {
     let (leader, follower) = pair();
     fs::write(follower.directory.join(NAME), "kept").unwrap();
     fs::write(follower.directory.join("tmp0000000000"), "of a crash").unwrap();
     leader.transport.send_snapshot(snapshot(1, 2), image(1000));
-    take(&follower, 204);
+    receive(&follower, 204);
     assert!(sent(&leader));
     assert_eq!(fs::read(follower.directory.join(NAME)).unwrap(), b"kept");
     assert_eq!(fs::read_dir(&follower.directory).unwrap().count(), 2);
 }
 
 #[test]
-fn what_does_not_arrive_is_reported() {
+fn failed_transfers_are_reported() {
     let (leader, follower) = pair();
     // The receiver's main loop rejects the snapshot.
     leader.transport.send_snapshot(snapshot(1, 2), image(0));
-    take(&follower, 500);
+    receive(&follower, 500);
     assert!(!sent(&leader));
     // The image is shorter than announced.
     leader.transport.send_snapshot(snapshot(1, 2), Image { bytes: 10, reader: Box::new(&b"short"[..]) });
@@ -143,7 +143,7 @@ fn what_does_not_arrive_is_reported() {
     });
     // The snapshot directory is missing. Removal is retried, because the truncated transfer above may still create a
     // file in it.
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     while let Err(error) = fs::remove_dir_all(&follower.directory) {
         assert!(Instant::now() < end, "{error}");
     }
@@ -157,15 +157,16 @@ fn a_removed_sender_learns_of_it() {
     let (leader, follower) = pair();
     follower.transport.remove_peer(1);
     leader.transport.send_snapshot(snapshot(1, 2), image(10));
-    leader.wait("word of the removal", |event| matches!(event, Event::Removed).then_some(()));
+    leader.wait("the removal event", |event| matches!(event, Event::Removed).then_some(()));
 }
 
 #[test]
-fn broken_requests_leave_nothing() {
-    let party = Party::start(1);
-    party.transport.add_remote(2, vec!["http://127.0.0.1:1".into()]);
+fn malformed_requests_leave_no_files() {
+    let member = Member::start(1);
+    member.transport.add_remote(2, vec!["http://127.0.0.1:1".into()]);
     let post = |message: &[u8], announced: usize| {
-        let head = format!("POST /raft/snapshot HTTP/1.1\r\n{OURS}Content-Length: {announced}\r\n\r\n");
+        let head =
+            format!("POST /raft/snapshot HTTP/1.1\r\n{MEMBER_HEADERS}Content-Length: {announced}\r\n\r\n");
         [head.as_bytes(), message].concat()
     };
     let framed = |message: &Message| {
@@ -173,36 +174,36 @@ fn broken_requests_leave_nothing() {
         [&(message.len() as u64).to_be_bytes()[..], &message].concat()
     };
     let long = ((64u64 << 20) + 1).to_be_bytes();
-    let (status, _, body) = exchange(&party, &post(&long, 8));
+    let (status, _, body) = exchange(&member, &post(&long, 8));
     assert_eq!(
         (status, &body[..]),
         (400, &b"failed to decode raft message (rafthttp: error limit exceeded)\n"[..])
     );
-    let (status, _, body) = exchange(&party, &post(&[0, 0, 0, 0], 4));
+    let (status, _, body) = exchange(&member, &post(&[0, 0, 0, 0], 4));
     assert_eq!((status, &body[..]), (400, &b"failed to decode raft message (unexpected EOF)\n"[..]));
     let vote = framed(&message(MessageType::MsgVote, 2, 1));
-    let (status, _, body) = exchange(&party, &post(&vote, vote.len()));
+    let (status, _, body) = exchange(&member, &post(&vote, vote.len()));
     assert_eq!((status, &body[..]), (400, &b"wrong raft message type\n"[..]));
     // The sender disconnects halfway.
     let whole = framed(&snapshot(2, 1));
-    let mut stream = party.connect();
+    let mut stream = member.connect();
     io::Write::write_all(&mut stream, &post(&whole, whole.len() + 1000)).unwrap();
     stream.shutdown(std::net::Shutdown::Write).unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).unwrap();
-    assert!(answer.ends_with("failed to save KV snapshot (unexpected EOF)\n"), "{answer}");
-    assert_eq!(fs::read_dir(&party.directory).unwrap().count(), 0);
-    assert_eq!(party.transport.totals().peers[&2].snapshot_receive_failures, 2);
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    assert!(response.ends_with("failed to save KV snapshot (unexpected EOF)\n"), "{response}");
+    assert_eq!(fs::read_dir(&member.directory).unwrap().count(), 0);
+    assert_eq!(member.transport.totals().peers[&2].snapshot_receive_failures, 2);
 }
 
 #[test]
 fn a_snapshot_is_refused_until_its_directory_is_synced() {
-    let (leader, address) = (Party::start(1), link::Address::Tcp("127.0.0.1:0".parse().unwrap()));
-    let follower = Party::start_with(2, &address, None, |config| {
+    let (leader, address) = (Member::start(1), link::Address::Tcp("127.0.0.1:0".parse().unwrap()));
+    let follower = Member::start_with(2, &address, None, |config| {
         config.sync_snap_dir = |_| Err(io::Error::other("no sync"));
     });
-    leader.knows(&follower);
-    follower.knows(&leader);
+    leader.add_peer(&follower);
+    follower.add_peer(&leader);
     leader.wait_active(2);
     // The second attempt finds the file of the first, whose name is not durable yet.
     for _attempt in 0..2 {

@@ -1,6 +1,6 @@
 //! Tests messages between transports: all types, in bulk, across restarts, and after a removal.
 
-use crate::party::{PATIENCE, Party, beat, message};
+use crate::member::{Member, TIMEOUT, heartbeat, message};
 use bytes::Bytes;
 use peer::Event;
 use proto::raftpb::{Entry, EntryType, Message, MessageType};
@@ -53,27 +53,27 @@ fn full(kind: MessageType, from: u64, to: u64) -> Message {
 }
 
 #[test]
-fn every_kind_arrives_among_three() {
-    let parties = [Party::start(1), Party::start(2), Party::start(3)];
-    for party in &parties {
-        parties.iter().filter(|other| other.id != party.id).for_each(|other| party.knows(other));
+fn three_members_exchange_every_message_type() {
+    let members = [Member::start(1), Member::start(2), Member::start(3)];
+    for member in &members {
+        members.iter().filter(|other| other.id != member.id).for_each(|other| member.add_peer(other));
     }
-    for party in &parties {
-        for other in parties.iter().filter(|other| other.id != party.id) {
-            let local = LOCAL.map(|kind| full(kind, party.id, other.id));
-            let sent = SENT.map(|kind| full(kind, party.id, other.id));
-            let nobody = message(MessageType::MsgApp, party.id, 0);
-            party.transport.send([local.as_slice(), &[nobody], &sent].concat());
+    for member in &members {
+        for other in members.iter().filter(|other| other.id != member.id) {
+            let local = LOCAL.map(|kind| full(kind, member.id, other.id));
+            let sent = SENT.map(|kind| full(kind, member.id, other.id));
+            let unused = message(MessageType::MsgApp, member.id, 0);
+            member.transport.send([local.as_slice(), &[unused], &sent].concat());
         }
     }
-    for party in &parties {
+    for member in &members {
         let mut got: BTreeMap<(u64, i32), Message> = BTreeMap::new();
-        for message in party.messages(2 * SENT.len()) {
+        for message in member.messages(2 * SENT.len()) {
             assert!(got.insert((message.from(), message.r#type() as i32), message).is_none());
         }
-        for other in parties.iter().filter(|other| other.id != party.id) {
+        for other in members.iter().filter(|other| other.id != member.id) {
             for kind in SENT {
-                assert_eq!(got.remove(&(other.id, kind as i32)), Some(full(kind, other.id, party.id)));
+                assert_eq!(got.remove(&(other.id, kind as i32)), Some(full(kind, other.id, member.id)));
             }
         }
         assert!(got.is_empty(), "kinds that raft keeps to itself: {got:?}");
@@ -86,9 +86,9 @@ fn appends_in_bulk() {
     const APPENDS: u64 = 2000;
     const ENTRIES: u64 = 50;
     const WINDOW: u64 = 32;
-    let (leader, follower) = (Party::start(1), Party::start(2));
-    leader.knows(&follower);
-    follower.knows(&leader);
+    let (leader, follower) = (Member::start(1), Member::start(2));
+    leader.add_peer(&follower);
+    follower.add_peer(&leader);
     let data = |index: u64| Bytes::from(index.to_string().repeat(20));
     let append = |number: u64| {
         let first = number * ENTRIES;
@@ -125,56 +125,56 @@ fn appends_in_bulk() {
 
 #[test]
 fn a_restarted_member_is_found_again() {
-    let first = Party::start(1);
-    let second = Party::start(2);
-    first.knows(&second);
-    second.knows(&first);
+    let first = Member::start(1);
+    let second = Member::start(2);
+    first.add_peer(&second);
+    second.add_peer(&first);
     first.wait_active(2);
     let address = second.address.clone();
     drop(second);
     first.wait("an inactive peer", |event| matches!(event, Event::Inactive { id: 2, .. }).then_some(()));
-    let second = Party::start_at(2, &address);
-    second.knows(&first);
+    let second = Member::start_at(2, &address);
+    second.add_peer(&first);
     first.wait_active(2);
-    first.transport.send(vec![beat(1, 2)]);
-    assert_eq!(second.messages(1), [beat(1, 2)]);
-    second.transport.send(vec![beat(2, 1)]);
-    assert_eq!(first.messages(1), [beat(2, 1)]);
+    first.transport.send(vec![heartbeat(1, 2)]);
+    assert_eq!(second.messages(1), [heartbeat(1, 2)]);
+    second.transport.send(vec![heartbeat(2, 1)]);
+    assert_eq!(first.messages(1), [heartbeat(2, 1)]);
 }
 
 #[test]
-fn messages_to_nobody_there_make_it_unreachable() {
-    let party = Party::start(1);
+fn a_stopped_member_is_reported_unreachable() {
+    let member = Member::start(1);
     let gone = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-    party.transport.add_peer(2, vec![format!("http://{gone}")]);
-    party.transport.send(vec![beat(1, 2)]);
-    party.wait("an unreachable peer", |event| matches!(event, Event::Unreachable(2)).then_some(()));
+    member.transport.add_peer(2, vec![format!("http://{gone}")]);
+    member.transport.send(vec![heartbeat(1, 2)]);
+    member.wait("an unreachable peer", |event| matches!(event, Event::Unreachable(2)).then_some(()));
 }
 
 /// The second URL of a member is tried when the first fails.
 #[test]
-fn urls_take_turns() {
-    let (first, second) = (Party::start(1), Party::start(2));
+fn the_next_url_is_tried_after_a_failure() {
+    let (first, second) = (Member::start(1), Member::start(2));
     let gone = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
     first.transport.add_peer(2, vec![format!("http://{gone}"), second.url()]);
-    second.knows(&first);
+    second.add_peer(&first);
     first.wait_active(2);
     let name = format!("http://localhost:{}", second.address.tcp().unwrap().port());
     first.transport.update_peer(2, vec![name]);
-    first.transport.send(vec![beat(1, 2)]);
-    assert_eq!(second.messages(1), [beat(1, 2)]);
+    first.transport.send(vec![heartbeat(1, 2)]);
+    assert_eq!(second.messages(1), [heartbeat(1, 2)]);
 }
 
 #[test]
 fn a_removed_member_is_told() {
-    let (first, second) = (Party::start(1), Party::start(2));
-    first.knows(&second);
-    second.knows(&first);
+    let (first, second) = (Member::start(1), Member::start(2));
+    first.add_peer(&second);
+    second.add_peer(&first);
     first.wait_active(2);
     first.transport.remove_peer(2);
     first.wait("the end of a peer", |event| matches!(event, Event::Inactive { id: 2, .. }).then_some(()));
-    second.wait("word of the removal", |event| matches!(event, Event::Removed).then_some(()));
-    second.transport.send(vec![beat(2, 1)]);
+    second.wait("the removal event", |event| matches!(event, Event::Removed).then_some(()));
+    second.transport.send(vec![heartbeat(2, 1)]);
     second.wait("a refusal", |event| matches!(event, Event::Unreachable(1)).then_some(()));
     assert!(
         first.events.try_iter().all(|event| !matches!(event, Event::Messages(_))),
@@ -184,12 +184,12 @@ fn a_removed_member_is_told() {
 
 /// A joining member that knows the leader only as a remote exchanges messages with it through the pipeline.
 #[test]
-fn a_joiner_is_reached_before_its_state_lists_anybody() {
-    let (leader, joiner) = (Party::start(1), Party::start(2));
+fn a_joining_member_is_reached_through_the_pipeline() {
+    let (leader, joiner) = (Member::start(1), Member::start(2));
     joiner.transport.add_remote(1, vec![leader.url()]);
-    leader.knows(&joiner);
-    leader.transport.send(vec![beat(1, 2)]);
-    assert_eq!(joiner.messages(1), [beat(1, 2)]);
+    leader.add_peer(&joiner);
+    leader.transport.send(vec![heartbeat(1, 2)]);
+    assert_eq!(joiner.messages(1), [heartbeat(1, 2)]);
     joiner.transport.send(vec![message(MessageType::MsgHeartbeatResp, 2, 1)]);
     assert_eq!(leader.messages(1), [message(MessageType::MsgHeartbeatResp, 2, 1)]);
 }
@@ -197,17 +197,17 @@ fn a_joiner_is_reached_before_its_state_lists_anybody() {
 /// The backlog of received messages is bounded, and delivery resumes once they are taken.
 #[test]
 fn messages_not_taken_are_dropped() {
-    const UNTAKEN_MAX: usize = 4096;
-    let (first, second) = (Party::start(1), Party::start(2));
-    first.knows(&second);
-    second.knows(&first);
+    const BACKLOG_MAX: usize = 4096;
+    let (first, second) = (Member::start(1), Member::start(2));
+    first.add_peer(&second);
+    second.add_peer(&first);
     second.wait_active(1);
     let mut batches = Vec::new();
     let mut waiting = 0;
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     while second.transport.totals().peers.get(&1).is_none_or(|totals| totals.received_failures == 0) {
         assert!(Instant::now() < end, "nothing is ever dropped");
-        first.transport.send(vec![beat(1, 2); 16]);
+        first.transport.send(vec![heartbeat(1, 2); 16]);
         for event in second.events.try_iter() {
             if let Event::Messages(batch) = event {
                 batches.push(batch);
@@ -219,7 +219,7 @@ fn messages_not_taken_are_dropped() {
         waiting += batch.take().len();
     }
     // The peer thread counts a drop before it delivers the events of the same iteration.
-    while waiting < UNTAKEN_MAX {
+    while waiting < BACKLOG_MAX {
         assert!(Instant::now() < end, "only {waiting} waited");
         if let Ok(Event::Messages(batch)) = second.events.recv_timeout(Duration::from_millis(10)) {
             waiting += batch.take().len();

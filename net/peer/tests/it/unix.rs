@@ -1,9 +1,9 @@
 //! Tests all types of peer traffic over Unix sockets, with and without TLS.
 
 use crate::{
-    party::{PATIENCE, Party, beat, message},
-    requests::{answer, request, response},
-    snapshots::{image, sent, snapshot, take},
+    member::{Member, TIMEOUT, heartbeat, message},
+    requests::{request, respond, response},
+    snapshots::{image, receive, sent, snapshot},
 };
 use link::Address;
 use peer::{Dialer, bootstrap};
@@ -35,7 +35,7 @@ fn exchange_everything(directory: &Path, settings: Option<Settings>) {
         let file = directory.join(id.to_string());
         // A stale socket file is replaced.
         drop(UnixListener::bind(&file).unwrap());
-        Party::start_with(id, &Address::Unix(file), settings.clone(), |_| ())
+        Member::start_with(id, &Address::Unix(file), settings.clone(), |_| ())
     });
     let vote = message(MessageType::MsgVote, 2, 1);
     first.transport.add_remote(2, vec![second.url()]);
@@ -43,22 +43,22 @@ fn exchange_everything(directory: &Path, settings: Option<Settings>) {
     second.transport.send(vec![vote.clone()]);
     assert_eq!(first.messages(1), [vote], "a post");
 
-    first.knows(&second);
-    second.knows(&first);
+    first.add_peer(&second);
+    second.add_peer(&first);
     first.wait_active(2);
-    first.transport.send(vec![beat(1, 2)]);
-    assert_eq!(second.messages(1), [beat(1, 2)]);
+    first.transport.send(vec![heartbeat(1, 2)]);
+    assert_eq!(second.messages(1), [heartbeat(1, 2)]);
     first.transport.send_snapshot(snapshot(1, 2), image(1 << 20));
-    assert_eq!(take(&second, 204), snapshot(1, 2));
+    assert_eq!(receive(&second, 204), snapshot(1, 2));
     assert!(sent(&first));
 
     first.transport.request(request(7, vec![second.url()], "/leases"));
-    assert_eq!(answer(&second, 200, b"renewed".to_vec()).path, "/leases");
+    assert_eq!(respond(&second, 200, b"renewed".to_vec()).path, "/leases");
     assert_eq!(&response(&first).1.unwrap().body[..], b"renewed");
 
     let connector = Arc::new(Connector::new(settings.unwrap_or_default(), &[]).unwrap());
     let (url, dialer) = (second.url(), Dialer { from: None, connector });
-    let asked = thread::spawn(move || bootstrap::version(&url, &dialer, PATIENCE));
-    assert_eq!(answer(&second, 200, b"{\"etcdserver\":\"3.7.1\"}".to_vec()).path, "/version");
-    assert_eq!(asked.join().unwrap().unwrap().server, "3.7.1");
+    let fetch = thread::spawn(move || bootstrap::version(&url, &dialer, TIMEOUT));
+    assert_eq!(respond(&second, 200, b"{\"etcdserver\":\"3.7.1\"}".to_vec()).path, "/version");
+    assert_eq!(fetch.join().unwrap().unwrap().server, "3.7.1");
 }

@@ -3,7 +3,7 @@
 use crate::{
     Answer,
     endpoint::Endpoint,
-    identity::{Foreign, Identity, hex},
+    identity::{Identity, Incompatible, hex},
     throttle::throttled,
 };
 use link::http1::reason;
@@ -14,41 +14,41 @@ pub(crate) const REMOVED: &str = "the member has been permanently removed from t
 
 /// The reason why a message was not delivered.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Verdict {
+pub(crate) enum PostError {
     /// The local member was removed from the cluster.
     Removed,
-    Foreign(Foreign),
+    Incompatible(Incompatible),
     Failed(String),
 }
 
-impl fmt::Display for Verdict {
+impl fmt::Display for PostError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Verdict::Removed => f.write_str(REMOVED),
-            Verdict::Foreign(foreign) => foreign.fmt(f),
-            Verdict::Failed(error) => f.write_str(error),
+            PostError::Removed => f.write_str(REMOVED),
+            PostError::Incompatible(incompatible) => incompatible.fmt(f),
+            PostError::Failed(error) => f.write_str(error),
         }
     }
 }
 
-impl Verdict {
+impl PostError {
     /// # Errors
     /// The status is not 204.
-    pub(crate) fn of(
-        answer: &Answer,
+    pub(crate) fn check(
+        response: &Answer,
         endpoint: &Endpoint,
         path: &str,
         to: u64,
         identity: &Identity,
-    ) -> Result<(), Verdict> {
-        let text = String::from_utf8_lossy(&answer.body);
-        match answer.status {
+    ) -> Result<(), PostError> {
+        let text = String::from_utf8_lossy(&response.body);
+        match response.status {
             204 => Ok(()),
             // etcd treats every 403 as its own removal. But 403 is also the response to a message for a member that
             // previously had this URL, which would stop a healthy sender that is merely behind. So check the body too.
-            403 if text.contains("removed member") => Err(Verdict::Removed),
-            412 => Err(precondition(&text, answer, to, identity)),
-            status => Err(Verdict::Failed(format!(
+            403 if text.contains("removed member") => Err(PostError::Removed),
+            412 => Err(precondition_error(&text, response, to, identity)),
+            status => Err(PostError::Failed(format!(
                 "unexpected http status {} while posting to {:?}",
                 reason(status),
                 format!("{}{path}", endpoint.url)
@@ -57,28 +57,28 @@ impl Verdict {
     }
 }
 
-fn precondition(text: &str, answer: &Answer, to: u64, identity: &Identity) -> Verdict {
+fn precondition_error(text: &str, response: &Answer, to: u64, identity: &Identity) -> PostError {
     let line = text.strip_suffix('\n').unwrap_or(text);
-    if line == Foreign::Version.to_string() {
+    if line == Incompatible::Version.to_string() {
         throttled!(
             identity.throttle,
             to,
             error!("remote-peer-id":% = hex(to); "request sent was ignored by peer")
         );
-        return Verdict::Foreign(Foreign::Version);
+        return PostError::Incompatible(Incompatible::Version);
     }
-    if line == Foreign::ClusterId.to_string() {
+    if line == Incompatible::ClusterId.to_string() {
         throttled!(
             identity.throttle,
             to,
             error!(
                 "remote-peer-id":% = hex(to),
-                "remote-peer-cluster-id" = answer.header("X-Etcd-Cluster-ID").unwrap_or_default(),
+                "remote-peer-cluster-id" = response.header("X-Etcd-Cluster-ID").unwrap_or_default(),
                 "local-member-cluster-id" = identity.cluster_id;
                 "request sent was ignored due to cluster ID mismatch"
             )
         );
-        return Verdict::Foreign(Foreign::ClusterId);
+        return PostError::Incompatible(Incompatible::ClusterId);
     }
-    Verdict::Failed(format!("unhandled error {text:?} when precondition failed"))
+    PostError::Failed(format!("unhandled error {text:?} when precondition failed"))
 }

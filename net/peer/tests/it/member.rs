@@ -16,11 +16,11 @@ use std::{
 use tls::{Acceptor, Connector, Settings};
 
 /// Long enough for any machine; reached only when a test fails.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 pub const CLUSTER: u64 = 0xc0ffee;
-pub const STRANGERS_MAX: usize = 100;
+pub const NON_MEMBERS_MAX: usize = 100;
 
-pub struct Party {
+pub struct Member {
     pub id: u64,
     pub address: Address,
     url: String,
@@ -29,13 +29,13 @@ pub struct Party {
     pub directory: PathBuf,
 }
 
-impl Party {
-    pub fn start(id: u64) -> Party {
-        Party::start_at(id, &Address::Tcp("127.0.0.1:0".parse().unwrap()))
+impl Member {
+    pub fn start(id: u64) -> Member {
+        Member::start_at(id, &Address::Tcp("127.0.0.1:0".parse().unwrap()))
     }
 
-    pub fn start_at(id: u64, address: &Address) -> Party {
-        Party::start_with(id, address, None, |_| ())
+    pub fn start_at(id: u64, address: &Address) -> Member {
+        Member::start_with(id, address, None, |_| ())
     }
 
     /// The member uses TLS if `settings` is given.
@@ -44,7 +44,7 @@ impl Party {
         address: &Address,
         settings: Option<Settings>,
         configure: impl FnOnce(&mut Config),
-    ) -> Party {
+    ) -> Member {
         static NUMBER: AtomicU32 = AtomicU32::new(0);
         let number = NUMBER.fetch_add(1, Ordering::Relaxed);
         let directory = std::env::temp_dir().join(format!("peer-it-{}-{number}", std::process::id()));
@@ -67,7 +67,7 @@ impl Party {
             snap_dir: directory.clone(),
             sync_snap_dir: |directory| std::fs::File::open(directory)?.sync_all(),
             introducers: Vec::new(),
-            strangers_max: STRANGERS_MAX,
+            strangers_max: NON_MEMBERS_MAX,
             dialer: Dialer {
                 from: None,
                 connector: Arc::new(Connector::new(settings.unwrap_or_default(), &[]).unwrap()),
@@ -85,7 +85,7 @@ impl Party {
         });
         let listeners = vec![Listener { socket, acceptor }];
         let transport = Transport::start(config, listeners, sink, Arc::new(check)).unwrap();
-        Party { id, address, url, transport, events, directory }
+        Member { id, address, url, transport, events, directory }
     }
 
     pub fn url(&self) -> String {
@@ -95,20 +95,20 @@ impl Party {
     /// Opens a raw connection to the member's peer port.
     pub fn connect(&self) -> TcpStream {
         let stream = TcpStream::connect(self.address.tcp().expect("a port")).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         stream
     }
 
-    pub fn knows(&self, other: &Party) {
+    pub fn add_peer(&self, other: &Member) {
         self.transport.add_peer(other.id, vec![other.url()]);
     }
 
     /// Waits for the first event that `select` maps to a value. Earlier events are dropped.
-    pub fn wait<T>(&self, what: &str, mut fits: impl FnMut(Event) -> Option<T>) -> T {
+    pub fn wait<T>(&self, what: &str, mut select: impl FnMut(Event) -> Option<T>) -> T {
         loop {
-            match self.events.recv_timeout(PATIENCE) {
+            match self.events.recv_timeout(TIMEOUT) {
                 Ok(event) => {
-                    if let Some(found) = fits(event) {
+                    if let Some(found) = select(event) {
                         return found;
                     }
                 }
@@ -137,14 +137,14 @@ impl Party {
 }
 
 /// A database with this prefix fails the database check.
-pub const UNFIT: &[u8] = b"unfit";
+pub const INVALID_DATABASE: &[u8] = b"unfit";
 
 fn check(path: &Path, _: &Message) -> Result<(), String> {
-    let unfit = std::fs::read(path).map_err(|error| error.to_string())?.starts_with(UNFIT);
-    if unfit { Err("no database".into()) } else { Ok(()) }
+    let invalid = std::fs::read(path).map_err(|error| error.to_string())?.starts_with(INVALID_DATABASE);
+    if invalid { Err("no database".into()) } else { Ok(()) }
 }
 
-impl Drop for Party {
+impl Drop for Member {
     fn drop(&mut self) {
         let _ = std::fs::remove_dir_all(&self.directory);
     }
@@ -154,6 +154,6 @@ pub fn message(kind: MessageType, from: u64, to: u64) -> Message {
     Message { r#type: Some(kind as i32), from: Some(from), to: Some(to), term: Some(1), ..Message::default() }
 }
 
-pub fn beat(from: u64, to: u64) -> Message {
+pub fn heartbeat(from: u64, to: u64) -> Message {
     message(MessageType::MsgHeartbeat, from, to)
 }

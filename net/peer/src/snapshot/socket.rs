@@ -1,6 +1,6 @@
 //! A blocking socket whose operations time out and can be cancelled from another thread.
 
-use crate::blocking::words;
+use crate::blocking::error_text;
 use link::Blocking;
 use std::{
     io::{self, Read, Write},
@@ -12,29 +12,29 @@ use std::{
 };
 
 /// Interval at which a blocked operation checks the stop flag.
-const LOOK_INTERVAL: Duration = Duration::from_millis(200);
+const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
-pub(super) struct Patient {
+pub(super) struct CancellableSocket {
     stream: Blocking,
     stop: Arc<AtomicBool>,
 }
 
-impl Patient {
-    pub(super) fn new(stream: Blocking, stop: Arc<AtomicBool>) -> Result<Patient, String> {
-        stream.set_timeout(LOOK_INTERVAL).map_err(|error| words(&error))?;
-        Ok(Patient { stream, stop })
+impl CancellableSocket {
+    pub(super) fn new(stream: Blocking, stop: Arc<AtomicBool>) -> Result<CancellableSocket, String> {
+        stream.set_timeout(STOP_CHECK_INTERVAL).map_err(|error| error_text(&error))?;
+        Ok(CancellableSocket { stream, stop })
     }
 
     /// Reads the available bytes. Returns 0 at EOF.
-    pub(super) fn read(&mut self, buffer: &mut [u8], patience: Duration) -> Result<usize, String> {
+    pub(super) fn read(&mut self, buffer: &mut [u8], timeout: Duration) -> Result<usize, String> {
         let (stop, stream) = (&self.stop, &mut self.stream);
-        patiently(stop, patience, || stream.read(buffer))
+        retry_until_timeout(stop, timeout, || stream.read(buffer))
     }
 
-    pub(super) fn write_all(&mut self, mut bytes: &[u8], patience: Duration) -> Result<(), String> {
+    pub(super) fn write_all(&mut self, mut bytes: &[u8], timeout: Duration) -> Result<(), String> {
         while !bytes.is_empty() {
             let (stop, stream) = (&self.stop, &mut self.stream);
-            let written = patiently(stop, patience, || stream.write(bytes))?;
+            let written = retry_until_timeout(stop, timeout, || stream.write(bytes))?;
             bytes = &bytes[written..];
         }
         Ok(())
@@ -42,32 +42,32 @@ impl Patient {
 
     /// Shuts down the write half and discards input until EOF. Closing with unread input would reset the connection,
     /// and the remote side could lose the response.
-    pub(super) fn close(mut self, patience: Duration) {
-        let deadline = Instant::now() + patience;
+    pub(super) fn close(mut self, timeout: Duration) {
+        let deadline = Instant::now() + timeout;
         let mut rest = [0; 4096];
         if self.stream.end_output().is_ok() {
-            while Instant::now() < deadline && matches!(self.read(&mut rest, patience), Ok(1..)) {}
+            while Instant::now() < deadline && matches!(self.read(&mut rest, timeout), Ok(1..)) {}
         }
     }
 }
 
-fn patiently(
+fn retry_until_timeout(
     stop: &AtomicBool,
-    patience: Duration,
-    mut act: impl FnMut() -> io::Result<usize>,
+    timeout: Duration,
+    mut operation: impl FnMut() -> io::Result<usize>,
 ) -> Result<usize, String> {
-    let deadline = Instant::now() + patience;
+    let deadline = Instant::now() + timeout;
     loop {
         if stop.load(Relaxed) {
             return Err("stopped".into());
         }
-        match act() {
+        match operation() {
             Ok(bytes) => return Ok(bytes),
             Err(error) => match error.kind() {
                 io::ErrorKind::Interrupted => {}
                 io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut if Instant::now() < deadline => {}
                 io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => return Err("i/o timeout".into()),
-                _ => return Err(words(&error)),
+                _ => return Err(error_text(&error)),
             },
         }
     }

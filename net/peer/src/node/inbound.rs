@@ -1,0 +1,122 @@
+//! Validates received raft messages before they reach the main loop.
+
+use super::context::{Context, Task};
+use crate::{batch::Batch, identity::hex, throttle::throttled};
+use proto::raftpb::{Message, MessageType};
+
+/// The reason why a received message is dropped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Rejected {
+    /// The sender was removed from the cluster.
+    Removed,
+    /// The sender is not a known member.
+    Unknown,
+    /// The message is addressed to another member.
+    Mismatch,
+    /// The message type is unknown or local to raft.
+    Local,
+    /// The message is a snapshot without its database.
+    BareSnapshot,
+    /// The sender's backlog is full.
+    Full,
+}
+
+/// Adds a valid message to `batch`, or returns the reason for dropping it. The caller need not log or count that.
+pub(super) fn admit(cx: &mut Context, message: Message, batch: &mut Batch) -> Option<Rejected> {
+    if let Err(rejected) = check_members(cx, &message).and_then(|()| check_type(&message)) {
+        return Some(rejected);
+    }
+    let (from, to, kind) = (message.from(), message.to(), message.r#type());
+    if batch.push(message) {
+        return None;
+    }
+    log::warn!(
+        "message-type" = kind.as_str_name(), "local-member-id":% = hex(cx.identity.member_id),
+        "from":% = hex(from), "remote-peer-id":% = hex(to),
+        "remote-peer-active" = cx.peers.is_active(from);
+        "dropped internal Raft message since receiving buffer is full (overloaded network)"
+    );
+    cx.counts.peer(from, |totals| totals.received_failures += 1);
+    Some(Rejected::Full)
+}
+
+/// Checks the sender and the recipient of a message.
+pub(super) fn check_members(cx: &mut Context, message: &Message) -> Result<(), Rejected> {
+    let local = cx.identity.member_id;
+    if cx.peers.is_removed(message.from()) {
+        throttled!(
+            cx.identity.throttle,
+            message.from(),
+            warn!(
+                "local-member-id":% = hex(local), "removed-member-id":% = hex(message.from());
+                "rejected Raft message from removed member"
+            )
+        );
+        return Err(Rejected::Removed);
+    }
+    if message.to() != local {
+        throttled!(
+            cx.identity.throttle,
+            message.from(),
+            warn!(
+                "local-member-id":% = hex(local), "mismatch-member-id":% = hex(message.to());
+                "rejected Raft message to mismatch member"
+            )
+        );
+        return Err(Rejected::Mismatch);
+    }
+    // A request that this member forwarded to a former leader may be forwarded back to it.
+    let forwarded = matches!(message.r#type(), MessageType::MsgProp | MessageType::MsgReadIndex);
+    if cx.peers.contains(message.from()) || forwarded && message.from() == local {
+        return Ok(());
+    }
+    throttled!(
+        cx.identity.throttle,
+        message.from(),
+        warn!(
+            "local-member-id":% = hex(local), "remote-peer-id":% = hex(message.from());
+            "rejected Raft message from unknown member"
+        )
+    );
+    cx.queue(Task::LookUpMembers);
+    Err(Rejected::Unknown)
+}
+
+fn check_type(message: &Message) -> Result<(), Rejected> {
+    match message.r#type.map_or(Ok(MessageType::MsgHup), MessageType::try_from) {
+        Ok(MessageType::MsgSnap) => Err(Rejected::BareSnapshot),
+        Ok(kind) if is_sent_by_members(kind) => Ok(()),
+        Ok(_) | Err(_) => Err(Rejected::Local),
+    }
+}
+
+/// False for the message types that raft uses only within one member.
+fn is_sent_by_members(kind: MessageType) -> bool {
+    use MessageType as M;
+    match kind {
+        M::MsgProp
+        | M::MsgApp
+        | M::MsgAppResp
+        | M::MsgVote
+        | M::MsgVoteResp
+        | M::MsgHeartbeat
+        | M::MsgHeartbeatResp
+        | M::MsgTransferLeader
+        | M::MsgTimeoutNow
+        | M::MsgReadIndex
+        | M::MsgReadIndexResp
+        | M::MsgPreVote
+        | M::MsgPreVoteResp
+        | M::MsgSnap
+        | M::MsgForgetLeader => true,
+        M::MsgHup
+        | M::MsgBeat
+        | M::MsgUnreachable
+        | M::MsgSnapStatus
+        | M::MsgCheckQuorum
+        | M::MsgStorageAppend
+        | M::MsgStorageAppendResp
+        | M::MsgStorageApply
+        | M::MsgStorageApplyResp => false,
+    }
+}

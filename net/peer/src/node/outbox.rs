@@ -1,0 +1,84 @@
+//! Collects the events of one iteration for the main loop, and updates the metrics that mirror them.
+
+use crate::{Event, EventSink, batch::Batch, totals::Counts};
+use proto::raftpb::MessageType;
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+pub(super) struct Outbox {
+    sink: EventSink,
+    counts: Arc<Counts>,
+    events: Vec<Event>,
+    /// The members to which messages were dropped in this iteration.
+    unreachable: BTreeSet<u64>,
+    removal_reported: bool,
+}
+
+impl Outbox {
+    pub(super) fn new(sink: EventSink, counts: Arc<Counts>) -> Outbox {
+        Outbox { sink, counts, events: Vec::new(), unreachable: BTreeSet::new(), removal_reported: false }
+    }
+
+    pub(super) fn push(&mut self, event: Event) {
+        self.events.push(event);
+    }
+
+    pub(super) fn push_messages(&mut self, batch: Batch) {
+        if !batch.is_empty() {
+            self.push(Event::Messages(batch));
+        }
+    }
+
+    pub(super) fn peer_active(&mut self, id: u64) {
+        self.counts.peer(id, |totals| totals.active = Some(true));
+        self.push(Event::Active(id));
+    }
+
+    pub(super) fn peer_disconnected(&mut self, id: u64, reason: String) {
+        self.counts.peer(id, |totals| {
+            totals.active = Some(false);
+            totals.disconnects += 1;
+        });
+        self.push(Event::Inactive { id, reason });
+    }
+
+    pub(super) fn active_peer_removed(&mut self, id: u64) {
+        self.counts.peer(id, |totals| totals.active = Some(false));
+        self.push(Event::Inactive { id, reason: "removed".to_owned() });
+    }
+
+    /// Reports the removal of the local member, the first time that a peer announces it.
+    pub(super) fn local_member_removed(&mut self) {
+        if !std::mem::replace(&mut self.removal_reported, true) {
+            self.push(Event::Removed);
+        }
+    }
+
+    pub(super) fn is_unreachable(&self, id: u64) -> bool {
+        self.unreachable.contains(&id)
+    }
+
+    pub(super) fn mark_unreachable(&mut self, id: u64) {
+        self.unreachable.insert(id);
+    }
+
+    /// Counts undelivered messages and reports their recipient as unreachable.
+    pub(super) fn send_failed(&mut self, to: u64, count: u64) {
+        self.mark_unreachable(to);
+        self.counts.peer(to, |totals| totals.sent_failures += count);
+    }
+
+    /// Reports one undelivered message. For a `MsgSnap`, raft also needs the result of the snapshot.
+    pub(super) fn message_dropped(&mut self, to: u64, kind: MessageType) {
+        self.send_failed(to, 1);
+        if kind == MessageType::MsgSnap {
+            self.push(Event::SnapshotSent { to, delivered: false, took: Duration::ZERO });
+        }
+    }
+
+    pub(super) fn deliver(&mut self) {
+        self.events.extend(std::mem::take(&mut self.unreachable).into_iter().map(Event::Unreachable));
+        if !self.events.is_empty() {
+            (self.sink)(std::mem::take(&mut self.events));
+        }
+    }
+}

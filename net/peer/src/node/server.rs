@@ -1,0 +1,485 @@
+//! The HTTP server of the peer port. It handles raft's paths itself and passes all other requests to the main loop.
+//!
+//! The sender of a raft request is checked before its body is read. Stream and snapshot requests are handed over to
+//! their components right after the head.
+
+use super::{
+    context::{Context, Task},
+    inbound::{self, Rejected},
+    mismatch, probe,
+    role::{CloseReason, Role},
+    slots::NON_MEMBERS,
+};
+use crate::{
+    BODY_BYTES_MAX, Event, RequestId,
+    batch::Batch,
+    identity::{Incompatible, hex, parse_id},
+    snapshot::Saved,
+    throttle::throttled,
+    wire::{FRAME_BYTES_MAX, StreamKind},
+};
+use bytes::{Bytes, BytesMut};
+use call::{
+    HttpResponse,
+    http::{method_not_allowed, text_error, with_headers},
+};
+use link::{
+    Stream,
+    http1::{
+        Body, Broken, Framing, Manner, RequestHead, in_words, put_response, put_response_head, request_head,
+    },
+    remote_text,
+};
+use proto::{Message as _, raftpb::Message};
+use std::{
+    collections::HashMap,
+    net::SocketAddr,
+    ops::ControlFlow::{self, Break, Continue},
+    sync::mpsc::SyncSender,
+    time::Duration,
+};
+
+/// Limit on the bytes that a client may send while a response is pending.
+const PIPELINED_BYTES_MAX: usize = 1 << 20;
+/// Time limit for the main loop to respond. etcd uses this limit for a whole request.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(300);
+const STREAMS: &str = "/raft/stream/";
+const MESSAGES: &str = "/raft";
+const SNAPSHOTS: &str = "/raft/snapshot";
+const SENDER: &str = "X-Server-From";
+const CLUSTER_ID: &str = "X-Etcd-Cluster-ID";
+
+#[derive(Default)]
+pub(super) struct Server {
+    /// The requests that wait for the main loop's response, keyed by request ID.
+    pending: HashMap<u64, Responder>,
+    last_id: u64,
+}
+
+/// The destination of a pending response.
+enum Responder {
+    Connection(usize),
+    SnapshotThread(SyncSender<HttpResponse>),
+}
+
+/// The state of a connection that serves requests.
+#[derive(Debug)]
+pub(super) enum Serving {
+    /// Reads a request head. `begun` is true once its first bytes have arrived.
+    Head { begun: bool },
+    /// Reads a request body.
+    Body { head: RequestHead, body: Body, bytes: BytesMut, bytes_max: usize },
+    /// Waits for the main loop's response.
+    Waiting { id: u64, manner: Manner },
+    /// Flushes the final response, then lingers: discards input until EOF, so that no reset destroys the response.
+    Closing { lingering: bool },
+}
+
+/// A validated request whose connection another component must take over.
+pub(super) enum Handover {
+    Stream { peer: u64, kind: StreamKind },
+    Snapshot { head: RequestHead, sender: u64 },
+}
+
+impl Server {
+    /// Processes buffered input and flushes the responses. The connection may be closed afterwards.
+    pub(super) fn serve(&mut self, cx: &mut Context, key: usize, mut serving: Serving) -> Option<Handover> {
+        let mut serving = loop {
+            let connection = &mut cx.connections[key];
+            match serving {
+                Serving::Head { .. } => match request_head(&mut connection.input) {
+                    Ok(Some(head)) => match on_head(cx, key, head) {
+                        Continue(next) => serving = next,
+                        Break(handover) => return Some(handover),
+                    },
+                    Ok(None) => break serving,
+                    Err(error) => {
+                        break queue_response(cx, key, &in_words(error.status()), Manner::default().last());
+                    }
+                },
+                Serving::Body { head, mut body, mut bytes, bytes_max } => {
+                    let result = body.advance(&mut connection.input, &mut bytes);
+                    let result = if bytes.len() > bytes_max { Err(Broken::TooLarge) } else { result };
+                    if let Err(error) = result {
+                        break reject_body(cx, key, &head, error);
+                    }
+                    if !body.is_done() {
+                        break Serving::Body { head, body, bytes, bytes_max };
+                    }
+                    serving = self.on_request(cx, key, head, bytes.freeze());
+                }
+                Serving::Waiting { .. } | Serving::Closing { lingering: false } => {
+                    if connection.input.len() <= PIPELINED_BYTES_MAX {
+                        break serving;
+                    }
+                    connection.role = Role::Serving(serving);
+                    cx.close(key, CloseReason::Error("too much pipelined input".into()));
+                    return None;
+                }
+                Serving::Closing { lingering: true } => {
+                    connection.input.clear();
+                    break serving;
+                }
+            }
+        };
+        let connection = &mut cx.connections[key];
+        if let Some(timeout) = serving.timeout(!connection.input.is_empty(), cx.config.read_timeout) {
+            connection.deadline = Some(cx.now + timeout);
+        }
+        connection.role = Role::Serving(serving);
+        cx.flush(key);
+        None
+    }
+
+    /// Handles a request whose body is complete.
+    fn on_request(&mut self, cx: &mut Context, key: usize, head: RequestHead, body: Bytes) -> Serving {
+        let manner = head.manner;
+        match head.path.as_str() {
+            MESSAGES => {
+                let response = with_headers(receive_message(cx, key, &head, body), cluster_header(cx));
+                // etcd closes the connection after a message that it could not process.
+                let manner = if response.status == 500 { manner.last() } else { manner };
+                queue_response(cx, key, &response, manner)
+            }
+            "/raft/probing" => {
+                let headers = vec![("Content-Type", "text/plain; charset=utf-8".to_owned())];
+                let response = HttpResponse { status: 200, headers, body: Bytes::from(probe::health()) };
+                queue_response(cx, key, &response, manner)
+            }
+            _ => {
+                let id = self.add_pending(Responder::Connection(key));
+                cx.outbox.push(Event::Http { id: RequestId(id), request: head.into_request(body) });
+                Serving::Waiting { id, manner }
+            }
+        }
+    }
+
+    /// Passes a snapshot's message to the main loop, now that its database is durable.
+    pub(super) fn on_snapshot_saved(&mut self, cx: &mut Context, saved: Saved) {
+        let Saved { message, responder } = saved;
+        if let Err(rejected) = inbound::check_members(cx, &message) {
+            return respond_to_snapshot(&responder, rejection(rejected));
+        }
+        let id = self.add_pending(Responder::SnapshotThread(responder));
+        cx.outbox.push(Event::SnapshotReceived { message: Box::new(message), answer: RequestId(id) });
+    }
+
+    fn add_pending(&mut self, responder: Responder) -> u64 {
+        self.last_id += 1;
+        self.pending.insert(self.last_id, responder);
+        self.last_id
+    }
+
+    /// Queues the main loop's response. If it returns a connection and its state, the caller must pass them to `serve`.
+    pub(super) fn respond(
+        &mut self,
+        cx: &mut Context,
+        id: RequestId,
+        response: HttpResponse,
+    ) -> Option<(usize, Serving)> {
+        match self.pending.remove(&id.0) {
+            Some(Responder::Connection(key)) => {
+                let Role::Serving(Serving::Waiting { manner, .. }) = cx.connections[key].role.take() else {
+                    unreachable!("a connection keeps waiting until it gets its response or closes")
+                };
+                return Some((key, queue_response(cx, key, &response, manner)));
+            }
+            Some(Responder::SnapshotThread(responder)) => respond_to_snapshot(&responder, response),
+            None => log::debug!("a request is gone before its answer"),
+        }
+        None
+    }
+
+    pub(super) fn on_closed(&mut self, serving: &Serving) {
+        if let Serving::Waiting { id, .. } = serving {
+            self.pending.remove(id);
+        }
+    }
+}
+
+/// Starts serving an accepted connection. It counts as a non-member's until a request names a member.
+pub(super) fn add_connection(cx: &mut Context, socket: Stream, remote: Option<SocketAddr>) {
+    match cx.connections.insert(socket, remote, cx.now + cx.config.read_timeout) {
+        Ok(key) => {
+            cx.connections[key].role = Role::Serving(Serving::Head { begun: false });
+            assign_slot(cx, key, NON_MEMBERS);
+        }
+        Err(error) => log::warn!(error:% = error; "failed to watch a connection"),
+    }
+}
+
+/// Moves a connection to the newest slot of `pool`, and closes the pool's oldest connection if it is full.
+fn assign_slot(cx: &mut Context, key: usize, pool: u64) {
+    if let Some(oldest) = cx.connections.assign_slot(key, pool) {
+        let remote = remote_text(cx.connections[oldest].remote);
+        log::warn!("remote-addr" = remote; "too many peer connections; closed the oldest");
+        cx.close(oldest, CloseReason::Error("no room".into()));
+    }
+}
+
+/// Routes a request by its head.
+fn on_head(cx: &mut Context, key: usize, head: RequestHead) -> ControlFlow<Handover, Serving> {
+    if head.path.starts_with(STREAMS) {
+        return on_stream_request(cx, key, &head);
+    }
+    let sender = match head.path.as_str() {
+        MESSAGES | SNAPSHOTS => match check_sender(cx, &head) {
+            Ok(sender) => sender,
+            Err(response) => {
+                if head.path == SNAPSHOTS {
+                    cx.counts.snapshot_of_unknown_failed();
+                }
+                return Continue(queue_response(cx, key, &response, head.manner.last()));
+            }
+        },
+        _ => NON_MEMBERS,
+    };
+    assign_slot(cx, key, sender);
+    cx.connections[key].deadline = Some(cx.now + cx.config.read_timeout);
+    if head.path == SNAPSHOTS {
+        return Break(Handover::Snapshot { head, sender });
+    }
+    if head.expects_continue && cx.connections[key].input.is_empty() {
+        cx.connections[key].output.extend_from_slice(b"HTTP/1.1 100 Continue\r\n\r\n");
+    }
+    let bytes_max = if head.path == MESSAGES { FRAME_BYTES_MAX as usize } else { BODY_BYTES_MAX };
+    Continue(Serving::Body { body: Body::new(head.framing), head, bytes: BytesMut::new(), bytes_max })
+}
+
+/// Returns the member that posts a message or snapshot, or the response that rejects the request.
+fn check_sender(cx: &mut Context, head: &RequestHead) -> Result<u64, HttpResponse> {
+    if head.method != "POST" {
+        return Err(method_not_allowed("POST"));
+    }
+    if let Some(response) = reject_incompatible(cx, head, Vec::new()) {
+        return Err(response);
+    }
+    let sender = head.header(SENDER).and_then(parse_id).unwrap_or_default();
+    let rejected = if cx.peers.is_removed(sender) {
+        Rejected::Removed
+    } else if cx.peers.contains(sender) {
+        return Ok(sender);
+    } else {
+        cx.queue(Task::LookUpMembers);
+        Rejected::Unknown
+    };
+    throttled!(
+        cx.identity.throttle,
+        sender,
+        warn!(
+            "local-member-id":% = hex(cx.identity.member_id), "remote-peer-id":% = hex(sender),
+            path = head.path; "rejected request of a removed or unknown member"
+        )
+    );
+    Err(with_headers(rejection(rejected), cluster_header(cx)))
+}
+
+/// Returns a 412 response if the request comes from another cluster or an incompatible version.
+fn reject_incompatible(
+    cx: &Context,
+    head: &RequestHead,
+    headers: Vec<(&'static str, String)>,
+) -> Option<HttpResponse> {
+    let incompatible = cx.identity.check(&head.headers).err()?;
+    if incompatible == Incompatible::ClusterId
+        && let Some(cluster_id) = head.header(CLUSTER_ID).and_then(parse_id)
+    {
+        mismatch::called_by_other_cluster(cx, cluster_id);
+    }
+    Some(with_headers(text_error(412, &incompatible.to_string()), [headers, cluster_header(cx)].concat()))
+}
+
+fn cluster_header(cx: &Context) -> Vec<(&'static str, String)> {
+    vec![(CLUSTER_ID, cx.identity.cluster_id.clone())]
+}
+
+fn on_stream_request(cx: &mut Context, key: usize, head: &RequestHead) -> ControlFlow<Handover, Serving> {
+    if head.method != "GET" {
+        return Continue(queue_response(cx, key, &method_not_allowed("GET"), head.manner.last()));
+    }
+    let mut headers = vec![("X-Server-Version", cx.identity.version.clone())];
+    if let Some(response) = reject_incompatible(cx, head, headers.clone()) {
+        return Continue(queue_response(cx, key, &response, head.manner));
+    }
+    headers.extend(cluster_header(cx));
+    match check_stream(cx, head) {
+        Ok((peer, kind)) => {
+            let output = &mut cx.connections[key].output;
+            put_response_head(output, 200, &headers, Manner::default(), Framing::Chunked);
+            Break(Handover::Stream { peer, kind })
+        }
+        Err((status, text)) => {
+            Continue(queue_response(cx, key, &with_headers(text_error(status, text), headers), head.manner))
+        }
+    }
+}
+
+/// Returns the requesting member and the stream type, or the status and text of the rejection.
+fn check_stream(cx: &mut Context, head: &RequestHead) -> Result<(u64, StreamKind), (u16, &'static str)> {
+    let (directory, last) = head.path.rsplit_once('/').unwrap_or_default();
+    let kind = StreamKind::ALL.into_iter().find(|kind| kind.path() == directory);
+    let kind = kind.ok_or((404, "invalid path"))?;
+    let local = hex(cx.identity.member_id);
+    let Some(from) = parse_id(last) else {
+        log::warn!(
+            "local-member-id" = local, "remote-peer-id-stream-handler" = local, path = last;
+            "failed to parse path into ID"
+        );
+        return Err((404, "invalid from"));
+    };
+    if cx.peers.is_removed(from) {
+        throttled!(
+            cx.identity.throttle,
+            from,
+            warn!(
+                "local-member-id" = local, "remote-peer-id-stream-handler" = local,
+                "remote-peer-id-from":% = hex(from);
+                "rejected stream from remote peer because it was removed"
+            )
+        );
+        return Err((410, "removed member"));
+    }
+    if !cx.peers.is_listed(from) {
+        cx.queue(Task::LookUpMembers);
+        throttled!(
+            cx.identity.throttle,
+            from,
+            warn!(
+                "local-member-id" = local, "remote-peer-id-stream-handler" = local,
+                "remote-peer-id-from":% = hex(from), "cluster-id" = cx.identity.cluster_id;
+                "failed to find remote peer in cluster"
+            )
+        );
+        return Err((404, "error sender not found"));
+    }
+    let to = head.header("X-Raft-To").unwrap_or_default();
+    if to != local {
+        throttled!(
+            cx.identity.throttle,
+            from,
+            warn!(
+                "local-member-id" = local, "remote-peer-id-stream-handler" = local,
+                "remote-peer-id-header" = to, "remote-peer-id-from":% = hex(from),
+                "cluster-id" = cx.identity.cluster_id; "ignored streaming request; ID mismatch"
+            )
+        );
+        return Err((412, "to field mismatch"));
+    }
+    Ok((from, kind))
+}
+
+/// Handles a message from another member's pipeline.
+fn receive_message(cx: &mut Context, key: usize, head: &RequestHead, body: Bytes) -> HttpResponse {
+    let local = cx.identity.member_id;
+    let bytes = body.len() as u64;
+    let message = match Message::decode(body) {
+        Ok(message) => message,
+        Err(error) => {
+            log::warn!("local-member-id":% = hex(local), error:% = error; "failed to unmarshal Raft message");
+            cx.counts.malformed_request(cx.connections[key].remote);
+            return text_error(400, "error unmarshalling raft message");
+        }
+    };
+    let sender = head.header(SENDER).and_then(parse_id).unwrap_or_default();
+    cx.counts.peer(sender, |totals| totals.received_bytes += bytes);
+    let backlog = cx.peers.backlog(sender);
+    let mut batch = Batch::new(backlog.unwrap_or_default());
+    let rejected = inbound::admit(cx, message, &mut batch);
+    cx.outbox.push_messages(batch);
+    match rejected {
+        None => HttpResponse { status: 204, headers: Vec::new(), body: Bytes::new() },
+        Some(rejected) => rejection(rejected),
+    }
+}
+
+/// Appends a response to the connection's output and returns the connection's next state.
+pub(super) fn queue_response(
+    cx: &mut Context,
+    key: usize,
+    response: &HttpResponse,
+    manner: Manner,
+) -> Serving {
+    put_response(&mut cx.connections[key].output, response, manner);
+    if manner.close { Serving::Closing { lingering: false } } else { Serving::Head { begun: false } }
+}
+
+fn respond_to_snapshot(responder: &SyncSender<HttpResponse>, response: HttpResponse) {
+    // The receiving thread may have timed out.
+    if responder.try_send(response).is_err() {
+        log::debug!("a snapshot's sender is gone before its answer");
+    }
+}
+
+fn reject_body(cx: &mut Context, key: usize, head: &RequestHead, error: Broken) -> Serving {
+    let raft = head.path == MESSAGES;
+    if raft {
+        log::warn!(
+            "local-member-id":% = hex(cx.identity.member_id), error:% = error;
+            "failed to read Raft message"
+        );
+        cx.counts.malformed_request(cx.connections[key].remote);
+    }
+    let response = match error {
+        _ if raft => with_headers(text_error(400, "error reading raft message"), cluster_header(cx)),
+        Broken::TooLarge => text_error(413, "request body too large"),
+        Broken::Malformed | Broken::Unsupported => text_error(400, "error reading body"),
+    };
+    queue_response(cx, key, &response, head.manner.last())
+}
+
+impl Serving {
+    /// Returns the new timeout for the client, or `None` to keep the current deadline. A head has a fixed deadline, and
+    /// so has any body but a raft message, so that a client cannot hold a connection by trickling bytes.
+    fn timeout(&mut self, has_input: bool, read_timeout: Duration) -> Option<Duration> {
+        match self {
+            Serving::Head { begun: true } | Serving::Closing { lingering: true } => None,
+            Serving::Head { begun } => {
+                *begun = has_input;
+                Some(read_timeout)
+            }
+            Serving::Body { head, .. } => (head.path == MESSAGES).then_some(read_timeout),
+            Serving::Closing { lingering: false } => Some(read_timeout),
+            Serving::Waiting { .. } => Some(RESPONSE_TIMEOUT),
+        }
+    }
+}
+
+/// Returns the response to a rejected message.
+fn rejection(rejected: Rejected) -> HttpResponse {
+    let forbidden = |message: &str| HttpResponse {
+        status: 403,
+        headers: vec![("Content-Type", "application/json".to_owned())],
+        body: Bytes::from(format!("{{\"message\":\"{message}\"}}")),
+    };
+    match rejected {
+        Rejected::Removed => forbidden("cannot process message from removed member"),
+        Rejected::Mismatch => forbidden("cannot process message to mismatch member"),
+        Rejected::Unknown => text_error(404, "error sender not found"),
+        // Raft itself would drop such a message silently.
+        Rejected::Local => HttpResponse { status: 204, headers: Vec::new(), body: Bytes::new() },
+        Rejected::BareSnapshot | Rejected::Full => text_error(500, "error processing raft message"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const READ_TIMEOUT: Duration = Duration::from_secs(5);
+
+    #[test]
+    fn trickling_bytes_does_not_extend_the_deadline() {
+        let mut head = Serving::Head { begun: false };
+        assert_eq!(head.timeout(false, READ_TIMEOUT), Some(READ_TIMEOUT), "idle between two requests");
+        assert_eq!(head.timeout(true, READ_TIMEOUT), Some(READ_TIMEOUT), "the first bytes");
+        assert_eq!(head.timeout(true, READ_TIMEOUT), None);
+        let body = |path: &str| {
+            let text = format!("POST {path} HTTP/1.1\r\nContent-Length: 9\r\n\r\n");
+            let head = request_head(&mut text.as_bytes().into()).unwrap().unwrap();
+            let (body, bytes) = (Body::new(head.framing), BytesMut::new());
+            Serving::Body { head, body, bytes, bytes_max: 9 }.timeout(true, READ_TIMEOUT)
+        };
+        assert_eq!(body("/members/hashkv"), None);
+        assert_eq!(body("/raft"), Some(READ_TIMEOUT), "a member's message may be large");
+    }
+}
