@@ -414,6 +414,7 @@ impl Worker {
             });
         };
         if let Err(error) = thread::Builder::new().name("tls-names".into()).spawn(look_up) {
+            self.lookups.fetch_sub(1, Relaxed);
             log::warn!(error:% = error; "failed to look up the names of a certificate");
         }
     }
