@@ -2,12 +2,10 @@
 
 use super::{
     connections::Connections,
-    dial::Target,
-    exchange::{Exchange, ExchangeError},
     outbox::Outbox,
+    outgoing::{Exchange, ExchangeError, Target},
     peers::Peers,
-    role::{CloseReason, Role},
-    server::Serving,
+    role::{CloseReason, Role, Serving},
 };
 use crate::{
     Answer, Config, EventSink, endpoint::Endpoint, identity::Identity, mailbox::Mailbox, totals::Counts,

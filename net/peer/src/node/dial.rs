@@ -4,43 +4,20 @@
 
 use super::{
     context::{Context, Task},
-    exchange::Exchange,
-    role::{CloseReason, Role},
+    outgoing::Target,
+    role::{Attempt, CloseReason, Dialling, Role},
 };
-use crate::{blocking, endpoint::Endpoint, mailbox::Command, wire::StreamKind};
+use crate::{blocking, endpoint::Endpoint, mailbox::Command};
 use link::{Address, Done, Handshake, Handshakes, Side, Stream};
 use std::{
     collections::{HashMap, VecDeque},
     io,
     net::SocketAddr,
     thread,
-    time::Instant,
 };
 
 /// Limit on outgoing TLS handshakes in flight. Each member needs only a few.
 const HANDSHAKES_MAX: usize = 1024;
-
-/// The intended use of a new connection.
-#[derive(Debug)]
-pub(super) enum Target {
-    Stream { peer: u64, kind: StreamKind },
-    Exchange(Box<Exchange>),
-}
-
-#[derive(Debug)]
-struct Attempt {
-    target: Target,
-    endpoint: Endpoint,
-    deadline: Instant,
-}
-
-/// The state of a connection that is being established.
-#[derive(Debug)]
-pub(super) struct Dialling {
-    attempt: Attempt,
-    address: Address,
-    untried: VecDeque<Address>,
-}
 
 /// The connection attempts that wait for another thread.
 pub(super) struct Dials {
@@ -65,7 +42,7 @@ impl Dials {
         }
         let attempt = Attempt { target, endpoint, deadline };
         match attempt.endpoint.address() {
-            Some(address) => attempt.connect(cx, VecDeque::from([address])),
+            Some(address) => connect(cx, attempt, VecDeque::from([address])),
             None => self.look_up(cx, attempt),
         }
     }
@@ -102,9 +79,9 @@ impl Dials {
                         address.set_port(port);
                         Address::Tcp(address)
                     };
-                    attempt.connect(cx, addresses.iter().copied().map(with_port).collect());
+                    connect(cx, attempt, addresses.iter().copied().map(with_port).collect());
                 }
-                Err(error) => attempt.finish(cx, Err(error.clone())),
+                Err(error) => finish(cx, attempt, Err(error.clone())),
             }
         }
     }
@@ -114,7 +91,7 @@ impl Dials {
         let now = cx.now;
         for (host, waiting) in &mut self.lookups {
             for attempt in waiting.extract_if(.., |attempt| attempt.deadline <= now) {
-                attempt.finish(cx, Err(format!("dial tcp: lookup {host}: i/o timeout")));
+                finish(cx, attempt, Err(format!("dial tcp: lookup {host}: i/o timeout")));
             }
             waiting.iter().for_each(|attempt| cx.wake_at(attempt.deadline));
         }
@@ -133,7 +110,7 @@ impl Dials {
                 if dialling.attempt.endpoint.secure {
                     return self.start_handshake(cx, key, dialling);
                 }
-                dialling.attempt.finish(cx, Ok(key));
+                finish(cx, dialling.attempt, Ok(key));
             }
         }
     }
@@ -166,7 +143,7 @@ impl Dials {
             let key = cx.connections.insert(socket, address.tcp(), attempt.deadline);
             key.map_err(|error| blocking::error_text(&error))
         });
-        attempt.finish(cx, result);
+        finish(cx, attempt, result);
     }
 
     /// Drops the attempts for a member's streams, pipeline and probes, without reporting a result.
@@ -178,54 +155,39 @@ impl Dials {
     }
 }
 
-impl Attempt {
-    fn peer(&self) -> Option<u64> {
-        match &self.target {
-            Target::Stream { peer, .. } => Some(*peer),
-            Target::Exchange(exchange) => exchange.peer(),
-        }
-    }
-
-    /// Starts connecting to the first address that does not fail immediately.
-    fn connect(self, cx: &mut Context, mut untried: VecDeque<Address>) {
-        let mut last_error = format!("dial tcp: lookup {}: no such host", self.endpoint.host);
-        while let Some(address) = untried.pop_front() {
-            // The remaining addresses share the remaining time equally.
-            let left = self.deadline.saturating_duration_since(cx.now);
-            let deadline = cx.now + left / (untried.len() as u32 + 1);
-            let socket = cx.config.dialer.start_connect(&address);
-            match socket.and_then(|socket| cx.connections.insert(socket, address.tcp(), deadline)) {
-                Ok(key) => {
-                    cx.connections[key].role = Role::Dialling(Dialling { attempt: self, address, untried });
-                    return cx.wake_at(deadline);
-                }
-                Err(error) => last_error = blocking::dial_error(&address, &error),
+/// Starts connecting to the first address that does not fail immediately.
+fn connect(cx: &mut Context, attempt: Attempt, mut untried: VecDeque<Address>) {
+    let mut last_error = format!("dial tcp: lookup {}: no such host", attempt.endpoint.host);
+    while let Some(address) = untried.pop_front() {
+        // The remaining addresses share the remaining time equally.
+        let left = attempt.deadline.saturating_duration_since(cx.now);
+        let deadline = cx.now + left / (untried.len() as u32 + 1);
+        let socket = cx.config.dialer.start_connect(&address);
+        match socket.and_then(|socket| cx.connections.insert(socket, address.tcp(), deadline)) {
+            Ok(key) => {
+                cx.connections[key].role = Role::Dialling(Dialling { attempt, address, untried });
+                return cx.wake_at(deadline);
             }
+            Err(error) => last_error = blocking::dial_error(&address, &error),
         }
-        self.finish(cx, Err(last_error));
     }
-
-    fn finish(self, cx: &mut Context, result: Result<usize, String>) {
-        cx.queue(Task::Dialled { target: self.target, endpoint: self.endpoint, result });
-    }
+    finish(cx, attempt, Err(last_error));
 }
 
-impl Dialling {
-    pub(super) fn peer(&self) -> Option<u64> {
-        self.attempt.peer()
-    }
+fn finish(cx: &mut Context, attempt: Attempt, result: Result<usize, String>) {
+    cx.queue(Task::Dialled { target: attempt.target, endpoint: attempt.endpoint, result });
+}
 
-    /// Tries the next address, or fails the attempt if no address or no time is left.
-    pub(super) fn on_closed(self, cx: &mut Context, reason: &CloseReason) {
-        let Dialling { attempt, address, untried } = self;
-        if !untried.is_empty() && cx.now < attempt.deadline {
-            return attempt.connect(cx, untried);
-        }
-        let network = address.network();
-        let text = match reason {
-            CloseReason::TimedOut | CloseReason::Eof => format!("dial {network} {address}: {reason}"),
-            CloseReason::Error(error) => format!("dial {network} {address}: connect: {error}"),
-        };
-        attempt.finish(cx, Err(text));
+/// Tries the next address, or fails the attempt if no address or no time is left.
+pub(super) fn on_closed(cx: &mut Context, dialling: Dialling, reason: &CloseReason) {
+    let Dialling { attempt, address, untried } = dialling;
+    if !untried.is_empty() && cx.now < attempt.deadline {
+        return connect(cx, attempt, untried);
     }
+    let network = address.network();
+    let text = match reason {
+        CloseReason::TimedOut | CloseReason::Eof => format!("dial {network} {address}: {reason}"),
+        CloseReason::Error(error) => format!("dial {network} {address}: connect: {error}"),
+    };
+    finish(cx, attempt, Err(text));
 }

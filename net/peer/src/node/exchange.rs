@@ -3,89 +3,18 @@
 use super::{
     connection::{Connection, ReadResult},
     context::{Context, Task},
-    dial::Target,
-    pipeline::Post,
-    probe::Probe,
-    request::PendingRequest,
-    role::{CloseReason, Role},
+    outgoing::{Exchange, ExchangeError, Target},
+    role::{CloseReason, Requesting, ResponseState, Role},
 };
-use crate::{Answer, RequestError, endpoint::Endpoint};
-use bytes::{Bytes, BytesMut};
-use link::http1::{Body, Broken, ResponseHead, response_head};
-use std::{
-    collections::HashMap,
-    fmt,
-    time::{Duration, Instant},
-};
+use crate::Answer;
+use bytes::BytesMut;
+use link::http1::{Broken, response_head};
+use std::{collections::HashMap, time::Duration};
 
 /// Limit on idle connections for one URL.
 const IDLE_MAX: usize = 64;
 /// An idle connection is closed after this time, before a Go member closes it at 5 s.
 const IDLE_TIMEOUT: Duration = Duration::from_millis(4500);
-
-/// One request to one URL, and the limits on its response.
-#[derive(Debug)]
-pub(super) struct Exchange {
-    pub(super) purpose: Purpose,
-    pub(super) endpoint: Endpoint,
-    /// The encoded head and body.
-    pub(super) request: Bytes,
-    pub(super) response_bytes_max: usize,
-    pub(super) deadline: Instant,
-    /// If false, the server may stay silent until `deadline`.
-    pub(super) uses_read_timeout: bool,
-}
-
-/// Selects the component that receives the result of an exchange.
-#[derive(Debug)]
-pub(super) enum Purpose {
-    Post(Post),
-    Probe(Probe),
-    Request(Box<PendingRequest>),
-    MemberLookup,
-}
-
-/// The state of a connection with an exchange in flight.
-#[derive(Debug)]
-pub(super) struct Requesting {
-    exchange: Exchange,
-    /// True if the connection came from the idle pool.
-    reused: bool,
-    state: State,
-}
-
-#[derive(Debug)]
-enum State {
-    Head,
-    Body { head: ResponseHead, body: Body, bytes: BytesMut },
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum ExchangeError {
-    TimedOut,
-    TooLarge,
-    Error(String),
-}
-
-impl fmt::Display for ExchangeError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            ExchangeError::TimedOut => "i/o timeout",
-            ExchangeError::TooLarge => "http: response body too large",
-            ExchangeError::Error(error) => error,
-        })
-    }
-}
-
-impl From<ExchangeError> for RequestError {
-    fn from(error: ExchangeError) -> RequestError {
-        match error {
-            ExchangeError::TimedOut => RequestError::TimedOut,
-            ExchangeError::TooLarge => RequestError::TooLarge,
-            ExchangeError::Error(error) => RequestError::Failed(error),
-        }
-    }
-}
 
 #[derive(Default)]
 pub(super) struct HttpClient {
@@ -96,8 +25,8 @@ pub(super) struct HttpClient {
 impl HttpClient {
     pub(super) fn start(&mut self, cx: &mut Context, exchange: Exchange) {
         match self.idle.get_mut(exchange.endpoint.url.as_str()).and_then(Vec::pop) {
-            Some(key) => exchange.send(cx, key, true),
-            None => exchange.dial(cx),
+            Some(key) => send(cx, exchange, key, true),
+            None => dial(cx, exchange),
         }
     }
 
@@ -113,7 +42,7 @@ impl HttpClient {
         if read.bytes > 0 {
             connection.deadline = Some(requesting.deadline(cx.now, cx.config.read_timeout));
         }
-        let Some(result) = requesting.advance(connection, read.eof).transpose() else {
+        let Some(result) = advance(&mut requesting, connection, read.eof).transpose() else {
             connection.role = Role::Requesting(requesting);
             if read.eof {
                 cx.close(key, CloseReason::Eof);
@@ -152,83 +81,66 @@ impl HttpClient {
     }
 }
 
-impl Exchange {
-    /// Returns the member whose removal cancels this exchange.
-    pub(super) fn peer(&self) -> Option<u64> {
-        match &self.purpose {
-            Purpose::Post(post) => Some(post.peer),
-            Purpose::Probe(probe) => Some(probe.peer),
-            Purpose::Request(_) | Purpose::MemberLookup => None,
-        }
-    }
-
-    fn dial(self, cx: &mut Context) {
-        cx.queue(Task::Dial { endpoint: self.endpoint.clone(), target: Target::Exchange(Box::new(self)) });
-    }
-
-    /// Writes the request to an established connection.
-    pub(super) fn send(self, cx: &mut Context, key: usize, reused: bool) {
-        let connection = &mut cx.connections[key];
-        connection.output.extend_from_slice(&self.request);
-        let requesting = Requesting { exchange: self, reused, state: State::Head };
-        let deadline = requesting.deadline(cx.now, cx.config.read_timeout);
-        connection.deadline = Some(deadline);
-        connection.role = Role::Requesting(requesting);
-        cx.wake_at(deadline);
-        cx.flush(key);
-    }
+fn dial(cx: &mut Context, exchange: Exchange) {
+    cx.queue(Task::Dial {
+        endpoint: exchange.endpoint.clone(),
+        target: Target::Exchange(Box::new(exchange)),
+    });
 }
 
-impl Requesting {
-    pub(super) fn peer(&self) -> Option<u64> {
-        self.exchange.peer()
-    }
+/// Writes the request to an established connection.
+pub(super) fn send(cx: &mut Context, exchange: Exchange, key: usize, reused: bool) {
+    let connection = &mut cx.connections[key];
+    connection.output.extend_from_slice(&exchange.request);
+    let requesting = Requesting { exchange, reused, state: ResponseState::Head };
+    let deadline = requesting.deadline(cx.now, cx.config.read_timeout);
+    connection.deadline = Some(deadline);
+    connection.role = Role::Requesting(requesting);
+    cx.wake_at(deadline);
+    cx.flush(key);
+}
 
-    /// Returns the time by which the server must make progress.
-    pub(super) fn deadline(&self, now: Instant, read_timeout: Duration) -> Instant {
-        let exchange = &self.exchange;
-        if exchange.uses_read_timeout { exchange.deadline.min(now + read_timeout) } else { exchange.deadline }
+/// Retries or fails an exchange whose connection closed before the response was complete.
+pub(super) fn on_closed(cx: &mut Context, requesting: Requesting, reason: &CloseReason) {
+    // The server may have closed the idle connection just as it was reused.
+    let stale = requesting.reused
+        && matches!(requesting.state, ResponseState::Head)
+        && *reason != CloseReason::TimedOut;
+    if stale && cx.now < requesting.exchange.deadline {
+        return dial(cx, requesting.exchange);
     }
+    let error = match reason {
+        CloseReason::TimedOut => ExchangeError::TimedOut,
+        CloseReason::Eof | CloseReason::Error(_) => ExchangeError::Error(reason.to_string()),
+    };
+    cx.queue(Task::ExchangeDone(requesting.exchange, Err(error)));
+}
 
-    /// Retries or fails an exchange whose connection closed before the response was complete.
-    pub(super) fn on_closed(self, cx: &mut Context, reason: &CloseReason) {
-        // The server may have closed the idle connection just as it was reused.
-        let stale = self.reused && matches!(self.state, State::Head) && *reason != CloseReason::TimedOut;
-        if stale && cx.now < self.exchange.deadline {
-            return self.exchange.dial(cx);
-        }
-        let error = match reason {
-            CloseReason::TimedOut => ExchangeError::TimedOut,
-            CloseReason::Eof | CloseReason::Error(_) => ExchangeError::Error(reason.to_string()),
-        };
-        cx.queue(Task::ExchangeDone(self.exchange, Err(error)));
+/// Returns the response once it is complete.
+fn advance(
+    requesting: &mut Requesting,
+    connection: &mut Connection,
+    eof: bool,
+) -> Result<Option<Answer>, ExchangeError> {
+    let convert = |error| match error {
+        Broken::TooLarge => ExchangeError::TooLarge,
+        Broken::Malformed | Broken::Unsupported => ExchangeError::Error(error.to_string()),
+    };
+    if matches!(requesting.state, ResponseState::Head) {
+        let Some(head) = response_head(&mut connection.input).map_err(convert)? else { return Ok(None) };
+        requesting.state = ResponseState::Body { body: head.body(), head, bytes: BytesMut::new() };
     }
-
-    /// Returns the response once it is complete.
-    fn advance(&mut self, connection: &mut Connection, eof: bool) -> Result<Option<Answer>, ExchangeError> {
-        let convert = |error| match error {
-            Broken::TooLarge => ExchangeError::TooLarge,
-            Broken::Malformed | Broken::Unsupported => ExchangeError::Error(error.to_string()),
-        };
-        if matches!(self.state, State::Head) {
-            let Some(head) = response_head(&mut connection.input).map_err(convert)? else { return Ok(None) };
-            self.state = State::Body { body: head.body(), head, bytes: BytesMut::new() };
-        }
-        let State::Body { head, body, bytes } = &mut self.state else { unreachable!("the head was read") };
-        body.advance(&mut connection.input, bytes).map_err(convert)?;
-        if bytes.len() > self.exchange.response_bytes_max {
-            return Err(ExchangeError::TooLarge);
-        }
-        let complete = body.is_done() || eof && body.ends_with_connection();
-        Ok(complete.then(|| Answer {
-            status: head.status,
-            headers: std::mem::take(&mut head.headers),
-            body: std::mem::take(bytes).freeze(),
-        }))
+    let ResponseState::Body { head, body, bytes } = &mut requesting.state else {
+        unreachable!("the head was read")
+    };
+    body.advance(&mut connection.input, bytes).map_err(convert)?;
+    if bytes.len() > requesting.exchange.response_bytes_max {
+        return Err(ExchangeError::TooLarge);
     }
-
-    /// True if the server closes the connection after this response.
-    fn closes(&self) -> bool {
-        matches!(&self.state, State::Body { head, .. } if head.close)
-    }
+    let complete = body.is_done() || eof && body.ends_with_connection();
+    Ok(complete.then(|| Answer {
+        status: head.status,
+        headers: std::mem::take(&mut head.headers),
+        body: std::mem::take(bytes).freeze(),
+    }))
 }

@@ -5,7 +5,7 @@
 
 use super::{
     context::{Context, Task},
-    exchange::{Exchange, ExchangeError, Purpose},
+    outgoing::{Exchange, ExchangeError, Purpose},
 };
 use crate::{
     Answer,

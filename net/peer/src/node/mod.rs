@@ -18,6 +18,7 @@ mod listeners;
 mod member_lookup;
 mod mismatch;
 mod outbox;
+mod outgoing;
 mod peers;
 mod pipeline;
 mod probe;
@@ -37,18 +38,19 @@ use crate::{
 };
 use connection::ReadResult;
 use context::{Context, Task};
-use dial::{Dials, Target};
-use exchange::{Exchange, ExchangeError, HttpClient, Purpose};
+use dial::Dials;
+use exchange::HttpClient;
 use listeners::Listeners;
 use member_lookup::MemberLookup;
 use mio::{Events, Poll, Token, Waker};
+use outgoing::{Exchange, ExchangeError, Purpose, Target};
 use pipeline::Pipelines;
 use probe::Probes;
 use proto::raftpb::Message;
 use reader::Readers;
 use request::Requests;
-use role::{CloseReason, Role};
-use server::{Handover, Server, Serving};
+use role::{CloseReason, Role, Serving};
+use server::{Handover, Server};
 use snapshot::Snapshots;
 use std::{io, sync::Arc, time::Duration};
 use writer::Writers;
@@ -376,7 +378,7 @@ impl Node {
                     Err(error) => self.readers.on_open_failed(cx, peer, kind, &endpoint, &error),
                 },
                 Task::Dialled { target: Target::Exchange(exchange), result, .. } => match result {
-                    Ok(key) => exchange.send(cx, key, false),
+                    Ok(key) => exchange::send(cx, *exchange, key, false),
                     Err(error) => self.on_exchange_done(*exchange, Err(ExchangeError::Error(error))),
                 },
                 Task::Exchange(exchange) => self.client.start(cx, exchange),
@@ -402,9 +404,9 @@ impl Node {
         match role {
             Role::Serving(serving) => self.server.on_closed(&serving),
             Role::Writing { peer, kind } => self.writers.on_closed(cx, key, peer, kind, reason),
-            Role::Dialling(dialling) => dialling.on_closed(cx, reason),
+            Role::Dialling(dialling) => dial::on_closed(cx, dialling, reason),
             Role::Reading(reading) => self.readers.on_closed(cx, reading, reason),
-            Role::Requesting(requesting) => requesting.on_closed(cx, reason),
+            Role::Requesting(requesting) => exchange::on_closed(cx, requesting, reason),
             Role::Idle(url) => self.client.remove_idle(&url, key),
             Role::Taken => unreachable!("a component restores the role before it closes a connection"),
         }

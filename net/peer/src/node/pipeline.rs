@@ -2,7 +2,7 @@
 
 use super::{
     context::{Context, Task},
-    exchange::{Exchange, ExchangeError, Purpose},
+    outgoing::{Exchange, ExchangeError, Post, Purpose},
 };
 use crate::{Answer, Event, endpoint::Endpoint, post_error::PostError};
 use bytes::BytesMut;
@@ -24,14 +24,6 @@ const IN_FLIGHT_MAX: usize = 4;
 const POST_TIMEOUT: Duration = Duration::from_secs(60);
 /// Limit on a response body, which normally is at most one line of text.
 const RESPONSE_BYTES_MAX: usize = 64 << 10;
-
-/// A message in flight.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Post {
-    pub(super) peer: u64,
-    kind: MessageType,
-    bytes: u64,
-}
 
 #[derive(Default)]
 pub(super) struct Pipelines {

@@ -2,7 +2,7 @@
 
 use super::{
     context::{Context, Task},
-    exchange::{Exchange, ExchangeError, Purpose},
+    outgoing::{Exchange, ExchangeError, Probe, Purpose},
 };
 use crate::{Answer, Event, endpoint::Endpoint, identity::hex};
 use bytes::BytesMut;
@@ -40,14 +40,6 @@ struct Prober {
     smoothed: Duration,
     drift_nanos: i128,
     error: String,
-}
-
-/// A probe in flight.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Probe {
-    pub(super) peer: u64,
-    prober: usize,
-    started: Instant,
 }
 
 #[derive(Deserialize)]

@@ -2,9 +2,9 @@
 
 use super::{
     context::{Context, Task},
-    dial::Target,
     inbound, mismatch,
-    role::{CloseReason, Role},
+    outgoing::Target,
+    role::{CloseReason, Reading, Role, StreamState},
 };
 use crate::{
     batch::Batch,
@@ -15,7 +15,7 @@ use crate::{
     wire::{Decoder, Frame, StreamKind},
 };
 use bytes::BytesMut;
-use link::http1::{Body, Framing, ResponseHead, put_request, response_head};
+use link::http1::{Framing, ResponseHead, put_request, response_head};
 use std::{
     collections::BTreeMap,
     time::{Duration, Instant},
@@ -38,31 +38,6 @@ struct DialSchedule {
     /// `None` while the stream is being opened or is open.
     next: Option<Instant>,
     last: Instant,
-}
-
-/// The state of the connection of an incoming stream.
-#[derive(Debug)]
-pub(super) struct Reading {
-    pub(super) peer: u64,
-    kind: StreamKind,
-    endpoint: Endpoint,
-    state: State,
-}
-
-#[derive(Debug)]
-enum State {
-    Requested,
-    /// Reads the body of a 412 response, which names the cause.
-    Refused {
-        head: ResponseHead,
-        body: Body,
-        text: BytesMut,
-    },
-    Open {
-        body: Body,
-        frames: BytesMut,
-        decoder: Decoder,
-    },
 }
 
 /// The result of processing the buffered input.
@@ -123,7 +98,7 @@ impl Readers {
 
     pub(super) fn on_closed(&mut self, cx: &mut Context, reading: Reading, reason: &CloseReason) {
         let (id, kind) = (reading.peer, reading.kind);
-        if !matches!(reading.state, State::Open { .. }) {
+        if !matches!(reading.state, StreamState::Open { .. }) {
             return self.on_open_failed(cx, id, kind, &reading.endpoint, &reason.to_string());
         }
         log::warn!(
@@ -169,14 +144,14 @@ pub(super) fn request_stream(cx: &mut Context, key: usize, peer: u64, kind: Stre
     let to = format!("X-Raft-To: {peer:x}\r\n");
     let headers = [cx.identity.headers.as_str(), &to];
     put_request(&mut connection.output, "GET", &path, endpoint.authority(), &headers, Framing::Length(0));
-    connection.role = Role::Reading(Reading { peer, kind, endpoint, state: State::Requested });
+    connection.role = Role::Reading(Reading { peer, kind, endpoint, state: StreamState::Requested });
     connection.deadline = Some(cx.now + cx.config.read_timeout);
     cx.flush(key);
 }
 
 fn advance(cx: &mut Context, key: usize, reading: &mut Reading) -> Step {
     let connection = &mut cx.connections[key];
-    if matches!(reading.state, State::Requested) {
+    if matches!(reading.state, StreamState::Requested) {
         let head = match response_head(&mut connection.input) {
             Ok(Some(head)) => head,
             Ok(None) => return Step::Wait,
@@ -189,8 +164,8 @@ fn advance(cx: &mut Context, key: usize, reading: &mut Reading) -> Step {
     }
     let input = &mut cx.connections[key].input;
     match &mut reading.state {
-        State::Requested => Step::Wait,
-        State::Refused { head, body, text } => {
+        StreamState::Requested => Step::Wait,
+        StreamState::Refused { head, body, text } => {
             if let Err(error) = body.advance(input, text) {
                 return Step::Failed(error.to_string());
             }
@@ -199,21 +174,21 @@ fn advance(cx: &mut Context, key: usize, reading: &mut Reading) -> Step {
             }
             Step::Failed(explain_refusal(cx, reading.peer, head, text))
         }
-        State::Open { body, frames, .. } => {
+        StreamState::Open { body, frames, .. } => {
             if let Err(error) = body.advance(input, frames) {
                 return Step::Closed(CloseReason::Error(error.to_string()));
             }
             if let Err(reason) = read_frames(cx, reading) {
                 return Step::Closed(reason);
             }
-            let State::Open { body, .. } = &reading.state else { unreachable!("it was open") };
+            let StreamState::Open { body, .. } = &reading.state else { unreachable!("it was open") };
             if body.is_done() { Step::Closed(CloseReason::Eof) } else { Step::Wait }
         }
     }
 }
 
 /// Returns the state of the stream after its response head.
-fn on_response(cx: &mut Context, reading: &Reading, head: ResponseHead) -> Result<State, String> {
+fn on_response(cx: &mut Context, reading: &Reading, head: ResponseHead) -> Result<StreamState, String> {
     let id = reading.peer;
     let version = link::http1::find(&head.headers, "X-Server-Version");
     if !cx.identity.supports_streams(version) {
@@ -228,14 +203,14 @@ fn on_response(cx: &mut Context, reading: &Reading, head: ResponseHead) -> Resul
                 "established TCP streaming connection with remote peer"
             );
             let decoder = Decoder::new(reading.kind, cx.identity.member_id, id);
-            Ok(State::Open { body: head.body(), frames: BytesMut::new(), decoder })
+            Ok(StreamState::Open { body: head.body(), frames: BytesMut::new(), decoder })
         }
         410 => {
             cx.outbox.local_member_removed();
             Err(REMOVED.to_owned())
         }
         404 => Err(format!("peer {id:x} failed to find local node {:x}", cx.identity.member_id)),
-        412 => Ok(State::Refused { body: head.body(), head, text: BytesMut::new() }),
+        412 => Ok(StreamState::Refused { body: head.body(), head, text: BytesMut::new() }),
         status => Err(format!("unhandled http status {status}")),
     }
 }
@@ -274,7 +249,7 @@ fn explain_refusal(cx: &mut Context, id: u64, head: &ResponseHead, text: &[u8]) 
 
 /// Decodes all complete frames and passes their messages to the main loop.
 fn read_frames(cx: &mut Context, reading: &mut Reading) -> Result<(), CloseReason> {
-    let State::Open { frames, decoder, .. } = &mut reading.state else { unreachable!("it is open") };
+    let StreamState::Open { frames, decoder, .. } = &mut reading.state else { unreachable!("it is open") };
     let Some(backlog) = cx.peers.backlog(reading.peer) else { return Ok(()) };
     let mut batch = Batch::new(backlog);
     let (mut received, mut heartbeats) = (0, 0);

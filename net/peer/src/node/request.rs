@@ -2,23 +2,16 @@
 
 use super::{
     context::{Context, Task},
-    exchange::{Exchange, ExchangeError, Purpose},
+    outgoing::{Exchange, ExchangeError, PendingRequest, Purpose},
 };
 use crate::{Answer, Event, REQUESTS_MAX, Request, RequestError, endpoint::Endpoint};
 use bytes::BytesMut;
 use link::http1::{Framing, put_request};
-use std::{fmt::Write, time::Instant};
+use std::fmt::Write;
 
 #[derive(Default)]
 pub(super) struct Requests {
     in_flight: usize,
-}
-
-#[derive(Debug)]
-pub(super) struct PendingRequest {
-    request: Request,
-    deadline: Instant,
-    urls_tried: usize,
 }
 
 impl Requests {
@@ -47,7 +40,7 @@ impl Requests {
                 }
             };
             return cx.queue(Task::Exchange(Exchange {
-                request: pending.encode(&endpoint).freeze(),
+                request: encode(&pending, &endpoint).freeze(),
                 endpoint,
                 response_bytes_max: pending.request.response_bytes_max,
                 deadline: pending.deadline,
@@ -79,24 +72,15 @@ impl Requests {
     }
 }
 
-impl PendingRequest {
-    fn encode(&self, endpoint: &Endpoint) -> BytesMut {
-        let Request { method, path, headers, body, .. } = &self.request;
-        let mut lines = String::new();
-        for (name, value) in headers {
-            let value: String = value.chars().filter(|letter| !matches!(letter, '\r' | '\n')).collect();
-            let _ = write!(lines, "{name}: {value}\r\n");
-        }
-        let mut out = BytesMut::new();
-        put_request(
-            &mut out,
-            method,
-            path,
-            endpoint.authority(),
-            &[&lines],
-            Framing::Length(body.len() as u64),
-        );
-        out.extend_from_slice(body);
-        out
+fn encode(pending: &PendingRequest, endpoint: &Endpoint) -> BytesMut {
+    let Request { method, path, headers, body, .. } = &pending.request;
+    let mut lines = String::new();
+    for (name, value) in headers {
+        let value: String = value.chars().filter(|letter| !matches!(letter, '\r' | '\n')).collect();
+        let _ = write!(lines, "{name}: {value}\r\n");
     }
+    let mut out = BytesMut::new();
+    put_request(&mut out, method, path, endpoint.authority(), &[&lines], Framing::Length(body.len() as u64));
+    out.extend_from_slice(body);
+    out
 }

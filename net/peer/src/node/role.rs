@@ -1,8 +1,20 @@
-//! The role of a connection, which selects the component that handles its input and its closing.
+//! The role of a connection and its state. The role selects the component that handles its input and its closing.
 
-use super::{dial::Dialling, exchange::Requesting, reader::Reading, server::Serving};
-use crate::wire::StreamKind;
-use std::{fmt, io};
+use super::outgoing::{Exchange, Target};
+use crate::{
+    endpoint::Endpoint,
+    wire::{Decoder, StreamKind},
+};
+use bytes::BytesMut;
+use link::{
+    Address,
+    http1::{Body, Manner, RequestHead, ResponseHead},
+};
+use std::{
+    collections::VecDeque,
+    fmt, io,
+    time::{Duration, Instant},
+};
 
 #[derive(Debug)]
 pub(super) enum Role {
@@ -64,5 +76,105 @@ impl fmt::Display for CloseReason {
 impl From<io::Error> for CloseReason {
     fn from(error: io::Error) -> CloseReason {
         CloseReason::Error(crate::blocking::error_text(&error))
+    }
+}
+
+/// The state of a connection that serves requests.
+#[derive(Debug)]
+pub(super) enum Serving {
+    /// Reads a request head. `begun` is true once its first bytes have arrived.
+    Head { begun: bool },
+    /// Reads a request body.
+    Body { head: RequestHead, body: Body, bytes: BytesMut, bytes_max: usize },
+    /// Waits for the main loop's response.
+    Waiting { id: u64, manner: Manner },
+    /// Flushes the final response, then lingers: discards input until EOF, so that no reset destroys the response.
+    Closing { lingering: bool },
+}
+
+#[derive(Debug)]
+pub(super) struct Attempt {
+    pub(super) target: Target,
+    pub(super) endpoint: Endpoint,
+    pub(super) deadline: Instant,
+}
+
+impl Attempt {
+    pub(super) fn peer(&self) -> Option<u64> {
+        match &self.target {
+            Target::Stream { peer, .. } => Some(*peer),
+            Target::Exchange(exchange) => exchange.peer(),
+        }
+    }
+}
+
+/// The state of a connection that is being established.
+#[derive(Debug)]
+pub(super) struct Dialling {
+    pub(super) attempt: Attempt,
+    pub(super) address: Address,
+    pub(super) untried: VecDeque<Address>,
+}
+
+impl Dialling {
+    pub(super) fn peer(&self) -> Option<u64> {
+        self.attempt.peer()
+    }
+}
+
+/// The state of the connection of an incoming stream.
+#[derive(Debug)]
+pub(super) struct Reading {
+    pub(super) peer: u64,
+    pub(super) kind: StreamKind,
+    pub(super) endpoint: Endpoint,
+    pub(super) state: StreamState,
+}
+
+#[derive(Debug)]
+pub(super) enum StreamState {
+    Requested,
+    /// Reads the body of a 412 response, which names the cause.
+    Refused {
+        head: ResponseHead,
+        body: Body,
+        text: BytesMut,
+    },
+    Open {
+        body: Body,
+        frames: BytesMut,
+        decoder: Decoder,
+    },
+}
+
+/// The state of a connection with an exchange in flight.
+#[derive(Debug)]
+pub(super) struct Requesting {
+    pub(super) exchange: Exchange,
+    /// True if the connection came from the idle pool.
+    pub(super) reused: bool,
+    pub(super) state: ResponseState,
+}
+
+#[derive(Debug)]
+pub(super) enum ResponseState {
+    Head,
+    Body { head: ResponseHead, body: Body, bytes: BytesMut },
+}
+
+impl Requesting {
+    pub(super) fn peer(&self) -> Option<u64> {
+        self.exchange.peer()
+    }
+
+    /// Returns the time by which the server must make progress.
+    pub(super) fn deadline(&self, now: Instant, read_timeout: Duration) -> Instant {
+        let exchange = &self.exchange;
+        if exchange.uses_read_timeout { exchange.deadline.min(now + read_timeout) } else { exchange.deadline }
+    }
+
+    /// True if the server closes the connection after this response.
+    pub(super) fn closes(&self) -> bool {
+        matches!(&self.state, ResponseState::Body { head, .. } if head.close)
     }
 }

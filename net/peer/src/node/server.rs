@@ -7,7 +7,7 @@ use super::{
     context::{Context, Task},
     inbound::{self, Rejected},
     mismatch, probe,
-    role::{CloseReason, Role},
+    role::{CloseReason, Role, Serving},
     slots::NON_MEMBERS,
 };
 use crate::{
@@ -62,19 +62,6 @@ enum Responder {
     SnapshotThread(SyncSender<HttpResponse>),
 }
 
-/// The state of a connection that serves requests.
-#[derive(Debug)]
-pub(super) enum Serving {
-    /// Reads a request head. `begun` is true once its first bytes have arrived.
-    Head { begun: bool },
-    /// Reads a request body.
-    Body { head: RequestHead, body: Body, bytes: BytesMut, bytes_max: usize },
-    /// Waits for the main loop's response.
-    Waiting { id: u64, manner: Manner },
-    /// Flushes the final response, then lingers: discards input until EOF, so that no reset destroys the response.
-    Closing { lingering: bool },
-}
-
 /// A validated request whose connection another component must take over.
 pub(super) enum Handover {
     Stream { peer: u64, kind: StreamKind },
@@ -123,7 +110,9 @@ impl Server {
             }
         };
         let connection = &mut cx.connections[key];
-        if let Some(timeout) = serving.timeout(!connection.input.is_empty(), cx.config.read_timeout) {
+        if let Some(timeout) =
+            next_timeout(&mut serving, !connection.input.is_empty(), cx.config.read_timeout)
+        {
             connection.deadline = Some(cx.now + timeout);
         }
         connection.role = Role::Serving(serving);
@@ -427,20 +416,18 @@ fn reject_body(cx: &mut Context, key: usize, head: &RequestHead, error: Broken) 
     queue_response(cx, key, &response, head.manner.last())
 }
 
-impl Serving {
-    /// Returns the new timeout for the client, or `None` to keep the current deadline. A head has a fixed deadline, and
-    /// so has any body but a raft message, so that a client cannot hold a connection by trickling bytes.
-    fn timeout(&mut self, has_input: bool, read_timeout: Duration) -> Option<Duration> {
-        match self {
-            Serving::Head { begun: true } | Serving::Closing { lingering: true } => None,
-            Serving::Head { begun } => {
-                *begun = has_input;
-                Some(read_timeout)
-            }
-            Serving::Body { head, .. } => (head.path == MESSAGES).then_some(read_timeout),
-            Serving::Closing { lingering: false } => Some(read_timeout),
-            Serving::Waiting { .. } => Some(RESPONSE_TIMEOUT),
+/// Returns the new timeout for the client, or `None` to keep the current deadline. A head has a fixed deadline, and
+/// so has any body but a raft message, so that a client cannot hold a connection by trickling bytes.
+fn next_timeout(serving: &mut Serving, has_input: bool, read_timeout: Duration) -> Option<Duration> {
+    match serving {
+        Serving::Head { begun: true } | Serving::Closing { lingering: true } => None,
+        Serving::Head { begun } => {
+            *begun = has_input;
+            Some(read_timeout)
         }
+        Serving::Body { head, .. } => (head.path == MESSAGES).then_some(read_timeout),
+        Serving::Closing { lingering: false } => Some(read_timeout),
+        Serving::Waiting { .. } => Some(RESPONSE_TIMEOUT),
     }
 }
 
@@ -470,14 +457,18 @@ mod tests {
     #[test]
     fn trickling_bytes_does_not_extend_the_deadline() {
         let mut head = Serving::Head { begun: false };
-        assert_eq!(head.timeout(false, READ_TIMEOUT), Some(READ_TIMEOUT), "idle between two requests");
-        assert_eq!(head.timeout(true, READ_TIMEOUT), Some(READ_TIMEOUT), "the first bytes");
-        assert_eq!(head.timeout(true, READ_TIMEOUT), None);
+        assert_eq!(
+            next_timeout(&mut head, false, READ_TIMEOUT),
+            Some(READ_TIMEOUT),
+            "idle between two requests"
+        );
+        assert_eq!(next_timeout(&mut head, true, READ_TIMEOUT), Some(READ_TIMEOUT), "the first bytes");
+        assert_eq!(next_timeout(&mut head, true, READ_TIMEOUT), None);
         let body = |path: &str| {
             let text = format!("POST {path} HTTP/1.1\r\nContent-Length: 9\r\n\r\n");
             let head = request_head(&mut text.as_bytes().into()).unwrap().unwrap();
             let (body, bytes) = (Body::new(head.framing), BytesMut::new());
-            Serving::Body { head, body, bytes, bytes_max: 9 }.timeout(true, READ_TIMEOUT)
+            next_timeout(&mut Serving::Body { head, body, bytes, bytes_max: 9 }, true, READ_TIMEOUT)
         };
         assert_eq!(body("/members/hashkv"), None);
         assert_eq!(body("/raft"), Some(READ_TIMEOUT), "a member's message may be large");

@@ -1,0 +1,97 @@
+//! Descriptions of outgoing connections and requests. They pass from the component that needs a connection or a
+//! response, through the dialler and the HTTP client, and back.
+
+use crate::{Request, RequestError, endpoint::Endpoint, wire::StreamKind};
+use bytes::Bytes;
+use proto::raftpb::MessageType;
+use std::{fmt, time::Instant};
+
+/// The intended use of a new connection.
+#[derive(Debug)]
+pub(super) enum Target {
+    Stream { peer: u64, kind: StreamKind },
+    Exchange(Box<Exchange>),
+}
+
+/// One request to one URL, and the limits on its response.
+#[derive(Debug)]
+pub(super) struct Exchange {
+    pub(super) purpose: Purpose,
+    pub(super) endpoint: Endpoint,
+    /// The encoded head and body.
+    pub(super) request: Bytes,
+    pub(super) response_bytes_max: usize,
+    pub(super) deadline: Instant,
+    /// If false, the server may stay silent until `deadline`.
+    pub(super) uses_read_timeout: bool,
+}
+
+impl Exchange {
+    /// Returns the member whose removal cancels this exchange.
+    pub(super) fn peer(&self) -> Option<u64> {
+        match &self.purpose {
+            Purpose::Post(post) => Some(post.peer),
+            Purpose::Probe(probe) => Some(probe.peer),
+            Purpose::Request(_) | Purpose::MemberLookup => None,
+        }
+    }
+}
+
+/// Selects the component that receives the result of an exchange.
+#[derive(Debug)]
+pub(super) enum Purpose {
+    Post(Post),
+    Probe(Probe),
+    Request(Box<PendingRequest>),
+    MemberLookup,
+}
+
+/// A message in flight.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Post {
+    pub(super) peer: u64,
+    pub(super) kind: MessageType,
+    pub(super) bytes: u64,
+}
+
+/// A probe in flight.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Probe {
+    pub(super) peer: u64,
+    pub(super) prober: usize,
+    pub(super) started: Instant,
+}
+
+#[derive(Debug)]
+pub(super) struct PendingRequest {
+    pub(super) request: Request,
+    pub(super) deadline: Instant,
+    pub(super) urls_tried: usize,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum ExchangeError {
+    TimedOut,
+    TooLarge,
+    Error(String),
+}
+
+impl fmt::Display for ExchangeError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            ExchangeError::TimedOut => "i/o timeout",
+            ExchangeError::TooLarge => "http: response body too large",
+            ExchangeError::Error(error) => error,
+        })
+    }
+}
+
+impl From<ExchangeError> for RequestError {
+    fn from(error: ExchangeError) -> RequestError {
+        match error {
+            ExchangeError::TimedOut => RequestError::TimedOut,
+            ExchangeError::TooLarge => RequestError::TooLarge,
+            ExchangeError::Error(error) => RequestError::Failed(error),
+        }
+    }
+}
