@@ -17,6 +17,7 @@ mod input;
 mod json;
 mod response;
 mod routes;
+mod schema;
 mod socket;
 
 pub use calls::{Gateway, Limits, Turn};

@@ -1,8 +1,8 @@
 //! Builds the gateway's HTTP responses from gRPC messages and statuses.
 
 use crate::json::{Escape, print, put_text};
+use crate::schema::MessageDescriptor;
 use call::{HttpResponse, Status};
-use prost_reflect::MessageDescriptor;
 
 const JSON: (&str, &str) = ("Content-Type", "application/json");
 /// The gRPC server's only response header, as Go's gateway forwards it.

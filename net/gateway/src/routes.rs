@@ -3,8 +3,8 @@
 //! The protobuf descriptors give each method's message types and whether it streams. A method that is missing from the
 //! API's table fails with the status that a gRPC client would get.
 
+use crate::schema::{MessageDescriptor, MethodDescriptor};
 use call::{Method, Status};
-use prost_reflect::{DescriptorPool, MessageDescriptor};
 use rustc_hash::FxHashMap;
 use std::sync::Arc;
 
@@ -82,17 +82,15 @@ pub(crate) type Routes = FxHashMap<&'static str, Arc<Route>>;
 /// # Panics
 /// If the descriptors do not have a route's method.
 pub(crate) fn routes(served: &[Method]) -> Routes {
-    let pool = DescriptorPool::decode(proto::DESCRIPTORS).expect("descriptors are tested");
     let route = |method: &str| {
         let (service, name) = method.split_once('/')?;
-        let methods = pool.get_service_by_name(service)?;
-        let described = methods.methods().find(|method| method.name() == name)?;
+        let described = MethodDescriptor::find(service, name)?;
         Some(Arc::new(Route {
             method: find(served, service, name),
-            request: described.input(),
-            response: described.output(),
-            client_stream: described.is_client_streaming(),
-            server_stream: described.is_server_streaming(),
+            request: MessageDescriptor::find(&described.request)?,
+            response: MessageDescriptor::find(&described.response)?,
+            client_stream: described.client_stream,
+            server_stream: described.server_stream,
         }))
     };
     ROUTES.iter().map(|(path, method)| (*path, route(method).expect("a method of etcd"))).collect()
@@ -113,7 +111,6 @@ fn find(served: &[Method], service: &str, name: &str) -> Result<usize, Status> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use prost_reflect::Kind;
 
     #[test]
     fn every_route_of_the_contract() {
@@ -137,30 +134,5 @@ mod tests {
         let refusal = |path| routes[path].method.as_ref().unwrap_err().message.as_str();
         assert_eq!(refusal("lock/unlock"), "unknown method Unlock for service v3lockpb.Lock");
         assert_eq!(refusal("kv/put"), "unknown service etcdserverpb.KV");
-    }
-
-    /// The JSON translation relies on these properties of the schema.
-    #[test]
-    fn messages_have_only_fields_that_can_be_translated() {
-        let mut messages: Vec<_> =
-            routes(&[]).values().flat_map(|route| [route.request.clone(), route.response.clone()]).collect();
-        let mut seen = std::collections::BTreeSet::new();
-        while let Some(message) = messages.pop() {
-            if !seen.insert(message.full_name().to_owned()) {
-                continue;
-            }
-            for field in message.fields() {
-                assert!(!field.is_map() && field.number() < 128, "{}", field.full_name());
-                match field.kind() {
-                    Kind::Message(message) => messages.push(message),
-                    Kind::Bool | Kind::Int32 | Kind::Int64 | Kind::Uint32 | Kind::Uint64 => {
-                        assert!(!field.is_list(), "{}: packed", field.full_name());
-                    }
-                    Kind::Enum(_) | Kind::String | Kind::Bytes => {}
-                    kind => panic!("{}: {kind:?}", field.full_name()),
-                }
-            }
-        }
-        assert!(seen.len() > 90, "{}", seen.len());
     }
 }

@@ -5,7 +5,7 @@ use super::{
     scalar::{self, Scalar, Token},
     wire::{OpenMessage, Writer},
 };
-use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
+use crate::schema::{FieldDescriptor, Kind, MessageDescriptor};
 
 /// Encodes the JSON as a message of the given type, ignoring unknown fields. Error messages match Go's.
 pub(crate) fn parse(text: &[u8], message: &MessageDescriptor) -> Result<Vec<u8>, String> {
@@ -31,29 +31,31 @@ impl<'a> Parser<'a> {
             let (start, name) = (self.at, self.string()?);
             let raw = &self.text[start..self.at];
             self.skip_separator(b':');
-            let field = message.get_field_by_json_name(&name).or_else(|| message.get_field_by_name(&name));
+            let field = message.field_by_name(&name);
             let Some(field) = field else {
                 self.skip()?;
                 self.skip_separator(b',');
                 continue;
             };
-            if is_repeated(&mut fields, field.number()) {
+            if is_repeated(&mut fields, field.number) {
                 return Err(self.error(start, &format!("duplicate field {}", shown(raw))));
             }
             if self.peek() == b'n' {
                 self.at += 4;
-            } else if field.is_list() {
-                self.list(&field)?;
+            } else if field.is_list {
+                self.list(field)?;
             } else {
-                if let Some(oneof) = field.containing_oneof()
-                    && let Some(at) = message.oneofs().position(|known| known == oneof)
-                    && is_repeated(&mut oneofs, at as u32)
+                if let Some(oneof) = field.oneof
+                    && is_repeated(&mut oneofs, oneof)
                 {
-                    let text =
-                        format!("error parsing {}, oneof {} is already set", shown(raw), oneof.full_name());
+                    let text = format!(
+                        "error parsing {}, oneof {} is already set",
+                        shown(raw),
+                        message.oneof_name(oneof)
+                    );
                     return Err(self.error(start, &text));
                 }
-                self.value(&field)?;
+                self.value(field)?;
             }
             self.skip_separator(b',');
         }
@@ -75,25 +77,25 @@ impl<'a> Parser<'a> {
     }
 
     fn value(&mut self, field: &FieldDescriptor) -> Result<(), String> {
-        if let Kind::Message(message) = field.kind() {
-            let begun: OpenMessage = self.out.begin(field.number());
+        if let Kind::Message(message) = field.kind {
+            let begun: OpenMessage = self.out.begin(field.number);
             self.message(&message)?;
             self.out.end(&begun);
             return Ok(());
         }
         self.peek();
-        let (start, number) = (self.at, field.number());
+        let (start, number) = (self.at, field.number);
         let token = match self.text[start] {
             b'"' => Token::Text(self.string()?),
             _ => Token::Bare(std::str::from_utf8(self.token()).unwrap_or_default()),
         };
-        let kept = field.is_list() || field.supports_presence();
-        match scalar::read(&field.kind(), token) {
+        let kept = field.is_list || field.oneof.is_some();
+        match scalar::read(&field.kind, token) {
             Some(Scalar::Bytes(bytes)) if kept || !bytes.is_empty() => self.out.put(number, &bytes),
             Some(Scalar::Number(value)) if kept || value != 0 => self.out.varint(number, value),
             Some(_) => {}
             None => {
-                let (kind, name) = (kind_name(&field.kind()), field.json_name());
+                let (kind, name) = (kind_name(&field.kind), &field.json_name);
                 let raw = shown(&self.text[start..self.at]);
                 return Err(self.error(start, &format!("invalid value for {kind} field {name}: {raw}")));
             }

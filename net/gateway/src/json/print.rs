@@ -1,8 +1,8 @@
 //! Translates an encoded message to JSON, with fields in declaration order. Unset and zero fields are omitted.
 
 use super::wire::{Value, next};
+use crate::schema::{FieldDescriptor, Kind, MessageDescriptor};
 use base64::{Engine, engine::general_purpose::STANDARD};
-use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 use std::io::Write;
 
 /// Selects the characters to escape in strings.
@@ -46,7 +46,7 @@ impl Printer {
         out: &mut Vec<u8>,
     ) -> Printer {
         let mut printer = Printer { escape, open: Vec::new(), rest: Vec::new() };
-        printer.begin(message.clone(), length, out);
+        printer.begin(*message, length, out);
         printer
     }
 
@@ -80,12 +80,10 @@ impl Printer {
         let open = self.open.last_mut()?;
         let mut rest = bytes;
         let (number, value) = next(&mut rest)?;
-        let field = open.message.get_field(number);
-        if let (Some(Kind::Message(message)), Value::Bytes(length)) =
-            (field.as_ref().map(|f| f.kind()), value)
-        {
+        let field = open.message.field_by_number(number);
+        if let (Some(Kind::Message(message)), Value::Bytes(length)) = (field.map(|f| f.kind), value) {
             open.left = open.left.checked_sub(bytes.len() - rest.len() + length)?;
-            open.name(field.as_ref()?, out);
+            open.name(field?, out);
             self.begin(message, length, out);
             return Some(rest);
         }
@@ -94,11 +92,11 @@ impl Printer {
         open.left = open.left.checked_sub(bytes.len() - rest.len())?;
         let Some(field) = field else { return Some(rest) };
         let zero = matches!(value, Value::Varint(0) | Value::Bytes(0));
-        if zero && !field.is_list() && !field.supports_presence() {
+        if zero && !field.is_list && field.oneof.is_none() {
             return Some(rest);
         }
-        open.name(&field, out);
-        match (field.kind(), value) {
+        open.name(field, out);
+        match (field.kind, value) {
             (Kind::String, Value::Bytes(_)) => put_text(&String::from_utf8_lossy(content), self.escape, out),
             (_, Value::Bytes(_)) => put_bytes(content, out),
             (kind, Value::Varint(number)) => put_number(&kind, number, out),
@@ -110,9 +108,9 @@ impl Printer {
 impl Open {
     /// Appends the separator and field name before a value, or only a comma within a list.
     fn name(&mut self, field: &FieldDescriptor, out: &mut Vec<u8>) {
-        let now = (field.number(), field.is_list());
+        let now = (field.number, field.is_list);
         let last = self.last.replace(now);
-        if last == Some(now) && field.is_list() {
+        if last == Some(now) && field.is_list {
             return out.push(b',');
         }
         out.extend_from_slice(match last {
@@ -120,8 +118,8 @@ impl Open {
             Some((_, false)) => b",\"",
             Some((_, true)) => b"],\"",
         });
-        out.extend_from_slice(field.name().as_bytes());
-        out.extend_from_slice(if field.is_list() { b"\":[" } else { b"\":" });
+        out.extend_from_slice(field.name.as_bytes());
+        out.extend_from_slice(if field.is_list { b"\":[" } else { b"\":" });
     }
 }
 
@@ -136,9 +134,9 @@ fn put_bytes(bytes: &[u8], out: &mut Vec<u8>) {
 
 fn put_number(kind: &Kind, number: u64, out: &mut Vec<u8>) {
     if let Kind::Enum(known) = kind
-        && let Some(value) = known.get_value(number as i32)
+        && let Some(name) = known.name_of(number as i32)
     {
-        return put_text(value.name(), Escape::Needed, out);
+        return put_text(name, Escape::Needed, out);
     }
     let written = match kind {
         Kind::Bool => write!(out, "{}", number != 0),

@@ -1,12 +1,12 @@
 //! Converts single JSON tokens to numbers, strings and bytes, as leniently as Go does.
 
+use crate::schema::Kind;
 use base64::{
     Engine,
     alphabet::{STANDARD, URL_SAFE},
     engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig},
 };
 use notation::quote;
-use prost_reflect::Kind;
 
 /// Decimal digits of `u64::MAX`.
 const DIGITS_MAX: usize = 20;
@@ -44,8 +44,8 @@ pub(super) fn read(kind: &Kind, token: Token) -> Option<Scalar> {
         (Kind::Bytes, Token::Text(text)) => Scalar::Bytes(bytes(text)?),
         (Kind::Bool, Token::Bare("true")) => Scalar::Number(1),
         (Kind::Bool, Token::Bare("false")) => Scalar::Number(0),
-        (Kind::Enum(known), Token::Text(name)) => match known.get_value_by_name(name) {
-            Some(value) => Scalar::Number(value.number() as u64),
+        (Kind::Enum(known), Token::Text(name)) => match known.number_of(name) {
+            Some(number) => Scalar::Number(number as u64),
             None => Scalar::Nothing,
         },
         (Kind::Enum(_) | Kind::Int32, _) => Scalar::Number(i32::try_from(number()?).ok()? as u64),

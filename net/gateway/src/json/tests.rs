@@ -1,7 +1,8 @@
 //! Tests of the JSON translation, with expected output from Go's server.
 
 use super::*;
-use prost_reflect::{DescriptorPool, MessageDescriptor};
+use crate::schema::MessageDescriptor;
+use prost_reflect::DescriptorPool;
 use proto::{
     Message,
     etcdserverpb::{
@@ -12,8 +13,7 @@ use proto::{
 };
 
 fn message(name: &str) -> MessageDescriptor {
-    let pool = DescriptorPool::decode(proto::DESCRIPTORS).unwrap();
-    pool.get_message_by_name(&format!("etcdserverpb.{name}")).unwrap()
+    MessageDescriptor::find(&format!(".etcdserverpb.{name}")).unwrap()
 }
 
 fn printed(name: &str, bytes: &[u8], escape: Escape) -> String {
