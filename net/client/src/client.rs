@@ -11,6 +11,7 @@
 //!
 //! The deadline of the [`Call`] covers all attempts, including the wait for a connection.
 
+use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -35,6 +36,7 @@ use crate::config::{Config, Login, Tls};
 use crate::endpoint::{Endpoint, Security};
 use crate::error::Error;
 use crate::method::{self, Bidirectional, ServerStreaming, Unary};
+use crate::raw::Raw;
 use crate::stream::{Receiver, STREAM_QUEUE, Sender};
 use crate::unsent::Unsent;
 
@@ -48,6 +50,9 @@ const USER_EMPTY: &str = "etcdserver: user name is empty";
 const INVALID_AUTH_TOKEN: &str = "etcdserver: invalid auth token";
 const AUTH_OLD_REVISION: &str = "etcdserver: revision of auth store is old";
 const AUTH_NOT_ENABLED: &str = "etcdserver: authentication is not enabled";
+
+/// A future that is compiled once, here. That of an `async fn` is compiled again in each crate that awaits it.
+type Boxed<'a, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send + 'a>>;
 
 /// A client of one cluster; clones share its connections.
 #[derive(Debug, Clone)]
@@ -122,22 +127,28 @@ impl Client {
         Req: Message + Clone + Default + 'static,
         Resp: Message + Default + 'static,
     {
+        decode(self.call_encoded(method.path, method.retryable, call, Raw::of(&request)).await?)
+    }
+
+    fn call_encoded(&self, path: &'static str, retryable: bool, call: Call, request: Raw) -> Boxed<'_, Raw> {
         if self.inner.config.passes_on {
-            return self.attempt(method.path, call, request).await;
+            return self.attempt(path, call, request);
         }
-        let mut attempt = 0;
-        loop {
-            let error = match self.attempt(method.path, call, request.clone()).await {
-                Ok(response) => return Ok(response),
-                Err(error) => error,
-            };
-            self.log_failure(method.path, attempt, &error);
-            attempt += 1;
-            if attempt == MAX_ATTEMPTS || !self.should_retry(method.retryable, call, &error).await? {
-                return Err(error);
+        Box::pin(async move {
+            let mut attempt = 0;
+            loop {
+                let error = match self.attempt(path, call, request.clone()).await {
+                    Ok(response) => return Ok(response),
+                    Err(error) => error,
+                };
+                self.log_failure(path, attempt, &error);
+                attempt += 1;
+                if attempt == MAX_ATTEMPTS || !self.should_retry(retryable, call, &error).await? {
+                    return Err(error);
+                }
+                self.pause_before(attempt, call).await?;
             }
-            self.pause_before(attempt, call).await?;
-        }
+        })
     }
 
     /// Opens a bidirectional stream and sends `first`, because the server may withhold its response headers until it
@@ -193,17 +204,19 @@ impl Client {
         Ok(())
     }
 
-    async fn attempt<Req, Resp>(&self, at: &'static str, call: Call, request: Req) -> Result<Resp, Error>
-    where
-        Req: Message + Default + 'static,
-        Resp: Message + Default + 'static,
-    {
-        self.check_size(&request)?;
-        let unary = |mut grpc: Grpc<Channel>, request| async move {
-            grpc.client_streaming(self.request(call, request), path(at), ProstCodec::<Req, Resp>::default())
+    fn attempt(&self, at: &'static str, call: Call, request: Raw) -> Boxed<'_, Raw> {
+        Box::pin(async move {
+            self.check_size(&request)?;
+            let unary = |mut grpc: Grpc<Channel>, request| async move {
+                grpc.client_streaming(
+                    self.request(call, request),
+                    path(at),
+                    ProstCodec::<Raw, Raw>::default(),
+                )
                 .await
-        };
-        Ok(self.send(call, request, unary).await?.1.into_inner())
+            };
+            Ok(self.send(call, request, unary).await?.1.into_inner())
+        })
     }
 
     /// Starts a call on one connection after the other, until one of them takes the message.
@@ -262,7 +275,7 @@ impl Client {
         request
     }
 
-    fn check_size<Req: Message>(&self, request: &Req) -> Result<(), Error> {
+    fn check_size(&self, request: &Raw) -> Result<(), Error> {
         let (size, limit) = (request.encoded_len(), self.inner.config.send_limit());
         if size > limit {
             return Err(Error::Status {
@@ -304,7 +317,11 @@ impl Client {
             Login::Password { user, password } => {
                 let request = pb::AuthenticateRequest { name: user.clone(), password: password.clone() };
                 let at = method::AUTHENTICATE.path;
-                match self.attempt::<_, pb::AuthenticateResponse>(at, call, request).await {
+                match self
+                    .attempt(at, call, Raw::of(&request))
+                    .await
+                    .and_then(decode::<pb::AuthenticateResponse>)
+                {
                     Ok(response) => response.token,
                     Err(error) => {
                         self.log_failure(at, 0, &error);
@@ -342,6 +359,10 @@ impl Client {
             Endpoint::parse(&self.endpoints()[0]).address
         )
     }
+}
+
+fn decode<M: Message + Default>(response: Raw) -> Result<M, Error> {
+    M::decode(response.0).map_err(|error| Error::Status { code: Code::Internal, message: error.to_string() })
 }
 
 fn path(text: &'static str) -> PathAndQuery {

@@ -10,6 +10,12 @@ use prost::{
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Raw(pub Bytes);
 
+impl Raw {
+    pub fn of(message: &impl Message) -> Raw {
+        Raw(message.encode_to_vec().into())
+    }
+}
+
 impl Message for Raw {
     fn encode_raw(&self, buf: &mut impl BufMut) {
         buf.put_slice(&self.0);

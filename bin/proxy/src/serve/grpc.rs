@@ -2,9 +2,9 @@
 
 use super::{Request, Response};
 use crate::metrics;
-use client::{Call, Error};
+use client::{Call, Error, Raw};
 use prost::Message;
-use std::{sync::Arc, time::Duration};
+use std::{pin::Pin, sync::Arc, time::Duration};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio_stream::{StreamExt, wrappers::ReceiverStream};
 use tonic::{
@@ -70,14 +70,30 @@ where
 }
 
 /// Serves a unary call with `handler`.
-pub async fn unary<Req, Resp, F>(request: Request, handler: impl Fn(Caller, Req) -> F) -> Response
+pub async fn unary<Req, Resp, F>(request: Request, handler: impl Fn(Caller, Req) -> F + Sync) -> Response
 where
     Req: Message + Default + 'static,
     Resp: Message + 'static,
-    F: Future<Output = Result<Resp, Status>>,
+    F: Future<Output = Result<Resp, Status>> + Send,
 {
+    unary_encoded(request, &|caller, body| {
+        let response = Req::decode(body.0).map(|request| handler(caller, request));
+        Box::pin(async move {
+            Ok(Raw::of(&response.map_err(|error| Status::internal(error.to_string()))?.await?))
+        })
+    })
+    .await
+}
+
+type EncodedResponse<'a> = Pin<Box<dyn Future<Output = Result<Raw, Status>> + Send + 'a>>;
+
+/// This function is not generic, so that tonic's server code is compiled once for all unary methods.
+async fn unary_encoded<'a>(
+    request: Request,
+    handler: &(dyn Fn(Caller, Raw) -> EncodedResponse<'a> + Sync),
+) -> Response {
     let path = request.uri().path().to_owned();
-    let service = service_fn(|request: tonic::Request<Req>| {
+    let service = service_fn(|request: tonic::Request<Raw>| {
         let counted = metrics::Call::begin(&path, "unary");
         counted.received();
         let caller = Caller::of(request.metadata());
@@ -94,7 +110,7 @@ where
             result.map(tonic::Response::new)
         }
     });
-    let mut grpc = framing::<Req, Resp>(&request);
+    let mut grpc = framing::<Raw, Raw>(&request);
     translate_size_error(grpc.unary(service, request).await)
 }
 
