@@ -35,6 +35,11 @@ impl Keys {
         written
     }
 
+    /// Returns a copy that does not keep the buffer of the whole request alive.
+    pub fn detached(&self) -> Keys {
+        Keys { key: Bytes::copy_from_slice(&self.key), end: Bytes::copy_from_slice(&self.end) }
+    }
+
     pub fn overlap(&self, other: &Keys) -> bool {
         self.starts_before_end_of(other) && other.starts_before_end_of(self)
     }

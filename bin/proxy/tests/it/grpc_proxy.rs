@@ -1,7 +1,7 @@
 //! Tests which calls the gRPC proxy forwards, and which it serves itself.
 
 use super::{
-    fake::{Call, Fake, Reply},
+    fake::{Call, FakeServer, Reply},
     start,
 };
 use client::{Client, Config, Login, method, watch::Watcher};
@@ -48,8 +48,8 @@ fn respond(call: &Call) -> Reply {
     }
 }
 
-async fn proxy(flags: &[&str]) -> (Fake, SocketAddr) {
-    let member = Fake::start(respond).await;
+async fn proxy(flags: &[&str]) -> (FakeServer, SocketAddr) {
+    let member = FakeServer::start(respond).await;
     let endpoints = format!("--endpoints={}", member.address);
     let flags: Vec<String> = flags.iter().map(|flag| (*flag).to_owned()).chain([endpoints]).collect();
     let start = move || start("grpc-proxy", &flags.iter().map(String::as_str).collect::<Vec<_>>());
@@ -204,7 +204,7 @@ async fn a_stream_limit_of_zero_means_no_limit() {
 
 #[tokio::test]
 async fn a_range_is_not_deleted_while_another_proxy_owns_one_of_its_keys() {
-    let member = Fake::start(|call| match call.path {
+    let member = FakeServer::start(|call| match call.path {
         RANGE => {
             let owner = KeyValue { key: "owners/k".into(), lease: 9, ..KeyValue::default() };
             Reply::message(&pb::RangeResponse { kvs: vec![owner], ..Default::default() })

@@ -16,6 +16,8 @@ const ENTRIES_MAX: usize = 2048;
 const BYTES_MAX: usize = 256 << 20;
 /// The number of recent invalidations kept for checking reads in flight. A read that spans more is not cached.
 const CHANGES_MAX: usize = 1024;
+/// Longer requests are not cached, and longer ranges not remembered. This keeps the memory for keys near 100 MiB at most.
+const KEY_BYTES_MAX: usize = 16 << 10;
 
 /// Identifies a cacheable range request.
 #[derive(Clone, Debug)]
@@ -79,7 +81,7 @@ impl Cache {
         let mut inner = self.lock();
         let compacted = query.revision > 0 && query.revision < inner.compacted;
         let changed = query.revision == 0 && inner.changed_since(sent_at, &query.keys);
-        if compacted || changed || cached.len() > BYTES_MAX {
+        if compacted || changed || cached.len() > BYTES_MAX || query.id.len() > KEY_BYTES_MAX {
             return;
         }
         inner.remove(&query.id);
@@ -88,7 +90,7 @@ impl Cache {
         let used = inner.uses_total;
         inner.uses.insert(used, query.id.clone());
         let Query { id, keys, revision } = query;
-        inner.entries.insert(id, Entry { cached, keys, revision, used });
+        inner.entries.insert(id, Entry { cached, keys: keys.detached(), revision, used });
         while inner.entries.len() > ENTRIES_MAX || inner.bytes > BYTES_MAX {
             let Some((_, oldest)) = inner.uses.pop_first() else { break };
             inner.remove(&oldest);
@@ -103,7 +105,11 @@ impl Cache {
             inner.entries.iter().filter(|(_, entry)| gone(entry)).map(|(id, _)| id.clone()).collect();
         stale.iter().for_each(|id| inner.remove(id));
         inner.changes_total += 1;
-        inner.changes.push_back(keys);
+        if keys.key.len() + keys.end.len() > KEY_BYTES_MAX {
+            // Without a record of the changes, no read that is in flight is cached.
+            return inner.changes.clear();
+        }
+        inner.changes.push_back(keys.detached());
         if inner.changes.len() > CHANGES_MAX {
             inner.changes.pop_front();
         }
@@ -160,6 +166,17 @@ mod tests {
 
     fn keep(cache: &Cache, query: &Query) {
         cache.add(query.clone(), "x".into(), cache.generation());
+    }
+
+    #[test]
+    fn long_keys_are_not_kept_but_still_invalidate() {
+        let (cache, long) = (Cache::default(), vec![b'b'; KEY_BYTES_MAX + 1]);
+        keep(&cache, &Query { id: long.clone(), ..query("x", "", 0) });
+        let sent_at = cache.generation();
+        cache.invalidate(Keys::one(&long.into()));
+        cache.add(query("a", "c", 0), "x".into(), sent_at);
+        assert_eq!(cache.len(), 0);
+        assert!(cache.lock().changes.is_empty());
     }
 
     #[test]
