@@ -6,7 +6,8 @@ use crate::cluster::{Cluster, Turns};
 use crate::driver::{self, Driver, Meter, Request, SETTLE};
 use crate::process::Target;
 use crate::report::{Better, Figure, Figures};
-use crate::request::{self, Rng, path};
+use crate::request::{self, path};
+use seeded::Xorshift;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
@@ -98,7 +99,7 @@ fn phase(
 
 fn worst(server: &Cluster, length: Duration, keys: u64, puts: bool) -> io::Result<f64> {
     let mut driver = Driver::connect(&server.target(), CONNECTIONS)?;
-    let mut numbers = Rng::default();
+    let mut numbers = Xorshift::default();
     let measured = driver::open_loop(&mut driver, CLIENTS, RATE, Meter::new(server, length), &mut |body| {
         Request::for_key(numbers.below(keys), VALUE_BYTES, puts, body)
     })?;
@@ -121,7 +122,7 @@ fn run_background(
     }
     let clients = if let Background::List { clients, .. } = background { clients } else { 1 };
     let mut driver = Driver::connect(target, clients)?;
-    let mut numbers = Rng::default();
+    let mut numbers = Xorshift::default();
     let mut next = |body: &mut Vec<u8>| {
         let path = match background {
             Background::None => unreachable!("nothing is asked"),

@@ -46,26 +46,6 @@ pub const RANGE_KEYS: u64 = 1000;
 /// The TTL of the `lease` load's leases, in seconds. It is long enough that none expires during a run.
 const LEASE_TTL: i64 = 3600;
 
-/// A random number generator with a fixed seed (xorshift64).
-#[derive(Debug)]
-pub struct Rng(u64);
-
-impl Default for Rng {
-    fn default() -> Rng {
-        Rng(0x9e37_79b9_7f4a_7c15)
-    }
-}
-
-impl Rng {
-    /// A number below `bound`.
-    pub fn below(&mut self, bound: u64) -> u64 {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        self.0 % bound
-    }
-}
-
 /// The number of distinct keys.
 pub const KEYS_MAX: u64 = 100_000_000;
 

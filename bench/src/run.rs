@@ -9,9 +9,10 @@ use crate::logins;
 use crate::pauses;
 use crate::process::{Server, Setup, Target};
 use crate::report::{Better, Figure, Figures};
-use crate::request::{self, RANGE_KEYS, Rng, VALUE_BYTES, path};
+use crate::request::{self, RANGE_KEYS, VALUE_BYTES, path};
 use crate::storm::{self, Storm};
 use crate::streams;
+use seeded::Xorshift;
 use std::io;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
@@ -96,7 +97,7 @@ fn measure(server: &Cluster, load: Load, length: Duration) -> io::Result<Measure
         }
         Kind::Mixed { rate } => {
             let mut driver = Driver::connect(&server.target(), load.connections)?;
-            let mut numbers = Rng::default();
+            let mut numbers = Xorshift::default();
             return driver::open_loop(
                 &mut driver,
                 load.clients,
@@ -111,12 +112,12 @@ fn measure(server: &Cluster, load: Load, length: Duration) -> io::Result<Measure
         Kind::Unary(unary) => unary,
     };
     let mut driver = Driver::connect(&server.target(), load.connections)?;
-    let mut numbers = Rng::default();
+    let mut numbers = Xorshift::default();
     let meter = Meter::new(server, length);
     driver::closed_loop(&mut driver, load.clients, meter, &mut |body| next(unary, &mut numbers, body))
 }
 
-fn next(kind: Unary, numbers: &mut Rng, body: &mut Vec<u8>) -> Request {
+fn next(kind: Unary, numbers: &mut Xorshift, body: &mut Vec<u8>) -> Request {
     let (path, response_bytes_min) = match kind {
         Unary::Put => {
             request::put(numbers.below(WRITE_KEYS), body);
@@ -172,7 +173,7 @@ fn storm(
     background: impl FnOnce(&AtomicBool) -> io::Result<f64> + Send,
 ) -> io::Result<Figures> {
     let mut driver = Driver::connect(target, load.connections)?;
-    let mut numbers = Rng::default();
+    let mut numbers = Xorshift::default();
     let mut puts = |body: &mut Vec<u8>| next(Unary::Put, &mut numbers, body);
     let Storm { quiet, during_storm, rate } =
         storm::run(server, &mut driver, load.clients, length, &mut puts, background)?;
@@ -230,7 +231,7 @@ fn measure_existing_keys(
     length: Duration,
 ) -> io::Result<Measurement> {
     let mut driver = Driver::connect(&server.target(), PUTS.connections)?;
-    let mut numbers = Rng::default();
+    let mut numbers = Xorshift::default();
     driver::closed_loop(&mut driver, PUTS.clients, Meter::new(server, length), &mut |body| {
         Request::for_key(numbers.below(keys), value_bytes, puts, body)
     })

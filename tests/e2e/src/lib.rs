@@ -9,7 +9,6 @@
 
 pub mod allowance;
 pub mod mask;
-pub mod rng;
 pub mod schema;
 pub mod script;
 pub mod server;

@@ -1,7 +1,6 @@
 //! A client of keys: one operation after the other, each recorded, on the member it is connected to.
 
 use crate::{
-    draw::Draw,
     rpc::{CallId, Response},
     scene::Scene,
     schedule::{MS, Micros, SECOND},
@@ -9,6 +8,7 @@ use crate::{
 };
 use bytes::Bytes;
 use history::{Answer, Call, Keys, OperationId, Outcome, Seen};
+use seeded::Rng;
 use std::collections::BTreeMap;
 
 const KEYS: u64 = 5;
@@ -41,7 +41,7 @@ pub struct Client {
 }
 
 impl Client {
-    pub fn new(id: u64, fills: u64, fill_bytes: usize, draw: &mut Draw) -> Client {
+    pub fn new(id: u64, fills: u64, fill_bytes: usize, draw: &mut Rng) -> Client {
         Client {
             id,
             slot: 0,
@@ -103,7 +103,7 @@ impl Client {
         format!("{}.{}", self.id, self.puts).into()
     }
 
-    fn next_call(&mut self, draw: &mut Draw) -> Call {
+    fn next_call(&mut self, draw: &mut Rng) -> Call {
         let key = Bytes::from(format!("k{}", draw.below(KEYS)));
         let value = self.next_value();
         let get = |keys, revision, serializable| Call::Get { keys, revision, serializable };

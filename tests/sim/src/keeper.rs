@@ -4,7 +4,6 @@
 //! It asks any member: only the leader knows how long leases live, so the others must ask it.
 
 use crate::{
-    draw::Draw,
     evidence::LEASE_KEY,
     rpc::{CallId, Request, Response},
     scene::Scene,
@@ -17,6 +16,7 @@ use proto::{
     etcdserverpb as pb,
     v3lockpb::{LockRequest, LockResponse, UnlockRequest},
 };
+use seeded::Rng;
 
 const PATIENCE: Micros = 2 * SECOND;
 
@@ -219,6 +219,6 @@ impl Keeper {
 }
 
 /// A keeper's first wait, so that not all begin at once.
-pub fn first_wait(draw: &mut Draw) -> Micros {
+pub fn first_wait(draw: &mut Rng) -> Micros {
     draw.between(500 * MS, 3 * SECOND)
 }

@@ -11,7 +11,6 @@
 mod backup;
 mod boot;
 mod client;
-mod draw;
 mod evidence;
 mod keeper;
 mod machine;

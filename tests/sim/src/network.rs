@@ -3,10 +3,8 @@
 //! It never looks into a message. A proposal on its way to the leader is the caller's to keep from being repeated: the
 //! connections it travels on in reality lose messages but never repeat them.
 
-use crate::{
-    draw::Draw,
-    schedule::{MS, Micros},
-};
+use crate::schedule::{MS, Micros};
+use seeded::Rng;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How links behave while nothing is cut.
@@ -82,7 +80,7 @@ impl Network {
     }
 
     /// When the copies of a message sent now arrive; none if it is lost.
-    pub fn send(&mut self, link: Link, now: Micros, repeatable: bool, draw: &mut Draw) -> Vec<Micros> {
+    pub fn send(&mut self, link: Link, now: Micros, repeatable: bool, draw: &mut Rng) -> Vec<Micros> {
         if self.cut.contains(&link) || draw.permille(self.weather.lost_permille) {
             return Vec::new();
         }

@@ -93,7 +93,7 @@ impl Operator {
         }
         let up = scene.slots.iter().filter(|seen| seen.up);
         let ids: Vec<u64> = up.map(|seen| seen.member_id).collect();
-        if let Some(id) = scene.draw.pick(&ids).copied() {
+        if let Some(id) = scene.draw.try_pick(&ids).copied() {
             let request = pb::MemberRemoveRequest { id };
             self.ask(slot, Asked::Change, Request::MemberRemove(request), scene);
         }
@@ -103,7 +103,7 @@ impl Operator {
         let Some(from) = scene.leader() else { return };
         let voters: Vec<u64> =
             scene.slots.iter().filter(|seen| seen.up && !seen.learner).map(|seen| seen.member_id).collect();
-        if let Some(target_id) = scene.draw.pick(&voters).copied() {
+        if let Some(target_id) = scene.draw.try_pick(&voters).copied() {
             let request = pb::MoveLeaderRequest { target_id };
             self.ask(from, Asked::Other, Request::MoveLeader(request), scene);
         }

@@ -1,13 +1,13 @@
 //! What a seed decides before anything happens: how big the cluster is, who uses it, what can go wrong.
 
 use crate::{
-    draw::Draw,
     network::Weather,
     plant::Bug,
     schedule::{MS, Micros, SECOND},
     watcher,
 };
 use member::corruption::Intervals;
+use seeded::Rng;
 
 /// Kinds of trouble.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -100,7 +100,7 @@ pub struct Plan {
 }
 
 impl Plan {
-    pub fn draw(draw: &mut Draw) -> Plan {
+    pub fn draw(draw: &mut Rng) -> Plan {
         let founders = [3, 3, 3, 3, 5, 1][draw.below(6) as usize];
         // Many kinds at once hide what one or two do when they have time.
         let share = [40, 40, 15, 8][draw.below(4) as usize];
@@ -185,7 +185,7 @@ impl Plan {
     }
 
     /// Weather of any kind.
-    pub fn weather(draw: &mut Draw) -> Weather {
+    pub fn weather(draw: &mut Rng) -> Weather {
         if draw.percent(40) {
             return Weather::CALM;
         }

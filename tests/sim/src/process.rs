@@ -7,7 +7,6 @@ mod driver;
 use self::driver::SimDriver;
 use crate::{
     boot::{self, Boot},
-    draw::Draw,
     plant::Plant,
     rpc::{CallId, Said},
     schedule::{MS, Micros},
@@ -20,6 +19,7 @@ use call::{
 use disk::Disk;
 use member::{Member, Notice, SnapshotJob, log_writer::LogWriter, restart};
 use proto::raftpb;
+use seeded::Rng;
 use server::{Exit, JobResult, PeerEvent, Server};
 use std::{collections::VecDeque, sync::Arc};
 
@@ -69,7 +69,7 @@ pub enum Effect {
 #[derive(Debug)]
 pub struct Cx<'a> {
     pub now: Micros,
-    pub draw: &'a mut Draw,
+    pub draw: &'a mut Rng,
     pub plant: &'a mut Plant,
     pub effects: Vec<Effect>,
 }

@@ -3,11 +3,11 @@
 //! It never lets an actor look inside a member: only at what a client of the cluster could know, and at who is up.
 
 use crate::{
-    draw::Draw,
     evidence::Evidence,
     rpc::{CallId, Request, call_id},
     schedule::Micros,
 };
+use seeded::Rng;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Actor {
@@ -66,7 +66,7 @@ pub enum Act {
 #[derive(Debug)]
 pub struct Scene<'a> {
     pub now: Micros,
-    pub draw: &'a mut Draw,
+    pub draw: &'a mut Rng,
     pub evidence: &'a mut Evidence,
     pub slots: &'a [Seen],
     /// Voters, as the leader says; 0 without one.
@@ -105,7 +105,7 @@ impl Scene<'_> {
     pub fn any_up(&mut self) -> Option<usize> {
         let up: Vec<usize> =
             (0..self.slots.len()).filter(|s| self.slots[*s].up && !self.slots[*s].learner).collect();
-        self.draw.pick(&up).copied()
+        self.draw.try_pick(&up).copied()
     }
 
     pub fn leader(&self) -> Option<usize> {

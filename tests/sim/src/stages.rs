@@ -3,10 +3,7 @@
 //! Batches form as in the server: the log writer takes all that is queued, the committer one piece of work after the
 //! other. A job's effect on the disk comes at its begin or at its end, so that a crash between the two finds either.
 
-use crate::{
-    draw::Draw,
-    schedule::{MS, Micros},
-};
+use crate::schedule::{MS, Micros};
 use backend::{Batch, Committer};
 use disk::Disk;
 use member::{
@@ -15,6 +12,7 @@ use member::{
     reader::{self, ReadDone, ReadJob},
     restart::{self, Layout},
 };
+use seeded::Rng;
 use server::JobResult;
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -26,7 +24,7 @@ use std::{
 pub type Fault = String;
 
 /// How long a disk takes: mostly a little, now and then much longer.
-fn disk_time(draw: &mut Draw) -> Micros {
+fn disk_time(draw: &mut Rng) -> Micros {
     match draw.below(40) {
         0 => draw.between(5 * MS, 150 * MS),
         _ => draw.between(100, 3 * MS),
@@ -61,7 +59,7 @@ impl LogStage {
     }
 
     /// Begins with all that is queued; how long it will take.
-    pub fn begin(&mut self, draw: &mut Draw) -> Result<Option<Micros>, Fault> {
+    pub fn begin(&mut self, draw: &mut Rng) -> Result<Option<Micros>, Fault> {
         if self.running.is_some() || self.queue.is_empty() {
             return Ok(None);
         }
@@ -82,7 +80,7 @@ impl LogStage {
     }
 
     /// Completes all queued jobs at once, as a process does before it exits.
-    pub fn finish(&mut self, draw: &mut Draw) -> Result<(), Fault> {
+    pub fn finish(&mut self, draw: &mut Rng) -> Result<(), Fault> {
         while self.running.is_some() || !self.queue.is_empty() {
             self.begin(draw)?;
             self.end()?;
@@ -95,7 +93,7 @@ impl LogStage {
     }
 
     /// Begins to make the next segment ready, if one is wanted; how long it will take.
-    pub fn prepare(&mut self, draw: &mut Draw) -> Option<Micros> {
+    pub fn prepare(&mut self, draw: &mut Rng) -> Option<Micros> {
         let wanted = self.writer.wants_segment()?;
         if self.preparing.as_ref() == Some(&wanted) {
             return None;
@@ -165,7 +163,7 @@ impl CommitStage {
     }
 
     /// Begins with the next piece of work; how long it will take.
-    pub fn begin(&mut self, draw: &mut Draw) -> Result<Option<Micros>, Fault> {
+    pub fn begin(&mut self, draw: &mut Rng) -> Result<Option<Micros>, Fault> {
         if self.running.is_some() {
             return Ok(None);
         }
@@ -186,7 +184,7 @@ impl CommitStage {
     }
 
     /// Completes all queued jobs at once, as a process does before it exits.
-    pub fn finish(&mut self, draw: &mut Draw) -> Result<(), Fault> {
+    pub fn finish(&mut self, draw: &mut Rng) -> Result<(), Fault> {
         while self.running.is_some() || !self.queue.is_empty() {
             self.begin(draw)?;
             self.end()?;
@@ -237,7 +235,7 @@ pub struct ReadStage {
 
 impl ReadStage {
     /// The job's number, and how long it will take.
-    pub fn begin(&mut self, job: ReadJob, draw: &mut Draw) -> (u64, Micros) {
+    pub fn begin(&mut self, job: ReadJob, draw: &mut Rng) -> (u64, Micros) {
         self.begun += 1;
         self.running.insert(self.begun, job);
         (self.begun, draw.between(50, 20 * MS))

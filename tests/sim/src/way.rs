@@ -2,16 +2,14 @@
 //!
 //! It never judges an answer by the history, only by itself: what a transaction says of its own effect must fit.
 
-use crate::{
-    draw::Draw,
-    rpc::{Request, Response},
-};
+use crate::rpc::{Request, Response};
 use bytes::Bytes;
 use history::{Answer, Call, Keys, Kv, Outcome, Seen};
 use proto::{
     etcdserverpb::{self as pb, compare, request_op::Request as Op, response_op::Response as Done},
     mvccpb,
 };
+use seeded::Rng;
 
 /// The effect is the same in each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,7 +23,7 @@ pub enum Way {
 }
 
 impl Way {
-    pub fn draw(call: &Call, draw: &mut Draw) -> Way {
+    pub fn draw(call: &Call, draw: &mut Rng) -> Way {
         match (call, draw.below(10)) {
             (Call::Get { .. }, 0..=1) => Way::Stream,
             (_, 2..=4) => Way::Txn,

@@ -15,7 +15,6 @@ mod trouble;
 use self::{asks::Ask, calls::OpenCall};
 use crate::{
     client::Client,
-    draw::Draw,
     evidence::Evidence,
     keeper::{self, Keeper},
     machine::Machine,
@@ -35,6 +34,7 @@ use call::peer::{Answer, Request, RequestError, RequestId};
 use disk::sim::Crash;
 use history::{Keys, lock::Held};
 use proto::raftpb;
+use seeded::Rng;
 use std::collections::BTreeMap;
 
 /// Events after which a simulation that has not ended has failed.
@@ -138,7 +138,7 @@ pub struct World {
     bug: Option<Bug>,
     now: Micros,
     schedule: Schedule<Event>,
-    draw: Draw,
+    draw: Rng,
     trace: Trace,
     machines: Vec<Machine>,
     cluster_id: u64,
@@ -162,7 +162,7 @@ pub struct World {
 
 /// Runs one seed to its end.
 pub fn run(seed: u64, bug: Option<Bug>, print: Print) -> Report {
-    let mut draw = Draw::new(seed);
+    let mut draw = Rng::new(seed);
     let mut plan = Plan::draw(&mut draw.fork());
     if let Some(bug) = bug {
         plan.provoke(bug);
@@ -178,7 +178,7 @@ pub fn run(seed: u64, bug: Option<Bug>, print: Print) -> Report {
 }
 
 impl World {
-    fn new(plan: Plan, bug: Option<Bug>, mut draw: Draw, mut trace: Trace) -> World {
+    fn new(plan: Plan, bug: Option<Bug>, mut draw: Rng, mut trace: Trace) -> World {
         trace.step(0, &[], || format!("{plan:?} {bug:?}"));
         let fills = |id| if id == 0 { plan.filled } else { 0 };
         let clients = (0..plan.clients)

@@ -20,18 +20,23 @@ const fn layer(name: &'static str, dir: &'static str, imports: &'static [&'stati
 }
 
 /// Lowest first: nothing imports what comes after it, not even for its tests.
-const LAYERS: [Layer; 36] = [
+const LAYERS: [Layer; 37] = [
     layer("allocator", "bin/allocator", &[]),
     layer("call", "core/call", &[]),
     layer("notation", "core/notation", &[]),
+    layer("seeded", "core/seeded", &[]),
     layer("proto", "core/proto", &[]),
-    layer("disk", "core/disk", &["notation"]),
+    layer("disk", "core/disk", &["seeded", "notation"]),
     layer("bolt", "core/bolt", &["disk"]),
     layer("wal", "core/wal", &["disk", "proto"]),
     layer("backend", "core/backend", &["bolt", "disk", "proto"]),
     layer("mvcc", "core/mvcc", &["backend", "bolt", "proto"]),
     layer("state", "core/state", &["mvcc", "backend", "bolt", "proto", "notation"]),
-    layer("member", "core/member", &["state", "mvcc", "backend", "bolt", "wal", "disk", "proto", "notation"]),
+    layer(
+        "member",
+        "core/member",
+        &["seeded", "state", "mvcc", "backend", "bolt", "wal", "disk", "proto", "notation"],
+    ),
     layer(
         "api",
         "core/api",
@@ -106,8 +111,8 @@ const LAYERS: [Layer; 36] = [
         "sim",
         "tests/sim",
         &[
-            "server", "api", "call", "member", "state", "mvcc", "backend", "bolt", "wal", "disk", "proto",
-            "history",
+            "seeded", "server", "api", "call", "member", "state", "mvcc", "backend", "bolt", "wal", "disk",
+            "proto", "history",
         ],
     ),
     layer(
@@ -118,10 +123,10 @@ const LAYERS: [Layer; 36] = [
             "rpc", "state", "tls",
         ],
     ),
-    layer("e2e", "tests/e2e", &["client", "tls", "proto", "history"]),
-    layer("cluster", "tests/cluster", &["client", "proto", "history"]),
+    layer("e2e", "tests/e2e", &["seeded", "client", "tls", "proto", "history"]),
+    layer("cluster", "tests/cluster", &["seeded", "client", "proto", "history"]),
     layer("hostile", "tests/hostile", &["link", "tls", "proto"]),
-    layer("bench", "bench", &["link", "tls", "proto"]),
+    layer("bench", "bench", &["seeded", "link", "tls", "proto"]),
     layer("tidy", "tests/tidy", &[]),
 ];
 

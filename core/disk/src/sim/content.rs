@@ -169,7 +169,7 @@ mod tests {
     /// Compares `Content` with a `Vec` over a seeded sequence of changes.
     #[test]
     fn follows_a_plain_vector() {
-        let mut rng = super::super::Rng(7);
+        let mut rng = seeded::Rng::new(7);
         let (mut content, mut plain) = (Content::default(), Vec::<u8>::new());
         for _ in 0..2000 {
             let (offset, len) = (rng.below(20_000), rng.below(9_000));
@@ -177,7 +177,7 @@ mod tests {
                 0 => Change::SetLen(offset),
                 4 => Change::Reserve(offset),
                 1 => Change::Zeroes { offset, len },
-                _ => Change::write(&vec![rng.next() as u8; len as usize], offset),
+                _ => Change::write(&vec![rng.number() as u8; len as usize], offset),
             };
             let end = (offset + len) as usize;
             match &change {

@@ -1,5 +1,6 @@
 //! Decides which unsynced changes survive a crash.
 use super::*;
+use seeded::Rng;
 
 /// Bytes that reach the disk atomically.
 pub const SECTOR_BYTES: usize = 512;
@@ -27,7 +28,7 @@ pub(super) fn apply(tree: &mut Tree, crash: Crash) {
             tree.files_mut().for_each(FileNode::sync);
         }
         Crash::Torn { seed } => {
-            let mut rng = Rng(seed);
+            let mut rng = Rng::new(seed);
             let mut names = std::mem::take(&mut tree.unsynced);
             names.retain(|_| rng.below(2) == 0);
             tree.make_durable(&names);

@@ -4,6 +4,7 @@ use super::{convert, guard, log_window::LogWindow, slog_bridge};
 use bytes::Bytes;
 use proto::raftpb;
 use raft::{Config, ProgressState, RawNode, ReadOnlyOption, SnapshotStatus, StateRole, eraftpb};
+use seeded::Xorshift;
 use std::collections::VecDeque;
 
 /// Bytes of entries in one append message, as etcd sets it.
@@ -96,7 +97,7 @@ pub struct PeerProgress {
 pub struct Node {
     raw: RawNode<LogWindow>,
     election_ticks: usize,
-    jitter: u64,
+    jitter: Xorshift,
     /// Term and role the present election timeout was drawn for.
     jitter_for: Option<(u64, StateRole)>,
     /// Messages that wait for the disk, by the number of the job they wait for.
@@ -141,7 +142,7 @@ impl Node {
         let mut node = Node {
             raw,
             election_ticks: config.election_ticks,
-            jitter: config.seed | 1,
+            jitter: Xorshift::new(config.seed),
             jitter_for: None,
             held: VecDeque::new(),
             outstanding: VecDeque::new(),
@@ -552,10 +553,7 @@ impl Node {
             return;
         }
         self.jitter_for = now;
-        self.jitter ^= self.jitter << 13;
-        self.jitter ^= self.jitter >> 7;
-        self.jitter ^= self.jitter << 17;
-        let ticks = self.election_ticks + (self.jitter % self.election_ticks as u64) as usize;
+        let ticks = self.election_ticks + self.jitter.below(self.election_ticks as u64) as usize;
         self.raw.raft.set_randomized_election_timeout(ticks);
     }
 }

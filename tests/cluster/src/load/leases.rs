@@ -1,11 +1,11 @@
 //! A client that grants leases, attaches a key to each, and then renews, revokes or abandons them.
 
-use super::random::Random;
 use super::{CALL_TIMEOUT, Clients, PAUSE_UNCONNECTED, Recorded, error_outcome};
 use crate::api::{Api, CallError};
 use client::method;
 use history::{Answer, Call, Operation, Outcome, Position, Seen, lease};
 use proto::etcdserverpb as pb;
+use seeded::XorshiftStar;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ enum Fate {
     Kept,
 }
 
-pub async fn run(clients: Arc<Clients>, member: usize, client: u64, mut random: Random) -> Recorded {
+pub async fn run(clients: Arc<Clients>, member: usize, client: u64, mut random: XorshiftStar) -> Recorded {
     let mut lease_client =
         LeaseClient { clients, client, api: Api::new(member, CALL_TIMEOUT), done: Recorded::default() };
     for number in 0i64.. {

@@ -1,17 +1,16 @@
 //! Runs concurrent clients against every member and records their operations for the audit.
 
 mod leases;
-mod random;
 mod registers;
 pub mod watchers;
 
 pub use leases::of_key as lease_of_key;
-pub use random::Random;
 
 use crate::Failure;
 use crate::api::CallError;
 use crate::cluster::{POLL, WAIT_MAX};
 use history::{Operation, Outcome, Position, lease};
+use seeded::XorshiftStar;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -58,7 +57,7 @@ struct Clients {
 
 impl Load {
     /// Starts clients on each of `members`.
-    pub fn start(members: &[usize], round: u64, clock: Clock, random: &mut Random) -> Load {
+    pub fn start(members: &[usize], round: u64, clock: Clock, random: &mut XorshiftStar) -> Load {
         let (stopped, succeeded) = (AtomicBool::new(false), AtomicU64::new(0));
         let clients = Arc::new(Clients { round, clock, stopped, succeeded });
         let mut tasks = JoinSet::new();

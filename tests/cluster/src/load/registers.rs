@@ -1,6 +1,5 @@
 //! A client that reads, puts, swaps and deletes a few keys that all clients share.
 
-use super::random::Random;
 use super::{CALL_TIMEOUT, Clients, PAUSE, PAUSE_UNCONNECTED, Recorded, error_outcome};
 use crate::api::{Api, CallError};
 use client::method;
@@ -8,6 +7,7 @@ use history::{Answer, Call, Keys, Kv, Operation, Outcome, Seen};
 use prost::bytes::Bytes;
 use proto::etcdserverpb as pb;
 use proto::mvccpb::KeyValue;
+use seeded::XorshiftStar;
 use std::sync::Arc;
 
 /// The number of keys per load: few enough to cause conflicts, but enough to keep each key's history short.
@@ -16,7 +16,7 @@ const KEYS: usize = 8;
 const LARGE_ONE_IN: usize = 10;
 const LARGE_SIZE: usize = 2000;
 
-pub async fn run(clients: Arc<Clients>, member: usize, client: u64, mut random: Random) -> Recorded {
+pub async fn run(clients: Arc<Clients>, member: usize, client: u64, mut random: XorshiftStar) -> Recorded {
     let mut api = Api::new(member, CALL_TIMEOUT);
     let mut operations = Vec::new();
     // The mod revision that this client last saw for each key, used for compare-and-swap.
@@ -52,7 +52,7 @@ pub async fn run(clients: Arc<Clients>, member: usize, client: u64, mut random: 
     Recorded { operations, ..Recorded::default() }
 }
 
-fn draw(key: &str, value: String, expected: i64, random: &mut Random) -> Call {
+fn draw(key: &str, value: String, expected: i64, random: &mut XorshiftStar) -> Call {
     let (name, value) = (key.to_owned().into(), value.into());
     let get = |keys, revision, serializable| Call::Get { keys, revision, serializable };
     match random.below(24) {

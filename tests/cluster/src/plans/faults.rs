@@ -5,11 +5,12 @@ use crate::api::Api;
 use crate::arguments::Arguments;
 use crate::audit::Audit;
 use crate::cluster::{Cluster, POLL, Setup, WAIT_MAX, status};
-use crate::load::{CALL_TIMEOUT, Clock, Load, Random};
+use crate::load::{CALL_TIMEOUT, Clock, Load};
 use crate::release::Release;
 use client::method;
 use nix::sys::signal::Signal;
 use proto::etcdserverpb as pb;
+use seeded::XorshiftStar;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -123,7 +124,7 @@ pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Fail
     let rounds = arguments.number("rounds", 50)?;
     let seed = arguments.number("seed", u64::from(std::process::id()) ^ Clock::seed())?;
     println!("cluster faults: seed {seed}");
-    let mut random = Random::new(seed);
+    let mut random = XorshiftStar::new(seed);
     let setup = Setup { servers: with_flags(servers)?, spare: 0, disk_size: Some(DISK_SIZE) };
     let mut cluster = Cluster::new(directory, &setup)?;
     let etcdctl = arguments.text("etcdctl").map(|_| arguments.file("etcdctl")).transpose()?;
@@ -194,7 +195,7 @@ struct Plan {
 }
 
 impl Plan {
-    fn next(&mut self, random: &mut Random) -> Fault {
+    fn next(&mut self, random: &mut XorshiftStar) -> Fault {
         if self.waiting.is_empty() {
             self.waiting.clone_from(&self.faults);
             random.shuffle(&mut self.waiting);
@@ -213,7 +214,7 @@ async fn one_cluster(
     cluster: &mut Cluster,
     rounds: std::ops::Range<u64>,
     plan: &mut Plan,
-    random: &mut Random,
+    random: &mut XorshiftStar,
     totals: &mut Totals,
 ) -> Result<(), Failure> {
     cluster.start().await?;
@@ -245,7 +246,7 @@ async fn one_cluster(
     Ok(())
 }
 
-async fn compact(revision: i64, random: &mut Random) -> Result<(), Failure> {
+async fn compact(revision: i64, random: &mut XorshiftStar) -> Result<(), Failure> {
     let member = random.below(MEMBERS) + 1;
     let request = pb::CompactionRequest { revision, physical: false };
     Api::new(member, WAIT_MAX).call(&method::COMPACT, request).await.map(|_| ()).map_err(Failure::from)
@@ -257,14 +258,14 @@ async fn inject(
     load: &Load,
     fault: Fault,
     etcdctl: &Path,
-    random: &mut Random,
+    random: &mut XorshiftStar,
 ) -> Result<(), Failure> {
     tokio::time::sleep(Duration::from_millis(BEFORE_MS)).await;
     let leader = cluster.leader().await?;
     let mut followers: Vec<usize> =
         cluster.numbers().into_iter().filter(|number| *number != leader).collect();
     random.shuffle(&mut followers);
-    let mut during_ms = DURING_MS.start + random.next() % (DURING_MS.end - DURING_MS.start);
+    let mut during_ms = DURING_MS.start + random.number() % (DURING_MS.end - DURING_MS.start);
     if random.below(LONG_ONE_IN) == 0 {
         during_ms += LONG_MS;
     }
@@ -293,7 +294,7 @@ async fn begin(
     fault: Fault,
     leader: usize,
     followers: &[usize],
-    random: &mut Random,
+    random: &mut XorshiftStar,
 ) -> Result<(), Failure> {
     let follower = followers[0];
     let network = &mut cluster.network;
@@ -348,7 +349,11 @@ async fn fall_behind(cluster: &mut Cluster, number: usize) -> Result<(), Failure
     Ok(())
 }
 
-async fn kill_catching_up(cluster: &mut Cluster, number: usize, random: &mut Random) -> Result<(), Failure> {
+async fn kill_catching_up(
+    cluster: &mut Cluster,
+    number: usize,
+    random: &mut XorshiftStar,
+) -> Result<(), Failure> {
     fall_behind(cluster, number).await?;
     cluster.member(number).start()?;
     tokio::time::sleep(Duration::from_millis(random.below(CATCHING_UP_MS) as u64)).await;

@@ -7,11 +7,12 @@ use crate::api::Api;
 use crate::arguments::{Arguments, absolute};
 use crate::audit::Audit;
 use crate::cluster::{Cluster, Setup, WAIT_MAX, cluster_version};
-use crate::load::{Clock, Load, Random, Recorded};
+use crate::load::{Clock, Load, Recorded};
 use crate::release::Release;
 use client::method;
 use history::Outcome;
 use proto::etcdserverpb as pb;
+use seeded::XorshiftStar;
 use std::path::{Path, PathBuf};
 use tokio::task::JoinSet;
 
@@ -166,7 +167,7 @@ async fn takes_over(slot: &mut Option<Cluster>, directory: &Path, pair: &Pair) -
     let cluster = fresh(slot, directory, &pair.go, &pair.go_flags, 3).await?;
     let clock = Clock::start();
     let mut audit = Audit::start(&cluster.numbers(), clock);
-    let mut random = Random::new(1);
+    let mut random = XorshiftStar::new(1);
     let mut round = 0;
     for (server, flags, name) in [(&pair.ours, &pair.our_flags, "ours"), (&pair.go, &pair.go_flags, "Go's")] {
         for number in cluster.numbers() {

@@ -7,7 +7,8 @@ use crate::Failure;
 use crate::arguments::Arguments;
 use crate::audit::Audit;
 use crate::cluster::{Cluster, Setup};
-use crate::load::{Clock, Load, Random};
+use crate::load::{Clock, Load};
+use seeded::XorshiftStar;
 use std::path::Path;
 
 const MEMBERS: usize = 3;
@@ -19,7 +20,7 @@ pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Fail
     let setup = Setup { servers: with_flags(vec![old.clone(); MEMBERS])?, ..Setup::default() };
     let mut cluster = Cluster::new(directory, &setup)?;
     cluster.start().await?;
-    let (clock, mut random) = (Clock::start(), Random::new(Clock::seed()));
+    let (clock, mut random) = (Clock::start(), XorshiftStar::new(Clock::seed()));
     let mut audit = Audit::start(&cluster.numbers(), clock);
     let steps = [&new, &old].into_iter().flat_map(|server| (1..=MEMBERS).map(move |number| (number, server)));
     for (round, (number, server)) in (0..).zip(steps) {

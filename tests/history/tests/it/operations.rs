@@ -1,11 +1,12 @@
 //! Tests of the operation checkers, on random valid histories and on injected violations.
 
-use crate::reference::{self, Rng};
+use crate::reference;
 use history::{
     Answer, Call, Change, Keys, Kv, Operation, Outcome, Revisions, Seen, Violation,
     linear::{self, Verdict},
     order,
 };
+use seeded::Rng;
 
 const SEEDS: u64 = 300;
 
@@ -32,7 +33,7 @@ fn inject(
     let (mut tried, mut by_order, mut by_search) = (0, 0, 0);
     for seed in 0..SEEDS {
         let (mut operations, mut revisions) = reference::history(seed, 4, 2, 80, 20);
-        if !mutate(&mut operations, &mut revisions, &mut Rng(seed)) {
+        if !mutate(&mut operations, &mut revisions, &mut Rng::new(seed)) {
             continue;
         }
         tried += 1;

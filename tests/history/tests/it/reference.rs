@@ -5,28 +5,8 @@
 
 use bytes::Bytes;
 use history::{Answer, Call, Change, Keys, Kv, Operation, Outcome, Recorder, Revisions, Seen};
+use seeded::Rng;
 use std::collections::BTreeMap;
-
-/// A seeded random number generator (splitmix64).
-pub struct Rng(pub u64);
-
-impl Rng {
-    pub fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ (z >> 31)
-    }
-
-    pub fn below(&mut self, bound: u64) -> u64 {
-        self.next() % bound
-    }
-
-    pub fn one_in(&mut self, n: u64) -> bool {
-        self.below(n) == 0
-    }
-}
 
 #[derive(Default)]
 struct Store {
@@ -117,7 +97,7 @@ fn call(rng: &mut Rng, number: u64, keys: u64, store: &Store) -> Call {
 /// Generates a valid history of `count` operations by `clients` concurrent clients. Each kind of loss or delay has a
 /// probability of one in `lossy`.
 pub fn history(seed: u64, clients: u64, keys: u64, count: u64, lossy: u64) -> (Vec<Operation>, Revisions) {
-    let mut rng = Rng(seed);
+    let mut rng = Rng::new(seed);
     let mut store = Store::default();
     let mut recorder = Recorder::default();
     let mut open: BTreeMap<u64, InFlight> = BTreeMap::new();

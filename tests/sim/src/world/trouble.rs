@@ -17,7 +17,7 @@ const LONG_ISOLATION: u64 = 7 * SECOND;
 impl World {
     /// Injects a fault and schedules the next one.
     pub(super) fn trouble(&mut self) {
-        let Some(trouble) = self.draw.pick(&self.plan.troubles).copied().filter(|_| !self.closing) else {
+        let Some(trouble) = self.draw.try_pick(&self.plan.troubles).copied().filter(|_| !self.closing) else {
             return;
         };
         let pause = match trouble {

@@ -3,8 +3,8 @@
 //! Values come from pools chosen by field name. The pools are small, so that requests hit the same keys, leases and
 //! revisions. [`Generator::fix_up`] avoids requests that crash Go etcd or for which its result is unspecified.
 
-use e2e::rng::Rng;
 use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, ReflectMessage, Value};
+use seeded::Rng;
 
 /// The probability that a field is set, in thousandths. Unlisted fields use [`DEFAULT_PERMILLE`].
 const SET_PERMILLE: &[(&str, u64)] = &[

@@ -6,12 +6,12 @@
 mod load;
 mod model;
 
-use e2e::rng::Rng;
 use e2e::server::Server;
 use e2e::session::ready;
 use e2e::transport::Failure;
 use model::Model;
 use nix::sys::signal::Signal;
+use seeded::Rng;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 use std::time::Duration;
