@@ -5,6 +5,7 @@
 //! turn of the main loop. Messages are opaque bytes here. [`peer`] has the types for non-raft requests between members.
 
 mod budget;
+pub mod code;
 mod headers;
 pub mod http;
 mod outbox;
@@ -132,6 +133,7 @@ pub enum Event {
 /// A gRPC status that is not OK.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Status {
+    /// One of the constants in [`code`].
     pub code: u8,
     pub message: String,
 }

@@ -1,20 +1,21 @@
 //! The gRPC code and etcd's text of every rejection (`contract/errors.tsv`, rows `ErrGRPC…` and `wire:…`).
 
 use crate::Reject;
+use call::code;
 
 /// A gRPC status code, with its numeric value on the wire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Code {
-    Unknown = 2,
-    InvalidArgument = 3,
-    NotFound = 5,
-    PermissionDenied = 7,
-    ResourceExhausted = 8,
-    FailedPrecondition = 9,
-    OutOfRange = 11,
-    DataLoss = 15,
-    Unauthenticated = 16,
+    Unknown = code::UNKNOWN,
+    InvalidArgument = code::INVALID_ARGUMENT,
+    NotFound = code::NOT_FOUND,
+    PermissionDenied = code::PERMISSION_DENIED,
+    ResourceExhausted = code::RESOURCE_EXHAUSTED,
+    FailedPrecondition = code::FAILED_PRECONDITION,
+    OutOfRange = code::OUT_OF_RANGE,
+    DataLoss = code::DATA_LOSS,
+    Unauthenticated = code::UNAUTHENTICATED,
 }
 
 /// The gRPC code and message of a rejection. The messages are etcd's, except where etcd crashes instead.

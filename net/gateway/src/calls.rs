@@ -12,17 +12,10 @@ use crate::{
     socket::{self, Received, Socket},
 };
 use bytes::Bytes;
-use call::{Batch, Budget, CallId, Charge, Event, HttpRequest, Metadata, Method, Status, Word};
+use call::{Batch, Budget, CallId, Charge, Event, HttpRequest, Metadata, Method, Status, Word, code};
 use rpc::Counts;
 use rustc_hash::FxHashMap;
 use std::{collections::VecDeque, sync::Arc, time::Instant};
-
-const CANCELLED: u8 = 1;
-const INVALID_ARGUMENT: u8 = 3;
-const NOT_FOUND: u8 = 5;
-const RESOURCE_EXHAUSTED: u8 = 8;
-const UNIMPLEMENTED: u8 = 12;
-const UNAVAILABLE: u8 = 14;
 
 /// The size limit of a JSON value as a multiple of the gRPC message limit, to allow for JSON and base64.
 const VALUE_FACTOR: usize = 2;
@@ -176,7 +169,7 @@ impl Gateway {
 
     /// Fails every call at shutdown, with the error that Go's gateway reports when it loses its gRPC connection.
     pub fn stop(&mut self) {
-        let status = Status { code: UNAVAILABLE, message: "error reading from server: EOF".into() };
+        let status = Status { code: code::UNAVAILABLE, message: "error reading from server: EOF".into() };
         for id in Vec::from_iter(self.calls.keys().copied()) {
             self.fail(id, &status);
         }
@@ -214,14 +207,14 @@ impl Gateway {
     fn cancel(&mut self, client: CallId) {
         if let Some(&id) = self.clients.get(&client) {
             self.turn.events.push(Event::Gone { id });
-            self.fail(id, &Status { code: CANCELLED, message: "context canceled".into() });
+            self.fail(id, &Status { code: code::CANCELLED, message: "context canceled".into() });
         }
     }
 
     fn on_closed(&mut self, client: CallId) {
         self.sockets.remove(&client);
         if let Some(id) = self.clients.remove(&client) {
-            self.remove(id, CANCELLED);
+            self.remove(id, code::CANCELLED);
             self.turn.events.push(Event::Gone { id });
         }
     }
@@ -235,11 +228,11 @@ impl Gateway {
     fn try_begin(&mut self, client: CallId, request: &HttpRequest, open: bool) -> Result<(), Status> {
         let refuse = |code, message: &str| Err(Status { code, message: message.to_owned() });
         let Some(route) = request.path.strip_prefix("/v3/").and_then(|path| self.routes.get(path)) else {
-            return refuse(NOT_FOUND, "Not Found");
+            return refuse(code::NOT_FOUND, "Not Found");
         };
         let (method, body_consumed) = method(request);
         if method != "POST" {
-            return refuse(UNIMPLEMENTED, "Method Not Allowed");
+            return refuse(code::UNIMPLEMENTED, "Method Not Allowed");
         }
         let (route, metadata) = (route.clone(), headers::metadata(request)?);
         self.calls_created += 1;
@@ -420,7 +413,8 @@ impl Gateway {
         let (client, opened) = (call.client, call.opened);
         // The gateway is the gRPC client here, and reports its own deadline as Go's does: with 504, not the 503 that
         // invites HTTP clients to try again.
-        let expired = status.code == UNAVAILABLE && call.deadline.is_some_and(|at| at <= Instant::now());
+        let expired =
+            status.code == code::UNAVAILABLE && call.deadline.is_some_and(|at| at <= Instant::now());
         let status = if expired { &headers::deadline_exceeded() } else { status };
         if !call.route.server_stream && !opened {
             return self.end(id, status.code, Word::Http(Box::new(response::failure(status))));
@@ -490,7 +484,7 @@ fn next(input: &mut Input, route: &Route, bytes_max: usize) -> Message {
         Ok(message) => Message::Complete(message.into()),
         // An invalid message half-closes the stream, without an error for the client.
         Err(_) if route.client_stream => Message::End,
-        Err(message) => Message::Refused(Status { code: INVALID_ARGUMENT, message }),
+        Err(message) => Message::Refused(Status { code: code::INVALID_ARGUMENT, message }),
     }
 }
 
@@ -509,5 +503,5 @@ fn method(request: &HttpRequest) -> (String, bool) {
 
 fn too_large(length: usize, max: usize) -> Status {
     let message = format!("grpc: received message larger than max ({length} vs. {max})");
-    Status { code: RESOURCE_EXHAUSTED, message }
+    Status { code: code::RESOURCE_EXHAUSTED, message }
 }

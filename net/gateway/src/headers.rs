@@ -1,11 +1,8 @@
 //! Derives a call's metadata and timeout from the HTTP request headers.
 
 use bytes::Bytes;
-use call::{HttpRequest, Metadata, Status};
+use call::{HttpRequest, Metadata, Status, code};
 use std::time::Duration;
-
-const INVALID_ARGUMENT: u8 = 3;
-const DEADLINE_EXCEEDED: u8 = 4;
 
 /// Standard HTTP headers, which become metadata with the prefix `grpcgateway-`.
 const STANDARD: [&str; 24] = [
@@ -71,7 +68,8 @@ pub(crate) fn metadata(request: &HttpRequest) -> Result<Metadata, Status> {
 
 /// Parses an integer and a unit. Zero means no timeout.
 fn timeout(text: &str) -> Result<Option<Duration>, Status> {
-    let invalid = || Status { code: INVALID_ARGUMENT, message: format!("invalid grpc-timeout: {text}") };
+    let invalid =
+        || Status { code: code::INVALID_ARGUMENT, message: format!("invalid grpc-timeout: {text}") };
     let (number, unit) = text.split_at_checked(text.len() - 1).ok_or_else(invalid)?;
     let unit = match unit {
         "H" => Duration::from_secs(3600),
@@ -94,7 +92,7 @@ fn timeout(text: &str) -> Result<Option<Duration>, Status> {
 }
 
 pub fn deadline_exceeded() -> Status {
-    Status { code: DEADLINE_EXCEEDED, message: "context deadline exceeded".into() }
+    Status { code: code::DEADLINE_EXCEEDED, message: "context deadline exceeded".into() }
 }
 
 #[cfg(test)]
@@ -133,7 +131,7 @@ mod tests {
         assert_eq!(timeout("5S"), Ok(Some(Duration::from_secs(5))));
         assert_eq!(timeout("0m"), Ok(None));
         assert_eq!(timeout("9999999999H"), Ok(None));
-        assert_eq!(timeout("-1S").unwrap_err().code, DEADLINE_EXCEEDED);
+        assert_eq!(timeout("-1S").unwrap_err().code, code::DEADLINE_EXCEEDED);
         for text in ["5", "S", "5x", "xS", "\u{e4}"] {
             assert_eq!(timeout(text).unwrap_err().message, format!("invalid grpc-timeout: {text}"));
         }

@@ -2,12 +2,11 @@
 
 use crate::json::{Escape, print, put_text};
 use crate::schema::MessageDescriptor;
-use call::{HttpResponse, Status};
+use call::{HttpResponse, Status, code};
 
 const JSON: (&str, &str) = ("Content-Type", "application/json");
 /// The gRPC server's only response header, as Go's gateway forwards it.
 const METADATA: (&str, &str) = ("Grpc-Metadata-Content-Type", "application/grpc");
-const UNAUTHENTICATED: u8 = 16;
 
 /// The response to a unary call.
 pub(crate) fn reply(message: &MessageDescriptor, bytes: &[u8]) -> HttpResponse {
@@ -34,7 +33,7 @@ pub(crate) fn line(message: &MessageDescriptor, bytes: &[u8]) -> Vec<u8> {
 /// The response to a failed call or a rejected request.
 pub(crate) fn failure(status: &Status) -> HttpResponse {
     let mut failure = response(http_status(status.code), &[JSON], status_text(status, Escape::Needed));
-    if status.code == UNAUTHENTICATED {
+    if status.code == code::UNAUTHENTICATED {
         failure.headers.push(("WWW-Authenticate", status.message.clone()));
     }
     failure
@@ -70,17 +69,17 @@ fn response(status: u16, headers: &[(&'static str, &str)], body: Vec<u8>) -> Htt
 
 fn http_status(code: u8) -> u16 {
     match code {
-        0 => 200,
-        1 => 499,
-        3 | 9 | 11 => 400,
-        4 => 504,
-        5 => 404,
-        6 | 10 => 409,
-        7 => 403,
-        8 => 429,
-        12 => 501,
-        14 => 503,
-        UNAUTHENTICATED => 401,
+        code::OK => 200,
+        code::CANCELLED => 499,
+        code::INVALID_ARGUMENT | code::FAILED_PRECONDITION | code::OUT_OF_RANGE => 400,
+        code::DEADLINE_EXCEEDED => 504,
+        code::NOT_FOUND => 404,
+        code::ALREADY_EXISTS | code::ABORTED => 409,
+        code::PERMISSION_DENIED => 403,
+        code::RESOURCE_EXHAUSTED => 429,
+        code::UNIMPLEMENTED => 501,
+        code::UNAVAILABLE => 503,
+        code::UNAUTHENTICATED => 401,
         _ => 500,
     }
 }

@@ -4,7 +4,7 @@
 //! API's table fails with the status that a gRPC client would get.
 
 use crate::schema::{MessageDescriptor, MethodDescriptor};
-use call::{Method, Status};
+use call::{Method, Status, code};
 use rustc_hash::FxHashMap;
 use std::sync::Arc;
 
@@ -63,8 +63,6 @@ const ROUTES: [(&str, &str); 51] = [
     ("election/resign", "v3electionpb.Election/Resign"),
 ];
 
-const UNIMPLEMENTED: u8 = 12;
-
 /// A path's method.
 #[derive(Debug)]
 pub(crate) struct Route {
@@ -105,7 +103,7 @@ fn find(served: &[Method], service: &str, name: &str) -> Result<usize, Status> {
         true => format!("unknown method {name} for service {service}"),
         false => format!("unknown service {service}"),
     };
-    Err(Status { code: UNIMPLEMENTED, message })
+    Err(Status { code: code::UNIMPLEMENTED, message })
 }
 
 #[cfg(test)]

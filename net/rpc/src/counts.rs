@@ -1,12 +1,10 @@
 //! Per-method counters for the gRPC metrics. Each worker has its own, and they are summed when read.
 
+use call::code;
 use std::{
     sync::atomic::{AtomicU64, Ordering::Relaxed},
     time::{Duration, Instant},
 };
-
-/// gRPC status codes: 0 to 16.
-const CODES: usize = 17;
 
 /// Upper bounds, in seconds, of the buckets of [`MethodTotals::times`]. The last bucket is unbounded.
 pub const TIME_BOUNDS: [f64; 11] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
@@ -21,7 +19,7 @@ pub struct MethodTotals {
     pub received_bytes: u64,
     pub sent_bytes: u64,
     /// Finished calls by status code; codes above 16 count as Unknown (2).
-    pub handled: [u64; CODES],
+    pub handled: [u64; code::COUNT],
     /// Histogram of call durations, if [`crate::Limits::timed`] is set. `time` is their sum.
     pub times: [u64; TIME_BOUNDS.len() + 1],
     pub time: Duration,
@@ -34,7 +32,7 @@ struct MethodCounters {
     sent: AtomicU64,
     received_bytes: AtomicU64,
     sent_bytes: AtomicU64,
-    handled: [AtomicU64; CODES],
+    handled: [AtomicU64; code::COUNT],
     times: [AtomicU64; TIME_BOUNDS.len() + 1],
     /// Nanoseconds.
     time: AtomicU64,

@@ -30,26 +30,6 @@ const STREAM_MESSAGES_MAX: usize = 10_000;
 /// A response longer than this is printed on several lines.
 const LINE_WIDTH: usize = 110;
 
-const CODES: [&str; 17] = [
-    "OK",
-    "Canceled",
-    "Unknown",
-    "InvalidArgument",
-    "DeadlineExceeded",
-    "NotFound",
-    "AlreadyExists",
-    "PermissionDenied",
-    "ResourceExhausted",
-    "FailedPrecondition",
-    "Aborted",
-    "OutOfRange",
-    "Unimplemented",
-    "Internal",
-    "Unavailable",
-    "DataLoss",
-    "Unauthenticated",
-];
-
 struct Stream {
     method: Method,
     /// `None` once the client has closed its side.
@@ -530,7 +510,8 @@ impl<'a> Session<'a> {
     }
 
     fn error(&self, status: &Status) -> String {
-        let code = CODES[usize::try_from(i32::from(status.code())).expect("codes are 0 to 16")];
+        let code =
+            ::call::code::GO_NAMES[usize::try_from(i32::from(status.code())).expect("codes are 0 to 16")];
         // Go's protobuf library puts a no-break space into its texts in some builds.
         let text = status.message().replace('\u{a0}', " ");
         format!("{code}: {}\n", mask_text(&text, &self.context))

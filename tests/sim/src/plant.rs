@@ -3,7 +3,7 @@
 //! They never touch the code under test: each sits between it and the simulated world, and does what a server with
 //! that bug would do there.
 
-use crate::rpc::{DEADLINE_EXCEEDED, Said};
+use crate::rpc::Said;
 use backend::{Batch, Bucket, Op, meta};
 use call::{Status, peer::Request};
 use member::{Member, log_writer::LogJob, restart::Opened};
@@ -82,7 +82,7 @@ impl Plant {
         match (self.bug, said) {
             (Some(Bug::InvitedRetry), Said::Fail(status)) if status.message.contains("request timed out") => {
                 Some(Said::Fail(Status {
-                    code: DEADLINE_EXCEEDED,
+                    code: call::code::DEADLINE_EXCEEDED,
                     message: "context deadline exceeded".into(),
                 }))
             }

@@ -1,7 +1,7 @@
 //! What clients ask a member and what they are told: messages of the client API, and the paths they go to.
 
 use bytes::Bytes;
-use call::Status;
+use call::{Status, code};
 use proto::{
     Message, etcdserverpb as pb,
     v3lockpb::{LockRequest, UnlockRequest},
@@ -9,10 +9,6 @@ use proto::{
 use std::fmt;
 
 pub use call::CallId;
-
-const CANCELED: u8 = 1;
-pub const DEADLINE_EXCEEDED: u8 = 4;
-pub const UNAVAILABLE: u8 = 14;
 
 /// A call's name from its number; every call has a connection of its own.
 pub fn call_id(number: u64) -> CallId {
@@ -65,8 +61,8 @@ impl Request {
     pub fn is_retried_after(&self, status: &Status) -> bool {
         let never_sent = status.message == "connection refused";
         match status.code {
-            CANCELED | DEADLINE_EXCEEDED => true,
-            UNAVAILABLE => never_sent || matches!(self, Request::Range(_)),
+            code::CANCELLED | code::DEADLINE_EXCEEDED => true,
+            code::UNAVAILABLE => never_sent || matches!(self, Request::Range(_)),
             _ => status.message.ends_with("not supported for learner"),
         }
     }

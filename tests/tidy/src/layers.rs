@@ -31,7 +31,7 @@ const LAYERS: [Layer; 37] = [
     layer("wal", "core/wal", &["disk", "proto"]),
     layer("backend", "core/backend", &["bolt", "disk", "proto"]),
     layer("mvcc", "core/mvcc", &["backend", "bolt", "proto"]),
-    layer("state", "core/state", &["mvcc", "backend", "bolt", "proto", "notation"]),
+    layer("state", "core/state", &["call", "mvcc", "backend", "bolt", "proto", "notation"]),
     layer(
         "member",
         "core/member",
@@ -123,7 +123,7 @@ const LAYERS: [Layer; 37] = [
             "rpc", "state", "tls",
         ],
     ),
-    layer("e2e", "tests/e2e", &["seeded", "client", "tls", "proto", "history"]),
+    layer("e2e", "tests/e2e", &["call", "seeded", "client", "tls", "proto", "history"]),
     layer("cluster", "tests/cluster", &["seeded", "client", "proto", "history"]),
     layer("hostile", "tests/hostile", &["link", "tls", "proto"]),
     layer("bench", "bench", &["seeded", "link", "tls", "proto"]),

@@ -6,6 +6,7 @@ use super::{
     value::{Counter, Histogram, Value},
 };
 use ::rpc::{MethodTotals, TIME_BOUNDS};
+use call::code;
 use std::sync::Arc;
 
 /// Service and its methods, those that stream with their kind.
@@ -97,26 +98,6 @@ const UNARY: &str = "unary";
 const SERVER_STREAM: &str = "server_stream";
 const BIDI_STREAM: &str = "bidi_stream";
 
-/// Status codes by number.
-const CODES: [&str; 17] = [
-    "OK",
-    "Canceled",
-    "Unknown",
-    "InvalidArgument",
-    "DeadlineExceeded",
-    "NotFound",
-    "AlreadyExists",
-    "PermissionDenied",
-    "ResourceExhausted",
-    "FailedPrecondition",
-    "Aborted",
-    "OutOfRange",
-    "Unimplemented",
-    "Internal",
-    "Unavailable",
-    "DataLoss",
-    "Unauthenticated",
-];
 const LABELS: [&str; 3] = ["grpc_method", "grpc_service", "grpc_type"];
 
 /// One method's figures. Kept by whoever serves the method.
@@ -129,7 +110,7 @@ pub struct MethodMetrics {
     pub started: Counter,
     pub received: Counter,
     pub sent: Counter,
-    handled: [Counter; CODES.len()],
+    handled: [Counter; code::COUNT],
     handling: Option<Histogram>,
 }
 
@@ -219,7 +200,7 @@ impl GrpcMetrics {
         const NAME: &str = "grpc_server_handled_total";
         let mut out = String::new();
         head(&mut out, NAME, "Calls ended, by status code.", Counter::KIND);
-        let mut codes: Vec<(usize, &str)> = CODES.into_iter().enumerate().collect();
+        let mut codes: Vec<(usize, &str)> = code::GO_NAMES.into_iter().enumerate().collect();
         codes.sort_unstable_by_key(|(_, name)| *name);
         for (code, code_name) in codes {
             for method in self.methods.iter().filter(|method| method.shows(&method.handled[code])) {

@@ -17,7 +17,7 @@ use crate::{
     host::stages::Signal,
     web::http::{Headers, Later},
 };
-use call::{Budget, CallId, Charge, Event, HttpRequest, Metadata, Outbox, Status, Word};
+use call::{Budget, CallId, Charge, Event, HttpRequest, Metadata, Outbox, Status, Word, code};
 use context::{Context, Sampler};
 use rustc_hash::FxHashSet;
 use std::{
@@ -130,7 +130,7 @@ impl Follower {
                 self.tell(*id, What::Asked(message));
             }
             Event::Gone { id } if self.followed.remove(id) => {
-                let cancelled = Status { code: 1, message: "context canceled".to_owned() };
+                let cancelled = Status { code: code::CANCELLED, message: "context canceled".to_owned() };
                 self.tell(*id, What::Ended(Some(Box::new(cancelled))));
             }
             _ => {}

@@ -11,7 +11,7 @@ use super::{
     },
     operation::{self, Operation},
 };
-use call::{CallId, Status};
+use call::{CallId, Status, code};
 use notation::Url;
 use proto::{Message, etcdserverpb::LeaseGrantResponse};
 use rustc_hash::FxHashMap;
@@ -30,28 +30,15 @@ const EXPORTED: u32 = 0x001;
 const PARENT_KNOWN: u32 = 0x100;
 const PARENT_ELSEWHERE: u32 = 0x200;
 
-/// gRPC's codes by name, and whether each is the server's fault.
-const CODES: [(&str, bool); 17] = [
-    ("OK", false),
-    ("CANCELLED", false),
-    ("UNKNOWN", true),
-    ("INVALID_ARGUMENT", false),
-    ("DEADLINE_EXCEEDED", true),
-    ("NOT_FOUND", false),
-    ("ALREADY_EXISTS", false),
-    ("PERMISSION_DENIED", false),
-    ("RESOURCE_EXHAUSTED", false),
-    ("FAILED_PRECONDITION", false),
-    ("ABORTED", false),
-    ("OUT_OF_RANGE", false),
-    ("UNIMPLEMENTED", true),
-    ("INTERNAL", true),
-    ("UNAVAILABLE", true),
-    ("DATA_LOSS", true),
-    ("UNAUTHENTICATED", false),
+/// The codes for which OpenTelemetry marks a server's span as failed.
+const SERVER_FAULTS: [u8; 6] = [
+    code::UNKNOWN,
+    code::DEADLINE_EXCEEDED,
+    code::UNIMPLEMENTED,
+    code::INTERNAL,
+    code::UNAVAILABLE,
+    code::DATA_LOSS,
 ];
-
-const INVALID_ARGUMENT: u8 = 3;
 
 #[derive(Debug)]
 struct Open {
@@ -175,12 +162,14 @@ impl Spans {
             // Clients may leave the choice to the server.
             grant.span.attributes[0] = KeyValue::new("id", granted.id);
         }
-        let code = status.map_or(0, |status| status.code);
+        let code = status.map_or(code::OK, |status| status.code);
         // What is malformed is refused before anything is done for it.
-        for within in within.into_iter().filter(|_| code != INVALID_ARGUMENT) {
+        for within in within.into_iter().filter(|_| code != code::INVALID_ARGUMENT) {
             self.ended(Some(within), now);
         }
-        let (name, fault) = CODES.get(usize::from(code)).copied().unwrap_or(("UNKNOWN", true));
+        let (name, fault) = code::NAMES
+            .get(usize::from(code))
+            .map_or(("UNKNOWN", true), |name| (*name, SERVER_FAULTS.contains(&code)));
         span.attributes.push(KeyValue::new("rpc.response.status_code", name));
         span.status = Some(match status.filter(|_| fault) {
             Some(status) => SpanStatus { code: STATUS_ERROR, message: status.message.clone() },

@@ -4,6 +4,7 @@
 
 use super::Membership;
 use crate::{Version, version};
+use call::code;
 
 /// Why a downgrade is refused. The texts are etcd's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -22,11 +23,9 @@ pub enum DowngradeRefusal {
 impl DowngradeRefusal {
     /// The numeric gRPC code and the message.
     pub fn status(self) -> (u8, String) {
-        const INVALID_ARGUMENT: u8 = 3;
-        const FAILED_PRECONDITION: u8 = 9;
         let code = match self {
-            DowngradeRefusal::WrongFormat | DowngradeRefusal::InvalidTarget => INVALID_ARGUMENT,
-            DowngradeRefusal::VersionUnavailable | DowngradeRefusal::InProcess => FAILED_PRECONDITION,
+            DowngradeRefusal::WrongFormat | DowngradeRefusal::InvalidTarget => code::INVALID_ARGUMENT,
+            DowngradeRefusal::VersionUnavailable | DowngradeRefusal::InProcess => code::FAILED_PRECONDITION,
         };
         (code, self.to_string())
     }

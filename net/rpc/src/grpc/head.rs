@@ -7,14 +7,13 @@ use super::{
     message::{Encoding, no_decompressor},
     metadata,
     methods::{Methods, split},
-    status::{self, code},
-    timeout, web,
+    status, timeout, web,
     web::Beside,
 };
 use crate::http2::Fields;
 use crate::{HttpRequest, Status};
 use bytes::Bytes;
-use call::{Header, Headers};
+use call::{Header, Headers, code};
 use notation::quote;
 use std::{sync::Arc, time::Duration};
 

@@ -2,9 +2,10 @@
 //!
 //! DATA frames may split a message anywhere. A message within one frame is a slice of the input; others are copied.
 
-use super::{gzip, status::code};
+use super::gzip;
 use crate::Status;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use call::code;
 use notation::quote;
 
 pub(super) const PREFIX_BYTES: usize = 5;

@@ -9,7 +9,7 @@ use super::{
     head::{self, CallHead, Head, ResponseHeaders},
     message::{self, Encoding, Partial},
     methods::Methods,
-    status::{self, code},
+    status,
     web::{Beside, Exchange},
 };
 use crate::{
@@ -19,7 +19,7 @@ use crate::{
     sent_bytes::SentBytes,
 };
 use bytes::{Bytes, BytesMut};
-use call::{Budget, Headers};
+use call::{Budget, Headers, code};
 use std::{
     net::SocketAddr,
     sync::Arc,
@@ -404,7 +404,7 @@ impl Session {
         }
         let subtype =
             call.response_headers.as_ref().map_or(&[][..], |response_headers| &response_headers.subtype);
-        let block = status::trailers_only(200, subtype, &Status { code: 0, message: String::new() });
+        let block = status::trailers_only(200, subtype, &Status { code: code::OK, message: String::new() });
         self.finish_at(key, 0, &block, out);
     }
 

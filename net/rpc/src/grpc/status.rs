@@ -3,16 +3,6 @@
 
 use crate::{HttpResponse, Status};
 
-pub(super) mod code {
-    pub(in crate::grpc) const CANCELLED: u8 = 1;
-    pub(in crate::grpc) const UNKNOWN: u8 = 2;
-    pub(in crate::grpc) const INVALID_ARGUMENT: u8 = 3;
-    pub(in crate::grpc) const DEADLINE_EXCEEDED: u8 = 4;
-    pub(in crate::grpc) const RESOURCE_EXHAUSTED: u8 = 8;
-    pub(in crate::grpc) const UNIMPLEMENTED: u8 = 12;
-    pub(in crate::grpc) const INTERNAL: u8 = 13;
-}
-
 /// `:status: 200`, `content-type: application/grpc`.
 pub(super) const RESPONSE_HEADERS: &[u8] = b"\x88\x0f\x10\x10application/grpc";
 /// `grpc-status: 0`.

@@ -6,7 +6,7 @@
 use super::{Event, World};
 use crate::{
     boot::BACKLOG_BYTES_MAX,
-    rpc::{CallId, Request, Response, Said, UNAVAILABLE, call_id},
+    rpc::{CallId, Request, Response, Said, call_id},
     scene::Actor,
     schedule::{MS, Micros},
 };
@@ -158,7 +158,8 @@ impl World {
         let begins = matches!(event, call::Event::Call { .. } | call::Event::Open { .. });
         if self.machines[slot].process.is_none() {
             if begins {
-                let refused = Status { code: UNAVAILABLE, message: "connection refused".to_owned() };
+                let refused =
+                    Status { code: call::code::UNAVAILABLE, message: "connection refused".to_owned() };
                 self.answer(slot, call, Said::Fail(refused));
             }
             return;
