@@ -132,7 +132,7 @@ mod tests {
 
     /// Who sleeps until it says misses nothing.
     #[test]
-    fn it_says_when_to_look_again() {
+    fn wake_time_misses_no_sample() {
         for policy in [Policy::Periodic { retention_ms: HOUR_MS }, Policy::Revision { retention: 10 }] {
             let (mut auto, mut now, mut looks) = (AutoCompaction::new(policy, 0), 0, 0);
             while now < HOUR_MS {

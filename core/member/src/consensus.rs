@@ -181,7 +181,7 @@ impl Consensus {
     pub fn step(&mut self, message: &raftpb::Message) -> Result<(), Refused> {
         match message.r#type() {
             raftpb::MessageType::MsgProp if !self.may_propose() => {
-                if self.make_room(bytes(message)) {
+                if self.reserve(bytes(message)) {
                     self.forwarded.push((self.now_ms, message.clone()));
                 }
                 Ok(())
@@ -202,7 +202,7 @@ impl Consensus {
 
     /// Queues a proposal; false when the queue is full.
     pub fn propose(&mut self, request_id: u64, data: Bytes) -> bool {
-        let fits = self.make_room(data.len() as u64);
+        let fits = self.reserve(data.len() as u64);
         if fits {
             self.proposals.push((request_id, data));
         }
@@ -210,7 +210,7 @@ impl Consensus {
     }
 
     /// Counts what is about to be queued, unless the queue is full. One proposal of any size has room.
-    fn make_room(&mut self, bytes: u64) -> bool {
+    fn reserve(&mut self, bytes: u64) -> bool {
         let count = self.proposals.len() + self.forwarded.len();
         let fits = count == 0 || count < PROPOSALS_QUEUED_MAX && self.queued_bytes + bytes <= self.bytes_max;
         self.queued_bytes += if fits { bytes } else { 0 };
@@ -278,7 +278,7 @@ impl Consensus {
                 turn.committed.extend(output.committed);
                 self.end_round(&output.reads, &mut turn);
             }
-            self.note_standing(&mut turn);
+            self.track_status(&mut turn);
             // Reads that waited for this round, and a leader's first commit in its term, need another pass.
             let first_commit = self.node.committed_in_term() && !self.committed_in_term;
             self.committed_in_term = self.node.committed_in_term();
@@ -351,7 +351,7 @@ impl Consensus {
         }
     }
 
-    fn note_standing(&mut self, turn: &mut Turn) {
+    fn track_status(&mut self, turn: &mut Turn) {
         let now = self.node.standing();
         let before = self.standing;
         self.standing = now;

@@ -130,7 +130,7 @@ impl Corruption {
             }
             Round::Second(first, peers) => {
                 let checked = peers.values().flatten().count();
-                let corrupt = judge(self.own, &first, &hash, &peers).into_iter().collect();
+                let corrupt = find_mismatch(self.own, &first, &hash, &peers).into_iter().collect();
                 Some(Step::Over { corrupt, checked, kind: Kind::Periodic })
             }
             other => {
@@ -201,7 +201,7 @@ impl Corruption {
 
 /// The first member that a periodic round finds wrong: this one, or one that is ahead of what this one read, or one
 /// that differs.
-fn judge(own: u64, first: &HashKv, second: &HashKv, peers: &PeerHashes) -> Option<u64> {
+fn find_mismatch(own: u64, first: &HashKv, second: &HashKv, peers: &PeerHashes) -> Option<u64> {
     let same_moment =
         first.hash_revision == second.hash_revision && first.compact_revision == second.compact_revision;
     if same_moment && first.hash != second.hash {

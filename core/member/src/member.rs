@@ -4,55 +4,52 @@
 //! The applier's part of a turn never waits: it stops early when the committer is too far behind, and goes on when
 //! a batch has been committed.
 
+mod apply_queue;
 mod batches;
 mod compaction;
 mod expiry;
+mod internal;
 mod long_entry;
 mod markers;
-mod observed;
-mod own;
 mod snapshots;
+mod stats;
 mod versions;
+mod watches;
 
 pub use long_entry::{LongEntry, LongEntryApplied, RaftHalf};
 
+use apply_queue::{ApplyQueue, Rows};
 use batches::Batches;
 use compaction::Compaction;
 use expiry::Expiry;
+use internal::Proposer;
 use markers::Markers;
-use observed::Heaviest;
-use own::Own;
 use snapshots::Snapshots;
+use stats::{EntryCost, Stats};
 use versions::Versions;
+use watches::Watches;
 
 use crate::{
     auto_compaction::AutoCompaction,
-    consensus::{Consensus, ReadRound, Turn},
+    consensus::{Consensus, Turn},
     log_writer::{LogDone, LogJob},
     outputs::{Notice, Outputs, Totals},
-    proposal::{self, Payload, Refused},
+    proposal::{Payload, Refused},
     raft::Role,
-    reader::{HistoryJob, ReadDone, ReadJob},
-    request_id::RequestIds,
-    timeline::Timeline,
-    times::Times,
+    reader::{ReadDone, ReadJob},
 };
 use mvcc::watch::Hub;
-use proto::{SharedWriter, raftpb};
-use rustc_hash::FxHashMap;
+use proto::raftpb;
 use state::{Applied, Context, Deadlines, Effect, Reject, State, Stop, Version, auth::Caller, space::Space};
-use std::collections::VecDeque;
 
 /// Entries committed and not yet applied beyond which proposals are refused.
 const APPLY_GAP_MAX: u64 = 5000;
 
 /// The same for revokes of leases, if they go first: they make room.
-const APPLY_GAP_MAX_FIRST: u64 = 10_000;
+const REVOKE_APPLY_GAP_MAX: u64 = 10_000;
 
-/// Entries, or changes that they make, which are applied in one turn, and reads that are let go: half a millisecond of work. The
-/// rest has the next turn.
+/// Entries, or key changes, applied in one turn: about half a millisecond of work.
 const APPLIED_PER_TURN: usize = 128;
-const READS_PER_TURN: usize = 256;
 
 /// What a member needs to know about itself. Times in milliseconds, sizes in bytes.
 #[derive(Clone, Debug)]
@@ -91,55 +88,23 @@ pub struct Settings {
     pub free_bytes_min: u64,
 }
 
-/// Of the next entry to apply.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Rows {
-    #[default]
-    NotAsked,
-    /// A reader thread brings them into memory; nothing is applied meanwhile.
-    Asked,
-    /// If they have been pushed out again, the file is read once.
-    Ready,
-}
-
 #[derive(Debug)]
 pub struct Member {
     settings: Settings,
     consensus: Consensus,
     state: State,
-    hub: Hub,
+    watches: Watches,
     expiry: Expiry,
-    auto_compaction: Option<AutoCompaction>,
-    ids: RequestIds,
-    envelopes: SharedWriter,
-    /// With the time at which each was proposed.
-    own: FxHashMap<u64, (Own, u64)>,
+    proposer: Proposer,
     space: Space,
-
-    to_apply: VecDeque<raftpb::Entry>,
-    /// The next entry needs rows that were not in memory.
-    rows: Rows,
-    /// The next entry looks at many keys.
-    long_entry_next: bool,
-    /// What raft gave while such an entry was being applied.
-    later: Turn,
-    applied_index: u64,
-    rounds: VecDeque<ReadRound>,
-
+    queue: ApplyQueue,
     batches: Batches,
     markers: Markers,
     snapshots: Snapshots,
     compaction: Compaction,
-    history_in_flight: bool,
-
-    stands_once_applied: bool,
     versions: Versions,
     now_ms: u64,
-    totals: Totals,
-    times: Times,
-    timeline: Timeline,
-    /// The entry that did most in the last turn that applied any.
-    heaviest: Heaviest,
+    stats: Stats,
 }
 
 impl Member {
@@ -156,8 +121,7 @@ impl Member {
         // The followers' election timers began at the last heartbeat before the stall.
         consensus.detect_stalls(settings.election_ms / 2);
         Member {
-            ids: RequestIds::new(settings.member_id, start_unix_ms),
-            envelopes: SharedWriter::default(),
+            proposer: Proposer::new(settings.member_id, start_unix_ms),
             space: Space::new(settings.quota_bytes, settings.free_bytes_min),
             expiry: Expiry::new(settings.lease_timing),
             markers: Markers::new(
@@ -167,26 +131,14 @@ impl Member {
             settings,
             consensus,
             state,
-            hub: Hub::default(),
-            auto_compaction,
-            own: FxHashMap::default(),
-            to_apply: VecDeque::new(),
-            rows: Rows::default(),
-            long_entry_next: false,
-            later: Turn::default(),
-            applied_index: snapshot_index,
-            rounds: VecDeque::new(),
+            watches: Watches::default(),
+            queue: ApplyQueue::new(snapshot_index),
             batches: Batches::default(),
             snapshots: Snapshots::default(),
-            compaction: Compaction::new(),
-            history_in_flight: false,
-            stands_once_applied: false,
+            compaction: Compaction::new(auto_compaction),
             versions: Versions::default(),
             now_ms: 0,
-            totals: Totals::default(),
-            times: Times::default(),
-            timeline: Timeline::default(),
-            heaviest: Heaviest::default(),
+            stats: Stats::default(),
         }
     }
 
@@ -204,19 +156,19 @@ impl Member {
         &mut self.state
     }
     pub fn hub_mut(&mut self) -> &mut Hub {
-        &mut self.hub
+        &mut self.watches.hub
     }
     pub fn hub(&self) -> &Hub {
-        &self.hub
+        &self.watches.hub
     }
     pub fn deadlines(&self) -> &Deadlines {
         &self.expiry.deadlines
     }
     pub fn totals(&self) -> Totals {
-        self.totals
+        self.stats.totals
     }
     pub fn applied_index(&self) -> u64 {
-        self.applied_index
+        self.queue.applied_index
     }
 
     /// What time it is, for the calls that follow. [`Member::turn`] is told on its own.
@@ -234,7 +186,7 @@ impl Member {
     /// For a member without other voters, which need not wait for a leader that cannot be: it stands as soon as it has
     /// applied what is committed (before, the crate would refuse).
     pub fn stand_once_applied(&mut self) {
-        self.stands_once_applied = true;
+        self.queue.campaigns_once_applied = true;
     }
 
     /// A message from a peer. What it proposes must be fit for the log.
@@ -260,14 +212,13 @@ impl Member {
 
     /// As [`Member::propose`], for somebody whose permissions count when it is applied.
     pub fn propose_for(&mut self, caller: &Caller, payload: Payload<'_>) -> Result<u64, Refused> {
-        let gap = self.consensus.standing().commit.saturating_sub(self.applied_index)
+        let gap = self.consensus.standing().commit.saturating_sub(self.queue.applied_index)
             + self.consensus.held_back() as u64;
         let goes_first = self.settings.revokes_go_first && matches!(payload, Payload::LeaseRevoke(_));
-        if gap > if goes_first { APPLY_GAP_MAX_FIRST } else { APPLY_GAP_MAX } {
+        if gap > if goes_first { REVOKE_APPLY_GAP_MAX } else { APPLY_GAP_MAX } {
             return Err(Refused::TooManyRequests);
         }
-        let id = self.ids.draw();
-        let data = proposal::encode(id, caller, payload, &mut self.envelopes);
+        let (id, data) = self.proposer.encode(caller, payload);
         if data.len() > self.settings.request_bytes_max {
             return Err(Refused::TooLarge);
         }
@@ -279,7 +230,7 @@ impl Member {
 
     /// Queues a configuration change, which gets its ID here; the result comes with that ID.
     pub fn propose_change(&mut self, mut change: raftpb::ConfChange) -> Result<u64, Refused> {
-        let id = self.ids.draw();
+        let id = self.proposer.ids.draw();
         change.id = Some(id);
         if self.consensus.propose_conf_change(change) { Ok(id) } else { Err(Refused::TooManyRequests) }
     }
@@ -296,7 +247,7 @@ impl Member {
 
     /// An ID for a request that needs one before it is proposed (a lease without an ID).
     pub fn next_id(&mut self) -> u64 {
-        self.ids.draw()
+        self.proposer.ids.draw()
     }
 
     /// Joins the next read round; the token comes back readable, or cut off.
@@ -307,18 +258,16 @@ impl Member {
     /// Callers that have gone or given up; what they asked may still happen.
     pub fn forget(&mut self, gone_reads: impl Fn(u64) -> bool, gone_requests: impl Fn(u64) -> bool) {
         self.consensus.forget_reads(&gone_reads);
-        for round in &mut self.rounds {
-            round.tokens.retain(|token| !gone_reads(*token));
-        }
-        let own = &self.own;
-        self.consensus.forget_proposals(|id| !own.contains_key(&id) && gone_requests(id));
+        self.queue.forget_reads(&gone_reads);
+        let internal = &self.proposer.internal;
+        self.consensus.forget_proposals(|id| !internal.contains_key(&id) && gone_requests(id));
     }
 
     /// The log writer has finished something.
     pub fn log_done(&mut self, done: LogDone, out: &mut Outputs) {
         match done {
             LogDone::Persisted(number) => {
-                self.timeline.durable(number, self.now_ms);
+                self.stats.timeline.durable(number, self.now_ms);
                 self.consensus.persisted(number);
                 self.open_received(number, out);
             }
@@ -330,17 +279,14 @@ impl Member {
     pub fn read_done(&mut self, done: ReadDone, out: &mut Outputs) -> Result<(), mvcc::Error> {
         match done {
             ReadDone::History { pass, changes, next } => {
-                self.history_in_flight = false;
-                let revision = self.state.revision();
-                let (mvcc, buffer) = (self.state.mvcc(), self.state.buffer());
-                self.hub.caught_up(pass, &changes, next, revision, mvcc, buffer)
+                self.watches.history_read(pass, &changes, next, &self.state)
             }
             ReadDone::Compaction(read) => {
                 self.compaction_walked(read, out);
                 Ok(())
             }
             ReadDone::Rows => {
-                self.rows = Rows::Ready;
+                self.queue.rows = Rows::Ready;
                 Ok(())
             }
             other => unreachable!("the member did not ask for {other:?}"),
@@ -351,29 +297,31 @@ impl Member {
     pub fn turn(&mut self, now_ms: u64, out: &mut Outputs) -> Result<(), state::Error> {
         self.now_ms = now_ms;
         self.leader_duties(out);
-        self.consensus.hold(self.batches.are_late());
+        self.consensus.hold(self.batches.is_backlogged());
         let turn = self.consensus.turn(now_ms);
         self.take_turn(turn, out);
         self.apply(out)?;
         self.maybe_snapshot(out);
-        if self.stands_once_applied && self.applied_index >= self.consensus.standing().commit {
-            self.stands_once_applied = false;
+        if self.queue.campaigns_once_applied && self.queue.applied_index >= self.consensus.standing().commit {
+            self.queue.campaigns_once_applied = false;
             self.consensus.node_mut().campaign();
             let turn = self.consensus.turn(now_ms);
             self.take_turn(turn, out);
         }
-        self.release_reads(out);
+        self.queue.release_reads(&mut out.readable);
         self.compact(out);
         self.backend_duties(out);
         self.prepare_snapshots(out);
-        self.watch_duties(out);
+        self.watches.catch_up(&mut self.state, out);
         Ok(())
     }
 
     /// When to call [`Member::turn`] again without input; `None`: at the next tick is soon enough.
     pub fn wake_ms(&self) -> Option<u64> {
-        let queued =
-            self.consensus.has_queued() || self.expiry.has_more() || self.may_apply() || self.may_read();
+        let queued = self.consensus.has_queued()
+            || self.expiry.has_more()
+            || self.may_apply()
+            || self.queue.may_read();
         let queued = queued.then_some(self.now_ms);
         let wakes = [self.seal_due_ms(), self.compaction.wake_ms(), queued, self.expiry.wake_ms()];
         wakes.into_iter().flatten().min()
@@ -385,7 +333,7 @@ impl Member {
                 self.begin_install(job.number, snapshot);
             }
             if let Some(last) = job.entries.last() {
-                self.timeline.handed(job.number, last.index(), self.now_ms);
+                self.stats.timeline.handed(job.number, last.index(), self.now_ms);
             }
             out.log.push(LogJob::Persist(job));
         }
@@ -397,16 +345,16 @@ impl Member {
             }
         }
         if let Some(last) = turn.committed.last() {
-            self.timeline.committed(last.index(), self.now_ms);
+            self.stats.timeline.committed(last.index(), self.now_ms);
         }
-        self.to_apply.extend(turn.committed);
-        self.rounds.extend(turn.rounds);
-        self.totals.reads_cut_off += u64::from(!turn.cut_off.is_empty());
+        self.queue.entries.extend(turn.committed);
+        self.queue.rounds.extend(turn.rounds);
+        self.stats.totals.reads_cut_off += u64::from(!turn.cut_off.is_empty());
         out.cut_off.extend(turn.cut_off);
         out.notices.extend(turn.retried.map(|round| Notice::ReadRetried { round }));
         for id in turn.dropped {
-            match self.own.remove(&id) {
-                Some((own, _)) => self.own_done(own, None, out),
+            match self.proposer.internal.remove(&id) {
+                Some((internal, _)) => self.internal_done(internal, None, out),
                 None => out.dropped.push(id),
             }
         }
@@ -423,42 +371,42 @@ impl Member {
     /// There are entries to apply, and nothing has to come first.
     fn may_apply(&self) -> bool {
         let free = !self.snapshots.installing() && self.batches.have_room();
-        free && self.rows != Rows::Asked && !self.long_entry_next && !self.to_apply.is_empty()
+        free && self.queue.has_ready_entry()
     }
 
     fn apply(&mut self, out: &mut Outputs) -> Result<(), state::Error> {
-        let before = self.applied_index;
-        if !self.to_apply.is_empty() {
-            self.heaviest = Heaviest::default();
+        let before = self.queue.applied_index;
+        if !self.queue.entries.is_empty() {
+            self.stats.heaviest = EntryCost::default();
         }
         let mut done = 0;
         while done < APPLIED_PER_TURN && self.may_apply() {
-            let Some(entry) = self.to_apply.pop_front() else { break };
+            let Some(entry) = self.queue.entries.pop_front() else { break };
             let context = self.context();
-            let applied = match std::mem::take(&mut self.rows) {
+            let applied = match std::mem::take(&mut self.queue.rows) {
                 Rows::Ready => self.state.apply(&entry, &context)?,
                 _ => match self.state.apply_soon(&entry, &context, self.settings.entry_keys_max) {
                     Ok(applied) => applied,
                     Err(Stop::Fault(fault)) => return Err(fault),
                     Err(Stop::LongEntry) => {
-                        self.to_apply.push_front(entry);
-                        self.long_entry_next = true;
+                        self.queue.entries.push_front(entry);
+                        self.queue.long_entry_next = true;
                         break;
                     }
                     Err(Stop::Cold(rows)) => {
-                        self.to_apply.push_front(entry);
-                        self.rows = Rows::Asked;
+                        self.queue.entries.push_front(entry);
+                        self.queue.rows = Rows::Loading;
                         out.reads.push(ReadJob::Rows(rows));
                         break;
                     }
                 },
             };
-            notify(&mut self.hub, &self.state)?;
+            notify(&mut self.watches.hub, &self.state)?;
             let changes = self.state.changes().len();
             done += changes.max(1);
             self.entry_applied(&entry, applied, changes, out);
         }
-        if self.applied_index > before {
+        if self.queue.applied_index > before {
             self.applied_to(out);
         }
         Ok(())
@@ -474,7 +422,7 @@ impl Member {
 
     /// Tells raft how far it is applied, which may let it go on (a configuration change, a campaign that waited).
     fn applied_to(&mut self, out: &mut Outputs) {
-        self.consensus.node_mut().applied(self.applied_index);
+        self.consensus.node_mut().applied(self.queue.applied_index);
         let turn = self.consensus.turn(self.now_ms);
         self.take_turn(turn, out);
     }
@@ -487,17 +435,17 @@ impl Member {
         changes: usize,
         out: &mut Outputs,
     ) {
-        self.applied_index = entry.index();
+        self.queue.applied_index = entry.index();
         if entry.data().is_empty() && entry.r#type() == raftpb::EntryType::EntryNormal {
             self.first_entry_of_term(entry);
         }
-        let weight = Heaviest { rows: changes, bytes: entry.data().len(), index: entry.index() };
-        self.heaviest = self.heaviest.max(weight);
+        let weight = EntryCost { rows: changes, bytes: entry.data().len(), index: entry.index() };
+        self.stats.heaviest = self.stats.heaviest.max(weight);
         if let Some(op) = applied.op {
-            self.times.applied(op, matches!(applied.result, Ok(_) | Err(Reject::Compacted)));
+            self.stats.times.applied(op, matches!(applied.result, Ok(_) | Err(Reject::Compacted)));
         }
         if let Some(event) = &applied.lease {
-            self.totals.lease(event);
+            self.stats.totals.lease(event);
             self.expiry.deadlines.observe(event, self.state.leases(), self.now_ms);
         }
         let mut waits_for_compaction = false;
@@ -525,18 +473,18 @@ impl Member {
             }
         }
         if applied.request_id != 0 {
-            self.answer(applied, waits_for_compaction, out);
+            self.respond(applied, waits_for_compaction, out);
         }
         self.seal_if_full(entry.data().len(), out);
     }
 
-    fn answer(&mut self, applied: Applied, waits_for_compaction: bool, out: &mut Outputs) {
-        match self.own.remove(&applied.request_id) {
-            Some((own, since_ms)) => {
+    fn respond(&mut self, applied: Applied, waits_for_compaction: bool, out: &mut Outputs) {
+        match self.proposer.internal.remove(&applied.request_id) {
+            Some((internal, since_ms)) => {
                 if let Some(op) = applied.op {
-                    self.times.requested(op, true, self.now_ms.saturating_sub(since_ms));
+                    self.stats.times.requested(op, true, self.now_ms.saturating_sub(since_ms));
                 }
-                self.own_done(own, Some(&applied.result), out);
+                self.internal_done(internal, Some(&applied.result), out);
             }
             None if waits_for_compaction => self.compaction.wait(applied.request_id, applied.result),
             None => out.replies.push((applied.request_id, applied.result)),
@@ -548,34 +496,7 @@ impl Member {
         let standing = self.consensus.standing();
         if standing.role == Role::Leader && standing.term == entry.term() {
             self.expiry.deadlines.promote(self.state.leases(), self.now_ms, self.settings.election_ms);
-            self.versions.look_now();
-        }
-    }
-
-    fn release_reads(&mut self, out: &mut Outputs) {
-        while out.readable.len() < READS_PER_TURN
-            && let Some(round) = self.rounds.front_mut().filter(|round| round.index <= self.applied_index)
-        {
-            let room = READS_PER_TURN - out.readable.len();
-            out.readable.extend(round.tokens.drain(..room.min(round.tokens.len())));
-            if round.tokens.is_empty() {
-                self.rounds.pop_front();
-            }
-        }
-    }
-
-    /// There are reads that need not wait any more.
-    fn may_read(&self) -> bool {
-        self.rounds.front().is_some_and(|round| round.index <= self.applied_index)
-    }
-
-    fn watch_duties(&mut self, out: &mut Outputs) {
-        if !self.history_in_flight {
-            let (revision, compacted) = (self.state.revision(), self.state.mvcc().compact_revision());
-            if let Some(pass) = self.hub.catch_up(revision, compacted) {
-                self.history_in_flight = true;
-                out.reads.push(ReadJob::History(HistoryJob { view: self.state.view(), pass }));
-            }
+            self.versions.check_now();
         }
     }
 }

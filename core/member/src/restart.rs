@@ -4,10 +4,10 @@
 //! database takes its place if the backend is older than the log's snapshot, the state is restored, the log replayed.
 //! Invariants checked: the backend is never older than the snapshot the log continues from.
 
-mod alone;
+mod force_new_cluster;
 mod received;
 
-pub use alone::Forced;
+pub use force_new_cluster::Forced;
 pub(crate) use received::of_snapshot;
 pub use received::{check_received, install};
 
@@ -170,8 +170,9 @@ pub fn open(
     beginning: impl FnOnce() -> Result<Beginning, Error>,
 ) -> Result<Opened, Error> {
     open_with(disk, layout, bolt, options, beginning, |opened| {
-        let others =
-            alone::members_at_end(opened)?.into_iter().any(|(id, voter)| voter && id != opened.member_id);
+        let others = force_new_cluster::members_at_end(opened)?
+            .into_iter()
+            .any(|(id, voter)| voter && id != opened.member_id);
         check_end(opened, layout, others)
     })
 }
@@ -187,7 +188,7 @@ pub fn open_alone(
 ) -> Result<Opened, Error> {
     open_with(disk, layout, bolt, options, beginning, |opened| {
         check_end(opened, layout, false)?;
-        alone::drop_others(opened)
+        force_new_cluster::drop_others(opened)
     })
 }
 
@@ -209,10 +210,14 @@ fn open_with(
     let had_backend = disk.exists(&layout.backend())?;
     let (committer, rows) = open_backend(disk, layout, bolt.clone(), options.beside)?;
     match beginning {
-        Some(Beginning::Found(cluster)) => found(disk, layout, committer, options, &cluster),
-        Some(Beginning::Join { member_id, cluster_id }) => {
-            begin(disk, layout, committer, options, First { member_id, cluster_id, ..First::default() })
-        }
+        Some(Beginning::Found(cluster)) => bootstrap(disk, layout, committer, options, &cluster),
+        Some(Beginning::Join { member_id, cluster_id }) => create(
+            disk,
+            layout,
+            committer,
+            options,
+            InitialLog { member_id, cluster_id, ..InitialLog::default() },
+        ),
         None => {
             let mut opened = resume(disk, layout, (committer, rows), bolt, options, had_backend)?;
             resumed(&mut opened)?;
@@ -236,7 +241,7 @@ fn open_backend(
 
 /// What a first log holds.
 #[derive(Debug, Default)]
-struct First {
+struct InitialLog {
     member_id: u64,
     cluster_id: u64,
     hard_state: raftpb::HardState,
@@ -245,7 +250,7 @@ struct First {
 }
 
 /// Every initial member of a new cluster writes the same log.
-fn found(
+fn bootstrap(
     disk: &Arc<dyn Disk>,
     layout: &Layout,
     committer: Committer,
@@ -261,18 +266,24 @@ fn found(
         (1..).zip(&members).map(|(index, member)| change_entry(1, index, &add_change(member))).collect();
     let hard_state = raftpb::HardState::new(1, 0, entries.len() as u64);
     let conf_state = raftpb::ConfState::simple(ids, Vec::new());
-    begin(disk, layout, committer, options, First { member_id, cluster_id, hard_state, conf_state, entries })
+    create(
+        disk,
+        layout,
+        committer,
+        options,
+        InitialLog { member_id, cluster_id, hard_state, conf_state, entries },
+    )
 }
 
 /// The first life: a log with what every later one starts from.
-fn begin(
+fn create(
     disk: &Arc<dyn Disk>,
     layout: &Layout,
     committer: Committer,
     options: state::Options,
-    first: First,
+    first: InitialLog,
 ) -> Result<Opened, Error> {
-    let First { member_id, cluster_id, hard_state, conf_state, entries } = first;
+    let InitialLog { member_id, cluster_id, hard_state, conf_state, entries } = first;
     let metadata = etcdserverpb::Metadata { node_id: Some(member_id), cluster_id: Some(cluster_id) };
     let mut wal = Wal::create_sized(disk.clone(), &layout.wal_dir, &metadata, layout.segment_bytes)?;
     entries.iter().for_each(|entry| wal.append_entry(entry));

@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 
-const NOTES_MAX: usize = 4096;
+const RECORDS_MAX: usize = 4096;
 
 /// A job for the log writer.
 #[derive(Clone, Copy, Debug)]
@@ -39,7 +39,7 @@ pub struct Steps {
 impl Timeline {
     pub fn handed(&mut self, job: u64, last_index: u64, now_ms: u64) {
         let logged = Logged { job, last_index, handed_ms: now_ms, durable_ms: None };
-        note(&mut self.logged, logged, |last| last.handed_ms == now_ms);
+        record(&mut self.logged, logged, |last| last.handed_ms == now_ms);
     }
 
     /// This job and all before it.
@@ -53,7 +53,7 @@ impl Timeline {
     }
 
     pub fn committed(&mut self, last_index: u64, now_ms: u64) {
-        note(&mut self.committed, (last_index, now_ms), |last| last.1 == now_ms);
+        record(&mut self.committed, (last_index, now_ms), |last| last.1 == now_ms);
     }
 
     /// The way of an entry that was asked for at `since_ms` and is applied.
@@ -74,19 +74,19 @@ impl Timeline {
 }
 
 /// Takes the place of the last note if that is of the same time.
-fn note<T>(notes: &mut VecDeque<T>, note: T, is_same: impl Fn(&T) -> bool) {
-    if notes.back().is_some_and(is_same) {
-        notes.pop_back();
-    } else if notes.len() == NOTES_MAX {
-        notes.pop_front();
+fn record<T>(records: &mut VecDeque<T>, record: T, is_same: impl Fn(&T) -> bool) {
+    if records.back().is_some_and(is_same) {
+        records.pop_back();
+    } else if records.len() == RECORDS_MAX {
+        records.pop_front();
     }
-    notes.push_back(note);
+    records.push_back(record);
 }
 
 /// The first that reaches an entry; unknown if notes that are gone may have reached it before.
-fn find<T>(notes: &VecDeque<T>, reaches: impl Fn(&T) -> bool) -> Option<&T> {
-    let first = notes.iter().position(reaches)?;
-    (first > 0 || notes.len() < NOTES_MAX).then(|| &notes[first])
+fn find<T>(records: &VecDeque<T>, reaches: impl Fn(&T) -> bool) -> Option<&T> {
+    let first = records.iter().position(reaches)?;
+    (first > 0 || records.len() < RECORDS_MAX).then(|| &records[first])
 }
 
 #[cfg(test)]
@@ -107,17 +107,17 @@ mod tests {
     }
 
     #[test]
-    fn what_is_long_past_is_unknown() {
-        let (mut timeline, notes) = (Timeline::default(), NOTES_MAX as u64);
-        for turn in 0..6 * notes {
+    fn evicted_records_give_no_steps() {
+        let (mut timeline, records) = (Timeline::default(), RECORDS_MAX as u64);
+        for turn in 0..6 * records {
             timeline.handed(turn, turn, turn / 3);
             timeline.durable(turn, turn / 3);
             timeline.committed(turn, turn / 3);
         }
-        assert_eq!(timeline.logged.len(), NOTES_MAX);
-        let end = 2 * notes;
-        assert_eq!(timeline.steps(3 * notes - 1, 0, end), None, "it went its way before the first note");
-        let way = timeline.steps(4 * notes, 0, end).unwrap();
-        assert_eq!((way.queue_ms, way.apply_ms), (4 * notes / 3, end - 4 * notes / 3));
+        assert_eq!(timeline.logged.len(), RECORDS_MAX);
+        let end = 2 * records;
+        assert_eq!(timeline.steps(3 * records - 1, 0, end), None, "it went its way before the first note");
+        let way = timeline.steps(4 * records, 0, end).unwrap();
+        assert_eq!((way.queue_ms, way.apply_ms), (4 * records / 3, end - 4 * records / 3));
     }
 }

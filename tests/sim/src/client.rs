@@ -1,10 +1,10 @@
 //! A client of keys: one operation after the other, each recorded, on the member it is connected to.
 
 use crate::{
+    form::{self, RequestForm},
     rpc::{CallId, Response},
     scene::Scene,
     schedule::{MS, Micros, SECOND},
-    way::{self, Way},
 };
 use bytes::Bytes;
 use history::{Answer, Call, Keys, OperationId, Outcome, Seen};
@@ -20,7 +20,7 @@ const BACK_MAX: u64 = 30;
 struct Current {
     call: CallId,
     operation: OperationId,
-    way: Way,
+    form: RequestForm,
 }
 
 #[derive(Debug)]
@@ -73,28 +73,32 @@ impl Client {
             let mut value = self.next_value().to_vec();
             value.resize(value.len().max(self.fill_bytes), b' ');
             let call = Call::Put { key: format!("f{n:04}").into(), value: value.into(), lease: 0 };
-            let request = way::request(&call, Way::Plain);
+            let request = form::request(&call, RequestForm::Plain);
             let operation = scene.evidence.recorder.call(self.id, call, scene.now);
             self.filling.insert(scene.call(self.slot, request, 5 * SECOND), operation);
         }
         let call = self.next_call(scene.draw);
-        let way = Way::draw(&call, scene.draw);
-        self.begin(call, way, scene);
+        let form = RequestForm::draw(&call, scene.draw);
+        self.begin(call, form, scene);
     }
 
     /// Makes one operation at once, on this member: to look at what is there in the end.
     pub fn read_all(&mut self, slot: usize, scene: &mut Scene<'_>) {
         self.slot = slot;
-        self.begin(Call::Get { keys: Keys::all(), revision: 0, serializable: false }, Way::Plain, scene);
+        self.begin(
+            Call::Get { keys: Keys::all(), revision: 0, serializable: false },
+            RequestForm::Plain,
+            scene,
+        );
     }
 
-    fn begin(&mut self, call: Call, way: Way, scene: &mut Scene<'_>) {
-        let request = way::request(&call, way);
+    fn begin(&mut self, call: Call, form: RequestForm, scene: &mut Scene<'_>) {
+        let request = form::request(&call, form);
         let operation = scene.evidence.recorder.call(self.id, call, scene.now);
         let hurries = !scene.closing && scene.draw.percent(10);
-        let patience =
+        let timeout =
             if hurries { scene.draw.between(MS, 300 * MS) } else { scene.draw.between(SECOND, 5 * SECOND) };
-        self.current = Some(Current { call: scene.call(self.slot, request, patience), operation, way });
+        self.current = Some(Current { call: scene.call(self.slot, request, timeout), operation, form });
     }
 
     /// Never the same twice.
@@ -125,12 +129,12 @@ impl Client {
 
     pub fn answered(&mut self, call: CallId, response: &Response, scene: &mut Scene<'_>) {
         if let Some(operation) = self.filling.remove(&call) {
-            let outcome = scene.evidence.outcome(operation, Way::Plain, response);
+            let outcome = scene.evidence.outcome(operation, RequestForm::Plain, response);
             return scene.evidence.recorder.end(operation, outcome, scene.now);
         }
         let Some(current) = self.current.take_if(|current| current.call == call) else { return };
         let operation = current.operation;
-        let outcome = scene.evidence.outcome(operation, current.way, response);
+        let outcome = scene.evidence.outcome(operation, current.form, response);
         if let Outcome::Answered(Answer { revision, seen }) = &outcome {
             self.revision = *revision;
             self.learn(*revision, seen, operation, scene);

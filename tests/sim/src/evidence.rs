@@ -3,9 +3,9 @@
 //! It never decides what comes next. Operations' positions are simulated microseconds.
 
 use crate::{
+    form::{self, RequestForm},
     rpc::Response,
     schedule::Micros,
-    way::{self, Way},
 };
 use history::{Change, Hashes, OperationId, Outcome, Recorder, Revisions, Violation, lease, lock};
 use proto::{Message, mvccpb};
@@ -30,13 +30,13 @@ pub struct Evidence {
 }
 
 impl Evidence {
-    pub fn blame(&mut self, violation: impl ToString) {
+    pub fn report_violation(&mut self, violation: impl ToString) {
         self.violation.get_or_insert_with(|| violation.to_string());
     }
 
     pub fn check(&mut self, checked: Result<(), Violation>) {
         if let Err(violation) = checked {
-            self.blame(violation);
+            self.report_violation(violation);
         }
     }
 
@@ -45,10 +45,10 @@ impl Evidence {
     }
 
     /// What a response says of the operation that was asked for.
-    pub fn outcome(&mut self, operation: OperationId, way: Way, response: &Response) -> Outcome {
-        let outcome = way::outcome(&self.recorder.get(operation).call, way, response);
+    pub fn outcome(&mut self, operation: OperationId, form: RequestForm, response: &Response) -> Outcome {
+        let outcome = form::outcome(&self.recorder.get(operation).call, form, response);
         outcome.unwrap_or_else(|contradiction| {
-            self.blame(contradiction);
+            self.report_violation(contradiction);
             Outcome::Unknown
         })
     }

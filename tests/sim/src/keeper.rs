@@ -5,10 +5,10 @@
 
 use crate::{
     evidence::LEASE_KEY,
+    form::{self, RequestForm},
     rpc::{CallId, Request, Response},
     scene::Scene,
     schedule::{MS, Micros, SECOND},
-    way::{self, Way},
 };
 use bytes::Bytes;
 use history::{Call, Keys, OperationId, lease, lock::Held};
@@ -18,7 +18,7 @@ use proto::{
 };
 use seeded::Rng;
 
-const PATIENCE: Micros = 2 * SECOND;
+const TIMEOUT: Micros = 2 * SECOND;
 
 /// The name of the lock.
 const LOCK: &str = "lock";
@@ -29,7 +29,7 @@ fn lock_keys() -> Keys {
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Asked {
+enum PendingCall {
     Grant,
     Attach(OperationId),
     /// The lock that all keepers want.
@@ -37,7 +37,7 @@ enum Asked {
     Unlock,
     Renew,
     /// How long it lives.
-    Look,
+    TimeToLive,
     Revoke,
 }
 
@@ -50,7 +50,7 @@ pub struct Keeper {
     /// Keep-alives still to be sent before the lease is left alone.
     renewals_left: u64,
     /// The call under way, and when it was made.
-    current: Option<(CallId, Asked, Micros)>,
+    current: Option<(CallId, PendingCall, Micros)>,
     /// The machine it was made on.
     slot: usize,
     held: bool,
@@ -82,25 +82,25 @@ impl Keeper {
         }
         if scene.draw.percent(20) {
             let request = pb::LeaseTimeToLiveRequest { id: self.lease, keys: true };
-            return self.ask(Asked::Look, Request::LeaseTimeToLive(request), scene);
+            return self.send(PendingCall::TimeToLive, Request::LeaseTimeToLive(request), scene);
         }
         if self.renewals_left > 0 {
             self.renewals_left -= 1;
             let request = pb::LeaseKeepAliveRequest { id: self.lease };
-            return self.ask(Asked::Renew, Request::LeaseKeepAlive(request), scene);
+            return self.send(PendingCall::Renew, Request::LeaseKeepAlive(request), scene);
         }
         self.held = false;
         if let Some(key) = self.locked.take()
             && scene.draw.percent(75)
         {
-            return self.ask(Asked::Unlock, Request::Unlock(UnlockRequest { key }), scene);
+            return self.send(PendingCall::Unlock, Request::Unlock(UnlockRequest { key }), scene);
         }
         if scene.draw.percent(25) {
             if let Some(lease) = scene.evidence.leases.get_mut(&self.lease) {
                 lease.revoke_called = Some(scene.now);
             }
             let request = pb::LeaseRevokeRequest { id: self.lease };
-            return self.ask(Asked::Revoke, Request::LeaseRevoke(request), scene);
+            return self.send(PendingCall::Revoke, Request::LeaseRevoke(request), scene);
         }
         scene.wake(500 * MS);
     }
@@ -112,20 +112,22 @@ impl Keeper {
         self.ttl_s = scene.draw.between(2, 4);
         self.renewals_left = scene.draw.below(12);
         let request = pb::LeaseGrantRequest { id: self.lease, ttl: self.ttl_s as i64 };
-        self.ask(Asked::Grant, Request::LeaseGrant(request), scene);
+        self.send(PendingCall::Grant, Request::LeaseGrant(request), scene);
     }
 
-    fn ask(&mut self, asked: Asked, request: Request, scene: &mut Scene<'_>) {
+    fn send(&mut self, pending: PendingCall, request: Request, scene: &mut Scene<'_>) {
         let Some(slot) = scene.any_up() else { return scene.wake(200 * MS) };
-        let call = scene.call(slot, request, PATIENCE);
+        let call = scene.call(slot, request, TIMEOUT);
         self.slot = slot;
-        self.current = Some((call, asked, scene.now));
+        self.current = Some((call, pending, scene.now));
     }
 
     pub fn answered(&mut self, call: CallId, response: &Response, scene: &mut Scene<'_>) {
-        let Some((_, asked, called)) = self.current.take_if(|(current, ..)| *current == call) else { return };
-        match asked {
-            Asked::Grant => {
+        let Some((_, pending, called)) = self.current.take_if(|(current, ..)| *current == call) else {
+            return;
+        };
+        match pending {
+            PendingCall::Grant => {
                 if let Some(granted) = response.message::<pb::LeaseGrantResponse>() {
                     assert_eq!(granted.ttl as u64, self.ttl_s, "a TTL above the minimum is granted as asked");
                     self.held = true;
@@ -135,11 +137,11 @@ impl Keeper {
                     return if scene.draw.percent(50) { self.lock(scene) } else { self.attach(scene) };
                 }
             }
-            Asked::Attach(operation) => {
-                let outcome = scene.evidence.outcome(operation, Way::Plain, response);
+            PendingCall::Attach(operation) => {
+                let outcome = scene.evidence.outcome(operation, RequestForm::Plain, response);
                 scene.evidence.recorder.end(operation, outcome, scene.now);
             }
-            Asked::Lock => {
+            PendingCall::Lock => {
                 if let Some(LockResponse { header, key }) = response.message() {
                     let revision = header.unwrap_or_default().revision;
                     scene.evidence.locks.push(Held { queue: lock_keys(), key: key.clone(), revision });
@@ -148,18 +150,18 @@ impl Keeper {
                     self.renewals_left = scene.draw.below(2);
                 }
             }
-            Asked::Renew => {
+            PendingCall::Renew => {
                 if let Some(kept) = response.message::<pb::LeaseKeepAliveResponse>() {
                     self.kept(kept.ttl, called, scene);
                 }
             }
-            Asked::Look => {
+            PendingCall::TimeToLive => {
                 if let Some(found) = response.message::<pb::LeaseTimeToLiveResponse>() {
                     self.held = found.ttl >= 0;
                     self.note_end(called, scene);
                 }
             }
-            Asked::Unlock | Asked::Revoke => {}
+            PendingCall::Unlock | PendingCall::Revoke => {}
         }
         let pause = scene.draw.between(50 * MS, self.ttl_s * SECOND / 2);
         scene.wake(pause);
@@ -203,7 +205,7 @@ impl Keeper {
         let put = Call::Put { key, value: Bytes::new(), lease: self.lease };
         scene.evidence.recorder.call(self.id, put, scene.now);
         let request = LockRequest { name: LOCK.into(), lease: self.lease };
-        self.ask(Asked::Lock, Request::Lock(request), scene);
+        self.send(PendingCall::Lock, Request::Lock(request), scene);
     }
 
     fn attach(&mut self, scene: &mut Scene<'_>) {
@@ -211,10 +213,10 @@ impl Keeper {
         let value = format!("{}.{}", self.id, self.granted).into();
         let call = Call::Put { key, value, lease: self.lease };
         let Some(slot) = scene.any_up() else { return scene.wake(200 * MS) };
-        let request = way::request(&call, Way::Plain);
+        let request = form::request(&call, RequestForm::Plain);
         let operation = scene.evidence.recorder.call(self.id, call, scene.now);
-        let call = scene.call(slot, request, PATIENCE);
-        self.current = Some((call, Asked::Attach(operation), scene.now));
+        let call = scene.call(slot, request, TIMEOUT);
+        self.current = Some((call, PendingCall::Attach(operation), scene.now));
     }
 }
 

@@ -12,6 +12,7 @@ mod backup;
 mod boot;
 mod client;
 mod evidence;
+mod form;
 mod keeper;
 mod machine;
 mod network;
@@ -27,7 +28,6 @@ mod trace;
 mod transfer;
 mod unsynced;
 mod watcher;
-mod way;
 mod world;
 
 pub use trace::Print;

@@ -11,7 +11,7 @@ use disk::{Disk, sim::SimDisk};
 use std::sync::Arc;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DiskTrouble {
+pub enum DiskFault {
     /// Power goes away in the middle of a call.
     PowerLoss,
     Full,
@@ -28,7 +28,7 @@ pub struct Machine {
     /// The last revision of its store that is in evidence.
     pub noted: i64,
     /// Counts starts of a process.
-    pub life: u64,
+    pub incarnation: u64,
     /// Its member was removed from the cluster: it never starts again.
     pub removed: bool,
     /// Since when the running process has known of its removal, and since when it has had no leader.
@@ -36,7 +36,7 @@ pub struct Machine {
     pub leaderless_since: Option<Micros>,
     pub paused_until: Micros,
     /// Its disk is made to fail: then a process may stop.
-    pub disk_trouble: Option<DiskTrouble>,
+    pub disk_fault: Option<DiskFault>,
     pub plant: Plant,
 }
 
@@ -50,12 +50,12 @@ impl Machine {
             process: None,
             member_id: 0,
             noted: 0,
-            life: 0,
+            incarnation: 0,
             removed: false,
             removed_since: None,
             leaderless_since: None,
             paused_until: 0,
-            disk_trouble: None,
+            disk_fault: None,
             plant: Plant::new(bug),
         }
     }

@@ -2,7 +2,7 @@
 //!
 //! `sim --seeds FROM..TO [--jobs N]`, `sim --seed N [--story | --trace] [--bug NAME]`. Ends with status 1 when a seed fails.
 
-use sim::{Print, Report, plan::Trouble, plant::Bug};
+use sim::{Print, Report, plan::FaultKind, plant::Bug};
 use std::{
     collections::BTreeMap,
     process::ExitCode,
@@ -90,7 +90,7 @@ struct Totals {
     streams_cut: u64,
     removals: u64,
     shutdowns: u64,
-    troubles: BTreeMap<Trouble, u64>,
+    faults: BTreeMap<FaultKind, u64>,
 }
 
 impl Totals {
@@ -113,8 +113,8 @@ impl Totals {
         self.streams_cut += report.streams_cut;
         self.removals += report.removals;
         self.shutdowns += report.shutdowns;
-        for (trouble, count) in &report.troubles {
-            *self.troubles.entry(*trouble).or_default() += count;
+        for (fault, count) in &report.faults {
+            *self.faults.entry(*fault).or_default() += count;
         }
     }
 }

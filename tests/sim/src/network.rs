@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// How links behave while nothing is cut.
 #[derive(Clone, Copy, Debug)]
-pub struct Weather {
+pub struct LinkQuality {
     pub delay_max: Micros,
     pub lost_permille: u64,
     pub repeated_permille: u64,
@@ -17,9 +17,9 @@ pub struct Weather {
     pub reordered_permille: u64,
 }
 
-impl Weather {
-    pub const CALM: Weather =
-        Weather { delay_max: 2 * MS, lost_permille: 0, repeated_permille: 0, reordered_permille: 0 };
+impl LinkQuality {
+    pub const RELIABLE: LinkQuality =
+        LinkQuality { delay_max: 2 * MS, lost_permille: 0, repeated_permille: 0, reordered_permille: 0 };
 }
 
 /// From one machine to another.
@@ -37,7 +37,7 @@ pub enum Slow {
 
 #[derive(Debug)]
 pub struct Network {
-    weather: Weather,
+    link_quality: LinkQuality,
     cut: BTreeSet<Link>,
     slow: BTreeMap<Link, Slow>,
     /// When the last message in order arrives.
@@ -47,9 +47,9 @@ pub struct Network {
 }
 
 impl Network {
-    pub fn new(weather: Weather) -> Network {
+    pub fn new(link_quality: LinkQuality) -> Network {
         Network {
-            weather,
+            link_quality,
             cut: BTreeSet::new(),
             slow: BTreeMap::new(),
             last: BTreeMap::new(),
@@ -57,8 +57,8 @@ impl Network {
         }
     }
 
-    pub fn set_weather(&mut self, weather: Weather) {
-        self.weather = weather;
+    pub fn set_link_quality(&mut self, link_quality: LinkQuality) {
+        self.link_quality = link_quality;
     }
 
     pub fn cut(&mut self, link: Link) {
@@ -70,7 +70,7 @@ impl Network {
     }
 
     /// Every link is whole and quick again. What is on its way stays so.
-    pub fn mend(&mut self) {
+    pub fn heal(&mut self) {
         self.cut.clear();
         self.slow.clear();
     }
@@ -81,7 +81,7 @@ impl Network {
 
     /// When the copies of a message sent now arrive; none if it is lost.
     pub fn send(&mut self, link: Link, now: Micros, repeatable: bool, draw: &mut Rng) -> Vec<Micros> {
-        if self.cut.contains(&link) || draw.permille(self.weather.lost_permille) {
+        if self.cut.contains(&link) || draw.permille(self.link_quality.lost_permille) {
             return Vec::new();
         }
         let slow = match self.slow.get(&link) {
@@ -89,8 +89,8 @@ impl Network {
             Some(Slow::By(time)) => *time,
             Some(Slow::More { since }) => (now - since) / 2,
         };
-        let mut arrivals = vec![now + slow + draw.between(50, self.weather.delay_max)];
-        if !draw.permille(self.weather.reordered_permille) {
+        let mut arrivals = vec![now + slow + draw.between(50, self.link_quality.delay_max)];
+        if !draw.permille(self.link_quality.reordered_permille) {
             let last = self.last.entry(link).or_default();
             *last = arrivals[0].max(*last + 1);
             arrivals[0] = *last;
@@ -98,7 +98,7 @@ impl Network {
         if slow > 0 {
             self.delayed_until = self.delayed_until.max(arrivals[0]);
         }
-        if repeatable && draw.permille(self.weather.repeated_permille) {
+        if repeatable && draw.permille(self.link_quality.repeated_permille) {
             arrivals.push(arrivals[0] + draw.between(1, 500 * MS));
         }
         arrivals

@@ -4,7 +4,7 @@
 use crate::{
     backup,
     rpc::{CallId, Request, Response},
-    scene::{Scene, Seen},
+    scene::{MachineView, Scene},
     schedule::{MS, Micros, SECOND},
 };
 use proto::etcdserverpb as pb;
@@ -13,17 +13,17 @@ use std::collections::BTreeMap;
 /// Machines there may be, founders and joiners, removed ones included.
 const MACHINES_MAX: usize = 7;
 
-const PATIENCE: Micros = 3 * SECOND;
+const TIMEOUT: Micros = 3 * SECOND;
 
 #[derive(Debug)]
-enum Asked {
+enum PendingCall {
     /// A change of the members.
     Change,
     /// A backup, of at least this revision if the process is still the same: one that has restarted may not know yet that its
     /// last entries are committed.
     Backup {
         revision: i64,
-        life: u64,
+        incarnation: u64,
     },
     Hash,
     Other,
@@ -35,14 +35,14 @@ pub struct Operator {
     compacts: bool,
     added: usize,
     /// Calls under way and the machines they were made on; more than one only for hashes.
-    asked: BTreeMap<CallId, (Asked, usize)>,
+    pending: BTreeMap<CallId, (PendingCall, usize)>,
     /// A change was given up and may still be made.
     unsure: bool,
 }
 
 impl Operator {
     pub fn new(reconfigures: bool, compacts: bool) -> Operator {
-        Operator { reconfigures, compacts, added: 0, asked: BTreeMap::new(), unsure: false }
+        Operator { reconfigures, compacts, added: 0, pending: BTreeMap::new(), unsure: false }
     }
 
     pub fn wake(&mut self, scene: &mut Scene<'_>) {
@@ -51,35 +51,35 @@ impl Operator {
         }
         let pause = scene.draw.between(200 * MS, 2 * SECOND);
         scene.wake(pause);
-        let Some(slot) = scene.any_up().filter(|_| self.asked.is_empty()) else { return };
+        let Some(slot) = scene.any_up().filter(|_| self.pending.is_empty()) else { return };
         match scene.draw.below(12) {
             0..=3 if self.reconfigures => self.reconfigure(slot, scene),
             4 => self.transfer(scene),
             5..=6 if self.compacts => self.compact(slot, scene),
-            7 => self.ask(slot, Asked::Other, Request::Defragment(pb::DefragmentRequest {}), scene),
+            7 => self.send(slot, PendingCall::Other, Request::Defragment(pb::DefragmentRequest {}), scene),
             8 => {
-                let Seen { revision, life, .. } = scene.slots[slot];
-                let asked = Asked::Backup { revision, life };
-                self.ask(slot, asked, Request::Snapshot(pb::SnapshotRequest {}), scene);
+                let MachineView { revision, incarnation, .. } = scene.slots[slot];
+                let pending = PendingCall::Backup { revision, incarnation };
+                self.send(slot, pending, Request::Snapshot(pb::SnapshotRequest {}), scene);
             }
             _ => self.compare(scene),
         }
     }
 
-    fn ask(&mut self, slot: usize, asked: Asked, request: Request, scene: &mut Scene<'_>) {
-        self.asked.insert(scene.call(slot, request, PATIENCE), (asked, slot));
+    fn send(&mut self, slot: usize, pending: PendingCall, request: Request, scene: &mut Scene<'_>) {
+        self.pending.insert(scene.call(slot, request, TIMEOUT), (pending, slot));
     }
 
     fn reconfigure(&mut self, slot: usize, scene: &mut Scene<'_>) {
         if let Some(learner) = scene.slots.iter().find(|seen| seen.up && seen.learner) {
             let request = pb::MemberPromoteRequest { id: learner.member_id };
-            self.ask(slot, Asked::Change, Request::MemberPromote(request), scene);
+            self.send(slot, PendingCall::Change, Request::MemberPromote(request), scene);
         } else if scene.slots.len() < MACHINES_MAX && scene.draw.percent(60) {
             // Mostly a learner, as etcd advises. Its machine starts when the change is applied somewhere.
             self.added += 1;
             let peer_ur_ls = vec![format!("http://j{}:2380", self.added)];
             let request = pb::MemberAddRequest { peer_ur_ls, is_learner: scene.draw.percent(80) };
-            self.ask(slot, Asked::Change, Request::MemberAdd(request), scene);
+            self.send(slot, PendingCall::Change, Request::MemberAdd(request), scene);
         } else {
             self.remove(slot, scene);
         }
@@ -95,7 +95,7 @@ impl Operator {
         let ids: Vec<u64> = up.map(|seen| seen.member_id).collect();
         if let Some(id) = scene.draw.try_pick(&ids).copied() {
             let request = pb::MemberRemoveRequest { id };
-            self.ask(slot, Asked::Change, Request::MemberRemove(request), scene);
+            self.send(slot, PendingCall::Change, Request::MemberRemove(request), scene);
         }
     }
 
@@ -105,7 +105,7 @@ impl Operator {
             scene.slots.iter().filter(|seen| seen.up && !seen.learner).map(|seen| seen.member_id).collect();
         if let Some(target_id) = scene.draw.try_pick(&voters).copied() {
             let request = pb::MoveLeaderRequest { target_id };
-            self.ask(from, Asked::Other, Request::MoveLeader(request), scene);
+            self.send(from, PendingCall::Other, Request::MoveLeader(request), scene);
         }
     }
 
@@ -113,7 +113,7 @@ impl Operator {
         let revision = scene.slots[slot].revision - scene.draw.below(30) as i64;
         if revision > 1 {
             let request = pb::CompactionRequest { revision, physical: scene.draw.percent(50) };
-            self.ask(slot, Asked::Other, Request::Compact(request), scene);
+            self.send(slot, PendingCall::Other, Request::Compact(request), scene);
         }
     }
 
@@ -122,35 +122,37 @@ impl Operator {
         let up: Vec<usize> = (0..scene.slots.len()).filter(|slot| scene.slots[*slot].up).collect();
         let revision = up.iter().map(|slot| scene.slots[*slot].revision).min().unwrap_or_default();
         for slot in up {
-            self.ask(slot, Asked::Hash, Request::HashKv(pb::HashKvRequest { revision }), scene);
+            self.send(slot, PendingCall::Hash, Request::HashKv(pb::HashKvRequest { revision }), scene);
         }
     }
 
     pub fn answered(&mut self, call: CallId, response: &Response, scene: &mut Scene<'_>) {
-        let Some((asked, slot)) = self.asked.remove(&call) else { return };
-        match (asked, response) {
-            (Asked::Change, _) => self.unsure |= matches!(response, Response::Lost),
-            (Asked::Hash, _) => {
+        let Some((pending, slot)) = self.pending.remove(&call) else { return };
+        match (pending, response) {
+            (PendingCall::Change, _) => self.unsure |= matches!(response, Response::Lost),
+            (PendingCall::Hash, _) => {
                 let Some(hash) = response.message::<pb::HashKvResponse>() else { return };
                 let (revision, compacted) = (hash.hash_revision, hash.compact_revision);
                 let evidence = &mut scene.evidence;
                 let noted = evidence.hashes.note(&format!("m{slot}"), revision, compacted, hash.hash.into());
                 evidence.check(noted);
             }
-            (Asked::Backup { revision: least, life }, Response::Done(messages)) => {
+            (PendingCall::Backup { revision: least, incarnation }, Response::Done(messages)) => {
                 match backup::read(messages) {
-                    Ok((revision, changes)) if revision >= least || life != scene.slots[slot].life => {
+                    Ok((revision, changes))
+                        if revision >= least || incarnation != scene.slots[slot].incarnation =>
+                    {
                         scene.evidence.note_all(&format!("a backup of m{slot}"), changes, scene.now);
                     }
                     Ok((revision, _)) => {
                         let text =
                             format!("a backup of m{slot} ends at {revision}, though {least} was there");
-                        scene.evidence.blame(text);
+                        scene.evidence.report_violation(text);
                     }
-                    Err(error) => scene.evidence.blame(format!("a backup of m{slot}: {error}")),
+                    Err(error) => scene.evidence.report_violation(format!("a backup of m{slot}: {error}")),
                 }
             }
-            (Asked::Backup { .. } | Asked::Other, _) => {}
+            (PendingCall::Backup { .. } | PendingCall::Other, _) => {}
         }
     }
 }

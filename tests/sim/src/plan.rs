@@ -1,7 +1,7 @@
 //! What a seed decides before anything happens: how big the cluster is, who uses it, what can go wrong.
 
 use crate::{
-    network::Weather,
+    network::LinkQuality,
     plant::Bug,
     schedule::{MS, Micros, SECOND},
     watcher,
@@ -11,7 +11,7 @@ use seeded::Rng;
 
 /// Kinds of trouble.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Trouble {
+pub enum FaultKind {
     /// A process is killed; what it wrote is there.
     Kill,
     /// A machine loses power; unsynced writes are lost or torn.
@@ -38,37 +38,37 @@ pub enum Trouble {
     /// The leader's log is not written for a while, though its process goes on.
     HangingDisk,
     /// Loss, repetition and reordering begin or end.
-    Weather,
+    LinkQuality,
     /// A process gets SIGTERM.
     Shutdown,
     /// One machine is cut off until its streams that require a leader must have ended. No other fault starts meanwhile.
     LongIsolation,
 }
 
-impl Trouble {
-    pub const ALL: [Trouble; 16] = [
-        Trouble::Kill,
-        Trouble::PowerLoss,
-        Trouble::PowerLossEverywhere,
-        Trouble::PowerLossWhileWriting,
-        Trouble::Partition,
-        Trouble::BrokenLink,
-        Trouble::OneWay,
-        Trouble::IsolateLeader,
-        Trouble::SlowLinks,
-        Trouble::LateAndMute,
-        Trouble::Pause,
-        Trouble::FullDisk,
-        Trouble::HangingDisk,
-        Trouble::Weather,
-        Trouble::Shutdown,
-        Trouble::LongIsolation,
+impl FaultKind {
+    pub const ALL: [FaultKind; 16] = [
+        FaultKind::Kill,
+        FaultKind::PowerLoss,
+        FaultKind::PowerLossEverywhere,
+        FaultKind::PowerLossWhileWriting,
+        FaultKind::Partition,
+        FaultKind::BrokenLink,
+        FaultKind::OneWay,
+        FaultKind::IsolateLeader,
+        FaultKind::SlowLinks,
+        FaultKind::LateAndMute,
+        FaultKind::Pause,
+        FaultKind::FullDisk,
+        FaultKind::HangingDisk,
+        FaultKind::LinkQuality,
+        FaultKind::Shutdown,
+        FaultKind::LongIsolation,
     ];
 }
 
 #[derive(Clone, Debug)]
 pub struct Plan {
-    pub founders: usize,
+    pub initial_members: usize,
     pub clients: u64,
     /// Keys one of them puts at first, so that ranges are long.
     pub filled: u64,
@@ -81,15 +81,15 @@ pub struct Plan {
     pub watch_pause: Micros,
     /// Until everything is mended and checked.
     pub duration: Micros,
-    pub troubles: Vec<Trouble>,
-    pub pause_between_troubles: Micros,
+    pub faults: Vec<FaultKind>,
+    pub pause_between_faults: Micros,
     /// Members are killed right after they have given their vote.
     pub voters_die: bool,
     pub reconfigures: bool,
     /// A member loses the commit index behind two membership changes (`world/torn_commit.rs`).
     pub tears_commit: bool,
     pub compacts: bool,
-    pub weather: Weather,
+    pub link_quality: LinkQuality,
     /// Clocks of members run this much faster or slower at most, in millionths.
     pub drift_ppm_max: u64,
     pub snapshot_entries: u64,
@@ -101,13 +101,13 @@ pub struct Plan {
 
 impl Plan {
     pub fn draw(draw: &mut Rng) -> Plan {
-        let founders = [3, 3, 3, 3, 5, 1][draw.below(6) as usize];
+        let initial_members = [3, 3, 3, 3, 5, 1][draw.below(6) as usize];
         // Many kinds at once hide what one or two do when they have time.
         let share = [40, 40, 15, 8][draw.below(4) as usize];
-        let troubles = Trouble::ALL.into_iter().filter(|_| draw.percent(share)).collect();
+        let faults = FaultKind::ALL.into_iter().filter(|_| draw.percent(share)).collect();
         let snapshot_entries = draw.between(10, 120);
         let mut plan = Plan {
-            founders,
+            initial_members,
             clients: draw.between(2, 5),
             filled: if draw.percent(1) { 1100 } else { 0 },
             filled_bytes: 0,
@@ -119,12 +119,12 @@ impl Plan {
             keepers: draw.below(4),
             watch_pause: watcher::PAUSE_MAX,
             duration: if draw.percent(15) { draw.between(15, 40) } else { draw.between(5, 14) } * SECOND,
-            troubles,
-            pause_between_troubles: draw.between(200, 2500) * MS,
+            faults,
+            pause_between_faults: draw.between(200, 2500) * MS,
             voters_die: draw.percent(15),
             reconfigures: draw.percent(35),
             compacts: draw.percent(50),
-            weather: Plan::weather(draw),
+            link_quality: Plan::link_quality(draw),
             drift_ppm_max: [0, 1000, 20_000][draw.below(3) as usize],
             snapshot_entries,
             catchup_entries: draw.between(1, snapshot_entries),
@@ -148,8 +148,8 @@ impl Plan {
 
     /// The script needs three members that nothing else disturbs, and their whole log in memory.
     fn tear_commit(&mut self) {
-        (self.tears_commit, self.founders, self.filled, self.duration) = (true, 3, 0, 15 * SECOND);
-        (self.troubles, self.weather) = (Vec::new(), Weather::CALM);
+        (self.tears_commit, self.initial_members, self.filled, self.duration) = (true, 3, 0, 15 * SECOND);
+        (self.faults, self.link_quality) = (Vec::new(), LinkQuality::RELIABLE);
         (self.voters_die, self.reconfigures) = (false, false);
         (self.catchup_entries, self.log_bytes_max) = (100_000, 100 << 20);
     }
@@ -159,37 +159,37 @@ impl Plan {
         self.tears_commit = false;
         match bug {
             Bug::ReusedReadContext => {
-                (self.founders, self.clients) = (3, 5);
-                (self.troubles, self.pause_between_troubles) = (vec![Trouble::LateAndMute], 20 * SECOND);
+                (self.initial_members, self.clients) = (3, 5);
+                (self.faults, self.pause_between_faults) = (vec![FaultKind::LateAndMute], 20 * SECOND);
                 self.duration = 13 * SECOND;
             }
             Bug::LostVote => {
-                self.founders = 3;
-                self.troubles = vec![Trouble::BrokenLink, Trouble::IsolateLeader];
-                (self.voters_die, self.pause_between_troubles) = (true, 1000 * MS);
+                self.initial_members = 3;
+                self.faults = vec![FaultKind::BrokenLink, FaultKind::IsolateLeader];
+                (self.voters_die, self.pause_between_faults) = (true, 1000 * MS);
             }
             Bug::InvitedRetry => {
-                (self.founders, self.clients, self.drift_ppm_max) = (3, 5, 20_000);
-                self.troubles = vec![Trouble::Pause, Trouble::SlowLinks];
+                (self.initial_members, self.clients, self.drift_ppm_max) = (3, 5, 20_000);
+                self.faults = vec![FaultKind::Pause, FaultKind::SlowLinks];
             }
             Bug::ForgottenCommit => self.tear_commit(),
             Bug::HashOfWrongRevision => self.corruption_checks.periodic_ms = Some(500),
             Bug::TruncatedResponse => self.use_large_values(),
             Bug::UncutStream => {
-                (self.founders, self.watchers, self.troubles) = (3, 8, vec![Trouble::LongIsolation])
+                (self.initial_members, self.watchers, self.faults) = (3, 8, vec![FaultKind::LongIsolation])
             }
-            Bug::IgnoredRemoval => (self.founders, self.reconfigures) = (5, true),
+            Bug::IgnoredRemoval => (self.initial_members, self.reconfigures) = (5, true),
             Bug::HastyProgress => self.watch_pause = 20 * MS,
             Bug::SkippedSync | Bug::AppliedTwice | Bug::StaleLeaseExpiry => {}
         }
     }
 
     /// Weather of any kind.
-    pub fn weather(draw: &mut Rng) -> Weather {
+    pub fn link_quality(draw: &mut Rng) -> LinkQuality {
         if draw.percent(40) {
-            return Weather::CALM;
+            return LinkQuality::RELIABLE;
         }
-        Weather {
+        LinkQuality {
             delay_max: draw.between(1, 60) * MS,
             lost_permille: [0, 10, 100, 300][draw.below(4) as usize],
             repeated_permille: [0, 10, 100][draw.below(3) as usize],

@@ -3,7 +3,7 @@
 //! They never touch the code under test: each sits between it and the simulated world, and does what a server with
 //! that bug would do there.
 
-use crate::rpc::Said;
+use crate::rpc::Frame;
 use backend::{Batch, Bucket, Op, meta};
 use call::{Status, peer::Request};
 use member::{Member, log_writer::LogJob, restart::Opened};
@@ -78,19 +78,21 @@ impl Plant {
     }
 
     /// Returns what a client receives in place of `said`.
-    pub fn said(&self, said: Said) -> Option<Said> {
-        match (self.bug, said) {
-            (Some(Bug::InvitedRetry), Said::Fail(status)) if status.message.contains("request timed out") => {
-                Some(Said::Fail(Status {
+    pub fn frame(&self, frame: Frame) -> Option<Frame> {
+        match (self.bug, frame) {
+            (Some(Bug::InvitedRetry), Frame::Fail(status))
+                if status.message.contains("request timed out") =>
+            {
+                Some(Frame::Fail(Status {
                     code: call::code::DEADLINE_EXCEEDED,
                     message: "context deadline exceeded".into(),
                 }))
             }
-            (Some(Bug::UncutStream), Said::Fail(status)) if status.message.ends_with("no leader") => None,
-            (Some(Bug::TruncatedResponse), Said::Chunk { bytes, .. }) => {
-                Some(Said::Chunk { bytes, remaining: 0 })
+            (Some(Bug::UncutStream), Frame::Fail(status)) if status.message.ends_with("no leader") => None,
+            (Some(Bug::TruncatedResponse), Frame::Chunk { bytes, .. }) => {
+                Some(Frame::Chunk { bytes, remaining: 0 })
             }
-            (_, said) => Some(said),
+            (_, frame) => Some(frame),
         }
     }
 
@@ -141,8 +143,8 @@ impl Plant {
     }
 
     /// True for what comes to its client before what was said earlier.
-    pub fn overtakes(&self, said: &Said) -> bool {
-        let Said::Message(message) = said else { return false };
+    pub fn overtakes(&self, frame: &Frame) -> bool {
+        let Frame::Message(message) = frame else { return false };
         let is_progress = |response: WatchResponse| {
             !response.created && !response.canceled && response.events.is_empty() && response.watch_id == -1
         };

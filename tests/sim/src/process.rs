@@ -8,7 +8,7 @@ use self::driver::SimDriver;
 use crate::{
     boot::{self, Boot},
     plant::Plant,
-    rpc::{CallId, Said},
+    rpc::{CallId, Frame},
     schedule::{MS, Micros},
     stages::{CommitStage, Fault, LogStage, ReadStage},
 };
@@ -56,9 +56,9 @@ pub enum Effect {
     After(Micros, Due),
     Send(raftpb::Message),
     SendSnapshot(SnapshotJob),
-    Say(CallId, Said),
+    Transmit(CallId, Frame),
     /// An HTTP request to another member.
-    Ask(peer::Request),
+    PeerRequest(peer::Request),
     Respond(RequestId, HttpResponse),
     Notice(Notice),
     /// Always the last effect of a process.

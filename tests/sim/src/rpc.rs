@@ -70,7 +70,7 @@ impl Request {
 
 /// What a process says about a call.
 #[derive(Clone, Debug)]
-pub enum Said {
+pub enum Frame {
     /// The one message of an answer that is no stream.
     Reply(Bytes),
     /// A part of a long unary response, and the number of bytes that follow it.

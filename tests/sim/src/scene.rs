@@ -19,7 +19,7 @@ pub enum Actor {
 
 /// A machine as seen from outside.
 #[derive(Clone, Debug)]
-pub struct Seen {
+pub struct MachineView {
     pub member_id: u64,
     pub up: bool,
     pub leads: bool,
@@ -29,7 +29,7 @@ pub struct Seen {
     /// Of its store; 0 when it is down.
     pub revision: i64,
     /// Another number after each start.
-    pub life: u64,
+    pub incarnation: u64,
 }
 
 #[derive(Debug)]
@@ -40,7 +40,7 @@ pub enum Act {
         call: CallId,
         slot: usize,
         request: Request,
-        patience: Micros,
+        timeout: Micros,
     },
     /// A stream to a member begins, with its first request; it lasts until it is hung up or breaks.
     Open {
@@ -51,7 +51,7 @@ pub enum Act {
         needs_leader: bool,
     },
     /// A further request on a stream.
-    Say {
+    Transmit {
         call: CallId,
         request: Request,
     },
@@ -68,7 +68,7 @@ pub struct Scene<'a> {
     pub now: Micros,
     pub draw: &'a mut Rng,
     pub evidence: &'a mut Evidence,
-    pub slots: &'a [Seen],
+    pub slots: &'a [MachineView],
     /// Voters, as the leader says; 0 without one.
     pub voters: usize,
     /// Since when one member leads and no other believes that it does.
@@ -89,9 +89,9 @@ impl Scene<'_> {
         call_id(*self.calls_made)
     }
 
-    pub fn call(&mut self, slot: usize, request: Request, patience: Micros) -> CallId {
+    pub fn call(&mut self, slot: usize, request: Request, timeout: Micros) -> CallId {
         let call = self.new_call();
-        self.acts.push(Act::Call { call, slot, request, patience });
+        self.acts.push(Act::Call { call, slot, request, timeout });
         call
     }
 

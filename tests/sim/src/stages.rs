@@ -115,7 +115,7 @@ enum Work {
     Install(InstallJob),
     Defragment,
     /// The next piece of the file is rewritten.
-    GoOn,
+    DefragmentStep,
 }
 
 #[derive(Debug)]
@@ -169,7 +169,7 @@ impl CommitStage {
         }
         let defragments = self.committer.as_ref().is_some_and(Committer::is_defragmenting);
         let go_on = defragments && (self.queue.is_empty() || draw.percent(50));
-        let next = if go_on { Some(Work::GoOn) } else { self.queue.pop_front() };
+        let next = if go_on { Some(Work::DefragmentStep) } else { self.queue.pop_front() };
         let Some(work) = next else { return Ok(None) };
         self.running =
             Some(if draw.percent(50) { Commit::ToDo(work) } else { Commit::Done(self.work(work)?) });
@@ -205,7 +205,7 @@ impl CommitStage {
                 self.committer = Some(committer);
                 Ok(None)
             }
-            Work::GoOn => {
+            Work::DefragmentStep => {
                 committer.release();
                 let end = committer.go_on().map_err(|e| format!("defragment: {e}"))?;
                 self.committer = Some(committer);

@@ -2,10 +2,10 @@
 
 use crate::{
     evidence,
+    form::range_end,
     rpc::{CallId, Request},
     scene::{Act, Scene},
     schedule::{Micros, SECOND},
-    way::range_end,
 };
 use bytes::Bytes;
 use history::{
@@ -112,7 +112,9 @@ impl Watcher {
             let fresh = Watched { start: self.next, received: Vec::new(), ..self.watched.clone() };
             self.past.push(std::mem::replace(&mut self.watched, fresh));
         } else if response.canceled {
-            scene.evidence.blame(format!("{} is refused: {}", self.watched.name, response.cancel_reason));
+            scene
+                .evidence
+                .report_violation(format!("{} is refused: {}", self.watched.name, response.cancel_reason));
         } else if response.created {
             if self.next == 0 {
                 self.next = revision + 1;
@@ -132,5 +134,5 @@ impl Watcher {
 
 fn ask_progress(call: CallId, scene: &mut Scene<'_>) {
     let request = request(RequestUnion::ProgressRequest(pb::WatchProgressRequest {}));
-    scene.acts.push(Act::Say { call, request });
+    scene.acts.push(Act::Transmit { call, request });
 }

@@ -4,15 +4,15 @@
 //! same trace. It never lets a member see another one but through the network.
 
 mod actors;
-mod asks;
 mod calls;
 mod closing;
 mod duties;
+mod fault;
 mod machines;
+mod peer_requests;
 mod torn_commit;
-mod trouble;
 
-use self::{asks::Ask, calls::OpenCall};
+use self::{calls::OpenCall, peer_requests::PeerRequest};
 use crate::{
     client::Client,
     evidence::Evidence,
@@ -20,10 +20,10 @@ use crate::{
     machine::Machine,
     network::Network,
     operator::Operator,
-    plan::{Plan, Trouble},
+    plan::{FaultKind, Plan},
     plant::Bug,
     process::Due,
-    rpc::{CallId, Said},
+    rpc::{CallId, Frame},
     scene::Actor,
     schedule::{MS, Micros, SECOND, Schedule},
     trace::{Print, Trace},
@@ -44,7 +44,7 @@ const EVENTS_MAX: u64 = 3_000_000;
 enum Event {
     Due {
         slot: usize,
-        life: u64,
+        incarnation: u64,
         due: Due,
     },
     Message {
@@ -53,31 +53,31 @@ enum Event {
     },
     Snapshot {
         from: usize,
-        life: u64,
+        incarnation: u64,
         to: usize,
         transfer: Box<Transfer>,
     },
     /// From a client to a member.
-    Say {
+    Transmit {
         slot: usize,
         call: CallId,
         event: call::Event,
     },
     /// From a member to a client.
-    Said {
+    Frame {
         call: CallId,
-        said: Said,
+        frame: Frame,
     },
     GiveUp {
         call: CallId,
     },
     /// From one member to another, beside raft.
-    Asked {
+    PeerRequest {
         to: usize,
         id: RequestId,
         request: Box<Request>,
     },
-    Answered {
+    PeerResponse {
         id: RequestId,
         result: Result<Answer, RequestError>,
     },
@@ -85,21 +85,21 @@ enum Event {
     Start(usize),
     Stop {
         slot: usize,
-        life: u64,
+        incarnation: u64,
         crash: Crash,
         down: Micros,
     },
     SpaceFreed(usize),
     /// A machine can hear, but not be heard.
     Mute(usize),
-    Mend,
-    Trouble,
+    Heal,
+    Fault,
     Close,
 }
 
 /// The only member that believes to be the leader.
 #[derive(Clone, Copy, Debug)]
-struct Led {
+struct SoleLeader {
     by: usize,
     term: u64,
     since: Micros,
@@ -129,7 +129,7 @@ pub struct Report {
     pub streams_cut: u64,
     pub removals: u64,
     pub shutdowns: u64,
-    pub troubles: BTreeMap<Trouble, u64>,
+    pub faults: BTreeMap<FaultKind, u64>,
 }
 
 #[derive(Debug)]
@@ -152,10 +152,10 @@ pub struct World {
     methods: Vec<call::Method>,
     calls: BTreeMap<CallId, OpenCall>,
     calls_made: u64,
-    asks: BTreeMap<RequestId, Ask>,
-    asks_made: u64,
+    peer_requests: BTreeMap<RequestId, PeerRequest>,
+    peer_requests_made: u64,
     last_leader_term: u64,
-    led: Option<Led>,
+    led: Option<SoleLeader>,
     closing: bool,
     report: Report,
 }
@@ -168,11 +168,11 @@ pub fn run(seed: u64, bug: Option<Bug>, print: Print) -> Report {
         plan.provoke(bug);
     }
     let mut world = World::new(plan, bug, draw, Trace::new(print));
-    world.found();
+    world.bootstrap();
     if world.plan.tears_commit {
         world.tear_commit();
     }
-    world.live();
+    world.run_plan();
     world.close();
     world.finish()
 }
@@ -198,7 +198,7 @@ impl World {
             trace,
             machines: Vec::new(),
             cluster_id: 0,
-            network: Network::new(plan.weather),
+            network: Network::new(plan.link_quality),
             clients,
             watchers,
             keepers: (0..plan.keepers).map(|n| Keeper::new(n + 100)).collect(),
@@ -207,8 +207,8 @@ impl World {
             methods: api::table(),
             calls: BTreeMap::new(),
             calls_made: 0,
-            asks: BTreeMap::new(),
-            asks_made: 0,
+            peer_requests: BTreeMap::new(),
+            peer_requests_made: 0,
             last_leader_term: 0,
             led: None,
             closing: false,
@@ -219,15 +219,15 @@ impl World {
     }
 
     /// The first hours: processes start, clients come, trouble is on its way.
-    fn found(&mut self) {
-        let Plan { founders, clients, watchers, keepers, .. } = self.plan;
+    fn bootstrap(&mut self) {
+        let Plan { initial_members, clients, watchers, keepers, .. } = self.plan;
         self.trace.tell(
             0,
             format_args!(
-                "Members: {founders}. Clients: {clients} use keys, {watchers} watch, {keepers} hold leases."
+                "Members: {initial_members}. Clients: {clients} use keys, {watchers} watch, {keepers} hold leases."
             ),
         );
-        self.make_founders();
+        self.make_initial_members();
         for slot in 0..self.machines.len() {
             self.start(slot);
         }
@@ -242,11 +242,11 @@ impl World {
             self.schedule.at(wait, Event::Wake(Actor::Keeper(n)));
         }
         self.schedule.at(2 * SECOND, Event::Wake(Actor::Operator));
-        self.schedule.at(SECOND, Event::Trouble);
+        self.schedule.at(SECOND, Event::Fault);
     }
 
     /// Until the plan's end.
-    fn live(&mut self) {
+    fn run_plan(&mut self) {
         self.schedule.at(self.plan.duration, Event::Close);
         while !self.closing && self.evidence.violation().is_none() {
             self.step();
@@ -263,7 +263,7 @@ impl World {
                 match done(self) {
                     Ok(()) => return,
                     Err(missing) if self.now > end => {
-                        return self.evidence.blame(format!(
+                        return self.evidence.report_violation(format!(
                             "not {what}, {} s after all was mended: {missing}",
                             limit / SECOND
                         ));
@@ -277,10 +277,10 @@ impl World {
 
     fn step(&mut self) {
         if self.trace.steps() > EVENTS_MAX {
-            return self.evidence.blame("the simulation finds no end");
+            return self.evidence.report_violation("the simulation finds no end");
         }
         let Some((time, made, event)) = self.schedule.pop() else {
-            return self.evidence.blame("nothing will ever happen again");
+            return self.evidence.report_violation("nothing will ever happen again");
         };
         self.now = self.now.max(time);
         if let Some(until) = self.paused(&event) {
@@ -292,8 +292,8 @@ impl World {
     /// A process that stands still gets everything when it goes on.
     fn paused(&self, event: &Event) -> Option<Micros> {
         let slot = match event {
-            Event::Due { slot, .. } | Event::Say { slot, .. } => *slot,
-            Event::Message { to, .. } | Event::Snapshot { to, .. } | Event::Asked { to, .. } => *to,
+            Event::Due { slot, .. } | Event::Transmit { slot, .. } => *slot,
+            Event::Message { to, .. } | Event::Snapshot { to, .. } | Event::PeerRequest { to, .. } => *to,
             _ => return None,
         };
         let until = self.machines[slot].paused_until;
@@ -302,28 +302,30 @@ impl World {
 
     fn handle(&mut self, event: Event) {
         match event {
-            Event::Due { slot, life, due } => self.due(slot, life, due),
+            Event::Due { slot, incarnation, due } => self.due(slot, incarnation, due),
             Event::Message { to, message } => self.message(to, *message),
-            Event::Snapshot { from, life, to, transfer } => self.snapshot(from, life, to, *transfer),
-            Event::Say { slot, call, event } => self.hear(slot, call, event),
-            Event::Said { call, said } => self.said(call, said),
+            Event::Snapshot { from, incarnation, to, transfer } => {
+                self.snapshot(from, incarnation, to, *transfer)
+            }
+            Event::Transmit { slot, call, event } => self.deliver_to_member(slot, call, event),
+            Event::Frame { call, frame } => self.deliver_to_client(call, frame),
             Event::GiveUp { call } => self.give_up(call),
-            Event::Asked { to, id, request } => self.asked(to, id, *request),
-            Event::Answered { id, result } => self.ask_ended(id, result),
+            Event::PeerRequest { to, id, request } => self.deliver_peer_request(to, id, *request),
+            Event::PeerResponse { id, result } => self.end_peer_request(id, result),
             Event::Wake(actor) => self.wake(actor),
             Event::Start(slot) => self.start(slot),
-            Event::Stop { slot, life, crash, down } => {
-                if self.machines[slot].life == life {
+            Event::Stop { slot, incarnation, crash, down } => {
+                if self.machines[slot].incarnation == incarnation {
                     self.stop(slot, crash, Some(down));
                 }
             }
             Event::SpaceFreed(slot) => self.free_space(slot),
             Event::Mute(slot) => self.cut_off(slot, false, true),
-            Event::Mend => {
+            Event::Heal => {
                 self.trace.tell(self.now, format_args!("All links work again."));
-                self.network.mend();
+                self.network.heal();
             }
-            Event::Trouble => self.trouble(),
+            Event::Fault => self.fault(),
             Event::Close => self.closing = true,
         }
     }

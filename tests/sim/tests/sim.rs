@@ -1,6 +1,6 @@
 //! A few hundred seeds, some of them twice, and the proof that the simulation finds what it looks for.
 
-use sim::{Print, Report, plan::Trouble, plant::Bug, run};
+use sim::{Print, Report, plan::FaultKind, plant::Bug, run};
 use std::{collections::BTreeSet, panic, thread};
 
 /// Seeds of every run of the tests; `tests/sim/run.sh` runs many more.
@@ -46,8 +46,8 @@ fn no_seed_breaks_a_promise() {
     assert!(sum(|r| r.streams_cut) > 2, "streams end without a leader");
     assert!(sum(|r| r.removals) > 5, "removed members exit");
     assert!(sum(|r| r.shutdowns) > 10, "members shut down");
-    let troubles: BTreeSet<Trouble> = reports.iter().flat_map(|r| r.troubles.keys().copied()).collect();
-    assert_eq!(troubles, BTreeSet::from(Trouble::ALL), "every kind of trouble came");
+    let faults: BTreeSet<FaultKind> = reports.iter().flat_map(|r| r.faults.keys().copied()).collect();
+    assert_eq!(faults, BTreeSet::from(FaultKind::ALL), "every kind of trouble came");
 }
 
 #[test]

@@ -36,7 +36,7 @@ impl Batches {
     }
 
     /// Whether the committer is so far behind that no more should be proposed.
-    pub fn are_late(&self) -> bool {
+    pub fn is_backlogged(&self) -> bool {
         self.in_flight() >= IN_FLIGHT_PROPOSING
     }
 

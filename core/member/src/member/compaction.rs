@@ -4,6 +4,7 @@
 
 use super::Member;
 use crate::{
+    auto_compaction::AutoCompaction,
     outputs::{Notice, Outputs},
     reader::ReadJob,
 };
@@ -12,6 +13,7 @@ use state::{Reject, Reply};
 
 #[derive(Debug)]
 pub(super) struct Compaction {
+    pub auto: Option<AutoCompaction>,
     /// False once the state has said that nothing is left to do.
     active: bool,
     begun_ms: u64,
@@ -26,8 +28,9 @@ pub(super) struct Compaction {
 
 impl Compaction {
     /// One may have been cut short by the last stop.
-    pub fn new() -> Compaction {
+    pub fn new(auto: Option<AutoCompaction>) -> Compaction {
         Compaction {
+            auto,
             active: true,
             begun_ms: 0,
             wake_ms: 0,
@@ -69,7 +72,7 @@ impl Member {
         }
         self.compaction.needs_batch = None;
         let step = self.state.compaction_step();
-        self.times.compacted();
+        self.stats.times.compacted();
         self.compaction_stepped(&step, out);
     }
 
@@ -83,7 +86,7 @@ impl Member {
     /// The state was replaced: whoever waited is answered, and what the new one has queued begins.
     pub(super) fn restart_compaction(&mut self, out: &mut Outputs) {
         out.replies.append(&mut self.compaction.waiters);
-        self.compaction = Compaction::new();
+        self.compaction = Compaction::new(self.compaction.auto.take());
     }
 
     fn compaction_stepped(&mut self, step: &CompactionStep, out: &mut Outputs) {

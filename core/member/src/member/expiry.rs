@@ -2,7 +2,7 @@
 //!
 //! It never ends a lease itself: a revoke goes through the log, a few at a time.
 
-use super::{Member, own::Own};
+use super::{Member, internal::InternalProposal};
 use crate::{
     outputs::{Notice, Outputs},
     proposal::{Payload, Refused},
@@ -61,7 +61,7 @@ impl Member {
     /// A keep-alive; see [`Renewal`].
     pub fn renew(&mut self, lease: i64) -> Renewal {
         let renewal = self.expiry.deadlines.renew(self.state.leases(), lease, self.now_ms);
-        self.totals.leases_renewed += u64::from(matches!(renewal, Renewal::Renewed { .. }));
+        self.stats.totals.leases_renewed += u64::from(matches!(renewal, Renewal::Renewed { .. }));
         renewal
     }
 
@@ -81,18 +81,21 @@ impl Member {
     pub(super) fn expire_leases(&mut self, out: &mut Outputs) {
         if self.now_ms >= self.expiry.next_ms {
             self.expiry.next_ms = self.now_ms + INTERVAL_MS;
-            self.look_at_deadlines(out);
+            self.check_deadlines(out);
         }
         while self.expiry.has_more()
             && let Some(id) = self.expiry.to_revoke.pop_front()
         {
-            if self.propose_own(Own::Revoke, Payload::LeaseRevoke(&pb::LeaseRevokeRequest { id })) {
+            if self.propose_internal(
+                InternalProposal::Revoke,
+                Payload::LeaseRevoke(&pb::LeaseRevokeRequest { id }),
+            ) {
                 self.expiry.in_flight += 1;
             }
         }
     }
 
-    fn look_at_deadlines(&mut self, out: &mut Outputs) {
+    fn check_deadlines(&mut self, out: &mut Outputs) {
         let Expiry { deadlines, to_revoke, .. } = &mut self.expiry;
         if to_revoke.is_empty() {
             to_revoke.extend(deadlines.expired(self.now_ms));
@@ -107,7 +110,7 @@ impl Member {
                 .map(|(id, remaining_ttl)| pb::LeaseCheckpoint { id, remaining_ttl })
                 .collect();
             let request = pb::LeaseCheckpointRequest { checkpoints };
-            self.propose_own(Own::Checkpoint, Payload::LeaseCheckpoint(&request));
+            self.propose_internal(InternalProposal::Checkpoint, Payload::LeaseCheckpoint(&request));
         }
     }
 }

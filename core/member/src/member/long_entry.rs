@@ -47,7 +47,7 @@ impl LongEntry<'_> {
 pub struct RaftHalf<'a> {
     consensus: &'a mut Consensus,
     timeline: &'a mut Timeline,
-    later: &'a mut Turn,
+    deferred: &'a mut Turn,
 }
 
 impl RaftHalf<'_> {
@@ -91,33 +91,34 @@ impl RaftHalf<'_> {
             out.log.push(LogJob::Persist(job));
         }
         out.messages.extend(turn.messages.extract_if(.., |message| message.r#type() != MessageType::MsgSnap));
-        self.later.append(turn);
+        self.deferred.append(turn);
     }
 }
 
 impl Member {
     pub fn has_long_entry(&self) -> bool {
-        self.long_entry_next
+        self.queue.long_entry_next
     }
 
     /// The next entry, if it takes long: nothing is applied before [`Member::long_entry_applied`] has been told of it.
     pub fn take_long_entry(&mut self) -> Option<(LongEntry<'_>, RaftHalf<'_>)> {
-        if !self.long_entry_next {
+        if !self.queue.long_entry_next {
             return None;
         }
-        let entry = self.to_apply.pop_front()?;
+        let entry = self.queue.entries.pop_front()?;
         let context = self.context();
-        let Member { state, hub, consensus, timeline, later, .. } = self;
-        Some((LongEntry { state, hub, entry, context }, RaftHalf { consensus, timeline, later }))
+        let Member { state, watches, consensus, stats, queue, .. } = self;
+        let (hub, timeline, deferred) = (&mut watches.hub, &mut stats.timeline, &mut queue.deferred);
+        Some((LongEntry { state, hub, entry, context }, RaftHalf { consensus, timeline, deferred }))
     }
 
     /// The entry is applied.
     pub fn long_entry_applied(&mut self, done: LongEntryApplied, out: &mut Outputs) {
         let LongEntryApplied { entry, applied, changes } = done;
-        self.long_entry_next = false;
+        self.queue.long_entry_next = false;
         self.entry_applied(&entry, applied, changes, out);
-        let later = std::mem::take(&mut self.later);
-        self.take_turn(later, out);
+        let deferred = std::mem::take(&mut self.queue.deferred);
+        self.take_turn(deferred, out);
         self.applied_to(out);
     }
 }

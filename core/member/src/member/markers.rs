@@ -60,7 +60,7 @@ impl Member {
     /// Every `snapshot_entries` or `log_bytes_max`, or when it is forced, a disk snapshot: first the backend up to here, then the
     /// marker in the log.
     pub(super) fn maybe_snapshot(&mut self, out: &mut Outputs) {
-        let index = self.applied_index;
+        let index = self.queue.applied_index;
         if self.snapshots.installing() {
             return;
         }
@@ -113,7 +113,7 @@ impl Member {
     /// Of the log in memory, up to what is applied. Whatever lies before it ends where it begins.
     fn kept_bytes(&self) -> u64 {
         let node = self.consensus.node();
-        node.log_bytes(self.applied_index) - node.log_bytes(0)
+        node.log_bytes(self.queue.applied_index) - node.log_bytes(0)
     }
 
     fn trim_window(&mut self) {
@@ -126,10 +126,10 @@ impl Member {
             }
         }
         // Half of the bytes, so that it is not trimmed again at once.
-        let large = node.within(bytes_max / 2, self.applied_index);
-        let keep_from = self.applied_index.saturating_sub(entries).max(large);
-        self.markers.trimmed_at = self.applied_index;
-        let snapshot = self.snapshot_at(self.applied_index);
+        let large = node.within(bytes_max / 2, self.queue.applied_index);
+        let keep_from = self.queue.applied_index.saturating_sub(entries).max(large);
+        self.markers.trimmed_at = self.queue.applied_index;
+        let snapshot = self.snapshot_at(self.queue.applied_index);
         self.consensus.node_mut().compact(keep_from, &snapshot);
     }
 }

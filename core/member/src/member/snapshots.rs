@@ -69,7 +69,7 @@ impl Member {
         if self.snapshots.wanted.is_empty() || self.snapshots.installing() {
             return;
         }
-        let snapshot = self.snapshot_at(self.applied_index);
+        let snapshot = self.snapshot_at(self.queue.applied_index);
         let after_batch = self.force_commit(out);
         for mut message in std::mem::take(&mut self.snapshots.wanted) {
             message.snapshot = Some(snapshot.clone());
@@ -103,8 +103,7 @@ impl Member {
     pub(super) fn begin_install(&mut self, job: u64, snapshot: &raftpb::Snapshot) {
         let index = snapshot.metadata.as_ref().map_or(0, |m| m.index());
         let options = restart::of_snapshot(self.state.options(), snapshot);
-        self.to_apply.clear();
-        self.long_entry_next = false;
+        self.queue.discard_entries();
         self.markers.received();
         self.snapshots.received.push_back(Received { job, index, options, opening: false });
     }
@@ -123,12 +122,12 @@ impl Member {
     pub fn installed(&mut self, state: State, out: &mut Outputs) {
         let received = self.snapshots.received.pop_front().expect("a snapshot was being installed");
         let seen = self.state.revision();
-        self.totals.operations = self.operations();
+        self.stats.totals.operations = self.operations();
         self.state = state;
-        self.applied_index = received.index;
+        self.queue.applied_index = received.index;
         self.markers.installed(received.index, self.consensus.node().log_bytes(received.index));
         self.restart_compaction(out);
-        self.hub.fall_behind(seen);
+        self.watches.hub.fall_behind(seen);
         self.consensus.node_mut().applied(received.index);
         out.notices.push(Notice::SnapshotInstalled { index: received.index });
     }

@@ -3,7 +3,7 @@
 //!
 //! It never asks anybody itself: the shell does, and says what was answered.
 
-use super::{Member, own::Own};
+use super::{Member, internal::InternalProposal};
 use crate::{
     outputs::{Notice, Outputs},
     proposal::Payload,
@@ -36,7 +36,7 @@ pub(super) struct Versions {
 
 impl Versions {
     /// Something has changed: do not wait for the next look.
-    pub(super) fn look_now(&mut self) {
+    pub(super) fn check_now(&mut self) {
         self.next_ms = 0;
     }
 
@@ -62,8 +62,8 @@ impl Member {
         }
         let standing = self.consensus.standing();
         // A leader is through with its predecessors' entries once the first of its own term is applied.
-        let through = standing.role != Role::Leader || self.state.applied_term() == standing.term;
-        if standing.leader == 0 || !through {
+        let caught_up = standing.role != Role::Leader || self.state.applied_term() == standing.term;
+        if standing.leader == 0 || !caught_up {
             return;
         }
         // A new cluster's version is proposed just before the first name.
@@ -132,12 +132,14 @@ impl Member {
         let (name, client_urls) = (self.settings.name.clone(), self.settings.client_urls.clone());
         if v2 {
             let attributes = Attributes { name, client_urls };
-            self.propose_v2(Own::Publish, |id| RequestV2::attributes(id, member_id, &attributes));
+            self.propose_v2(InternalProposal::Publish, |id| {
+                RequestV2::attributes(id, member_id, &attributes)
+            });
         } else {
             let attributes = membershippb::Attributes { name, client_urls };
             let request =
                 membershippb::ClusterMemberAttrSetRequest { member_id, member_attributes: Some(attributes) };
-            self.propose_own(Own::Publish, Payload::MemberAttributes(&request));
+            self.propose_internal(InternalProposal::Publish, Payload::MemberAttributes(&request));
         }
     }
 
@@ -156,7 +158,7 @@ impl Member {
     /// The leader's decision, from what every member runs.
     fn decide_version(&mut self) {
         // A second decision from the same applied version could undo the one in flight, whose result triggers a new poll.
-        if self.own.values().any(|(own, _)| matches!(own, Own::ClusterVersion)) {
+        if self.proposer.internal.values().any(|(own, _)| matches!(own, InternalProposal::ClusterVersion)) {
             return;
         }
         let own = self.settings.member_id;
@@ -172,23 +174,23 @@ impl Member {
         if let Ok(Some(version)) = self.state.members().decide_version(&servers) {
             let ver = version.to_string();
             if self.speaks_v2() == Some(true) {
-                self.propose_v2(Own::ClusterVersion, |id| RequestV2::cluster_version(id, &ver));
+                self.propose_v2(InternalProposal::ClusterVersion, |id| RequestV2::cluster_version(id, &ver));
             } else {
                 let request = membershippb::ClusterVersionSetRequest { ver };
-                self.propose_own(Own::ClusterVersion, Payload::ClusterVersion(&request));
+                self.propose_internal(InternalProposal::ClusterVersion, Payload::ClusterVersion(&request));
             }
         } else if std::mem::take(&mut self.versions.may_end_downgrade)
             && self.state.members().downgrade_finished(&servers)
         {
             let request = membershippb::DowngradeInfoSetRequest { enabled: false, ver: String::new() };
-            self.propose_own(Own::DowngradeEnd, Payload::Downgrade(&request));
+            self.propose_internal(InternalProposal::DowngradeEnd, Payload::Downgrade(&request));
         }
     }
 
-    fn propose_v2(&mut self, own: Own, request: impl FnOnce(u64) -> RequestV2) {
-        let id = self.ids.draw();
+    fn propose_v2(&mut self, own: InternalProposal, request: impl FnOnce(u64) -> RequestV2) {
+        let id = self.proposer.ids.draw();
         if self.consensus.propose(id, request(id).encode_to_vec().into()) {
-            self.own.insert(id, (own, self.now_ms));
+            self.proposer.internal.insert(id, (own, self.now_ms));
         }
     }
 }

@@ -14,7 +14,7 @@ const INDEX_MAX: u64 = 1 << 62;
 
 /// Where the node stands that is to take a message.
 #[derive(Clone, Copy, Debug)]
-pub struct Place {
+pub struct LocalState {
     pub id: u64,
     pub term: u64,
     pub last_index: u64,
@@ -22,8 +22,8 @@ pub struct Place {
 }
 
 /// `Err` for a message that no member in order sends.
-pub fn check(message: &Message, place: &Place) -> Result<(), Refused> {
-    examine(message, place).map_err(|reason| unsound(message, reason))
+pub fn check(message: &Message, local: &LocalState) -> Result<(), Refused> {
+    examine(message, local).map_err(|reason| unsound(message, reason))
 }
 
 /// The same for a snapshot whose database is still to be looked at.
@@ -36,15 +36,15 @@ fn unsound(message: &Message, reason: &'static str) -> Refused {
     Refused::Unsound { kind: protobuf::ProtobufEnum::value(&message.msg_type), from: message.from, reason }
 }
 
-fn examine(message: &Message, place: &Place) -> Result<(), &'static str> {
+fn examine(message: &Message, local: &LocalState) -> Result<(), &'static str> {
     use MessageType as T;
     let kind = message.get_msg_type();
     // These carry no term, and may come back to who sent them by way of a member that led before.
     let forwarded = matches!(kind, T::MsgPropose | T::MsgReadIndex);
     ensure(message.from != 0, "no sender")?;
-    ensure(forwarded || message.from != place.id, "sent in this member's own name")?;
+    ensure(forwarded || message.from != local.id, "sent in this member's own name")?;
     ensure(forwarded == (message.term == 0), "a term where none belongs, or none where one does")?;
-    ensure(message.term <= place.term.saturating_add(TERMS_AHEAD_MAX), "a term out of reach")?;
+    ensure(message.term <= local.term.saturating_add(TERMS_AHEAD_MAX), "a term out of reach")?;
     ensure(message.index <= INDEX_MAX, "an index out of reach")?;
     match kind {
         T::MsgPropose => ensure(!message.entries.is_empty(), "nothing proposed"),
@@ -53,12 +53,12 @@ fn examine(message: &Message, place: &Place) -> Result<(), &'static str> {
             ensure(named, "a read without a name")
         }
         T::MsgAppend => examine_append(message),
-        T::MsgHeartbeat if message.term >= place.term => {
-            ensure(message.commit <= place.last_index, "more committed than this member's log holds")
+        T::MsgHeartbeat if message.term >= local.term => {
+            ensure(message.commit <= local.last_index, "more committed than this member's log holds")
         }
-        T::MsgAppendResponse if place.leads && message.term == place.term => {
+        T::MsgAppendResponse if local.leads && message.term == local.term => {
             let last = message.index.max(message.reject_hint);
-            ensure(last <= place.last_index, "more acknowledged than this leader's log holds")
+            ensure(last <= local.last_index, "more acknowledged than this leader's log holds")
         }
         T::MsgSnapshot => examine_snapshot(message.get_snapshot()),
         _ => Ok(()),
@@ -100,14 +100,14 @@ fn examine_snapshot(snapshot: &Snapshot) -> Result<(), &'static str> {
 mod tests {
     use super::*;
 
-    const PLACE: Place = Place { id: 1, term: 5, last_index: 20, leads: true };
+    const LOCAL: LocalState = LocalState { id: 1, term: 5, last_index: 20, leads: true };
 
     fn entry(index: u64, term: u64) -> Entry {
         Entry { index, term, data: b"x".as_slice().into(), ..Default::default() }
     }
 
     /// A message as members in order send it.
-    fn sound(kind: MessageType) -> Message {
+    fn valid(kind: MessageType) -> Message {
         let mut message = Message { msg_type: kind, from: 2, to: 1, term: 5, ..Default::default() };
         match kind {
             MessageType::MsgPropose | MessageType::MsgReadIndex => {
@@ -132,22 +132,22 @@ mod tests {
     }
 
     fn refused(kind: MessageType, spoil: impl FnOnce(&mut Message)) -> bool {
-        let mut message = sound(kind);
-        assert_eq!(check(&message, &PLACE), Ok(()), "{kind:?}");
+        let mut message = valid(kind);
+        assert_eq!(check(&message, &LOCAL), Ok(()), "{kind:?}");
         spoil(&mut message);
-        check(&message, &PLACE).is_err()
+        check(&message, &LOCAL).is_err()
     }
 
     #[test]
     fn each_rule_refuses_what_breaks_it_alone() {
         use MessageType as T;
         assert!(refused(T::MsgHeartbeat, |m| m.from = 0));
-        assert!(refused(T::MsgHeartbeat, |m| m.from = PLACE.id));
-        assert!(!refused(T::MsgPropose, |m| m.from = PLACE.id), "it may come back");
+        assert!(refused(T::MsgHeartbeat, |m| m.from = LOCAL.id));
+        assert!(!refused(T::MsgPropose, |m| m.from = LOCAL.id), "it may come back");
         assert!(refused(T::MsgPropose, |m| m.term = 5));
         assert!(refused(T::MsgHeartbeat, |m| m.term = 0));
-        assert!(refused(T::MsgHeartbeat, |m| m.term = PLACE.term + TERMS_AHEAD_MAX + 1));
-        assert!(!refused(T::MsgHeartbeat, |m| m.term = PLACE.term + TERMS_AHEAD_MAX));
+        assert!(refused(T::MsgHeartbeat, |m| m.term = LOCAL.term + TERMS_AHEAD_MAX + 1));
+        assert!(!refused(T::MsgHeartbeat, |m| m.term = LOCAL.term + TERMS_AHEAD_MAX));
         assert!(refused(T::MsgHeartbeat, |m| m.index = INDEX_MAX + 1));
         assert!(refused(T::MsgPropose, |m| m.set_entries(Vec::new().into())));
         assert!(refused(T::MsgReadIndex, |m| m.set_entries(vec![Entry::default()].into())));
@@ -156,10 +156,10 @@ mod tests {
         assert!(!refused(T::MsgHeartbeat, |m| (m.commit, m.term) = (21, 4)), "raft ignores it");
         for acknowledged in [|m: &mut Message| m.index = 21, |m: &mut Message| m.reject_hint = 21] {
             assert!(refused(T::MsgAppendResponse, acknowledged));
-            let mut message = sound(T::MsgAppendResponse);
+            let mut message = valid(T::MsgAppendResponse);
             acknowledged(&mut message);
-            assert_eq!(check(&message, &Place { leads: false, ..PLACE }), Ok(()), "nobody listens");
-            assert_eq!(check(&message, &Place { term: 6, ..PLACE }), Ok(()), "of an earlier term");
+            assert_eq!(check(&message, &LocalState { leads: false, ..LOCAL }), Ok(()), "nobody listens");
+            assert_eq!(check(&message, &LocalState { term: 6, ..LOCAL }), Ok(()), "of an earlier term");
         }
     }
 
@@ -188,7 +188,7 @@ mod tests {
         assert!(refused(|s| s.mut_conf_state().set_voters(Vec::new())));
         assert!(refused(|s| s.mut_conf_state().set_learners(vec![3])));
         assert!(refused(|s| s.mut_conf_state().set_learners(vec![0])));
-        let outside = convert::message_out(sound(MessageType::MsgSnapshot));
+        let outside = convert::message_out(valid(MessageType::MsgSnapshot));
         assert_eq!(check_snapshot(&outside), Ok(()));
         assert!(check_snapshot(&raftpb::Message { snapshot: None, ..outside }).is_err());
     }

@@ -30,7 +30,7 @@ fn number() -> impl Strategy<Value = Number> {
 }
 
 #[derive(Clone, Debug)]
-struct Said {
+struct MessageSpec {
     kind: i32,
     from: u64,
     /// Term, log term, index, commit, hint.
@@ -45,7 +45,7 @@ struct Said {
 #[derive(Clone, Debug)]
 enum Act {
     Tick(u8),
-    Say(Said),
+    Receive(MessageSpec),
     Propose,
     Change(i32, u64),
     Read,
@@ -57,7 +57,7 @@ enum Act {
     Report(u64, bool),
 }
 
-fn said() -> impl Strategy<Value = Said> {
+fn spec() -> impl Strategy<Value = MessageSpec> {
     // The usual step is to the next index in the same term.
     let entry = (
         prop::bool::weighted(0.2),
@@ -68,7 +68,7 @@ fn said() -> impl Strategy<Value = Said> {
     let numbers = [number(), number(), number(), number(), number()];
     let kind = prop_oneof![6 => 2..19i32, 1 => -1..25i32];
     (kind, 0..5u64, numbers, vec(entry, 0..4), any::<bool>(), ids(), ids()).prop_map(
-        |(kind, from, numbers, entries, reject, voters, learners)| Said {
+        |(kind, from, numbers, entries, reject, voters, learners)| MessageSpec {
             kind,
             from,
             numbers,
@@ -83,7 +83,7 @@ fn said() -> impl Strategy<Value = Said> {
 fn act() -> impl Strategy<Value = Act> {
     prop_oneof![
         3 => (1..25u8).prop_map(Act::Tick),
-        12 => said().prop_map(Act::Say),
+        12 => spec().prop_map(Act::Receive),
         2 => Just(Act::Propose),
         1 => (0..4i32, 0..5u64).prop_map(|(kind, id)| Act::Change(kind, id)),
         1 => Just(Act::Read),
@@ -95,7 +95,7 @@ fn act() -> impl Strategy<Value = Act> {
 }
 
 /// A node with a disk that takes its time.
-struct Victim {
+struct Harness {
     node: Node,
     jobs: VecDeque<Persist>,
     /// Committed and not applied.
@@ -107,8 +107,8 @@ struct Victim {
     received: Option<u64>,
 }
 
-impl Victim {
-    fn new(voters: Vec<u64>) -> Victim {
+impl Harness {
+    fn new(voters: Vec<u64>) -> Harness {
         let entry = |index| raftpb::Entry::new(raftpb::EntryType::EntryNormal, 1, index, Bytes::new());
         let log = NodeLog {
             hard_state: raftpb::HardState::new(1, 0, 2),
@@ -119,7 +119,7 @@ impl Victim {
         let conf_state = log.conf_state.clone();
         let config = NodeConfig { id: LOCAL, election_ticks: 10, pre_vote: true, seed: 3 };
         let node = Node::new(&config, log).unwrap();
-        Victim {
+        Harness {
             node,
             jobs: VecDeque::new(),
             committed: vec![],
@@ -141,11 +141,11 @@ impl Victim {
         }
     }
 
-    fn message(&self, said: &Said) -> raftpb::Message {
-        let [term, log_term, index, commit, hint] = said.numbers.map(|number| self.resolve(number));
-        let forwarded = [2, 15].contains(&said.kind);
+    fn message(&self, spec: &MessageSpec) -> raftpb::Message {
+        let [term, log_term, index, commit, hint] = spec.numbers.map(|number| self.resolve(number));
+        let forwarded = [2, 15].contains(&spec.kind);
         let (mut at, mut in_term) = (index, log_term);
-        let entries = said.entries.iter().map(|(change, index_step, term_step)| {
+        let entries = spec.entries.iter().map(|(change, index_step, term_step)| {
             at = at.saturating_add(*index_step);
             in_term = in_term.saturating_add(*term_step);
             let data = raftpb::ConfChange { node_id: Some(at % 5), ..Default::default() }.encode_to_vec();
@@ -157,21 +157,21 @@ impl Victim {
             )
         });
         let metadata = raftpb::SnapshotMetadata {
-            conf_state: Some(raftpb::ConfState::simple(said.voters.clone(), said.learners.clone())),
+            conf_state: Some(raftpb::ConfState::simple(spec.voters.clone(), spec.learners.clone())),
             index: Some(index),
             term: Some(log_term),
         };
         raftpb::Message {
-            r#type: Some(said.kind),
+            r#type: Some(spec.kind),
             to: Some(LOCAL),
-            from: Some(said.from),
+            from: Some(spec.from),
             term: Some(if forwarded && hint != 0 { 0 } else { term }),
             log_term: Some(log_term),
             index: Some(index),
             entries: entries.collect(),
             commit: Some(commit),
             snapshot: Some(raftpb::Snapshot { data: None, metadata: Some(metadata) }),
-            reject: Some(said.reject),
+            reject: Some(spec.reject),
             reject_hint: Some(hint),
             context: Some(Bytes::from(hint.to_be_bytes().to_vec())),
             ..Default::default()
@@ -181,8 +181,8 @@ impl Victim {
     fn act(&mut self, act: &Act) {
         match act {
             Act::Tick(times) => (0..*times).for_each(|_| self.node.tick()),
-            Act::Say(said) => {
-                let message = self.message(said);
+            Act::Receive(spec) => {
+                let message = self.message(spec);
                 // A refusal is as good an answer as any.
                 let _ = self.node.step(&message);
             }
@@ -270,14 +270,14 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(2000))]
     #[test]
     fn no_message_brings_a_node_down(alone in prop::bool::weighted(0.2), acts in vec(act(), 1..60)) {
-        let mut victim = Victim::new(if alone { vec![1] } else { vec![1, 2, 3] });
+        let mut harness = Harness::new(if alone { vec![1] } else { vec![1, 2, 3] });
         for act in &acts {
-            victim.act(act);
+            harness.act(act);
             // Several messages may come before the node's turn.
-            if !matches!(act, Act::Say(_)) {
-                victim.settle();
+            if !matches!(act, Act::Receive(_)) {
+                harness.settle();
             }
         }
-        victim.settle();
+        harness.settle();
     }
 }

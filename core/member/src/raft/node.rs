@@ -160,18 +160,18 @@ impl Node {
         if self.raw.raft.state != StateRole::Leader && !self.may_campaign() {
             return;
         }
-        self.probe_the_silent();
+        self.probe_inactive_peers();
         self.raw.tick();
         self.redraw_election_timeout();
         self.disk_ticks = if self.outstanding.is_empty() { 0 } else { self.disk_ticks + 1 };
         if self.disk_ticks >= self.election_ticks {
-            self.leave_to_another();
+            self.transfer_to_best_follower();
         }
     }
 
     /// Who has answered nothing for an election timeout is asked where he stands before he is sent more: hundreds of
     /// messages could be on their way to him otherwise, a megabyte each.
-    fn probe_the_silent(&mut self) {
+    fn probe_inactive_peers(&mut self) {
         let raft = &self.raw.raft;
         // The crate is about to forget whom it has heard since it looked last.
         if raft.state != StateRole::Leader || raft.election_elapsed + 1 < self.election_ticks {
@@ -184,7 +184,7 @@ impl Node {
 
     /// A leader whose disk hangs can answer no write, but its heartbeats would keep the others from electing one that can.
     /// (etcd's falls silent then.)
-    fn leave_to_another(&mut self) {
+    fn transfer_to_best_follower(&mut self) {
         let raft = &self.raw.raft;
         if raft.state != StateRole::Leader || raft.lead_transferee.is_some() {
             return;
@@ -226,7 +226,7 @@ impl Node {
     /// A message from a peer. Refused ones (and responses from unknown members) change nothing.
     pub fn step(&mut self, message: &raftpb::Message) -> Result<(), convert::Refused> {
         let mut message = convert::message_in(message)?;
-        guard::check(&message, &self.place())?;
+        guard::check(&message, &self.local_state())?;
         let ignored = match message.msg_type {
             eraftpb::MessageType::MsgAppendResponse => self.leads_as_removed(),
             eraftpb::MessageType::MsgReadIndex => self.mistakes_itself_for_sole_voter(),
@@ -271,9 +271,9 @@ impl Node {
         }
     }
 
-    fn place(&self) -> guard::Place {
+    fn local_state(&self) -> guard::LocalState {
         let raft = &self.raw.raft;
-        guard::Place {
+        guard::LocalState {
             id: raft.id,
             term: raft.term,
             last_index: raft.raft_log.last_index(),
@@ -394,13 +394,13 @@ impl Node {
                 Some(ReadIndex { context, index: state.index })
             })
             .collect();
-        let (mut promises, others): (Vec<_>, Vec<_>) =
-            ready.take_persisted_messages().into_iter().map(convert::message_out).partition(is_promise);
+        let (mut after_sync, others): (Vec<_>, Vec<_>) =
+            ready.take_persisted_messages().into_iter().map(convert::message_out).partition(needs_durability);
         // A sole voter leads before its term is durable. After a crash it would use that term again for other entries, and
         // a learner that had received the first ones would keep them.
         match self.is_term_durable(number) {
             true => output.messages.extend(as_leader),
-            false => promises.extend(as_leader),
+            false => after_sync.extend(as_leader),
         }
         output.messages.extend(others);
         let hard_state = ready.hs().map(convert::hard_state_out);
@@ -420,11 +420,11 @@ impl Node {
             if !self.leads_as_removed() {
                 self.raw.on_persist_ready(number);
             }
-            output.messages.extend(promises);
+            output.messages.extend(after_sync);
             return;
         }
-        if !promises.is_empty() {
-            self.held.push_back((number, promises));
+        if !after_sync.is_empty() {
+            self.held.push_back((number, after_sync));
         }
         self.outstanding.push_back(number);
         output.persist = Some(Persist {
@@ -560,7 +560,7 @@ impl Node {
 
 /// Whether a message promises what must be on disk: a vote, or entries. What it does not promise never waits for a
 /// disk: an answer to a heartbeat only says that no newer leader is known here, and a request asks.
-fn is_promise(message: &raftpb::Message) -> bool {
+fn needs_durability(message: &raftpb::Message) -> bool {
     use raftpb::MessageType as T;
     !matches!(message.r#type(), T::MsgHeartbeatResp | T::MsgReadIndex | T::MsgProp)
 }

@@ -9,7 +9,7 @@ use std::{collections::BTreeMap, fmt::Write};
 
 /// A part of the crate's words, and etcd's lines for them. `{name}` is a value of the record as it is, `{name:x}` an
 /// ID, `{name:m}` a kind of message, `{name:p}` peers, `{name:c}` a configuration.
-const WORDS: &[(&str, &[&str])] = &[
+const TRANSLATIONS: &[(&str, &[&str])] = &[
     (
         "newRaft",
         &["newRaft {raft_id:x} [peers: [{peers:p}], term: {term}, commit: {commit}, applied: {applied}, \
@@ -155,9 +155,9 @@ impl slog::Serializer for Values {
 }
 
 fn lines(text: &str, values: &Values) -> Vec<String> {
-    let known = WORDS.iter().find(|(part, _)| text.contains(part));
+    let known = TRANSLATIONS.iter().find(|(part, _)| text.contains(part));
     let filled = known.and_then(|(_, lines)| lines.iter().map(|line| fill(line, values)).collect());
-    filled.unwrap_or_else(|| vec![as_it_is(text, values)])
+    filled.unwrap_or_else(|| vec![untranslated(text, values)])
 }
 
 /// `None` if a value is missing.
@@ -182,7 +182,7 @@ fn fill(template: &str, Values(values): &Values) -> Option<String> {
     Some(line)
 }
 
-fn as_it_is(text: &str, Values(values): &Values) -> String {
+fn untranslated(text: &str, Values(values): &Values) -> String {
     let mut line = values.get("raft_id").map_or_else(String::new, |id| hex(id) + " ") + text;
     for (name, value) in values.iter().filter(|(name, value)| **name != "raft_id" && !text.contains(*value)) {
         write!(line, " {name}={value}").expect("writing to a String cannot fail");

@@ -12,7 +12,7 @@ const NAMES: [&str; 3] = ["a", "b", "c"];
 struct Cluster {
     worlds: Vec<World>,
     /// Hears nobody, and is not heard.
-    apart: Option<usize>,
+    isolated: Option<usize>,
     /// Snapshots are on their way for ever.
     snapshots_hang: bool,
     /// Members get no answer when they ask for each other's versions.
@@ -33,14 +33,14 @@ impl Cluster {
             World::open_among(&NAMES, place, disk, 0, bolt::Options::default(), change).unwrap()
         };
         let worlds = (0..NAMES.len()).map(open).collect();
-        Cluster { worlds, apart: None, snapshots_hang: false, versions_hang: false }
+        Cluster { worlds, isolated: None, snapshots_hang: false, versions_hang: false }
     }
 
     /// A heartbeat for everybody, and all it leads to.
     fn turn(&mut self) {
         self.worlds.iter_mut().for_each(World::turn);
         for _ in 0..TURNS_MAX {
-            if !self.talk().unwrap() {
+            if !self.deliver_messages().unwrap() {
                 return;
             }
         }
@@ -48,7 +48,7 @@ impl Cluster {
     }
 
     /// Whether there was anything to say.
-    fn talk(&mut self) -> Result<bool, Fault> {
+    fn deliver_messages(&mut self) -> Result<bool, Fault> {
         let messages: Vec<_> =
             self.worlds.iter_mut().flat_map(|world| mem::take(&mut world.messages)).collect();
         let snapshots: Vec<_> =
@@ -56,7 +56,7 @@ impl Cluster {
         let quiet = messages.is_empty() && snapshots.is_empty();
         for message in messages {
             let (from, to) = (self.place(message.from()), self.place(message.to()));
-            if self.apart != Some(from) && self.apart != Some(to) {
+            if self.isolated != Some(from) && self.isolated != Some(to) {
                 self.worlds[to].member.step(&message)?;
             }
         }
@@ -165,7 +165,7 @@ fn a_follower_writes_and_reads_what_is_newest() {
 
 /// The log no longer holds what it missed, so it gets the state; whoever watches there misses nothing.
 #[test]
-fn who_fell_behind_gets_the_state_and_goes_on() {
+fn a_lagging_follower_catches_up_from_a_snapshot() {
     const PUTS: usize = 100;
     let mut cluster = Cluster::start(|_, settings| settings.trim_entries = 30);
     let leader = cluster.leader();
@@ -173,9 +173,9 @@ fn who_fell_behind_gets_the_state_and_goes_on() {
     let (hub, revision) = (cluster.worlds[behind].member.hub_mut(), 1);
     hub.open(1);
     hub.create(1, from_the_first(revision), revision).unwrap();
-    cluster.apart = Some(behind);
+    cluster.isolated = Some(behind);
     (0..PUTS).for_each(|n| cluster.put(leader, &format!("k{n}")));
-    cluster.apart = None;
+    cluster.isolated = None;
     cluster.until(|c| c.revision(behind) == c.revision(leader));
     let installed = |notice: &Notice| matches!(notice, Notice::SnapshotInstalled { .. });
     assert!(cluster.worlds[behind].notices.iter().any(installed));
@@ -196,9 +196,9 @@ fn the_log_is_kept_for_a_snapshot_on_its_way_but_not_for_ever() {
         (settings.trim_entries, settings.log_bytes_max) = (30, BYTES_MAX as u64);
     });
     let leader = cluster.leader();
-    cluster.apart = Some((leader + 1) % NAMES.len());
+    cluster.isolated = Some((leader + 1) % NAMES.len());
     (0..100).for_each(|n| cluster.put(leader, &format!("k{n}")));
-    (cluster.apart, cluster.snapshots_hang) = (None, true);
+    (cluster.isolated, cluster.snapshots_hang) = (None, true);
     (0..NAMES.len()).for_each(|_| cluster.turn());
     let mut most = 0;
     for n in 0..1000 {
@@ -212,11 +212,11 @@ fn the_log_is_kept_for_a_snapshot_on_its_way_but_not_for_ever() {
 
 /// While an entry is applied aside, raft and the log go on.
 #[test]
-fn who_is_long_applying_an_entry_leads_on() {
+fn leadership_survives_a_long_entry() {
     let mut cluster = Cluster::start(|_, settings| settings.entry_keys_max = 5);
     let leader = cluster.leader();
     (0..10).for_each(|n| cluster.put(leader, &format!("k{n}")));
-    cluster.worlds[leader].holds_broad = true;
+    cluster.worlds[leader].defers_long_entries = true;
     let all = pb::DeleteRangeRequest { key: "k".into(), range_end: "l".into(), ..Default::default() };
     let id = cluster.worlds[leader].member.propose(Payload::DeleteRange(&all.encode_to_vec())).unwrap();
     cluster.until(|c| c.worlds[leader].member.has_long_entry());
@@ -264,19 +264,19 @@ fn a_snapshot_takes_the_place_of_an_entry_that_takes_long() {
     let leader = cluster.leader();
     let behind = (leader + 1) % NAMES.len();
     (0..10).for_each(|n| cluster.put(leader, &format!("k{n}")));
-    cluster.worlds[behind].holds_broad = true;
+    cluster.worlds[behind].defers_long_entries = true;
     let all = pb::DeleteRangeRequest { key: "k".into(), range_end: "l".into(), ..Default::default() };
     cluster.worlds[leader].member.propose(Payload::DeleteRange(&all.encode_to_vec())).unwrap();
     cluster.until(|c| c.worlds[behind].member.has_long_entry());
-    cluster.apart = Some(behind);
+    cluster.isolated = Some(behind);
     (0..100).for_each(|n| cluster.put(leader, &format!("other{n}")));
-    cluster.apart = None;
+    cluster.isolated = None;
     cluster.until(|c| c.revision(behind) == c.revision(leader));
     cluster.put(behind, "later");
 }
 
 #[test]
-fn who_leads_keeps_the_leases() {
+fn only_the_leader_tracks_lease_deadlines() {
     let mut cluster = Cluster::start(|_, _| {});
     let before = cluster.leader();
     let next = (before + 1) % NAMES.len();
@@ -300,12 +300,12 @@ fn who_leads_keeps_the_leases() {
 fn a_change_of_leader_cuts_reads_off() {
     let mut cluster = Cluster::start(|_, _| {});
     let before = cluster.leader();
-    cluster.apart = Some(before);
+    cluster.isolated = Some(before);
     cluster.worlds[before].member.read(9);
     cluster.until(|c| {
         c.worlds.iter().enumerate().any(|(at, w)| at != before && w.member.consensus().is_leader())
     });
-    cluster.apart = None;
+    cluster.isolated = None;
     cluster.until(|c| c.worlds[before].cut_off == [9]);
     assert!(cluster.worlds[before].readable.is_empty());
     assert_eq!(cluster.worlds[before].member.totals().reads_cut_off, 1);
@@ -364,21 +364,21 @@ fn a_member_is_removed_by_its_configuration() {
 
 /// Without a leader a proposal waits; who has gone by then is not served.
 #[test]
-fn what_nobody_waits_for_any_more_is_forgotten() {
+fn cancelled_requests_are_dropped() {
     let mut cluster = Cluster::start(|_, _| {});
-    let apart = (cluster.leader() + 1) % NAMES.len();
-    cluster.apart = Some(apart);
-    cluster.until(|c| c.worlds[apart].member.consensus().standing().leader == 0);
+    let isolated = (cluster.leader() + 1) % NAMES.len();
+    cluster.isolated = Some(isolated);
+    cluster.until(|c| c.worlds[isolated].member.consensus().standing().leader == 0);
     let put = |key: &str| pb::PutRequest { key: key.to_owned().into(), ..Default::default() }.encode_to_vec();
-    let member = &mut cluster.worlds[apart].member;
+    let member = &mut cluster.worlds[isolated].member;
     let [gone, stays] = ["gone", "stays"].map(|key| member.propose(Payload::Put(&put(key))).unwrap());
     [1, 2].into_iter().for_each(|token| member.read(token));
     member.forget(|token| token == 1, |id| id == gone);
-    cluster.apart = None;
-    cluster.until(|c| c.worlds[apart].replies.iter().any(|(id, _)| *id == stays));
-    cluster.until(|c| !c.worlds[apart].readable.is_empty());
-    assert_eq!(cluster.worlds[apart].readable, [2]);
-    assert_eq!(cluster.worlds[apart].member.state().mvcc().keys_live(), 1);
+    cluster.isolated = None;
+    cluster.until(|c| c.worlds[isolated].replies.iter().any(|(id, _)| *id == stays));
+    cluster.until(|c| !c.worlds[isolated].readable.is_empty());
+    assert_eq!(cluster.worlds[isolated].readable, [2]);
+    assert_eq!(cluster.worlds[isolated].member.state().mvcc().keys_live(), 1);
 }
 
 /// The leader stalls for some heartbeats, while a follower's proposal waits in its socket. Returns whether it still leads.
@@ -426,14 +426,14 @@ fn a_replaced_leader_does_not_forward_its_expiries() {
     let grant = pb::LeaseGrantRequest { id: 7, ttl: 600 };
     cluster.worlds[old].member.propose(Payload::LeaseGrant(&grant)).unwrap();
     cluster.put(old, "after the grant");
-    cluster.apart = Some(old);
+    cluster.isolated = Some(old);
     cluster.worlds[old].now_ms += 700_000;
     cluster
         .until(|c| c.worlds[old].notices.iter().any(|notice| matches!(notice, Notice::LeasesExpired { .. })));
     cluster.until(|c| {
         (0..NAMES.len()).any(|place| place != old && c.worlds[place].member.consensus().is_leader())
     });
-    cluster.apart = None;
+    cluster.isolated = None;
     cluster.until(|c| !c.worlds[old].member.consensus().is_leader());
     cluster.put(old, "after the change of leader");
     assert!(cluster.worlds[cluster.leader()].member.remaining(7).is_some());
@@ -450,7 +450,7 @@ fn a_removed_leader_confirms_no_read_by_itself() {
         cluster.worlds[leader].member.propose_change(remove).unwrap();
         cluster.until(|c| c.worlds[leader].member.state().members().is_removed(id));
     }
-    cluster.apart = Some(leader);
+    cluster.isolated = Some(leader);
     cluster.worlds[leader].member.read(7);
     cluster.until(|c| !c.worlds[leader].member.consensus().is_leader());
     assert_eq!(

@@ -45,7 +45,7 @@ fn it_says_when_the_next_slice_is_due() -> Result<(), Fault> {
 
 /// Whatever has come together: a turn takes its part, and asks to be called again for the rest.
 #[test]
-fn what_one_turn_leaves_has_the_next_at_once() -> Result<(), Fault> {
+fn leftover_work_wakes_the_member_at_once() -> Result<(), Fault> {
     let mut world = World::start(Arc::new(SimDisk::new()), 0);
     let put = pb::PutRequest { key: "k".into(), ..Default::default() }.encode_to_vec();
     for token in 0..PUTS as u64 {

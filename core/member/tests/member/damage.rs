@@ -89,7 +89,7 @@ proptest! {
 
     /// Pages have no checksum, so a wrong value can be served; but nothing panics.
     #[test]
-    fn a_damaged_database_panics_nobody(file: Index, at: Index, damage in damages()) {
+    fn a_damaged_database_causes_no_panic(file: Index, at: Index, damage in damages()) {
         let disk = WHOLE.fork();
         let snaps = files(&disk, &layout().snap_dir);
         harm(&disk, &snaps[file.index(snaps.len())], at, damage);

@@ -68,7 +68,7 @@ struct World {
     installs: Vec<InstallJob>,
     asks_versions: bool,
     /// Entries that look at many keys are left to the test.
-    holds_broad: bool,
+    defers_long_entries: bool,
     /// The greatest number of entries one turn proposed.
     entries_per_turn_max: usize,
     /// Where the log began when the member started.
@@ -80,6 +80,32 @@ fn layout() -> Layout {
         wal_dir: PathBuf::from("d/member/wal"),
         snap_dir: PathBuf::from("d/member/snap"),
         segment_bytes: SEGMENT_BYTES,
+    }
+}
+
+fn default_settings(member_id: u64, cluster_id: u64, name: &str) -> Settings {
+    Settings {
+        member_id,
+        cluster_id,
+        name: name.into(),
+        client_urls: vec![format!("http://{name}.example:2379")],
+        election_ms: 1000,
+        request_timeout_ms: 7000,
+        snapshot_entries: 50,
+        catchup_entries: 20,
+        trim_entries: 1000,
+        log_bytes_max: 64 << 20,
+        quota_bytes: None,
+        request_bytes_max: 1 << 20,
+        compaction_pause_ms: 10,
+        batch_interval_ms: 100,
+        batch_changes_max: backend::BATCH_CHANGES_MAX,
+        downgrade_check_ms: Some(5000),
+        entry_keys_max: usize::MAX,
+        revokes_go_first: false,
+        release: state::version::SERVER,
+        lease_timing: state::lease::Timing::default(),
+        free_bytes_min: u64::MAX,
     }
 }
 
@@ -133,29 +159,7 @@ impl World {
         let index = opened.log.index;
         let consensus =
             Consensus::new(Node::new(&config, opened.log)?, RequestIds::new(opened.member_id, now_ms));
-        let mut settings = Settings {
-            member_id: opened.member_id,
-            cluster_id: opened.cluster_id,
-            name: names[place].into(),
-            client_urls: vec![format!("http://{}.example:2379", names[place])],
-            election_ms: 1000,
-            request_timeout_ms: 7000,
-            snapshot_entries: 50,
-            catchup_entries: 20,
-            trim_entries: 1000,
-            log_bytes_max: 64 << 20,
-            quota_bytes: None,
-            request_bytes_max: 1 << 20,
-            compaction_pause_ms: 10,
-            batch_interval_ms: 100,
-            batch_changes_max: backend::BATCH_CHANGES_MAX,
-            downgrade_check_ms: Some(5000),
-            entry_keys_max: usize::MAX,
-            revokes_go_first: false,
-            release: state::version::SERVER,
-            lease_timing: state::lease::Timing::default(),
-            free_bytes_min: u64::MAX,
-        };
+        let mut settings = default_settings(opened.member_id, opened.cluster_id, names[place]);
         change(&mut settings);
         Ok(World {
             member: Member::new(
@@ -178,7 +182,7 @@ impl World {
             messages: Vec::new(),
             snapshots: Vec::new(),
             installs: Vec::new(),
-            holds_broad: false,
+            defers_long_entries: false,
             asks_versions: false,
             entries_per_turn_max: 0,
             snapshot_index: index,
@@ -240,7 +244,7 @@ impl World {
 
     fn member_turn(&mut self, out: &mut Outputs) -> Result<(), Fault> {
         self.member.turn(self.now_ms, out)?;
-        if !self.holds_broad
+        if !self.defers_long_entries
             && let Some((entry, _)) = self.member.take_long_entry()
         {
             let applied = entry.apply()?;

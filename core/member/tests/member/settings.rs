@@ -141,7 +141,7 @@ fn the_log_is_short_in_bytes_too() {
 }
 
 #[test]
-fn a_downgrade_ends_only_if_somebody_looks() {
+fn a_downgrade_ends_only_if_checks_are_enabled() {
     for (downgrade_check_ms, ends) in [(Some(300), true), (None, false)] {
         let mut world = started(|settings| {
             settings.downgrade_check_ms = downgrade_check_ms;

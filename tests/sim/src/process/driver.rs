@@ -4,7 +4,7 @@
 //! inputs until a long entry runs, or until the next turn.
 
 use super::{Cx, Due, Effect, Host};
-use crate::{rpc::Said, schedule::MS};
+use crate::{rpc::Frame, schedule::MS};
 use bytes::Bytes;
 use call::{Outbox, Word};
 use member::{LongEntry, LongEntryApplied, Member, Notice, raft::Refused};
@@ -52,7 +52,7 @@ impl Driver for SimDriver<'_, '_> {
             Output::Purge => cx.after(MS, Due::Purge),
             Output::Messages(messages) => cx.effects.extend(messages.into_iter().map(Effect::Send)),
             Output::Snapshot(job) => cx.effects.push(Effect::SendSnapshot(job)),
-            Output::Request(request) => cx.effects.push(Effect::Ask(cx.plant.request(request))),
+            Output::Request(request) => cx.effects.push(Effect::PeerRequest(cx.plant.request(request))),
             Output::Response(id, response) => cx.effects.push(Effect::Respond(id, response)),
             // A leader that lags in applying may not know the proposing member yet. That member proposes again.
             Output::MessageRefused(Refused::Proposal { .. }) => {}
@@ -67,15 +67,15 @@ impl Driver for SimDriver<'_, '_> {
     fn deliver(&mut self, outbox: &mut Outbox) {
         outbox.batches_mut()[0].drain(|call, word, message| {
             let message = Bytes::copy_from_slice(message);
-            let said = match word {
-                Word::Reply { .. } => Said::Reply(message),
-                Word::Piece { remaining, .. } => Said::Chunk { bytes: message, remaining },
-                Word::Message { .. } => Said::Message(message),
-                Word::Finish => Said::Finish,
-                Word::Fail(status) => Said::Fail(*status),
+            let frame = match word {
+                Word::Reply { .. } => Frame::Reply(message),
+                Word::Piece { remaining, .. } => Frame::Chunk { bytes: message, remaining },
+                Word::Message { .. } => Frame::Message(message),
+                Word::Finish => Frame::Finish,
+                Word::Fail(status) => Frame::Fail(*status),
                 http => unreachable!("no client asked for {http:?}"),
             };
-            self.cx.effects.extend(self.cx.plant.said(said).map(|said| Effect::Say(call, said)));
+            self.cx.effects.extend(self.cx.plant.frame(frame).map(|frame| Effect::Transmit(call, frame)));
         });
     }
 

@@ -3,7 +3,7 @@
 use super::{Event, World};
 use crate::{
     rpc::{CallId, Response},
-    scene::{Act, Actor, Scene, Seen},
+    scene::{Act, Actor, MachineView, Scene},
 };
 use bytes::Bytes;
 use member::raft::Role;
@@ -11,12 +11,12 @@ use proto::{Message, etcdserverpb::WatchResponse};
 
 impl World {
     /// The machines as a client sees them.
-    fn seen(&self) -> Vec<Seen> {
+    fn seen(&self) -> Vec<MachineView> {
         let seen = self.machines.iter().map(|machine| {
             let member = machine.process.as_ref().map(|process| process.member());
             let standing = member.map(|member| member.consensus().standing());
             let own = member.and_then(|member| member.state().members().get(machine.member_id));
-            Seen {
+            MachineView {
                 member_id: machine.member_id,
                 up: own.is_some(),
                 leads: standing.is_some_and(|standing| standing.role == Role::Leader),
@@ -24,7 +24,7 @@ impl World {
                     .is_some_and(|s| s.role == Role::Leader && s.term == self.last_leader_term),
                 learner: own.is_some_and(|own| own.is_learner),
                 revision: member.map_or(0, |member| member.state().revision()),
-                life: machine.life,
+                incarnation: machine.incarnation,
             }
         });
         seen.collect()
@@ -89,11 +89,11 @@ impl World {
     fn act(&mut self, actor: Actor, act: Act) {
         match act {
             Act::Wake(after) => self.schedule.at(self.now + after, Event::Wake(actor)),
-            Act::Call { call, slot, request, patience } => self.call(actor, call, slot, &request, patience),
+            Act::Call { call, slot, request, timeout } => self.call(actor, call, slot, &request, timeout),
             Act::Open { call, slot, request, needs_leader } => {
                 self.open(actor, call, slot, &request, needs_leader);
             }
-            Act::Say { call, request } => self.request(call, &request),
+            Act::Transmit { call, request } => self.request(call, &request),
             Act::Read { call, reads } => self.set_reading(call, reads),
             Act::HangUp(call) => self.hang_up(call),
         }

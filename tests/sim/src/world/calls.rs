@@ -6,7 +6,7 @@
 use super::{Event, World};
 use crate::{
     boot::BACKLOG_BYTES_MAX,
-    rpc::{CallId, Request, Response, Said, call_id},
+    rpc::{CallId, Frame, Request, Response, call_id},
     scene::Actor,
     schedule::{MS, Micros},
 };
@@ -27,12 +27,12 @@ pub(super) struct OpenCall {
     /// The process has heard of it.
     reached: bool,
     /// When the last word arrives at the member, and at the client.
-    last_there: Micros,
-    last_here: Micros,
+    last_at_member: Micros,
+    last_at_client: Micros,
     /// The answer's messages so far, for those who want it whole.
     messages: Vec<Bytes>,
     /// What has come and is not read; `None` while the client reads.
-    unread: Option<VecDeque<Said>>,
+    unread: Option<VecDeque<Frame>>,
     /// Bytes read that the member has not been told of.
     taken: usize,
     /// Set for the clients of keys, which retry as clientv3 does.
@@ -65,8 +65,8 @@ impl World {
             actor,
             slot,
             reached: false,
-            last_there: 0,
-            last_here: 0,
+            last_at_member: 0,
+            last_at_client: 0,
             messages: Vec::new(),
             unread: None,
             taken: 0,
@@ -82,33 +82,26 @@ impl World {
     }
 
     /// A call whose client waits so long for the whole answer.
-    pub(super) fn call(
-        &mut self,
-        actor: Actor,
-        id: CallId,
-        slot: usize,
-        request: &Request,
-        patience: Micros,
-    ) {
+    pub(super) fn call(&mut self, actor: Actor, id: CallId, slot: usize, request: &Request, timeout: Micros) {
         self.trace.step(self.now, &[11, slot as u64, id.connection], || {
             format!("call {} to m{slot}: {request:?}", id.connection)
         });
         self.open_call(actor, id, slot);
-        let deadline = self.now + patience;
+        let deadline = self.now + timeout;
         if let (Actor::Client(_), Some(open)) = (actor, self.calls.get_mut(&id)) {
             open.attempt = Some(Attempt { first: id, number: 1, request: request.clone(), deadline });
         }
         self.schedule.at(deadline, Event::GiveUp { call: id });
         let told = self.draw.percent(50);
         let metadata =
-            Metadata { timeout: told.then(|| Duration::from_micros(patience)), ..Metadata::default() };
+            Metadata { timeout: told.then(|| Duration::from_micros(timeout)), ..Metadata::default() };
         let (method, body) = (self.method(request.path()), request.body());
         if self.methods[method].client_stream {
-            self.say(id, call::Event::Open { id, method, metadata });
-            self.say(id, call::Event::Message { id, body });
-            self.say(id, call::Event::HalfClose { id });
+            self.send_to_member(id, call::Event::Open { id, method, metadata });
+            self.send_to_member(id, call::Event::Message { id, body });
+            self.send_to_member(id, call::Event::HalfClose { id });
         } else {
-            self.say(id, call::Event::Call { id, method, metadata, body });
+            self.send_to_member(id, call::Event::Call { id, method, metadata, body });
         }
     }
 
@@ -127,7 +120,7 @@ impl World {
         }
         let headers = if needs_leader { vec![("hasleader".into(), "true".into())] } else { Vec::new() };
         let method = self.method(request.path());
-        self.say(
+        self.send_to_member(
             id,
             call::Event::Open {
                 id,
@@ -142,25 +135,25 @@ impl World {
     pub(super) fn request(&mut self, id: CallId, request: &Request) {
         self.trace
             .step(self.now, &[14, id.connection], || format!("call {} goes on: {request:?}", id.connection));
-        self.say(id, call::Event::Message { id, body: request.body() });
+        self.send_to_member(id, call::Event::Message { id, body: request.body() });
     }
 
     /// The client says something.
-    fn say(&mut self, call: CallId, event: call::Event) {
+    fn send_to_member(&mut self, call: CallId, event: call::Event) {
         let Some(open) = self.calls.get_mut(&call) else { return };
-        open.last_there = (open.last_there + 1).max(self.now + self.draw.between(50, 2 * MS));
-        self.schedule.at(open.last_there, Event::Say { slot: open.slot, call, event });
+        open.last_at_member = (open.last_at_member + 1).max(self.now + self.draw.between(50, 2 * MS));
+        self.schedule.at(open.last_at_member, Event::Transmit { slot: open.slot, call, event });
     }
 
     /// What a client said has arrived. A process that is gone, or another one that knows nothing of the call, does
     /// nothing with what follows its begin.
-    pub(super) fn hear(&mut self, slot: usize, call: CallId, event: call::Event) {
+    pub(super) fn deliver_to_member(&mut self, slot: usize, call: CallId, event: call::Event) {
         let begins = matches!(event, call::Event::Call { .. } | call::Event::Open { .. });
         if self.machines[slot].process.is_none() {
             if begins {
                 let refused =
                     Status { code: call::code::UNAVAILABLE, message: "connection refused".to_owned() };
-                self.answer(slot, call, Said::Fail(refused));
+                self.answer(slot, call, Frame::Fail(refused));
             }
             return;
         }
@@ -171,9 +164,9 @@ impl World {
     }
 
     /// The process on `slot` says something.
-    pub(super) fn answer(&mut self, slot: usize, call: CallId, said: Said) {
+    pub(super) fn answer(&mut self, slot: usize, call: CallId, frame: Frame) {
         let Some(open) = self.calls.get_mut(&call) else { return };
-        if matches!(said, Said::Fail(_))
+        if matches!(frame, Frame::Fail(_))
             && let Some(since) = open.requires_leader_since.take()
         {
             // A stream that ends sooner was refused at its start.
@@ -181,19 +174,19 @@ impl World {
         }
         let longest = if matches!(open.actor, Actor::Watcher(_)) { 20 * MS } else { 2 * MS };
         let mut at = self.now + self.draw.between(50, longest);
-        if !self.machines[slot].plant.overtakes(&said) {
-            at = at.max(open.last_here + 1);
-            open.last_here = at;
+        if !self.machines[slot].plant.overtakes(&frame) {
+            at = at.max(open.last_at_client + 1);
+            open.last_at_client = at;
         }
-        self.schedule.at(at, Event::Said { call, said });
+        self.schedule.at(at, Event::Frame { call, frame });
     }
 
     /// What a process said has arrived.
-    pub(super) fn said(&mut self, call: CallId, said: Said) {
+    pub(super) fn deliver_to_client(&mut self, call: CallId, frame: Frame) {
         let Some(open) = self.calls.get_mut(&call) else { return };
         match &mut open.unread {
-            Some(unread) if !matches!(said, Said::Broken) => unread.push_back(said),
-            _ => self.read(call, said),
+            Some(unread) if !matches!(frame, Frame::Broken) => unread.push_back(frame),
+            _ => self.read(call, frame),
         }
     }
 
@@ -204,19 +197,19 @@ impl World {
             open.unread.get_or_insert_default();
             return;
         }
-        for said in open.unread.take().into_iter().flatten() {
-            self.read(call, said);
+        for frame in open.unread.take().into_iter().flatten() {
+            self.read(call, frame);
         }
     }
 
-    fn read(&mut self, call: CallId, said: Said) {
+    fn read(&mut self, call: CallId, frame: Frame) {
         let Some(open) = self.calls.get_mut(&call) else { return };
-        match said {
-            Said::Reply(message) => {
+        match frame {
+            Frame::Reply(message) => {
                 open.messages.push(message);
                 self.end(call, None);
             }
-            Said::Message(message) => {
+            Frame::Message(message) => {
                 open.taken += message.len();
                 let bytes = open.taken;
                 if let Actor::Watcher(n) = open.actor {
@@ -228,23 +221,24 @@ impl World {
                     && let Some(open) = self.calls.get_mut(&call)
                 {
                     open.taken = 0;
-                    self.say(call, call::Event::Taken { id: call, bytes });
+                    self.send_to_member(call, call::Event::Taken { id: call, bytes });
                 }
             }
-            Said::Chunk { bytes, remaining } => {
+            Frame::Chunk { bytes, remaining } => {
                 if open
                     .announced
                     .replace(remaining)
                     .is_some_and(|announced| announced != bytes.len() + remaining)
                 {
-                    self.evidence.blame("the chunks of a response do not have the announced length");
+                    self.evidence
+                        .report_violation("the chunks of a response do not have the announced length");
                 }
                 self.report.chunked_responses += u64::from(remaining == 0);
-                self.read(call, if remaining == 0 { Said::Reply(bytes) } else { Said::Message(bytes) });
+                self.read(call, if remaining == 0 { Frame::Reply(bytes) } else { Frame::Message(bytes) });
             }
-            Said::Finish => self.end(call, None),
-            Said::Fail(status) => self.retry_or_end(call, status),
-            Said::Broken => self.end(call, Some(Response::Lost)),
+            Frame::Finish => self.end(call, None),
+            Frame::Fail(status) => self.retry_or_end(call, status),
+            Frame::Broken => self.end(call, Some(Response::Lost)),
         }
     }
 
@@ -282,14 +276,14 @@ impl World {
     /// The client has waited long enough.
     pub(super) fn give_up(&mut self, call: CallId) {
         if self.calls.contains_key(&call) {
-            self.say(call, call::Event::Gone { id: call });
+            self.send_to_member(call, call::Event::Gone { id: call });
             self.end(call, Some(Response::Lost));
         }
     }
 
     /// The client ends a stream.
     pub(super) fn hang_up(&mut self, call: CallId) {
-        self.say(call, call::Event::Gone { id: call });
+        self.send_to_member(call, call::Event::Gone { id: call });
         self.calls.remove(&call);
     }
 
@@ -299,7 +293,7 @@ impl World {
         let broken: Vec<CallId> = broken.map(|(call, _)| *call).collect();
         for call in broken {
             let at = self.now + self.draw.between(1, 100) * MS;
-            self.schedule.at(at, Event::Said { call, said: Said::Broken });
+            self.schedule.at(at, Event::Frame { call, frame: Frame::Broken });
         }
     }
 }

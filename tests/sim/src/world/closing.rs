@@ -1,21 +1,21 @@
 //! The end of a simulation: everything is mended, the cluster must come to rest, and all that is known is judged.
 
 use super::World;
-use crate::{network::Weather, scene::Actor, schedule::SECOND};
+use crate::{network::LinkQuality, scene::Actor, schedule::SECOND};
 use disk::sim::Crash;
 use history::{lease, linear, lock, order, watch};
 use mvcc::HashJob;
 
 /// How long a cluster may take to come to rest: several elections, leases that run out, retries.
-const REST: u64 = 60 * SECOND;
+const RECOVERY_TIMEOUT: u64 = 60 * SECOND;
 
 /// Steps for the search for an order that uses no history.
 const SEARCH_STEPS_MAX: u64 = 100_000;
 
 impl World {
     pub(super) fn close(&mut self) {
-        self.mend_everything();
-        self.until(REST, "at rest", World::at_rest);
+        self.heal_everything();
+        self.until(RECOVERY_TIMEOUT, "at rest", World::is_quiescent);
         self.compare_states();
         self.read_everywhere();
         self.trace.tell(
@@ -28,19 +28,19 @@ impl World {
                 self.stop(slot, Crash::DropUnsynced, Some(SECOND));
             }
         }
-        self.until(REST, "at rest after a loss of power", World::at_rest);
+        self.until(RECOVERY_TIMEOUT, "at rest after a loss of power", World::is_quiescent);
         self.compare_states();
         self.read_everywhere();
         if self.evidence.revisions.last() != revision {
-            self.evidence.blame("the history went on though nobody wrote");
+            self.evidence.report_violation("the history went on though nobody wrote");
         }
-        self.judge();
+        self.check_histories();
     }
 
-    fn mend_everything(&mut self) {
+    fn heal_everything(&mut self) {
         self.trace.tell(self.now, format_args!("All faults end. The cluster must recover."));
-        self.network.mend();
-        self.network.set_weather(Weather::CALM);
+        self.network.heal();
+        self.network.set_link_quality(LinkQuality::RELIABLE);
         for slot in 0..self.machines.len() {
             self.free_space(slot);
             self.start(slot);
@@ -56,7 +56,7 @@ impl World {
     }
 
     /// Nobody waits, every member has applied all there is, watchers have seen it, leases have ended.
-    fn at_rest(&self) -> Result<(), String> {
+    fn is_quiescent(&self) -> Result<(), String> {
         // What waits for a process that stands still may be a write.
         if self.machines.iter().any(|machine| machine.paused_until + SECOND > self.now) {
             return Err("a process stands still, or has just gone on".into());
@@ -117,7 +117,7 @@ impl World {
                 continue;
             }
             self.with_scene(Actor::Client(0), |world, scene| world.clients[0].read_all(slot, scene));
-            self.until(REST, "answered", |world| {
+            self.until(RECOVERY_TIMEOUT, "answered", |world| {
                 if world.clients[0].is_idle() { Ok(()) } else { Err("a read is open".into()) }
             });
         }
@@ -137,7 +137,9 @@ impl World {
             let state = process.member().state();
             match state.root().check() {
                 Ok(problems) if problems.is_empty() => {}
-                found => return self.evidence.blame(format!("{name}: the file is damaged: {found:?}")),
+                found => {
+                    return self.evidence.report_violation(format!("{name}: the file is damaged: {found:?}"));
+                }
             }
             let leases: Vec<_> = state.leases().iter().collect();
             let text = format!(
@@ -152,13 +154,13 @@ impl World {
                 Some((_, same)) if *same == text => {}
                 Some((other, differs)) => {
                     let text = format!("states differ:\n  {other}: {differs}\n  {name}: {text}");
-                    return self.evidence.blame(text);
+                    return self.evidence.report_violation(text);
                 }
             }
         }
     }
 
-    fn judge(&mut self) {
+    fn check_histories(&mut self) {
         if self.evidence.violation().is_some() {
             return;
         }

@@ -19,18 +19,20 @@ impl World {
             since.map_or(0, |since| now.saturating_sub(since.max(resumed)))
         };
         if !member.state().alarms().list(AlarmType::Corrupt as i32).is_empty() {
-            self.evidence.blame(format!("m{slot} has a CORRUPT alarm, though no data was damaged"));
+            self.evidence
+                .report_violation(format!("m{slot} has a CORRUPT alarm, though no data was damaged"));
         }
         let removed =
             member.state().members().is_removed(machine.member_id) && !process.server.is_shutting_down();
         if lasted(&mut machine.removed_since, removed) > RUNNING_AFTER_REMOVAL_MAX {
-            self.evidence.blame(format!("m{slot} keeps running after its removal"));
+            self.evidence.report_violation(format!("m{slot} keeps running after its removal"));
         }
         let leaderless = member.consensus().standing().leader == 0;
         if lasted(&mut machine.leaderless_since, leaderless) > LEADERLESS_STREAM_MAX
             && self.calls.values().any(|call| call.required_leader_before(slot, now - LEADERLESS_STREAM_MAX))
         {
-            self.evidence.blame(format!("m{slot} has no leader, but keeps a stream that requires one"));
+            self.evidence
+                .report_violation(format!("m{slot} has no leader, but keeps a stream that requires one"));
         }
     }
 }

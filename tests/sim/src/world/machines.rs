@@ -1,10 +1,10 @@
 //! Processes: how they start, what moves them, what comes out of them, how they end.
 
-use super::{Event, Led, World};
+use super::{Event, SoleLeader, World};
 use crate::{
     boot::{self, Boot},
     evidence,
-    machine::{DiskTrouble, Machine},
+    machine::{DiskFault, Machine},
     process::{Cx, Due, Effect, Process},
     schedule::{MS, Micros},
     transfer::{self, Transfer},
@@ -20,10 +20,10 @@ use proto::raftpb::{self, MessageType};
 use server::{Exit, PeerEvent};
 
 impl World {
-    pub(super) fn make_founders(&mut self) {
+    pub(super) fn make_initial_members(&mut self) {
         let initial =
             |n: usize| InitialMember { name: format!("m{n}"), peer_urls: vec![format!("http://m{n}:2380")] };
-        let members: Vec<InitialMember> = (0..self.plan.founders).map(initial).collect();
+        let members: Vec<InitialMember> = (0..self.plan.initial_members).map(initial).collect();
         for InitialMember { name, peer_urls } in members.clone() {
             let cluster = NewCluster { token: "sim".into(), name: name.clone(), members: members.clone() };
             self.make_machine(name, peer_urls[0].clone(), Beginning::Found(cluster));
@@ -67,7 +67,7 @@ impl World {
         if machine.process.is_some() || machine.removed {
             return;
         }
-        machine.life += 1;
+        machine.incarnation += 1;
         let drift = self.plan.drift_ppm_max;
         machine.boot.fast_ppm = self.draw.between(0, 2 * drift) as i64 - drift as i64;
         let disk = machine.seen_disk();
@@ -97,10 +97,10 @@ impl World {
         machine.process = None;
         machine.disk.crash(crash);
         if crash != Crash::Killed {
-            machine.disk_trouble = None;
+            machine.disk_fault = None;
         }
         (machine.paused_until, machine.removed_since, machine.leaderless_since) = (0, None, None);
-        machine.life += 1;
+        machine.incarnation += 1;
         self.trace.step(self.now, &[2, slot as u64], || format!("m{slot} stops: {crash:?}"));
         let how = match crash {
             Crash::Killed => "stops; its disk keeps all writes",
@@ -119,9 +119,9 @@ impl World {
     /// A process stopped by itself: right if its disk failed, a violation if not.
     fn failed(&mut self, slot: usize, why: String) {
         let machine = &self.machines[slot];
-        let crash = match machine.disk_trouble {
-            None => return self.evidence.blame(format!("{} stopped: {why}", machine.name)),
-            Some(DiskTrouble::Full) if self.draw.percent(70) => Crash::Killed,
+        let crash = match machine.disk_fault {
+            None => return self.evidence.report_violation(format!("{} stopped: {why}", machine.name)),
+            Some(DiskFault::Full) if self.draw.percent(70) => Crash::Killed,
             Some(_) => self.power_loss(),
         };
         self.trace.tell(self.now, format_args!("m{slot} cannot use its disk ({why})."));
@@ -158,9 +158,11 @@ impl World {
         Some(done)
     }
 
-    pub(super) fn due(&mut self, slot: usize, life: u64, due: Due) {
+    pub(super) fn due(&mut self, slot: usize, incarnation: u64, due: Due) {
         let machine = &self.machines[slot];
-        if machine.life != life || machine.process.as_ref().is_none_or(|process| process.is_obsolete(&due)) {
+        if machine.incarnation != incarnation
+            || machine.process.as_ref().is_none_or(|process| process.is_obsolete(&due))
+        {
             return;
         }
         let (name, is_turn) = (due.name(), matches!(due, Due::Turn(_)));
@@ -218,21 +220,21 @@ impl World {
     }
 
     fn effects(&mut self, slot: usize, effects: Vec<Effect>) {
-        let life = self.machines[slot].life;
+        let incarnation = self.machines[slot].incarnation;
         for effect in effects {
             // A disk error while a snapshot is read ends the process.
-            if self.machines[slot].life != life {
+            if self.machines[slot].incarnation != incarnation {
                 return;
             }
             match effect {
                 Effect::After(delay, due) => {
-                    self.schedule.at(self.now + delay, Event::Due { slot, life, due })
+                    self.schedule.at(self.now + delay, Event::Due { slot, incarnation, due })
                 }
                 Effect::Send(message) => self.send(slot, message),
                 Effect::SendSnapshot(job) => self.send_snapshot(slot, job),
                 Effect::Exit(exit) => self.exited(slot, exit),
-                Effect::Say(call, said) => self.answer(slot, call, said),
-                Effect::Ask(request) => self.ask(slot, request),
+                Effect::Transmit(call, frame) => self.answer(slot, call, frame),
+                Effect::PeerRequest(request) => self.send_peer_request(slot, request),
                 Effect::Respond(id, response) => self.respond(slot, id, response),
                 Effect::Notice(notice) => self.notice(slot, &notice),
             }
@@ -250,9 +252,9 @@ impl World {
         if granted && self.plan.voters_die && !self.closing && self.draw.percent(40) {
             let crash = self.power_loss();
             let longest = if self.draw.percent(50) { 60 } else { 1500 };
-            let (life, down) = (self.machines[from].life, self.draw.between(1, longest) * MS);
+            let (incarnation, down) = (self.machines[from].incarnation, self.draw.between(1, longest) * MS);
             let at = self.now + self.draw.between(100, 3 * MS);
-            self.schedule.at(at, Event::Stop { slot: from, life, crash, down });
+            self.schedule.at(at, Event::Stop { slot: from, incarnation, crash, down });
         }
         let repeatable = message.r#type() != MessageType::MsgProp;
         let arrivals = self.network.send((from, to), self.now, repeatable, &mut self.draw);
@@ -265,29 +267,29 @@ impl World {
     }
 
     fn send_snapshot(&mut self, from: usize, job: SnapshotJob) {
-        let (peer, life) = (job.message.to(), self.machines[from].life);
+        let (peer, incarnation) = (job.message.to(), self.machines[from].incarnation);
         let to = self.slot_of(peer).filter(|to| !self.network.is_cut((from, *to)));
         let sent = to.map(|to| Transfer::begin(job.message, &job.root).map(|transfer| (to, transfer)));
         let at = self.now + self.draw.between(5, 400) * MS;
         match sent {
             Some(Ok((to, transfer))) => {
                 let transfer = Box::new(transfer);
-                self.schedule.at(at, Event::Snapshot { from, life, to, transfer });
+                self.schedule.at(at, Event::Snapshot { from, incarnation, to, transfer });
             }
             Some(Err(error)) => self.failed(from, format!("image: {error}")),
-            None => self.snapshot_sent(from, life, peer, false),
+            None => self.snapshot_sent(from, incarnation, peer, false),
         }
     }
 
-    fn snapshot_sent(&mut self, from: usize, life: u64, peer: u64, delivered: bool) {
+    fn snapshot_sent(&mut self, from: usize, incarnation: u64, peer: u64, delivered: bool) {
         let due = Due::Peer(PeerEvent::SnapshotSent { to: peer, delivered });
-        self.schedule.at(self.now + MS, Event::Due { slot: from, life, due });
+        self.schedule.at(self.now + MS, Event::Due { slot: from, incarnation, due });
     }
 
     /// An image has arrived, or its connection has broken on the way.
-    pub(super) fn snapshot(&mut self, from: usize, life: u64, to: usize, transfer: Transfer) {
+    pub(super) fn snapshot(&mut self, from: usize, incarnation: u64, to: usize, transfer: Transfer) {
         let peer = transfer.message.to();
-        let broken = self.machines[from].life != life
+        let broken = self.machines[from].incarnation != incarnation
             || self.machines[to].process.is_none()
             || self.network.is_cut((from, to))
             || self.draw.percent(10);
@@ -295,7 +297,7 @@ impl World {
         self.trace.step(self.now, &[13, to as u64, u64::from(arrived.is_some())], || {
             format!("m{to} <- m{from} snapshot, whole: {}", arrived.is_some())
         });
-        self.snapshot_sent(from, life, peer, arrived.is_some());
+        self.snapshot_sent(from, incarnation, peer, arrived.is_some());
         let Some((message, image)) = arrived else { return };
         let disk = self.machines[to].disk.clone();
         match transfer::save(&disk, &boot::layout(), &message, &image) {
@@ -331,7 +333,7 @@ impl World {
         self.led = match leaders[..] {
             [(by, term)] if term == self.last_leader_term => {
                 let same = self.led.filter(|led| (led.by, led.term) == (by, term));
-                same.or(Some(Led { by, term, since: self.now }))
+                same.or(Some(SoleLeader { by, term, since: self.now }))
             }
             _ => None,
         };

@@ -12,11 +12,11 @@ use proto::raftpb;
 use wal::Wal;
 
 /// Simulated time that one step of the script may take.
-const PATIENCE: u64 = 30 * SECOND;
+const TIMEOUT: u64 = 30 * SECOND;
 
 impl World {
     pub(super) fn tear_commit(&mut self) {
-        self.until(PATIENCE, "led", |world| world.leader().map(drop).ok_or_else(String::new));
+        self.until(TIMEOUT, "led", |world| world.leader().map(drop).ok_or_else(String::new));
         self.run_for(SECOND);
         self.stop(0, Crash::Killed, None);
         for voters in [4, 5] {
@@ -29,7 +29,7 @@ impl World {
         self.run_for(3 * SECOND);
         match self.copy_log_without_commit() {
             Ok(()) => self.report.commits_torn += 1,
-            Err(error) => return self.evidence.blame(format!("the torn write: {error}")),
+            Err(error) => return self.evidence.report_violation(format!("the torn write: {error}")),
         }
         self.trace.tell(
             self.now,
@@ -56,7 +56,7 @@ impl World {
             node_id: Some(voters),
             context: Some(format!(r#"{{"id":{voters},"peerURLs":["http://v{voters}:2380"]}}"#).into()),
         };
-        for _ in 0..PATIENCE / SECOND {
+        for _ in 0..TIMEOUT / SECOND {
             if self.survivor().state().members().get(voters).is_some() {
                 return;
             }
@@ -65,7 +65,7 @@ impl World {
             }
             self.run_for(2 * SECOND);
         }
-        self.evidence.blame("no voter can be added");
+        self.evidence.report_violation("no voter can be added");
     }
 
     fn copy_log_without_commit(&mut self) -> wal::Result<()> {

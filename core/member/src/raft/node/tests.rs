@@ -161,7 +161,7 @@ fn a_leader_that_is_removed_may_still_persist() {
 
 /// Guards against a cluster that answers no write, since its leader's disk hangs while its heartbeats go on.
 #[test]
-fn a_leader_whose_disk_hangs_leaves_to_another() {
+fn a_leader_whose_disk_hangs_transfers_leadership() {
     let mut nodes = [1, 2].map(|id| {
         let config = NodeConfig { id, election_ticks: 10, pre_vote: true, seed: id };
         let conf_state = raftpb::ConfState::simple(vec![1, 2], vec![]);
@@ -189,7 +189,7 @@ fn a_leader_whose_disk_hangs_leaves_to_another() {
 
 /// Guards against messages without end to a member whose answers are lost.
 #[test]
-fn who_does_not_answer_is_only_probed() {
+fn an_unresponsive_peer_is_only_probed() {
     let mut nodes = [1, 2, 3].map(|id| {
         let config = NodeConfig { id, election_ticks: 10, pre_vote: true, seed: id };
         let conf_state = raftpb::ConfState::simple(vec![1, 2, 3], vec![]);

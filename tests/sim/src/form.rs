@@ -13,7 +13,7 @@ use seeded::Rng;
 
 /// The effect is the same in each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Way {
+pub enum RequestForm {
     /// By the method made for it.
     Plain,
     /// A range whose answer comes in parts.
@@ -22,41 +22,41 @@ pub enum Way {
     Txn,
 }
 
-impl Way {
-    pub fn draw(call: &Call, draw: &mut Rng) -> Way {
+impl RequestForm {
+    pub fn draw(call: &Call, draw: &mut Rng) -> RequestForm {
         match (call, draw.below(10)) {
-            (Call::Get { .. }, 0..=1) => Way::Stream,
-            (_, 2..=4) => Way::Txn,
-            _ => Way::Plain,
+            (Call::Get { .. }, 0..=1) => RequestForm::Stream,
+            (_, 2..=4) => RequestForm::Txn,
+            _ => RequestForm::Plain,
         }
     }
 }
 
 /// The request for an operation.
-pub fn request(call: &Call, way: Way) -> Request {
-    match (call.clone(), way) {
-        (Call::Put { key, value, lease }, way) => {
+pub fn request(call: &Call, form: RequestForm) -> Request {
+    match (call.clone(), form) {
+        (Call::Put { key, value, lease }, form) => {
             let put = pb::PutRequest { key: key.clone(), value, lease, ..Default::default() };
-            match way {
-                Way::Txn => txn(vec![Op::RequestPut(put), Op::RequestRange(range(&Keys::One(key)))]),
-                Way::Plain | Way::Stream => Request::Put(put),
+            match form {
+                RequestForm::Txn => txn(vec![Op::RequestPut(put), Op::RequestRange(range(&Keys::One(key)))]),
+                RequestForm::Plain | RequestForm::Stream => Request::Put(put),
             }
         }
-        (Call::Delete { keys }, way) => {
+        (Call::Delete { keys }, form) => {
             let (key, range_end) = range_end(&keys);
-            let delete = pb::DeleteRangeRequest { key, range_end, prev_kv: way == Way::Txn };
+            let delete = pb::DeleteRangeRequest { key, range_end, prev_kv: form == RequestForm::Txn };
             let look = Op::RequestRange(range(&keys));
-            match way {
-                Way::Txn => txn(vec![look.clone(), Op::RequestDeleteRange(delete), look]),
-                Way::Plain | Way::Stream => Request::DeleteRange(delete),
+            match form {
+                RequestForm::Txn => txn(vec![look.clone(), Op::RequestDeleteRange(delete), look]),
+                RequestForm::Plain | RequestForm::Stream => Request::DeleteRange(delete),
             }
         }
-        (Call::Get { keys, revision, serializable }, way) => {
+        (Call::Get { keys, revision, serializable }, form) => {
             let range = pb::RangeRequest { revision, serializable, ..range(&keys) };
-            match way {
-                Way::Plain => Request::Range(range),
-                Way::Stream => Request::RangeStream(range),
-                Way::Txn => txn(vec![Op::RequestRange(range)]),
+            match form {
+                RequestForm::Plain => Request::Range(range),
+                RequestForm::Stream => Request::RangeStream(range),
+                RequestForm::Txn => txn(vec![Op::RequestRange(range)]),
             }
         }
         (Call::Swap { key, expected, value }, _) => swap(key, expected, value),
@@ -105,18 +105,18 @@ fn swap(key: Bytes, expected: i64, value: Bytes) -> Request {
 ///
 /// # Errors
 /// An answer that contradicts itself, in words.
-pub fn outcome(call: &Call, way: Way, response: &Response) -> Result<Outcome, String> {
+pub fn outcome(call: &Call, form: RequestForm, response: &Response) -> Result<Outcome, String> {
     match response {
         Response::Lost => return Ok(Outcome::Unknown),
         Response::NotDone(_) => return Ok(Outcome::Failed),
         Response::Done(_) => {}
     }
-    let in_txn = way == Way::Txn || matches!(call, Call::Swap { .. });
-    let answer = if in_txn { of_txn(call, response) } else { of_method(call, way, response) };
-    answer.map(Outcome::Answered).ok_or_else(|| format!("no answer to {call} ({way:?}): {response:?}"))
+    let in_txn = form == RequestForm::Txn || matches!(call, Call::Swap { .. });
+    let answer = if in_txn { of_txn(call, response) } else { of_method(call, form, response) };
+    answer.map(Outcome::Answered).ok_or_else(|| format!("no answer to {call} ({form:?}): {response:?}"))
 }
 
-fn of_method(call: &Call, way: Way, response: &Response) -> Option<Answer> {
+fn of_method(call: &Call, form: RequestForm, response: &Response) -> Option<Answer> {
     let (header, seen) = match call {
         Call::Put { .. } => (response.message::<pb::PutResponse>()?.header, Seen::Put),
         Call::Delete { .. } => {
@@ -124,9 +124,9 @@ fn of_method(call: &Call, way: Way, response: &Response) -> Option<Answer> {
             (deleted.header, Seen::Deleted(deleted.deleted as u64))
         }
         Call::Get { .. } => {
-            let found = match way {
-                Way::Stream => response.message::<pb::RangeStreamResponse>()?.range_response?,
-                Way::Plain | Way::Txn => response.message::<pb::RangeResponse>()?,
+            let found = match form {
+                RequestForm::Stream => response.message::<pb::RangeStreamResponse>()?.range_response?,
+                RequestForm::Plain | RequestForm::Txn => response.message::<pb::RangeResponse>()?,
             };
             (found.header, Seen::Found(whole(found)?))
         }

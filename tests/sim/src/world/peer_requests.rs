@@ -13,45 +13,48 @@ use server::PeerEvent;
 
 /// Who asked.
 #[derive(Debug)]
-pub(super) struct Ask {
+pub(super) struct PeerRequest {
     from: usize,
-    life: u64,
+    incarnation: u64,
     token: u64,
 }
 
 impl World {
-    pub(super) fn ask(&mut self, from: usize, request: Request) {
-        self.asks_made += 1;
+    pub(super) fn send_peer_request(&mut self, from: usize, request: Request) {
+        self.peer_requests_made += 1;
         self.report.hash_requests += u64::from(request.path == "/members/hashkv");
-        let id = RequestId(self.asks_made);
+        let id = RequestId(self.peer_requests_made);
         self.trace.step(self.now, &[15, from as u64, id.0], || {
             format!("m{from} asks {:?} for {}: {}", request.urls, request.path, id.0)
         });
-        self.asks.insert(id, Ask { from, life: self.machines[from].life, token: request.token });
+        self.peer_requests.insert(
+            id,
+            PeerRequest { from, incarnation: self.machines[from].incarnation, token: request.token },
+        );
         let timeout = self.now + request.timeout.as_micros() as Micros;
-        self.schedule.at(timeout, Event::Answered { id, result: Err(RequestError::TimedOut) });
+        self.schedule.at(timeout, Event::PeerResponse { id, result: Err(RequestError::TimedOut) });
         let to = self.machines.iter().position(|machine| request.urls.contains(&machine.peer_url));
         let arrives = to.and_then(|to| {
             let arrivals = self.network.send((from, to), self.now, false, &mut self.draw);
             arrivals.first().map(|at| (to, *at))
         });
         match arrives {
-            Some((to, at)) => self.schedule.at(at, Event::Asked { to, id, request: Box::new(request) }),
-            None if self.draw.percent(50) => self.ask_failed(id),
+            Some((to, at)) => self.schedule.at(at, Event::PeerRequest { to, id, request: Box::new(request) }),
+            None if self.draw.percent(50) => self.fail_peer_request(id),
             None => {}
         }
     }
 
-    fn ask_failed(&mut self, id: RequestId) {
+    fn fail_peer_request(&mut self, id: RequestId) {
         let at = self.now + self.draw.between(1, 200) * MS;
         let result = Err(RequestError::Failed("connection reset by peer".to_owned()));
-        self.schedule.at(at, Event::Answered { id, result });
+        self.schedule.at(at, Event::PeerResponse { id, result });
     }
 
     /// The request has arrived.
-    pub(super) fn asked(&mut self, to: usize, id: RequestId, request: Request) {
+    pub(super) fn deliver_peer_request(&mut self, to: usize, id: RequestId, request: Request) {
         if self.machines[to].process.is_none() {
-            return self.ask_failed(id);
+            return self.fail_peer_request(id);
         }
         let headers = request.headers.into_iter();
         let request = HttpRequest {
@@ -66,21 +69,21 @@ impl World {
 
     /// The member on `slot` responds.
     pub(super) fn respond(&mut self, slot: usize, id: RequestId, response: HttpResponse) {
-        let Some(ask) = self.asks.get(&id) else { return };
-        let arrivals = self.network.send((slot, ask.from), self.now, false, &mut self.draw);
+        let Some(send_peer_request) = self.peer_requests.get(&id) else { return };
+        let arrivals = self.network.send((slot, send_peer_request.from), self.now, false, &mut self.draw);
         let Some(at) = arrivals.first() else { return };
         let headers = response.headers.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
         let answer = Answer { status: response.status, headers, body: response.body };
-        self.schedule.at(*at, Event::Answered { id, result: Ok(answer) });
+        self.schedule.at(*at, Event::PeerResponse { id, result: Ok(answer) });
     }
 
     /// The first thing that comes of a request is its end.
-    pub(super) fn ask_ended(&mut self, id: RequestId, result: Result<Answer, RequestError>) {
-        let Some(Ask { from, life, token }) = self.asks.remove(&id) else { return };
+    pub(super) fn end_peer_request(&mut self, id: RequestId, result: Result<Answer, RequestError>) {
+        let Some(PeerRequest { from, incarnation, token }) = self.peer_requests.remove(&id) else { return };
         self.trace.step(self.now, &[16, from as u64, id.0], || format!("m{from} {} -> {result:?}", id.0));
         self.schedule.at(
             self.now,
-            Event::Due { slot: from, life, due: Due::Peer(PeerEvent::Response { token, result }) },
+            Event::Due { slot: from, incarnation, due: Due::Peer(PeerEvent::Response { token, result }) },
         );
     }
 }

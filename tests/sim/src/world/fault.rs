@@ -2,9 +2,9 @@
 
 use super::{Event, World};
 use crate::{
-    machine::DiskTrouble,
+    machine::DiskFault,
     network::Slow,
-    plan::{Plan, Trouble},
+    plan::{FaultKind, Plan},
     schedule::{MS, SECOND},
 };
 use disk::sim::{Crash, Fault, FaultOn};
@@ -16,74 +16,73 @@ const LONG_ISOLATION: u64 = 7 * SECOND;
 
 impl World {
     /// Injects a fault and schedules the next one.
-    pub(super) fn trouble(&mut self) {
-        let Some(trouble) = self.draw.try_pick(&self.plan.troubles).copied().filter(|_| !self.closing) else {
+    pub(super) fn fault(&mut self) {
+        let Some(fault) = self.draw.try_pick(&self.plan.faults).copied().filter(|_| !self.closing) else {
             return;
         };
-        let pause = match trouble {
-            Trouble::LongIsolation => LONG_ISOLATION,
-            _ => self.draw.between(self.plan.pause_between_troubles / 4, self.plan.pause_between_troubles),
+        let pause = match fault {
+            FaultKind::LongIsolation => LONG_ISOLATION,
+            _ => self.draw.between(self.plan.pause_between_faults / 4, self.plan.pause_between_faults),
         };
-        self.schedule.at(self.now + pause, Event::Trouble);
+        self.schedule.at(self.now + pause, Event::Fault);
         let slot = self.draw.below(self.machines.len() as u64) as usize;
-        *self.report.troubles.entry(trouble).or_default() += 1;
-        self.trace
-            .step(self.now, &[40, trouble as u64, slot as u64], || format!("trouble: {trouble:?} m{slot}"));
-        self.inject(trouble, slot);
+        *self.report.faults.entry(fault).or_default() += 1;
+        self.trace.step(self.now, &[40, fault as u64, slot as u64], || format!("fault: {fault:?} m{slot}"));
+        self.inject(fault, slot);
     }
 
-    fn inject(&mut self, trouble: Trouble, slot: usize) {
+    fn inject(&mut self, fault: FaultKind, slot: usize) {
         let (down, leader) = (self.draw.between(1, 3000) * MS, self.leader().unwrap_or(slot));
         let inwards = self.draw.percent(50);
-        match trouble {
-            Trouble::Kill => self.stop_if_up(slot, Crash::Killed, down),
-            Trouble::Shutdown => self.shut_down(slot),
-            Trouble::PowerLoss => {
+        match fault {
+            FaultKind::Kill => self.stop_if_up(slot, Crash::Killed, down),
+            FaultKind::Shutdown => self.shut_down(slot),
+            FaultKind::PowerLoss => {
                 let crash = self.power_loss();
                 self.stop_if_up(slot, crash, down);
             }
-            Trouble::PowerLossEverywhere => {
+            FaultKind::PowerLossEverywhere => {
                 for slot in 0..self.machines.len() {
                     let (crash, down) = (self.power_loss(), self.draw.between(1, 1000) * MS);
                     self.stop_if_up(slot, crash, down);
                 }
             }
-            Trouble::PowerLossWhileWriting => {
-                self.machines[slot].disk_trouble = Some(DiskTrouble::PowerLoss);
+            FaultKind::PowerLossWhileWriting => {
+                self.machines[slot].disk_fault = Some(DiskFault::PowerLoss);
                 self.machines[slot].disk.halt_after(self.draw.below(30));
             }
-            Trouble::Partition => self.partition(),
-            Trouble::BrokenLink => self.break_link(slot),
-            Trouble::OneWay => self.cut_off(slot, inwards, !inwards),
-            Trouble::IsolateLeader => {
+            FaultKind::Partition => self.partition(),
+            FaultKind::BrokenLink => self.break_link(slot),
+            FaultKind::OneWay => self.cut_off(slot, inwards, !inwards),
+            FaultKind::IsolateLeader => {
                 let ways = self.draw.below(3);
                 self.cut_off(leader, ways != 1, ways != 2);
             }
-            Trouble::LongIsolation => {
+            FaultKind::LongIsolation => {
                 self.cut_links(slot, true, true);
-                self.schedule.at(self.now + LONG_ISOLATION - MS, Event::Mend);
+                self.schedule.at(self.now + LONG_ISOLATION - MS, Event::Heal);
             }
-            Trouble::SlowLinks => self.slow_links(slot, inwards),
-            Trouble::LateAndMute => {
+            FaultKind::SlowLinks => self.slow_links(slot, inwards),
+            FaultKind::LateAndMute => {
                 self.trace.tell(self.now, format_args!("Messages to m{leader} arrive later and later."));
                 for other in 0..self.machines.len() {
                     self.network.slow_down((other, leader), Slow::More { since: self.now });
                 }
                 self.schedule.at(self.now + self.draw.between(4, 7) * SECOND, Event::Mute(leader));
             }
-            Trouble::Pause => {
+            FaultKind::Pause => {
                 let pause_ms = self.draw.between(50, 4000);
                 self.trace.tell(self.now, format_args!("m{slot} is paused for {pause_ms} ms."));
                 let until = &mut self.machines[slot].paused_until;
                 *until = (self.now + pause_ms * MS).max(*until);
             }
-            Trouble::FullDisk => self.fill_disk(slot),
-            Trouble::HangingDisk => self.hang_disk(leader),
-            Trouble::Weather => {
-                let weather = Plan::weather(&mut self.draw);
-                let lost = weather.lost_permille / 10;
+            FaultKind::FullDisk => self.fill_disk(slot),
+            FaultKind::HangingDisk => self.hang_disk(leader),
+            FaultKind::LinkQuality => {
+                let link_quality = Plan::link_quality(&mut self.draw);
+                let lost = link_quality.lost_permille / 10;
                 self.trace.tell(self.now, format_args!("The network now loses {lost} % of all messages."));
-                self.network.set_weather(weather);
+                self.network.set_link_quality(link_quality);
             }
         }
     }
@@ -110,7 +109,7 @@ impl World {
         }
         self.network.cut((slot, other));
         self.network.cut((other, slot));
-        self.mend_later();
+        self.heal_later();
     }
 
     fn slow_links(&mut self, slot: usize, inwards: bool) {
@@ -120,7 +119,7 @@ impl World {
             self.network
                 .slow_down(if inwards { (other, slot) } else { (slot, other) }, Slow::By(delay_ms * MS));
         }
-        self.mend_later();
+        self.heal_later();
     }
 
     fn stop_if_up(&mut self, slot: usize, crash: Crash, down: u64) {
@@ -151,9 +150,9 @@ impl World {
         leaders.max().map(|(_, slot)| slot)
     }
 
-    fn mend_later(&mut self) {
+    fn heal_later(&mut self) {
         let at = self.now + self.draw.between(300 * MS, 4 * SECOND);
-        self.schedule.at(at, Event::Mend);
+        self.schedule.at(at, Event::Heal);
     }
 
     fn partition(&mut self) {
@@ -171,12 +170,12 @@ impl World {
                 }
             }
         }
-        self.mend_later();
+        self.heal_later();
     }
 
     pub(super) fn cut_off(&mut self, slot: usize, inwards: bool, outwards: bool) {
         self.cut_links(slot, inwards, outwards);
-        self.mend_later();
+        self.heal_later();
     }
 
     fn cut_links(&mut self, slot: usize, inwards: bool, outwards: bool) {
@@ -198,7 +197,7 @@ impl World {
 
     fn fill_disk(&mut self, slot: usize) {
         self.trace.tell(self.now, format_args!("The disk of m{slot} fills up."));
-        self.machines[slot].disk_trouble = Some(DiskTrouble::Full);
+        self.machines[slot].disk_fault = Some(DiskFault::Full);
         let after = self.draw.below(20);
         let full = Fault { on: FaultOn::Write, after, error: ErrorKind::StorageFull, lasting: true };
         self.machines[slot].disk.inject(full);
@@ -208,6 +207,6 @@ impl World {
 
     pub(super) fn free_space(&mut self, slot: usize) {
         self.machines[slot].disk.clear_faults();
-        self.machines[slot].disk_trouble = None;
+        self.machines[slot].disk_fault = None;
     }
 }

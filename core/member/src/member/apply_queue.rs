@@ -1,0 +1,70 @@
+//! Committed entries that are not applied yet, and the work that waits for them.
+
+use crate::consensus::{ReadRound, Turn};
+use proto::raftpb;
+use std::collections::VecDeque;
+
+/// Reads released in one turn: about half a millisecond of work.
+const READS_PER_TURN: usize = 256;
+
+/// Progress in loading the rows that the next entry needs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Rows {
+    #[default]
+    NotRequested,
+    /// A reader thread is loading the rows. Nothing is applied meanwhile.
+    Loading,
+    /// The rows were loaded. If they have been evicted since, the apply reads them from the file.
+    Ready,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct ApplyQueue {
+    pub entries: VecDeque<raftpb::Entry>,
+    pub applied_index: u64,
+    pub rows: Rows,
+    pub long_entry_next: bool,
+    /// Raft output that was produced while a long entry was being applied.
+    pub deferred: Turn,
+    /// Confirmed linearizable reads whose index is not applied yet.
+    pub rounds: VecDeque<ReadRound>,
+    pub campaigns_once_applied: bool,
+}
+
+impl ApplyQueue {
+    pub fn new(applied_index: u64) -> Self {
+        ApplyQueue { applied_index, ..ApplyQueue::default() }
+    }
+
+    pub fn has_ready_entry(&self) -> bool {
+        self.rows != Rows::Loading && !self.long_entry_next && !self.entries.is_empty()
+    }
+
+    /// Drops the queued entries, which a received snapshot covers.
+    pub fn discard_entries(&mut self) {
+        self.entries.clear();
+        self.long_entry_next = false;
+    }
+
+    pub fn may_read(&self) -> bool {
+        self.rounds.front().is_some_and(|round| round.index <= self.applied_index)
+    }
+
+    pub fn release_reads(&mut self, readable: &mut Vec<u64>) {
+        while readable.len() < READS_PER_TURN
+            && let Some(round) = self.rounds.front_mut().filter(|round| round.index <= self.applied_index)
+        {
+            let room = READS_PER_TURN - readable.len();
+            readable.extend(round.tokens.drain(..room.min(round.tokens.len())));
+            if round.tokens.is_empty() {
+                self.rounds.pop_front();
+            }
+        }
+    }
+
+    pub fn forget_reads(&mut self, gone: impl Fn(u64) -> bool) {
+        for round in &mut self.rounds {
+            round.tokens.retain(|token| !gone(*token));
+        }
+    }
+}

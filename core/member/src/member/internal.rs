@@ -1,0 +1,152 @@
+//! What the member proposes by itself, and alarms and compactions; leases, its name and versions are next door.
+//!
+//! It never changes state directly: everything goes through the log. Bounded: one alarm at a time.
+
+use super::Member;
+use crate::{
+    outputs::{Notice, Outputs},
+    proposal::{self, Payload},
+    request_id::RequestIds,
+};
+use bytes::Bytes;
+use proto::{SharedWriter, etcdserverpb as pb};
+use rustc_hash::FxHashMap;
+use state::{Reject, Reply, auth::Caller};
+
+/// Proposals of the member itself.
+#[derive(Debug)]
+pub(super) enum InternalProposal {
+    Publish,
+    ClusterVersion,
+    DowngradeEnd,
+    Revoke,
+    Checkpoint,
+    Alarm,
+    CorruptAlarm,
+    AutoCompaction { revision: i64 },
+}
+
+/// Assigns request IDs, encodes proposals, and tracks the internal ones.
+#[derive(Debug)]
+pub(super) struct Proposer {
+    pub ids: RequestIds,
+    envelopes: SharedWriter,
+    /// Internal proposals in flight, by request ID, with the time at which each was proposed.
+    pub internal: FxHashMap<u64, (InternalProposal, u64)>,
+}
+
+impl Proposer {
+    pub fn new(member_id: u64, start_unix_ms: u64) -> Self {
+        Proposer {
+            ids: RequestIds::new(member_id, start_unix_ms),
+            envelopes: SharedWriter::default(),
+            internal: FxHashMap::default(),
+        }
+    }
+
+    /// Returns a new request ID and the entry data that carries it.
+    pub fn encode(&mut self, caller: &Caller, payload: Payload<'_>) -> (u64, Bytes) {
+        let id = self.ids.draw();
+        (id, proposal::encode(id, caller, payload, &mut self.envelopes))
+    }
+}
+
+impl Member {
+    pub(super) fn leader_duties(&mut self, out: &mut Outputs) {
+        self.version_duties(out);
+        let leads = self.consensus.is_leader();
+        if leads {
+            self.expire_leases(out);
+        }
+        // Followers sample revisions too: a new leader must know which revision is one retention old.
+        if let Some(auto) = &mut self.compaction.auto
+            && let Some(revision) = auto.poll(self.now_ms, self.state.revision(), leads)
+        {
+            out.notices.push(Notice::AutoCompaction { revision });
+            let request = pb::CompactionRequest { revision, physical: false };
+            self.propose_internal(
+                InternalProposal::AutoCompaction { revision },
+                Payload::Compaction(&request),
+            );
+        }
+    }
+
+    pub(super) fn propose_internal(&mut self, kind: InternalProposal, payload: Payload<'_>) -> bool {
+        let itself = self.state.auth().itself();
+        match self.propose_for(&itself, payload) {
+            Ok(id) => self.proposer.internal.insert(id, (kind, self.now_ms)).is_none(),
+            Err(_) => false,
+        }
+    }
+
+    /// `result` is `None` when raft dropped the proposal.
+    pub(super) fn internal_done(
+        &mut self,
+        kind: InternalProposal,
+        result: Option<&Result<Reply, Reject>>,
+        out: &mut Outputs,
+    ) {
+        match kind {
+            InternalProposal::Publish if matches!(result, Some(Ok(_))) => self.versions.published(out),
+            InternalProposal::Publish => self.versions.publish_again(),
+            InternalProposal::ClusterVersion | InternalProposal::DowngradeEnd => self.versions.check_now(),
+            InternalProposal::Revoke => self.expiry.revoked(),
+            InternalProposal::Checkpoint | InternalProposal::CorruptAlarm => {}
+            InternalProposal::Alarm => self.space.end_alarm(),
+            InternalProposal::AutoCompaction { revision } => {
+                let compacted = matches!(result, Some(Ok(_) | Err(Reject::Compacted)));
+                if let (true, Some(auto)) = (compacted, &mut self.compaction.auto) {
+                    auto.done(revision, self.now_ms);
+                }
+            }
+        }
+    }
+
+    /// No longer the leader: what was proposed as one may be lost, so nothing waits for it any more. What is still queued must not
+    /// reach the successor, which may have renewed a lease that expired here.
+    pub(super) fn forget_leader_proposals(&mut self) {
+        let needs_leader = |(kind, _): &(InternalProposal, u64)| {
+            matches!(
+                kind,
+                InternalProposal::Revoke
+                    | InternalProposal::Checkpoint
+                    | InternalProposal::ClusterVersion
+                    | InternalProposal::DowngradeEnd
+            )
+        };
+        self.expiry.demote();
+        self.consensus.forget_proposals(|id| self.proposer.internal.get(&id).is_some_and(needs_leader));
+        self.proposer.internal.retain(|_, kind| !needs_leader(kind));
+    }
+
+    /// Proposes the NOSPACE alarm for this member, once at a time.
+    pub fn raise_no_space(&mut self, out: &mut Outputs) {
+        if !self.space.begin_alarm() {
+            return;
+        }
+        out.notices.push(Notice::QuotaExceeded);
+        let request = pb::AlarmRequest {
+            action: pb::alarm_request::AlarmAction::Activate as i32,
+            member_id: self.settings.member_id,
+            alarm: pb::AlarmType::Nospace as i32,
+        };
+        if !self.propose_internal(InternalProposal::Alarm, Payload::Alarm(&request)) {
+            self.space.end_alarm();
+        }
+    }
+
+    /// Proposes the CORRUPT alarm for a member, or for nobody (0) in particular.
+    pub fn raise_corrupt(&mut self, member_id: u64) {
+        let request = pb::AlarmRequest {
+            action: pb::alarm_request::AlarmAction::Activate as i32,
+            member_id,
+            alarm: pb::AlarmType::Corrupt as i32,
+        };
+        self.propose_internal(InternalProposal::CorruptAlarm, Payload::Alarm(&request));
+    }
+
+    /// A quota check of a proposal of this cost, at the edge.
+    pub fn has_room(&self, cost: u64) -> bool {
+        self.space.has_room(cost, self.state.root().size())
+    }
+}
