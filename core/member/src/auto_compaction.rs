@@ -15,7 +15,7 @@ pub enum Policy {
 
 const HOUR_MS: u64 = 3_600_000;
 
-/// The revision policy looks this often.
+/// Interval between checks of the revision policy.
 const REVISION_INTERVAL_MS: u64 = 5 * 60_000;
 
 /// Samples per interval of the periodic policy.
@@ -80,7 +80,7 @@ impl AutoCompaction {
         }
     }
 
-    /// The compaction at `revision` went through (or the store was compacted there already).
+    /// Records that the compaction at `revision` succeeded, or that the store was already compacted there.
     pub fn done(&mut self, revision: i64, now_ms: u64) {
         self.last_revision = revision;
         self.last_success_ms = now_ms;
@@ -97,7 +97,7 @@ impl AutoCompaction {
 mod tests {
     use super::*;
 
-    /// Polls every step for `hours`, the revision growing by one per minute; what was compacted, and in which minute.
+    /// Polls for `hours` while the revision grows by one per minute. Returns each compaction's minute and revision.
     fn run(policy: Policy, hours: u64) -> Vec<(u64, i64)> {
         let mut auto = AutoCompaction::new(policy, 0);
         let mut compacted = Vec::new();
@@ -130,7 +130,7 @@ mod tests {
         assert_eq!(compacted.last(), Some(&(60, 51)));
     }
 
-    /// Who sleeps until it says misses nothing.
+    /// A caller that sleeps until `wake_ms` misses no compaction.
     #[test]
     fn wake_time_misses_no_sample() {
         for policy in [Policy::Periodic { retention_ms: HOUR_MS }, Policy::Revision { retention: 10 }] {

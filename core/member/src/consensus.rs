@@ -1,11 +1,12 @@
-//! The consensus stage: proposals and reads queue up here and go to raft once per turn, as batches.
+//! The consensus stage: queues proposals and reads, and passes them to raft in batches, once per turn.
 //!
-//! It never touches disk or the state machine. A proposal waits while no leader is known, while too much is not committed yet,
-//! and while it is told to (its caller's deadline ends the wait); those that other members have forwarded wait with this
-//! member's own. Reads are answered in rounds, one round in flight, each with a context never used before.
+//! Local and forwarded proposals wait while no leader is known, too many bytes are uncommitted, or the backend is
+//! behind. The caller's deadline ends the wait. Linearizable reads share ReadIndex rounds. One round is in flight at a
+//! time, and no context is used twice.
 //!
-//! A leader that has stalled may have been replaced, and entries that it appends in its old term would be overwritten. So it
-//! appends nothing until a read round confirms that it still leads. If it does not, the queued proposals go to its successor.
+//! A leader that has stalled may have been replaced, and entries that it appends in its old term would be overwritten.
+//! So it appends nothing until a read round confirms that it still leads. If it does not, the queued proposals go to
+//! its successor.
 
 use crate::{
     raft::{Node, Persist, ReadIndex, Refused, Role, Standing},
@@ -20,11 +21,11 @@ pub const PROPOSALS_QUEUED_MAX: usize = 20_000;
 /// Configuration changes that may wait for a leader; only one at a time can take effect.
 pub const CHANGES_QUEUED_MAX: usize = 100;
 
-/// Bytes of proposals in one message to the leader, unless one alone is larger; a message must not hold up what
-/// comes behind it.
+/// Maximum bytes of proposals in one message to the leader, so that it does not delay later messages. A larger proposal
+/// is sent alone.
 const FORWARD_BYTES_MAX: usize = 1 << 20;
 
-/// A read round that is not answered is asked again after this long.
+/// An unconfirmed read round is retried after this long.
 pub const READ_RETRY_MS: u64 = 500;
 
 /// A batch of reads, identified by the caller's tokens, that may be served once `index` is applied.
@@ -34,25 +35,24 @@ pub struct ReadRound {
     pub tokens: Vec<u64>,
 }
 
-/// What a turn of the stage gives.
+/// The output of one turn.
 #[derive(Debug, Default)]
 pub struct Turn {
     pub persist: Vec<Persist>,
     pub messages: Vec<raftpb::Message>,
     pub committed: Vec<raftpb::Entry>,
     pub rounds: Vec<ReadRound>,
-    /// Reads that a change of leader has cut off.
+    /// Tokens of reads that a leader change aborted.
     pub cut_off: Vec<u64>,
     /// Request IDs of proposals raft dropped.
     pub dropped: Vec<u64>,
-    /// The read round in flight was asked again, since nobody had answered it.
+    /// The context of the read round that timed out and was retried.
     pub retried: Option<u64>,
-    /// Where the node stood and stands, when role, term or leader changed; oldest first.
+    /// The status before and after each change of role, term or leader, oldest first.
     pub changed: Vec<(Standing, Standing)>,
 }
 
 impl Turn {
-    /// Adds what the next turn gave.
     pub fn append(&mut self, mut next: Turn) {
         self.persist.append(&mut next.persist);
         self.messages.append(&mut next.messages);
@@ -68,7 +68,7 @@ impl Turn {
 #[derive(Debug, Default)]
 struct Round {
     tokens: Vec<u64>,
-    /// Contexts asked in this round; any of them answers it.
+    /// The context of each attempt. A response to any of them completes the round.
     contexts: Vec<u64>,
     retry_at_ms: u64,
     /// The round began after the last stall, so its answer confirms the leadership.
@@ -81,9 +81,9 @@ pub struct Consensus {
     proposals: Vec<(u64, Bytes)>,
     /// Proposals that other members sent to this one as their leader, with their times of arrival.
     forwarded: Vec<(u64, raftpb::Message)>,
-    /// Of both.
+    /// Total size of `proposals` and `forwarded`.
     queued_bytes: u64,
-    /// What may be queued, what a leader may have in its log without it being committed, and a follower unapplied.
+    /// Separate limit for queued proposals, a leader's uncommitted entries, and a follower's unapplied entries.
     bytes_max: u64,
     /// The backend is behind: proposals wait until it has caught up.
     held: bool,
@@ -93,7 +93,7 @@ pub struct Consensus {
     contexts: RequestIds,
     standing: Standing,
     committed_in_term: bool,
-    /// The latest time that the stage was told, and the gap between two such times that counts as a stall.
+    /// The latest time passed in. A jump of at least `stall_ms` counts as a stall.
     now_ms: u64,
     stall_ms: u64,
     /// This member led when it stalled, and does not know yet whether it still does.
@@ -101,7 +101,7 @@ pub struct Consensus {
 }
 
 impl Consensus {
-    /// `contexts` names the read rounds: no two of any members, in any of their lives, may have the same name.
+    /// `contexts` identifies read rounds. Its IDs must be unique across members and restarts.
     pub fn new(node: Node, contexts: RequestIds) -> Self {
         let standing = node.standing();
         Consensus {
@@ -123,8 +123,8 @@ impl Consensus {
         }
     }
 
-    /// From now on at most so many bytes of proposals are queued, and about as many in the log that are not committed yet, or, of
-    /// a follower, not applied.
+    /// Limits the bytes of queued proposals and, approximately, of uncommitted entries and of a follower's unapplied
+    /// entries.
     pub fn limit_bytes(&mut self, bytes_max: u64) {
         self.bytes_max = bytes_max;
     }
@@ -145,7 +145,7 @@ impl Consensus {
         self.now_ms = self.now_ms.max(now_ms);
     }
 
-    /// Whether proposals are to wait although they could go to raft.
+    /// Pauses or resumes the submission of proposals to raft.
     pub fn hold(&mut self, held: bool) {
         self.held = held;
     }
@@ -162,8 +162,8 @@ impl Consensus {
         self.node.standing()
     }
 
-    /// Nothing behind this is committed, as far as this member can know. A new leader cannot rule out any of its log until it
-    /// has committed an entry of its own.
+    /// An upper bound on the commit index, as far as this member knows. A new leader must assume that its whole log is
+    /// committed until it has committed an entry of its own term.
     pub fn commit_max(&self) -> u64 {
         if self.is_leader() && !self.node.committed_in_term() {
             self.node.last_index()
@@ -176,8 +176,8 @@ impl Consensus {
         self.node.tick();
     }
 
-    /// A message from a peer. A proposal that raft cannot take now is queued, or dropped when the queue is full.
-    /// A follower that has too much to apply takes no entries, but hears what is committed: the leader sends them again.
+    /// Handles a peer's message. A proposal that raft cannot accept now is queued, or dropped if the queue is full. A
+    /// follower with a large apply backlog takes only the commit index from an append. The leader resends the entries.
     pub fn step(&mut self, message: &raftpb::Message) -> Result<(), Refused> {
         match message.r#type() {
             raftpb::MessageType::MsgProp if !self.may_propose() => {
@@ -193,8 +193,9 @@ impl Consensus {
         }
     }
 
-    /// Too much is unapplied, and that can change without `append`'s entries. Uncommitted entries of earlier terms are committed,
-    /// or overwritten, only by entries of the present one, so to refuse those would stop the member for good.
+    /// True if the apply backlog is over its limit and can shrink without `append`'s entries. Uncommitted entries of
+    /// earlier terms are committed or overwritten only by entries of the current term, so refusing those would block
+    /// the member forever.
     fn must_apply_before(&self, append: &raftpb::Message) -> bool {
         let can_apply = append.commit().min(append.index()) > self.node.applied_index();
         self.node.unapplied_bytes() >= self.bytes_max && (can_apply || append.log_term() == append.term())
@@ -209,7 +210,7 @@ impl Consensus {
         fits
     }
 
-    /// Counts what is about to be queued, unless the queue is full. One proposal of any size has room.
+    /// Reserves queue space, or returns false if there is none. An empty queue accepts a proposal of any size.
     fn reserve(&mut self, bytes: u64) -> bool {
         let count = self.proposals.len() + self.forwarded.len();
         let fits = count == 0 || count < PROPOSALS_QUEUED_MAX && self.queued_bytes + bytes <= self.bytes_max;
@@ -217,7 +218,7 @@ impl Consensus {
         fits
     }
 
-    /// How many proposals wait for the state machine.
+    /// The number of proposals that wait for the backend to catch up.
     pub fn held_back(&self) -> usize {
         if self.held { self.proposals.len() + self.forwarded.len() } else { 0 }
     }
@@ -256,14 +257,14 @@ impl Consensus {
         self.node.persisted(number);
     }
 
-    /// True if raft has something to give, or is to be given something, since the last turn.
+    /// True if another turn would make progress.
     pub fn has_queued(&self) -> bool {
         let changes = !self.changes.is_empty() && self.knows_leader();
         let reads = self.round.is_none() && self.needs_round();
         reads || changes || self.has_proposals() && self.may_propose() || self.node.has_output()
     }
 
-    /// Runs raft until it has nothing more to give.
+    /// Runs raft until it has no more output.
     pub fn turn(&mut self, now_ms: u64) -> Turn {
         let mut turn = Turn::default();
         self.set_time(now_ms);
@@ -300,7 +301,7 @@ impl Consensus {
         if self.has_proposals() && self.may_propose() {
             self.queued_bytes = 0;
             for (_, message) in std::mem::take(&mut self.forwarded) {
-                // What is unsound is dropped without a word to its sender. If this member leads no more, the rest goes to who does.
+                // Invalid messages are dropped silently. If this member no longer leads, raft forwards the others.
                 let _ = self.node.step(&message);
             }
             let mut queued = std::mem::take(&mut self.proposals);
@@ -320,7 +321,7 @@ impl Consensus {
         }
     }
 
-    /// Starts a round for the waiting reads, or asks again in one that is overdue. True if raft was asked.
+    /// Starts a round for the waiting reads, or retries an overdue one. Returns true if it requested a read index.
     fn begin_round(&mut self, now_ms: u64) -> bool {
         let needed = self.needs_round();
         match &mut self.round {
@@ -361,7 +362,7 @@ impl Consensus {
         turn.changed.push((before, now));
         self.committed_in_term = false;
         self.stalled = false;
-        // A read that was asked of one leader must not be answered by another one's round.
+        // A read that was sent to one leader must not be confirmed by another.
         if now.leader != before.leader
             && before.leader != 0
             && let Some(round) = self.round.take()
@@ -370,7 +371,7 @@ impl Consensus {
         }
     }
 
-    /// Gives up on reads whose callers have gone.
+    /// Drops reads whose callers no longer wait.
     pub fn forget_reads(&mut self, gone: impl Fn(u64) -> bool) {
         self.waiting_reads.retain(|token| !gone(*token));
         if let Some(round) = &mut self.round {
@@ -381,7 +382,7 @@ impl Consensus {
         }
     }
 
-    /// Gives up on proposals not yet handed to raft.
+    /// Drops queued proposals whose callers no longer wait.
     pub fn forget_proposals(&mut self, gone: impl Fn(u64) -> bool) {
         let queued_bytes = &mut self.queued_bytes;
         self.proposals.retain(|(id, data)| {
@@ -398,7 +399,7 @@ impl Consensus {
         self.queued_bytes -= self.forwarded.drain(..expired).map(|(_, message)| bytes(&message)).sum::<u64>();
     }
 
-    /// Request IDs of what has not been handed to raft for want of a leader.
+    /// Request IDs of the proposals that are queued because there is no leader.
     pub fn unproposed(&self) -> impl Iterator<Item = u64> {
         let leaderless = self.standing().leader == 0;
         let proposals = self.proposals.iter().map(|(id, _)| *id);

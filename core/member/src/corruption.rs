@@ -1,30 +1,29 @@
-//! Whether all members hold the same data: the leader compares hashes, from time to time and of every compaction, and
-//! names the members that differ.
+//! Corruption checks: the leader compares the members' hashes periodically and after compactions.
 //!
-//! It asks nobody and raises nothing itself: each step says what to find out next ([`Ask`]), or ends with the members
-//! to raise a CORRUPT alarm for. Rules and order are those of etcd's corruption monitor. One round runs at a time.
+//! Each step either tells the caller which input to fetch next, or ends the round with the members that need a CORRUPT
+//! alarm. The rules and their order follow etcd's corruption monitor. One round runs at a time.
 
 use mvcc::{CompactionHash, HashKv};
 use std::collections::BTreeMap;
 
-/// Alarm for the cluster as a whole: nobody can say who is wrong.
+/// The member ID of a cluster-wide alarm, used when the corrupt member cannot be identified.
 pub const NOBODY: u64 = 0;
 
-/// What the members answer to `GET /members/hashkv`; `None`: no usable answer.
+/// Responses to `GET /members/hashkv` by member ID. `None` if there was no usable response.
 pub type PeerHashes = BTreeMap<u64, Option<HashKv>>;
 
-/// What a round needs to know next.
+/// The input that a round needs next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ask {
     /// This member's hash at its current revision.
     OwnHash,
     /// Every other member's hash at this revision.
     PeerHashes { revision: i64 },
-    /// A linearizable read: everything committed before is applied then.
+    /// A linearizable read, which ensures that all previously committed entries are applied.
     Read,
 }
 
-/// What a step came to.
+/// The result of one step of a round.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
     Next(Ask),
@@ -44,20 +43,20 @@ pub enum Kind {
 
 #[derive(Debug)]
 enum Round {
-    /// Waits for the own hash before the others are asked.
+    /// Waits for the local hash before querying the peers.
     First,
     Peers(HashKv),
     Reading(HashKv, PeerHashes),
-    /// Waits for the own hash after them.
+    /// Waits for the second local hash, taken after the peers responded.
     Second(HashKv, PeerHashes),
-    /// Hashes of compactions, newest first; how many were compared.
+    /// `left` holds the compaction hashes still to compare, newest first. `checked` counts those compared.
     Compactions {
         left: Vec<CompactionHash>,
         checked: usize,
     },
 }
 
-/// When rounds run. `None`: never.
+/// Intervals between rounds. `None` disables that kind of check.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Intervals {
     pub periodic_ms: Option<u64>,
@@ -87,7 +86,7 @@ impl Corruption {
         }
     }
 
-    /// Begins a round if one is due; only a leader with other members does. `compactions`: what this member's hashed.
+    /// Starts a round if one is due and this member leads other members. `compactions` are the local hashes.
     pub fn poll(&mut self, now_ms: u64, leads_others: bool, compactions: &[CompactionHash]) -> Option<Ask> {
         let due = |interval: Option<u64>, next: &mut u64| {
             let due = interval.is_some() && now_ms >= *next;
@@ -117,7 +116,7 @@ impl Corruption {
         Some(Ask::PeerHashes { revision })
     }
 
-    /// The round cannot go on: what it asked for is not to be had.
+    /// Aborts the round because its next input is unavailable.
     pub fn give_up(&mut self) {
         self.round = None;
     }
@@ -167,7 +166,7 @@ impl Corruption {
         }
     }
 
-    /// One compaction's hash with the others'. Where some could not be compared, the next older one is tried.
+    /// Compares one compaction's hash with the peers'. If some are not comparable, tries the next older compaction.
     fn compare(&mut self, mut left: Vec<CompactionHash>, checked: usize, peers: &PeerHashes) -> Step {
         let over = |corrupt| Step::Over { corrupt, checked, kind: Kind::Compaction };
         let own = left.remove(0);
@@ -199,8 +198,8 @@ impl Corruption {
     }
 }
 
-/// The first member that a periodic round finds wrong: this one, or one that is ahead of what this one read, or one
-/// that differs.
+/// Returns the first corrupt member of a periodic round: this member if its two hashes disagree, else a peer that is
+/// ahead of the linearizable read or has a different hash.
 fn find_mismatch(own: u64, first: &HashKv, second: &HashKv, peers: &PeerHashes) -> Option<u64> {
     let same_moment =
         first.hash_revision == second.hash_revision && first.compact_revision == second.compact_revision;
@@ -215,7 +214,7 @@ fn find_mismatch(own: u64, first: &HashKv, second: &HashKv, peers: &PeerHashes) 
     peers.iter().find(|(_, peer)| peer.as_ref().is_some_and(wrong)).map(|(id, _)| *id)
 }
 
-/// Whoever does not hold what a majority of all members holds; [`NOBODY`] if there is no majority.
+/// Returns the members whose hash differs from the majority's, or [`NOBODY`] if there is no majority.
 fn minority(holders: &BTreeMap<u32, Vec<u64>>, members: usize) -> Vec<u64> {
     let Some((right, _)) = holders.iter().find(|(_, ids)| ids.len() > members / 2) else {
         return vec![NOBODY];
@@ -235,7 +234,7 @@ mod tests {
         CompactionHash { hash, revision, compact_revision: revision - 10 }
     }
 
-    /// A periodic round to its end; who is named.
+    /// Runs a periodic round and returns the corrupt members.
     fn periodic(first: HashKv, second: HashKv, peers: PeerHashes) -> Vec<u64> {
         let mut checks = Corruption::new(1, Intervals { periodic_ms: Some(100), compaction_ms: None }, 0);
         assert_eq!(checks.poll(99, true, &[]), None);

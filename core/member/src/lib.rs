@@ -1,10 +1,13 @@
-//! One member: raft, the log, the state machine and the watchers, as a deterministic machine.
+//! One member as a deterministic state machine: raft, the log, the applied state and the watchers.
 //!
-//! It never opens a socket, starts a thread, reads a clock or draws a random number: the shell passes time in, gives
-//! each stage a thread or a share of one, and moves jobs between them. Stages: [`consensus`] and the applier (both
-//! inside [`Member`]), [`log_writer`], the backend's committer, [`reader`]. Invariants: an entry is applied only when
-//! it is committed, answered only when it is applied; a snapshot marker is logged only when the backend is durable up
-//! to it. Start at [`Member`]; [`restart`] makes one from a data directory.
+//! The crate uses no sockets, threads, clocks or unseeded randomness. The driver passes the time in, runs the stages
+//! and moves jobs between them. The stages are [`consensus`] and the applier (both inside [`Member`]), [`log_writer`],
+//! the backend's committer and [`reader`].
+//!
+//! An entry is applied only after it is committed, and its result is returned only after it is applied. A snapshot
+//! marker is logged only when the backend is durable up to its index.
+//!
+//! Start at [`Member`]. [`restart`] loads its parts from a data directory.
 
 pub mod auto_compaction;
 pub mod consensus;

@@ -1,7 +1,7 @@
 //! The log writer stage: makes entries, hard states and snapshot markers durable.
 //!
-//! It never reorders jobs and never waits: whatever is queued when a sync ends goes into the next one. Any error is
-//! a fault: the process must stop, since what a failed sync left on disk is unknown.
+//! Jobs run in order. All jobs queued during one fdatasync share the next one. Every error is fatal, because the
+//! content of the disk is unknown after a failed sync.
 
 use crate::raft::Persist;
 use disk::Disk;
@@ -13,7 +13,7 @@ use wal::Wal;
 #[derive(Debug)]
 pub enum LogJob {
     Persist(Persist),
-    /// The state machine is durable up to this snapshot's index: record it, and let go of segments before it.
+    /// Records a snapshot, up to whose index the backend is durable, and releases the segments before it.
     Snapshot(raftpb::Snapshot),
 }
 
@@ -26,11 +26,11 @@ pub enum LogDone {
     },
 }
 
-/// What is written and perhaps not durable.
+/// Jobs that are written but not yet synced.
 #[derive(Debug)]
 pub struct Pending {
     persisted: Option<u64>,
-    /// A snapshot file was made durable on the way.
+    /// The index of a snapshot file that these jobs saved.
     pub saved: Option<u64>,
     pub sync: bool,
 }
@@ -52,17 +52,18 @@ impl LogWriter {
         self.wal.wants_segment()
     }
 
-    /// That file is ready, or could not be made, for want of room most likely; the log goes on without it.
+    /// Reports whether the segment was preallocated. After a failure, usually a full disk, the log continues without
+    /// it.
     pub fn segment_prepared(&mut self, ready: bool) {
         if ready { self.wal.segment_ready() } else { self.wal.segment_failed() }
     }
 
-    /// Makes everything durable and removes what was prepared for later. No segment may be in the making.
+    /// Syncs the log and removes the preallocated segment. No preallocation may be in progress.
     pub fn close(self) -> wal::Result<()> {
         self.wal.close()
     }
 
-    /// Does everything queued with one sync for all of it.
+    /// Writes all jobs and syncs once.
     pub fn handle(&mut self, jobs: Vec<LogJob>) -> wal::Result<Vec<LogDone>> {
         let pending = self.write(jobs)?;
         self.finish(pending)
@@ -104,7 +105,7 @@ impl LogWriter {
         Ok(Pending { persisted, saved, sync })
     }
 
-    /// The second half: what is durable when this returns is done.
+    /// The second half of [`LogWriter::handle`]: syncs, and returns the completed jobs.
     pub fn finish(&mut self, pending: Pending) -> wal::Result<Vec<LogDone>> {
         let Pending { persisted, saved, sync } = pending;
         let mut done = Vec::new();
@@ -132,7 +133,7 @@ impl LogWriter {
         Ok(())
     }
 
-    /// The `.snap` file first, then its marker: a marker without a file could not be opened by etcd 3.4 to 3.6.
+    /// Saves the `.snap` file before its marker, because etcd 3.4 to 3.6 cannot open a marker without a file.
     fn append_snapshot(&mut self, snapshot: &raftpb::Snapshot, file: &[u8]) -> wal::Result<u64> {
         wal::snap::save_encoded(&*self.disk, &self.snap_dir, snapshot, file)?;
         let metadata = snapshot.metadata.clone().unwrap_or_default();

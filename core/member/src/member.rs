@@ -1,8 +1,8 @@
-//! The member: consensus, state machine and watchers joined, without I/O.
+//! Combines consensus, the state machine and the watchers, without I/O.
 //!
-//! Inputs are calls; what they lead to comes out of [`Member::turn`]. Order of a write: logged, applied, answered.
-//! The applier's part of a turn never waits: it stops early when the committer is too far behind, and goes on when
-//! a batch has been committed.
+//! Inputs are method calls, and [`Member::turn`] produces the outputs. A write is logged, then applied, then
+//! acknowledged. Applying never blocks: it pauses when the committer is too far behind, and resumes after the next
+//! backend commit.
 
 mod apply_queue;
 mod batches;
@@ -45,13 +45,15 @@ use state::{Applied, Context, Deadlines, Effect, Reject, State, Stop, Version, a
 /// Entries committed and not yet applied beyond which proposals are refused.
 const APPLY_GAP_MAX: u64 = 5000;
 
-/// The same for revokes of leases, if they go first: they make room.
+/// The higher limit for prioritized lease revocations, which free resources.
 const REVOKE_APPLY_GAP_MAX: u64 = 10_000;
 
 /// Entries, or key changes, applied in one turn: about half a millisecond of work.
 const APPLIED_PER_TURN: usize = 128;
 
-/// What a member needs to know about itself. Times in milliseconds, sizes in bytes.
+/// A member's configuration. Times are in milliseconds and sizes in bytes.
+///
+/// Many fields: a plain bag of settings.
 #[derive(Clone, Debug)]
 pub struct Settings {
     pub member_id: u64,
@@ -65,26 +67,26 @@ pub struct Settings {
     pub catchup_entries: u64,
     /// Entries after which the log in memory is trimmed to `catchup_entries`.
     pub trim_entries: u64,
-    /// Bytes of the log that are kept in memory, of proposals that wait, of what a leader has not committed, and of what a follower
-    /// has not applied: each at most as many, about.
+    /// Approximate limit for each of: the in-memory log, queued proposals, a leader's uncommitted entries, and a
+    /// follower's unapplied entries.
     pub log_bytes_max: u64,
     /// `None`: no quota.
     pub quota_bytes: Option<u64>,
     pub request_bytes_max: usize,
-    /// An entry that looks at so many keys is given to the shell: [`Member::take_long_entry`].
+    /// An entry that visits this many keys is a long entry. See [`Member::take_long_entry`].
     pub entry_keys_max: usize,
     pub compaction_pause_ms: u64,
-    /// Changes stay uncommitted at most this long, and at most as many.
+    /// A backend batch is sealed after this long, or once it has `batch_changes_max` changes.
     pub batch_interval_ms: u64,
     pub batch_changes_max: usize,
-    /// How often a leader looks whether a downgrade is over; `None`: never.
+    /// Interval at which the leader checks whether a downgrade has finished. `None` disables the check.
     pub downgrade_check_ms: Option<u64>,
-    /// Revokes of leases are still taken when much waits to be applied.
+    /// True if lease revocations are accepted at a larger apply backlog than other requests.
     pub revokes_go_first: bool,
-    /// The release this member says it is. The cluster version never rises above it.
+    /// The release that this member reports. The cluster version never rises above it.
     pub release: Version,
     pub lease_timing: state::lease::Timing,
-    /// The backend's file is rewritten when a third of it is free, and at least so much.
+    /// The backend is defragmented when a third of its file, and at least this many bytes, are free.
     pub free_bytes_min: u64,
 }
 
@@ -108,7 +110,7 @@ pub struct Member {
 }
 
 impl Member {
-    /// `applied_index`: what the log's snapshot covers. `start_unix_ms` seeds request IDs.
+    /// `snapshot_index` is the index of the log's newest snapshot. `start_unix_ms` seeds request IDs.
     pub fn new(
         settings: Settings,
         mut consensus: Consensus,
@@ -151,7 +153,7 @@ impl Member {
     pub fn state(&self) -> &State {
         &self.state
     }
-    /// For reads, which pin revisions.
+    /// Reads need mutable access because they pin revisions.
     pub fn state_mut(&mut self) -> &mut State {
         &mut self.state
     }
@@ -171,7 +173,7 @@ impl Member {
         self.queue.applied_index
     }
 
-    /// What time it is, for the calls that follow. [`Member::turn`] is told on its own.
+    /// Sets the time for the following calls. [`Member::turn`] takes the time as an argument.
     pub fn set_time(&mut self, now_ms: u64) {
         self.now_ms = now_ms;
         self.consensus.set_time(now_ms);
@@ -183,13 +185,13 @@ impl Member {
         self.consensus.expire_forwarded(self.settings.request_timeout_ms);
     }
 
-    /// For a member without other voters, which need not wait for a leader that cannot be: it stands as soon as it has
-    /// applied what is committed (before, the crate would refuse).
+    /// Makes a sole voter campaign without waiting for an election timeout. It first applies all committed entries,
+    /// because the raft crate would refuse to campaign earlier.
     pub fn stand_once_applied(&mut self) {
         self.queue.campaigns_once_applied = true;
     }
 
-    /// A message from a peer. What it proposes must be fit for the log.
+    /// Handles a peer's message. Forwarded entries that could not be applied are refused.
     pub fn step(&mut self, message: &raftpb::Message) -> Result<(), crate::raft::Refused> {
         if message.r#type() == raftpb::MessageType::MsgProp
             && let Err(reason) = message.entries.iter().try_for_each(|entry| self.state.admits(entry))
@@ -205,12 +207,12 @@ impl Member {
         self.consensus.step(message)
     }
 
-    /// Queues a proposal; its result comes with this request ID.
+    /// Queues a proposal and returns the request ID that its result will carry.
     pub fn propose(&mut self, payload: Payload<'_>) -> Result<u64, Refused> {
         self.propose_for(&Caller::default(), payload)
     }
 
-    /// As [`Member::propose`], for somebody whose permissions count when it is applied.
+    /// Like [`Member::propose`], but the permissions of `caller` are checked when the entry is applied.
     pub fn propose_for(&mut self, caller: &Caller, payload: Payload<'_>) -> Result<u64, Refused> {
         let gap = self.consensus.standing().commit.saturating_sub(self.queue.applied_index)
             + self.consensus.held_back() as u64;
@@ -250,12 +252,12 @@ impl Member {
         self.proposer.ids.draw()
     }
 
-    /// Joins the next read round; the token comes back readable, or cut off.
+    /// Joins the next read round. The token is returned in [`Outputs::readable`] or [`Outputs::cut_off`].
     pub fn read(&mut self, token: u64) {
         self.consensus.read(token);
     }
 
-    /// Callers that have gone or given up; what they asked may still happen.
+    /// Drops queued work whose callers no longer wait. Proposals that raft already has may still be applied.
     pub fn forget(&mut self, gone_reads: impl Fn(u64) -> bool, gone_requests: impl Fn(u64) -> bool) {
         self.consensus.forget_reads(&gone_reads);
         self.queue.forget_reads(&gone_reads);
@@ -263,7 +265,7 @@ impl Member {
         self.consensus.forget_proposals(|id| !internal.contains_key(&id) && gone_requests(id));
     }
 
-    /// The log writer has finished something.
+    /// Handles a result of the log writer.
     pub fn log_done(&mut self, done: LogDone, out: &mut Outputs) {
         match done {
             LogDone::Persisted(number) => {
@@ -275,7 +277,7 @@ impl Member {
         }
     }
 
-    /// A reader thread is through with a job of [`Outputs::reads`].
+    /// Handles the result of a job from [`Outputs::reads`].
     pub fn read_done(&mut self, done: ReadDone, out: &mut Outputs) -> Result<(), mvcc::Error> {
         match done {
             ReadDone::History { pass, changes, next } => {
@@ -293,7 +295,7 @@ impl Member {
         }
     }
 
-    /// Does all there is to do now. Call after inputs, and at the time [`Member::wake_ms`] says.
+    /// Runs one turn. Call it after inputs, and at the time that [`Member::wake_ms`] returns.
     pub fn turn(&mut self, now_ms: u64, out: &mut Outputs) -> Result<(), state::Error> {
         self.now_ms = now_ms;
         self.leader_duties(out);
@@ -362,13 +364,12 @@ impl Member {
             if now.role != Role::Leader {
                 self.forget_leader_proposals();
             }
-            // An alarm that was on its way may be lost with the leader; raising it twice does no harm.
+            // An alarm in flight may be lost in a leader change. Raising it twice is harmless.
             self.space.end_alarm();
             out.notices.push(Notice::Standing { before, now });
         }
     }
 
-    /// There are entries to apply, and nothing has to come first.
     fn may_apply(&self) -> bool {
         let free = !self.snapshots.installing() && self.batches.have_room();
         free && self.queue.has_ready_entry()
@@ -420,14 +421,14 @@ impl Member {
         }
     }
 
-    /// Tells raft how far it is applied, which may let it go on (a configuration change, a campaign that waited).
+    /// Reports the applied index to raft, which may unblock a configuration change or a campaign.
     fn applied_to(&mut self, out: &mut Outputs) {
         self.consensus.node_mut().applied(self.queue.applied_index);
         let turn = self.consensus.turn(self.now_ms);
         self.take_turn(turn, out);
     }
 
-    /// All that follows from an entry, but for the watchers, who have been told.
+    /// Handles the effects of an applied entry. The watchers have already been notified.
     fn entry_applied(
         &mut self,
         entry: &raftpb::Entry,
@@ -491,7 +492,7 @@ impl Member {
         }
     }
 
-    /// A new leader's empty entry is applied: it now knows everything its predecessors committed.
+    /// Once a new leader has applied its empty entry, its state includes all entries of earlier terms.
     fn first_entry_of_term(&mut self, entry: &raftpb::Entry) {
         let standing = self.consensus.standing();
         if standing.role == Role::Leader && standing.term == entry.term() {

@@ -1,40 +1,39 @@
-//! What a turn of the member gives the shell.
+//! The outputs of a member's turn.
 
 use crate::{log_writer::LogJob, raft::Standing, reader::ReadJob};
 use backend::{Batch, ReadTx};
 use proto::raftpb;
 use state::{Reject, Reply};
 
-/// Everything one turn produced. The shell empties it: jobs to their stages, messages to peers, the rest to callers.
+/// Jobs, peer messages and results from one turn. The driver drains them.
 #[derive(Debug, Default)]
 pub struct Outputs {
     pub log: Vec<LogJob>,
-    /// For the committer, in order; each is answered with [`crate::Member::committed`].
+    /// Batches to commit in order. Report each with [`crate::Member::committed`].
     pub commit: Vec<Batch>,
-    /// For peers, in order. None of them is a snapshot.
+    /// Raft messages to send in order, excluding snapshots.
     pub messages: Vec<raftpb::Message>,
-    /// For peers that fell behind; each is answered with [`crate::Member::snapshot_sent`].
+    /// Snapshots for lagging peers. Report each with [`crate::Member::snapshot_sent`].
     pub snapshots: Vec<SnapshotJob>,
-    /// Received snapshots to be opened, in order and after the batches given before; each is answered with
-    /// [`crate::Member::installed`].
+    /// Received snapshots to open in order, after all earlier batches. Report each with [`crate::Member::installed`].
     pub installs: Vec<InstallJob>,
-    /// Every member is to be asked what it runs; answered with [`crate::Member::versions_known`].
+    /// Requests a poll of the peers' versions. Report it with [`crate::Member::versions_known`].
     pub ask_versions: bool,
-    /// For the reader threads, which end them in any order.
+    /// Jobs for the reader threads, which may finish in any order.
     pub reads: Vec<ReadJob>,
-    /// The committer is to rewrite the file; answered with [`crate::Member::defragmented`].
+    /// Requests a defragmentation. Report it with [`crate::Member::defragmented`].
     pub defragment: bool,
-    /// The same, but nobody waits for it: much of the file is free.
+    /// Requests a background defragmentation because much of the file is free. No client waits for it.
     pub return_space: bool,
     /// Results of proposals, by request ID, in log order.
     pub replies: Vec<(u64, Result<Reply, Reject>)>,
-    /// Who has logged in or out, in log order and before the results.
+    /// Authentication events in log order. Handle them before `replies`.
     pub logins: Vec<state::auth::Event>,
     /// Request IDs of proposals raft dropped.
     pub dropped: Vec<u64>,
     /// Tokens of reads that may be served now.
     pub readable: Vec<u64>,
-    /// Tokens of reads cut off by a change of leader.
+    /// Tokens of reads that a leader change aborted.
     pub cut_off: Vec<u64>,
     pub notices: Vec<Notice>,
 }
@@ -46,14 +45,14 @@ pub struct SnapshotJob {
     pub root: ReadTx,
 }
 
-/// A received snapshot that is logged: its database is to take the backend's place (see [`crate::restart::install`]).
+/// A received snapshot whose marker is durable. [`crate::restart::install`] replaces the backend with its database.
 #[derive(Debug)]
 pub struct InstallJob {
     pub index: u64,
     pub options: state::Options,
 }
 
-/// Something the shell logs or counts.
+/// An event that the driver logs or counts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Notice {
     /// Role, term or leader changed.
@@ -68,18 +67,18 @@ pub enum Notice {
         to: String,
     },
     StorageVersion(String),
-    /// Applied; node 0 if it was refused or says nothing new.
+    /// A configuration change was applied. Its node ID is 0 if it was rejected or changed nothing.
     MembersChanged(raftpb::ConfChange),
     SnapshotTriggered {
         applied: u64,
         last: u64,
-        /// Not because of the number of entries.
+        /// True if a lower cluster version required the snapshot.
         forced: bool,
     },
     SnapshotSaved {
         index: u64,
     },
-    /// A snapshot of the leader's has replaced the whole state; reads under way were of the old one.
+    /// A snapshot from the leader replaced the state. Reads in progress refer to the old state.
     SnapshotInstalled {
         index: u64,
     },
@@ -95,7 +94,7 @@ pub enum Notice {
     AutoCompaction {
         revision: i64,
     },
-    /// Nobody has answered what was asked before a read; it was asked again.
+    /// A ReadIndex request timed out and was retried.
     ReadRetried {
         round: u64,
     },
@@ -106,18 +105,18 @@ pub enum Notice {
     },
 }
 
-/// Totals since the start, for whoever counts.
+/// Counters since the process started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Totals {
-    /// Of states that snapshots have replaced.
+    /// Operations on states that snapshots have replaced.
     pub(crate) operations: mvcc::Operations,
     pub leases_granted: u64,
     pub leases_revoked: u64,
     pub leases_renewed: u64,
-    /// Leases granted by their seconds, in buckets up to 1, 2, 4, …, 2²³ and more; and the seconds together.
+    /// Histogram of granted TTLs, with bounds of 1, 2, 4, …, 2²³ seconds and infinity. `lease_seconds` is its sum.
     pub lease_ttls: [u64; 25],
     pub lease_seconds: u64,
-    /// Read rounds that a change of leader has cut off.
+    /// Read rounds that a leader change aborted.
     pub reads_cut_off: u64,
 }
 

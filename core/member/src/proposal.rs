@@ -1,7 +1,7 @@
-//! Proposals: a request in the envelope etcd puts into a raft entry.
+//! Wraps a request in the envelope that etcd stores in a raft entry.
 //!
-//! The body of a client's request is copied as it came, never re-encoded: the envelope is the request as one field
-//! of an `InternalRaftRequest`, then the header (field 100) with the request ID and, if authentication is on, who asks.
+//! A client's request body is copied without re-encoding, as one field of an `InternalRaftRequest`. The header (field
+//! 100) follows with the request ID and, if authentication is enabled, the user.
 
 use bytes::{BufMut, Bytes};
 use prost::encoding::{WireType, encode_key, encoded_len_varint, key_len};
@@ -18,7 +18,7 @@ pub enum Refused {
     TooLarge,
 }
 
-/// What is proposed. Raw bodies are encoded requests whose decoding has been checked.
+/// The request to propose. Raw bodies are encoded requests that are known to decode.
 #[derive(Clone, Copy, Debug)]
 pub enum Payload<'a> {
     Put(&'a [u8]),
@@ -42,7 +42,7 @@ const HEADER_USER: u32 = 2;
 const HEADER_AUTH_REVISION: u32 = 3;
 
 impl<'a> Payload<'a> {
-    /// Its field of `InternalRaftRequest`, and what stands in it.
+    /// Returns the field number in `InternalRaftRequest` and the encoded value.
     fn field(self) -> (u32, Cow<'a, [u8]>) {
         match self {
             Payload::Put(body) => (4, body.into()),
@@ -64,7 +64,7 @@ impl<'a> Payload<'a> {
     }
 }
 
-/// The entry's data.
+/// Encodes the data of a raft entry.
 pub fn encode(request_id: u64, caller: &Caller, payload: Payload<'_>, writer: &mut SharedWriter) -> Bytes {
     let (field, body) = payload.field();
     let field_len = |field, len| key_len(field) + encoded_len_varint(len as u64) + len;

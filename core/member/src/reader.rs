@@ -1,7 +1,7 @@
-//! Reader jobs: what is long or cold, done on immutable views so that no apply waits for it.
+//! Long or uncached reads. They run on immutable views, so they do not block applying.
 //!
-//! [`run`] is a function; the shell gives it threads, a simulation its turn. Results go back to the loop that owns
-//! the member. `tag` is the caller's and comes back unchanged.
+//! The shell calls [`run`] on reader threads, and the simulation calls it directly. Results return to the main loop
+//! with the caller's `tag` unchanged.
 
 use backend::{HashScope, ReadTx, View};
 use bytes::{Bytes, BytesMut};
@@ -22,14 +22,14 @@ const IMAGE_CHUNKS_PER_JOB: usize = 8;
 pub enum ReadJob {
     History(HistoryJob),
     Compaction(CompactionRead),
-    /// What the next entry needs to be applied.
+    /// Loads the rows that the next entry needs.
     Rows(ColdRows),
     Range {
         tag: u64,
         fetch: Box<RangeFetch>,
         bounds: Bounds,
     },
-    /// The next piece of a long answer.
+    /// Encodes the next chunk of a long response.
     Piece {
         tag: u64,
         rest: Box<LongAnswer>,
@@ -38,7 +38,7 @@ pub enum ReadJob {
         tag: u64,
         work: HashWork,
     },
-    /// Every bucket, as `Maintenance.Hash` wants it.
+    /// Hashes every bucket, for `Maintenance.Hash`.
     Hash {
         tag: u64,
         root: ReadTx,
@@ -50,17 +50,17 @@ pub enum ReadJob {
     },
 }
 
-/// Rows of an answer from which it is a large one.
+/// A response with at least this many rows counts as large.
 pub const LARGE_ROWS: usize = 64;
 
-/// Who waits for a job. None of them waits behind another.
+/// The scheduling class of a job. Jobs of one class never queue behind those of another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Waiter {
     /// The next entry, and with it all writes.
     Entry,
-    /// Somebody who asked for a few values.
+    /// A client that reads a few values.
     Few,
-    /// Somebody who asked for many, or nobody.
+    /// A client that reads many values, or background work.
     Many,
 }
 
@@ -89,13 +89,13 @@ pub enum ReadDone {
         next: i64,
     },
     Compaction(CompactionRead),
-    /// They are in memory.
+    /// The rows for the next entry are in memory.
     Rows,
     Range {
         tag: u64,
         fetched: Fetched,
     },
-    /// And what is left of the answer.
+    /// A chunk, and the remainder of the response.
     Piece {
         tag: u64,
         rest: Box<LongAnswer>,
@@ -116,7 +116,7 @@ pub enum ReadDone {
     },
 }
 
-/// A piece of an image and what is left after it.
+/// A chunk of an image, and the number of image bytes after it.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Chunk {
     pub remaining: u64,
@@ -140,7 +140,7 @@ impl ImageReader {
         self.finished
     }
 
-    /// A full chunk, or what is left: the image itself comes in pieces of its own.
+    /// Reads a full chunk, or the remainder. A single read of the image may return less.
     fn fill(&mut self) -> backend::Result<Bytes> {
         let first = self.image.read(IMAGE_CHUNK_BYTES)?;
         if first.len() == IMAGE_CHUNK_BYTES || self.image.remaining() == 0 {
@@ -169,7 +169,7 @@ impl ImageReader {
     }
 }
 
-/// Does a job. An error is a fault of the disk or the file: the process must stop.
+/// Runs a job. An error means that the disk or the file is faulty, and is fatal.
 pub fn run(job: ReadJob) -> Result<ReadDone, state::Error> {
     let fault = |e: mvcc::Error| state::Error::Inconsistent(e.to_string());
     Ok(match job {

@@ -1,8 +1,8 @@
-//! Request IDs: unique across members and across lives of one member.
+//! Request IDs that are unique across members and restarts.
 //!
-//! Layout (etcd's): top 16 bits the member ID's low 16 bits, then 40 bits of the process's start in Unix
-//! milliseconds, then an 8-bit counter that carries into the time. Unlike in etcd, the other 48 bits of the member ID are
-//! hashed into an offset to time and counter, so that members with equal low bits that start together count far apart.
+//! The layout is etcd's: the low 16 bits of the member ID, 40 bits of the start time in Unix milliseconds, and an 8-bit
+//! counter that carries into the time. Unlike in etcd, the other 48 bits of the member ID are hashed into an offset to
+//! time and counter. That separates members with equal low bits that start together.
 
 /// Hands out request IDs.
 #[derive(Debug)]

@@ -1,8 +1,8 @@
-//! From a data directory to what a member is made of.
+//! Opens or creates a data directory and loads the parts of a member.
 //!
-//! It never starts a stage. Order: stray files go, the backend opens, the log is found or made, a received snapshot's
-//! database takes its place if the backend is older than the log's snapshot, the state is restored, the log replayed.
-//! Invariants checked: the backend is never older than the snapshot the log continues from.
+//! Temporary files are removed first. Then the backend is opened, in one pass that also reads its rows for the index.
+//! If it is older than the log's newest snapshot, the database received with that snapshot replaces it. Finally the log
+//! and the state are loaded. Entries up to the consistent index are later replayed without changing keys.
 
 mod force_new_cluster;
 mod received;
@@ -23,7 +23,7 @@ use std::{
 };
 use wal::Wal;
 
-/// Where things lie.
+/// The paths in a data directory.
 #[derive(Clone, Debug)]
 pub struct Layout {
     pub wal_dir: PathBuf,
@@ -37,8 +37,8 @@ impl Layout {
         self.snap_dir.join("db")
     }
 
-    /// Deletes segments and snapshot files beyond these counts that the log writer has let go of; their names. On another thread
-    /// than his: to give back the space of a segment takes a while.
+    /// Deletes released segments and snapshot files beyond these counts, and returns their names. Freeing a segment is
+    /// slow, so do not call this on the log writer's thread.
     pub fn purge(&self, disk: &dyn Disk, wals_max: usize, snapshots_max: usize) -> wal::Result<Vec<String>> {
         let mut gone = wal::purge(disk, &self.wal_dir, "wal", wals_max)?;
         gone.extend(wal::purge(disk, &self.snap_dir, "snap", snapshots_max)?);
@@ -55,12 +55,12 @@ pub struct InitialMember {
     pub peer_urls: Vec<String>,
 }
 
-/// How a member without a log begins.
+/// The way in which a member without a log bootstraps.
 #[derive(Clone, Debug)]
 pub enum Beginning {
-    /// With the other initial members, each of which writes the same log.
+    /// Starts a new cluster. All initial members write the same log.
     Found(NewCluster),
-    /// In a cluster that has added it: with an empty configuration, which its log or a snapshot will fill.
+    /// Joins a cluster that has added this member. The configuration is empty until entries or a snapshot arrive.
     Join { member_id: u64, cluster_id: u64 },
 }
 
@@ -95,7 +95,7 @@ impl NewCluster {
     }
 }
 
-/// Why there is no member. The texts are etcd's.
+/// A failure to open a data directory. The messages follow etcd's.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error(transparent)]
@@ -133,7 +133,7 @@ pub enum Error {
     LogEndsEarly { last: u64, needed: u64, what: &'static str, dir: String },
 }
 
-/// All that a member is made of.
+/// The parts of a member, loaded from its data directory.
 #[derive(Debug)]
 pub struct Opened {
     pub member_id: u64,
@@ -146,14 +146,14 @@ pub struct Opened {
     pub state: State,
     /// Torn bytes were cut off the log's end.
     pub repaired: bool,
-    /// The other members were dropped ([`open_alone`]).
+    /// Set if `--force-new-cluster` removed the other members.
     pub forced: Option<Forced>,
-    /// Indices of the log's newest snapshot, if it has one, and of the backend that was there: the older one gave way to the
-    /// database received with the snapshot.
+    /// The index of the log's newest snapshot, if any, and that of the backend found on disk. If the backend's is
+    /// lower, it was replaced by the database received with the snapshot.
     pub snapshot: Option<(u64, u64)>,
 }
 
-/// Levels above the log and the snapshots whose entries are made durable: `member`, the data directory, its parent.
+/// Ancestors of the log and snapshot directories to sync: `member`, the data directory, and its parent.
 const DIRECTORIES_SYNCED: usize = 3;
 
 /// Names in the snapshot directory that an interrupted write left behind.
@@ -161,7 +161,7 @@ fn is_stray(name: &str) -> bool {
     name.starts_with("tmp") || name.starts_with("db.tmp")
 }
 
-/// Opens what is there, or begins as `beginning` says.
+/// Opens the data directory. Without a log, bootstraps as `beginning` specifies.
 pub fn open(
     disk: &Arc<dyn Disk>,
     layout: &Layout,
@@ -177,8 +177,8 @@ pub fn open(
     })
 }
 
-/// As [`open`], but a member that has a log goes on without the others (`--force-new-cluster`): what is not committed
-/// is dropped, and their removal committed.
+/// Like [`open`], with `--force-new-cluster`: drops the uncommitted entries of an existing log and commits the removal
+/// of all other members.
 pub fn open_alone(
     disk: &Arc<dyn Disk>,
     layout: &Layout,
@@ -226,7 +226,7 @@ fn open_with(
     }
 }
 
-/// Opens the backend, and reads its rows on the way.
+/// Opens the backend and indexes its rows in the same pass.
 fn open_backend(
     disk: &Arc<dyn Disk>,
     layout: &Layout,
@@ -239,7 +239,6 @@ fn open_backend(
     Ok((committer, rows))
 }
 
-/// What a first log holds.
 #[derive(Debug, Default)]
 struct InitialLog {
     member_id: u64,
@@ -275,7 +274,7 @@ fn bootstrap(
     )
 }
 
-/// The first life: a log with what every later one starts from.
+/// Creates the log at the member's first start.
 fn create(
     disk: &Arc<dyn Disk>,
     layout: &Layout,
@@ -308,12 +307,12 @@ fn create(
     })
 }
 
-/// The log's own name, and those of the directories that hold it, must outlive a crash too; also those that a process
-/// left behind which was killed in its first life.
+/// Makes the directory entries of the log and its ancestors durable. Restarts do this too, because the first start may
+/// have been killed before it got here.
 fn sync_directories(disk: &dyn Disk, layout: &Layout) -> Result<(), Error> {
     for dir in [&layout.wal_dir, &layout.snap_dir] {
         for above in dir.ancestors().skip(1).take(DIRECTORIES_SYNCED) {
-            // What lies above the first part of a relative path is the working directory.
+            // The last ancestor of a relative path is empty and means the working directory.
             disk.sync_dir(if above.as_os_str().is_empty() { Path::new(".") } else { above })?;
         }
     }
@@ -342,7 +341,7 @@ pub fn change_entry(term: u64, index: u64, change: &raftpb::ConfChange) -> raftp
     raftpb::Entry::new(raftpb::EntryType::EntryConfChange, term, index, change.encode_to_vec().into())
 }
 
-/// A later life: from the newest snapshot the log knows, and the entries after it.
+/// Restarts from the log's newest snapshot and the entries after it.
 fn resume(
     disk: &Arc<dyn Disk>,
     layout: &Layout,
@@ -355,7 +354,7 @@ fn resume(
     let index = consistent_index(&committer.reader())?;
     let indices = (snapshot.index() > 0).then_some((snapshot.index(), index));
     if snapshot.index() > index {
-        // Two indices at once would take twice the memory.
+        // Drop the old key index first, so that two are never in memory together.
         drop(std::mem::take(&mut rows));
         (committer, rows) =
             received::take(disk, layout, committer, (bolt, options.beside), snapshot.index())?;
@@ -376,7 +375,8 @@ fn resume(
     if learners > state.options().learners_max {
         return Err(Error::TooManyLearners);
     }
-    // An applied entry is committed. The term shows that the log holds that very entry: Go etcd may apply before it logs.
+    // An applied entry is committed. The term shows that the log holds that very entry: Go etcd may apply before it
+    // logs.
     let applied = (state.consistent_index(), state.consistent_term());
     let applied = replay.entries.iter().find(|entry| (entry.index(), entry.term()) == applied);
     let known = implied_commit(&replay.entries).max(applied.map_or(0, |entry| entry.index()));
@@ -404,9 +404,9 @@ fn resume(
 
 /// The index up to which `entries` must be committed, whatever commit index survived behind them.
 ///
-/// A leader appends a membership change only after the previous one is committed. A member that forgot this could campaign among
-/// voters that are two changes old, whose majority need not overlap the current one (etcd-io/raft#558). The changes of term 1
-/// prove nothing: every initial member writes them all at once.
+/// A leader appends a membership change only after the previous one is committed. A member that forgot this could
+/// campaign among voters that are two changes old, whose majority need not overlap the current one (etcd-io/raft#558).
+/// The changes of term 1 prove nothing: every initial member writes them all at once.
 fn implied_commit(entries: &[raftpb::Entry]) -> u64 {
     let mut changes = entries.iter().rev().filter(|entry| entry.r#type() != raftpb::EntryType::EntryNormal);
     match (changes.next(), changes.next()) {
@@ -415,9 +415,9 @@ fn implied_commit(entries: &[raftpb::Entry]) -> u64 {
     }
 }
 
-/// Refuses a log that lost its end. What was committed must be there; so must what was applied, if there are no `others`
-/// to send it again (etcd may apply an entry just before its own log holds it). Such a member would lead, and apply
-/// nothing until its log had grown as long again.
+/// Refuses a truncated log. It must contain all committed entries. It must also contain all applied entries unless
+/// `others` can resend them (Go etcd may apply an entry just before logging it). Otherwise the member would lead but
+/// apply nothing until its log reached the old length.
 fn check_end(opened: &Opened, layout: &Layout, others: bool) -> Result<(), Error> {
     let last = opened.log.index + opened.log.entries.len() as u64;
     let (committed, applied) = (opened.log.hard_state.commit(), opened.state.consistent_index());
@@ -428,8 +428,8 @@ fn check_end(opened: &Opened, layout: &Layout, others: bool) -> Result<(), Error
     Err(Error::LogEndsEarly { last, needed, what, dir: layout.wal_dir.display().to_string() })
 }
 
-/// The log's newest snapshot marker; in a directory of a release up to 3.5 the newest that has a readable `.snap`
-/// file, whose v2 store says who the members are.
+/// Returns the log's newest snapshot marker. For data of etcd 3.5 or older, returns the newest that has a readable
+/// `.snap` file, along with that file's v2 store, which holds the membership.
 fn choose_snapshot(
     disk: &Arc<dyn Disk>,
     layout: &Layout,

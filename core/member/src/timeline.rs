@@ -1,7 +1,6 @@
-//! When the entries of the last turns were logged, durable and committed, to tell where a slow request's time went.
+//! Records when recent entries were logged, synced and committed, to break down the latency of slow requests.
 //!
-//! It never knows a single request: one note covers all turns of a millisecond. Times are milliseconds of the loop's
-//! clock. Bounded: of what is older than [`NOTES_MAX`] notes nothing is known.
+//! One record covers all turns in a millisecond of the main loop's clock. Only the last [`RECORDS_MAX`] are kept.
 
 use std::collections::VecDeque;
 
@@ -23,16 +22,16 @@ pub struct Timeline {
     committed: VecDeque<(u64, u64)>,
 }
 
-/// What each step took. Together they are the time from the request to its result.
+/// The duration of each step. Their sum is the request's latency.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Steps {
-    /// Until raft put it into this member's log.
+    /// Time until raft appended the entry to the local log.
     pub queue_ms: u64,
-    /// Until it was durable here.
+    /// Time until the entry was durable locally.
     pub sync_ms: u64,
-    /// Until enough others had it, too.
+    /// Time until a quorum had the entry.
     pub commit_ms: u64,
-    /// Until it was applied.
+    /// Time until the entry was applied.
     pub apply_ms: u64,
 }
 
@@ -42,7 +41,7 @@ impl Timeline {
         record(&mut self.logged, logged, |last| last.handed_ms == now_ms);
     }
 
-    /// This job and all before it.
+    /// Marks this job and all earlier ones as durable.
     pub fn durable(&mut self, job: u64, now_ms: u64) {
         for logged in self.logged.iter_mut().rev().skip_while(|logged| logged.job > job) {
             if logged.durable_ms.is_some() {
@@ -56,7 +55,7 @@ impl Timeline {
         record(&mut self.committed, (last_index, now_ms), |last| last.1 == now_ms);
     }
 
-    /// The way of an entry that was asked for at `since_ms` and is applied.
+    /// Returns the latency breakdown of an applied entry that was requested at `since_ms`.
     pub fn steps(&self, index: u64, since_ms: u64, now_ms: u64) -> Option<Steps> {
         let logged = find(&self.logged, |logged| logged.last_index >= index)?;
         let (_, committed_ms) = *find(&self.committed, |(last, _)| *last >= index)?;
@@ -73,7 +72,7 @@ impl Timeline {
     }
 }
 
-/// Takes the place of the last note if that is of the same time.
+/// Appends a record, or replaces the last one if it has the same time.
 fn record<T>(records: &mut VecDeque<T>, record: T, is_same: impl Fn(&T) -> bool) {
     if records.back().is_some_and(is_same) {
         records.pop_back();
@@ -83,7 +82,7 @@ fn record<T>(records: &mut VecDeque<T>, record: T, is_same: impl Fn(&T) -> bool)
     records.push_back(record);
 }
 
-/// The first that reaches an entry; unknown if notes that are gone may have reached it before.
+/// Returns the first record that covers an entry, or `None` if an evicted record may have covered it.
 fn find<T>(records: &VecDeque<T>, reaches: impl Fn(&T) -> bool) -> Option<&T> {
     let first = records.iter().position(reaches)?;
     (first > 0 || records.len() < RECORDS_MAX).then(|| &records[first])

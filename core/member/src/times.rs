@@ -1,12 +1,12 @@
-//! How long things took, counted as etcd's histograms have them.
+//! Latency histograms with etcd's buckets.
 //!
-//! It never measures: whoever has a clock says what a turn took, once for all that was done in it, and each thing counts
-//! with its share. A clock read at every put would cost more than applying it. So one slow entry makes those beside it
-//! look slow, too, and the sum is right. What waits between turns is counted in the milliseconds of the loop's clock.
+//! Reading the clock for every put would cost more than applying it. So the driver times a whole turn, and each
+//! operation gets an equal share. One slow entry makes the others of its turn look slow, but the sum is correct. Waits
+//! across turns are measured in milliseconds of the main loop's clock.
 
 use state::Op;
 
-/// Observations by size. Bound `n` is `FIRST × 2ⁿ`, inclusive, in microseconds; the last of the `BUCKETS` has none.
+/// Bucket `n` has the inclusive upper bound `FIRST × 2ⁿ` microseconds. The last bucket is unbounded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Histogram<const FIRST: u64, const BUCKETS: usize> {
     pub counts: [u64; BUCKETS],
@@ -20,10 +20,10 @@ impl<const FIRST: u64, const BUCKETS: usize> Default for Histogram<FIRST, BUCKET
 }
 
 impl<const FIRST: u64, const BUCKETS: usize> Histogram<FIRST, BUCKETS> {
-    /// So many took `us` each.
+    /// Records `count` observations of `us` microseconds each.
     #[inline]
     pub fn observe(&mut self, us: u64, count: u64) {
-        // Nearly all are in the first one.
+        // Nearly all observations fall into the first bucket.
         let bucket = if us <= FIRST { 0 } else { us.div_ceil(FIRST).next_power_of_two().trailing_zeros() };
         self.counts[(bucket as usize).min(BUCKETS - 1)] += count;
         self.sum_us += us * count;
@@ -39,17 +39,17 @@ pub type Work = Histogram<100, 21>;
 /// From 1 ms to 8 s.
 pub type Wait = Histogram<1000, 15>;
 
-/// By kind of request, and whether it went well.
+/// A table indexed by request kind, then by success.
 type ByOp<T> = Box<[[T; 2]]>;
 
 fn by_op<T: Default + Copy>() -> ByOp<T> {
     vec![[T::default(); 2]; Op::ALL.len()].into()
 }
 
-/// What was done for clients since [`Times::serving_took`] was last told.
+/// Client work since the last call of [`Times::serving_took`].
 #[derive(Clone, Copy, Debug, Default)]
 struct Served {
-    /// Ranges refused, and answered.
+    /// Counts of failed and of successful ranges.
     ranges: [u64; 2],
     responses: u64,
     events: u64,
@@ -57,7 +57,7 @@ struct Served {
     sweeps: u64,
 }
 
-/// Of watch streams: messages with events, each event in them, other messages, and rounds of progress notices.
+/// Watch stream timings: responses with events, single events, control responses, and progress sweeps.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct WatchTimes {
     pub responses: Wait,
@@ -72,7 +72,7 @@ pub struct Times {
     requests: ByOp<Wait>,
     ranges: [Work; 2],
     watches: WatchTimes,
-    /// Not timed yet; at most one row for each kind and result.
+    /// Counts of applied entries that are not timed yet, by kind and success.
     applied: Vec<(Op, bool, u64)>,
     served: Served,
     compacted: bool,
@@ -101,7 +101,7 @@ impl Times {
         }
     }
 
-    /// What was applied since this was last said took so long together. The number of entries.
+    /// Divides `us` among the entries applied since the last call, and returns their number.
     pub fn applying_took(&mut self, us: u64) -> u64 {
         let count: u64 = self.applied.iter().map(|row| row.2).sum();
         for (op, good, entries) in self.applied.drain(..) {
@@ -110,29 +110,29 @@ impl Times {
         count
     }
 
-    /// A range was answered within the turn.
+    /// Counts a range that completed within the turn.
     #[inline]
     pub fn ranged(&mut self, good: bool) {
         self.served.ranges[usize::from(good)] += 1;
     }
 
-    /// A long range was answered, so much later than it was begun.
+    /// Records a long range that took `ms`.
     pub fn ranged_in(&mut self, ms: u64) {
         self.ranges[1].observe(ms * 1000, 1);
     }
 
-    /// A watch stream was sent a message with so many events; without any it says something else.
+    /// Counts a watch response. One without events is a control response.
     pub fn watched(&mut self, events: usize) {
         self.served.events += events as u64;
         *(if events > 0 { &mut self.served.responses } else { &mut self.served.controls }) += 1;
     }
 
-    /// Watch streams were looked through for those that are due a notice of progress.
+    /// Counts a scan for watch streams that are due a progress notification.
     pub fn swept_watches(&mut self) {
         self.served.sweeps += 1;
     }
 
-    /// What was done for clients since this was last said took so long each.
+    /// Records `us_each` for every client operation since the last call.
     pub fn serving_took(&mut self, us_each: u64) {
         let Served { ranges, responses, events, controls, sweeps } = std::mem::take(&mut self.served);
         for (times, count) in self.ranges.iter_mut().zip(ranges) {
@@ -144,23 +144,23 @@ impl Times {
         self.watches.sweeps.observe(us_each, sweeps);
     }
 
-    /// A slice of a compaction was done.
+    /// Records that a compaction step ran.
     pub(crate) fn compacted(&mut self) {
         self.compacted = true;
     }
 
-    /// Whether one was since this was last asked.
+    /// True if a compaction step ran since the last call.
     pub fn take_compacted(&mut self) -> bool {
         std::mem::take(&mut self.compacted)
     }
 
-    /// A request has its result, good or not, so much later than it was made; or it has failed for want of one.
+    /// Records a request's latency. `answered` is true if it got a result, even a rejection.
     #[inline]
     pub fn requested(&mut self, op: Op, answered: bool, ms: u64) {
         self.requests[op as usize][usize::from(answered)].observe(ms * 1000, 1);
     }
 
-    /// What there is, by kind and whether it went well.
+    /// The non-empty apply histograms, by kind and success.
     pub fn applies(&self) -> impl Iterator<Item = (Op, bool, &Work)> {
         used(&self.applies, Work::is_empty)
     }
@@ -173,7 +173,7 @@ impl Times {
         &self.watches
     }
 
-    /// Those that failed, and those that did not.
+    /// The histograms of failed and of successful ranges.
     pub fn ranges(&self) -> &[Work; 2] {
         &self.ranges
     }

@@ -9,7 +9,7 @@ fn stage() -> Consensus {
     Consensus::new(Node::new(&config, log).unwrap(), RequestIds::new(1, 1))
 }
 
-/// Turns until quiet, persisting at once.
+/// Runs turns until there is no output, persisting immediately.
 fn settle(stage: &mut Consensus) -> Turn {
     let mut all = Turn::default();
     loop {
@@ -141,7 +141,7 @@ fn a_follower_takes_no_more_than_it_can_apply() {
     assert_eq!(stage.node().last_index(), 5, "nothing is committed without this entry");
 }
 
-/// What another member has sent on waits like this one's own.
+/// Forwarded proposals wait just like local ones.
 #[test]
 fn a_state_machine_that_is_behind_holds_all_proposals() {
     let mut stage = leading();

@@ -1,7 +1,7 @@
-//! Batches of changes on their way into the backend: when one is sealed, how many the committer has not finished.
+//! Decides when to seal backend batches, and counts those that the committer has not finished.
 //!
-//! It never writes to the backend: that is the committer's, which takes one batch after the other. When its disk is slow,
-//! batches grow first, then proposals wait, and only then applying, and with it every read.
+//! Reads should not wait for a slow disk, so backpressure has three steps. First batches grow, then proposals wait, and
+//! only then does applying pause, which also delays linearizable reads.
 
 use super::Member;
 use crate::outputs::Outputs;
@@ -10,22 +10,23 @@ use backend::ReadTx;
 /// Sealed batches the committer may have queued; applying pauses at this many.
 const IN_FLIGHT_MAX: u64 = 10;
 
-/// From this many on nothing more is proposed: the batches up to [`IN_FLIGHT_MAX`] are for what is on its way already.
+/// Proposals pause at this many batches in flight. The rest, up to [`IN_FLIGHT_MAX`], is reserved for entries that are
+/// already proposed.
 const IN_FLIGHT_PROPOSING: u64 = 8;
 
-/// From this many on only full batches are sealed: the committer does as much in fewer.
+/// At this many batches in flight, only full ones are sealed, so that the committer needs fewer commits.
 const IN_FLIGHT_PARTIAL: u64 = 2;
 
-/// Entries of so many bytes make a batch full, however few changes they are.
+/// A batch is full at this many bytes of entries, regardless of the number of changes.
 const BATCH_BYTES_MAX: usize = 16 << 20;
 
-/// Counted from the start.
+/// Batch counters since the process started.
 #[derive(Debug, Default)]
 pub(super) struct Batches {
     sealed: u64,
     committed: u64,
     last_seal_ms: u64,
-    /// Of the entries that the open batch is made of.
+    /// Total size of the entries in the open batch.
     open_bytes: usize,
 }
 
@@ -61,12 +62,12 @@ impl Member {
             self.space.begin_defragmentation(root.size(), root.size_in_use(), compacting, self.now_ms);
     }
 
-    /// The committer has rewritten the file; its content is the same.
+    /// Switches to the defragmented file, which has the same content.
     pub fn defragmented(&mut self, root: ReadTx) {
         self.state.rewritten(root);
     }
 
-    /// Asks for the open batch to be committed now; the number of batches that must be committed for that.
+    /// Seals the open batch. Its changes are durable once [`Member::batches_committed`] reaches the returned count.
     pub fn force_commit(&mut self, out: &mut Outputs) -> u64 {
         self.seal(out);
         self.batches.sealed
@@ -88,7 +89,7 @@ impl Member {
         }
     }
 
-    /// An entry of so many bytes is applied: seals the open batch if that is full.
+    /// Counts the size of an applied entry, and seals the open batch if it is full.
     pub(super) fn seal_if_full(&mut self, bytes: usize, out: &mut Outputs) {
         self.batches.open_bytes += bytes;
         let changes = self.state.buffer_pending();
@@ -97,14 +98,14 @@ impl Member {
         }
     }
 
-    /// When the open batch is to be sealed although it is not full, if it holds anything.
+    /// The time at which to seal a partly filled batch.
     pub(super) fn seal_due_ms(&self) -> Option<u64> {
         let due_ms = self.batches.last_seal_ms + self.settings.batch_interval_ms;
         let may_be = self.state.buffer_pending() > 0 && self.batches.in_flight() < IN_FLIGHT_PARTIAL;
         may_be.then_some(due_ms)
     }
 
-    /// Seals the open batch if it is time to, or if it deletes and the committer has nothing else to do.
+    /// Seals the open batch if it is due, or if it contains a delete and the committer is idle.
     pub(super) fn backend_duties(&mut self, out: &mut Outputs) {
         if self.snapshots.installing() {
             return;

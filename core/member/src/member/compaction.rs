@@ -1,6 +1,7 @@
-//! The physical side of compactions: when their next slice is due, and who waits for their end.
+//! Schedules physical compaction and holds the responses that wait for it.
 //!
-//! It never removes anything itself: the state says what is next, reader threads walk the rows.
+//! A compaction takes effect logically when its entry is applied. Its rows are then removed in steps, with etcd's
+//! pauses between them. The state chooses each step, and reader threads scan the rows.
 
 use super::Member;
 use crate::{
@@ -14,20 +15,20 @@ use state::{Reject, Reply};
 #[derive(Debug)]
 pub(super) struct Compaction {
     pub auto: Option<AutoCompaction>,
-    /// False once the state has said that nothing is left to do.
+    /// False once the state reports that no work is left.
     active: bool,
     begun_ms: u64,
     wake_ms: u64,
-    /// Batches that must be committed before it goes on.
+    /// The count of committed batches that the next step waits for.
     needs_batch: Option<u64>,
-    /// A reader thread walks rows.
+    /// True while a reader thread scans rows.
     reading: bool,
-    /// Answers that wait until everything queued is done.
+    /// Responses that wait until all queued compactions have finished.
     waiters: Vec<(u64, Result<Reply, Reject>)>,
 }
 
 impl Compaction {
-    /// One may have been cut short by the last stop.
+    /// Starts active, because the last shutdown may have interrupted a compaction.
     pub fn new(auto: Option<AutoCompaction>) -> Compaction {
         Compaction {
             auto,
@@ -40,7 +41,6 @@ impl Compaction {
         }
     }
 
-    /// One was scheduled.
     pub fn begin(&mut self, now_ms: u64) {
         if !self.active {
             self.begun_ms = now_ms;
@@ -56,14 +56,14 @@ impl Compaction {
         self.active
     }
 
-    /// When to call [`Member::compact`] again, if nothing else is waited for.
+    /// The time of the next step, unless it waits for a read or a commit.
     pub fn wake_ms(&self) -> Option<u64> {
         (self.active && !self.reading && self.needs_batch.is_none()).then_some(self.wake_ms)
     }
 }
 
 impl Member {
-    /// A slice, if it is time for one.
+    /// Runs one step if it is due.
     pub(super) fn compact(&mut self, out: &mut Outputs) {
         let Compaction { active, wake_ms, needs_batch, reading, .. } = self.compaction;
         let uncommitted = needs_batch.is_some_and(|batch| batch > self.batches.committed());
@@ -76,14 +76,14 @@ impl Member {
         self.compaction_stepped(&step, out);
     }
 
-    /// A reader thread has walked rows.
+    /// Handles the rows that a reader thread has scanned.
     pub(super) fn compaction_walked(&mut self, read: CompactionRead, out: &mut Outputs) {
         self.compaction.reading = false;
         let step = self.state.compaction_walked(read);
         self.compaction_stepped(&step, out);
     }
 
-    /// The state was replaced: whoever waited is answered, and what the new one has queued begins.
+    /// After a snapshot replaced the state, releases the waiting responses and resumes the new state's compaction.
     pub(super) fn restart_compaction(&mut self, out: &mut Outputs) {
         out.replies.append(&mut self.compaction.waiters);
         self.compaction = Compaction::new(self.compaction.auto.take());

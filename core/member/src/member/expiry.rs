@@ -1,6 +1,6 @@
-//! The leader's part in leases: renewals, the revokes of those that have expired, checkpoints of what is left of others.
+//! The leader's lease duties: renewals, revocation of expired leases, and checkpoints of remaining TTLs.
 //!
-//! It never ends a lease itself: a revoke goes through the log, a few at a time.
+//! Revocations go through the raft log, a limited number at a time.
 
 use super::{Member, internal::InternalProposal};
 use crate::{
@@ -17,14 +17,14 @@ use std::collections::VecDeque;
 /// The leader looks for expired leases this often.
 const INTERVAL_MS: u64 = 500;
 
-/// Revokes of expired leases under way at a time.
+/// Maximum revocations of expired leases in flight.
 const IN_FLIGHT_MAX: usize = 16;
 
 #[derive(Debug)]
 pub(super) struct Expiry {
     pub deadlines: Deadlines,
     next_ms: u64,
-    /// Expired leases whose revoke is still to be proposed; at most what one look at the deadlines gives.
+    /// Expired leases whose revocation is not proposed yet. Holds the result of at most one deadline check.
     to_revoke: VecDeque<i64>,
     in_flight: usize,
 }
@@ -34,24 +34,24 @@ impl Expiry {
         Expiry { deadlines: Deadlines::new(timing), next_ms: 0, to_revoke: VecDeque::new(), in_flight: 0 }
     }
 
-    /// One of the revokes is through, or lost.
+    /// Records that a revocation was applied or dropped.
     pub fn revoked(&mut self) {
         self.in_flight -= 1;
     }
 
-    /// No longer the leader: nothing waits for what was proposed as one.
+    /// Forgets deadlines and revocations after a loss of leadership.
     pub fn demote(&mut self) {
         self.deadlines.demote();
         self.to_revoke.clear();
         self.in_flight = 0;
     }
 
-    /// More can be proposed now.
+    /// True if another revocation can be proposed now.
     pub fn has_more(&self) -> bool {
         !self.to_revoke.is_empty() && self.in_flight < IN_FLIGHT_MAX
     }
 
-    /// When a lease ends, but not before the next look.
+    /// The next lease deadline, or the next check if that is later.
     pub fn wake_ms(&self) -> Option<u64> {
         self.deadlines.next_ms().map(|at| at.max(self.next_ms))
     }
@@ -65,19 +65,19 @@ impl Member {
         renewal
     }
 
-    /// Seconds left of a lease; `None` when this member is not its keeper or it is unknown.
+    /// The remaining TTL in seconds. `None` if this member is not the leader or the lease is unknown.
     pub fn remaining(&self, lease: i64) -> Option<i64> {
         self.expiry.deadlines.remaining(lease, self.now_ms)
     }
 
-    /// Clears a lease's stored remaining TTL; a renewal can then go on. The request ID to wait for.
+    /// Proposes to clear a lease's stored remaining TTL. Returns the request ID that the renewal must wait for.
     pub fn clear_checkpoint(&mut self, lease: i64) -> Result<u64, Refused> {
         let checkpoints = vec![pb::LeaseCheckpoint { id: lease, remaining_ttl: 0 }];
         self.propose(Payload::LeaseCheckpoint(&pb::LeaseCheckpointRequest { checkpoints }))
     }
 
-    /// Looks for what has expired, and proposes revokes, a few at a time. One that cannot be proposed is given out again
-    /// after the retry period.
+    /// Proposes revocations of expired leases. If a proposal is refused, the lease is reported as expired again after
+    /// the retry period.
     pub(super) fn expire_leases(&mut self, out: &mut Outputs) {
         if self.now_ms >= self.expiry.next_ms {
             self.expiry.next_ms = self.now_ms + INTERVAL_MS;

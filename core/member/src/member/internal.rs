@@ -1,6 +1,6 @@
-//! What the member proposes by itself, and alarms and compactions; leases, its name and versions are next door.
+//! Internal proposals, which the member makes without a client request.
 //!
-//! It never changes state directly: everything goes through the log. Bounded: one alarm at a time.
+//! Alarms and automatic compactions are proposed here, and the other kinds in `expiry` and `versions`.
 
 use super::Member;
 use crate::{
@@ -13,7 +13,6 @@ use proto::{SharedWriter, etcdserverpb as pb};
 use rustc_hash::FxHashMap;
 use state::{Reject, Reply, auth::Caller};
 
-/// Proposals of the member itself.
 #[derive(Debug)]
 pub(super) enum InternalProposal {
     Publish,
@@ -102,8 +101,8 @@ impl Member {
         }
     }
 
-    /// No longer the leader: what was proposed as one may be lost, so nothing waits for it any more. What is still queued must not
-    /// reach the successor, which may have renewed a lease that expired here.
+    /// Forgets leader-only proposals after a loss of leadership, since they may be lost. Queued ones must not reach the
+    /// new leader, which may have renewed a lease that expired here.
     pub(super) fn forget_leader_proposals(&mut self) {
         let needs_leader = |(kind, _): &(InternalProposal, u64)| {
             matches!(
@@ -119,7 +118,7 @@ impl Member {
         self.proposer.internal.retain(|_, kind| !needs_leader(kind));
     }
 
-    /// Proposes the NOSPACE alarm for this member, once at a time.
+    /// Proposes the NOSPACE alarm for this member, unless one is in flight.
     pub fn raise_no_space(&mut self, out: &mut Outputs) {
         if !self.space.begin_alarm() {
             return;
@@ -135,7 +134,7 @@ impl Member {
         }
     }
 
-    /// Proposes the CORRUPT alarm for a member, or for nobody (0) in particular.
+    /// Proposes the CORRUPT alarm for a member, or for the whole cluster if the ID is 0.
     pub fn raise_corrupt(&mut self, member_id: u64) {
         let request = pb::AlarmRequest {
             action: pb::alarm_request::AlarmAction::Activate as i32,
@@ -145,7 +144,7 @@ impl Member {
         self.propose_internal(InternalProposal::CorruptAlarm, Payload::Alarm(&request));
     }
 
-    /// A quota check of a proposal of this cost, at the edge.
+    /// Checks the quota before a request of this cost is proposed.
     pub fn has_room(&self, cost: u64) -> bool {
         self.space.has_room(cost, self.state.root().size())
     }

@@ -1,5 +1,6 @@
-//! An entry that looks at many keys: it takes long, so another thread may apply it, which has the state and the watchers as long
-//! as that takes. Raft and the log go on meanwhile. All else waits, as nobody else can look at the state.
+//! Long entries, which visit so many keys that the driver may apply them on another thread.
+//!
+//! That thread borrows the state and the watchers. Raft and the log keep running, and all other work waits.
 
 use super::Member;
 use crate::{
@@ -12,7 +13,7 @@ use mvcc::watch::Hub;
 use proto::raftpb::{self, MessageType};
 use state::{Applied, Context, State};
 
-/// The entry, and all that applying it may touch.
+/// A long entry with exclusive access to the state and the watchers.
 #[derive(Debug)]
 pub struct LongEntry<'a> {
     state: &'a mut State,
@@ -21,7 +22,7 @@ pub struct LongEntry<'a> {
     context: Context,
 }
 
-/// What came of it, for [`Member::long_entry_applied`].
+/// The result to pass to [`Member::long_entry_applied`].
 #[derive(Debug)]
 pub struct LongEntryApplied {
     entry: raftpb::Entry,
@@ -30,19 +31,19 @@ pub struct LongEntryApplied {
 }
 
 impl LongEntry<'_> {
-    /// An error is a fault: the process must stop.
+    /// Applies the entry. An error is fatal.
     pub fn apply(self) -> Result<LongEntryApplied, state::Error> {
         let LongEntry { state, hub, entry, context } = self;
         let applied = state.apply(&entry, &context)?;
         super::notify(hub, state)?;
         let changes = state.changes().len();
-        // To free them takes long, too.
+        // Freeing the changes is also slow, so do it on this thread.
         state.forget_changes();
         Ok(LongEntryApplied { entry, applied, changes })
     }
 }
 
-/// The member without its state: it keeps its place in the cluster.
+/// The part of the member that keeps raft running during a long entry.
 #[derive(Debug)]
 pub struct RaftHalf<'a> {
     consensus: &'a mut Consensus,
@@ -60,17 +61,18 @@ impl RaftHalf<'_> {
         self.consensus.tick();
     }
 
-    /// A message from a peer. What must be compared with the state waits: see [`RaftHalf::takes`].
+    /// Handles a peer's message, which must be of a kind that [`RaftHalf::takes`] accepts.
     pub fn step(&mut self, message: &raftpb::Message) -> Result<(), crate::raft::Refused> {
         self.consensus.step(message)
     }
 
-    /// Whether such messages need no state.
+    /// True if messages of this kind can be handled without the state.
     pub fn takes(kind: MessageType) -> bool {
         !matches!(kind, MessageType::MsgProp | MessageType::MsgSnap)
     }
 
-    /// The log writer has finished something. No received snapshot is among it: nothing is applied while one is on its way.
+    /// Handles a result of the log writer. It cannot concern a received snapshot, because no entry is applied during an
+    /// installation.
     pub fn log_done(&mut self, done: LogDone, now_ms: u64, out: &mut Outputs) {
         match done {
             LogDone::Persisted(number) => {
@@ -81,7 +83,7 @@ impl RaftHalf<'_> {
         }
     }
 
-    /// Has raft do what there is to do. Only jobs for the log and messages come out; the rest comes when the entry is applied.
+    /// Runs raft and outputs log jobs and messages. Other output is deferred until the entry is applied.
     pub fn turn(&mut self, now_ms: u64, out: &mut Outputs) {
         let mut turn = self.consensus.turn(now_ms);
         for job in turn.persist.extract_if(.., |job| job.snapshot.is_none()) {
@@ -100,7 +102,7 @@ impl Member {
         self.queue.long_entry_next
     }
 
-    /// The next entry, if it takes long: nothing is applied before [`Member::long_entry_applied`] has been told of it.
+    /// Takes the next entry if it is long. Applying pauses until [`Member::long_entry_applied`] is called.
     pub fn take_long_entry(&mut self) -> Option<(LongEntry<'_>, RaftHalf<'_>)> {
         if !self.queue.long_entry_next {
             return None;
@@ -112,7 +114,7 @@ impl Member {
         Some((LongEntry { state, hub, entry, context }, RaftHalf { consensus, timeline, deferred }))
     }
 
-    /// The entry is applied.
+    /// Completes a long entry and handles the deferred raft output.
     pub fn long_entry_applied(&mut self, done: LongEntryApplied, out: &mut Outputs) {
         let LongEntryApplied { entry, applied, changes } = done;
         self.queue.long_entry_next = false;

@@ -1,6 +1,8 @@
-//! Disk snapshots: markers in the log, up to which the backend is durable and a restart need not replay.
+//! Disk snapshots: log markers up to which the backend is durable, so that a restart replays only later entries.
 //!
-//! It never writes one itself: the log writer does, when the backend has been committed so far.
+//! A snapshot is due after a number of entries or bytes. It is forced when the cluster version drops, because an older
+//! release would refuse the higher version in the log. The open batch is committed first. Then the log writer saves the
+//! `.snap` file and the marker.
 
 use super::Member;
 use crate::{
@@ -9,32 +11,33 @@ use crate::{
 };
 use proto::raftpb;
 
-/// While a peer is sent a snapshot it needs the log from there on, which may be so many times as large as else.
+/// Factor by which the in-memory log may exceed its limit while a peer receives a snapshot. The peer needs the entries
+/// that follow the snapshot.
 const BYTES_KEPT_FOR_PEERS: u64 = 4;
 
 /// A disk snapshot that waits until the backend is durable up to it.
 #[derive(Debug)]
 struct Pending {
-    /// Batches that must be committed first, counted from the start.
+    /// The count of committed batches to wait for.
     after_batch: u64,
     snapshot: raftpb::Snapshot,
 }
 
 #[derive(Debug)]
 pub(super) struct Markers {
-    /// Up to where the last marker, written or pending, goes.
+    /// The index of the last marker, written or pending.
     index: u64,
-    /// Bytes of the log up to there, as [`crate::raft::Node::log_bytes`] counts them.
+    /// [`crate::raft::Node::log_bytes`] at that index.
     bytes: u64,
     pending: Option<Pending>,
     /// The log may name a cluster version that an older release refuses: a marker must cover it.
     forced: bool,
-    /// Up to where the log in memory was last trimmed.
+    /// The applied index when the in-memory log was last trimmed.
     trimmed_at: u64,
 }
 
 impl Markers {
-    /// `index`: of the log's last marker.
+    /// `index` is the index of the log's last marker.
     pub fn new(index: u64, forced: bool) -> Markers {
         Markers { index, bytes: 0, pending: None, forced, trimmed_at: index }
     }
@@ -43,22 +46,20 @@ impl Markers {
         self.forced = true;
     }
 
-    /// A snapshot up to `index` has come from another member, and its marker is logged at once. One that still waits
-    /// for the backend is older: its marker must not come after this one's, or a restart would begin from it and miss
-    /// entries.
+    /// Drops the pending marker when a snapshot is received. It is older than the received one. If it were logged
+    /// later, a restart would begin from it and miss entries.
     pub fn received(&mut self) {
         self.pending = None;
     }
 
-    /// The received state is this member's now.
+    /// Records that a received snapshot has been installed.
     pub fn installed(&mut self, index: u64, bytes: u64) {
         (self.index, self.bytes, self.trimmed_at) = (index, bytes, index);
     }
 }
 
 impl Member {
-    /// Every `snapshot_entries` or `log_bytes_max`, or when it is forced, a disk snapshot: first the backend up to here, then the
-    /// marker in the log.
+    /// Trims the in-memory log and starts a disk snapshot, if either is due.
     pub(super) fn maybe_snapshot(&mut self, out: &mut Outputs) {
         let index = self.queue.applied_index;
         if self.snapshots.installing() {
@@ -70,7 +71,7 @@ impl Member {
         {
             self.trim_window();
         }
-        // What a restart replays may hold the version too.
+        // Replayed entries may also contain the version, so wait until the replay has finished.
         let forced =
             self.markers.forced && index >= self.state.consistent_index() && index != self.markers.index;
         let due = index.saturating_sub(self.markers.index) > self.settings.snapshot_entries
@@ -90,7 +91,7 @@ impl Member {
         }
     }
 
-    /// The marker that waited for the backend, if that is durable so far.
+    /// Logs the pending marker once the backend is durable up to it.
     pub(super) fn write_marker(&mut self, out: &mut Outputs) {
         let committed = self.batches.committed();
         let ready = self.markers.pending.take_if(|pending| pending.after_batch <= committed);
@@ -110,7 +111,7 @@ impl Member {
         }
     }
 
-    /// Of the log in memory, up to what is applied. Whatever lies before it ends where it begins.
+    /// Bytes of applied entries in the in-memory log. `log_bytes(0)` is the offset at which that log begins.
     fn kept_bytes(&self) -> u64 {
         let node = self.consensus.node();
         node.log_bytes(self.queue.applied_index) - node.log_bytes(0)
@@ -125,7 +126,7 @@ impl Member {
                 return;
             }
         }
-        // Half of the bytes, so that it is not trimmed again at once.
+        // Trim to half the limit, so that the next trim is not due immediately.
         let large = node.within(bytes_max / 2, self.queue.applied_index);
         let keep_from = self.queue.applied_index.saturating_sub(entries).max(large);
         self.markers.trimmed_at = self.queue.applied_index;

@@ -1,8 +1,11 @@
-//! Snapshots between members: what a peer that fell behind is sent, and what this member takes in place of its log.
+//! Sends snapshots to lagging peers, and installs those received from the leader.
 //!
-//! It never touches a socket or a file. Sending: raft asks, the backend is made durable up to what is applied, and the
-//! message goes out with exactly that state. Receiving: the snapshot's marker is logged, then the shell opens the
-//! received database as a new [`State`], which takes the old one's place whole; nothing is applied meanwhile.
+//! Sending: when raft requests a snapshot, the applied state is committed to the backend, and the message goes out with
+//! exactly that state. The in-memory log is retained meanwhile.
+//!
+//! Receiving: the database is checked and durable before raft sees the message. The snapshot's marker is logged, then
+//! the driver opens the database as a new [`State`], which replaces the old one. Nothing is applied meanwhile. Watchers
+//! then catch up from history.
 
 use super::Member;
 use crate::{
@@ -13,7 +16,7 @@ use proto::raftpb;
 use state::State;
 use std::collections::{BTreeSet, VecDeque};
 
-/// Snapshots under way to peers; a peer beyond that is told to wait for the next try.
+/// Maximum concurrent outgoing snapshots. Further ones are reported to raft as failed, and raft retries them.
 const SENDS_MAX: usize = 16;
 
 /// After a snapshot was delivered the log is kept for this long, so that its receiver can go on from there.
@@ -26,17 +29,17 @@ struct Received {
     job: u64,
     index: u64,
     options: state::Options,
-    /// The shell has been asked to open it.
+    /// True once the install job has been issued.
     opening: bool,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Snapshots {
-    /// What raft asked to be sent and has no state with it yet.
+    /// Snapshot messages from raft that have no state attached yet.
     wanted: VecDeque<raftpb::Message>,
-    /// Waits until the backend is durable: batches that must be committed first, counted from the start.
+    /// Messages that wait for the backend, each with the count of committed batches that it needs.
     waiting: Vec<(u64, raftpb::Message)>,
-    /// Peers a snapshot is on its way to.
+    /// Peers with a snapshot in flight.
     sending: BTreeSet<u64>,
     log_kept_until_ms: u64,
     received: VecDeque<Received>,
@@ -64,7 +67,7 @@ impl Member {
         self.snapshots.wanted.push_back(message);
     }
 
-    /// Gives what was asked for the state as it is applied now.
+    /// Attaches the currently applied state to the requested snapshots.
     pub(super) fn prepare_snapshots(&mut self, out: &mut Outputs) {
         if self.snapshots.wanted.is_empty() || self.snapshots.installing() {
             return;
@@ -90,7 +93,7 @@ impl Member {
         }
     }
 
-    /// The transport is through with a snapshot to this peer.
+    /// Records the end of a snapshot transfer to `peer`.
     pub fn snapshot_sent(&mut self, peer: u64, delivered: bool) {
         self.snapshots.sending.remove(&peer);
         if delivered {
@@ -99,7 +102,7 @@ impl Member {
         self.consensus.node_mut().report_snapshot(peer, delivered);
     }
 
-    /// Raft has accepted a snapshot. What was committed before it and is not applied yet is part of it.
+    /// Starts to install a snapshot that raft has accepted. It covers all entries in the apply queue.
     pub(super) fn begin_install(&mut self, job: u64, snapshot: &raftpb::Snapshot) {
         let index = snapshot.metadata.as_ref().map_or(0, |m| m.index());
         let options = restart::of_snapshot(self.state.options(), snapshot);
@@ -108,7 +111,7 @@ impl Member {
         self.snapshots.received.push_back(Received { job, index, options, opening: false });
     }
 
-    /// Snapshots whose marker is durable may take their place.
+    /// Issues install jobs for the snapshots whose marker is durable.
     pub(super) fn open_received(&mut self, persisted: u64, out: &mut Outputs) {
         for received in &mut self.snapshots.received {
             if received.job <= persisted && !received.opening {
@@ -118,7 +121,7 @@ impl Member {
         }
     }
 
-    /// The received database has taken the backend's place and this is its state.
+    /// Switches to the state opened from a received database.
     pub fn installed(&mut self, state: State, out: &mut Outputs) {
         let received = self.snapshots.received.pop_front().expect("a snapshot was being installed");
         let seen = self.state.revision();

@@ -1,4 +1,4 @@
-//! What is told of a member's work to whoever counts and logs. It never changes anything but what is counted.
+//! Statistics for metrics and slow-request logs.
 
 use super::Member;
 use crate::{
@@ -8,10 +8,10 @@ use crate::{
 };
 use proto::raftpb;
 
-/// Entries looked at for the one of a request.
+/// Maximum number of recent entries searched for a request ID.
 const ENTRIES_SEARCHED_MAX: u64 = 2000;
 
-/// An entry by what it did: rows changed, and bytes of its request.
+/// Orders entries by rows changed, then by request size.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct EntryCost {
     pub(super) rows: usize,
@@ -29,7 +29,7 @@ pub(super) struct Stats {
 }
 
 impl Member {
-    /// What was asked of the key space since the start, before the state was replaced too.
+    /// Key-value operations since the process started, including those on states that snapshots have replaced.
     pub fn operations(&self) -> mvcc::Operations {
         self.stats.totals.operations + self.state.mvcc().operations()
     }
@@ -39,11 +39,11 @@ impl Member {
     pub fn times_mut(&mut self) -> &mut Times {
         &mut self.stats.times
     }
-    /// The entry that most of the last turn's applying was for.
+    /// The costliest entry of the last turn that applied any.
     pub fn heaviest_entry(&self) -> Option<raftpb::Entry> {
         self.consensus.node().entry(self.stats.heaviest.index)
     }
-    /// The entry of a request that was applied a moment ago, and the steps it took since it was asked for.
+    /// Returns the entry of a recently applied request, and a breakdown of its latency since `since_ms`.
     pub fn way_of(&self, request_id: u64, since_ms: u64) -> Option<(raftpb::Entry, Option<Steps>)> {
         let newest = (0..ENTRIES_SEARCHED_MAX).map_while(|back| self.queue.applied_index.checked_sub(back));
         let mut entries = newest.map_while(|index| self.consensus.node().entry(index));

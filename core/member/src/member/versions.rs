@@ -1,7 +1,7 @@
-//! The member's part in versions: it publishes its name in the encoding the oldest member understands, brings its
-//! schema to the cluster version, and, as leader, decides that version and ends a downgrade.
+//! Publishes the member's attributes and manages the cluster and storage versions.
 //!
-//! It never asks anybody itself: the shell does, and says what was answered.
+//! Attributes use an encoding that the oldest member understands. The storage schema follows the cluster version. The
+//! leader decides that version and ends downgrades, based on the peer versions that the driver fetches.
 
 use super::{Member, internal::InternalProposal};
 use crate::{
@@ -18,7 +18,7 @@ use state::{
 };
 use std::collections::BTreeMap;
 
-/// Versions are looked at this often.
+/// Interval between version checks.
 const INTERVAL_MS: u64 = 4000;
 
 #[derive(Debug, Default)]
@@ -27,7 +27,7 @@ pub(super) struct Versions {
     next_downgrade_ms: u64,
     /// The next decision may also be that a downgrade is over.
     may_end_downgrade: bool,
-    /// What the other members said they run, when they were last asked; `None` for one that did not answer.
+    /// Peer versions from the last poll. A peer that did not respond has `None`.
     others: Option<BTreeMap<u64, Option<Version>>>,
     asking: bool,
     published: bool,
@@ -35,19 +35,19 @@ pub(super) struct Versions {
 }
 
 impl Versions {
-    /// Something has changed: do not wait for the next look.
+    /// Makes the next version check due immediately.
     pub(super) fn check_now(&mut self) {
         self.next_ms = 0;
     }
 
-    /// The cluster knows this member's name. It may be told twice.
+    /// Records that the member's attributes were applied, which may happen more than once.
     pub(super) fn published(&mut self, out: &mut Outputs) {
         if !std::mem::replace(&mut self.published, true) {
             out.notices.push(Notice::Published);
         }
     }
 
-    /// The name did not get through.
+    /// Retries a failed publication immediately.
     pub(super) fn publish_again(&mut self) {
         self.publish_again_ms = 0;
     }
@@ -61,12 +61,12 @@ impl Member {
             self.follow_cluster_version(out);
         }
         let standing = self.consensus.standing();
-        // A leader is through with its predecessors' entries once the first of its own term is applied.
+        // A leader has applied all entries of earlier terms once it has applied one of its own term.
         let caught_up = standing.role != Role::Leader || self.state.applied_term() == standing.term;
         if standing.leader == 0 || !caught_up {
             return;
         }
-        // A new cluster's version is proposed just before the first name.
+        // A new cluster's version is proposed just before the first attributes.
         if standing.role == Role::Leader && (self.downgrade_due() || due) {
             if self.is_alone() {
                 self.decide_version();
@@ -82,7 +82,7 @@ impl Member {
         }
     }
 
-    /// Whether it is time to see if a downgrade that is under way is over. The clock runs whether there is one or not.
+    /// True if a downgrade is in progress and its check is due. The timer also runs without a downgrade.
     fn downgrade_due(&mut self) -> bool {
         let Some(interval_ms) = self.settings.downgrade_check_ms else { return false };
         if self.now_ms < self.versions.next_downgrade_ms {
@@ -93,7 +93,7 @@ impl Member {
         self.versions.may_end_downgrade
     }
 
-    /// What the other members answered.
+    /// Handles the result of polling the peers' versions.
     pub fn versions_known(&mut self, others: BTreeMap<u64, Option<Version>>) {
         self.versions.asking = false;
         self.versions.others = Some(others);
@@ -155,9 +155,10 @@ impl Member {
         }
     }
 
-    /// The leader's decision, from what every member runs.
+    /// Proposes a new cluster version or the end of a downgrade, based on the versions of all members.
     fn decide_version(&mut self) {
-        // A second decision from the same applied version could undo the one in flight, whose result triggers a new poll.
+        // A second decision from the same applied version could undo the one in flight, whose result triggers a new
+        // poll.
         if self.proposer.internal.values().any(|(own, _)| matches!(own, InternalProposal::ClusterVersion)) {
             return;
         }

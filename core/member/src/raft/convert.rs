@@ -27,7 +27,7 @@ pub enum Refused {
     ConfChange,
     #[error("entry type {0} is not supported")]
     EntryType(i32),
-    /// No member in order sends it.
+    /// A message that a correct member never sends.
     #[error("unsound message of type {kind} from member {from:x}: {reason}")]
     Unsound { kind: i32, from: u64, reason: &'static str },
     /// A forwarded entry that no member could apply.
@@ -35,7 +35,7 @@ pub enum Refused {
     Proposal { from: u64, reason: String },
 }
 
-/// The crate's form of a configuration change, by etcd's meaning.
+/// Converts a configuration change to its equivalent in the raft crate.
 pub fn conf_change_in(change: &raftpb::ConfChange) -> eraftpb::ConfChange {
     use raftpb::ConfChangeType as T;
     let mut out = eraftpb::ConfChange::default();
@@ -50,7 +50,7 @@ pub fn conf_change_in(change: &raftpb::ConfChange) -> eraftpb::ConfChange {
     out
 }
 
-/// An entry on its way into the crate.
+/// Converts an entry to the raft crate's type.
 pub fn entry_in(entry: &raftpb::Entry) -> Result<eraftpb::Entry, Refused> {
     let mut out = eraftpb::Entry { term: entry.term(), index: entry.index(), ..Default::default() };
     let data = entry.data.clone().unwrap_or_default();
@@ -67,8 +67,8 @@ pub fn entry_in(entry: &raftpb::Entry) -> Result<eraftpb::Entry, Refused> {
     Ok(out)
 }
 
-/// An entry on its way out: to the log, to peers, to apply. A refused configuration change has become an empty
-/// normal entry inside the crate and leaves as one.
+/// Converts an entry to etcd's type. The raft crate has turned a refused configuration change into an empty normal
+/// entry, and it stays one.
 pub fn entry_out(entry: eraftpb::Entry) -> raftpb::Entry {
     let (kind, data) = match entry.get_entry_type() {
         eraftpb::EntryType::EntryConfChange => (raftpb::EntryType::EntryConfChange, entry.context),

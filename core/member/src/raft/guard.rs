@@ -1,18 +1,18 @@
-//! What must hold of a message before the crate sees it: the crate trusts its peers and panics where one is wrong.
+//! Validates peer messages, because the raft crate trusts its peers and panics on invalid input.
 //!
-//! The rules are those that every release of etcd keeps when it sends. Whether a message is of any use (stale, from a
-//! member of another configuration) is for raft to say, never for this.
+//! Every etcd release obeys these rules. Raft itself handles messages that are merely stale or come from a member of
+//! another configuration.
 
 use super::convert::{self, Refused};
 use proto::raftpb;
 use raft::eraftpb::{ConfState, Entry, Message, MessageType, Snapshot};
 
-/// A term further ahead than this is none: the last one must stay out of reach, as there is no election after it.
+/// Largest accepted jump in term. The maximum term must stay unreachable, because no election could follow it.
 const TERMS_AHEAD_MAX: u64 = 1 << 32;
-/// Beyond this an index is none.
+/// Largest accepted log index.
 const INDEX_MAX: u64 = 1 << 62;
 
-/// Where the node stands that is to take a message.
+/// The state of the receiving node.
 #[derive(Clone, Copy, Debug)]
 pub struct LocalState {
     pub id: u64,
@@ -21,12 +21,12 @@ pub struct LocalState {
     pub leads: bool,
 }
 
-/// `Err` for a message that no member in order sends.
+/// Refuses a message that a correct member never sends.
 pub fn check(message: &Message, local: &LocalState) -> Result<(), Refused> {
     examine(message, local).map_err(|reason| unsound(message, reason))
 }
 
-/// The same for a snapshot whose database is still to be looked at.
+/// Validates a snapshot's metadata before its database is checked.
 pub fn check_snapshot(message: &raftpb::Message) -> Result<(), Refused> {
     let message = convert::message_in(message)?;
     examine_snapshot(message.get_snapshot()).map_err(|reason| unsound(&message, reason))
@@ -39,7 +39,7 @@ fn unsound(message: &Message, reason: &'static str) -> Refused {
 fn examine(message: &Message, local: &LocalState) -> Result<(), &'static str> {
     use MessageType as T;
     let kind = message.get_msg_type();
-    // These carry no term, and may come back to who sent them by way of a member that led before.
+    // These messages carry no term, and a former leader may forward them back to their sender.
     let forwarded = matches!(kind, T::MsgPropose | T::MsgReadIndex);
     ensure(message.from != 0, "no sender")?;
     ensure(forwarded || message.from != local.id, "sent in this member's own name")?;
@@ -69,7 +69,7 @@ fn ensure(holds: bool, otherwise: &'static str) -> Result<(), &'static str> {
     if holds { Ok(()) } else { Err(otherwise) }
 }
 
-/// Entries without a gap, in terms that only grow.
+/// Checks that indexes are consecutive and terms never decrease.
 fn examine_append(message: &Message) -> Result<(), &'static str> {
     ensure((message.index == 0) == (message.log_term == 0), "an index without its term")?;
     let (mut index, mut term) = (message.index, message.log_term);
@@ -84,7 +84,7 @@ fn examine_append(message: &Message) -> Result<(), &'static str> {
 fn examine_snapshot(snapshot: &Snapshot) -> Result<(), &'static str> {
     let metadata = snapshot.get_metadata();
     ensure(metadata.index > 0 && metadata.index <= INDEX_MAX, "a snapshot of no index")?;
-    // It may be of a later term than the message: a leader that was replaced sends what it has applied since.
+    // The snapshot's term may exceed the message's: a deposed leader sends the state that it has applied since.
     ensure(metadata.term > 0, "a snapshot of no term")?;
     let ConfState { voters, learners, .. } = metadata.get_conf_state();
     ensure(!voters.is_empty(), "a configuration without voters")?;
@@ -106,7 +106,6 @@ mod tests {
         Entry { index, term, data: b"x".as_slice().into(), ..Default::default() }
     }
 
-    /// A message as members in order send it.
     fn valid(kind: MessageType) -> Message {
         let mut message = Message { msg_type: kind, from: 2, to: 1, term: 5, ..Default::default() };
         match kind {

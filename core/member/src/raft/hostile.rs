@@ -1,5 +1,4 @@
-//! One node among members that say anything: every well-formed message, in any order, while its disk is slow. Whatever
-//! comes, it goes on.
+//! Property test: a node with a slow disk survives any sequence of well-formed messages.
 
 use super::{Node, NodeConfig, NodeLog, Persist};
 use bytes::Bytes;
@@ -9,7 +8,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 const LOCAL: u64 = 1;
 
-/// A number as the hostile like it: near what the node knows, small, or huge.
+/// A boundary value: small, huge, or near one of the node's own values.
 #[derive(Clone, Copy, Debug)]
 enum Number {
     Small(u64),
@@ -35,7 +34,7 @@ struct MessageSpec {
     from: u64,
     /// Term, log term, index, commit, hint.
     numbers: [Number; 5],
-    /// Of the entries: whether they are configuration changes, and steps of index and term from one to the next.
+    /// For each entry: whether it is a configuration change, and its increments of index and term.
     entries: Vec<(bool, u64, u64)>,
     reject: bool,
     voters: Vec<u64>,
@@ -51,7 +50,7 @@ enum Act {
     Read,
     /// The disk has finished its oldest job.
     Persist,
-    /// Everything committed so far is applied, and the log before it forgotten.
+    /// Applies all committed entries and, if true, compacts the log.
     Apply(bool),
     Transfer(u64),
     Report(u64, bool),
@@ -94,7 +93,7 @@ fn act() -> impl Strategy<Value = Act> {
     ]
 }
 
-/// A node with a disk that takes its time.
+/// A node with a slow disk.
 struct Harness {
     node: Node,
     jobs: VecDeque<Persist>,
@@ -183,7 +182,7 @@ impl Harness {
             Act::Tick(times) => (0..*times).for_each(|_| self.node.tick()),
             Act::Receive(spec) => {
                 let message = self.message(spec);
-                // A refusal is as good an answer as any.
+                // A refusal is acceptable. Only a panic fails the test.
                 let _ = self.node.step(&message);
             }
             Act::Propose => drop(self.node.propose(vec![Bytes::from_static(b"x")])),
@@ -222,7 +221,7 @@ impl Harness {
         }
     }
 
-    /// As the state has it: a change that does not hold is one of member 0, and nobody comes back.
+    /// Mimics the state machine: an invalid change gets node ID 0, and a removed member cannot rejoin.
     fn valid(&mut self, mut change: raftpb::ConfChange) -> raftpb::ConfChange {
         let id = change.node_id();
         let is_member = self.conf_state.voters.contains(&id) || self.conf_state.learners.contains(&id);

@@ -1,7 +1,7 @@
-//! The part of the raft log that is kept in memory: what the crate reads back through its storage trait.
+//! The in-memory part of the raft log, which the raft crate reads through its storage trait.
 //!
-//! It never reads disk. Invariant: `entries[i].index == first + i`; everything below `first` is covered by the
-//! compaction point (`first - 1`, `compacted_term`).
+//! It never reads from disk. `entries[i].index == first + i`, and the compaction point (`first - 1`, `compacted_term`)
+//! covers all earlier entries.
 
 use super::convert;
 use proto::raftpb;
@@ -18,9 +18,9 @@ const ENTRY_OVERHEAD_MAX: u64 = 64;
 #[derive(Debug)]
 pub struct LogWindow {
     entries: VecDeque<Entry>,
-    /// Bytes of the log up to and with each of the entries, counted since the start.
+    /// The end offset of each entry: cumulative log bytes since the process started.
     ends: VecDeque<u64>,
-    /// The same for entry `first - 1`.
+    /// The end offset of entry `first - 1`.
     compacted_end: u64,
     /// Index of `entries[0]` (or of the entry that will come first).
     first: u64,
@@ -28,7 +28,7 @@ pub struct LogWindow {
     compacted_term: u64,
     hard_state: HardState,
     conf_state: ConfState,
-    /// What a peer that is behind the window is told; the payload is attached by the snapshot sender.
+    /// The snapshot for peers that are behind the window. The snapshot sender attaches the database.
     snapshot: Snapshot,
 }
 
@@ -127,13 +127,13 @@ impl LogWindow {
         self.entries.get(index.checked_sub(self.first)? as usize).map(|e| e.term)
     }
 
-    /// Bytes of the log up to and with this entry, or the nearest one in the window, counted since the start.
+    /// The end offset of this entry, or of the nearest one in the window.
     pub fn end_of(&self, index: u64) -> u64 {
         let place = index.min(self.last()).checked_sub(self.first);
         place.map_or(self.compacted_end, |place| self.ends[place as usize])
     }
 
-    /// The first entry behind which there are at most so many bytes up to and with `last`.
+    /// The lowest index such that the entries after it, through `last`, total at most `bytes`.
     pub fn within(&self, bytes: u64, last: u64) -> u64 {
         let start = self.end_of(last).saturating_sub(bytes);
         if self.compacted_end >= start {
@@ -143,7 +143,7 @@ impl LogWindow {
     }
 }
 
-/// What an entry carries.
+/// The payload size of an entry.
 fn bytes(entry: &Entry) -> u64 {
     (entry.data.len() + entry.context.len()) as u64
 }
@@ -168,7 +168,7 @@ impl Storage for LogWindow {
         }
         let range = self.entries.range((low - self.first) as usize..(high - self.first) as usize);
         let Some(max) = max_size.into() else { return Ok(range.cloned().collect()) };
-        // Measuring each exactly costs more than copying it.
+        // Estimate sizes, because computing an entry's encoded size costs more than cloning it.
         let (mut size, mut count) = (0, 0);
         for entry in range.clone() {
             if size > max {
@@ -179,7 +179,7 @@ impl Storage for LogWindow {
         }
         let mut entries: Vec<_> = range.take(count).cloned().collect();
         if size + count as u64 * ENTRY_OVERHEAD_MAX > max {
-            // It cuts exactly as the crate expects.
+            // Near the limit, let the raft crate truncate by exact sizes.
             limit_size(&mut entries, Some(max));
         }
         Ok(entries)
@@ -243,7 +243,7 @@ mod tests {
         );
     }
 
-    /// It estimates sizes; what it gives must be what the crate itself would cut.
+    /// Despite estimated sizes, the result must match the raft crate's `limit_size`.
     #[test]
     fn as_many_entries_as_fit_are_read() {
         let w = window();

@@ -1,9 +1,8 @@
-//! Consensus engine: the `raft` crate, and the only place that knows it.
+//! Wraps the `raft` crate, which no other module uses. Start at [`Node`].
 //!
-//! It never lets an `eraftpb` type or byte out: the wire and the log see only [`proto::raftpb`]. What differs between
-//! the two (configuration change types, message fields 13 to 16, message types above 18) is translated in `convert`.
-//! It never touches disk, clock or socket; the election timeout's jitter comes from a seed, not from a thread's
-//! random source. Start at [`Node`].
+//! The wire and the log use only [`proto::raftpb`], never the crate's `eraftpb`. `convert` translates the differences:
+//! configuration change types, message fields 13 to 16, and message types above 18. The module does no I/O, and
+//! election jitter comes from a seed.
 
 mod convert;
 mod guard;

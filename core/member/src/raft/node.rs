@@ -1,4 +1,8 @@
-//! One raft node: proposals, messages and ticks in; what to persist, send and apply out.
+//! One raft node. It takes proposals, messages and ticks, and returns work to persist, send and apply.
+//!
+//! A leader sends entries while it persists them, so disk and network work in parallel. Only its term must be durable
+//! first. A follower's votes and append responses wait for its disk. Heartbeat responses and requests to the leader do
+//! not, so a ReadIndex round never waits for a follower's disk.
 
 use super::{convert, guard, log_window::LogWindow, slog_bridge};
 use bytes::Bytes;
@@ -24,7 +28,7 @@ pub struct NodeConfig {
     pub seed: u64,
 }
 
-/// The log as it was found on disk, from the point it is kept in memory.
+/// The log as loaded from disk, starting after its snapshot.
 #[derive(Debug, Default)]
 pub struct NodeLog {
     /// Index and term the entries follow.
@@ -44,7 +48,7 @@ pub enum Role {
     Leader,
 }
 
-/// Where the node stands: published after every output.
+/// The node's current role, term, leader, vote and commit index.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Standing {
     pub role: Role,
@@ -63,7 +67,7 @@ pub struct ReadIndex {
     pub index: u64,
 }
 
-/// What must reach the log. Jobs are numbered upwards; confirming one confirms all before it.
+/// A write to the log. Job numbers increase, and confirming a job confirms all earlier ones.
 #[derive(Debug, Default)]
 pub struct Persist {
     pub number: u64,
@@ -84,7 +88,7 @@ pub struct Output {
     pub reads: Vec<ReadIndex>,
 }
 
-/// Progress of a peer in the leader's eyes.
+/// A peer's replication progress, as tracked by the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PeerProgress {
     pub id: u64,
@@ -107,9 +111,9 @@ pub struct Node {
     /// The latest term handed to the log, and the number of the job that records it.
     logged_term: u64,
     term_job: u64,
-    /// Ticks since a job was confirmed, while there are any.
+    /// Ticks since the last confirmation, counted while jobs are outstanding.
     disk_ticks: usize,
-    /// A commit index not worth a job of its own; it rides with the next one.
+    /// A hard state in which only the commit index changed. It is written with the next job.
     lazy_state: Option<raftpb::HardState>,
     released: Vec<raftpb::Message>,
 }
@@ -169,11 +173,11 @@ impl Node {
         }
     }
 
-    /// Who has answered nothing for an election timeout is asked where he stands before he is sent more: hundreds of
-    /// messages could be on their way to him otherwise, a megabyte each.
+    /// Switches peers that have not responded for an election timeout to probing. Otherwise hundreds of messages of a
+    /// megabyte each could be in flight to them.
     fn probe_inactive_peers(&mut self) {
         let raft = &self.raw.raft;
-        // The crate is about to forget whom it has heard since it looked last.
+        // Run just before the raft crate resets `recent_active`.
         if raft.state != StateRole::Leader || raft.election_elapsed + 1 < self.election_ticks {
             return;
         }
@@ -182,8 +186,8 @@ impl Node {
         silent.into_iter().for_each(|id| self.raw.report_unreachable(id));
     }
 
-    /// A leader whose disk hangs can answer no write, but its heartbeats would keep the others from electing one that can.
-    /// (etcd's falls silent then.)
+    /// A leader whose disk hangs cannot complete writes, but its heartbeats prevent an election, so it hands over. (Go
+    /// etcd's leader stops sending heartbeats in that case.)
     fn transfer_to_best_follower(&mut self) {
         let raft = &self.raw.raft;
         if raft.state != StateRole::Leader || raft.lead_transferee.is_some() {
@@ -223,7 +227,7 @@ impl Node {
         self.raw.raft.step(message).is_ok()
     }
 
-    /// A message from a peer. Refused ones (and responses from unknown members) change nothing.
+    /// Handles a peer's message. Refused messages and responses from unknown members change nothing.
     pub fn step(&mut self, message: &raftpb::Message) -> Result<(), convert::Refused> {
         let mut message = convert::message_in(message)?;
         guard::check(&message, &self.local_state())?;
@@ -236,7 +240,7 @@ impl Node {
                 std::mem::take(&mut message.term) < self.raw.raft.term
             }
             eraftpb::MessageType::MsgSnapshot => self.contradicts(message.get_snapshot().get_metadata()),
-            // Who has not persisted its log has not asked for votes, and who is no voter any more wants none.
+            // A node with an unpersisted log has not requested votes, and a non-voter must not win an election.
             eraftpb::MessageType::MsgRequestVoteResponse
             | eraftpb::MessageType::MsgRequestPreVoteResponse => {
                 !self.has_persisted_all() || !self.raw.raft.promotable()
@@ -247,7 +251,7 @@ impl Node {
             return Ok(());
         }
         self.adopt_commit_of_candidate(&mut message);
-        // Errors here mean "from a member we do not know" or "proposal dropped": both are for the sender to notice.
+        // The possible errors, an unknown peer or a dropped proposal, are left for the sender to detect.
         let _ = self.raw.step(message);
         self.redraw_election_timeout();
         Ok(())
@@ -255,10 +259,10 @@ impl Node {
 
     /// Lets a learner take the commit index from a vote request.
     ///
-    /// A learner may hold its own promotion without knowing that it is committed. If it also has the longest log, it refuses its vote
-    /// and never campaigns, so a cluster that needs its vote stays without a leader. The raft crate adopts the commit index only
-    /// together with its term, for which etcd's messages have no field. If this log holds the candidate's last entry, both logs
-    /// are equal up to there, and the term can be looked up here.
+    /// A learner may hold its own promotion without knowing that it is committed. If it also has the longest log, it
+    /// refuses its vote and never campaigns, so a cluster that needs its vote stays without a leader. The raft crate
+    /// adopts the commit index only together with its term, for which etcd's messages have no field. If this log holds
+    /// the candidate's last entry, both logs are equal up to there, and the term can be looked up here.
     fn adopt_commit_of_candidate(&self, request: &mut eraftpb::Message) {
         use eraftpb::MessageType::{MsgRequestPreVote, MsgRequestVote};
         let log = &self.raw.raft.raft_log;
@@ -281,7 +285,7 @@ impl Node {
         }
     }
 
-    /// Asks for a read index. The answer comes back with this context, unless the leader cannot give one yet.
+    /// Requests a read index. The result carries `context`. There is none if the leader cannot serve reads yet.
     pub fn read_index(&mut self, context: u64) {
         if !self.mistakes_itself_for_sole_voter() {
             self.raw.read_index(context.to_be_bytes().to_vec());
@@ -292,7 +296,7 @@ impl Node {
     /// A rejected one is reported with node ID 0.
     pub fn apply_conf_change(&mut self, change: &raftpb::ConfChange) -> raftpb::ConfState {
         let applied = self.raw.apply_conf_change(&convert::conf_change_in(change));
-        // The crate refuses one simple change: to remove the last voter. Who was removed learns it from the state.
+        // The raft crate refuses only the removal of the last voter. That member learns of its removal from the state.
         let state = applied.unwrap_or_else(|_| self.raw.raft.prs().conf().to_conf_state());
         convert::conf_state_out(&state)
     }
@@ -328,7 +332,7 @@ impl Node {
         log.unstable_snapshot().is_some() || log.applied() < self.raw.store().compacted()
     }
 
-    /// A snapshot at the last committed entry, of another term than that: the crate would take it for a new one.
+    /// True for a snapshot at the commit index but with a different term, which the raft crate would treat as new.
     fn contradicts(&self, snapshot: &eraftpb::SnapshotMetadata) -> bool {
         let (index, term) = self.raw.raft.raft_log.commit_info();
         snapshot.index == index && snapshot.term != term
@@ -339,20 +343,20 @@ impl Node {
         log.persisted == log.last_index()
     }
 
-    /// The only voter leads as soon as it stands for election, and the crate wants everything persisted by then.
+    /// A sole voter wins as soon as it campaigns, and the raft crate requires a fully persisted log at that point.
     fn may_campaign(&self) -> bool {
         !self.awaits_snapshot() && (!self.raw.raft.prs().is_singleton() || self.has_persisted_all())
     }
 
-    /// True for a leader that has applied its own removal. The crate lets it lead on, and its heartbeats tell the others
-    /// that the removal is committed; but it must commit nothing more: the crate would look for its own progress, which
-    /// is gone.
+    /// True for a leader that has applied its own removal. It keeps leading, and its heartbeats tell the others that
+    /// the removal is committed. It must commit nothing more, because the raft crate would look up its deleted
+    /// progress.
     fn leads_as_removed(&self) -> bool {
         let raft = &self.raw.raft;
         raft.state == StateRole::Leader && raft.prs().get(raft.id).is_none()
     }
 
-    /// With one voter left the crate confirms reads without asking anybody, even if that voter is another member.
+    /// With one voter left, the raft crate confirms reads locally, even if that voter is another member.
     fn mistakes_itself_for_sole_voter(&self) -> bool {
         self.leads_as_removed() && self.raw.raft.prs().is_singleton()
     }
@@ -361,7 +365,7 @@ impl Node {
         self.raw.has_ready() || !self.released.is_empty()
     }
 
-    /// What there is to do now; `None` when nothing.
+    /// Returns the pending output, if any.
     pub fn poll(&mut self) -> Option<Output> {
         if !self.has_output() {
             return None;
@@ -396,8 +400,8 @@ impl Node {
             .collect();
         let (mut after_sync, others): (Vec<_>, Vec<_>) =
             ready.take_persisted_messages().into_iter().map(convert::message_out).partition(needs_durability);
-        // A sole voter leads before its term is durable. After a crash it would use that term again for other entries, and
-        // a learner that had received the first ones would keep them.
+        // A sole voter leads before its term is durable. After a crash it would use that term again for other entries,
+        // and a learner that had received the first ones would keep them.
         match self.is_term_durable(number) {
             true => output.messages.extend(as_leader),
             false => after_sync.extend(as_leader),
@@ -415,7 +419,7 @@ impl Node {
         self.raw.advance_append_async(ready);
 
         if !sync && self.outstanding.is_empty() {
-            // Nothing that must be durable: the commit index rides with the next job.
+            // Nothing needs a sync, so the commit index is written with the next job.
             self.lazy_state = hard_state.or(self.lazy_state.take());
             if !self.leads_as_removed() {
                 self.raw.on_persist_ready(number);
@@ -483,10 +487,9 @@ impl Node {
         peers
     }
 
-    /// Stands for election now, not at the election timeout. The crate ignores it while a configuration change that is
-    /// committed is not applied.
+    /// Campaigns immediately. The raft crate ignores this while a committed configuration change is unapplied.
     pub fn campaign(&mut self) {
-        // The error says only that nothing came of it.
+        // An error only means that no campaign started.
         let _ = self.raw.campaign();
         self.redraw_election_timeout();
     }
@@ -524,29 +527,26 @@ impl Node {
         self.raw.store().term_of(index)
     }
 
-    /// Bytes of the log in memory up to and with this entry, counted since the start.
+    /// Cumulative log bytes through this entry, counted since the process started.
     pub fn log_bytes(&self, index: u64) -> u64 {
         self.raw.store().end_of(index)
     }
 
-    /// The first entry behind which there are at most so many bytes up to and with `last`.
+    /// The lowest index such that the entries after it, through `last`, total at most `bytes`.
     pub fn within(&self, bytes: u64, last: u64) -> u64 {
         self.raw.store().within(bytes, last)
     }
 
-    /// Bytes of what this member has in its log and has not applied.
     pub fn unapplied_bytes(&self) -> u64 {
         self.log_bytes(u64::MAX) - self.log_bytes(self.raw.raft.raft_log.applied)
     }
 
-    /// Bytes of what this member has in its log and does not know to be committed.
     pub fn uncommitted_bytes(&self) -> u64 {
         self.log_bytes(u64::MAX) - self.log_bytes(self.raw.raft.raft_log.committed)
     }
 
-    /// The crate draws its election timeout from a thread's random source; ours comes from the seed, so that a
-    /// simulation replays. Call after whatever may change term or role, each time: two changes between two calls could
-    /// look like none.
+    /// Replaces the raft crate's random election timeout with a seeded one, so that simulations are reproducible. Call
+    /// it after every operation that may change the term or role, because two changes could cancel out.
     fn redraw_election_timeout(&mut self) {
         let now = Some((self.raw.raft.term, self.raw.raft.state));
         if now == self.jitter_for {
@@ -558,8 +558,8 @@ impl Node {
     }
 }
 
-/// Whether a message promises what must be on disk: a vote, or entries. What it does not promise never waits for a
-/// disk: an answer to a heartbeat only says that no newer leader is known here, and a request asks.
+/// True if the message must wait for the disk, as votes and append responses must. A heartbeat response only states
+/// that no newer leader is known here, and a forwarded request promises nothing.
 fn needs_durability(message: &raftpb::Message) -> bool {
     use raftpb::MessageType as T;
     !matches!(message.r#type(), T::MsgHeartbeatResp | T::MsgReadIndex | T::MsgProp)

@@ -1,14 +1,13 @@
-//! Sends the crate's log lines to the `log` facade under the target `raft`, as etcd names that logger, in the words of
-//! etcd's raft. A line begins with the member's ID, and IDs are in hex.
+//! Forwards the raft crate's log records to the `log` facade, with etcd's logger name (`raft`) and wording.
 //!
-//! It never decides what is logged. A line that [`WORDS`] does not know keeps the crate's own words, with the values
-//! that these do not hold behind them.
+//! Each line begins with the member's ID, and IDs are in hex. A message that is not in [`TRANSLATIONS`] keeps its text,
+//! followed by the values that the text lacks.
 
 use slog::{Drain, Logger, OwnedKVList, Record};
 use std::{collections::BTreeMap, fmt::Write};
 
-/// A part of the crate's words, and etcd's lines for them. `{name}` is a value of the record as it is, `{name:x}` an
-/// ID, `{name:m}` a kind of message, `{name:p}` peers, `{name:c}` a configuration.
+/// Maps a substring of the raft crate's message to etcd's lines. `{name}` inserts a value of the record unchanged,
+/// `{name:x}` as an ID, `{name:m}` as a message type, `{name:p}` as peers, and `{name:c}` as a configuration.
 const TRANSLATIONS: &[(&str, &[&str])] = &[
     (
         "newRaft",
@@ -143,7 +142,7 @@ impl Drain for Bridge {
     }
 }
 
-/// By name. A name that is there twice keeps its first value, which is the nearer one.
+/// A record's values by name. A duplicate name keeps its first, most specific value.
 #[derive(Default)]
 struct Values(BTreeMap<&'static str, String>);
 
@@ -194,7 +193,7 @@ fn hex(id: &str) -> String {
     id.parse().map_or_else(|_| id.to_owned(), notation::hex)
 }
 
-/// As etcd's raft names it.
+/// Returns etcd's name for a message type.
 fn message(kind: &str) -> String {
     let kind = kind.replace("MsgRequest", "Msg").replace("Response", "Resp");
     kind.replace("MsgAppend", "MsgApp").replace("MsgPropose", "MsgProp").replace("Snapshot", "Snap")
@@ -275,7 +274,7 @@ mod tests {
         assert_eq!(lines("invalid confchange", &found), ["ff invalid confchange error=bad"]);
     }
 
-    /// The crate's own type, whose debug form is not promised.
+    /// Uses the raft crate's real type, because its `Debug` format may change.
     #[test]
     fn configurations_are_lists_of_ids() {
         let state =

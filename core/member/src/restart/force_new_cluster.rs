@@ -1,5 +1,5 @@
-//! The log of a member that goes on without the others (`--force-new-cluster`): what is not committed is dropped, and
-//! their removal committed in its place. Its data and its ID stay.
+//! `--force-new-cluster`: replaces the uncommitted entries with committed removals of all other members. The member
+//! keeps its data and its ID.
 
 use super::{Error, Opened, add_change, change_entry, remove_change};
 use crate::raft::NodeLog;
@@ -9,12 +9,12 @@ use std::collections::BTreeMap;
 /// Peer URL of a member that its own configuration does not list; etcd's default.
 const DEFAULT_PEER_URL: &str = "http://localhost:2380";
 
-/// What [`super::open_alone`] did to the log.
+/// The changes that `--force-new-cluster` made to the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Forced {
-    /// The log's commit index as it was.
+    /// The previous commit index.
     pub commit: u64,
-    /// Entries that were not committed, and are gone.
+    /// The number of uncommitted entries that were dropped.
     pub discarded: usize,
 }
 
@@ -23,7 +23,7 @@ pub struct Forced {
 pub(super) fn drop_others(opened: &mut Opened) -> Result<(), Error> {
     let NodeLog { hard_state, entries, .. } = &mut opened.log;
     let before = hard_state.commit();
-    // A commit index that rises alone is not synced, so entries beyond it may be applied already.
+    // A change of only the commit index is not synced, so later entries may already be applied.
     let mut commit = before.max(opened.state.consistent_index());
     let kept = entries.iter().take_while(|entry| entry.index() <= commit).count();
     let discarded = entries.len() - kept;
@@ -52,7 +52,7 @@ pub(super) fn drop_others(opened: &mut Opened) -> Result<(), Error> {
     Ok(())
 }
 
-/// Who the members are after the last entry of the log, and whether each may vote.
+/// Returns the member IDs after the last log entry, each with true for a voter.
 pub(super) fn members_at_end(opened: &Opened) -> Result<BTreeMap<u64, bool>, Error> {
     let mut members: BTreeMap<u64, bool> =
         opened.state.members().iter().map(|member| (member.id, !member.is_learner)).collect();
@@ -110,7 +110,7 @@ mod tests {
         entries.filter(|e| e.r#type() == raftpb::EntryType::EntryConfChange).filter_map(change).collect()
     }
 
-    /// Three founders, a member added and one removed, a write, and behind the commit index a learner and a write.
+    /// The log has three initial members, an addition, a removal and a write, then an uncommitted learner and write.
     #[test]
     fn the_others_are_removed_where_the_uncommitted_began() {
         use raftpb::ConfChangeType::ConfChangeRemoveNode as Remove;

@@ -1,6 +1,4 @@
-//! Databases that came with a snapshot: whether one can be a member's state, and how it takes the backend's place.
-//!
-//! It never repairs one.
+//! Validates and installs databases received with a snapshot.
 
 use super::{Error, Layout, consistent_index, open_backend};
 use crate::{outputs::InstallJob, raft};
@@ -11,8 +9,8 @@ use proto::raftpb;
 use state::State;
 use std::{path::Path, sync::Arc};
 
-/// Whether the database at `path` is what the message that came with it says, and can be opened as a state. Asked
-/// before raft hears of it: from then on there is no other state to start from.
+/// Checks that the database at `path` matches its snapshot message and can be opened. Call this before raft sees the
+/// message, because afterwards the member cannot fall back to its old state.
 pub fn check_received(
     disk: &Arc<dyn Disk>,
     path: &Path,
@@ -36,7 +34,7 @@ pub fn check_received(
     if expected == 0 || index < expected {
         return wrong(format!("its index is {index}, that of the snapshot {expected}"));
     }
-    // Releases before 3.5 leave a term as it was.
+    // A lower term is valid, because releases before 3.5 do not update it.
     if term > message.term() {
         return wrong(format!("its term is {term}, that of the sender {}", message.term()));
     }
@@ -44,7 +42,7 @@ pub fn check_received(
     Ok(())
 }
 
-/// How the state in a snapshot's database is opened.
+/// Returns the options for opening a snapshot's database.
 pub(crate) fn of_snapshot(options: &state::Options, snapshot: &raftpb::Snapshot) -> state::Options {
     state::Options {
         replay_from: snapshot.metadata.as_ref().map_or(0, raftpb::SnapshotMetadata::index),
@@ -53,7 +51,7 @@ pub(crate) fn of_snapshot(options: &state::Options, snapshot: &raftpb::Snapshot)
     }
 }
 
-/// A snapshot was received and recorded, but its database had not yet taken its place.
+/// Replaces the backend file with the database of a logged snapshot, and opens it.
 pub(super) fn take(
     disk: &Arc<dyn Disk>,
     layout: &Layout,
@@ -71,9 +69,8 @@ pub(super) fn take(
     open_backend(disk, layout, bolt, beside)
 }
 
-/// Puts the database received with a snapshot in the backend's place and opens it as a new state. The old backend may
-/// have readers still; they keep their file. The snapshot's marker must be durable: from then on a restart does the
-/// same.
+/// Replaces the backend with a received database and opens it as a new state. Remaining readers keep the old file. The
+/// snapshot's marker must be durable, so that a restart completes an interrupted installation.
 pub fn install(
     disk: &Arc<dyn Disk>,
     layout: &Layout,
@@ -82,7 +79,7 @@ pub fn install(
     job: InstallJob,
 ) -> Result<(Committer, State), Error> {
     let (committer, rows) = take(disk, layout, old, (bolt, job.options.beside), job.index)?;
-    // The sender's backend may be ahead of its raft: after a restart that knows of fewer commits than were applied.
+    // The database may be ahead of the snapshot: a restarted sender's commit index can lag behind its backend.
     let index = consistent_index(&committer.reader())?;
     if index < job.index {
         let path = layout.backend().display().to_string();

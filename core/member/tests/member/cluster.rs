@@ -1,4 +1,4 @@
-//! Members that talk to each other: what a follower proposes and reads, who fell behind, who leads, which versions count.
+//! Three-member tests: forwarding, snapshots, leadership and versions.
 
 use super::{Fault, Settings, SimDisk, TURNS_MAX, World, events, from_the_first, layout};
 use disk::OpenMode;
@@ -11,9 +11,9 @@ const NAMES: [&str; 3] = ["a", "b", "c"];
 
 struct Cluster {
     worlds: Vec<World>,
-    /// Hears nobody, and is not heard.
+    /// The member that can neither send nor receive.
     isolated: Option<usize>,
-    /// Snapshots are on their way for ever.
+    /// True if snapshot transfers never finish.
     snapshots_hang: bool,
     /// Members get no answer when they ask for each other's versions.
     versions_hang: bool,
@@ -36,7 +36,7 @@ impl Cluster {
         Cluster { worlds, isolated: None, snapshots_hang: false, versions_hang: false }
     }
 
-    /// A heartbeat for everybody, and all it leads to.
+    /// Ticks every member and delivers all resulting messages.
     fn turn(&mut self) {
         self.worlds.iter_mut().for_each(World::turn);
         for _ in 0..TURNS_MAX {
@@ -47,7 +47,7 @@ impl Cluster {
         panic!("the members find no rest");
     }
 
-    /// Whether there was anything to say.
+    /// Returns true if there were any messages.
     fn deliver_messages(&mut self) -> Result<bool, Fault> {
         let messages: Vec<_> =
             self.worlds.iter_mut().flat_map(|world| mem::take(&mut world.messages)).collect();
@@ -138,7 +138,7 @@ impl Cluster {
 }
 
 impl World {
-    /// The oldest received snapshot has taken the state's place.
+    /// Installs the oldest received snapshot.
     fn installed(mut self) -> Result<World, Fault> {
         let job = self.installs.remove(0);
         let (committer, state) =
@@ -163,7 +163,7 @@ fn a_follower_writes_and_reads_what_is_newest() {
     assert_eq!(cluster.revision(other), written);
 }
 
-/// The log no longer holds what it missed, so it gets the state; whoever watches there misses nothing.
+/// The missed entries are trimmed, so the follower needs a snapshot. Its watchers miss no event.
 #[test]
 fn a_lagging_follower_catches_up_from_a_snapshot() {
     const PUTS: usize = 100;
@@ -182,13 +182,13 @@ fn a_lagging_follower_catches_up_from_a_snapshot() {
     cluster.put(behind, "later");
     cluster.until(|c| events(&c.worlds[behind]) == PUTS + 1);
 
-    // What it was given is as durable as what it wrote.
+    // The installed snapshot survives a restart.
     let World { disk, now_ms, .. } = cluster.worlds.swap_remove(behind);
     let again = World::open_among(&NAMES, behind, disk, now_ms, bolt::Options::default(), |_| {}).unwrap();
     assert!(again.member.state().revision() > PUTS as i64);
 }
 
-/// Its receiver would need another snapshot if the log were cut, but memory comes first.
+/// Trimming the log forces another snapshot, but the memory limit takes priority.
 #[test]
 fn the_log_is_kept_for_a_snapshot_on_its_way_but_not_for_ever() {
     const BYTES_MAX: usize = 2000;
@@ -210,7 +210,7 @@ fn the_log_is_kept_for_a_snapshot_on_its_way_but_not_for_ever() {
     assert!((2 * BYTES_MAX..4 * BYTES_MAX + 100).contains(&most), "{most} bytes");
 }
 
-/// While an entry is applied aside, raft and the log go on.
+/// Raft and the log keep running while a long entry is applied.
 #[test]
 fn leadership_survives_a_long_entry() {
     let mut cluster = Cluster::start(|_, settings| settings.entry_keys_max = 5);
@@ -256,7 +256,7 @@ fn leadership_survives_a_long_entry() {
     assert!(keys(&world) == 0 && others.iter().all(|other| keys(other) == 0));
 }
 
-/// A received state has in it what an entry would have done that was not applied yet: nobody waits for that entry.
+/// The snapshot covers the pending long entry, so applying must not wait for that entry.
 #[test]
 fn a_snapshot_takes_the_place_of_an_entry_that_takes_long() {
     let mut cluster =
@@ -295,7 +295,7 @@ fn only_the_leader_tracks_lease_deadlines() {
     assert_eq!(cluster.worlds[before].member.totals().leases_renewed, 1);
 }
 
-/// A read that one leader was asked for is not answered by the next one's round: its caller asks again.
+/// The new leader must not confirm a read that was sent to the old one. The caller retries it.
 #[test]
 fn a_change_of_leader_cuts_reads_off() {
     let mut cluster = Cluster::start(|_, _| {});
@@ -341,7 +341,7 @@ fn the_cluster_version_is_the_lowest_release() {
     }
 }
 
-/// A change of the configuration has a result like any other request, and counts everywhere.
+/// A configuration change returns a result like any request, and takes effect on all members.
 #[test]
 fn a_member_is_removed_by_its_configuration() {
     let mut cluster = Cluster::start(|_, _| {});
@@ -362,7 +362,7 @@ fn a_member_is_removed_by_its_configuration() {
     assert_eq!(cluster.worlds[leader].member.consensus().node().progress().len(), NAMES.len() - 1);
 }
 
-/// Without a leader a proposal waits; who has gone by then is not served.
+/// Requests wait for a leader, and those cancelled meanwhile are dropped.
 #[test]
 fn cancelled_requests_are_dropped() {
     let mut cluster = Cluster::start(|_, _| {});
@@ -381,7 +381,8 @@ fn cancelled_requests_are_dropped() {
     assert_eq!(cluster.worlds[isolated].member.state().mvcc().keys_live(), 1);
 }
 
-/// The leader stalls for some heartbeats, while a follower's proposal waits in its socket. Returns whether it still leads.
+/// The leader stalls for some heartbeats, while a follower's proposal waits in its socket. Returns whether it still
+/// leads.
 fn put_during_stall(heartbeats: u64) -> bool {
     let mut cluster = Cluster::start(|_, _| {});
     let mut stalled = cluster.worlds.remove(cluster.leader());

@@ -1,11 +1,11 @@
-//! Compactions as a whole member does them: in slices, answered when they are through if that was asked.
+//! Stepwise compaction, and the timing of its response.
 
 use super::{Fault, SimDisk, World};
 use member::{Notice, proposal::Payload};
 use proto::{Message, etcdserverpb as pb};
 use std::sync::Arc;
 
-/// More than one slice removes.
+/// More rows than one compaction step removes.
 const PUTS: usize = 1500;
 
 fn written() -> World {
@@ -25,7 +25,7 @@ fn finished(world: &World) -> Option<u64> {
     })
 }
 
-/// A member that is only called when it asks to be gets on as well.
+/// Compaction finishes even if turns run only at `wake_ms`.
 #[test]
 fn it_says_when_the_next_slice_is_due() -> Result<(), Fault> {
     let mut world = written();
@@ -43,7 +43,7 @@ fn it_says_when_the_next_slice_is_due() -> Result<(), Fault> {
     Ok(())
 }
 
-/// Whatever has come together: a turn takes its part, and asks to be called again for the rest.
+/// A turn handles a bounded part of the backlog and requests another turn for the rest.
 #[test]
 fn leftover_work_wakes_the_member_at_once() -> Result<(), Fault> {
     let mut world = World::start(Arc::new(SimDisk::new()), 0);
@@ -77,7 +77,7 @@ fn a_physical_compaction_is_answered_when_its_rows_are_gone() -> Result<(), Faul
         world.until(|w| finished(w) == Some(PUTS as u64 - 1));
         assert!(world.member.times_mut().take_compacted());
         assert!(!world.member.times_mut().take_compacted());
-        // Nothing is left to do, so nothing wakes it but what else it has to do.
+        // With no work left, the member stops requesting immediate turns.
         world.until(|w| w.member.wake_ms().is_none_or(|at| at > w.now_ms));
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! Damaged data directories: whatever was done to a file, a member serves what was written, or says why it does not.
+//! With a damaged data directory, a member either serves its data or reports an error.
 
 use crate::{World, layout};
 use disk::{Disk, OpenMode, sim::SimDisk};
@@ -16,7 +16,7 @@ const TURNS: usize = 40;
 enum Damage {
     Cut,
     Flip(u8),
-    /// Zeroes for up to so many bytes.
+    /// Overwrites up to this many bytes with zeros.
     Hole(usize),
     Gone,
 }
@@ -40,7 +40,7 @@ fn harm(disk: &SimDisk, path: &Path, at: Index, damage: Damage) {
     let file = disk.open(path, OpenMode::ReadWrite).unwrap();
     let mut bytes = vec![0; file.len().unwrap() as usize];
     file.read_at(&mut bytes, 0).unwrap();
-    // Most of a file may be room for later.
+    // Most of a file may be preallocated space.
     let used = bytes.iter().rposition(|byte| *byte != 0).map_or(1, |last| last + 1);
     let at = at.index(used);
     match damage {
@@ -51,7 +51,7 @@ fn harm(disk: &SimDisk, path: &Path, at: Index, damage: Damage) {
     }
 }
 
-/// How many of the keys a member has that starts on this disk; `None` when it gives a reason why it does not serve.
+/// Starts a member on this disk and returns its key count, or `None` if it reports an error.
 fn keys_served(disk: &SimDisk) -> Option<usize> {
     let mut world = World::open(Arc::new(disk.clone()), 1_000_000).ok()?;
     for _ in 0..TURNS {

@@ -1,4 +1,4 @@
-//! What a backup is made of.
+//! The format of a backup stream.
 
 use super::{SimDisk, World, image};
 use backend::ReadTx;

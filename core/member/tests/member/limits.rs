@@ -1,4 +1,4 @@
-//! Where a member says no, and what it counts.
+//! A member's limits and counters.
 
 use super::{SimDisk, World, layout};
 use member::{
@@ -17,7 +17,7 @@ fn a_full_backend_raises_one_alarm_and_takes_no_more() {
     assert!(world.member.has_room(1000) && !world.member.has_room(1 << 20));
     let put = pb::PutRequest { key: "k".into(), value: vec![0; 10_000].into(), ..Default::default() };
     let put = put.encode_to_vec();
-    // Not looked at before they are proposed, as if they came from another member.
+    // Skip the quota check before proposing, as for proposals from another member.
     let refused = (0..100).find_map(|_| world.call(Payload::Put(&put)).err());
     assert!(matches!(refused, Some(Reject::NoSpace)), "{refused:?}");
     world.until(|w| !w.member.state().alarms().is_empty());
@@ -56,7 +56,7 @@ fn leases_are_renewed_where_they_are_kept() {
     assert_eq!(world.member.totals().leases_granted, 1);
 }
 
-/// Old files go, the newest stay, and those of the log only once a snapshot covers them.
+/// The newest files are kept. A log segment is deleted only once a snapshot covers it.
 #[test]
 fn files_beyond_a_number_are_deleted() {
     let mut world = World::start(Arc::new(SimDisk::new()), 0);
@@ -74,7 +74,7 @@ fn files_beyond_a_number_are_deleted() {
     assert_eq!(count(&world, "d/member/snap", ".snap"), 3);
 }
 
-/// What a slow request is explained with.
+/// Slow-request logs use this information.
 #[test]
 fn a_request_is_known_by_its_entry_for_a_while() {
     let mut world = World::start(Arc::new(SimDisk::new()), 0);
@@ -100,7 +100,7 @@ fn a_corrupt_member_is_named_in_an_alarm() {
     assert!(matches!(world.call(Payload::Put(&put)), Err(Reject::Corrupt)));
 }
 
-/// Rows that go are gone soon; a deleted key is a row that comes.
+/// Revoking a lease deletes a backend row. Deleting a key would only add a tombstone row.
 #[test]
 fn a_deleted_row_is_committed_at_once_if_nothing_else_is() {
     let an_hour = |settings: &mut super::Settings| settings.batch_interval_ms = 3_600_000;

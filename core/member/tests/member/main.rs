@@ -1,4 +1,4 @@
-//! A whole member on a simulated disk: every stage in turn on one thread, time as a number.
+//! Tests of a whole member, with a simulated disk and clock and all stages on one thread.
 
 use backend::Committer;
 use disk::{
@@ -35,19 +35,19 @@ mod limits;
 mod restart;
 mod settings;
 
-/// Turns after which a test that is not through has failed.
+/// A test fails if it has not finished after this many turns.
 const TURNS_MAX: usize = 10_000;
 
-/// Small, so that a log has several.
+/// Small, so that a log has several segments.
 const SEGMENT_BYTES: u64 = 16 << 10;
 
-/// Turns without time that are enough to apply what a log holds and to be elected.
+/// Enough turns to apply the log and win an election without advancing the clock.
 const QUIET_TURNS: usize = 10;
 
 /// The history that members keep: a month, which only a test that wants a compaction reaches.
 const RETENTION_MS: u64 = 30 * 24 * 3_600_000;
 
-/// What ends a process.
+/// A fatal error.
 type Fault = Box<dyn std::error::Error>;
 
 struct World {
@@ -62,12 +62,12 @@ struct World {
     /// Reads that may be served, and those that were cut off.
     readable: Vec<u64>,
     cut_off: Vec<u64>,
-    /// For other members.
+    /// Outgoing raft messages.
     messages: Vec<raftpb::Message>,
     snapshots: Vec<SnapshotJob>,
     installs: Vec<InstallJob>,
     asks_versions: bool,
-    /// Entries that look at many keys are left to the test.
+    /// True if the test applies long entries itself.
     defers_long_entries: bool,
     /// The greatest number of entries one turn proposed.
     entries_per_turn_max: usize,
@@ -116,7 +116,7 @@ impl World {
         world
     }
 
-    /// Opened; nothing has happened yet.
+    /// Opens a member without running a turn.
     fn new(disk: Arc<dyn Disk>, now_ms: u64) -> World {
         World::open(disk, now_ms).unwrap()
     }
@@ -134,7 +134,7 @@ impl World {
         World::open_among(&["a"], 0, disk, now_ms, options, change)
     }
 
-    /// One of several members, by its place among the names.
+    /// Opens the member `names[place]` of a cluster.
     fn open_among(
         names: &[&str],
         place: usize,
@@ -153,7 +153,7 @@ impl World {
             Ok(Beginning::Found(NewCluster { token: "t".into(), name: names[place].into(), members }))
         };
         let opened = open(&disk, &layout, options, state::Options::default(), new)?;
-        // Odd, as the node makes them: members that draw the same times never elect anybody.
+        // Seeds must differ even with their lowest bit set, because equal timeouts would split every vote.
         let seed = 2 * place as u64 + 1;
         let config = NodeConfig { id: opened.member_id, election_ticks: 10, pre_vote: true, seed };
         let index = opened.log.index;
@@ -189,7 +189,7 @@ impl World {
         })
     }
 
-    /// One turn a heartbeat later, with disks that answer at once.
+    /// Advances by one heartbeat and runs a turn. Disk jobs complete immediately.
     fn turn(&mut self) {
         self.now_ms += 100;
         self.member.tick();
@@ -289,7 +289,7 @@ fn from_the_first(start_revision: i64) -> Create {
     }
 }
 
-/// Revisions of the events delivered, in order; a delivery from history has several events.
+/// Counts the delivered events. A delivery from history may have several.
 fn events(world: &World) -> usize {
     let count = |delivery: &Delivery| match delivery {
         Delivery::Events { events, .. } => events.len(),
@@ -326,14 +326,14 @@ fn expired_leases_all_go_a_few_at_a_time() {
     }
     let before = world.member.state().revision();
     world.entries_per_turn_max = 0;
-    // All at once.
+    // Expire all leases at once.
     world.now_ms += 60_000;
     world.until(|w| w.member.state().leases().is_empty());
     assert_eq!(world.member.state().revision(), before + LEASES, "every revoke deleted its key, once");
     assert!(world.entries_per_turn_max <= 16, "{} revokes at once", world.entries_per_turn_max);
 }
 
-/// A reader thread gets the rows that decide an entry; until it has, nothing is applied, and afterwards all in order.
+/// Applying pauses while a reader thread loads an entry's rows, then resumes in order.
 #[test]
 fn an_entry_waits_for_the_rows_that_decide_it() {
     let no_cache = bolt::Options { cache_bytes: 0, ..bolt::Options::default() };
@@ -369,7 +369,7 @@ fn an_entry_waits_for_the_rows_that_decide_it() {
     assert!(out.reads.is_empty());
 }
 
-/// What was answered is there after power was lost, whatever had been snapshotted by then.
+/// Acknowledged writes survive a power loss, with or without a snapshot.
 #[test]
 fn answered_writes_survive_lost_power() {
     // A handful of entries come before the first put; every 50 there is a snapshot.
@@ -416,7 +416,7 @@ fn check(disk: &Arc<dyn Disk>, path: &Path, index: u64) -> Result<(), member::re
     member::restart::check_received(disk, path, options, &state::Options::default(), &message)
 }
 
-/// What comes with a snapshot may be anything: it is looked through before this member builds on it.
+/// A received database is untrusted, so it is validated before installation.
 #[test]
 fn damaged_databases_are_found_out() {
     const STEP: usize = 509;
@@ -439,13 +439,13 @@ fn damaged_databases_are_found_out() {
         for byte in [bytes[at] ^ 1, !bytes[at]] {
             let mut damaged = bytes.clone();
             damaged[at] = byte;
-            // Some damage is in a value, and none of a database's business. None may end the process.
+            // Damage inside a value is undetectable, but no damage may cause a panic.
             let _ = open(&damaged);
         }
     }
 }
 
-/// What another member forwards is fit for the log, or does not get there: it would end this member at every start.
+/// An entry that cannot be applied must not reach the log, where it would stop the member at every start.
 #[test]
 fn forwarded_proposals_that_cannot_be_applied_are_refused() {
     let mut world = World::start(Arc::new(SimDisk::new()), 0);
@@ -459,7 +459,7 @@ fn forwarded_proposals_that_cannot_be_applied_are_refused() {
     };
     let messages = [
         forward(raftpb::EntryType::EntryNormal, b"\xff\xff"),
-        // A change without anything, which adds member 0.
+        // An empty change, which adds member 0.
         forward(raftpb::EntryType::EntryConfChange, b""),
     ];
     for message in &messages {
@@ -470,8 +470,7 @@ fn forwarded_proposals_that_cannot_be_applied_are_refused() {
     assert_eq!(world.member.consensus().node().last_index(), before);
 }
 
-/// A sender that restarted knows of fewer commits than its backend holds, and says the smaller index. What is older than
-/// it says is refused.
+/// A restarted sender may report an index below its backend's. A database older than the reported index is refused.
 #[test]
 fn a_received_database_may_be_ahead_of_its_snapshot() {
     for (ahead, accepted) in [(0, true), (1, true), (-1, false)] {
@@ -500,8 +499,7 @@ fn a_received_database_may_be_ahead_of_its_snapshot() {
     }
 }
 
-/// A snapshot of its own that waits for the backend is given up when one is received: markers are logged in the order of
-/// their indexes.
+/// A received snapshot cancels a pending local one, so that markers are logged in index order.
 #[test]
 fn an_own_snapshot_is_not_logged_after_a_received_one() {
     let mut world = World::start(Arc::new(SimDisk::new()), 0);
@@ -547,7 +545,7 @@ fn an_own_snapshot_is_not_logged_after_a_received_one() {
     assert!(!out.log.iter().any(|job| matches!(job, LogJob::Snapshot(_))));
 }
 
-/// A member alone leads without one tick: after its first start, and after a restart that has entries to apply first.
+/// A sole voter leads without a tick, both at its first start and after a restart with entries to apply.
 #[test]
 fn a_member_alone_need_not_wait_for_an_election() {
     let disk = SimDisk::new();

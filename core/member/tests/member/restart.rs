@@ -55,7 +55,7 @@ fn a_lower_cluster_version_forces_a_snapshot() {
     world.turn();
     assert!(!names_the_newer());
 
-    // It may have been killed in between.
+    // A restart forces a snapshot too, because the member may have been killed before it wrote one.
     let now_ms = world.now_ms;
     drop(world);
     let mut world = World::new(Arc::new(disk.clone()), now_ms);
@@ -63,7 +63,7 @@ fn a_lower_cluster_version_forces_a_snapshot() {
     assert!(forced(&world));
 }
 
-/// A member alone whose log ends before its database does would lead, and apply nothing for long.
+/// A sole voter whose log ends before its consistent index would lead, but skip new entries.
 #[test]
 fn a_log_that_lost_its_end_is_refused() {
     let disk = SimDisk::new();

@@ -1,4 +1,4 @@
-//! What flags change about a member's pace.
+//! Settings for batching, backpressure and log size.
 
 use super::{Settings, SimDisk, TURNS_MAX, World};
 use backend::{Batch, Bucket, meta};
@@ -36,7 +36,7 @@ fn changes_are_committed_after_as_long_or_as_many_as_the_settings_say() {
     assert_eq!(committed(&long), long.member.applied_index());
 }
 
-/// While nothing is committed to the backend, nothing more is applied; what the log holds grows.
+/// Without backend commits, applying pauses and the backlog grows.
 #[test]
 fn revokes_are_taken_longer_than_other_requests_if_they_go_first() {
     for (revokes_go_first, taken) in [(false, false), (true, true)] {
@@ -62,8 +62,7 @@ fn revokes_are_taken_longer_than_other_requests_if_they_go_first() {
     }
 }
 
-/// Puts a key 50 times with a value of so many bytes, 100 ms between them; the batches that were sealed, of which none is
-/// committed.
+/// Puts a value of size `bytes` 50 times, 100 ms apart. Returns the sealed batches without committing them.
 fn batches_of_a_slow_disk(world: &mut World, bytes: usize) -> Vec<Batch> {
     let put = pb::PutRequest { key: "k".into(), value: vec![0; bytes].into(), ..Default::default() };
     let put = put.encode_to_vec();
@@ -87,7 +86,7 @@ fn logged_turns(world: &mut World, out: &mut Outputs) {
     }
 }
 
-/// Few and large batches cost a slow disk less; then writes wait, so that what is committed is applied and reads are served.
+/// Batches grow first. Then proposals wait, so that committed entries are still applied and reads are served.
 #[test]
 fn a_slow_disk_gets_fewer_batches_and_then_fewer_writes() {
     let mut world = started(|settings| settings.snapshot_entries = u64::MAX);
@@ -121,7 +120,7 @@ fn a_batch_is_full_with_16_mb_too() {
     assert_eq!(batches_of_a_slow_disk(&mut world, 1 << 19).len(), 1);
 }
 
-/// What a restart replays, and what the log takes of the memory.
+/// The byte limit bounds both the replay at a restart and the in-memory log.
 #[test]
 fn the_log_is_short_in_bytes_too() {
     let mut world = started(|settings| {

@@ -1,4 +1,4 @@
-//! A node by itself, and nodes that send each other what they say.
+//! Tests of single nodes and of nodes that exchange messages.
 
 use super::*;
 
@@ -49,7 +49,7 @@ fn exchange(nodes: &mut [Node]) {
     exchange_while(nodes, |_| true);
 }
 
-/// The same, but only those persist of whom `disk_works` says so.
+/// Like `exchange`, but a node persists only if `disk_works` returns true for its ID.
 fn exchange_while(nodes: &mut [Node], disk_works: impl Fn(u64) -> bool) {
     loop {
         let mut sent = Vec::new();
@@ -77,8 +77,7 @@ fn exchange_while(nodes: &mut [Node], disk_works: impl Fn(u64) -> bool) {
     }
 }
 
-/// Guards against the crate's own draw being left in place: at the beginning, and when a candidate becomes a follower
-/// again before anybody looked.
+/// The raft crate's random timeout must be replaced at startup, and when a candidate becomes a follower between polls.
 #[test]
 fn election_timeouts_come_from_the_seed() {
     let timeouts = || -> Vec<usize> {
@@ -104,7 +103,7 @@ fn election_timeouts_come_from_the_seed() {
     assert_eq!(timeouts(), timeouts());
 }
 
-/// Guards against a campaign, by time or by transfer, whose look at unapplied entries finds them gone.
+/// A campaign, after a timeout or a transfer, would scan unapplied entries that the snapshot has replaced.
 #[test]
 fn a_snapshot_is_applied_before_the_next_campaign() {
     let config = NodeConfig { id: 1, election_ticks: 10, pre_vote: true, seed: 3 };
@@ -159,7 +158,7 @@ fn a_leader_that_is_removed_may_still_persist() {
     assert!(!nodes[0].propose(vec![Bytes::from_static(b"y")]));
 }
 
-/// Guards against a cluster that answers no write, since its leader's disk hangs while its heartbeats go on.
+/// Otherwise its heartbeats would keep a leader in place that cannot complete writes.
 #[test]
 fn a_leader_whose_disk_hangs_transfers_leadership() {
     let mut nodes = [1, 2].map(|id| {
@@ -179,7 +178,7 @@ fn a_leader_whose_disk_hangs_transfers_leadership() {
         exchange_while(&mut nodes, |id| id != 1);
         ticks += 1;
     }
-    // The crate forgets at each election timeout whom it has heard.
+    // The raft crate resets `recent_active` at each election timeout.
     assert!((10..=11).contains(&ticks), "{ticks}");
     // Its vote for the other one waits for the disk, too.
     nodes[0].persisted(u64::MAX);
@@ -187,7 +186,7 @@ fn a_leader_whose_disk_hangs_transfers_leadership() {
     assert_eq!(nodes.map(|node| node.standing().leader), [2, 2]);
 }
 
-/// Guards against messages without end to a member whose answers are lost.
+/// The leader must not keep streaming entries to a peer whose responses are lost.
 #[test]
 fn an_unresponsive_peer_is_only_probed() {
     let mut nodes = [1, 2, 3].map(|id| {
