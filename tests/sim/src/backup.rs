@@ -1,4 +1,4 @@
-//! A backup as its client got it: whether it is whole, and what history its database tells.
+//! Verifies a downloaded backup and extracts its history.
 
 use crate::evidence::{self, Changes};
 use backend::Committer;
@@ -12,10 +12,7 @@ use std::{error::Error, path::Path, sync::Arc};
 /// Bytes of the checksum at a backup's end.
 const CHECKSUM_BYTES: usize = 32;
 
-/// The backup's revision, and the changes it tells of.
-///
-/// # Errors
-/// What is wrong with it.
+/// Returns the backup's revision and changes, or an error if it is damaged.
 pub fn read(messages: &[Bytes]) -> Result<(i64, Changes), Box<dyn Error>> {
     let mut file = Vec::new();
     for message in messages {

@@ -1,4 +1,4 @@
-//! A client of keys: one operation after the other, each recorded, on the member it is connected to.
+//! A key-value client that runs and records one operation at a time.
 
 use crate::{
     form::{self, RequestForm},
@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 const KEYS: u64 = 5;
 
-/// How many revisions a look at the past goes back at most.
+/// Maximum number of revisions by which a historical read goes back.
 const BACK_MAX: u64 = 30;
 
 #[derive(Debug)]
@@ -30,13 +30,13 @@ pub struct Client {
     puts: u64,
     think_max: Micros,
     current: Option<Current>,
-    /// Keys of its own still to be put, all at once: a range of them is long.
+    /// The number of filler keys still to put. They are put concurrently and make ranges long.
     fills: u64,
     fill_bytes: usize,
     filling: BTreeMap<CallId, OperationId>,
     /// Mod revisions last seen, for transactions.
     known: BTreeMap<Bytes, i64>,
-    /// The last revision it was told.
+    /// The revision of the last response.
     revision: i64,
 }
 
@@ -82,7 +82,7 @@ impl Client {
         self.begin(call, form, scene);
     }
 
-    /// Makes one operation at once, on this member: to look at what is there in the end.
+    /// Reads all keys from this member, for the final check.
     pub fn read_all(&mut self, slot: usize, scene: &mut Scene<'_>) {
         self.slot = slot;
         self.begin(
@@ -101,7 +101,7 @@ impl Client {
         self.current = Some(Current { call: scene.call(self.slot, request, timeout), operation, form });
     }
 
-    /// Never the same twice.
+    /// Returns a unique value.
     fn next_value(&mut self) -> Bytes {
         self.puts += 1;
         format!("{}.{}", self.id, self.puts).into()
@@ -139,7 +139,7 @@ impl Client {
             self.revision = *revision;
             self.learn(*revision, seen, operation, scene);
         } else {
-            // Somewhere else is better, perhaps.
+            // After a failure, pick a member again.
             self.slot = scene.any_up().unwrap_or(self.slot);
         }
         scene.evidence.recorder.end(operation, outcome, scene.now);

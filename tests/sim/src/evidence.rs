@@ -1,6 +1,6 @@
-//! What is known about the cluster's behaviour: clients' operations, members' histories, and the first violation.
+//! The observations of a run: client operations, member histories, and the first violation.
 //!
-//! It never decides what comes next. Operations' positions are simulated microseconds.
+//! Timestamps are in simulated microseconds.
 
 use crate::{
     form::{self, RequestForm},
@@ -12,7 +12,7 @@ use proto::{Message, mvccpb};
 use state::State;
 use std::collections::BTreeMap;
 
-/// How the keys that show a lease's life begin.
+/// Prefix of the keys whose deletion shows that a lease has ended.
 pub const LEASE_KEY: &str = "lease/";
 
 /// Changes with their revisions, in order.
@@ -25,7 +25,7 @@ pub struct Evidence {
     pub hashes: Hashes,
     pub leases: BTreeMap<i64, lease::Watched>,
     pub locks: Vec<lock::Held>,
-    /// The first thing that could not be, in words.
+    /// A description of the first violation.
     violation: Option<String>,
 }
 
@@ -44,7 +44,7 @@ impl Evidence {
         self.violation.as_ref()
     }
 
-    /// What a response says of the operation that was asked for.
+    /// Converts a response to the operation's outcome. An inconsistent response is a violation.
     pub fn outcome(&mut self, operation: OperationId, form: RequestForm, response: &Response) -> Outcome {
         let outcome = form::outcome(&self.recorder.get(operation).call, form, response);
         outcome.unwrap_or_else(|contradiction| {
@@ -53,7 +53,7 @@ impl Evidence {
         })
     }
 
-    /// A member says that a revision changed this.
+    /// Records the changes that a member has for a revision.
     pub fn note(&mut self, member: &str, revision: i64, changes: Vec<Change>, now: Micros) {
         if revision > self.revisions.last() {
             for change in changes.iter().filter(|change| change.value.is_none()) {
@@ -72,7 +72,7 @@ impl Evidence {
         }
     }
 
-    /// Changes of any revisions, in order.
+    /// Records changes that are sorted by revision.
     pub fn note_all(&mut self, member: &str, changes: Changes, now: Micros) {
         for group in changes.chunk_by(|a, b| a.0 == b.0) {
             self.note(member, group[0].0, group.iter().map(|(_, change)| change.clone()).collect(), now);
@@ -88,7 +88,7 @@ pub fn of_event(event: mvccpb::Event) -> (i64, Change) {
     (revision, if deleted { Change::delete(kv.key) } else { Change::put(kv.key, kv.value, kv.lease) })
 }
 
-/// What a store says of its revisions from this one on, as far as they are not compacted.
+/// Returns the store's uncompacted changes, starting at revision `from`.
 pub fn history(state: &mut State, from: i64) -> Result<Changes, mvcc::Error> {
     let view = state.view();
     let (mut from, end) = (from.max(state.mvcc().compact_revision().max(1) + 1), state.revision() + 1);

@@ -1,6 +1,6 @@
-//! The ways in which an operation on keys can be asked for, and what the answer to each means.
+//! Builds the equivalent requests for a key-value operation, and interprets their responses.
 //!
-//! It never judges an answer by the history, only by itself: what a transaction says of its own effect must fit.
+//! Responses are checked here only for internal consistency: a transaction's reads must match its writes.
 
 use crate::rpc::{Request, Response};
 use bytes::Bytes;
@@ -11,14 +11,14 @@ use proto::{
 };
 use seeded::Rng;
 
-/// The effect is the same in each.
+/// All forms have the same effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RequestForm {
-    /// By the method made for it.
+    /// The operation's own RPC.
     Plain,
-    /// A range whose answer comes in parts.
+    /// `RangeStream`.
     Stream,
-    /// In a transaction, which also looks at what it has changed.
+    /// A transaction that also reads the keys that it changes.
     Txn,
 }
 
@@ -63,7 +63,7 @@ pub fn request(call: &Call, form: RequestForm) -> Request {
     }
 }
 
-/// Keys as a request names them.
+/// Returns a request's `key` and `range_end`.
 pub fn range_end(keys: &Keys) -> (Bytes, Bytes) {
     match keys {
         Keys::One(key) => (key.clone(), Bytes::new()),
@@ -101,10 +101,7 @@ fn swap(key: Bytes, expected: i64, value: Bytes) -> Request {
     })
 }
 
-/// What the response means for the record.
-///
-/// # Errors
-/// An answer that contradicts itself, in words.
+/// Converts a response to an outcome for the history. Returns an error if the response is inconsistent.
 pub fn outcome(call: &Call, form: RequestForm, response: &Response) -> Result<Outcome, String> {
     match response {
         Response::Lost => return Ok(Outcome::Unknown),
@@ -165,7 +162,7 @@ fn of_txn(call: &Call, response: &Response) -> Option<Answer> {
     Some(Answer { revision, seen })
 }
 
-/// Everything a range without a limit found.
+/// Returns the results of an unlimited range, or `None` if they are incomplete.
 fn whole(found: pb::RangeResponse) -> Option<Vec<Kv>> {
     let is_whole = !found.more && found.count as usize == found.kvs.len();
     is_whole.then(|| found.kvs.into_iter().map(kv).collect())

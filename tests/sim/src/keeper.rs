@@ -1,7 +1,6 @@
-//! The owner of a lease: grants it, attaches a key that shows its life or takes a lock, keeps it alive for a while, then
-//! lets it end.
+//! A lease client. It grants a lease, attaches a key or takes a lock, renews for a while, and lets the lease end.
 //!
-//! It asks any member: only the leader knows how long leases live, so the others must ask it.
+//! It calls any member. Only the leader tracks lease deadlines, so this exercises forwarding.
 
 use crate::{
     evidence::LEASE_KEY,
@@ -23,7 +22,7 @@ const TIMEOUT: Micros = 2 * SECOND;
 /// The name of the lock.
 const LOCK: &str = "lock";
 
-/// Where the keys are of all who want the lock.
+/// The key range of the lock's holder and waiters.
 fn lock_keys() -> Keys {
     Keys::Between(format!("{LOCK}/").into(), format!("{LOCK}0").into())
 }
@@ -32,11 +31,10 @@ fn lock_keys() -> Keys {
 enum PendingCall {
     Grant,
     Attach(OperationId),
-    /// The lock that all keepers want.
+    /// All keepers compete for one lock.
     Lock,
     Unlock,
     Renew,
-    /// How long it lives.
     TimeToLive,
     Revoke,
 }
@@ -49,9 +47,9 @@ pub struct Keeper {
     ttl_s: u64,
     /// Keep-alives still to be sent before the lease is left alone.
     renewals_left: u64,
-    /// The call under way, and when it was made.
+    /// The call in flight and its start time.
     current: Option<(CallId, PendingCall, Micros)>,
-    /// The machine it was made on.
+    /// The machine that received the call.
     slot: usize,
     held: bool,
     /// The key of the lock that it holds.
@@ -146,7 +144,7 @@ impl Keeper {
                     let revision = header.unwrap_or_default().revision;
                     scene.evidence.locks.push(Held { queue: lock_keys(), key: key.clone(), revision });
                     self.locked = Some(key);
-                    // Others want it too, and do not wait long.
+                    // Release the lock soon, because the other keepers' calls time out quickly.
                     self.renewals_left = scene.draw.below(2);
                 }
             }
@@ -171,13 +169,13 @@ impl Keeper {
         lease::Renewal { called, answered: scene.now, ttl: self.ttl_s * SECOND }
     }
 
-    /// What a leader says that was deposed and has not heard of it is no promise: etcd's, too, renews leases until it
-    /// steps down, and how late that is depends on the network.
+    /// False if a deposed leader may have produced the response, which then guarantees nothing. Go etcd's leader also
+    /// renews leases until it steps down, and the network determines how late that is.
     fn is_promise(&self, called: Micros, scene: &Scene<'_>) -> bool {
         scene.slots[self.slot].leads_last || scene.led_since.is_some_and(|led| led < called)
     }
 
-    /// Nobody may say of a lease that it is gone before it is.
+    /// Records that the lease was reported missing, so that the checker can detect an early expiry.
     fn note_end(&self, called: Micros, scene: &mut Scene<'_>) {
         if !self.held
             && self.is_promise(called, scene)
@@ -187,7 +185,7 @@ impl Keeper {
         }
     }
 
-    /// A keep-alive's answer; 0: there is no such lease.
+    /// Handles a keep-alive response. A TTL of 0 means that the lease does not exist.
     fn kept(&mut self, ttl_s: i64, called: Micros, scene: &mut Scene<'_>) {
         self.held = ttl_s > 0;
         self.note_end(called, scene);
@@ -199,7 +197,7 @@ impl Keeper {
         }
     }
 
-    /// Each lease asks once, so its key is put once, if at all: the answer does not say when.
+    /// Each lease requests the lock once, so its key is put at most once. The response does not tell when.
     fn lock(&mut self, scene: &mut Scene<'_>) {
         let key = format!("{LOCK}/{:x}", self.lease).into();
         let put = Call::Put { key, value: Bytes::new(), lease: self.lease };

@@ -1,12 +1,11 @@
-//! Deterministic simulation: a cluster of real members on simulated disks, network and clocks, and the checkers of
-//! `history` on what its clients saw.
+//! Deterministic simulation of a cluster. The `history` crate checks the results that its clients observe.
 //!
-//! It never runs a thread or reads a clock. One seed decides everything that happens, so a seed that fails can be
-//! replayed and read: `cargo run --profile test -p sim -- --seed N --trace`. Each member is the production server (`core/server`)
-//! with its real log writer, committer and readers. Disks, the network, clocks and clients are simulated.
+//! Each member is the production server (`core/server`) with its real log writer, committer and readers. Disks, the
+//! network, clocks and clients are simulated on one thread. The seed determines the whole run, so a failure can be
+//! replayed: `cargo run --profile test -p sim -- --seed N --trace`.
 //!
-//! [`world`] moves everything; [`process`] is one life of a member; [`plan`] what a seed decides beforehand;
-//! [`client`], [`watcher`], [`keeper`] and [`operator`] are the actors; [`plant`] holds bugs to be found.
+//! `world` is the event loop, `process` is one run of a member, and [`plan`] holds a seed's parameters. The actors are
+//! `client`, `watcher`, `keeper` and `operator`. [`plant`] injects bugs that the simulation must find.
 
 mod backup;
 mod boot;

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DiskFault {
-    /// Power goes away in the middle of a call.
+    /// Power fails during a disk operation.
     PowerLoss,
     Full,
 }
@@ -25,9 +25,9 @@ pub struct Machine {
     pub boot: Boot,
     pub process: Option<Process>,
     pub member_id: u64,
-    /// The last revision of its store that is in evidence.
+    /// The last revision of its store that has been recorded as evidence.
     pub noted: i64,
-    /// Counts starts of a process.
+    /// Incremented at each start and stop of a process.
     pub incarnation: u64,
     /// Its member was removed from the cluster: it never starts again.
     pub removed: bool,
@@ -35,7 +35,7 @@ pub struct Machine {
     pub removed_since: Option<Micros>,
     pub leaderless_since: Option<Micros>,
     pub paused_until: Micros,
-    /// Its disk is made to fail: then a process may stop.
+    /// The injected disk fault. While it is set, a process failure is not a violation.
     pub disk_fault: Option<DiskFault>,
     pub plant: Plant,
 }

@@ -1,6 +1,7 @@
 //! Runs seeds: a range of them on several threads, or one with its trace.
 //!
-//! `sim --seeds FROM..TO [--jobs N]`, `sim --seed N [--story | --trace] [--bug NAME]`. Ends with status 1 when a seed fails.
+//! `sim --seeds FROM..TO [--jobs N]`, `sim --seed N [--story | --trace] [--bug NAME]`. Ends with status 1 when a seed
+//! fails.
 
 use sim::{Print, Report, plan::FaultKind, plant::Bug};
 use std::{
@@ -58,7 +59,7 @@ fn number(text: &str) -> Result<u64, String> {
 }
 
 thread_local! {
-    /// For a panic's message: a release build ends with it.
+    /// The current seed, for the panic hook. A release build aborts on panic.
     static SEED: std::cell::Cell<u64> = const { std::cell::Cell::new(0) };
 }
 
@@ -72,7 +73,7 @@ fn run(seed: u64, arguments: &Arguments) -> Report {
     })
 }
 
-/// Sums of what happened, so that one sees that it did.
+/// Totals over all seeds, which show how much the runs exercised.
 #[derive(Debug, Default)]
 struct Totals {
     seeds: u64,

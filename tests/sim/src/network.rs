@@ -1,7 +1,6 @@
-//! Links between members: they delay, lose, repeat and reorder messages, and can be cut in one direction.
+//! Links between members. They delay, drop, duplicate and reorder messages, and can be cut in one direction.
 //!
-//! It never looks into a message. A proposal on its way to the leader is the caller's to keep from being repeated: the
-//! connections it travels on in reality lose messages but never repeat them.
+//! The caller must mark forwarded proposals as not repeatable, because real connections never duplicate them.
 
 use crate::schedule::{MS, Micros};
 use seeded::Rng;
@@ -13,7 +12,7 @@ pub struct LinkQuality {
     pub delay_max: Micros,
     pub lost_permille: u64,
     pub repeated_permille: u64,
-    /// Messages that do not wait for those sent before them.
+    /// The share of messages that may overtake earlier ones.
     pub reordered_permille: u64,
 }
 
@@ -22,14 +21,14 @@ impl LinkQuality {
         LinkQuality { delay_max: 2 * MS, lost_permille: 0, repeated_permille: 0, reordered_permille: 0 };
 }
 
-/// From one machine to another.
+/// The sending and the receiving machine.
 pub type Link = (usize, usize);
 
-/// What is added to every delay.
+/// Extra delay on a link.
 #[derive(Clone, Copy, Debug)]
 pub enum Slow {
     By(Micros),
-    /// Ever more: half of the time that has passed since.
+    /// A growing delay: half of the time elapsed after `since`.
     More {
         since: Micros,
     },
@@ -69,7 +68,7 @@ impl Network {
         self.slow.insert(link, slow);
     }
 
-    /// Every link is whole and quick again. What is on its way stays so.
+    /// Restores all cut and slow links. Messages in flight keep their arrival times.
     pub fn heal(&mut self) {
         self.cut.clear();
         self.slow.clear();

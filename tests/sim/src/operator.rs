@@ -1,5 +1,5 @@
-//! Whoever runs the cluster: adds learners, promotes them, removes members, moves leadership, compacts, defragments,
-//! makes backups, compares hashes.
+//! The cluster administrator. It changes the membership, moves leadership, compacts, defragments, takes backups and
+//! compares hashes.
 
 use crate::{
     backup,
@@ -10,16 +10,16 @@ use crate::{
 use proto::etcdserverpb as pb;
 use std::collections::BTreeMap;
 
-/// Machines there may be, founders and joiners, removed ones included.
+/// Maximum number of machines in a run, including removed ones.
 const MACHINES_MAX: usize = 7;
 
 const TIMEOUT: Micros = 3 * SECOND;
 
 #[derive(Debug)]
 enum PendingCall {
-    /// A change of the members.
+    /// A membership change.
     Change,
-    /// A backup, of at least this revision if the process is still the same: one that has restarted may not know yet that its
+    /// The backup must reach `revision` unless the process has restarted. A restarted member may not know yet that its
     /// last entries are committed.
     Backup {
         revision: i64,
@@ -34,9 +34,9 @@ pub struct Operator {
     reconfigures: bool,
     compacts: bool,
     added: usize,
-    /// Calls under way and the machines they were made on; more than one only for hashes.
+    /// Calls in flight and their machines. Only hash calls run concurrently.
     pending: BTreeMap<CallId, (PendingCall, usize)>,
-    /// A change was given up and may still be made.
+    /// True if a membership change has an unknown outcome and may still be applied.
     unsure: bool,
 }
 
@@ -85,8 +85,8 @@ impl Operator {
         }
     }
 
-    /// Never one of two voters: if it is the leader and stops before the other has heard that it is removed, the other
-    /// waits for it for good. That is raft's, and an operator's to avoid.
+    /// Removes a member if there are at least three voters. With two, a removed leader may stop before the other voter
+    /// learns of the commit, which then never has a quorum. That is inherent in raft, and operators must avoid it.
     fn remove(&mut self, slot: usize, scene: &mut Scene<'_>) {
         if scene.voters < 3 || self.unsure {
             return;
@@ -117,7 +117,7 @@ impl Operator {
         }
     }
 
-    /// Asks everybody for the hash at a revision that all have.
+    /// Requests every running member's hash at a revision that all of them have.
     fn compare(&mut self, scene: &mut Scene<'_>) {
         let up: Vec<usize> = (0..scene.slots.len()).filter(|slot| scene.slots[*slot].up).collect();
         let revision = up.iter().map(|slot| scene.slots[*slot].revision).min().unwrap_or_default();

@@ -1,4 +1,4 @@
-//! What a seed decides before anything happens: how big the cluster is, who uses it, what can go wrong.
+//! The parameters that a seed determines before the run: cluster size, workload and faults.
 
 use crate::{
     network::LinkQuality,
@@ -9,14 +9,13 @@ use crate::{
 use member::corruption::Intervals;
 use seeded::Rng;
 
-/// Kinds of trouble.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FaultKind {
-    /// A process is killed; what it wrote is there.
+    /// A process is killed, and its writes survive.
     Kill,
     /// A machine loses power; unsynced writes are lost or torn.
     PowerLoss,
-    /// All of them at once.
+    /// All machines lose power at once.
     PowerLossEverywhere,
     /// Power is lost in the middle of a call that changes the disk.
     PowerLossWhileWriting,
@@ -29,15 +28,15 @@ pub enum FaultKind {
     IsolateLeader,
     /// Messages to or from one machine come seconds late.
     SlowLinks,
-    /// The leader hears the others ever later, but never so long nothing that it would step down; then it cannot be
-    /// heard any more.
+    /// Messages to the leader are delayed more and more, with no gap long enough to make it step down. Then its
+    /// outgoing links are cut.
     LateAndMute,
-    /// A process stands still.
+    /// A process is suspended.
     Pause,
     FullDisk,
     /// The leader's log is not written for a while, though its process goes on.
     HangingDisk,
-    /// Loss, repetition and reordering begin or end.
+    /// The rates of message loss, duplication and reordering change.
     LinkQuality,
     /// A process gets SIGTERM.
     Shutdown,
@@ -70,16 +69,16 @@ impl FaultKind {
 pub struct Plan {
     pub initial_members: usize,
     pub clients: u64,
-    /// Keys one of them puts at first, so that ranges are long.
+    /// The number of keys that one client puts at the start, so that ranges are long.
     pub filled: u64,
     /// The minimum size of their values.
     pub filled_bytes: usize,
     pub corruption_checks: Intervals,
     pub watchers: u64,
     pub keepers: u64,
-    /// Longest time between two looks of a watcher at its stream, at which it may ask for progress.
+    /// Maximum time between two actions of a watcher, such as progress requests.
     pub watch_pause: Micros,
-    /// Until everything is mended and checked.
+    /// The time until all faults end and the final checks begin.
     pub duration: Micros,
     pub faults: Vec<FaultKind>,
     pub pause_between_faults: Micros,
@@ -90,19 +89,19 @@ pub struct Plan {
     pub tears_commit: bool,
     pub compacts: bool,
     pub link_quality: LinkQuality,
-    /// Clocks of members run this much faster or slower at most, in millionths.
+    /// Maximum clock drift in either direction, in parts per million.
     pub drift_ppm_max: u64,
     pub snapshot_entries: u64,
     pub catchup_entries: u64,
     pub trim_entries: u64,
-    /// An entry has some hundred bytes.
+    /// For scale, an entry has on the order of a hundred bytes.
     pub log_bytes_max: u64,
 }
 
 impl Plan {
     pub fn draw(draw: &mut Rng) -> Plan {
         let initial_members = [3, 3, 3, 3, 5, 1][draw.below(6) as usize];
-        // Many kinds at once hide what one or two do when they have time.
+        // Some plans use few fault kinds, because many at once mask effects that take time to develop.
         let share = [40, 40, 15, 8][draw.below(4) as usize];
         let faults = FaultKind::ALL.into_iter().filter(|_| draw.percent(share)).collect();
         let snapshot_entries = draw.between(10, 120);
@@ -154,7 +153,7 @@ impl Plan {
         (self.catchup_entries, self.log_bytes_max) = (100_000, 100 << 20);
     }
 
-    /// The trouble in which a planted bug shows soonest. (Other plans find it too, but rarely.)
+    /// Adjusts the plan to expose a planted bug quickly. Other plans find it too, but rarely.
     pub fn provoke(&mut self, bug: Bug) {
         self.tears_commit = false;
         match bug {
@@ -184,7 +183,7 @@ impl Plan {
         }
     }
 
-    /// Weather of any kind.
+    /// Draws a random link quality.
     pub fn link_quality(draw: &mut Rng) -> LinkQuality {
         if draw.percent(40) {
             return LinkQuality::RELIABLE;

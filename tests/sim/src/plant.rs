@@ -1,7 +1,6 @@
 //! Bugs planted to show that the simulation finds them.
 //!
-//! They never touch the code under test: each sits between it and the simulated world, and does what a server with
-//! that bug would do there.
+//! The code under test is unchanged. Each bug is imitated at the boundary between the server and the simulated world.
 
 use crate::rpc::Frame;
 use backend::{Batch, Bucket, Op, meta};
@@ -14,13 +13,13 @@ use server::Exit;
 pub enum Bug {
     /// The log is said to be durable without an fdatasync.
     SkippedSync,
-    /// A heartbeat's answer counts for whichever read round is the newest, not for the one it was sent for.
+    /// A heartbeat response counts for the newest read round instead of its own.
     ReusedReadContext,
     /// The vote is not in the hard state that is logged.
     LostVote,
     /// The consistent index is not in the batch whose changes it covers, so a restart applies entries again.
     AppliedTwice,
-    /// A member goes on ending leases by the deadlines it had as a leader.
+    /// A former leader keeps expiring leases by its old deadlines.
     StaleLeaseExpiry,
     /// A progress notification does not wait for the events before it.
     HastyProgress,
@@ -61,7 +60,7 @@ pub struct Plant {
     pub bug: Option<Bug>,
     /// Context of the last heartbeat sent.
     context: Option<bytes::Bytes>,
-    /// Leases and when they end, from the time as leader.
+    /// Lease IDs and deadlines, saved while this member was the leader.
     deadlines: Vec<(i64, u64)>,
 }
 
@@ -77,7 +76,7 @@ impl Plant {
         }
     }
 
-    /// Returns what a client receives in place of `said`.
+    /// Returns the frame that the client receives instead, if any.
     pub fn frame(&self, frame: Frame) -> Option<Frame> {
         match (self.bug, frame) {
             (Some(Bug::InvitedRetry), Frame::Fail(status))
@@ -142,7 +141,7 @@ impl Plant {
         }
     }
 
-    /// True for what comes to its client before what was said earlier.
+    /// True if this frame may reach the client before earlier ones.
     pub fn overtakes(&self, frame: &Frame) -> bool {
         let Frame::Message(message) = frame else { return false };
         let is_progress = |response: WatchResponse| {
@@ -151,7 +150,6 @@ impl Plant {
         self.bug == Some(Bug::HastyProgress) && WatchResponse::decode(&message[..]).is_ok_and(is_progress)
     }
 
-    /// The member of this process is about to have its turn.
     pub fn before_turn(&mut self, member: &mut Member, now_ms: u64) {
         if self.bug != Some(Bug::StaleLeaseExpiry) {
             return;

@@ -1,4 +1,5 @@
-//! One run of a member, from start to exit or crash: the production [`Server`], with queues and delays in place of threads.
+//! One run of a member, from start to exit or crash: the production [`Server`], with queues and delays in place of
+//! threads.
 //!
 //! A process reaches the rest of the world only through [`Effect`]s. Its clock drifts.
 

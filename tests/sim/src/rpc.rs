@@ -1,4 +1,4 @@
-//! What clients ask a member and what they are told: messages of the client API, and the paths they go to.
+//! Requests and responses of the client API, and their gRPC paths.
 
 use bytes::Bytes;
 use call::{Status, code};
@@ -10,7 +10,7 @@ use std::fmt;
 
 pub use call::CallId;
 
-/// A call's name from its number; every call has a connection of its own.
+/// Builds a call's ID from its number. Every call has its own connection.
 pub fn call_id(number: u64) -> CallId {
     CallId { connection: number, stream: 1 }
 }
@@ -68,10 +68,10 @@ impl Request {
     }
 }
 
-/// What a process says about a call.
+/// A part of a response, as the client receives it.
 #[derive(Clone, Debug)]
 pub enum Frame {
-    /// The one message of an answer that is no stream.
+    /// A complete unary response.
     Reply(Bytes),
     /// A part of a long unary response, and the number of bytes that follow it.
     Chunk {
@@ -82,18 +82,18 @@ pub enum Frame {
     Message(Bytes),
     Finish,
     Fail(Status),
-    /// Nothing: its connection broke.
+    /// The connection broke.
     Broken,
 }
 
 /// How a call ended.
 #[derive(Clone, Debug)]
 pub enum Response {
-    /// With OK, after these messages; one if the answer is no stream.
+    /// The call succeeded with these messages. A unary call has one.
     Done(Vec<Bytes>),
-    /// It surely had no effect: it was refused, in these words.
+    /// The call was refused with this error and had no effect.
     NotDone(String),
-    /// Nobody knows: time was up, or the connection broke.
+    /// The outcome is unknown, because the call timed out or the connection broke.
     Lost,
 }
 
@@ -107,7 +107,7 @@ impl Response {
         }
     }
 
-    /// The answer, if there is one. The messages of a stream are parts of one, as protobuf has it.
+    /// Decodes a successful response. The messages of a stream are merged by protobuf's rules.
     pub fn message<M: Message + Default>(&self) -> Option<M> {
         let Response::Done(messages) = self else { return None };
         Some(M::decode(&messages.concat()[..]).expect("a member sends what the method says"))

@@ -1,6 +1,6 @@
-//! What an actor (a client, a watcher, a lease's keeper, the operator) sees of the world, and what it can do.
+//! The interface between the world and an actor (a client, a watcher, a lease keeper or the operator).
 //!
-//! It never lets an actor look inside a member: only at what a client of the cluster could know, and at who is up.
+//! An actor sees only which machines are up and the information that a real client could get.
 
 use crate::{
     evidence::Evidence,
@@ -26,28 +26,28 @@ pub struct MachineView {
     /// It leads, and no other has led in a later term.
     pub leads_last: bool,
     pub learner: bool,
-    /// Of its store; 0 when it is down.
+    /// The store's revision, or 0 while the machine is down.
     pub revision: i64,
-    /// Another number after each start.
+    /// Changes at each restart.
     pub incarnation: u64,
 }
 
 #[derive(Debug)]
 pub enum Act {
     Wake(Micros),
-    /// The answer comes within `patience`, or the caller gives up.
+    /// Makes a call, and cancels it after `timeout`.
     Call {
         call: CallId,
         slot: usize,
         request: Request,
         timeout: Micros,
     },
-    /// A stream to a member begins, with its first request; it lasts until it is hung up or breaks.
+    /// Opens a stream with its first request. It stays open until it is closed or breaks.
     Open {
         call: CallId,
         slot: usize,
         request: Request,
-        /// It is to end when there is no leader.
+        /// True if the stream must end when there is no leader.
         needs_leader: bool,
     },
     /// A further request on a stream.
@@ -55,7 +55,7 @@ pub enum Act {
         call: CallId,
         request: Request,
     },
-    /// The stream's client reads again, or stops reading for a while.
+    /// Resumes or pauses reading from a stream.
     Read {
         call: CallId,
         reads: bool,
@@ -69,11 +69,11 @@ pub struct Scene<'a> {
     pub draw: &'a mut Rng,
     pub evidence: &'a mut Evidence,
     pub slots: &'a [MachineView],
-    /// Voters, as the leader says; 0 without one.
+    /// The number of voters according to the leader, or 0 without a leader.
     pub voters: usize,
-    /// Since when one member leads and no other believes that it does.
+    /// The time since which exactly one member has considered itself the leader.
     pub led_since: Option<Micros>,
-    /// No new work: everything is about to be checked.
+    /// True during the final checks, when actors must start no new work.
     pub closing: bool,
     pub acts: Vec<Act>,
     pub calls_made: &'a mut u64,

@@ -1,8 +1,8 @@
-//! The future: events in the order of their time, then of their making.
+//! The event queue, ordered by time and then by insertion.
 
 use std::collections::BTreeMap;
 
-/// Simulated time since the simulation's begin, in microseconds.
+/// Microseconds since the start of the simulation.
 pub type Micros = u64;
 
 pub const MS: Micros = 1000;
@@ -26,12 +26,12 @@ impl<E> Schedule<E> {
         self.events.insert((time, self.made), event);
     }
 
-    /// The next event, with its time and the number it has by its making.
+    /// Returns the next event with its time and sequence number.
     pub fn pop(&mut self) -> Option<(Micros, u64, E)> {
         self.events.pop_first().map(|((time, made), event)| (time, made, event))
     }
 
-    /// Puts back what was popped: among the events of its new time it keeps its place.
+    /// Requeues a popped event at a later time, with its original sequence number.
     pub fn postpone(&mut self, time: Micros, made: u64, event: E) {
         self.events.insert((time, made), event);
     }

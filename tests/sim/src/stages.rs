@@ -1,7 +1,7 @@
-//! The stages of a process that block in reality: here jobs wait in queues, and take a time that is drawn.
+//! The stages that block in production, simulated as job queues with random durations.
 //!
-//! Batches form as in the server: the log writer takes all that is queued, the committer one piece of work after the
-//! other. A job's effect on the disk comes at its begin or at its end, so that a crash between the two finds either.
+//! As in production, the log writer takes all queued jobs and the committer takes one at a time. A job changes the disk
+//! either at its start or at its end, so a crash in between can leave either state.
 
 use crate::schedule::{MS, Micros};
 use backend::{Batch, Committer};
@@ -20,10 +20,10 @@ use std::{
     sync::Arc,
 };
 
-/// Why a stage stopped; after that its process must.
+/// A stage's error, which is fatal to its process.
 pub type Fault = String;
 
-/// How long a disk takes: mostly a little, now and then much longer.
+/// Draws a disk latency, which is usually short and occasionally long.
 fn disk_time(draw: &mut Rng) -> Micros {
     match draw.below(40) {
         0 => draw.between(5 * MS, 150 * MS),
@@ -45,7 +45,7 @@ pub struct LogStage {
     queue: Vec<LogJob>,
     running: Option<Log>,
     preparing: Option<PathBuf>,
-    /// How long the disk will hang with the next jobs.
+    /// Extra latency for the next write.
     hang: Micros,
 }
 
@@ -58,7 +58,7 @@ impl LogStage {
         self.queue.push(job);
     }
 
-    /// Begins with all that is queued; how long it will take.
+    /// Starts all queued jobs and returns their duration.
     pub fn begin(&mut self, draw: &mut Rng) -> Result<Option<Micros>, Fault> {
         if self.running.is_some() || self.queue.is_empty() {
             return Ok(None);
@@ -92,7 +92,7 @@ impl LogStage {
         self.writer.handle(jobs).map_err(|e| format!("log writer: {e}"))
     }
 
-    /// Begins to make the next segment ready, if one is wanted; how long it will take.
+    /// Starts to preallocate the next segment, if one is needed, and returns the duration.
     pub fn prepare(&mut self, draw: &mut Rng) -> Option<Micros> {
         let wanted = self.writer.wants_segment()?;
         if self.preparing.as_ref() == Some(&wanted) {
@@ -114,7 +114,6 @@ enum Work {
     Batch(Batch),
     Install(InstallJob),
     Defragment,
-    /// The next piece of the file is rewritten.
     DefragmentStep,
 }
 
@@ -129,7 +128,7 @@ pub struct CommitStage {
     disk: Arc<dyn Disk>,
     layout: Layout,
     bolt: bolt::Options,
-    /// Absent only while a snapshot's database takes its file's place.
+    /// `None` only while a job has taken the committer.
     committer: Option<Committer>,
     queue: VecDeque<Work>,
     running: Option<Commit>,
@@ -145,7 +144,7 @@ impl CommitStage {
         CommitStage { disk, layout, bolt, committer: Some(committer), queue: VecDeque::new(), running: None }
     }
 
-    /// Deletes old files, as a thread for that does.
+    /// Deletes old files, like the purge thread in production.
     pub fn purge(&self) -> Result<(), Fault> {
         self.layout.purge(&*self.disk, 2, 2).map(drop).map_err(|e| format!("purge: {e}"))
     }
@@ -162,7 +161,7 @@ impl CommitStage {
         self.queue.push_back(Work::Defragment);
     }
 
-    /// Begins with the next piece of work; how long it will take.
+    /// Starts the next job and returns its duration.
     pub fn begin(&mut self, draw: &mut Rng) -> Result<Option<Micros>, Fault> {
         if self.running.is_some() {
             return Ok(None);
@@ -226,7 +225,7 @@ impl CommitStage {
     }
 }
 
-/// Reader threads. They end in any order.
+/// The reader threads, whose jobs finish in any order.
 #[derive(Debug, Default)]
 pub struct ReadStage {
     running: BTreeMap<u64, ReadJob>,
@@ -234,7 +233,7 @@ pub struct ReadStage {
 }
 
 impl ReadStage {
-    /// The job's number, and how long it will take.
+    /// Starts a job and returns its number and duration.
     pub fn begin(&mut self, job: ReadJob, draw: &mut Rng) -> (u64, Micros) {
         self.begun += 1;
         self.running.insert(self.begun, job);

@@ -1,6 +1,6 @@
-//! A database image on its way from one member to another, and its arrival on the receiver's disk.
+//! The transfer of a database image to another member's disk.
 //!
-//! It never buffers what it has not read yet: the image is read while the sender goes on writing its file.
+//! The image is read in two halves, so that the sender keeps writing to its file during the transfer.
 
 use backend::ReadTx;
 use disk::{Disk, OpenMode};
@@ -26,7 +26,7 @@ impl Transfer {
         Ok(transfer)
     }
 
-    /// Reads the rest; the message and the whole image.
+    /// Reads the second half, and returns the message and the whole image.
     pub fn end(mut self) -> backend::Result<(raftpb::Message, Vec<u8>)> {
         while self.image.remaining() > 0 {
             self.read()?;

@@ -1,5 +1,5 @@
-//! A disk that says yes to every `fdatasync` of a segment of the log and does nothing: for the planted bug of that
-//! name. It never spoils the making of a log, which is built in a directory of another name.
+//! A disk that ignores `fdatasync` on log segments, for `Bug::SkippedSync`. Creating a log still syncs, because that
+//! happens in a directory with another name.
 
 use disk::{Disk, File, LockKind, OpenMode, sim::SimDisk};
 use std::{io, path::Path, sync::Arc};

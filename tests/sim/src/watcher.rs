@@ -1,4 +1,4 @@
-//! A client that watches: it opens a stream, notes every event, and opens another elsewhere when the first breaks.
+//! A watch client. It records every event, and reconnects when its stream breaks.
 
 use crate::{
     evidence,
@@ -17,7 +17,7 @@ use proto::{
     etcdserverpb::{self as pb, watch_request::RequestUnion},
 };
 
-/// Longest time between two looks at the stream.
+/// Maximum time between two actions of a watcher.
 pub const PAUSE_MAX: Micros = 2 * SECOND;
 
 #[derive(Clone, Copy, Debug)]
@@ -30,10 +30,10 @@ struct Stream {
 pub struct Watcher {
     pause_max: Micros,
     stream: Option<Stream>,
-    /// The first revision it has not got.
+    /// The first revision that it has not received.
     next: i64,
     pub watched: Watched,
-    /// Ended by compaction; what it had got is judged alone.
+    /// Earlier watches that a compaction cancelled. Each is checked separately.
     pub past: Vec<Watched>,
 }
 
@@ -42,14 +42,14 @@ fn request(union: RequestUnion) -> Request {
 }
 
 impl Watcher {
-    /// `start` 0: from whatever comes next.
+    /// A `start` of 0 watches from the next revision.
     pub fn new(id: u64, keys: Keys, start: i64, pause_max: Micros) -> Watcher {
         let name = format!("w{id}");
         let watched = Watched { name, keys, start, received: Vec::new(), through: 0 };
         Watcher { pause_max, stream: None, next: start, watched, past: Vec::new() }
     }
 
-    /// It has everything up to here.
+    /// The watcher has received all events before this revision.
     pub fn next(&self) -> i64 {
         self.next
     }
@@ -100,7 +100,7 @@ impl Watcher {
         self.stream.take_if(|stream| stream.call == call);
     }
 
-    /// Something came over the stream.
+    /// Handles a watch response.
     pub fn received(&mut self, call: CallId, body: &Bytes, scene: &mut Scene<'_>) {
         let response = pb::WatchResponse::decode(&body[..]).expect("a member sends what the method says");
         let revision = response.header.map_or(0, |header| header.revision);

@@ -1,7 +1,7 @@
-//! The simulated world: machines, the network between them, clients, and the one loop that moves all of it.
+//! The simulated world: machines, network, clients and the event loop.
 //!
-//! Everything that happens is an event of the schedule, and every choice comes from the seed: the same seed gives the
-//! same trace. It never lets a member see another one but through the network.
+//! Every action is a scheduled event and every choice comes from the seed, so the same seed gives the same trace.
+//! Members interact only through the network.
 
 mod actors;
 mod calls;
@@ -37,7 +37,7 @@ use proto::raftpb;
 use seeded::Rng;
 use std::collections::BTreeMap;
 
-/// Events after which a simulation that has not ended has failed.
+/// A run fails if it has not ended after this many events.
 const EVENTS_MAX: u64 = 3_000_000;
 
 #[derive(Debug)]
@@ -71,7 +71,7 @@ enum Event {
     GiveUp {
         call: CallId,
     },
-    /// From one member to another, beside raft.
+    /// An HTTP request between members.
     PeerRequest {
         to: usize,
         id: RequestId,
@@ -90,14 +90,14 @@ enum Event {
         down: Micros,
     },
     SpaceFreed(usize),
-    /// A machine can hear, but not be heard.
+    /// Cuts a machine's outgoing links.
     Mute(usize),
     Heal,
     Fault,
     Close,
 }
 
-/// The only member that believes to be the leader.
+/// The only member that considers itself the leader.
 #[derive(Clone, Copy, Debug)]
 struct SoleLeader {
     by: usize,
@@ -105,7 +105,7 @@ struct SoleLeader {
     since: Micros,
 }
 
-/// How a seed went.
+/// The result of one seed.
 #[derive(Clone, Debug, Default)]
 pub struct Report {
     pub violation: Option<String>,
@@ -120,7 +120,7 @@ pub struct Report {
     pub installs: u64,
     pub changes: u64,
     pub leases_ended: u64,
-    /// Locks that were given to somebody who had waited.
+    /// Locks that a client acquired after waiting.
     pub locks_passed_on: u64,
     pub commits_torn: u64,
     pub hash_requests: u64,
@@ -148,7 +148,7 @@ pub struct World {
     keepers: Vec<Keeper>,
     operator: Operator,
     evidence: Evidence,
-    /// The client API's methods, as calls name them.
+    /// The client API's method table. Calls refer to methods by index.
     methods: Vec<call::Method>,
     calls: BTreeMap<CallId, OpenCall>,
     calls_made: u64,
@@ -218,7 +218,7 @@ impl World {
         }
     }
 
-    /// The first hours: processes start, clients come, trouble is on its way.
+    /// Starts the initial members, and schedules the actors and the first fault.
     fn bootstrap(&mut self) {
         let Plan { initial_members, clients, watchers, keepers, .. } = self.plan;
         self.trace.tell(
@@ -245,7 +245,6 @@ impl World {
         self.schedule.at(SECOND, Event::Fault);
     }
 
-    /// Until the plan's end.
     fn run_plan(&mut self) {
         self.schedule.at(self.plan.duration, Event::Close);
         while !self.closing && self.evidence.violation().is_none() {
@@ -253,7 +252,7 @@ impl World {
         }
     }
 
-    /// Runs until `done`, at most so long.
+    /// Runs until `done` succeeds. Exceeding `limit` is a violation.
     fn until(&mut self, limit: Micros, what: &str, done: impl Fn(&World) -> Result<(), String>) {
         let end = self.now + limit;
         let mut next_look = self.now;
@@ -289,7 +288,7 @@ impl World {
         self.handle(event);
     }
 
-    /// A process that stands still gets everything when it goes on.
+    /// If the event is for a paused process, returns the time at which that process resumes.
     fn paused(&self, event: &Event) -> Option<Micros> {
         let slot = match event {
             Event::Due { slot, .. } | Event::Transmit { slot, .. } => *slot,

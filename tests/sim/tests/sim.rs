@@ -1,4 +1,4 @@
-//! A few hundred seeds, some of them twice, and the proof that the simulation finds what it looks for.
+//! Runs a few hundred seeds, checks determinism, and checks that every planted bug is found.
 
 use sim::{Print, Report, plan::FaultKind, plant::Bug, run};
 use std::{collections::BTreeSet, panic, thread};
@@ -24,7 +24,7 @@ fn sound(seed: u64) -> Report {
     report
 }
 
-/// No seed breaks a promise; and what was meant to happen did happen, so that this says something.
+/// No seed causes a violation, and the seeds together exercise every intended scenario.
 #[test]
 fn no_seed_breaks_a_promise() {
     let run_from = |first: u64| move || (first..SEEDS).step_by(2).map(sound).collect::<Vec<Report>>();
@@ -59,7 +59,8 @@ fn the_same_seed_is_the_same_run() {
     }
 }
 
-/// A planted bug must show within so many seeds. How it shows is left to it: seldom in the most direct way.
+/// Returns the first violation that a planted bug causes within `seeds` seeds. Any kind counts, because the symptom is
+/// often indirect.
 fn finds(bug: Bug, seeds: u64) -> String {
     let violation = (0..seeds).find_map(|seed| report(seed, Some(bug)).violation.map(|text| (seed, text)));
     let Some((seed, text)) = violation else { panic!("{bug:?} was not found in {seeds} seeds") };

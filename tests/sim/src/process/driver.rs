@@ -1,7 +1,7 @@
 //! The simulation's driver of a server.
 //!
-//! A turn is a single event of the simulation, so no input can arrive during it. To cover that case, the driver sometimes withholds
-//! inputs until a long entry runs, or until the next turn.
+//! A turn is a single event of the simulation, so no input can arrive during it. To cover that case, the driver
+//! sometimes withholds inputs until a long entry runs, or until the next turn.
 
 use super::{Cx, Due, Effect, Host};
 use crate::{rpc::Frame, schedule::MS};

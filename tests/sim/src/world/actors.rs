@@ -1,4 +1,4 @@
-//! Clients, watchers, keepers and the operator: when they act, and what becomes of what they ask for.
+//! Runs the actors and carries out their actions.
 
 use super::{Event, World};
 use crate::{
@@ -76,7 +76,7 @@ impl World {
         });
     }
 
-    /// Something came over a watcher's stream.
+    /// Delivers a stream message to a watcher.
     pub(super) fn watched(&mut self, watcher: usize, call: CallId, message: &Bytes) {
         self.trace.step(self.now, &[32, watcher as u64, message.len() as u64], || {
             format!("w{} <- {:?}", watcher + 1, WatchResponse::decode(&message[..]))

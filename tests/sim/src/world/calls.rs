@@ -1,7 +1,6 @@
-//! Calls between clients and members: what each side says travels, in order, and comes to the other or to nothing.
+//! Calls between clients and members.
 //!
-//! It never looks into a message. A client's connection to a member is whole or broken; the network under test is the
-//! members' own.
+//! A client connection either delivers in order or breaks. Network faults affect only the links between members.
 
 use super::{Event, World};
 use crate::{
@@ -14,7 +13,7 @@ use bytes::Bytes;
 use call::{Metadata, Status};
 use std::{collections::VecDeque, time::Duration};
 
-/// Bytes that a stream's client takes before the member hears of it.
+/// The member is notified each time a stream's client has read this many bytes.
 const TAKEN_BYTES: usize = BACKLOG_BYTES_MAX / 4;
 
 /// Attempts for one request, as in clientv3.
@@ -24,20 +23,21 @@ const ATTEMPTS_MAX: u32 = 100;
 pub(super) struct OpenCall {
     pub actor: Actor,
     slot: usize,
-    /// The process has heard of it.
+    /// True once the call has reached the process.
     reached: bool,
-    /// When the last word arrives at the member, and at the client.
+    /// The arrival times of the latest event in each direction, which keep the events in order.
     last_at_member: Micros,
     last_at_client: Micros,
-    /// The answer's messages so far, for those who want it whole.
+    /// The messages so far, for actors that take the response as a whole.
     messages: Vec<Bytes>,
-    /// What has come and is not read; `None` while the client reads.
+    /// Frames that arrived while reading is paused. `None` while the client reads.
     unread: Option<VecDeque<Frame>>,
     /// Bytes read that the member has not been told of.
     taken: usize,
     /// Set for the clients of keys, which retry as clientv3 does.
     attempt: Option<Attempt>,
-    /// When a stream that requires a leader was opened. `None` for other calls, and once the member has ended the stream.
+    /// When a stream that requires a leader was opened. `None` for other calls, and once the member has ended the
+    /// stream.
     requires_leader_since: Option<Micros>,
     /// The bytes that the last chunk of a long response has announced.
     announced: Option<usize>,
@@ -81,7 +81,7 @@ impl World {
         self.methods.iter().position(|method| method.path == path).expect("a method of the API")
     }
 
-    /// A call whose client waits so long for the whole answer.
+    /// Starts a call whose client waits up to `timeout` for the complete response.
     pub(super) fn call(&mut self, actor: Actor, id: CallId, slot: usize, request: &Request, timeout: Micros) {
         self.trace.step(self.now, &[11, slot as u64, id.connection], || {
             format!("call {} to m{slot}: {request:?}", id.connection)
@@ -105,7 +105,7 @@ impl World {
         }
     }
 
-    /// A stream that lasts until somebody ends it.
+    /// Opens a stream without a deadline.
     pub(super) fn open(
         &mut self,
         actor: Actor,
@@ -138,15 +138,14 @@ impl World {
         self.send_to_member(id, call::Event::Message { id, body: request.body() });
     }
 
-    /// The client says something.
     fn send_to_member(&mut self, call: CallId, event: call::Event) {
         let Some(open) = self.calls.get_mut(&call) else { return };
         open.last_at_member = (open.last_at_member + 1).max(self.now + self.draw.between(50, 2 * MS));
         self.schedule.at(open.last_at_member, Event::Transmit { slot: open.slot, call, event });
     }
 
-    /// What a client said has arrived. A process that is gone, or another one that knows nothing of the call, does
-    /// nothing with what follows its begin.
+    /// Delivers a client's event. A machine that is down refuses new calls. Later events of a call have no effect if
+    /// its process has stopped or restarted.
     pub(super) fn deliver_to_member(&mut self, slot: usize, call: CallId, event: call::Event) {
         let begins = matches!(event, call::Event::Call { .. } | call::Event::Open { .. });
         if self.machines[slot].process.is_none() {
@@ -163,7 +162,7 @@ impl World {
         self.with_process(slot, |process, cx| process.on_client_event(event, cx));
     }
 
-    /// The process on `slot` says something.
+    /// Sends a frame from the process on `slot` to the client.
     pub(super) fn answer(&mut self, slot: usize, call: CallId, frame: Frame) {
         let Some(open) = self.calls.get_mut(&call) else { return };
         if matches!(frame, Frame::Fail(_))
@@ -181,7 +180,6 @@ impl World {
         self.schedule.at(at, Event::Frame { call, frame });
     }
 
-    /// What a process said has arrived.
     pub(super) fn deliver_to_client(&mut self, call: CallId, frame: Frame) {
         let Some(open) = self.calls.get_mut(&call) else { return };
         match &mut open.unread {
@@ -190,7 +188,7 @@ impl World {
         }
     }
 
-    /// The client of a stream reads again what has come, or stops reading.
+    /// Resumes or pauses reading from a stream.
     pub(super) fn set_reading(&mut self, call: CallId, reads: bool) {
         let Some(open) = self.calls.get_mut(&call) else { return };
         if !reads {
@@ -264,7 +262,7 @@ impl World {
         }
     }
 
-    /// The call is over; without a response of its own, with the messages that have come.
+    /// Ends a call with `response`, or successfully with the received messages if that is `None`.
     fn end(&mut self, call: CallId, response: Option<Response>) {
         let Some(OpenCall { actor, messages, attempt, .. }) = self.calls.remove(&call) else { return };
         let response = response.unwrap_or(Response::Done(messages));
@@ -273,7 +271,7 @@ impl World {
         self.answered(actor, attempt.map_or(call, |attempt| attempt.first), &response);
     }
 
-    /// The client has waited long enough.
+    /// Cancels a call whose timeout has expired.
     pub(super) fn give_up(&mut self, call: CallId) {
         if self.calls.contains_key(&call) {
             self.send_to_member(call, call::Event::Gone { id: call });
@@ -287,7 +285,7 @@ impl World {
         self.calls.remove(&call);
     }
 
-    /// The process on `slot` is gone, and its connections with it.
+    /// Breaks the connections of the stopped process on `slot`.
     pub(super) fn break_calls(&mut self, slot: usize) {
         let broken = self.calls.iter().filter(|(_, open)| open.slot == slot && open.reached);
         let broken: Vec<CallId> = broken.map(|(call, _)| *call).collect();

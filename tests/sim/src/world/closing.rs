@@ -1,4 +1,4 @@
-//! The end of a simulation: everything is mended, the cluster must come to rest, and all that is known is judged.
+//! The end of a run: heals all faults, waits for the cluster to become idle, and checks the histories.
 
 use super::World;
 use crate::{network::LinkQuality, scene::Actor, schedule::SECOND};
@@ -6,10 +6,10 @@ use disk::sim::Crash;
 use history::{lease, linear, lock, order, watch};
 use mvcc::HashJob;
 
-/// How long a cluster may take to come to rest: several elections, leases that run out, retries.
+/// Long enough for several elections, lease expiries and retries.
 const RECOVERY_TIMEOUT: u64 = 60 * SECOND;
 
-/// Steps for the search for an order that uses no history.
+/// Step limit of the linearizability search, which does not use the members' revision history.
 const SEARCH_STEPS_MAX: u64 = 100_000;
 
 impl World {
@@ -47,7 +47,7 @@ impl World {
         }
     }
 
-    /// Machines of members, as the leader knows them: a removed one may not know it yet.
+    /// The machines in the leader's membership. A removed member may not know of its removal yet.
     fn members(&self) -> Vec<usize> {
         let leader = self.leader().and_then(|leader| self.machines[leader].process.as_ref());
         let members = leader.map(|process| process.member().state().members());
@@ -55,9 +55,9 @@ impl World {
         ids.filter_map(|id| self.slot_of(id)).collect()
     }
 
-    /// Nobody waits, every member has applied all there is, watchers have seen it, leases have ended.
+    /// Succeeds once no call is pending, all members and watchers have caught up, and all leases have ended.
     fn is_quiescent(&self) -> Result<(), String> {
-        // What waits for a process that stands still may be a write.
+        // A write may be queued for a paused process.
         if self.machines.iter().any(|machine| machine.paused_until + SECOND > self.now) {
             return Err("a process stands still, or has just gone on".into());
         }
@@ -123,7 +123,7 @@ impl World {
         }
     }
 
-    /// Keys, members, leases, alarms and versions are the same on all; the files are sound.
+    /// Checks that all members have the same keys, membership, leases, alarms and versions, and intact files.
     fn compare_states(&mut self) {
         let mut first: Option<(String, String)> = None;
         for slot in self.members() {
@@ -179,7 +179,7 @@ impl World {
                 self.evidence.check(checked);
             }
         }
-        // A clock that runs slow is the recorder's running fast: both together.
+        // Clocks drift in both directions, so allow twice the maximum.
         let fast_ppm = 2 * self.plan.drift_ppm_max;
         let leases: Vec<lease::Watched> = self.evidence.leases.values().cloned().collect();
         for lease in leases {

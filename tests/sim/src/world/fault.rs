@@ -1,4 +1,4 @@
-//! Trouble: what goes wrong, where, and for how long.
+//! Fault injection.
 
 use super::{Event, World};
 use crate::{
@@ -128,7 +128,7 @@ impl World {
         }
     }
 
-    /// What a loss of power leaves.
+    /// Draws the effect of a power loss on unsynced writes.
     pub(super) fn power_loss(&mut self) -> Crash {
         match self.draw.below(10) {
             0..=3 => Crash::DropUnsynced,

@@ -1,4 +1,4 @@
-//! Processes: how they start, what moves them, what comes out of them, how they end.
+//! Starts and stops processes, delivers their events, and carries out their effects.
 
 use super::{Event, SoleLeader, World};
 use crate::{
@@ -44,7 +44,7 @@ impl World {
         self.machines.push(Machine::new(name, peer_url, boot, self.bug));
     }
 
-    /// The member on `slot` has applied that this one was added: a machine begins to run it, if it is new.
+    /// Creates a machine for a new member, once the member on `slot` has applied its addition.
     fn join(&mut self, slot: usize, member_id: u64) {
         let Some(process) = &self.machines[slot].process else { return };
         let Some(member) = process.member().state().members().get(member_id) else { return };
@@ -91,7 +91,7 @@ impl World {
         }
     }
 
-    /// The process is gone; the machine starts it again after `down`.
+    /// Stops the process, and schedules a restart after `down`.
     pub(super) fn stop(&mut self, slot: usize, crash: Crash, down: Option<Micros>) {
         let machine = &mut self.machines[slot];
         machine.process = None;
@@ -116,7 +116,7 @@ impl World {
         self.note_leaders();
     }
 
-    /// A process stopped by itself: right if its disk failed, a violation if not.
+    /// Handles a fatal error of a process. It is a violation unless a disk fault was injected.
     fn failed(&mut self, slot: usize, why: String) {
         let machine = &self.machines[slot];
         let crash = match machine.disk_fault {
@@ -142,7 +142,7 @@ impl World {
         self.stop(slot, Crash::Killed, Some(down));
     }
 
-    /// Lets a process handle something, and sees to what comes out of it.
+    /// Runs `act` on the process, if there is one, and carries out its effects.
     pub(super) fn with_process<R>(
         &mut self,
         slot: usize,
@@ -286,7 +286,7 @@ impl World {
         self.schedule.at(self.now + MS, Event::Due { slot: from, incarnation, due });
     }
 
-    /// An image has arrived, or its connection has broken on the way.
+    /// Ends a snapshot transfer, which either delivers the image or fails.
     pub(super) fn snapshot(&mut self, from: usize, incarnation: u64, to: usize, transfer: Transfer) {
         let peer = transfer.message.to();
         let broken = self.machines[from].incarnation != incarnation
@@ -306,7 +306,7 @@ impl World {
         }
     }
 
-    /// Notes what a member's store says of the revisions it has got.
+    /// Records the new revisions in a member's store.
     fn observe(&mut self, slot: usize) {
         let machine = &mut self.machines[slot];
         let Some(process) = &mut machine.process else { return };
@@ -323,7 +323,7 @@ impl World {
         }
     }
 
-    /// Who leads, as the members themselves believe.
+    /// Tracks whether exactly one member considers itself the leader.
     fn note_leaders(&mut self) {
         let leaders = self.machines.iter().enumerate().filter_map(|(slot, machine)| {
             let standing = machine.process.as_ref()?.member().consensus().standing();
@@ -359,7 +359,7 @@ impl World {
                 self.report.installs += 1;
                 self.trace
                     .tell(self.now, format_args!("m{slot} installs the leader's snapshot at index {index}."));
-                // All of it is new.
+                // The store was replaced, so record its whole history again.
                 self.machines[slot].noted = 0;
             }
             Notice::MembersChanged(change) => {

@@ -1,4 +1,4 @@
-//! What members ask each other over HTTP, beside raft: it travels as their messages do, and may be lost both ways.
+//! HTTP requests between members. They use the same links as raft messages, and can be lost in either direction.
 
 use super::{Event, World};
 use crate::{
@@ -11,7 +11,7 @@ use call::{
 };
 use server::PeerEvent;
 
-/// Who asked.
+/// The origin of a request in flight.
 #[derive(Debug)]
 pub(super) struct PeerRequest {
     from: usize,
@@ -51,7 +51,6 @@ impl World {
         self.schedule.at(at, Event::PeerResponse { id, result });
     }
 
-    /// The request has arrived.
     pub(super) fn deliver_peer_request(&mut self, to: usize, id: RequestId, request: Request) {
         if self.machines[to].process.is_none() {
             return self.fail_peer_request(id);
@@ -77,7 +76,7 @@ impl World {
         self.schedule.at(*at, Event::PeerResponse { id, result: Ok(answer) });
     }
 
-    /// The first thing that comes of a request is its end.
+    /// Completes a request with its first result. Later results, such as the timeout, are ignored.
     pub(super) fn end_peer_request(&mut self, id: RequestId, result: Result<Answer, RequestError>) {
         let Some(PeerRequest { from, incarnation, token }) = self.peer_requests.remove(&id) else { return };
         self.trace.step(self.now, &[16, from as u64, id.0], || format!("m{from} {} -> {result:?}", id.0));

@@ -1,8 +1,9 @@
-//! A scripted fault that chance does not find: a torn write keeps two membership changes, but not the commit index after them.
+//! A scripted fault that random runs do not hit: a torn write keeps two membership changes, but not the commit index
+//! after them.
 //!
-//! While m0 is down, three voters become five. The entries that m0 missed are put into its log without a hard state, and m0 and m1
-//! are cut off from the others. They are a majority of the old voters and a minority of the new ones. The script never judges:
-//! a leader of their own shows as a second history.
+//! While m0 is down, three voters become five. The entries that m0 missed are put into its log without a hard state,
+//! and m0 and m1 are cut off from the others. They are a majority of the old voters and a minority of the new ones. If
+//! they elect a leader, the usual checks detect a diverging history.
 
 use super::World;
 use crate::{boot, schedule::SECOND};
@@ -48,7 +49,7 @@ impl World {
         self.machines[1].process.as_mut().expect("nothing stops m1").server.member_mut()
     }
 
-    /// Proposes past the API, which adds no voter while a member is down. The new member's ID is the number of `voters`.
+    /// Bypasses the API, which adds no voter while a member is down. The new member's ID is `voters`.
     fn add_voter(&mut self, voters: u64) {
         let change = raftpb::ConfChange {
             id: None,
