@@ -18,7 +18,7 @@ pub mod web;
 
 use config::{
     Config, Invalid,
-    flags::{self, Refusal, environment, help},
+    flags::{self, ParseError, environment, help},
 };
 use logging::Level;
 use signal_hook::{consts::SIGPIPE, low_level::emulate_default_handler};
@@ -45,7 +45,7 @@ pub fn main() -> ExitCode {
 /// order.
 pub fn run(arguments: Vec<String>, mut variables: Vec<(String, String)>) -> ExitCode {
     if let Err(error) = logging::install(&logging::Settings::default()) {
-        say(&mut io::stderr(), &format!("error creating logger {error}\n"));
+        write_text(&mut io::stderr(), &format!("error creating logger {error}\n"));
         return ExitCode::from(EXIT_FAILURE);
     }
     if let Err(code) = check_architecture(&mut variables) {
@@ -53,7 +53,7 @@ pub fn run(arguments: Vec<String>, mut variables: Vec<(String, String)>) -> Exit
     }
     let command = arguments.get(1).map(String::as_str).unwrap_or_default();
     if proxy::COMMANDS.contains(&command) {
-        let ready = || host::init::Init::of_environment().serving();
+        let ready = || host::init::Init::from_environment().serving();
         proxy::include_metrics(metrics::render_for_proxy);
         return proxy::run(&arguments, proxy::Process { ready, debug: || logging::set_level(Level::Debug) });
     }
@@ -64,7 +64,7 @@ pub fn run(arguments: Vec<String>, mut variables: Vec<(String, String)>) -> Exit
 }
 
 /// Writes to a standard stream. Whoever reads it may have seen enough: then the program ends as others do, by a signal.
-fn say(stream: &mut impl io::Write, text: &str) {
+fn write_text(stream: &mut impl io::Write, text: &str) {
     let written = stream.write_all(text.as_bytes()).and_then(|()| stream.flush());
     if written.is_err_and(|error| error.kind() == io::ErrorKind::BrokenPipe) {
         // It does not return, unless the signal is blocked; then there is still nobody to write for.
@@ -75,22 +75,22 @@ fn say(stream: &mut impl io::Write, text: &str) {
 fn configure(arguments: &[String], variables: &[(String, String)]) -> Result<Config, ExitCode> {
     let words = arguments.get(1..).unwrap_or_default();
     let parsed = flags::parse(words).map_err(|refusal| {
-        if let Refusal::Mistake(text) = &refusal {
-            say(&mut io::stderr(), &format!("{text}\n"));
+        if let ParseError::Invalid(text) = &refusal {
+            write_text(&mut io::stderr(), &format!("{text}\n"));
         }
-        say(&mut io::stderr(), &format!("{}\n", help::USAGE));
+        write_text(&mut io::stderr(), &format!("{}\n", help::USAGE));
         match refusal {
-            Refusal::Help => {
-                say(&mut io::stdout(), &format!("{}\n", help::listing()));
+            ParseError::Help => {
+                write_text(&mut io::stdout(), &format!("{}\n", help::listing()));
                 ExitCode::SUCCESS
             }
-            Refusal::Mistake(_) => ExitCode::from(EXIT_USAGE),
+            ParseError::Invalid(_) => ExitCode::from(EXIT_USAGE),
         }
     })?;
     let outcome = match parsed.positional.first() {
         Some(word) => Err(Invalid::Flag(format!("{} is not a valid flag", notation::quote(word)))),
         None if parsed.version => {
-            say(&mut io::stdout(), &version::report());
+            write_text(&mut io::stdout(), &version::report());
             return Err(ExitCode::SUCCESS);
         }
         None => config::configure(parsed.flags, variables)
@@ -102,7 +102,7 @@ fn configure(arguments: &[String], variables: &[(String, String)]) -> Result<Con
         _ => None,
     };
     if let Some((text, code)) = plain {
-        say(&mut io::stderr(), &text);
+        write_text(&mut io::stderr(), &text);
         return Err(ExitCode::from(code));
     }
     log::info!(args:serde = arguments; "Running: ");
@@ -132,7 +132,7 @@ fn start(mut config: Config) -> ExitCode {
         return code;
     }
     if let Err(error) = failpoints::start() {
-        say(&mut io::stdout(), &format!("{error}\n"));
+        write_text(&mut io::stdout(), &format!("{error}\n"));
         return ExitCode::from(EXIT_FAILURE);
     }
     if config.http.profiles {

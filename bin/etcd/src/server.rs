@@ -26,7 +26,7 @@ pub fn run(config: Config, connections_max: usize) -> ExitCode {
 
 fn start_and_serve(config: Config, connections_max: usize) -> Result<(), String> {
     fault::set_data_dir(&config.member.data_dir);
-    let signals = Signals::by_default().map_err(|error| error.to_string())?;
+    let signals = Signals::with_default_handlers().map_err(|error| error.to_string())?;
     let (mut server, mut shell): (Server, Shell) = assemble::assemble(config, connections_max, signals)?;
     loop {
         shell.wait_until(server.wake_ms()).map_err(|error| error.to_string())?;

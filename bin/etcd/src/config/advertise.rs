@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_may_go_out_from_an_advertised_address() {
+    fn a_member_may_dial_from_an_advertised_address() {
         for (gate, urls, address) in [
             ("true", "http://10.0.0.7:1,http://127.0.0.1:1,http://host:1", Some("10.0.0.7")),
             ("true", "http://127.0.0.1:1,http://host:1", None),

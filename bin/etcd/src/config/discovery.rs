@@ -97,7 +97,7 @@ mod tests {
     use super::{super::flags::file, *};
 
     #[test]
-    fn some_settings_stand_in_the_file_alone() {
+    fn file_only_settings_are_read() {
         let text = "
 discovery-config:
   token: t

@@ -20,7 +20,7 @@ pub use advertise::detect_default_host;
 pub use compaction::AutoCompaction;
 pub use discovery::{Discovery, Service};
 pub use invalid::Invalid;
-pub use security::{Security, Side};
+pub use security::{Security, TlsConfig};
 pub use source::configure;
 pub use summary::log_summary;
 

@@ -6,17 +6,17 @@ use tls::{Pair, Settings, Versions};
 
 #[derive(Clone, Debug)]
 pub struct Security {
-    pub clients: Side,
+    pub clients: TlsConfig,
     /// Of clients for metrics and health: whether their certificates must come from where they say.
-    pub check_scrapes: bool,
-    pub members: Side,
+    pub verify_metrics_client_san: bool,
+    pub members: TlsConfig,
     /// Of certificates made at start, in years.
     pub validity: u64,
 }
 
 /// Files and rules of one side.
 #[derive(Clone, Debug)]
-pub struct Side {
+pub struct TlsConfig {
     pub settings: Settings,
     /// Makes a certificate if none is given.
     pub automatic: bool,
@@ -54,9 +54,9 @@ impl Security {
             ..common(flags)
         };
         Security {
-            clients: Side { settings: clients, automatic: flags.bool("auto-tls") },
-            check_scrapes: !flags.bool("client-skip-client-san-verification"),
-            members: Side { settings: members, automatic: flags.bool("peer-auto-tls") },
+            clients: TlsConfig { settings: clients, automatic: flags.bool("auto-tls") },
+            verify_metrics_client_san: !flags.bool("client-skip-client-san-verification"),
+            members: TlsConfig { settings: members, automatic: flags.bool("peer-auto-tls") },
             validity: flags.uint("self-signed-cert-validity"),
         }
     }

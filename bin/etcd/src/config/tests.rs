@@ -48,7 +48,7 @@ fn a_data_directory_may_end_in_a_space() {
 }
 
 #[test]
-fn refusals_come_in_etcds_words() {
+fn logging_errors_match_etcd() {
     for (line, text) in [
         ("--logger capnslog", "--logger=capnslog is removed in v3.5"),
         ("--logger x", "unknown logger option \"x\""),
@@ -76,6 +76,14 @@ fn refusals_come_in_etcds_words() {
             "--log-outputs /nonexist/x",
             "open sink \"/nonexist/x\": open /nonexist/x: no such file or directory",
         ),
+    ] {
+        assert_eq!(error(line), text, "{line}");
+    }
+}
+
+#[test]
+fn url_and_bootstrap_errors_match_etcd() {
+    for (line, text) in [
         ("--listen-peer-urls http://h:1", "expected IP in URL for binding (http://h:1)"),
         ("--listen-client-urls http://:1", "expected IP in URL for binding (http://:1)"),
         ("--listen-metrics-urls http://h:1", "expected IP in URL for binding (http://h:1)"),
@@ -99,6 +107,14 @@ fn refusals_come_in_etcds_words() {
             "--discovery-token x --discovery-endpoints a,,b",
             "--discovery-endpoints must not contain empty endpoints",
         ),
+    ] {
+        assert_eq!(error(line), text, "{line}");
+    }
+}
+
+#[test]
+fn timing_feature_and_tls_errors_match_etcd() {
+    for (line, text) in [
         ("--heartbeat-interval 0", "--heartbeat-interval must be >0 (set to 0ms)"),
         ("--election-timeout 0", "--election-timeout must be >0 (set to 0ms)"),
         (
@@ -154,7 +170,7 @@ fn a_compaction_batch_without_a_size_has_the_default() {
 }
 
 #[test]
-fn a_member_may_pass_for_an_older_release() {
+fn a_member_may_report_an_older_release() {
     for (line, release) in [
         ("", "3.7.4"),
         ("--quorate-cluster-version-max 3.7", "3.7.4"),

@@ -1,6 +1,6 @@
 //! The system's disk with points in it: where a database is rewritten or received. Everything else it only passes on.
 
-use super::points::{pass, returned};
+use super::points::{pass, return_value};
 use ::disk::{Disk, File, OpenMode, RealDisk};
 use std::{
     io::{self, ErrorKind},
@@ -9,32 +9,32 @@ use std::{
 };
 
 pub fn disk() -> Arc<dyn Disk> {
-    Arc::new(Pointed)
+    Arc::new(FailpointDisk)
 }
 
 /// Syncs the directory into which a received database was renamed.
 pub fn sync_snap_dir(dir: &Path) -> io::Result<()> {
     pass("snapDBRenameBeforeDirSync");
-    match returned("snapDBDirSyncError") {
+    match return_value("snapDBDirSyncError") {
         Some(reason) => Err(io::Error::other(reason)),
         None => RealDisk.sync_dir(dir),
     }
 }
 
 #[derive(Debug)]
-struct Pointed;
+struct FailpointDisk;
 
-fn is_rewritten(path: &Path) -> bool {
+fn is_defragment_file(path: &Path) -> bool {
     path.extension().is_some_and(|extension| extension == "defrag")
 }
 
-impl Disk for Pointed {
+impl Disk for FailpointDisk {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
-        if is_rewritten(path) && mode == OpenMode::Truncate {
-            if returned("defragOpenFileError").is_some() {
+        if is_defragment_file(path) && mode == OpenMode::Truncate {
+            if return_value("defragOpenFileError").is_some() {
                 return Err(ErrorKind::StorageFull.into());
             }
-            if let Some(reason) = returned("defragdbFail") {
+            if let Some(reason) = return_value("defragdbFail") {
                 return Err(io::Error::other(reason));
             }
             pass("defragBeforeCopy");
@@ -55,7 +55,7 @@ impl Disk for Pointed {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        if is_rewritten(from) {
+        if is_defragment_file(from) {
             pass("defragBeforeRename");
         }
         RealDisk.rename(from, to)

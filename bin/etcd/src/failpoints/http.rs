@@ -1,6 +1,6 @@
 //! gofail's HTTP protocol: points are read, armed and disarmed one at a time, or several at once. It never looks into terms.
 
-use super::points::{self, Refused};
+use super::points::{self, FailpointError};
 use bytes::BytesMut;
 use call::{HttpRequest, http::plain};
 use link::http1::{Body, Manner, put_response, request_head};
@@ -82,7 +82,7 @@ fn respond(method: &str, name: &str, body: &str) -> (u16, String) {
         "GET" => match name.strip_suffix("/count") {
             Some(name) => match points::status(name) {
                 Ok((_, count)) => (200, count.to_string()),
-                Err(error @ Refused::Unknown) => (404, format!("failed to GET: {error}\n")),
+                Err(error @ FailpointError::Unknown) => (404, format!("failed to GET: {error}\n")),
                 Err(error) => (500, format!("failed to GET: {error}\n")),
             },
             None => match points::status(name) {

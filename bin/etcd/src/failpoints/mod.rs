@@ -26,7 +26,7 @@ pub const ON: bool = cfg!(feature = "failpoints");
 mod present {
     pub use super::{
         disk::{disk, sync_snap_dir},
-        points::{held, pass},
+        points::{pass, stall_duration},
     };
 
     /// Arms what the environment names, and listens for who wants to change it.
@@ -52,7 +52,7 @@ mod absent {
     pub fn pass(_point: &str) {}
 
     /// Comes by a point of a part that shares its thread with others: they go on while it stands still for so long.
-    pub fn held(_point: &str) -> Duration {
+    pub fn stall_duration(_point: &str) -> Duration {
         Duration::ZERO
     }
 

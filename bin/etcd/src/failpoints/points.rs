@@ -1,7 +1,7 @@
 //! The points and what they are armed with. Whoever comes by one asks here; the way is short while none is armed.
 
-use super::terms::{Act, Terms};
-use crate::say;
+use super::terms::{Action, Terms};
+use crate::write_text;
 use std::{
     collections::BTreeMap,
     fmt::Write,
@@ -60,7 +60,7 @@ static COUNT: AtomicUsize = AtomicUsize::new(0);
 static ALIVE: Mutex<()> = Mutex::new(());
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refused {
+pub enum FailpointError {
     #[error("failpoint: failpoint does not exist")]
     Unknown,
     #[error("failpoint: failpoint is disabled")]
@@ -78,13 +78,13 @@ pub fn keep_alive() -> MutexGuard<'static, ()> {
     ALIVE.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn find(name: &str) -> Result<&'static str, Refused> {
-    POINTS.into_iter().find(|point| *point == name).ok_or(Refused::Unknown)
+fn find(name: &str) -> Result<&'static str, FailpointError> {
+    POINTS.into_iter().find(|point| *point == name).ok_or(FailpointError::Unknown)
 }
 
-pub fn arm(name: &str, terms: &str) -> Result<(), Refused> {
+pub fn arm(name: &str, terms: &str) -> Result<(), FailpointError> {
     let point = find(name)?;
-    let terms = Terms::parse(terms).ok_or(Refused::Malformed)?;
+    let terms = Terms::parse(terms).ok_or(FailpointError::Malformed)?;
     let mut armed = armed();
     armed.insert(point, terms);
     COUNT.store(armed.len(), Relaxed);
@@ -100,18 +100,18 @@ pub fn arm_all(text: &str) -> Result<(), String> {
     Ok(())
 }
 
-pub fn disarm(name: &str) -> Result<(), Refused> {
+pub fn disarm(name: &str) -> Result<(), FailpointError> {
     let point = find(name)?;
     let mut armed = armed();
     let was = armed.remove(point);
     COUNT.store(armed.len(), Relaxed);
-    was.map(drop).ok_or(Refused::Disarmed)
+    was.map(drop).ok_or(FailpointError::Disarmed)
 }
 
 /// Its terms, and how often one has counted.
-pub fn status(name: &str) -> Result<(String, u64), Refused> {
+pub fn status(name: &str) -> Result<(String, u64), FailpointError> {
     let point = find(name)?;
-    armed().get(point).map(|terms| (terms.text.clone(), terms.count)).ok_or(Refused::Disarmed)
+    armed().get(point).map(|terms| (terms.text.clone(), terms.count)).ok_or(FailpointError::Disarmed)
 }
 
 /// `name=terms` of every point, a line each.
@@ -126,35 +126,35 @@ pub fn list() -> String {
 }
 
 /// What is left to the caller, who has come by.
-enum Left {
+enum Effect {
     Sleep(Duration),
     Return(String),
 }
 
-fn come_by(point: &'static str) -> Option<Left> {
+fn evaluate(point: &'static str) -> Option<Effect> {
     debug_assert!(POINTS.contains(&point), "{point} is not listed");
     if COUNT.load(Relaxed) == 0 {
         return None;
     }
-    let act = armed().get_mut(point)?.next();
-    match act {
-        Act::Off => {}
-        Act::Return(value) => return Some(Left::Return(value)),
-        Act::Sleep(time) => return Some(Left::Sleep(time)),
-        Act::Panic(text) => {
+    let action = armed().get_mut(point)?.next();
+    match action {
+        Action::Off => {}
+        Action::Return(value) => return Some(Effect::Return(value)),
+        Action::Sleep(time) => return Some(Effect::Sleep(time)),
+        Action::Panic(text) => {
             let _alive = keep_alive();
-            say(&mut stderr(), &format!("panic: failpoint panic: {text}\n\n{point}\n"));
+            write_text(&mut stderr(), &format!("panic: failpoint panic: {text}\n\n{point}\n"));
             // As a panic of Go's ends a process.
             exit(i32::from(crate::EXIT_USAGE));
         }
-        Act::Print => say(&mut stdout(), &format!("failpoint print: {point}\n")),
-        Act::Break => {
+        Action::Print => write_text(&mut stdout(), &format!("failpoint print: {point}\n")),
+        Action::Break => {
             let program = std::env::current_exe().unwrap_or_default();
             let debugger = Command::new("gdb").arg(program).arg(std::process::id().to_string()).spawn();
             // It attaches meanwhile.
             match debugger {
                 Ok(_) => thread::sleep(Duration::from_secs(3)),
-                Err(error) => say(&mut stderr(), &format!("gdb: {error}\n")),
+                Err(error) => write_text(&mut stderr(), &format!("gdb: {error}\n")),
             }
         }
     }
@@ -163,14 +163,14 @@ fn come_by(point: &'static str) -> Option<Left> {
 
 /// Comes by a point, on a thread that may wait.
 pub fn pass(point: &'static str) {
-    returned(point);
+    return_value(point);
 }
 
 /// As [`pass`], at a point that may have a value.
-pub fn returned(point: &'static str) -> Option<String> {
-    match come_by(point)? {
-        Left::Return(value) => Some(value),
-        Left::Sleep(time) => {
+pub fn return_value(point: &'static str) -> Option<String> {
+    match evaluate(point)? {
+        Effect::Return(value) => Some(value),
+        Effect::Sleep(time) => {
             thread::sleep(time);
             None
         }
@@ -178,9 +178,9 @@ pub fn returned(point: &'static str) -> Option<String> {
 }
 
 /// Comes by a point of a part that shares its thread with others: they go on while it stands still for so long.
-pub fn held(point: &'static str) -> Duration {
-    match come_by(point) {
-        Some(Left::Sleep(time)) => time,
+pub fn stall_duration(point: &'static str) -> Duration {
+    match evaluate(point) {
+        Some(Effect::Sleep(time)) => time,
         _ => Duration::ZERO,
     }
 }

@@ -18,18 +18,18 @@ pub struct Terms {
 #[derive(Debug)]
 struct Term {
     limits: Vec<Limit>,
-    act: Act,
+    action: Action,
 }
 
 #[derive(Debug)]
 enum Limit {
     Times(u64),
     /// Of a hundred.
-    Share(f64),
+    Percent(f64),
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub enum Act {
+pub enum Action {
     Off,
     Return(String),
     Sleep(Duration),
@@ -45,14 +45,14 @@ impl Terms {
     }
 
     /// What is to be done now.
-    pub fn next(&mut self) -> Act {
+    pub fn next(&mut self) -> Action {
         for term in &mut self.chain {
             if term.limits.iter_mut().all(Limit::allows) {
                 self.count += 1;
-                return term.act.clone();
+                return term.action.clone();
             }
         }
-        Act::Off
+        Action::Off
     }
 }
 
@@ -65,8 +65,8 @@ impl Limit {
                 any
             }
             // A new key is drawn each time.
-            Limit::Share(share) => {
-                (RandomState::new().hash_one(0) >> 11) as f64 / (1_u64 << 53) as f64 * 100.0 <= *share
+            Limit::Percent(percent) => {
+                (RandomState::new().hash_one(0) >> 11) as f64 / (1_u64 << 53) as f64 * 100.0 <= *percent
             }
         }
     }
@@ -80,7 +80,7 @@ impl Term {
             let (number, rest) = text.split_at(end);
             limits.push(match rest.as_bytes()[0] {
                 b'*' => Limit::Times(number.parse().ok()?),
-                b'%' => Limit::Share(number.parse().ok()?),
+                b'%' => Limit::Percent(number.parse().ok()?),
                 _ => return None,
             });
             text = &rest[1..];
@@ -94,19 +94,21 @@ impl Term {
         if quoted.is_none() && !plain {
             return None;
         }
-        let act = match name {
-            "off" => Act::Off,
-            "return" => Act::Return(quoted.unwrap_or(value).to_owned()),
-            "sleep" => Act::Sleep(match quoted {
+        let action = match name {
+            "off" => Action::Off,
+            "return" => Action::Return(quoted.unwrap_or(value).to_owned()),
+            "sleep" => Action::Sleep(match quoted {
                 Some(text) => parse_duration(text).ok()?.to_std(),
                 None => Duration::from_millis(value.parse().ok()?),
             }),
-            "panic" => Act::Panic(if value.is_empty() { "{}" } else { quoted.unwrap_or(value) }.to_owned()),
-            "break" => Act::Break,
-            "print" => Act::Print,
+            "panic" => {
+                Action::Panic(if value.is_empty() { "{}" } else { quoted.unwrap_or(value) }.to_owned())
+            }
+            "break" => Action::Break,
+            "print" => Action::Print,
             _ => return None,
         };
-        Some(Term { limits, act })
+        Some(Term { limits, action })
     }
 }
 
@@ -114,21 +116,21 @@ impl Term {
 mod tests {
     use super::*;
 
-    fn acts(text: &str, times: usize) -> Vec<Act> {
+    fn actions(text: &str, times: usize) -> Vec<Action> {
         let mut terms = Terms::parse(text).expect("they parse");
         (0..times).map(|_| terms.next()).collect()
     }
 
     #[test]
-    fn terms_are_taken_in_turn() {
+    fn terms_fire_in_order() {
         let (one, ten) = (Duration::from_secs(1), Duration::from_millis(10));
-        assert_eq!(acts("sleep(\"1s\")", 2), [Act::Sleep(one), Act::Sleep(one)]);
+        assert_eq!(actions("sleep(\"1s\")", 2), [Action::Sleep(one), Action::Sleep(one)]);
         assert_eq!(
-            acts("2*off->1*sleep(10)->panic", 4)[1..],
-            [Act::Off, Act::Sleep(ten), Act::Panic("{}".into())]
+            actions("2*off->1*sleep(10)->panic", 4)[1..],
+            [Action::Off, Action::Sleep(ten), Action::Panic("{}".into())]
         );
-        assert_eq!(acts("1*return(\"no space\")", 2), [Act::Return("no space".into()), Act::Off]);
-        assert_eq!(acts("0.0%panic->100%return(7)", 1), [Act::Return("7".into())]);
+        assert_eq!(actions("1*return(\"no space\")", 2), [Action::Return("no space".into()), Action::Off]);
+        assert_eq!(actions("0.0%panic->100%return(7)", 1), [Action::Return("7".into())]);
     }
 
     #[test]

@@ -20,11 +20,11 @@ pub fn at_start(config: &Config, opened: &mut Opened) -> Result<(), String> {
         );
         return Ok(());
     }
-    notices::rewriting(config, opened.state.root());
-    let begun = Instant::now();
+    notices::defragment_started(config, opened.state.root());
+    let started = Instant::now();
     let root = opened.committer.defragment().map_err(|error| error.to_string())?;
     let root = root.ok_or("no space left on device")?;
-    notices::rewritten(&root, begun.elapsed());
+    notices::defragment_finished(&root, started.elapsed());
     opened.state.rewritten(root);
     Ok(())
 }
@@ -39,7 +39,7 @@ mod tests {
     use std::sync::Arc;
 
     #[test]
-    fn a_database_with_enough_free_space_is_rewritten() {
+    fn a_database_with_enough_free_space_is_defragmented() {
         for (threshold, rewritten) in [("0", false), ("1", true), ("1000", false)] {
             let config = config(&format!("--name m --bootstrap-defrag-threshold-megabytes {threshold}"));
             let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());

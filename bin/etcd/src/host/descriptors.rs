@@ -8,12 +8,12 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 /// Kept from the clients, as by etcd: for the log and the database, the other members, listeners and threads.
 const RESERVED: u64 = 150;
 /// What those need of it.
-const OWN: u64 = 75;
+const INTERNAL: u64 = 75;
 /// Strangers at the members' port, of whom as many again may be in their handshake: so many at most, and one for so many
 /// descriptors.
-const STRANGERS_MAX: u64 = 1024;
-const STRANGERS_MIN: u64 = 16;
-const DESCRIPTORS_PER_STRANGER: u64 = 32;
+const NON_MEMBERS_MAX: u64 = 1024;
+const NON_MEMBERS_MIN: u64 = 16;
+const DESCRIPTORS_PER_NON_MEMBER: u64 = 32;
 
 /// Raises the soft limit to the hard one, as Go does for every program.
 pub fn raise_limit() {
@@ -39,15 +39,15 @@ pub fn for_clients() -> Option<usize> {
         );
         return None;
     }
-    let others = RESERVED.max(OWN + 2 * strangers(limit));
+    let others = RESERVED.max(INTERNAL + 2 * non_members(limit));
     Some(usize::try_from(limit - others).unwrap_or(usize::MAX))
 }
 
 /// Connections that may be open at once to those at the members' port who are no members.
-pub fn for_strangers() -> usize {
-    strangers(getrlimit(Resource::RLIMIT_NOFILE).map_or(u64::MAX, |(limit, _)| limit)) as usize
+pub fn for_non_members() -> usize {
+    non_members(getrlimit(Resource::RLIMIT_NOFILE).map_or(u64::MAX, |(limit, _)| limit)) as usize
 }
 
-fn strangers(limit: u64) -> u64 {
-    (limit / DESCRIPTORS_PER_STRANGER).clamp(STRANGERS_MIN, STRANGERS_MAX)
+fn non_members(limit: u64) -> u64 {
+    (limit / DESCRIPTORS_PER_NON_MEMBER).clamp(NON_MEMBERS_MIN, NON_MEMBERS_MAX)
 }

@@ -3,12 +3,12 @@
 //! The loop never sees JSON: it hands requests over and gets events of calls and words for clients back, once a turn.
 //! All that waits for the thread, or comes from it, is charged to the account of what waits for clients.
 
-use super::stages::{Done, Signal};
+use super::stages::{Done, ResultSender};
 use crate::{
     config::Http,
     web::{
         self,
-        http::{Headers, Passed, Port, for_gateway},
+        http::{GatewayRoute, Headers, Port, for_gateway},
     },
 };
 use ::gateway::{Limits, Turn};
@@ -23,7 +23,7 @@ use std::{io, mem, sync::mpsc, thread};
 /// What the thread is told, each with the memory that it takes.
 enum Job {
     Event(Event, Charge),
-    Answers(Batch, Charge),
+    Responses(Batch, Charge),
     /// Ends all calls; the last words go to this channel.
     Stop(mpsc::Sender<Turn>),
 }
@@ -33,40 +33,40 @@ enum Job {
 struct Exchange {
     /// Of the client port, for the answer.
     headers: Headers,
-    answered: bool,
+    response_started: bool,
 }
 
 /// What the server allows its clients.
-pub fn limits(of_server: &::rpc::Limits) -> Limits {
+pub fn limits(server_limits: &::rpc::Limits) -> Limits {
     Limits {
-        message_bytes_max: of_server.message_bytes_max,
-        calls_max: of_server.streams_max as usize,
-        timed: of_server.timed,
-        budget: of_server.budget.clone(),
+        message_bytes_max: server_limits.message_bytes_max,
+        calls_max: server_limits.streams_max as usize,
+        timed: server_limits.timed,
+        budget: server_limits.budget.clone(),
     }
 }
 
 #[derive(Debug)]
 pub struct Gateway {
     /// Its number among the fronts.
-    front: usize,
+    worker: usize,
     jobs: mpsc::Sender<Job>,
     budget: Budget,
     exchanges: FxHashMap<CallId, Exchange>,
 }
 
 impl Gateway {
-    pub fn start(server: &mut Server, limits: Limits, signal: &Signal) -> io::Result<Gateway> {
+    pub fn start(server: &mut Server, limits: Limits, to_main: &ResultSender) -> io::Result<Gateway> {
         let (jobs, queue) = mpsc::channel();
         let budget = limits.budget.clone();
-        let (front, counts) = server.add_front();
-        let gateway = ::gateway::Gateway::new((front, counts), &api::table(), limits);
-        let signal = signal.clone();
+        let (worker, counts) = server.add_front();
+        let gateway = ::gateway::Gateway::new((worker, counts), &api::table(), limits);
+        let to_main = to_main.clone();
         thread::Builder::new()
             .name("gateway".into())
             .stack_size(state::STACK_BYTES)
-            .spawn(move || work(gateway, &queue, &signal))?;
-        Ok(Gateway { front, jobs, budget, exchanges: FxHashMap::default() })
+            .spawn(move || work(gateway, &queue, &to_main))?;
+        Ok(Gateway { worker, jobs, budget, exchanges: FxHashMap::default() })
     }
 
     /// Takes what is the gateway's; other events are given back. `names_count`: users may be known by certificates.
@@ -74,16 +74,16 @@ impl Gateway {
         &mut self,
         event: Event,
         rules: &Http,
-        names_count: bool,
+        auth_enabled: bool,
         outbox: &mut Outbox,
     ) -> Option<Event> {
         match event {
             Event::Http { id, origin, mut request, open } if web::port(origin.door) == Port::Client => {
-                match for_gateway(&origin, &mut request, rules, names_count) {
-                    Passed::Elsewhere => return Some(Event::Http { id, origin, request, open }),
-                    Passed::Answered(response) => outbox.http(id, response),
-                    Passed::On(headers) => {
-                        self.exchanges.insert(id, Exchange { headers, answered: false });
+                match for_gateway(&origin, &mut request, rules, auth_enabled) {
+                    GatewayRoute::NotGateway => return Some(Event::Http { id, origin, request, open }),
+                    GatewayRoute::Respond(response) => outbox.http(id, response),
+                    GatewayRoute::Forward(headers) => {
+                        self.exchanges.insert(id, Exchange { headers, response_started: false });
                         let bytes = request.body.len();
                         self.submit(
                             id,
@@ -99,7 +99,7 @@ impl Gateway {
                 self.submit(id, Event::HttpBody { id, bytes, end }, length, outbox);
             }
             Event::Taken { id, .. } if self.exchanges.contains_key(&id) => self.submit(id, event, 0, outbox),
-            Event::Gone { id } if self.exchanges.contains_key(&id) => self.give_up(id),
+            Event::Gone { id } if self.exchanges.contains_key(&id) => self.cancel(id),
             event => return Some(event),
         }
         None
@@ -111,15 +111,15 @@ impl Gateway {
         if let Some(charge) = self.budget.try_charge(bytes) {
             return self.send(Job::Event(event, charge));
         }
-        let word = match exchange.answered {
+        let word = match exchange.response_started {
             false => Word::Http(Box::new(text_error(503, "too much waits for clients"))),
             true => Word::HttpFinish,
         };
         outbox.word(id, word);
-        self.give_up(id);
+        self.cancel(id);
     }
 
-    fn give_up(&mut self, id: CallId) {
+    fn cancel(&mut self, id: CallId) {
         self.exchanges.remove(&id);
         self.send(Job::Event(Event::Gone { id }, self.budget.charge(0)));
     }
@@ -131,18 +131,18 @@ impl Gateway {
 
     /// Hands over what the API has said about the gateway's calls.
     pub fn deliver(&self, outbox: &mut Outbox) {
-        let batch = &mut outbox.batches_mut()[self.front];
+        let batch = &mut outbox.batches_mut()[self.worker];
         if !batch.is_empty() {
             let charge = self.budget.charge(batch.bytes());
-            self.send(Job::Answers(mem::take(batch), charge));
+            self.send(Job::Responses(mem::take(batch), charge));
         }
     }
 
     /// Ends the open calls with an error, after the answers that are still among the `results`.
     pub fn stop(mut self, results: impl Iterator<Item = Done>, outbox: &mut Outbox) {
-        let (sender, last_words) = mpsc::channel();
+        let (sender, final_turn) = mpsc::channel();
         self.send(Job::Stop(sender));
-        let last = last_words.recv().map(Done::Gateway);
+        let last = final_turn.recv().map(Done::Gateway);
         for done in results.chain(last) {
             if let Done::Gateway(turn) = done {
                 self.take(turn, outbox);
@@ -154,7 +154,7 @@ impl Gateway {
     pub fn take(&mut self, turn: Turn, outbox: &mut Outbox) -> Vec<Event> {
         for (id, mut word) in turn.words {
             let Some(exchange) = self.exchanges.get_mut(&id) else { continue };
-            exchange.answered = true;
+            exchange.response_started = true;
             if let Word::Http(response) | Word::HttpOpen(response) = &mut word {
                 let headers = mem::take(&mut exchange.headers);
                 **response = with_headers(mem::take(response), headers);
@@ -168,19 +168,19 @@ impl Gateway {
     }
 }
 
-fn work(mut gateway: ::gateway::Gateway, queue: &mpsc::Receiver<Job>, signal: &Signal) {
+fn work(mut gateway: ::gateway::Gateway, queue: &mpsc::Receiver<Job>, to_main: &ResultSender) {
     while let Ok(job) = queue.recv() {
         match job {
-            Job::Event(event, _held) => gateway.event(event),
-            Job::Stop(last_words) => {
+            Job::Event(event, _charge) => gateway.event(event),
+            Job::Stop(final_turn) => {
                 gateway.stop();
-                return drop(last_words.send(gateway.take()));
+                return drop(final_turn.send(gateway.take()));
             }
-            Job::Answers(mut batch, _held) => gateway.answer(&mut batch),
+            Job::Responses(mut batch, _charge) => gateway.answer(&mut batch),
         }
         let turn = gateway.take();
         if !turn.is_empty() {
-            signal.send(Done::Gateway(turn));
+            to_main.send(Done::Gateway(turn));
         }
     }
 }

@@ -15,98 +15,103 @@ use std::{
 
 const READY: &[u8] = b"READY=1";
 const STOPPING: &[u8] = b"STOPPING=1";
-const ALIVE: &[u8] = b"WATCHDOG=1";
+const WATCHDOG: &[u8] = b"WATCHDOG=1";
 
 #[derive(Debug)]
 pub struct Init {
     /// `NOTIFY_SOCKET`: a path, or behind an `@` a name in the abstract namespace.
     socket: Option<String>,
     /// It serves, and that is not said yet.
-    ready: bool,
+    ready_pending: bool,
     /// Time between two signs of life; `None` if nobody wants them.
-    alive_every_ms: Option<u64>,
-    alive_due_ms: u64,
+    watchdog_interval_ms: Option<u64>,
+    watchdog_due_ms: u64,
 }
 
 impl Init {
-    pub fn of_environment() -> Init {
+    pub fn from_environment() -> Init {
         let variable = |name| env::var(name).ok().filter(|value| !value.is_empty());
         let socket = variable("NOTIFY_SOCKET");
         let own = variable("WATCHDOG_PID").is_none_or(|id| id == std::process::id().to_string());
-        let patience_us = variable("WATCHDOG_USEC").filter(|_| own && socket.is_some());
-        Init { socket, ready: false, alive_every_ms: patience_us.and_then(|us| half(&us)), alive_due_ms: 0 }
+        let timeout_us = variable("WATCHDOG_USEC").filter(|_| own && socket.is_some());
+        Init {
+            socket,
+            ready_pending: false,
+            watchdog_interval_ms: timeout_us.and_then(|us| half_in_ms(&us)),
+            watchdog_due_ms: 0,
+        }
     }
 
     /// The member serves.
     pub fn serving(&mut self) {
         log::info!("notifying init daemon");
-        self.ready = true;
-        self.say_ready();
+        self.ready_pending = true;
+        self.notify_ready();
     }
 
     pub fn stopping(&mut self) {
-        if let Err(error) = self.say(STOPPING) {
+        if let Err(error) = self.notify(STOPPING) {
             log::debug!(error:% = error; "failed to notify systemd of the stop");
         }
     }
 
     /// Called by every turn of the loop, and by nobody else: a loop that stands still gives no sign of life.
     pub fn turn(&mut self, now_ms: u64) {
-        if self.ready {
-            self.say_ready();
+        if self.ready_pending {
+            self.notify_ready();
         }
-        if let Some(every_ms) = self.alive_every_ms
-            && now_ms >= self.alive_due_ms
-            && !matches!(self.say(ALIVE), Err(Unsaid::Later))
+        if let Some(every_ms) = self.watchdog_interval_ms
+            && now_ms >= self.watchdog_due_ms
+            && !matches!(self.notify(WATCHDOG), Err(NotifyError::WouldBlock))
         {
-            self.alive_due_ms = now_ms + every_ms;
+            self.watchdog_due_ms = now_ms + every_ms;
         }
     }
 
     /// When the loop must turn next for the init system's sake.
     pub fn wake_ms(&self) -> Option<u64> {
-        self.alive_every_ms.map(|_| self.alive_due_ms)
+        self.watchdog_interval_ms.map(|_| self.watchdog_due_ms)
     }
 
-    fn say_ready(&mut self) {
-        let said = self.say(READY);
-        self.ready = matches!(said, Err(Unsaid::Later));
-        match said {
+    fn notify_ready(&mut self) {
+        let result = self.notify(READY);
+        self.ready_pending = matches!(result, Err(NotifyError::WouldBlock));
+        match result {
             Ok(()) => log::info!("successfully notified init daemon"),
-            Err(Unsaid::Later) => {}
+            Err(NotifyError::WouldBlock) => {}
             Err(error) => log::error!(error:% = error; "failed to notify systemd for readiness"),
         }
     }
 
-    fn say(&self, words: &[u8]) -> Result<(), Unsaid> {
+    fn notify(&self, message: &[u8]) -> Result<(), NotifyError> {
         let Some(socket) = &self.socket else { return Ok(()) };
-        send(socket, words).map_err(|error| match error.kind() {
-            ErrorKind::WouldBlock => Unsaid::Later,
-            _ => Unsaid::Never(format!("dial unixgram {socket}: connect: {}", os_error(&error))),
+        send(socket, message).map_err(|error| match error.kind() {
+            ErrorKind::WouldBlock => NotifyError::WouldBlock,
+            _ => NotifyError::Failed(format!("dial unixgram {socket}: connect: {}", os_error(&error))),
         })
     }
 }
 
 #[derive(Debug, thiserror::Error)]
-enum Unsaid {
+enum NotifyError {
     #[error("nobody reads what was said before")]
-    Later,
+    WouldBlock,
     #[error("{0}")]
-    Never(String),
+    Failed(String),
 }
 
-fn send(socket: &str, words: &[u8]) -> io::Result<()> {
+fn send(socket: &str, message: &[u8]) -> io::Result<()> {
     let address = match socket.strip_prefix('@') {
         Some(name) => SocketAddr::from_abstract_name(name)?,
         None => SocketAddr::from_pathname(socket)?,
     };
     let from = UnixDatagram::unbound()?;
     from.set_nonblocking(true)?;
-    from.send_to_addr(words, &address).map(drop)
+    from.send_to_addr(message, &address).map(drop)
 }
 
 /// Half of a time in microseconds, as milliseconds: who says something so often is never late.
-fn half(microseconds: &str) -> Option<u64> {
+fn half_in_ms(microseconds: &str) -> Option<u64> {
     microseconds.parse::<u64>().ok().filter(|us| *us > 0).map(|us| us / 2000)
 }
 
@@ -115,36 +120,37 @@ mod tests {
     use super::*;
 
     #[test]
-    fn signs_of_life_come_twice_as_often_as_they_must() {
+    fn watchdog_interval_is_half_the_timeout() {
         for (text, ms) in [("30000000", Some(15_000)), ("0", None), ("", None), ("soon", None)] {
-            assert_eq!(half(text), ms, "{text}");
+            assert_eq!(half_in_ms(text), ms, "{text}");
         }
     }
 
     #[test]
-    fn what_there_is_no_room_for_is_said_later() {
+    fn notifications_are_retried_when_the_socket_is_full() {
         let name = format!("quorate-init-{}", std::process::id());
         let listener = UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(&name).expect("short"));
         let listener = listener.expect("a free name");
         let socket = Some(format!("@{name}"));
-        let mut init = Init { socket, ready: false, alive_every_ms: Some(100), alive_due_ms: 0 };
+        let mut init =
+            Init { socket, ready_pending: false, watchdog_interval_ms: Some(100), watchdog_due_ms: 0 };
         let mut filled = 0;
-        while init.say(b"").is_ok() {
+        while init.notify(b"").is_ok() {
             filled += 1;
         }
         init.serving();
         init.turn(1000);
-        assert_eq!((init.ready, init.wake_ms()), (true, Some(0)));
-        let hear = || {
+        assert_eq!((init.ready_pending, init.wake_ms()), (true, Some(0)));
+        let receive = || {
             let mut buffer = [0; 16];
             let length = listener.recv(&mut buffer).expect("a datagram");
             String::from_utf8(buffer[..length].to_vec()).expect("text")
         };
         for _ in 0..filled {
-            hear();
+            receive();
         }
         init.turn(1001);
-        assert_eq!((hear(), hear()), ("READY=1".to_string(), "WATCHDOG=1".to_string()));
-        assert_eq!((init.ready, init.wake_ms()), (false, Some(1101)));
+        assert_eq!((receive(), receive()), ("READY=1".to_string(), "WATCHDOG=1".to_string()));
+        assert_eq!((init.ready_pending, init.wake_ms()), (false, Some(1101)));
     }
 }

@@ -158,7 +158,7 @@ struct Claims<'a> {
 
 /// As they are read: times may have a fraction, or be missing.
 #[derive(Deserialize)]
-struct Claimed {
+struct ParsedClaims {
     exp: Option<f64>,
     nbf: Option<f64>,
     revision: f64,
@@ -225,10 +225,10 @@ impl Verify for Keys {
             Key::Shared(key) => hmac::verify(key, text.as_bytes(), &signature).ok()?,
             Key::Pair { public, .. } => public.verify(text.as_bytes(), &signature).ok()?,
         }
-        let claims: Claimed = serde_json::from_slice(&URL_SAFE_NO_PAD.decode(claims).ok()?).ok()?;
+        let claims: ParsedClaims = serde_json::from_slice(&URL_SAFE_NO_PAD.decode(claims).ok()?).ok()?;
         let now = unix_s as f64;
-        let counts = claims.exp.is_none_or(|exp| now < exp) && claims.nbf.is_none_or(|nbf| now >= nbf);
-        counts.then_some(Caller { name: claims.username, revision: claims.revision as u64 })
+        let is_valid = claims.exp.is_none_or(|exp| now < exp) && claims.nbf.is_none_or(|nbf| now >= nbf);
+        is_valid.then_some(Caller { name: claims.username, revision: claims.revision as u64 })
     }
 }
 

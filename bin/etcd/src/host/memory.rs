@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_machine_says_what_it_has() {
+    fn total_memory_is_parsed() {
         let meminfo = "MemTotal:       24601232 kB\nMemFree:        22035384 kB\n";
         assert_eq!(machine(meminfo), Some(24_601_232 << 10));
         assert_eq!(machine(""), None);

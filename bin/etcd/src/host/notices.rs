@@ -261,18 +261,18 @@ pub fn defragmenting(config: &Config, root: &ReadTx) {
             service = "", status = "NOT_SERVING", reason = "defrag is active"; "grpc service status changed"
         );
     }
-    rewriting(config, root);
+    defragment_started(config, root);
 }
 
 /// `asked`: by a client.
-pub fn defragmented(outcome: &Result<ReadTx, String>, took: Duration, asked: bool) {
+pub fn defragmented(outcome: &Result<ReadTx, String>, took: Duration, requested: bool) {
     match outcome {
-        Ok(root) if !asked => return rewritten(root, took),
-        Err(error) if !asked => {
+        Ok(root) if !requested => return defragment_finished(root, took),
+        Err(error) if !requested => {
             return log::debug!(error = error.as_str(); "free space is not returned");
         }
         Ok(root) => {
-            rewritten(root, took);
+            defragment_finished(root, took);
             log::info!("finished defragment");
         }
         Err(error) => log::warn!(error = error.as_str(); "failed to defragment"),
@@ -280,14 +280,14 @@ pub fn defragmented(outcome: &Result<ReadTx, String>, took: Duration, asked: boo
     log::info!(service = "", status = "SERVING"; "grpc service status changed");
 }
 
-pub fn rewriting(config: &Config, root: &ReadTx) {
+pub fn defragment_started(config: &Config, root: &ReadTx) {
     log::info!(
         path:% = config.member.backend_path().display(), "current-db-size-bytes" = root.size(),
         "current-db-size-in-use-bytes" = root.size_in_use(); "defragmenting"
     );
 }
 
-pub fn rewritten(root: &ReadTx, took: Duration) {
+pub fn defragment_finished(root: &ReadTx, took: Duration) {
     log::info!(
         "current-db-size-bytes" = root.size(), "current-db-size-in-use-bytes" = root.size_in_use(),
         took:% = GoDuration::from(took); "finished defragmenting directory"
@@ -328,7 +328,7 @@ pub fn removed() {
 }
 
 /// Before and after the transport to the other members ends.
-pub fn leaving_peers(config: &Config, end: impl FnOnce()) {
+pub fn stopping_peers(config: &Config, end: impl FnOnce()) {
     let addresses = peer_addresses(config);
     for address in &addresses {
         log::info!(address = address.as_str(); "stopping serving peer traffic");

@@ -1,6 +1,6 @@
 //! What the metrics show of the member: gauges read when somebody looks, counters raised by notices.
 
-use super::stages::{CommitTook, LogTook};
+use super::stages::{CommitTiming, LogTiming};
 use crate::{
     config::Config,
     metrics::{Counter, Histogram, Metrics},
@@ -68,7 +68,7 @@ pub fn calls(metrics: &Metrics, api: &Api, slow_applies: u64) {
 }
 
 /// What a round of the log writer took.
-pub fn logged(metrics: &Metrics, took: &LogTook) {
+pub fn logged(metrics: &Metrics, took: &LogTiming) {
     metrics.wal_write_bytes.set(took.bytes as i64);
     if let Some(sync) = took.sync {
         metrics.wal_fsync.observe_time(sync);
@@ -83,7 +83,7 @@ pub fn logged(metrics: &Metrics, took: &LogTook) {
 }
 
 /// A batch of changes has become durable.
-pub fn committed(metrics: &Metrics, took: &CommitTook, open_roots: usize) {
+pub fn committed(metrics: &Metrics, took: &CommitTiming, open_roots: usize) {
     let [rebalance, spill, write] = took.until_phase;
     metrics.backend_commit.observe_time(took.whole);
     metrics.backend_rebalance.observe_time(spill - rebalance);
@@ -98,7 +98,7 @@ pub fn snapshot_sent(metrics: &Metrics, to: u64, took: Duration) {
     metrics.snapshot_send.with([&hex(to)]).observe_time(took);
 }
 
-pub fn snapshot_taken(metrics: &Metrics, from: u64, took: Duration, totals: &peer::Totals) {
+pub fn snapshot_accepted(metrics: &Metrics, from: u64, took: Duration, totals: &peer::Totals) {
     if let Some(sender) = totals.peers.get(&from) {
         metrics.snap_db_fsync.observe_time(sender.snapshot_sync);
     }

@@ -36,7 +36,7 @@ pub struct Peers {
 pub fn listen(config: &Config, acceptor: Option<&Arc<tls::Acceptor>>) -> Result<Vec<Listener>, String> {
     let bind = |listener: &startup::Listener| {
         let socket = Socket::bind(&listener.address, config.listen.reuse_port);
-        let socket = socket.map_err(|error| listener.cannot_bind(&error))?;
+        let socket = socket.map_err(|error| listener.bind_error(&error))?;
         Ok(Listener { socket, acceptor: acceptor.filter(|_| listener.secure).cloned() })
     };
     startup::peer_listeners(&config.listen)?.iter().map(bind).collect()
@@ -78,7 +78,7 @@ impl Peers {
             snap_dir: config.member.snap_dir(),
             sync_snap_dir: crate::failpoints::sync_snap_dir,
             introducers: introducers(config),
-            strangers_max: descriptors::for_strangers(),
+            strangers_max: descriptors::for_non_members(),
             dialer,
             read_timeout: config.timing.peer_read_timeout,
             write_timeout: config.timing.peer_write_timeout,
@@ -135,7 +135,7 @@ impl Peers {
             Event::Http { id, request } => PeerEvent::Request { id, request },
             Event::Response { token, result } => PeerEvent::Response { token, result },
             Event::SnapshotTaken { from, took } => {
-                observe::snapshot_taken(metrics, from, took, &self.totals());
+                observe::snapshot_accepted(metrics, from, took, &self.totals());
                 return None;
             }
             Event::RoundTrip { id, smoothed } => {

@@ -1,7 +1,7 @@
 //! Threads that make profiles, one each. They never hold up the loop, which only passes the answer on.
 
-use super::stages::{Done, Signal};
-use crate::profiles::{self, Wanted, refusal};
+use super::stages::{Done, ResultSender};
+use crate::profiles::{self, ProfileKind, refusal};
 use call::{CallId, HttpResponse, http::with_headers};
 use std::{
     sync::{
@@ -12,39 +12,39 @@ use std::{
 };
 
 /// Profiles made at the same time.
-const UNDER_WAY_MAX: usize = 4;
+const IN_FLIGHT_MAX: usize = 4;
 /// Finding the names of functions goes deep in a program that is not optimised.
 const STACK_BYTES: usize = 8 << 20;
 
 #[derive(Debug)]
 pub struct Profiler {
-    signal: Signal,
-    under_way: Arc<AtomicUsize>,
+    to_main: ResultSender,
+    in_flight: Arc<AtomicUsize>,
 }
 
 impl Profiler {
-    pub fn new(signal: Signal) -> Profiler {
-        Profiler { signal, under_way: Arc::default() }
+    pub fn new(to_main: ResultSender) -> Profiler {
+        Profiler { to_main, in_flight: Arc::default() }
     }
 
     /// The response, with further headers, comes with what the stages have done.
-    pub fn begin(&self, call: CallId, wanted: Wanted, headers: Vec<(&'static str, String)>) {
-        let signal = self.signal.clone();
-        let answer = move |response: HttpResponse| {
-            signal.send(Done::Answered { call, response: with_headers(response, headers) });
+    pub fn begin(&self, call: CallId, wanted: ProfileKind, headers: Vec<(&'static str, String)>) {
+        let to_main = self.to_main.clone();
+        let respond = move |response: HttpResponse| {
+            to_main.send(Done::HttpResponse { call, response: with_headers(response, headers) });
         };
-        if self.under_way.fetch_add(1, Relaxed) >= UNDER_WAY_MAX {
-            self.under_way.fetch_sub(1, Relaxed);
-            return answer(refusal(500, "too many profiles are being made"));
+        if self.in_flight.fetch_add(1, Relaxed) >= IN_FLIGHT_MAX {
+            self.in_flight.fetch_sub(1, Relaxed);
+            return respond(refusal(500, "too many profiles are being made"));
         }
-        let (refused, under_way) = (answer.clone(), self.under_way.clone());
+        let (refused, in_flight) = (respond.clone(), self.in_flight.clone());
         let work = move || {
-            answer(profiles::make(wanted));
-            under_way.fetch_sub(1, Relaxed);
+            respond(profiles::make(wanted));
+            in_flight.fetch_sub(1, Relaxed);
         };
         let thread = thread::Builder::new().name("profile".into()).stack_size(STACK_BYTES);
         if let Err(error) = thread.spawn(work) {
-            self.under_way.fetch_sub(1, Relaxed);
+            self.in_flight.fetch_sub(1, Relaxed);
             refused(refusal(500, &format!("no thread for a profile: {error}")));
         }
     }

@@ -1,6 +1,6 @@
 //! The reader threads and their queues.
 
-use super::stages::{Done, Signal};
+use super::stages::{Done, ResultSender};
 use member::reader::{self, ReadJob, Waiter};
 use std::{
     io,
@@ -22,17 +22,17 @@ pub struct Readers {
 }
 
 impl Readers {
-    pub fn start(signal: &Signal) -> io::Result<Readers> {
-        let (entry, few) = (start("reader-entry", signal)?, start("reader-few", signal)?);
+    pub fn start(to_main: &ResultSender) -> io::Result<Readers> {
+        let (entry, few) = (start("reader-entry", to_main)?, start("reader-few", to_main)?);
         let (many, queue) = mpsc::channel();
         // Shared by the threads; held only while one waits for the next job.
         let queue = Arc::new(Mutex::new(queue));
         for n in 0..MANY_THREADS {
-            let (queue, signal) = (queue.clone(), signal.clone());
+            let (queue, to_main) = (queue.clone(), to_main.clone());
             thread::Builder::new().name(format!("reader-{n}")).spawn(move || {
                 // Whoever asks for little, or writes, does not wait for whoever asks for much.
                 link::give_way();
-                work(&signal, || queue.lock().ok()?.recv().ok());
+                work(&to_main, || queue.lock().ok()?.recv().ok());
             })?;
         }
         Ok(Readers { entry, few, many })
@@ -50,19 +50,19 @@ impl Readers {
 }
 
 /// A thread with a queue of its own.
-fn start(name: &str, signal: &Signal) -> io::Result<mpsc::Sender<ReadJob>> {
+fn start(name: &str, to_main: &ResultSender) -> io::Result<mpsc::Sender<ReadJob>> {
     let (jobs, queue) = mpsc::channel();
-    let signal = signal.clone();
-    thread::Builder::new().name(name.into()).spawn(move || work(&signal, || queue.recv().ok()))?;
+    let to_main = to_main.clone();
+    thread::Builder::new().name(name.into()).spawn(move || work(&to_main, || queue.recv().ok()))?;
     Ok(jobs)
 }
 
 /// Until there is no next job.
-fn work(signal: &Signal, next: impl Fn() -> Option<ReadJob>) {
+fn work(to_main: &ResultSender, next: impl Fn() -> Option<ReadJob>) {
     while let Some(job) = next() {
-        let begun = Instant::now();
+        let started = Instant::now();
         match reader::run(job) {
-            Ok(done) => signal.send(Done::Read { done, took: begun.elapsed() }),
+            Ok(done) => to_main.send(Done::Read { done, took: started.elapsed() }),
             Err(fault) => super::fault::die(&fault),
         }
     }

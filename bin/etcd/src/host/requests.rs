@@ -43,7 +43,7 @@ pub fn entry(entry: &raftpb::Entry) -> String {
 }
 
 /// The request of a call; `None` for those that are not about keys.
-pub fn of_call(path: &str, body: &[u8]) -> Option<String> {
+pub fn format_call(path: &str, body: &[u8]) -> Option<String> {
     let mut out = String::new();
     match path {
         "/etcdserverpb.KV/Range" | "/etcdserverpb.KV/RangeStream" => {

@@ -5,7 +5,7 @@
 use super::{
     advice,
     clock::Clock,
-    stages::{Done, Signal},
+    stages::{Done, ResultSender},
 };
 use crate::{
     metrics::Metrics,
@@ -28,7 +28,7 @@ const CERTIFICATE_INTERVAL: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
 pub struct Scraper {
-    asked: mpsc::Sender<(CallId, Headers)>,
+    requested: mpsc::Sender<(CallId, Headers)>,
 }
 
 impl Scraper {
@@ -36,9 +36,9 @@ impl Scraper {
         metrics: Arc<Metrics>,
         mut certificates: ExpiryMonitor,
         clock: Clock,
-        signal: Signal,
+        to_main: ResultSender,
     ) -> io::Result<Scraper> {
-        let (asked, queue) = mpsc::channel();
+        let (requested, queue) = mpsc::channel();
         thread::Builder::new().name("scrape".into()).spawn(move || {
             link::give_way();
             let mut check_certificates =
@@ -52,20 +52,20 @@ impl Scraper {
                 check_certificates();
                 let Some(first) = first else { continue };
                 // All that have asked meanwhile share a text: however many ask, few wait.
-                let asked: Vec<_> = std::iter::once(first).chain(queue.try_iter()).collect();
+                let requested: Vec<_> = std::iter::once(first).chain(queue.try_iter()).collect();
                 let text = http::scrape(&metrics);
-                metrics.scrapes.with(["200"]).add(asked.len() as u64 - 1);
-                for (call, headers) in asked {
-                    signal.send(Done::Answered { call, response: with_headers(text.clone(), headers) });
+                metrics.scrapes.with(["200"]).add(requested.len() as u64 - 1);
+                for (call, headers) in requested {
+                    to_main.send(Done::HttpResponse { call, response: with_headers(text.clone(), headers) });
                 }
             }
         })?;
-        Ok(Scraper { asked })
+        Ok(Scraper { requested })
     }
 
     /// The response, with further headers, comes with what the stages have done.
     pub fn scrape(&self, call: CallId, headers: Headers) {
         // The thread ends only when this sender is dropped.
-        let _ = self.asked.send((call, headers));
+        let _ = self.requested.send((call, headers));
     }
 }

@@ -22,32 +22,32 @@ use std::{
 const STOPPING: [i32; 2] = [SIGTERM, SIGINT];
 
 /// The default effect of a signal does not end process 1 (that of a container, say). Go's runtime then exits with this.
-const EXIT_UNSERVED: i32 = 2;
+const EXIT_BEFORE_SERVING: i32 = 2;
 
 /// The signals a member stops at.
 #[derive(Debug)]
 pub struct Signals {
     received: Arc<AtomicI32>,
     /// Process 1 does not serve yet.
-    unserved: Arc<AtomicBool>,
+    exit_at_once: Arc<AtomicBool>,
 }
 
 impl Signals {
     /// They keep their default effect for now, which is to end the process.
-    pub fn by_default() -> io::Result<Signals> {
-        let unserved = Arc::new(AtomicBool::new(process::id() == 1));
+    pub fn with_default_handlers() -> io::Result<Signals> {
+        let exit_at_once = Arc::new(AtomicBool::new(process::id() == 1));
         if process::id() == 1 {
             for signal in STOPPING {
-                flag::register_conditional_shutdown(signal, EXIT_UNSERVED, unserved.clone())?;
+                flag::register_conditional_shutdown(signal, EXIT_BEFORE_SERVING, exit_at_once.clone())?;
             }
         }
-        Ok(Signals { received: Arc::new(AtomicI32::new(0)), unserved })
+        Ok(Signals { received: Arc::new(AtomicI32::new(0)), exit_at_once })
     }
 
     /// From here on they are the loop's, which `waker` wakes when one comes.
     pub fn take_over(&self, waker: Arc<Waker>) -> io::Result<()> {
         let mut signals = Iterator::new(STOPPING)?;
-        self.unserved.store(false, Ordering::SeqCst);
+        self.exit_at_once.store(false, Ordering::SeqCst);
         let received = self.received.clone();
         thread::Builder::new().name("signals".into()).spawn(move || {
             for signal in signals.forever() {

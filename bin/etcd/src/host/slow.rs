@@ -22,9 +22,9 @@ use std::{
 
 /// The last mark, and what the edge's part of the turn has cost so far.
 #[derive(Debug)]
-pub struct Laps {
+pub struct TurnTimer {
     mark: Instant,
-    edge: Duration,
+    serving: Duration,
     calls: usize,
     /// What the member's last turn took.
     pub applying: Duration,
@@ -34,12 +34,12 @@ pub struct Laps {
     rounds: Option<(Arc<Histogram>, Duration)>,
 }
 
-impl Laps {
+impl TurnTimer {
     /// `rounds`: for the CPU time of each of the loop's rounds, which costs a system call to know.
-    pub fn new(rounds: Option<Arc<Histogram>>) -> Laps {
-        Laps {
+    pub fn new(rounds: Option<Arc<Histogram>>) -> TurnTimer {
+        TurnTimer {
             mark: Instant::now(),
-            edge: Duration::ZERO,
+            serving: Duration::ZERO,
             calls: 0,
             applying: Duration::ZERO,
             slow_applies: 0,
@@ -96,15 +96,15 @@ impl Laps {
     /// So many calls were taken or answered since the last mark.
     pub fn served(&mut self, calls: usize) {
         let took = self.lap();
-        self.edge += took;
+        self.serving += took;
         self.calls += calls;
     }
 
     /// The turn is over; so many calls were answered since the last mark.
     pub fn end(&mut self, calls: usize, member: &mut Member) {
         self.served(calls);
-        let (edge, calls) = (std::mem::take(&mut self.edge), std::mem::take(&mut self.calls));
-        member.times_mut().serving_took(edge.as_micros() as u64 / calls.max(1) as u64);
+        let (serving, calls) = (std::mem::take(&mut self.serving), std::mem::take(&mut self.calls));
+        member.times_mut().serving_took(serving.as_micros() as u64 / calls.max(1) as u64);
     }
 }
 
@@ -122,7 +122,7 @@ pub fn calls(api: &mut Api, clock: &Clock, config: &Config) {
     if !api.has_slow() {
         return;
     }
-    let (slow, untold) = api.take_slow();
+    let (slow, omitted) = api.take_slow();
     let unix_origin_ms = clock.unix_ms().saturating_sub(clock.now_ms());
     for call in slow {
         let took = Duration::from_millis(call.took_ms);
@@ -133,8 +133,8 @@ pub fn calls(api: &mut Api, clock: &Clock, config: &Config) {
             request_stats(&call, took, unix_origin_ms);
         }
     }
-    if untold > 0 {
-        log::warn!(count = untold; "more requests took too long");
+    if omitted > 0 {
+        log::warn!(count = omitted; "more requests took too long");
     }
 }
 
@@ -168,21 +168,21 @@ fn request_stats(call: &SlowCall, took: Duration, unix_origin_ms: u64) {
     let remote = call.remote.map_or_else(|| "No remote client info.".into(), |remote| remote.to_string());
     let (mut request, mut size, mut count, mut steps) = (String::new(), -1, -1, String::new());
     match &call.request {
-        SlowRequest::Write { entry, steps: way } => {
+        SlowRequest::Write { entry, steps: timings } => {
             if let Some(Ok(read)) = entry.as_ref().and_then(|e| e.data.as_ref()).map(state::command::read) {
                 request = requests::content(&read.command);
                 (count, size) = requests::size(&read.command);
             }
-            if let Some(Steps { queue_ms, sync_ms, commit_ms, apply_ms }) = *way {
-                let way =
+            if let Some(Steps { queue_ms, sync_ms, commit_ms, apply_ms }) = *timings {
+                let timings =
                     [("queue", queue_ms), ("wal-sync", sync_ms), ("commit", commit_ms), ("apply", apply_ms)];
-                steps = steps_text(&way);
+                steps = steps_text(&timings);
             }
         }
-        SlowRequest::Range { request: asked, read_index_ms } => {
-            if let Some(asked) = asked {
-                request = requests::range(asked);
-                (size, count) = (proto::Message::encoded_len(asked) as i64, 0);
+        SlowRequest::Range { request: requested, read_index_ms } => {
+            if let Some(requested) = requested {
+                request = requests::range(requested);
+                (size, count) = (proto::Message::encoded_len(requested) as i64, 0);
             }
             steps = steps_text(&[("read-index", *read_index_ms), ("read", call.took_ms - read_index_ms)]);
         }

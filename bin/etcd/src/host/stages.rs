@@ -31,13 +31,13 @@ use std::{
 pub enum Done {
     Log {
         done: Vec<LogDone>,
-        took: LogTook,
+        took: LogTiming,
     },
     /// Old files by their names.
     Purged(Vec<String>),
     Committed {
         root: ReadTx,
-        took: CommitTook,
+        took: CommitTiming,
         /// Versions of the database that readers hold, the new one included.
         open_roots: usize,
     },
@@ -57,7 +57,7 @@ pub enum Done {
     },
     Gateway(::gateway::Turn),
     /// A request beside gRPC that somebody had to have time for.
-    Answered {
+    HttpResponse {
         call: CallId,
         response: HttpResponse,
     },
@@ -65,7 +65,7 @@ pub enum Done {
 
 /// What a round of the log writer took.
 #[derive(Clone, Copy, Debug)]
-pub struct LogTook {
+pub struct LogTiming {
     pub records: u64,
     /// Written since the start.
     pub bytes: u64,
@@ -80,21 +80,21 @@ pub struct LogTook {
 
 /// The time from the beginning of a commit to the beginning of each [`bolt::Phase`], and to its end.
 #[derive(Debug, Default)]
-pub struct CommitTook {
+pub struct CommitTiming {
     pub until_phase: [Duration; 3],
     pub whole: Duration,
 }
 
 /// The way back to the loop.
 #[derive(Clone, Debug)]
-pub struct Signal {
+pub struct ResultSender {
     done: mpsc::Sender<Done>,
     waker: Arc<mio::Waker>,
 }
 
-impl Signal {
+impl ResultSender {
     pub fn new(done: mpsc::Sender<Done>, waker: Arc<mio::Waker>) -> Self {
-        Signal { done, waker }
+        ResultSender { done, waker }
     }
 
     pub fn send(&self, done: Done) {
@@ -109,7 +109,7 @@ impl Signal {
 
 /// What is not urgent.
 #[derive(Debug)]
-enum Chore {
+enum FileJob {
     /// The log's next segment is to be made ready.
     Segment(PathBuf),
     Purge {
@@ -131,7 +131,7 @@ enum LogWork {
 pub struct Stages {
     log: mpsc::Sender<LogWork>,
     commit: mpsc::Sender<commit::Work>,
-    chores: mpsc::Sender<Chore>,
+    file_jobs: mpsc::Sender<FileJob>,
     threads: Vec<JoinHandle<()>>,
 }
 
@@ -140,25 +140,25 @@ impl Stages {
         disk: Arc<dyn Disk>,
         writer: LogWriter,
         backend: Backend,
-        signal: &Signal,
+        to_main: &ResultSender,
     ) -> io::Result<Stages> {
         let (log, log_queue) = mpsc::channel();
         let (commit, commit_queue) = mpsc::channel();
-        let (chores, chore_queue) = mpsc::channel();
-        let (prepared, layout, chore_signal) = (log.clone(), backend.layout.clone(), signal.clone());
+        let (file_jobs, file_queue) = mpsc::channel();
+        let (prepared, layout, file_sender) = (log.clone(), backend.layout.clone(), to_main.clone());
         // Not joined: it may be in the middle of writing 64 MB of zeroes that nobody will need.
         thread::Builder::new()
             .name("wal-prepare".into())
-            .spawn(move || do_chores(&*disk, &layout, &chore_queue, &prepared, &chore_signal))?;
-        let segments = chores.clone();
-        let (log_signal, commit_signal) = (signal.clone(), signal.clone());
+            .spawn(move || run_file_jobs(&*disk, &layout, &file_queue, &prepared, &file_sender))?;
+        let segments = file_jobs.clone();
+        let (log_sender, commit_sender) = (to_main.clone(), to_main.clone());
         let log_thread = thread::Builder::new()
             .name("wal".into())
-            .spawn(move || write_log(writer, &log_queue, &segments, &log_signal))?;
+            .spawn(move || write_log(writer, &log_queue, &segments, &log_sender))?;
         let commit_thread = thread::Builder::new()
             .name("commit".into())
-            .spawn(move || commit::run(backend, &commit_queue, &commit_signal))?;
-        Ok(Stages { log, commit, chores, threads: vec![log_thread, commit_thread] })
+            .spawn(move || commit::run(backend, &commit_queue, &commit_sender))?;
+        Ok(Stages { log, commit, file_jobs, threads: vec![log_thread, commit_thread] })
     }
 
     pub fn log(&self, job: LogJob) {
@@ -167,7 +167,7 @@ impl Stages {
 
     /// Deletes old files beyond these numbers.
     pub fn purge(&self, wals_max: usize, snapshots_max: usize) {
-        let _ = self.chores.send(Chore::Purge { wals_max, snapshots_max });
+        let _ = self.file_jobs.send(FileJob::Purge { wals_max, snapshots_max });
     }
 
     pub fn commit(&self, batch: Batch) {
@@ -175,8 +175,8 @@ impl Stages {
     }
 
     /// `asked`: by a client.
-    pub fn defragment(&self, asked: bool) {
-        let _ = self.commit.send(commit::Work::Defragment { asked });
+    pub fn defragment(&self, requested: bool) {
+        let _ = self.commit.send(commit::Work::Defragment { requested });
     }
 
     /// Behind the batches given before.
@@ -194,16 +194,16 @@ impl Stages {
     }
 }
 
-fn do_chores(
+fn run_file_jobs(
     disk: &dyn Disk,
     layout: &Layout,
-    queue: &mpsc::Receiver<Chore>,
+    queue: &mpsc::Receiver<FileJob>,
     prepared: &mpsc::Sender<LogWork>,
-    signal: &Signal,
+    to_main: &ResultSender,
 ) {
-    while let Ok(chore) = queue.recv() {
-        match chore {
-            Chore::Segment(path) => {
+    while let Ok(file_job) = queue.recv() {
+        match file_job {
+            FileJob::Segment(path) => {
                 let outcome = wal::prepare_segment(disk, &path);
                 if let Err(error) = &outcome {
                     log::error!(
@@ -215,8 +215,8 @@ fn do_chores(
                     return;
                 }
             }
-            Chore::Purge { wals_max, snapshots_max } => match layout.purge(disk, wals_max, snapshots_max) {
-                Ok(names) => signal.send(Done::Purged(names)),
+            FileJob::Purge { wals_max, snapshots_max } => match layout.purge(disk, wals_max, snapshots_max) {
+                Ok(names) => to_main.send(Done::Purged(names)),
                 Err(fault) => super::fault::die(&fault),
             },
         }
@@ -227,16 +227,16 @@ fn do_chores(
 fn write_log(
     mut writer: LogWriter,
     queue: &mpsc::Receiver<LogWork>,
-    chores: &mpsc::Sender<Chore>,
-    signal: &Signal,
+    file_jobs: &mpsc::Sender<FileJob>,
+    to_main: &ResultSender,
 ) {
-    let mut asked: Option<PathBuf> = None;
+    let mut requested: Option<PathBuf> = None;
     loop {
         if let Some(path) = writer.wants_segment()
-            && asked.as_ref() != Some(&path)
+            && requested.as_ref() != Some(&path)
         {
-            asked = Some(path.clone());
-            let _ = chores.send(Chore::Segment(path));
+            requested = Some(path.clone());
+            let _ = file_jobs.send(FileJob::Segment(path));
         }
         let Ok(first) = queue.recv() else { return };
         let mut jobs = Vec::new();
@@ -246,37 +246,37 @@ fn write_log(
                 LogWork::Job(job) => jobs.push(*job),
                 LogWork::Segment { ready } => {
                     writer.segment_prepared(ready);
-                    asked = None;
+                    requested = None;
                 }
                 LogWork::Stop => stop = true,
             }
         }
         if !jobs.is_empty() {
             let (done, took) = handle(&mut writer, jobs).unwrap_or_else(|fault| super::fault::die(&fault));
-            signal.send(Done::Log { done, took });
+            to_main.send(Done::Log { done, took });
         }
         if stop {
-            return close_log(writer, queue, asked.is_some());
+            return close_log(writer, queue, requested.is_some());
         }
     }
 }
 
-fn handle(writer: &mut LogWriter, jobs: Vec<LogJob>) -> wal::Result<(Vec<LogDone>, LogTook)> {
-    let (begun, before) = (Instant::now(), writer.written());
+fn handle(writer: &mut LogWriter, jobs: Vec<LogJob>) -> wal::Result<(Vec<LogDone>, LogTiming)> {
+    let (started, before) = (Instant::now(), writer.written());
     let mut encode = Duration::ZERO;
     let pending = writer.write_with(jobs, &mut |snapshot| {
-        let begun = Instant::now();
+        let started = Instant::now();
         let file = wal::snap::encode(snapshot);
-        encode += begun.elapsed();
+        encode += started.elapsed();
         file
     })?;
-    let (write, saved, syncs) = (begun.elapsed(), pending.saved.is_some(), pending.sync);
+    let (write, saved, syncs) = (started.elapsed(), pending.saved.is_some(), pending.sync);
     let done = writer.finish(pending)?;
-    let sync = syncs.then(|| begun.elapsed() - write);
+    let sync = syncs.then(|| started.elapsed() - write);
     let now = writer.written();
     Ok((
         done,
-        LogTook { records: now.records - before.records, bytes: now.bytes, write, sync, saved, encode },
+        LogTiming { records: now.records - before.records, bytes: now.bytes, write, sync, saved, encode },
     ))
 }
 

@@ -35,11 +35,11 @@ pub struct RotatedFile {
 impl RotatedFile {
     /// Touches no file yet.
     pub fn new(path: PathBuf, rotation: Rotation) -> io::Result<RotatedFile> {
-        let (clean, asked) = sync_channel(1);
-        let (former, rules) = (Former::of(&path), rotation.clone());
+        let (clean, requested) = sync_channel(1);
+        let (backups, rules) = (Backups::of(&path), rotation.clone());
         thread::Builder::new().name("log-files".into()).spawn(move || {
-            for () in asked {
-                former.clean_up(&rules, Timestamp::now());
+            for () in requested {
+                backups.clean_up(&rules, Timestamp::now());
             }
         })?;
         Ok(RotatedFile { path, rotation, current: None, clean })
@@ -52,8 +52,8 @@ impl RotatedFile {
         }
         let (mut file, size) = match self.current.take() {
             Some((file, size)) if size + length <= max => (file, size),
-            Some(_) => (self.begin_anew()?, 0),
-            None => self.go_on(length)?,
+            Some(_) => (self.rotate()?, 0),
+            None => self.open_existing(length)?,
         };
         let written = file.write_all(line);
         self.current = Some((file, size + length));
@@ -61,7 +61,7 @@ impl RotatedFile {
     }
 
     /// Opens the file that an earlier process left, if the line fits.
-    fn go_on(&mut self, length: u64) -> io::Result<(File, u64)> {
+    fn open_existing(&mut self, length: u64) -> io::Result<(File, u64)> {
         let _ = self.clean.try_send(());
         if let Ok(metadata) = fs::metadata(&self.path)
             && metadata.len() + length < self.rotation.bytes_max
@@ -69,16 +69,16 @@ impl RotatedFile {
         {
             return Ok((file, metadata.len()));
         }
-        Ok((self.begin_anew()?, 0))
+        Ok((self.rotate()?, 0))
     }
 
     /// Puts the file aside, if there is one, and makes a new one that the same people may read.
-    fn begin_anew(&mut self) -> io::Result<File> {
-        let former = match fs::metadata(&self.path) {
+    fn rotate(&mut self) -> io::Result<File> {
+        let previous = match fs::metadata(&self.path) {
             Ok(metadata) => {
                 fs::rename(
                     &self.path,
-                    Former::of(&self.path).name_at(&Zoned::now(), self.rotation.local_time),
+                    Backups::of(&self.path).name_at(&Zoned::now(), self.rotation.local_time),
                 )?;
                 Some(metadata)
             }
@@ -88,7 +88,7 @@ impl RotatedFile {
                 None
             }
         };
-        let file = create(&self.path, former.as_ref())?;
+        let file = create(&self.path, previous.as_ref())?;
         let _ = self.clean.try_send(());
         Ok(file)
     }
@@ -105,32 +105,32 @@ fn create(path: &Path, like: Option<&Metadata>) -> io::Result<File> {
 }
 
 /// The files that a log file was before.
-struct Former {
+struct Backups {
     directory: PathBuf,
     /// What stands before the time in their names, and behind it.
-    around: (String, String),
+    affixes: (String, String),
 }
 
-impl Former {
-    fn of(path: &Path) -> Former {
+impl Backups {
+    fn of(path: &Path) -> Backups {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         let (stem, ending) = name.split_at(name.rfind('.').unwrap_or(name.len()));
         let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty());
-        Former {
+        Backups {
             directory: directory.unwrap_or(Path::new(".")).to_path_buf(),
-            around: (format!("{stem}-"), ending.to_string()),
+            affixes: (format!("{stem}-"), ending.to_string()),
         }
     }
 
     fn name_at(&self, now: &Zoned, local: bool) -> PathBuf {
         let time = if local { now.clone() } else { now.with_time_zone(TimeZone::UTC) };
-        let (before, behind) = &self.around;
+        let (before, behind) = &self.affixes;
         self.directory.join(format!("{before}{}.{:03}{behind}", time.strftime(TIME), time.millisecond()))
     }
 
     /// The time in a name, in UTC whatever it was.
     fn time_in(&self, name: &str) -> Option<Timestamp> {
-        let (before, behind) = &self.around;
+        let (before, behind) = &self.affixes;
         let name = name.strip_suffix(COMPRESSED).unwrap_or(name);
         let (time, milliseconds) = name.strip_prefix(before)?.strip_suffix(behind)?.rsplit_once('.')?;
         let milliseconds: i64 = milliseconds.parse().ok().filter(|_| milliseconds.len() == 3)?;
@@ -180,13 +180,13 @@ mod tests {
     use jiff::SignedDuration;
 
     /// A directory of this test alone, removed at its end.
-    struct Scratch(PathBuf);
+    struct TempDir(PathBuf);
 
-    impl Scratch {
-        fn new(name: &str) -> Scratch {
+    impl TempDir {
+        fn new(name: &str) -> TempDir {
             let path = std::env::temp_dir().join(format!("etcd-rotated-{name}-{}", std::process::id()));
             fs::create_dir_all(&path).expect("the temporary directory can be written");
-            Scratch(path)
+            TempDir(path)
         }
         fn names(&self) -> Vec<String> {
             let entries = fs::read_dir(&self.0).expect("readable").flatten();
@@ -197,7 +197,7 @@ mod tests {
         }
     }
 
-    impl Drop for Scratch {
+    impl Drop for TempDir {
         fn drop(&mut self) {
             _ = fs::remove_dir_all(&self.0);
         }
@@ -208,8 +208,8 @@ mod tests {
     }
 
     #[test]
-    fn a_full_file_is_put_aside_and_its_successor_is_alike() {
-        let scratch = Scratch::new("full");
+    fn a_full_file_is_rotated_and_keeps_its_mode() {
+        let scratch = TempDir::new("full");
         let path = scratch.0.join("new/a.log");
         let open = || RotatedFile::new(path.clone(), rotation(10)).expect("a thread");
         let mut file = open();
@@ -225,42 +225,42 @@ mod tests {
         file.write(b"four\n").expect("written");
         assert_eq!(fs::read(&path).expect("there"), b"four\n");
         assert_eq!(fs::metadata(&path).expect("there").permissions().mode() & 0o777, 0o640);
-        let former: Vec<_> = fs::read_dir(scratch.0.join("new")).expect("there").flatten().collect();
-        let texts: Vec<_> = former.iter().map(|entry| fs::read(entry.path()).expect("there")).collect();
-        assert!(texts.len() == 2 && texts.contains(&b"one\ntwo\n3".to_vec()), "{former:?}");
+        let backups: Vec<_> = fs::read_dir(scratch.0.join("new")).expect("there").flatten().collect();
+        let texts: Vec<_> = backups.iter().map(|entry| fs::read(entry.path()).expect("there")).collect();
+        assert!(texts.len() == 2 && texts.contains(&b"one\ntwo\n3".to_vec()), "{backups:?}");
     }
 
     #[test]
-    fn former_files_are_told_by_their_names() {
-        let former = Former::of(Path::new("log/a.b.log"));
+    fn backups_are_recognized_by_name() {
+        let backups = Backups::of(Path::new("log/a.b.log"));
         let now: Zoned = "2026-01-02T03:04:05.678+01:00[+01:00]".parse().expect("a time");
-        assert_eq!(former.name_at(&now, true), Path::new("log/a.b-2026-01-02T03-04-05.678.log"));
-        assert_eq!(former.name_at(&now, false), Path::new("log/a.b-2026-01-02T02-04-05.678.log"));
+        assert_eq!(backups.name_at(&now, true), Path::new("log/a.b-2026-01-02T03-04-05.678.log"));
+        assert_eq!(backups.name_at(&now, false), Path::new("log/a.b-2026-01-02T02-04-05.678.log"));
         for name in ["a.b-2026-01-02T02-04-05.678.log", "a.b-2026-01-02T02-04-05.678.log.gz"] {
-            assert_eq!(former.time_in(name), Some(now.timestamp()), "{name}");
+            assert_eq!(backups.time_in(name), Some(now.timestamp()), "{name}");
         }
         for name in ["a.b.log", "a.b-2026-01-02T02-04-05.log", "a-2026-01-02T02-04-05.678.log", "a.b-old.log"]
         {
-            assert_eq!(former.time_in(name), None, "{name}");
+            assert_eq!(backups.time_in(name), None, "{name}");
         }
-        assert_eq!(Former::of(Path::new("log")).around, ("log-".to_string(), String::new()));
+        assert_eq!(Backups::of(Path::new("log")).affixes, ("log-".to_string(), String::new()));
     }
 
     #[test]
-    fn what_is_old_or_too_much_goes_and_the_rest_is_compressed() {
-        let scratch = Scratch::new("clean");
+    fn old_and_excess_backups_are_removed_and_the_rest_compressed() {
+        let scratch = TempDir::new("clean");
         let days = ["01", "02", "03", "04", "05"];
         for day in days {
             fs::write(scratch.0.join(format!("a-2026-01-{day}T00-00-00.000.log")), day).expect("written");
         }
         fs::write(scratch.0.join("a-2026-01-05T00-00-00.000.log.gz"), "half").expect("written");
         fs::write(scratch.0.join("a.log"), "new").expect("written");
-        let former = Former::of(&scratch.0.join("a.log"));
+        let backups = Backups::of(&scratch.0.join("a.log"));
         let now = "2026-01-06T12:00:00Z".parse().expect("a time");
-        former.clean_up(&Rotation { files_max: Some(4), ..rotation(1) }, now);
+        backups.clean_up(&Rotation { files_max: Some(4), ..rotation(1) }, now);
         assert_eq!(scratch.names().len(), 6);
         let age_max = Some(SignedDuration::from_hours(3 * 24));
-        former.clean_up(&Rotation { age_max, compress: true, ..rotation(1) }, now);
+        backups.clean_up(&Rotation { age_max, compress: true, ..rotation(1) }, now);
         assert_eq!(
             scratch.names(),
             ["a-2026-01-04T00-00-00.000.log.gz", "a-2026-01-05T00-00-00.000.log.gz", "a.log"]

@@ -36,7 +36,7 @@ impl Rotation {
                     mistyped(&format!("{found} into Go value of type embed.logRotationConfig"))
                 }
                 Category::Syntax | Category::Eof => {
-                    format!("improperly formatted log rotation config: {}", in_gos_words(text, &error))
+                    format!("improperly formatted log rotation config: {}", go_syntax_error(text, &error))
                 }
             })?;
         let fields: Fields<'_> =
@@ -98,7 +98,7 @@ fn kind(text: &str) -> &'static str {
 }
 
 /// What is wrong with a text that is no JSON.
-fn in_gos_words(text: &str, error: &serde_json::Error) -> String {
+fn go_syntax_error(text: &str, error: &serde_json::Error) -> String {
     if error.is_eof() {
         return "unexpected end of JSON input".to_string();
     }
@@ -160,7 +160,7 @@ mod tests {
 
     /// The errors are those of Go's `encoding/json` for the same text.
     #[test]
-    fn mistakes_are_told_in_gos_words() {
+    fn errors_match_go() {
         for (text, error) in [
             ("", "unexpected end of JSON input"),
             ("x", "invalid character 'x' looking for beginning of value"),

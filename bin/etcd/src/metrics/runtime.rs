@@ -45,7 +45,7 @@ pub fn texts(process: &Process) -> Vec<(&'static str, String)> {
         ABSENT.iter().map(|(name, kind)| family(name, kind, ABSENT_HELP, "", 0.0)).collect();
     let toolchain = format!("version=\"{}\"", version::toolchain());
     let processors = available_parallelism().map_or(1.0, |count| count.get() as f64);
-    texts.push(family("go_info", "gauge", "1 for what stands for the toolchain.", &toolchain, 1.0));
+    texts.push(family("go_info", "gauge", "Always 1; the label names the toolchain.", &toolchain, 1.0));
     texts.push(family("go_threads", "gauge", "Threads.", "", process.threads.unwrap_or(0.0)));
     texts.push(family("go_sched_gomaxprocs_threads", "gauge", "Processors in use.", "", processors));
     let resident = process.resident_bytes.unwrap_or(0.0);

@@ -4,7 +4,7 @@
 //! What only a Go runtime has (goroutines, blocked channels, traces) is refused in words that `go tool pprof` shows. While
 //! nobody profiles, there is no timer and no signal handler.
 
-mod made;
+mod collect;
 mod stacks;
 mod threads;
 
@@ -15,7 +15,7 @@ use call::{
 use notation::path::query_values;
 use std::time::Duration;
 
-pub use made::make;
+pub use collect::make;
 
 pub const PREFIX: &str = "/debug/pprof/";
 
@@ -29,40 +29,40 @@ const NO_RUNTIME: &str = "this server has no Go runtime, so there is no such pro
 const INDEX: &[(&str, &str)] = &[
     ("cmdline", "The command line."),
     ("goroutine?debug=1", "Threads, with the CPU time that each has had."),
-    ("heap", "Memory in use, by who has allocated it."),
-    ("profile?seconds=30", "CPU time, by function. The parameter says for how long to look."),
+    ("heap", "Memory in use, by allocating function."),
+    ("profile?seconds=30", "CPU time, by function. The parameter is the sampling duration."),
 ];
 
 /// A profile that takes a while.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Wanted {
+pub enum ProfileKind {
     Cpu(Duration),
     Heap,
 }
 
 /// What a request comes to.
 #[derive(Debug)]
-pub enum Found {
+pub enum Route {
     Response(HttpResponse),
-    Profile(Wanted),
+    Profile(ProfileKind),
 }
 
 /// The request's path begins with [`PREFIX`].
-pub fn find(request: &HttpRequest, arguments: &[String]) -> Found {
+pub fn find(request: &HttpRequest, arguments: &[String]) -> Route {
     let number = |name| {
         let value = query_values(&request.query, name).into_iter().next();
         value.and_then(|text| text.parse::<u64>().ok()).filter(|n| *n > 0)
     };
-    Found::Response(match request.path.strip_prefix(PREFIX).unwrap_or_default() {
+    Route::Response(match request.path.strip_prefix(PREFIX).unwrap_or_default() {
         "" => index(),
         "cmdline" => declared_text(200, arguments.join("\0")),
         // pprof asks for names that a profile lacks; there are no more than what it has.
         "symbol" => declared_text(200, "num_symbols: 0\n".to_owned()),
         "profile" => {
             let seconds = number("seconds").unwrap_or(SECONDS_DEFAULT).min(SECONDS_MAX);
-            return Found::Profile(Wanted::Cpu(Duration::from_secs(seconds)));
+            return Route::Profile(ProfileKind::Cpu(Duration::from_secs(seconds)));
         }
-        "heap" => return Found::Profile(Wanted::Heap),
+        "heap" => return Route::Profile(ProfileKind::Heap),
         "goroutine" | "threadcreate" if number("debug").is_some() => declared_text(200, threads::list()),
         "goroutine" | "threadcreate" => refusal(501, NO_GOROUTINES),
         "allocs" | "block" | "mutex" | "trace" => refusal(501, NO_RUNTIME),

@@ -1,6 +1,6 @@
 use super::*;
 
-fn ask(target: &str) -> Found {
+fn route(target: &str) -> Route {
     let (path, query) = target.split_once('?').unwrap_or((target, ""));
     let request = HttpRequest {
         method: "GET".into(),
@@ -14,16 +14,16 @@ fn ask(target: &str) -> Found {
 
 #[test]
 fn profiles_are_found_by_name() {
-    let cpu = |seconds| Wanted::Cpu(Duration::from_secs(seconds));
+    let cpu = |seconds| ProfileKind::Cpu(Duration::from_secs(seconds));
     for (target, wanted) in [
         ("profile", cpu(30)),
         ("profile?seconds=5", cpu(5)),
         ("profile?debug=1&seconds=-5", cpu(30)),
         ("profile?seconds=99999", cpu(3600)),
-        ("heap", Wanted::Heap),
-        ("heap?gc=1", Wanted::Heap),
+        ("heap", ProfileKind::Heap),
+        ("heap?gc=1", ProfileKind::Heap),
     ] {
-        let Found::Profile(found) = ask(target) else { panic!("{target} is a profile") };
+        let Route::Profile(found) = route(target) else { panic!("{target} is a profile") };
         assert_eq!(found, wanted, "{target}");
     }
 }
@@ -39,7 +39,7 @@ fn the_rest_is_answered_at_once() {
         ("trace?seconds=1", 501, "no Go runtime"),
         ("nothing", 404, "Unknown profile\n"),
     ] {
-        let Found::Response(response) = ask(target) else { panic!("{target} is answered") };
+        let Route::Response(response) = route(target) else { panic!("{target} is answered") };
         assert_eq!(response.status, status, "{target}");
         assert!(String::from_utf8_lossy(&response.body).contains(text), "{target}");
     }
@@ -47,8 +47,8 @@ fn the_rest_is_answered_at_once() {
 
 /// The names of functions are texts in the unpacked profile.
 #[test]
-fn whoever_works_is_seen() {
-    let profile = std::thread::spawn(|| make(Wanted::Cpu(Duration::from_secs(1))));
+fn a_busy_function_appears_in_the_cpu_profile() {
+    let profile = std::thread::spawn(|| make(ProfileKind::Cpu(Duration::from_secs(1))));
     let mut spins = 0_u64;
     while !profile.is_finished() {
         spins = busy(spins);

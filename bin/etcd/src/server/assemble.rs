@@ -19,8 +19,8 @@ use crate::{
         scraper::Scraper,
         secrets::Secrets,
         signals::Signals,
-        slow::Laps,
-        stages::{Backend, Signal, Stages},
+        slow::TurnTimer,
+        stages::{Backend, ResultSender, Stages},
     },
     metrics::Metrics,
     startup::{
@@ -29,8 +29,8 @@ use crate::{
         security::{self, Clients},
         settings,
     },
-    traces::Follower,
-    web::{self, Web},
+    traces::Tracer,
+    web,
 };
 use ::rpc::{Limits, ListenOptions};
 use ::server::Server;
@@ -51,7 +51,7 @@ pub(super) fn assemble(
     let text = |error: std::io::Error| error.to_string();
     let clock = Clock::start();
     discovery::prepare(&mut config)?;
-    let members = security::of_members(&config)?;
+    let members = security::for_peers(&config)?;
     let peer_sockets = peers::listen(&config, members.acceptor.as_ref())?;
     let budget = Budget::new(memory::for_clients(config.limits.client_memory_bytes));
     let limits = settings::limits(&config, connections_max, &budget);
@@ -64,13 +64,13 @@ pub(super) fn assemble(
 
     let (sender, results) = mpsc::channel();
     let waker = rpc.waker().map_err(text)?;
-    let signal = Signal::new(sender, waker.clone());
-    let readers = Readers::start(&signal).map_err(text)?;
-    let (tokens, means) = startup::tokens(&config)?;
-    let secrets = Secrets::start(&means, &signal).map_err(text)?;
-    let gateway = config.http.gateway.then(|| Gateway::start(&mut rpc, gateway_limits, &signal));
+    let to_main = ResultSender::new(sender, waker.clone());
+    let readers = Readers::start(&to_main).map_err(text)?;
+    let (tokens, secret_settings) = startup::tokens(&config)?;
+    let secrets = Secrets::start(&secret_settings, &to_main).map_err(text)?;
+    let gateway = config.http.gateway.then(|| Gateway::start(&mut rpc, gateway_limits, &to_main));
     let gateway = gateway.transpose().map_err(text)?;
-    let traces = Follower::start(&config, &budget, &signal).map_err(text)?;
+    let traces = Tracer::start(&config, &budget, &to_main).map_err(text)?;
     let log_writer = LogWriter::new(disk.clone(), opened.wal, config.member.snap_dir());
     let backend = Backend {
         committer: opened.committer,
@@ -78,35 +78,28 @@ pub(super) fn assemble(
         layout: settings::layout(&config),
         options: settings::bolt_options(&config),
     };
-    let stages = Stages::start(disk, log_writer, backend, &signal).map_err(text)?;
+    let stages = Stages::start(disk, log_writer, backend, &to_main).map_err(text)?;
 
     let (id, alone) = (opened.member_id, opened.log.conf_state.voters == [opened.member_id]);
-    let api = settings::of_api(&config, tokens, clock.unix_ms().saturating_sub(clock.now_ms()));
-    let settings = settings::of_server(&config, (id, opened.cluster_id), api, budget, rpc.fronts())?;
+    let api = settings::api_config(&config, tokens, clock.unix_ms().saturating_sub(clock.now_ms()));
+    let settings = settings::server_config(&config, (id, opened.cluster_id), api, budget, rpc.fronts())?;
     let server =
         Server::new(settings, opened.log, opened.state, clock.now_ms()).map_err(|e| e.to_string())?;
     let peers = Peers::start(&config, server.member(), &remotes, peer_sockets, members.dialer, waker)
         .map_err(text)?;
     notices::started(&config, id, alone);
-    web::listen_for_scrapes(&mut rpc, &config.listen, clients.scrapes.as_ref())?;
+    web::listen_for_metrics(&mut rpc, &config.listen, clients.scrapes.as_ref())?;
     let extensive = config.observe.extensive_metrics;
     let metrics = Arc::new(Metrics::new(id, &config.features.gates, extensive));
-    let scraper = Scraper::start(metrics.clone(), certificates, clock, signal.clone()).map_err(text)?;
-    let profiler = Profiler::new(signal);
+    let scraper = Scraper::start(metrics.clone(), certificates, clock, to_main.clone()).map_err(text)?;
+    let profiler = Profiler::new(to_main);
     let shell = Shell {
-        clients: shell::Clients {
-            rpc,
-            events: Vec::new(),
-            http: Vec::new(),
-            web: Web::new(),
-            gateway,
-            traces,
-        },
+        clients: shell::Clients::new(rpc, gateway, traces),
         peers,
         workers: Workers { stages, readers, secrets, scraper, profiler, results, deferred: VecDeque::new() },
-        laps: Laps::new(extensive.then(|| metrics.rounds.with(["state"]))),
+        timer: TurnTimer::new(extensive.then(|| metrics.rounds.with(["state"]))),
         metrics,
-        init: Init::of_environment(),
+        init: Init::from_environment(),
         signals,
         dropped_members,
         clock,
@@ -119,7 +112,7 @@ pub(super) fn assemble(
 fn listen(config: &Config, limits: Limits) -> Result<(rpc::Server, Clients), String> {
     let mut server = rpc::Server::new(api::table(), limits).map_err(|error| error.to_string())?;
     notices::listening(config);
-    let clients = security::of_clients(config)?;
+    let clients = security::for_clients(config)?;
     for listener in startup::client_listeners(&config.listen)? {
         let options = ListenOptions {
             protocols: listener.protocols,
@@ -150,7 +143,7 @@ fn open(config: &mut Config, dialer: &Dialer, disk: &Arc<dyn Disk>) -> Result<(O
     notices::opened(config, &opened);
     config.log_replacements();
     if opened.restarted && config.features.initial_corrupt_check {
-        startup::compare_with_others(&mut opened, dialer, config.timing.request_timeout())?;
+        startup::check_initial_hashes(&mut opened, dialer, config.timing.request_timeout())?;
     }
     Ok((opened, remotes))
 }

@@ -20,13 +20,13 @@ use crate::{
         scraper::Scraper,
         secrets::Secrets,
         signals::Signals,
-        slow::{self, Laps},
+        slow::{self, TurnTimer},
         stages::{Done, Stages},
     },
     metrics::Metrics,
     startup::force_new_cluster::DroppedMembers,
-    traces::Follower,
-    web::{Web, http::Later},
+    traces::Tracer,
+    web::{Web, http::Deferred},
 };
 use ::server::{Driver, Exit, JobResult, LeaderNotice, Output, PeerEvent, Phase, RaftOnly, Server};
 use call::{CallId, Event, HttpRequest, Origin, Outbox};
@@ -49,7 +49,7 @@ pub struct Shell {
     pub peers: Peers,
     pub workers: Workers,
     pub metrics: Arc<Metrics>,
-    pub laps: Laps,
+    pub timer: TurnTimer,
     pub init: Init,
     pub signals: Signals,
     /// Set from a forced start until its outcome is logged.
@@ -67,7 +67,13 @@ pub struct Clients {
     /// `None` if the JSON gateway is disabled.
     pub gateway: Option<Gateway>,
     /// `None` if calls are not traced.
-    pub traces: Option<Follower>,
+    pub traces: Option<Tracer>,
+}
+
+impl Clients {
+    pub fn new(rpc: rpc::Server, gateway: Option<Gateway>, traces: Option<Tracer>) -> Clients {
+        Clients { rpc, events: Vec::new(), http: Vec::new(), web: Web::new(), gateway, traces }
+    }
 }
 
 /// The threads that run blocking jobs, and their results.
@@ -100,7 +106,7 @@ impl Shell {
 
     pub fn end_turn(&mut self) {
         self.init.turn(self.clock.now_ms());
-        self.laps.round();
+        self.timer.round();
     }
 
     /// Waits for the queued disk jobs and stops the threads. If a signal caused the exit, raises it again, as etcd does.
@@ -113,7 +119,7 @@ impl Shell {
             gateway.stop(self.workers.deferred.drain(..).chain(self.workers.results.try_iter()), outbox);
             self.deliver(outbox);
         }
-        notices::leaving_peers(&self.config, || self.peers.stop());
+        notices::stopping_peers(&self.config, || self.peers.stop());
         self.workers.stages.stop();
         if let Some(traces) = self.clients.traces {
             traces.stop();
@@ -128,7 +134,7 @@ impl Shell {
 
     fn client_event(&mut self, event: Event, server: &mut Server) {
         if let Some(traces) = &mut self.clients.traces {
-            traces.heard(&event);
+            traces.record_event(&event);
         }
         let auth = server.member().state().auth().is_enabled();
         let event = match &mut self.clients.gateway {
@@ -160,14 +166,14 @@ impl Driver for Shell {
     fn client_events(&mut self, server: &mut Server) {
         let mut events = std::mem::take(&mut self.clients.events);
         let count = events.len();
-        self.laps.begin();
+        self.timer.begin();
         let mut remaining = events.drain(..);
         while let Some(event) = remaining.next() {
             prefetch_index(remaining.as_slice(), PREFETCH_DISTANCE);
             self.client_event(event, server);
         }
         drop(remaining);
-        self.laps.served(count);
+        self.timer.served(count);
         self.clients.events = events;
     }
 
@@ -183,14 +189,16 @@ impl Driver for Shell {
         }
         observe::peers(metrics, server.member(), &peers.totals(), peers.heartbeats.late);
         observe::gauges(metrics, server.member(), &clients.rpc, config);
-        observe::calls(metrics, server.api(), self.laps.slow_applies);
+        observe::calls(metrics, server.api(), self.timer.slow_applies);
         for (call, origin, request) in clients.http.drain(..) {
             let web = &mut clients.web;
             let later =
                 server.with_api(|api, cx| web.request((call, &origin), &request, config, metrics, api, cx));
             match (later, &mut clients.traces) {
-                (Some((Later::Scrape, headers)), _) => workers.scraper.scrape(call, headers),
-                (Some((Later::Profile(wanted), headers)), _) => workers.profiler.begin(call, wanted, headers),
+                (Some((Deferred::Scrape, headers)), _) => workers.scraper.scrape(call, headers),
+                (Some((Deferred::Profile(wanted), headers)), _) => {
+                    workers.profiler.begin(call, wanted, headers)
+                }
                 (Some((page, headers)), Some(traces)) => traces.page(call, page, headers, request),
                 _ => {}
             }
@@ -240,7 +248,7 @@ impl Driver for Shell {
             }
             _ => {}
         }
-        observe::notice(&self.metrics, &notice, self.laps.applying);
+        observe::notice(&self.metrics, &notice, self.timer.applying);
         notices::write(&notice, member, &self.config);
     }
 
@@ -253,7 +261,7 @@ impl Driver for Shell {
             failpoints::before_delivery(outbox);
         }
         if let Some(traces) = &mut self.clients.traces {
-            traces.said(outbox);
+            traces.record_responses(outbox);
         }
         if let Some(gateway) = &self.clients.gateway {
             gateway.deliver(outbox);
@@ -277,15 +285,15 @@ impl Driver for Shell {
     fn observe(&mut self, phase: Phase, server: &mut Server) {
         match phase {
             Phase::Ticked => server.with_api(|api, _| slow::calls(api, &self.clock, &self.config)),
-            Phase::BeforeApply => self.laps.begin(),
+            Phase::BeforeApply => self.timer.begin(),
             Phase::AfterApply { applied_entries, changed_keys } => {
-                self.laps.applied(server.member_mut(), &self.config, &self.metrics);
+                self.timer.applied(server.member_mut(), &self.config, &self.metrics);
                 if FAILPOINTS {
                     self.failpoints_after_apply(applied_entries, changed_keys, server);
                 }
             }
             Phase::Answered { calls } => {
-                self.laps.end(calls, server.member_mut());
+                self.timer.end(calls, server.member_mut());
                 server.with_api(|api, cx| self.clients.web.probed(api.take_probes(), &self.metrics, cx));
             }
         }

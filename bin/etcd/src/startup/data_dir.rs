@@ -168,18 +168,18 @@ mod tests {
     use std::path::PathBuf;
 
     /// A directory of this test alone, removed at its end.
-    struct Scratch(PathBuf);
+    struct TempDir(PathBuf);
 
-    impl Scratch {
-        fn new(name: &str) -> Scratch {
+    impl TempDir {
+        fn new(name: &str) -> TempDir {
             let path = std::env::temp_dir().join(format!("etcd-data-dir-{name}-{}", std::process::id()));
             _ = fs::remove_dir_all(&path);
             fs::create_dir(&path).expect("the temporary directory can be written");
-            Scratch(path)
+            TempDir(path)
         }
     }
 
-    impl Drop for Scratch {
+    impl Drop for TempDir {
         fn drop(&mut self) {
             _ = fs::remove_dir_all(&self.0);
         }
@@ -187,7 +187,7 @@ mod tests {
 
     #[test]
     fn a_directory_is_known_by_its_names() {
-        let scratch = Scratch::new("kinds");
+        let scratch = TempDir::new("kinds");
         let dir = scratch.0.join("data");
         assert_eq!(identify_data_dir(&dir), Ok(DirType::Empty));
         fs::create_dir_all(dir.join("fixtures")).expect("made");
@@ -204,7 +204,7 @@ mod tests {
 
     #[test]
     fn a_member_with_a_log_is_initialized() {
-        let scratch = Scratch::new("log");
+        let scratch = TempDir::new("log");
         let member = Member {
             name: "m".to_string(),
             data_dir: scratch.0.clone(),
@@ -221,7 +221,7 @@ mod tests {
 
     #[test]
     fn directories_are_made_private_and_probed() {
-        let scratch = Scratch::new("made");
+        let scratch = TempDir::new("made");
         let dir = scratch.0.join("ends in a space ").join("b");
         assert_eq!(prepare_directory(&dir), Ok(()));
         assert_eq!(fs::metadata(&dir).expect("made").permissions().mode() & 0o777, 0o700);
@@ -234,7 +234,7 @@ mod tests {
 
     #[test]
     fn a_log_that_cannot_be_written_is_named() {
-        let scratch = Scratch::new("unwritable");
+        let scratch = TempDir::new("unwritable");
         let wal_dir = scratch.0.join("wal");
         let member = Member {
             name: "m".into(),

@@ -16,17 +16,17 @@ use std::{
 /// Time between two looks at the lock.
 const PAUSE: Duration = Duration::from_millis(50);
 /// Somebody may want to know why nothing happens after this long.
-const SILENCE_MAX: Duration = Duration::from_secs(10);
+const LOG_AFTER: Duration = Duration::from_secs(10);
 
 /// Returns when nobody has the file open, or there is none.
 pub fn wait_for_database(path: &Path) {
-    let begun = Instant::now();
+    let started = Instant::now();
     let mut silent = true;
     while is_locked(path) {
-        if silent && begun.elapsed() >= SILENCE_MAX {
+        if silent && started.elapsed() >= LOG_AFTER {
             silent = false;
             log::info!(
-                path:% = path.display(), took:% = GoDuration::from(begun.elapsed());
+                path:% = path.display(), took:% = GoDuration::from(started.elapsed());
                 "db file is flocked by another process, or taking too long"
             );
         }

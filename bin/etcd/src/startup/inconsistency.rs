@@ -13,7 +13,7 @@ use std::time::Duration;
 ///
 /// # Errors
 /// etcd's words if one differs, or if the own hash cannot be computed.
-pub fn compare_with_others(opened: &mut Opened, dialer: &Dialer, timeout: Duration) -> Result<(), String> {
+pub fn check_initial_hashes(opened: &mut Opened, dialer: &Dialer, timeout: Duration) -> Result<(), String> {
     let failed = |error: String| {
         log::error!(error:% = error; "checkInitialHashKV failed");
         error

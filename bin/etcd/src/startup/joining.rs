@@ -25,7 +25,7 @@ pub struct Remote {
 
 /// A member of the flags and the ID it has in the running cluster.
 #[derive(Debug, PartialEq, Eq)]
-struct Known<'a> {
+struct MatchedMember<'a> {
     name: &'a str,
     urls: &'a [Url],
     id: u64,
@@ -47,11 +47,11 @@ pub(super) fn join(
         .inspect_err(|_| advise_on_members(config, &cluster))
         .map_err(|error| format!("error validating peerURLs {}: {error}", show(&cluster)))?;
     let member_id = known.iter().find(|member| member.name == name).map_or(0, |member| member.id);
-    if lost::was_at_work(&cluster, member_id) {
-        lost::say_what_to_do(&cluster, member_id);
+    if lost::has_published(&cluster, member_id) {
+        lost::log_replace_command(&cluster, member_id);
         return Err(format!("member {member_id:x} has been started before, and its data is gone"));
     }
-    let others: Vec<&Known<'_>> = known.iter().filter(|member| member.name != name).collect();
+    let others: Vec<&MatchedMember<'_>> = known.iter().filter(|member| member.name != name).collect();
     if !is_compatible(&others, dialer, config.cluster.release, config.timing.request_timeout()) {
         return Err("incompatible with current running cluster".to_owned());
     }
@@ -108,12 +108,12 @@ fn find_all<'a>(
     cluster: &Cluster,
     members: &'a InitialMembers,
     resolve: impl Fn(&Url) -> Result<Vec<SocketAddr>, String>,
-) -> Result<Vec<Known<'a>>, String> {
+) -> Result<Vec<MatchedMember<'a>>, String> {
     if cluster.members.len() != members.0.len() {
         return Err("member count is unequal".to_owned());
     }
-    let mut known: Vec<Known<'a>> =
-        members.0.iter().map(|(name, urls)| Known { name, urls, id: 0 }).collect();
+    let mut known: Vec<MatchedMember<'a>> =
+        members.0.iter().map(|(name, urls)| MatchedMember { name, urls, id: 0 }).collect();
     for running in &cluster.members {
         let mut last = String::new();
         let found = known.iter_mut().find(|known| match same(&running.peer_urls, known.urls, &resolve) {
@@ -170,7 +170,12 @@ fn show(cluster: &Cluster) -> String {
 }
 
 /// At least one of the others has a cluster version that this release can be in, and none that says one has another.
-fn is_compatible(others: &[&Known<'_>], dialer: &Dialer, release: Version, timeout: Duration) -> bool {
+fn is_compatible(
+    others: &[&MatchedMember<'_>],
+    dialer: &Dialer,
+    release: Version,
+    timeout: Duration,
+) -> bool {
     let versions: Vec<(u64, Versions)> =
         others.iter().filter_map(|member| Some((member.id, version_of(member, dialer, timeout)?))).collect();
     let downgrade = others.iter().find_map(|member| downgrade_by(member, dialer, timeout)).unwrap_or(false);
@@ -218,16 +223,16 @@ fn accepts(versions: &[(u64, Versions)], (lowest, highest): (Version, Version)) 
     fits
 }
 
-fn version_of(member: &Known<'_>, dialer: &Dialer, timeout: Duration) -> Option<Versions> {
-    let versions = ask(member, |url| bootstrap::version(url, dialer, timeout));
+fn version_of(member: &MatchedMember<'_>, dialer: &Dialer, timeout: Duration) -> Option<Versions> {
+    let versions = try_each_url(member, |url| bootstrap::version(url, dialer, timeout));
     if let Err(error) = &versions {
         log::warn!("remote-member-id":% = format!("{:x}", member.id), error:%; "failed to get version");
     }
     versions.ok()
 }
 
-fn downgrade_by(member: &Known<'_>, dialer: &Dialer, timeout: Duration) -> Option<bool> {
-    let enabled = ask(member, |url| bootstrap::downgrade_enabled(url, dialer, timeout));
+fn downgrade_by(member: &MatchedMember<'_>, dialer: &Dialer, timeout: Duration) -> Option<bool> {
+    let enabled = try_each_url(member, |url| bootstrap::downgrade_enabled(url, dialer, timeout));
     if let Err(error) = &enabled {
         log::warn!(
             "remote-member-id":% = format!("{:x}", member.id), error:%;
@@ -238,10 +243,13 @@ fn downgrade_by(member: &Known<'_>, dialer: &Dialer, timeout: Duration) -> Optio
 }
 
 /// Asks by each URL in turn; the last error if none answers.
-fn ask<T>(member: &Known<'_>, question: impl Fn(&str) -> Result<T, String>) -> Result<T, String> {
+fn try_each_url<T>(
+    member: &MatchedMember<'_>,
+    request: impl Fn(&str) -> Result<T, String>,
+) -> Result<T, String> {
     let mut last = String::new();
     for url in member.urls {
-        match question(url.as_str()) {
+        match request(url.as_str()) {
             Ok(answer) => return Ok(answer),
             Err(error) => {
                 log::warn!(
@@ -269,7 +277,7 @@ mod tests {
         Cluster { id: 0xc, members: members.collect() }
     }
 
-    fn nobody(_: &Url) -> Result<Vec<SocketAddr>, String> {
+    fn no_dns(_: &Url) -> Result<Vec<SocketAddr>, String> {
         Err("no such host".to_owned())
     }
 
@@ -279,7 +287,7 @@ mod tests {
             cluster(&[(3, &["http://127.0.0.1:3"]), (4, &["http://127.0.0.1:41", "http://127.0.0.1:40"])]);
         let flags = "a=http://127.0.0.1:40,a=http://127.0.0.1:41,b=http://127.0.0.1:3";
         let flags = InitialMembers::parse(flags).expect("valid");
-        let found = find_all(&running, &flags, nobody).expect("all are there");
+        let found = find_all(&running, &flags, no_dns).expect("all are there");
         assert_eq!(found.iter().map(|k| (k.name, k.id)).collect::<Vec<_>>(), [("a", 4), ("b", 3)]);
     }
 
@@ -287,7 +295,7 @@ mod tests {
     fn a_running_member_that_the_flags_do_not_know_is_named() {
         let running = cluster(&[(0x1f, &["http://127.0.0.1:3"]), (0x2f, &["http://there:4"])]);
         let outcome = |flags: &str| {
-            find_all(&running, &InitialMembers::parse(flags).expect("valid"), nobody).expect_err("refused")
+            find_all(&running, &InitialMembers::parse(flags).expect("valid"), no_dns).expect_err("refused")
         };
         assert_eq!(outcome("a=http://127.0.0.1:3"), "member count is unequal");
         assert_eq!(
@@ -309,7 +317,7 @@ mod tests {
         running.members[1].name.clear();
         let flag = initial_cluster(&running, Some((3, "m1")));
         assert_eq!(flag, "1=http://a:1,1=http://a:2,2=http://b:1,m1=http://c:1");
-        assert!(find_all(&running, &InitialMembers::parse(&flag).expect("valid"), nobody).is_ok());
+        assert!(find_all(&running, &InitialMembers::parse(&flag).expect("valid"), no_dns).is_ok());
     }
 
     #[test]

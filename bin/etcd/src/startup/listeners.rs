@@ -30,7 +30,7 @@ impl Listener {
     }
 
     /// etcd's text for a port that cannot be bound.
-    pub fn cannot_bind(&self, error: &std::io::Error) -> String {
+    pub fn bind_error(&self, error: &std::io::Error) -> String {
         let (network, error) = (self.address.network(), notation::os_error(error));
         format!("listen {network} {}: bind: {error}", self.address)
     }
@@ -50,7 +50,7 @@ impl Listener {
 /// # Errors
 /// In etcd's words.
 pub fn bind(server: &mut Server, listener: &Listener, options: ListenOptions) -> Result<(), String> {
-    server.listen(&listener.address, options).map(drop).map_err(|error| listener.cannot_bind(&error))
+    server.listen(&listener.address, options).map(drop).map_err(|error| listener.bind_error(&error))
 }
 
 /// Sockets for other members. The errors are those of etcd's start.
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn a_port_that_is_none_is_named() {
+    fn an_invalid_port_is_named() {
         let listen = listen("http://127.0.0.1:70000", "", "");
         assert_eq!(peer_listeners(&listen), Err("listen tcp: address 70000: invalid port".into()));
     }

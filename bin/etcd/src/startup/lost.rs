@@ -4,12 +4,12 @@
 use peer::bootstrap::Cluster;
 
 /// Whether a running cluster has known this member at work.
-pub(super) fn was_at_work(cluster: &Cluster, id: u64) -> bool {
+pub(super) fn has_published(cluster: &Cluster, id: u64) -> bool {
     cluster.members.iter().any(|member| member.id == id && !member.client_urls.is_empty())
 }
 
 /// Says in one line what to run.
-pub(super) fn say_what_to_do(cluster: &Cluster, id: u64) {
+pub(super) fn log_replace_command(cluster: &Cluster, id: u64) {
     let endpoints =
         cluster.members.iter().filter(|member| member.id != id).flat_map(|member| &member.client_urls);
     let endpoints: Vec<&str> = endpoints.map(String::as_str).collect();
@@ -28,13 +28,13 @@ mod tests {
     use peer::bootstrap::Member;
 
     #[test]
-    fn who_has_published_himself_was_at_work() {
+    fn a_member_with_client_urls_has_published() {
         let listed = |id, client_urls: &[&str]| {
             let client_urls = client_urls.iter().map(|url| (*url).to_owned()).collect();
             Cluster { id: 1, members: vec![Member { id, client_urls, ..Member::default() }] }
         };
-        assert!(was_at_work(&listed(7, &["http://a:1"]), 7));
-        assert!(!was_at_work(&listed(7, &[]), 7), "it has not started yet");
-        assert!(!was_at_work(&listed(8, &["http://a:1"]), 7));
+        assert!(has_published(&listed(7, &["http://a:1"]), 7));
+        assert!(!has_published(&listed(7, &[]), 7), "it has not started yet");
+        assert!(!has_published(&listed(8, &["http://a:1"]), 7));
     }
 }

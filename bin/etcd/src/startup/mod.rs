@@ -2,24 +2,24 @@
 //! which addresses to listen on, and how a member without data begins.
 //! Opens no data file.
 
-mod beginning;
+mod bootstrap;
 mod data_dir;
 pub mod discovery;
 pub mod force_new_cluster;
-mod founding;
 mod in_use;
 mod inconsistency;
 mod joining;
 mod listeners;
 mod lost;
+mod new_cluster;
 pub mod security;
 pub mod settings;
 mod tokens;
 
-pub use beginning::{Start, begin};
+pub use bootstrap::{Start, begin};
 pub use data_dir::{DirType, identify_data_dir, is_initialized, prepare_directories, prepare_directory};
 pub use in_use::wait_for_database;
-pub use inconsistency::compare_with_others;
+pub use inconsistency::check_initial_hashes;
 pub use joining::Remote;
 pub use listeners::{Listener, bind, client_listeners, metrics_listeners, peer_listeners};
 pub use tokens::tokens;

@@ -1,7 +1,7 @@
 //! From the settings of TLS to what connections are met with: files are read, certificates made where they are asked for.
 //! Binds nothing.
 
-use crate::config::{Config, Side};
+use crate::config::{Config, TlsConfig};
 use notation::{Scheme, Url};
 use peer::Dialer;
 use std::sync::Arc;
@@ -26,9 +26,9 @@ pub struct Clients {
 
 /// # Errors
 /// In etcd's words: a file cannot be used.
-pub fn of_members(config: &Config) -> Result<Members, String> {
+pub fn for_peers(config: &Config) -> Result<Members, String> {
     let urls = &config.listen.peer_urls;
-    let settings = in_force(config, &config.security.members, "peer", urls.iter())?;
+    let settings = effective_settings(config, &config.security.members, "peer", urls.iter())?;
     if let Some(pair) = &settings.certificate {
         let suites = settings.cipher_suites.as_slice();
         log::info!("tls-info" = info(&settings), "cipher-suites":serde = suites; "starting with peer TLS");
@@ -62,9 +62,9 @@ pub fn of_members(config: &Config) -> Result<Members, String> {
 
 /// # Errors
 /// In etcd's words: a file cannot be used.
-pub fn of_clients(config: &Config) -> Result<Clients, String> {
+pub fn for_clients(config: &Config) -> Result<Clients, String> {
     let urls = || config.listen.client_urls.iter().chain(&config.listen.client_http_urls);
-    let settings = in_force(config, &config.security.clients, "client", urls())?;
+    let settings = effective_settings(config, &config.security.clients, "client", urls())?;
     if settings.certificate.is_some() {
         log_ignored(
             urls().filter(|url| !url.scheme().is_tls()),
@@ -100,7 +100,7 @@ pub fn of_clients(config: &Config) -> Result<Clients, String> {
         acceptor: load(used(Box::new(urls())), settings.clone())?,
         scrapes: load(
             used(Box::new(config.listen.metrics_urls.iter())),
-            Settings { check_origin: config.security.check_scrapes, ..settings.clone() },
+            Settings { check_origin: config.security.verify_metrics_client_san, ..settings.clone() },
         )?,
     })
 }
@@ -112,9 +112,9 @@ pub fn expiry_monitor(members: &Members, clients: &Clients) -> ExpiryMonitor {
 }
 
 /// What was configured, or a certificate that is made for the hosts of the URLs.
-fn in_force<'a>(
+fn effective_settings<'a>(
     config: &Config,
-    side: &Side,
+    side: &TlsConfig,
     name: &str,
     urls: impl Iterator<Item = &'a Url>,
 ) -> Result<Settings, String> {

@@ -40,7 +40,7 @@ const ENTRY_KEYS_MAX: usize = 5000;
 const BACKLOG_BYTES_MAX: usize = 512 << 10;
 
 /// More threads for sockets than this find nothing to do: the state's owner is busy first.
-const FRONT_THREADS_MAX: usize = 8;
+const WORKER_THREADS_MAX: usize = 8;
 
 /// Output buffered for one connection before reading from it pauses.
 const OUTPUT_BYTES_MAX: usize = 1 << 20;
@@ -91,7 +91,7 @@ pub fn open(
     Ok((opened, remotes))
 }
 
-pub fn of_server(
+pub fn server_config(
     config: &Config,
     (member_id, cluster_id): (u64, u64),
     api: api::Config,
@@ -100,7 +100,7 @@ pub fn of_server(
 ) -> Result<::server::Config, String> {
     let positive_ms = |interval: Duration| Some(interval.as_millis() as u64).filter(|ms| *ms > 0);
     Ok(::server::Config {
-        member: of_member(config, member_id, cluster_id, budget.limit()),
+        member: member_settings(config, member_id, cluster_id, budget.limit()),
         raft: NodeConfig {
             id: member_id,
             election_ticks: config.timing.election_ticks as usize,
@@ -160,13 +160,13 @@ fn front_threads(given: u64) -> usize {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     match (given, cores) {
         (0, 0..=2) => 0,
-        (0, _) => (cores / 4).clamp(1, FRONT_THREADS_MAX),
-        _ => usize::try_from(given).map_or(FRONT_THREADS_MAX, |given| given.min(FRONT_THREADS_MAX)),
+        (0, _) => (cores / 4).clamp(1, WORKER_THREADS_MAX),
+        _ => usize::try_from(given).map_or(WORKER_THREADS_MAX, |given| given.min(WORKER_THREADS_MAX)),
     }
 }
 
 /// `log_bytes_max`: what the log and its proposals may take of the memory; as much as all that waits for clients.
-fn of_member(config: &Config, member_id: u64, cluster_id: u64, log_bytes_max: usize) -> Settings {
+fn member_settings(config: &Config, member_id: u64, cluster_id: u64, log_bytes_max: usize) -> Settings {
     Settings {
         member_id,
         cluster_id,
@@ -196,7 +196,7 @@ fn of_member(config: &Config, member_id: u64, cluster_id: u64, log_bytes_max: us
 }
 
 /// `unix_origin_ms`: the wall clock when the loop's showed 0.
-pub fn of_api(config: &Config, tokens: Kind, unix_origin_ms: u64) -> api::Config {
+pub fn api_config(config: &Config, tokens: Kind, unix_origin_ms: u64) -> api::Config {
     api::Config {
         tokens,
         unix_origin_ms,

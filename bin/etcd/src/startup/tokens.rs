@@ -2,7 +2,7 @@
 
 use crate::{
     config::Config,
-    host::{jwt::Keys, secrets::Means},
+    host::{jwt::Keys, secrets::SecretSettings},
 };
 use api::auth::tokens::Kind;
 use std::{collections::BTreeMap, sync::Arc};
@@ -17,12 +17,12 @@ const BCRYPT_COST_DEFAULT: u32 = 10;
 ///
 /// # Errors
 /// In etcd's words: an option is wrong, or a key cannot be used.
-pub fn tokens(config: &Config) -> Result<(Kind, Means), String> {
+pub fn tokens(config: &Config) -> Result<(Kind, SecretSettings), String> {
     let bcrypt_cost = bcrypt_cost(config.auth.bcrypt_cost);
     let (kind, keys) = kind(config).inspect_err(|error| {
         log::warn!(error = error.as_str(); "failed to create token provider");
     })?;
-    Ok((kind, Means { bcrypt_cost, keys }))
+    Ok((kind, SecretSettings { bcrypt_cost, keys }))
 }
 
 fn bcrypt_cost(given: u64) -> u32 {
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cost_that_cannot_be_is_replaced() {
+    fn an_invalid_cost_is_replaced() {
         assert_eq!([4, 31, 3, 32].map(bcrypt_cost), [4, 31, 10, 10]);
     }
 }

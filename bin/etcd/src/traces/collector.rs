@@ -19,7 +19,7 @@ use tonic_prost::ProstCodec;
 
 const EXPORT: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
 /// For one batch.
-const PATIENCE: Duration = Duration::from_secs(10);
+const EXPORT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// One batch may wait while another is on its way.
 #[derive(Debug)]
@@ -38,7 +38,7 @@ impl Collector {
         }
         let endpoint =
             Endpoint::from_shared(format!("http://{}", tracing.address)).map_err(io::Error::other)?;
-        let endpoint = endpoint.connect_timeout(PATIENCE).timeout(PATIENCE);
+        let endpoint = endpoint.connect_timeout(EXPORT_TIMEOUT).timeout(EXPORT_TIMEOUT);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let thread = thread::Builder::new().name("collector".into()).spawn(move || {
             runtime

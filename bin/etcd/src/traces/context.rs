@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_parent_counts_as_none() {
+    fn an_invalid_traceparent_is_ignored() {
         for text in [
             "".to_owned(),
             format!("00-{TRACE}-00f067aa0ba902b7"),

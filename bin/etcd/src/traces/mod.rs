@@ -14,8 +14,8 @@ mod thread;
 
 use crate::{
     config::Config,
-    host::stages::Signal,
-    web::http::{Headers, Later},
+    host::stages::ResultSender,
+    web::http::{Deferred, Headers},
 };
 use call::{Budget, CallId, Charge, Event, HttpRequest, Metadata, Outbox, Status, Word, code};
 use context::{Context, Sampler};
@@ -29,42 +29,42 @@ use std::{
 };
 
 /// Calls followed at the same time.
-const FOLLOWED_MAX: usize = 16_384;
+const TRACED_MAX: usize = 16_384;
 /// News that may wait for the thread; beyond that, only ends are told.
-const WAITING_MAX: usize = 4096;
+const PENDING_MAX: usize = 4096;
 /// Turns' news on their way to the thread.
 const TURNS_MAX: usize = 64;
 /// Answers up to this length are told whole.
-const SHORT_ANSWER_BYTES: usize = 64;
+const SHORT_RESPONSE_BYTES: usize = 64;
 
 /// Something about one call.
 #[derive(Debug)]
-struct News {
+struct TraceEvent {
     id: CallId,
     at: SystemTime,
-    what: What,
+    kind: EventKind,
 }
 
 #[derive(Debug)]
-enum What {
-    Begun(Box<Begun>),
+enum EventKind {
+    Started(Box<Started>),
     /// A further message of the client.
-    Asked(Message),
+    Received(Message),
     /// A message of a streaming response, so long.
     Sent(usize),
     /// With the answer, if it is short.
-    Answered {
+    Responded {
         bytes: usize,
-        answer: Vec<u8>,
+        response: Vec<u8>,
     },
     /// After messages, or with an error.
     Ended(Option<Box<Status>>),
     /// Somebody wants to see a page.
-    Page(Later, Headers, Box<HttpRequest>),
+    Page(Deferred, Headers, Box<HttpRequest>),
 }
 
 #[derive(Debug)]
-struct Begun {
+struct Started {
     path: &'static str,
     peer: Option<SocketAddr>,
     timeout: Option<Duration>,
@@ -82,32 +82,32 @@ struct Message {
 
 /// The loop's side.
 #[derive(Debug)]
-pub struct Follower {
+pub struct Tracer {
     methods: Vec<call::Method>,
     /// Follow all calls, for the pages.
     all: bool,
     sampler: Option<Sampler>,
-    followed: FxHashSet<CallId>,
-    waiting: Vec<News>,
-    told: SyncSender<Vec<News>>,
+    traced: FxHashSet<CallId>,
+    pending: Vec<TraceEvent>,
+    sender: SyncSender<Vec<TraceEvent>>,
     thread: JoinHandle<()>,
     budget: Budget,
 }
 
-impl Follower {
+impl Tracer {
     /// `None` if nobody looks.
-    pub fn start(config: &Config, budget: &Budget, signal: &Signal) -> io::Result<Option<Follower>> {
+    pub fn start(config: &Config, budget: &Budget, to_main: &ResultSender) -> io::Result<Option<Tracer>> {
         if config.tracing.is_none() && !config.http.requests {
             return Ok(None);
         }
-        let (told, thread) = thread::start(config, signal, TURNS_MAX)?;
-        Ok(Some(Follower {
+        let (sender, thread) = thread::start(config, to_main, TURNS_MAX)?;
+        Ok(Some(Tracer {
             methods: api::table(),
             all: config.http.requests,
             sampler: config.tracing.as_ref().map(|tracing| Sampler::new(tracing.samples_per_million)),
-            followed: FxHashSet::default(),
-            waiting: Vec::new(),
-            told,
+            traced: FxHashSet::default(),
+            pending: Vec::new(),
+            sender,
             thread,
             budget: budget.clone(),
         }))
@@ -115,29 +115,29 @@ impl Follower {
 
     /// Waits until what there is has left, or the collector has had its time.
     pub fn stop(self) {
-        let _ = self.told.send(self.waiting);
-        drop(self.told);
+        let _ = self.sender.send(self.pending);
+        drop(self.sender);
         let _ = self.thread.join();
     }
 
     /// What the network has heard.
-    pub fn heard(&mut self, event: &Event) {
+    pub fn record_event(&mut self, event: &Event) {
         match event {
-            Event::Call { id, method, metadata, body } => self.begun(*id, *method, metadata, Some(body)),
-            Event::Open { id, method, metadata } => self.begun(*id, *method, metadata, None),
-            Event::Message { id, body } if self.followed.contains(id) && self.has_room() => {
-                let message = self.hold(body);
-                self.tell(*id, What::Asked(message));
+            Event::Call { id, method, metadata, body } => self.started(*id, *method, metadata, Some(body)),
+            Event::Open { id, method, metadata } => self.started(*id, *method, metadata, None),
+            Event::Message { id, body } if self.traced.contains(id) && self.has_room() => {
+                let message = self.retain_message(body);
+                self.push(*id, EventKind::Received(message));
             }
-            Event::Gone { id } if self.followed.remove(id) => {
+            Event::Gone { id } if self.traced.remove(id) => {
                 let cancelled = Status { code: code::CANCELLED, message: "context canceled".to_owned() };
-                self.tell(*id, What::Ended(Some(Box::new(cancelled))));
+                self.push(*id, EventKind::Ended(Some(Box::new(cancelled))));
             }
             _ => {}
         }
     }
 
-    fn begun(&mut self, id: CallId, method: usize, metadata: &Metadata, body: Option<&bytes::Bytes>) {
+    fn started(&mut self, id: CallId, method: usize, metadata: &Metadata, body: Option<&bytes::Bytes>) {
         if !self.has_room() {
             return;
         }
@@ -145,63 +145,66 @@ impl Follower {
         if context.is_none() && !self.all {
             return;
         }
-        self.followed.insert(id);
-        let request = body.map(|body| self.hold(body));
+        self.traced.insert(id);
+        let request = body.map(|body| self.retain_message(body));
         let path = self.methods[method].path;
-        let begun = Begun { path, peer: metadata.peer, timeout: metadata.timeout, context, request };
-        self.tell(id, What::Begun(Box::new(begun)));
+        let started = Started { path, peer: metadata.peer, timeout: metadata.timeout, context, request };
+        self.push(id, EventKind::Started(Box::new(started)));
     }
 
     fn has_room(&self) -> bool {
-        self.waiting.len() < WAITING_MAX && self.followed.len() < FOLLOWED_MAX
+        self.pending.len() < PENDING_MAX && self.traced.len() < TRACED_MAX
     }
 
-    fn hold(&self, body: &bytes::Bytes) -> Message {
+    fn retain_message(&self, body: &bytes::Bytes) -> Message {
         let charge = self.budget.try_charge(body.len());
         Message { bytes: body.len(), body: charge.map(|charge| (body.clone(), charge)) }
     }
 
-    fn tell(&mut self, id: CallId, what: What) {
-        self.waiting.push(News { id, at: SystemTime::now(), what });
+    fn push(&mut self, id: CallId, kind: EventKind) {
+        self.pending.push(TraceEvent { id, at: SystemTime::now(), kind });
     }
 
     /// Somebody wants to see a page: the thread answers.
-    pub fn page(&mut self, id: CallId, page: Later, headers: Headers, request: HttpRequest) {
-        self.tell(id, What::Page(page, headers, Box::new(request)));
+    pub fn page(&mut self, id: CallId, page: Deferred, headers: Headers, request: HttpRequest) {
+        self.push(id, EventKind::Page(page, headers, Box::new(request)));
     }
 
     /// The turn is over, and this is said to clients.
-    pub fn said(&mut self, outbox: &mut Outbox) {
+    pub fn record_responses(&mut self, outbox: &mut Outbox) {
         for batch in outbox.batches_mut() {
-            if self.followed.is_empty() {
+            if self.traced.is_empty() {
                 break;
             }
             batch.each(|id, word, message| {
-                let what = match word {
-                    _ if !self.followed.contains(&id) => return,
-                    Word::Piece { len, remaining: 0 } => What::Answered { bytes: *len, answer: Vec::new() },
-                    Word::Message { len } | Word::Piece { len, .. } if self.waiting.len() < WAITING_MAX => {
-                        What::Sent(*len)
+                let kind = match word {
+                    _ if !self.traced.contains(&id) => return,
+                    Word::Piece { len, remaining: 0 } => {
+                        EventKind::Responded { bytes: *len, response: Vec::new() }
+                    }
+                    Word::Message { len } | Word::Piece { len, .. } if self.pending.len() < PENDING_MAX => {
+                        EventKind::Sent(*len)
                     }
                     Word::Reply { len } => {
-                        let answer = if *len <= SHORT_ANSWER_BYTES { message.to_vec() } else { Vec::new() };
-                        What::Answered { bytes: *len, answer }
+                        let response =
+                            if *len <= SHORT_RESPONSE_BYTES { message.to_vec() } else { Vec::new() };
+                        EventKind::Responded { bytes: *len, response }
                     }
-                    Word::Finish => What::Ended(None),
-                    Word::Fail(status) => What::Ended(Some(status.clone())),
+                    Word::Finish => EventKind::Ended(None),
+                    Word::Fail(status) => EventKind::Ended(Some(status.clone())),
                     _ => return,
                 };
-                if !matches!(what, What::Sent(_)) {
-                    self.followed.remove(&id);
+                if !matches!(kind, EventKind::Sent(_)) {
+                    self.traced.remove(&id);
                 }
-                self.waiting.push(News { id, at: SystemTime::now(), what });
+                self.pending.push(TraceEvent { id, at: SystemTime::now(), kind });
             });
         }
-        if self.waiting.is_empty() {
+        if self.pending.is_empty() {
             return;
         }
-        if let Err(TrySendError::Full(news)) = self.told.try_send(mem::take(&mut self.waiting)) {
-            self.waiting = news;
+        if let Err(TrySendError::Full(events)) = self.sender.try_send(mem::take(&mut self.pending)) {
+            self.pending = events;
         }
     }
 }

@@ -17,12 +17,12 @@ pub struct Operation {
     /// It goes through the log.
     pub proposes: bool,
     /// Until its call ends, and not until the next answer.
-    pub lasts: bool,
+    pub ends_with_call: bool,
 }
 
 /// `None` for calls that have no span of their own, and for messages that are none.
 pub fn of(path: &str, body: &[u8]) -> Option<Operation> {
-    let read = |name, attributes| Operation { name, attributes, proposes: false, lasts: false };
+    let read = |name, attributes| Operation { name, attributes, proposes: false, ends_with_call: false };
     let write = |name, attributes| Operation { proposes: true, ..read(name, attributes) };
     Some(match path {
         "/etcdserverpb.KV/Range" => {
@@ -71,7 +71,7 @@ pub fn of(path: &str, body: &[u8]) -> Option<Operation> {
                     KeyValue::new("prev_kv", request.prev_kv),
                     KeyValue::new("fragment", request.fragment),
                 ];
-                Operation { lasts: true, ..read("watch", attributes) }
+                Operation { ends_with_call: true, ..read("watch", attributes) }
             }
             _ => return None,
         },

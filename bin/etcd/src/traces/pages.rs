@@ -3,8 +3,8 @@
 //!
 //! It never shows a value, a password or a token: requests read as in the log.
 
-use super::{Message, What};
-use crate::{host::requests, logging::time_text, web::http::Later};
+use super::{EventKind, Message};
+use crate::{host::requests, logging::time_text, web::http::Deferred};
 use call::CallId;
 use notation::path::query_values;
 use rustc_hash::FxHashMap;
@@ -16,9 +16,9 @@ use std::{
 };
 
 /// Calls that took at least so long are kept apart, in milliseconds.
-const STEPS_MS: [u64; 8] = [0, 50, 100, 200, 500, 1000, 10_000, 100_000];
+const BUCKETS_MS: [u64; 8] = [0, 50, 100, 200, 500, 1000, 10_000, 100_000];
 /// The number of the calls that have failed, behind those.
-const FAILED: usize = STEPS_MS.len();
+const FAILED: usize = BUCKETS_MS.len();
 const KEPT: usize = 10;
 const EVENTS_MAX: usize = 10;
 /// Longer requests are not looked into, and longer texts are cut.
@@ -28,7 +28,7 @@ const TEXT_CHARS_MAX: usize = 200;
 #[derive(Debug)]
 struct Call {
     path: &'static str,
-    begun: SystemTime,
+    started: SystemTime,
     took: Duration,
     events: Vec<(SystemTime, String)>,
     /// Events beyond those.
@@ -68,14 +68,15 @@ impl Pages {
         Pages { since: SystemTime::now(), active: FxHashMap::default(), services: BTreeMap::new() }
     }
 
-    pub fn hear(&mut self, id: CallId, at: SystemTime, what: &What) {
-        if let What::Begun(begun) = what {
-            let path = begun.path;
-            let mut call = Call { path, begun: at, took: Duration::ZERO, events: Vec::new(), more: 0 };
-            let peer = begun.peer.map_or_else(|| "-".to_owned(), |peer| peer.to_string());
-            let deadline = begun.timeout.map_or_else(|| "none".to_owned(), |timeout| format!("{timeout:?}"));
+    pub fn record(&mut self, id: CallId, at: SystemTime, kind: &EventKind) {
+        if let EventKind::Started(started) = kind {
+            let path = started.path;
+            let mut call = Call { path, started: at, took: Duration::ZERO, events: Vec::new(), more: 0 };
+            let peer = started.peer.map_or_else(|| "-".to_owned(), |peer| peer.to_string());
+            let deadline =
+                started.timeout.map_or_else(|| "none".to_owned(), |timeout| format!("{timeout:?}"));
             call.event(at, format!("RPC: from {peer} deadline:{deadline}"));
-            if let Some(request) = &begun.request {
+            if let Some(request) = &started.request {
                 call.event(at, received(path, request));
             }
             self.services.entry(service(path)).or_default().active += 1;
@@ -83,30 +84,30 @@ impl Pages {
             return;
         }
         let Some(call) = self.active.get_mut(&id) else { return };
-        match what {
-            What::Asked(message) => call.event(at, received(call.path, message)),
-            What::Sent(bytes) => call.event(at, format!("sent: {bytes} bytes")),
-            What::Answered { bytes, .. } => {
+        match kind {
+            EventKind::Received(message) => call.event(at, received(call.path, message)),
+            EventKind::Sent(bytes) => call.event(at, format!("sent: {bytes} bytes")),
+            EventKind::Responded { bytes, .. } => {
                 call.event(at, format!("OK, sent: {bytes} bytes"));
                 self.ended(id, at, false);
             }
-            What::Ended(None) => self.ended(id, at, false),
-            What::Ended(Some(status)) => {
+            EventKind::Ended(None) => self.ended(id, at, false),
+            EventKind::Ended(Some(status)) => {
                 call.event(at, format!("code {}: {}", status.code, status.message));
                 self.ended(id, at, true);
             }
-            What::Begun(_) | What::Page(..) => {}
+            EventKind::Started(_) | EventKind::Page(..) => {}
         }
     }
 
     fn ended(&mut self, id: CallId, at: SystemTime, failed: bool) {
         let Some(mut call) = self.active.remove(&id) else { return };
-        call.took = at.duration_since(call.begun).unwrap_or_default();
+        call.took = at.duration_since(call.started).unwrap_or_default();
         let service = self.services.entry(service(call.path)).or_default();
         service.active -= 1;
         let call = Arc::new(call);
         for (number, kept) in service.kept.iter_mut().enumerate() {
-            let belongs = match STEPS_MS.get(number) {
+            let belongs = match BUCKETS_MS.get(number) {
                 Some(step) => call.took >= Duration::from_millis(*step),
                 None => failed,
             };
@@ -118,9 +119,9 @@ impl Pages {
     }
 
     /// `query`: which service (`fam`), which of its calls (`b`: −1 for those under way), and whether with their events (`exp`).
-    pub fn render(&self, page: Later, query: &str, now: SystemTime) -> String {
-        let title = if matches!(page, Later::Events) { "/debug/events" } else { "/debug/requests" };
-        let body = if matches!(page, Later::Events) { self.events() } else { self.requests(query, now) };
+    pub fn render(&self, page: Deferred, query: &str, now: SystemTime) -> String {
+        let title = if matches!(page, Deferred::Events) { "/debug/events" } else { "/debug/requests" };
+        let body = if matches!(page, Deferred::Events) { self.events() } else { self.requests(query, now) };
         format!(
             "<html>\n<head><title>{title}</title></head>\n<body>\n<h1>{title}</h1>\n{body}</body>\n</html>\n"
         )
@@ -136,7 +137,7 @@ impl Pages {
             };
             let active = link(-1, service.active, &format!("{} active", service.active));
             let kept = service.kept.iter().enumerate().map(|(number, kept)| {
-                let step = STEPS_MS.get(number).map(|ms| format!("≥{}s", *ms as f64 / 1e3));
+                let step = BUCKETS_MS.get(number).map(|ms| format!("≥{}s", *ms as f64 / 1e3));
                 link(number as i32, kept.len(), step.as_deref().unwrap_or("errors"))
             });
             let kept: String = kept.collect();
@@ -154,9 +155,9 @@ impl Pages {
             if number == -1 {
                 let mut calls: Vec<&Call> =
                     self.active.values().filter(|call| service(call.path) == *name).collect();
-                calls.sort_by_key(|call| std::cmp::Reverse(call.begun));
+                calls.sort_by_key(|call| std::cmp::Reverse(call.started));
                 for call in calls.into_iter().take(KEPT) {
-                    let took = now.duration_since(call.begun).unwrap_or_default();
+                    let took = now.duration_since(call.started).unwrap_or_default();
                     row(&mut out, call, took, expanded);
                 }
             } else if let Some(kept) = service_kept.kept.get(number as usize) {
@@ -184,13 +185,13 @@ fn row(out: &mut String, call: &Call, took: Duration, expanded: bool) {
     let _ = writeln!(
         out,
         "<tr class=\"first\"><td>{}</td><td>{:.6}</td><td>{}</td></tr>",
-        time(call.begun),
+        time(call.started),
         took.as_secs_f64(),
         call.path
     );
     for (at, text) in call.events.iter().filter(|_| expanded) {
         let text = text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
-        let since = at.duration_since(call.begun).unwrap_or_default().as_secs_f64();
+        let since = at.duration_since(call.started).unwrap_or_default().as_secs_f64();
         let _ = writeln!(out, "<tr><td>{}</td><td>{since:.6}</td><td>... {text}</td></tr>", time(*at));
     }
     if expanded && call.more > 0 {
@@ -204,7 +205,7 @@ fn time(at: SystemTime) -> String {
 
 fn received(path: &str, message: &Message) -> String {
     let body = message.body.as_ref().filter(|_| message.bytes <= READ_BYTES_MAX);
-    match body.and_then(|(body, _)| requests::of_call(path, body)) {
+    match body.and_then(|(body, _)| requests::format_call(path, body)) {
         Some(text) => format!("recv: {text}"),
         None => format!("recv: {} bytes", message.bytes),
     }

@@ -3,7 +3,7 @@
 //! Names, attributes, kinds and scopes are those of etcd 3.7.4.
 
 use super::{
-    Begun, What,
+    EventKind, Started,
     context::{Context, Ids},
     messages::{
         Event, KIND_INTERNAL, KIND_SERVER, KeyValue, STATUS_ERROR, Scope, ScopeSpans, Span,
@@ -21,14 +21,14 @@ use std::{
 };
 
 /// Spans that wait for the collector; more are dropped.
-const WAITING_MAX: usize = 2048;
+const PENDING_MAX: usize = 2048;
 /// Spans within one call, at a time.
-const WITHIN_MAX: usize = 256;
+const CHILDREN_MAX: usize = 256;
 
 /// Flags of a span: it is exported; it is known whether its parent is elsewhere; it is (etcd says so of every call).
 const EXPORTED: u32 = 0x001;
 const PARENT_KNOWN: u32 = 0x100;
-const PARENT_ELSEWHERE: u32 = 0x200;
+const PARENT_REMOTE: u32 = 0x200;
 
 /// The codes for which OpenTelemetry marks a server's span as failed.
 const SERVER_FAULTS: [u8; 6] = [
@@ -44,14 +44,14 @@ const SERVER_FAULTS: [u8; 6] = [
 struct Open {
     path: &'static str,
     span: Span,
-    within: VecDeque<Within>,
+    within: VecDeque<ChildSpan>,
 }
 
 #[derive(Debug)]
-struct Within {
+struct ChildSpan {
     span: Span,
     proposes: bool,
-    lasts: bool,
+    ends_with_call: bool,
 }
 
 #[derive(Debug)]
@@ -86,31 +86,31 @@ impl Spans {
         }
     }
 
-    pub fn hear(&mut self, id: CallId, at: SystemTime, what: &What) {
+    pub fn record(&mut self, id: CallId, at: SystemTime, kind: &EventKind) {
         let now = unix_ns(at);
-        match what {
-            What::Begun(begun) => self.begin(id, now, begun),
-            What::Asked(message) => {
+        match kind {
+            EventKind::Started(started) => self.begin(id, now, started),
+            EventKind::Received(message) => {
                 if let Some((body, _)) = &message.body {
-                    self.operate(id, now, body);
+                    self.begin_operation(id, now, body);
                 }
             }
-            What::Sent(_) => {
+            EventKind::Sent(_) => {
                 let Some(open) = self.open.get_mut(&id) else { return };
-                if open.within.front().is_some_and(|within| !within.lasts) {
+                if open.within.front().is_some_and(|within| !within.ends_with_call) {
                     let done = open.within.pop_front();
                     self.ended(done, now);
                 }
             }
-            What::Answered { answer, .. } => self.end(id, now, None, answer),
-            What::Ended(status) => self.end(id, now, status.as_deref(), &[]),
-            What::Page(..) => {}
+            EventKind::Responded { response, .. } => self.end(id, now, None, response),
+            EventKind::Ended(status) => self.end(id, now, status.as_deref(), &[]),
+            EventKind::Page(..) => {}
         }
     }
 
-    fn begin(&mut self, id: CallId, now: u64, begun: &Begun) {
-        let Some(Context { trace_id, parent, state }) = &begun.context else { return };
-        let name = begun.path.trim_start_matches('/');
+    fn begin(&mut self, id: CallId, now: u64, started: &Started) {
+        let Some(Context { trace_id, parent, state }) = &started.context else { return };
+        let name = started.path.trim_start_matches('/');
         let mut attributes =
             vec![KeyValue::new("rpc.method", name), KeyValue::new("rpc.system.name", "grpc")];
         attributes.extend(self.server.iter().cloned());
@@ -123,19 +123,22 @@ impl Spans {
             kind: KIND_SERVER,
             start_unix_ns: now,
             attributes,
-            flags: EXPORTED | PARENT_KNOWN | PARENT_ELSEWHERE,
+            flags: EXPORTED | PARENT_KNOWN | PARENT_REMOTE,
             ..Span::default()
         };
-        self.open.insert(id, Open { path: begun.path, span, within: VecDeque::new() });
-        if let Some((body, _)) = begun.request.as_ref().and_then(|request| request.body.as_ref()) {
-            self.operate(id, now, body);
+        self.open.insert(id, Open { path: started.path, span, within: VecDeque::new() });
+        if let Some((body, _)) = started.request.as_ref().and_then(|request| request.body.as_ref()) {
+            self.begin_operation(id, now, body);
         }
     }
 
     /// The server begins to do something for a call.
-    fn operate(&mut self, id: CallId, now: u64, body: &[u8]) {
-        let Some(open) = self.open.get_mut(&id).filter(|open| open.within.len() < WITHIN_MAX) else { return };
-        let Some(Operation { name, attributes, proposes, lasts }) = operation::of(open.path, body) else {
+    fn begin_operation(&mut self, id: CallId, now: u64, body: &[u8]) {
+        let Some(open) = self.open.get_mut(&id).filter(|open| open.within.len() < CHILDREN_MAX) else {
+            return;
+        };
+        let Some(Operation { name, attributes, proposes, ends_with_call }) = operation::of(open.path, body)
+        else {
             return;
         };
         let span = Span {
@@ -150,13 +153,13 @@ impl Spans {
             flags: EXPORTED | PARENT_KNOWN,
             ..Span::default()
         };
-        open.within.push_back(Within { span, proposes, lasts });
+        open.within.push_back(ChildSpan { span, proposes, ends_with_call });
     }
 
-    fn end(&mut self, id: CallId, now: u64, status: Option<&Status>, answer: &[u8]) {
+    fn end(&mut self, id: CallId, now: u64, status: Option<&Status>, response: &[u8]) {
         let Some(Open { path, mut span, mut within }) = self.open.remove(&id) else { return };
         if path == "/etcdserverpb.Lease/LeaseGrant"
-            && let (Ok(granted), Some(grant)) = (LeaseGrantResponse::decode(answer), within.front_mut())
+            && let (Ok(granted), Some(grant)) = (LeaseGrantResponse::decode(response), within.front_mut())
             && granted.id != 0
         {
             // Clients may leave the choice to the server.
@@ -181,8 +184,8 @@ impl Spans {
         }
     }
 
-    fn ended(&mut self, within: Option<Within>, now: u64) {
-        let Some(Within { mut span, proposes, .. }) = within.filter(|_| self.has_room()) else { return };
+    fn ended(&mut self, within: Option<ChildSpan>, now: u64) {
+        let Some(ChildSpan { mut span, proposes, .. }) = within.filter(|_| self.has_room()) else { return };
         if proposes {
             let event =
                 |unix_ns, name: &str| Event { unix_ns, name: name.to_owned(), attributes: Vec::new() };
@@ -195,12 +198,12 @@ impl Spans {
     }
 
     fn has_room(&mut self) -> bool {
-        let room = self.waiting() < WAITING_MAX;
+        let room = self.pending() < PENDING_MAX;
         self.dropped += usize::from(!room);
         room
     }
 
-    pub fn waiting(&self) -> usize {
+    pub fn pending(&self) -> usize {
         self.calls.len() + self.operations.len()
     }
 

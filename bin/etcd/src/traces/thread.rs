@@ -1,9 +1,9 @@
 //! The thread that is told of calls. It never holds up who tells it: what it has no time for, it does not hear.
 
-use super::{News, What, collector::Collector, messages::ScopeSpans, pages::Pages, spans::Spans};
+use super::{EventKind, TraceEvent, collector::Collector, messages::ScopeSpans, pages::Pages, spans::Spans};
 use crate::{
     config::{Config, Tracing},
-    host::stages::{Done, Signal},
+    host::stages::{Done, ResultSender},
 };
 use call::http::{plain, with_headers};
 use notation::Url;
@@ -21,39 +21,39 @@ const BATCH_TIME: Duration = Duration::from_secs(5);
 /// So many turns' news may wait. The thread ends, and with it the export, when there is nobody to tell it anything.
 pub fn start(
     config: &Config,
-    signal: &Signal,
+    to_main: &ResultSender,
     turns_max: usize,
-) -> io::Result<(SyncSender<Vec<News>>, JoinHandle<()>)> {
+) -> io::Result<(SyncSender<Vec<TraceEvent>>, JoinHandle<()>)> {
     let export = config.tracing.as_ref().map(|tracing| Export::start(tracing, &config.listen.client_urls));
     let export = export.transpose()?;
-    let (sender, news) = sync_channel(turns_max);
-    let (pages, signal) = (config.http.requests.then(Pages::new), signal.clone());
+    let (sender, events) = sync_channel(turns_max);
+    let (pages, to_main) = (config.http.requests.then(Pages::new), to_main.clone());
     let thread = thread::Builder::new().name("traces".into());
-    Ok((sender, thread.spawn(move || listen(&news, pages, export, &signal))?))
+    Ok((sender, thread.spawn(move || listen(&events, pages, export, &to_main))?))
 }
 
 fn listen(
-    queue: &Receiver<Vec<News>>,
+    queue: &Receiver<Vec<TraceEvent>>,
     mut pages: Option<Pages>,
     mut export: Option<Export>,
-    signal: &Signal,
+    to_main: &ResultSender,
 ) {
     loop {
-        let heard = match queue.recv_timeout(BATCH_TIME) {
-            Ok(news) => news,
+        let events = match queue.recv_timeout(BATCH_TIME) {
+            Ok(events) => events,
             Err(RecvTimeoutError::Timeout) => Vec::new(),
             Err(RecvTimeoutError::Disconnected) => break,
         };
-        for News { id, at, what } in heard {
+        for TraceEvent { id, at, kind } in events {
             if let Some(export) = &mut export {
-                export.spans.hear(id, at, &what);
+                export.spans.record(id, at, &kind);
             }
             let Some(pages) = &mut pages else { continue };
-            if let What::Page(page, headers, request) = what {
+            if let EventKind::Page(page, headers, request) = kind {
                 let response = plain(200, "text/html; charset=utf-8", pages.render(page, &request.query, at));
-                signal.send(Done::Answered { call: id, response: with_headers(response, headers) });
+                to_main.send(Done::HttpResponse { call: id, response: with_headers(response, headers) });
             } else {
-                pages.hear(id, at, &what);
+                pages.record(id, at, &kind);
             }
         }
         if let Some(export) = &mut export {
@@ -85,8 +85,8 @@ impl Export {
 
     /// What there is, if it is time for it.
     fn send(&mut self) {
-        let waiting = self.spans.waiting();
-        let due = waiting >= BATCH_SPANS || waiting > 0 && self.batched.elapsed() >= BATCH_TIME;
+        let pending = self.spans.pending();
+        let due = pending >= BATCH_SPANS || pending > 0 && self.batched.elapsed() >= BATCH_TIME;
         if due && self.batch.is_none() {
             self.batched = Instant::now();
             self.batch = Some(self.take());

@@ -4,7 +4,9 @@
 
 pub mod http;
 
-use self::http::{Facts, Handled, Headers, Later, Outcomes, Plan, Port, Progress, RaftStatus};
+use self::http::{
+    Deferred, Handled, Headers, HealthCheck, MemberStatus, Port, Progress, RaftStatus, ReadResults,
+};
 use crate::{
     config::{Config, Listen},
     metrics::Metrics,
@@ -18,16 +20,16 @@ use proto::etcdserverpb::AlarmType;
 use std::{collections::HashMap, sync::Arc};
 
 /// The door of the listeners for metrics; clients come by number 0.
-const METRICS_DOOR: u8 = 1;
+const METRICS_LISTENER_TAG: u8 = 1;
 
 /// The port behind a door.
 pub fn port(door: u8) -> Port {
-    if door == METRICS_DOOR { Port::Metrics } else { Port::Client }
+    if door == METRICS_LISTENER_TAG { Port::Metrics } else { Port::Client }
 }
 
 /// Opens the listeners of `--listen-metrics-urls`. They serve from now on: also before clients may come, and while
 /// there is no leader.
-pub fn listen_for_scrapes(
+pub fn listen_for_metrics(
     server: &mut Server,
     listen: &Listen,
     acceptor: Option<&Arc<tls::Acceptor>>,
@@ -38,7 +40,7 @@ pub fn listen_for_scrapes(
             security: listener.security(acceptor),
             reuse_port: listen.reuse_port,
             at_once: true,
-            door: METRICS_DOOR,
+            door: METRICS_LISTENER_TAG,
         };
         startup::bind(server, listener, options)?;
         log::info!(address:% = url; "serving metrics");
@@ -49,7 +51,7 @@ pub fn listen_for_scrapes(
 /// Health checks under way.
 #[derive(Debug, Default)]
 pub struct Web {
-    plans: HashMap<CallId, Plan>,
+    plans: HashMap<CallId, HealthCheck>,
     arguments: Vec<String>,
 }
 
@@ -68,17 +70,17 @@ impl Web {
         metrics: &Metrics,
         api: &mut Api,
         cx: &mut Context<'_>,
-    ) -> Option<(Later, Headers)> {
-        let handled = with_facts(cx.member, &self.arguments, |facts| {
+    ) -> Option<(Deferred, Headers)> {
+        let handled = with_member_status(cx.member, &self.arguments, |facts| {
             http::handle(port(origin.door), origin, request, facts, &config.http, metrics)
         });
         match handled {
             Handled::Response(response) => cx.outbox.http(call, response),
-            Handled::Plan(plan) => {
+            Handled::HealthCheck(plan) => {
                 api.probe(call, !plan.needs_linearizable(), cx);
                 self.plans.insert(call, plan);
             }
-            Handled::Later(what, headers) => return Some((what, headers)),
+            Handled::Deferred(what, headers) => return Some((what, headers)),
         }
         None
     }
@@ -87,18 +89,23 @@ impl Web {
     pub fn probed(&mut self, probes: Vec<Probe>, metrics: &Metrics, cx: &mut Context<'_>) {
         for Probe { call, result } in probes {
             let Some(plan) = self.plans.remove(&call) else { continue };
-            let outcomes = Outcomes { serializable: Ok(()), linearizable: result };
-            let response =
-                with_facts(cx.member, &self.arguments, |facts| plan.answer(&outcomes, facts, metrics));
+            let outcomes = ReadResults { serializable: Ok(()), linearizable: result };
+            let response = with_member_status(cx.member, &self.arguments, |facts| {
+                plan.answer(&outcomes, facts, metrics)
+            });
             cx.outbox.http(call, response);
         }
     }
 }
 
-fn with_facts<R>(member: &Member, arguments: &[String], act: impl FnOnce(&Facts<'_>) -> R) -> R {
+fn with_member_status<R>(
+    member: &Member,
+    arguments: &[String],
+    act: impl FnOnce(&MemberStatus<'_>) -> R,
+) -> R {
     let (state, standing) = (member.state(), member.consensus().standing());
     let progress = member.consensus().node().progress();
-    act(&Facts {
+    act(&MemberStatus {
         versions: ::server::versions(member),
         alarms: &state.alarms().list(AlarmType::None as i32),
         has_leader: standing.leader != 0,

@@ -1,7 +1,7 @@
 //! Log lines that tell an operator what to do.
 
 use crate::{
-    Call, flags, free_ports,
+    Invocation, flags, free_ports,
     node::{Node, eventually, response, send},
     url,
 };
@@ -61,7 +61,7 @@ fn a_joining_member_is_told_the_right_initial_cluster() {
     let (first_url, own_url) = (url(first.ports[1]), url(ports[1]));
     let others = format!(",listed={first_url},extra={} --initial-cluster-state existing", url(ports[0]));
     let advice = |key: &str| {
-        let ran = Call::new("joiner", &flags("joiner", ports, &others)).run();
+        let ran = Invocation::new("joiner", &flags("joiner", ports, &others)).run();
         assert!(ran.code == Some(1) && ran.stderr.contains("member count is unequal"), "{}", ran.stderr);
         ran.lines().iter().find_map(|(_, _, fields)| fields.get(key).cloned()).expect(key)
     };

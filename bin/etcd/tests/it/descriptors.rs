@@ -1,7 +1,7 @@
 //! Files that a member has open. If its clients want more connections than it may have, it goes on, and the connections that
 //! do not fit wait until others end. A database that was rewritten is let go of.
 
-use crate::{Call, flags, free_ports, look::runtime, url};
+use crate::{Invocation, diagnostics::runtime, flags, free_ports, url};
 use client::{Client, Config, method};
 use proto::etcdserverpb::{DefragmentRequest, PutRequest};
 use std::{
@@ -29,7 +29,7 @@ fn health(stream: &mut TcpStream) -> String {
 #[test]
 fn idle_connections_leave_descriptors_for_the_data() {
     let [client, peer] = free_ports();
-    let mut call = Call::new("descriptors", "");
+    let mut call = Invocation::new("descriptors", "");
     let line =
         format!("ulimit -n 300 && exec {} {}", env!("CARGO_BIN_EXE_etcd"), flags("a", [client, peer], ""));
     let mut shell = Command::new("sh");
@@ -51,9 +51,9 @@ fn idle_connections_leave_descriptors_for_the_data() {
 
 /// Nobody writes any more: no commit comes along that could do it.
 #[test]
-fn an_idle_member_gives_back_the_space_of_a_rewritten_database() {
+fn an_idle_member_closes_the_old_file_after_defragmentation() {
     let ports = free_ports();
-    let mut call = Call::new("rewritten", &flags("a", ports, ""));
+    let mut call = Invocation::new("rewritten", &flags("a", ports, ""));
     let mut member = call.start();
     member.until("ready to serve client requests");
     runtime().block_on(async {

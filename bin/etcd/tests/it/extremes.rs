@@ -1,13 +1,13 @@
 //! Extreme values of duration and number flags are either refused at start or work.
 
 use crate::{
-    Call, flags, free_ports,
+    Invocation, flags, free_ports,
     node::{Node, eventually, response, send},
 };
 
 /// Runs a command line that must be refused with `reason`.
 fn check_refused(test: &str, line: &str, reason: &str) {
-    let mut call = Call::new(test, line);
+    let mut call = Invocation::new(test, line);
     let mut process = call.start();
     let mut lines = process.log.by_ref().map(Result::unwrap);
     let started = |text: &str| text.contains("ready to") || text.contains("started gRPC proxy");

@@ -1,6 +1,6 @@
 //! A member and what it runs under: the init system, signals, another process on its data.
 
-use crate::{Call, flags, free_ports, url};
+use crate::{Invocation, flags, free_ports, url};
 use signal_hook::consts::{SIGINT, SIGTERM};
 use std::{
     os::{
@@ -14,22 +14,22 @@ use std::{
 };
 
 /// What the socket hears next.
-fn hear(init: &UnixDatagram) -> String {
+fn receive(init: &UnixDatagram) -> String {
     let mut buffer = [0; 64];
     let length = init.recv(&mut buffer).expect("a datagram");
     String::from_utf8_lossy(&buffer[..length]).into_owned()
 }
 
 /// The next words that are no sign of life.
-fn hear_news(init: &UnixDatagram) -> String {
+fn receive_status(init: &UnixDatagram) -> String {
     let alive = |words: &String| words == "WATCHDOG=1";
-    std::iter::repeat_with(|| hear(init)).find(|words| !alive(words)).expect("it goes on")
+    std::iter::repeat_with(|| receive(init)).find(|words| !alive(words)).expect("it goes on")
 }
 
 #[test]
 fn the_init_system_is_told_when_there_is_a_quorum_and_when_it_ends() {
     let (ports, other_ports) = (free_ports(), free_ports());
-    let mut call = Call::new("init", &flags("a", ports, &format!(",b={}", url(other_ports[1]))));
+    let mut call = Invocation::new("init", &flags("a", ports, &format!(",b={}", url(other_ports[1]))));
     let path = call.dir.join("notify");
     let init = UnixDatagram::bind(&path).expect("a new file");
     init.set_read_timeout(Some(Duration::from_secs(60))).expect("a time limit");
@@ -38,30 +38,31 @@ fn the_init_system_is_told_when_there_is_a_quorum_and_when_it_ends() {
     member.until("now serving peer/client/metrics");
     // Signs of life are the proof that nothing else was said so far.
     for _ in 0..3 {
-        assert_eq!(hear(&init), "WATCHDOG=1");
+        assert_eq!(receive(&init), "WATCHDOG=1");
     }
 
-    let mut other_call = Call::new("init-b", &flags("b", other_ports, &format!(",a={}", url(ports[1]))));
+    let mut other_call =
+        Invocation::new("init-b", &flags("b", other_ports, &format!(",a={}", url(ports[1]))));
     let name = format!("etcd-it-{}", std::process::id());
     let other_init = UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(&name).expect("short"));
     let other_init = other_init.expect("a free name");
     other_init.set_read_timeout(Some(Duration::from_secs(60))).expect("a time limit");
     other_call = other_call.env("NOTIFY_SOCKET", &format!("@{name}"));
     let other = other_call.start();
-    assert_eq!(hear_news(&init), "READY=1");
-    assert_eq!(hear(&other_init), "READY=1");
+    assert_eq!(receive_status(&init), "READY=1");
+    assert_eq!(receive(&other_init), "READY=1");
     member.until("successfully notified init daemon");
 
     member.signal("-TERM");
-    assert_eq!(hear_news(&init), "STOPPING=1");
+    assert_eq!(receive_status(&init), "STOPPING=1");
     assert_eq!(member.end().1.signal(), Some(SIGTERM));
     drop(other);
 }
 
 #[test]
-fn a_member_serves_though_nobody_listens_to_it() {
+fn a_member_serves_when_the_notify_socket_is_missing() {
     let mut call =
-        Call::new("unheard", &flags("a", free_ports(), "")).env("NOTIFY_SOCKET", "/nonexist/notify");
+        Invocation::new("unheard", &flags("a", free_ports(), "")).env("NOTIFY_SOCKET", "/nonexist/notify");
     let mut member = call.start();
     let fields = member.until("failed to notify systemd for readiness");
     assert_eq!(fields["error"], "dial unixgram /nonexist/notify: connect: no such file or directory");
@@ -70,9 +71,9 @@ fn a_member_serves_though_nobody_listens_to_it() {
 }
 
 #[test]
-fn a_signal_ends_at_once_what_does_not_serve_yet() {
+fn a_signal_before_serving_ends_the_process_at_once() {
     let others = format!(",b={}", url(free_ports::<1>()[0]));
-    let mut call = Call::new("unserved", &flags("a", free_ports(), &others));
+    let mut call = Invocation::new("unserved", &flags("a", free_ports(), &others));
     let mut member = call.start();
     member.until("now serving peer/client/metrics");
     // Not SIGINT: whoever started the tests may have it ignored, as shells do for what runs in the background.
@@ -84,7 +85,7 @@ fn a_signal_ends_at_once_what_does_not_serve_yet() {
 
 #[test]
 fn a_second_signal_changes_nothing() {
-    let mut call = Call::new("twice", &flags("a", free_ports(), ""));
+    let mut call = Invocation::new("twice", &flags("a", free_ports(), ""));
     let mut member = call.start();
     member.until("ready to serve client requests");
     // Both are there before it can end by one.
@@ -99,10 +100,10 @@ fn a_second_signal_changes_nothing() {
 
 #[test]
 fn a_member_waits_for_the_process_that_has_its_data_open() {
-    let mut call = Call::new("successor", &flags("a", free_ports(), ""));
+    let mut call = Invocation::new("successor", &flags("a", free_ports(), ""));
     let mut first = call.start();
     first.until("ready to serve client requests");
-    let mut second_call = Call::new("successor-b", &flags("a", free_ports(), ""));
+    let mut second_call = Invocation::new("successor-b", &flags("a", free_ports(), ""));
     second_call.command.current_dir(&call.dir);
     let mut second = second_call.start();
     second.until("starting an etcd server");

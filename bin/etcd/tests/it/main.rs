@@ -1,12 +1,12 @@
 //! The `etcd` program as a process: how it is called and ends, what it writes where, whom it tells of itself.
 
 mod advice;
+mod call_errors;
+mod command_line;
 mod descriptors;
-mod edges;
-mod endings;
+mod diagnostics;
 mod extremes;
 mod host;
-mod look;
 mod metrics;
 mod node;
 mod restarts;
@@ -23,29 +23,29 @@ use std::{
 };
 
 /// A call in an empty directory and an environment of its own.
-struct Call {
+struct Invocation {
     dir: PathBuf,
     command: Command,
 }
 
-impl Call {
-    fn new(test: &str, line: &str) -> Call {
+impl Invocation {
+    fn new(test: &str, line: &str) -> Invocation {
         let dir = std::env::temp_dir().join(format!("etcd-it-{test}-{}", std::process::id()));
         fs::create_dir_all(&dir).expect("the temporary directory can be written");
         let mut command = Command::new(env!("CARGO_BIN_EXE_etcd"));
         command.current_dir(&dir).env_clear().args(line.split_whitespace());
-        Call { dir, command }
+        Invocation { dir, command }
     }
 
-    fn env(mut self, key: &str, value: &str) -> Call {
+    fn env(mut self, key: &str, value: &str) -> Invocation {
         self.command.env(key, value);
         self
     }
 
-    fn run(&mut self) -> Ran {
+    fn run(&mut self) -> Finished {
         let Output { status, stdout, stderr } = self.command.output().expect("the program runs");
         let text = |bytes: Vec<u8>| String::from_utf8(bytes).expect("text");
-        Ran { code: status.code(), stdout: text(stdout), stderr: text(stderr) }
+        Finished { code: status.code(), stdout: text(stdout), stderr: text(stderr) }
     }
 
     fn start(&mut self) -> Member {
@@ -56,19 +56,19 @@ impl Call {
     }
 }
 
-impl Drop for Call {
+impl Drop for Invocation {
     fn drop(&mut self) {
         _ = fs::remove_dir_all(&self.dir);
     }
 }
 
-struct Ran {
+struct Finished {
     code: Option<i32>,
     stdout: String,
     stderr: String,
 }
 
-impl Ran {
+impl Finished {
     /// Level, message and fields of every line of stderr; the keys that differ from call to call are left out.
     fn lines(&self) -> Vec<(String, String, Value)> {
         self.stderr.lines().map(line).collect()

@@ -1,6 +1,6 @@
 //! A member that is driven by JSON, and whose log goes to a file, so that a long test need not read it.
 
-use crate::{Call, Member, flags};
+use crate::{Invocation, Member, flags};
 use serde_json::Value;
 use std::{
     fs,
@@ -11,12 +11,12 @@ use std::{
 };
 
 /// Looks at a condition, 50 ms apart, after which a test has failed.
-const LOOKS_MAX: usize = 2400;
+const ATTEMPTS_MAX: usize = 2400;
 
 /// Waits until `attempt` succeeds; its error says what is missing.
 #[track_caller]
 pub fn eventually<T>(mut attempt: impl FnMut() -> Result<T, String>) -> T {
-    for _ in 0..LOOKS_MAX {
+    for _ in 0..ATTEMPTS_MAX {
         if let Ok(value) = attempt() {
             return value;
         }
@@ -43,14 +43,14 @@ pub fn response(mut socket: impl Read) -> String {
 
 pub struct Node {
     pub member: Member,
-    pub call: Call,
+    pub call: Invocation,
     pub ports: [u16; 2],
 }
 
 impl Node {
     /// `others` are further initial members (`,b=URL`), then further flags.
     pub fn start(name: &str, ports: [u16; 2], others: &str) -> Node {
-        let mut call = Call::new(name, &(flags(name, ports, others) + " --log-outputs=log"));
+        let mut call = Invocation::new(name, &(flags(name, ports, others) + " --log-outputs=log"));
         let node = Node { member: call.start(), call, ports };
         node.await_log("starting etcd server", 1);
         node

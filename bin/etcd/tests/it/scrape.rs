@@ -2,7 +2,7 @@
 //! Grafana dashboard use (its `contrib/mixin`), but for the one counter that only shows once messages to a member failed.
 
 use crate::{
-    Call, flags, free_ports,
+    Invocation, flags, free_ports,
     node::{response, send},
     url,
 };
@@ -102,8 +102,9 @@ async fn lock(port: u16) {
 fn alerts_and_dashboards_find_what_they_use_and_it_moves() {
     let (ports, other_ports) = (free_ports(), free_ports());
     let line = flags("a", ports, &format!(",b={}", url(other_ports[1]))) + " --metrics=extensive";
-    let mut call = Call::new("scrape", &line);
-    let mut other_call = Call::new("scrape-b", &flags("b", other_ports, &format!(",a={}", url(ports[1]))));
+    let mut call = Invocation::new("scrape", &line);
+    let mut other_call =
+        Invocation::new("scrape-b", &flags("b", other_ports, &format!(",a={}", url(ports[1]))));
     let (mut member, mut other) = (call.start(), other_call.start());
     member.until("ready to serve client requests");
     other.until("ready to serve client requests");
@@ -172,7 +173,7 @@ fn alerts_and_dashboards_find_what_they_use_and_it_moves() {
 #[test]
 fn auth_status_has_its_own_label() {
     let ports = free_ports();
-    let mut call = Call::new("auth-status", &flags("a", ports, ""));
+    let mut call = Invocation::new("auth-status", &flags("a", ports, ""));
     let mut member = call.start();
     member.until("ready to serve client requests");
     response(send(ports[0], "POST /v3/auth/status", "{}"));
@@ -185,7 +186,7 @@ fn auth_status_has_its_own_label() {
 fn slow_requests_say_where_their_time_went() {
     let ports = free_ports();
     let line = flags("a", ports, "") + " --warning-apply-duration=1ns --warning-unary-request-duration=1ns";
-    let mut call = Call::new("slow", &line);
+    let mut call = Invocation::new("slow", &line);
     let mut member = call.start();
     member.until("ready to serve client requests");
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");

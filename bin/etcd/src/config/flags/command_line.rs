@@ -16,15 +16,15 @@ pub struct Parsed {
 
 /// Why the command line is not to be run.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Refusal {
+pub enum ParseError {
     /// `-h` or `--help`.
     Help,
     /// A mistake, with Go's words for it.
-    Mistake(String),
+    Invalid(String),
 }
 
 /// Reads the arguments behind the program's name.
-pub fn parse(arguments: &[String]) -> Result<Parsed, Refusal> {
+pub fn parse(arguments: &[String]) -> Result<Parsed, ParseError> {
     let mut flags = Flags::default();
     let mut rest = arguments;
     while let Some((first, after)) = rest.split_first() {
@@ -47,9 +47,9 @@ fn parse_flag<'a>(
     written: &str,
     argument: &str,
     rest: &'a [String],
-) -> Result<&'a [String], Refusal> {
+) -> Result<&'a [String], ParseError> {
     if argument.is_empty() || argument.starts_with(['-', '=']) {
-        return Err(Refusal::Mistake(format!("bad flag syntax: {written}")));
+        return Err(ParseError::Invalid(format!("bad flag syntax: {written}")));
     }
     let (name, value) = match argument.split_once('=') {
         Some((name, value)) => (name, Some(value)),
@@ -57,23 +57,23 @@ fn parse_flag<'a>(
     };
     let Some(row) = table::flags().find(|row| row.name == name) else {
         if name == "help" || name == "h" {
-            return Err(Refusal::Help);
+            return Err(ParseError::Help);
         }
-        return Err(Refusal::Mistake(format!("flag provided but not defined: -{name}")));
+        return Err(ParseError::Invalid(format!("flag provided but not defined: -{name}")));
     };
     if row.kind.is_bool() {
         let value = value.unwrap_or("true");
         let wrong = |reason| format!("invalid boolean value {} for -{name}: {reason}", quote(value));
-        flags.set(row, value).map_err(|reason| Refusal::Mistake(wrong(reason)))?;
+        flags.set(row, value).map_err(|reason| ParseError::Invalid(wrong(reason)))?;
         return Ok(rest);
     }
     let (value, rest) = match (value, rest.split_first()) {
         (Some(value), _) => (value, rest),
         (None, Some((next, after))) => (next.as_str(), after),
-        (None, None) => return Err(Refusal::Mistake(format!("flag needs an argument: -{name}"))),
+        (None, None) => return Err(ParseError::Invalid(format!("flag needs an argument: -{name}"))),
     };
     let wrong = |reason| format!("invalid value {} for flag -{name}: {reason}", quote(value));
-    flags.set(row, value).map_err(|reason| Refusal::Mistake(wrong(reason)))?;
+    flags.set(row, value).map_err(|reason| ParseError::Invalid(wrong(reason)))?;
     Ok(rest)
 }
 
@@ -81,7 +81,7 @@ fn parse_flag<'a>(
 mod tests {
     use super::*;
 
-    fn parse_words(line: &str) -> Result<Parsed, Refusal> {
+    fn parse_words(line: &str) -> Result<Parsed, ParseError> {
         let arguments: Vec<String> =
             line.split(' ').filter(|word| !word.is_empty()).map(Into::into).collect();
         parse(&arguments)
@@ -107,14 +107,14 @@ mod tests {
     }
 
     #[test]
-    fn flags_of_old_are_taken_and_dropped() {
+    fn obsolete_flags_are_ignored() {
         let parsed = parse_words("--snapshot --vv=3 --cluster-active-size 9").expect("valid");
         assert_eq!(parsed.positional, ["9"]);
     }
 
     /// Every text is what etcd 3.7.4 answers to that command line.
     #[test]
-    fn mistakes_are_told_in_gos_words() {
+    fn errors_match_go() {
         for (line, text) in [
             ("--nope", "flag provided but not defined: -nope"),
             ("--discovery=x", "flag provided but not defined: -discovery"),
@@ -160,10 +160,10 @@ mod tests {
                 "invalid value \"x\" for flag -cors: URL scheme must be http, https, unix, or unixs: x",
             ),
         ] {
-            assert_eq!(parse_words(line).expect_err(line), Refusal::Mistake(text.to_string()));
+            assert_eq!(parse_words(line).expect_err(line), ParseError::Invalid(text.to_string()));
         }
         for line in ["-h", "--help", "--name x -help --nope"] {
-            assert_eq!(parse_words(line).expect_err(line), Refusal::Help);
+            assert_eq!(parse_words(line).expect_err(line), ParseError::Help);
         }
     }
 }

@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_bad_value_is_told() {
+    fn the_last_bad_value_is_reported() {
         let (flags, outcome) = applied(
             &[],
             &[

@@ -12,7 +12,7 @@ pub mod help;
 pub mod table;
 mod value;
 
-pub use command_line::{Parsed, Refusal, parse};
+pub use command_line::{ParseError, Parsed, parse};
 pub use value::Value;
 
 use gates::Gates;

@@ -3,7 +3,7 @@
 //!
 //! It never lets a batch wait for more than a piece of that rewriting.
 
-use super::{CommitTook, Done, Signal};
+use super::{CommitTiming, Done, ResultSender};
 use crate::{failpoints::pass, host::fault};
 use backend::{Batch, Committer};
 use disk::Disk;
@@ -37,15 +37,15 @@ pub(super) enum Work {
     Batch(Batch),
     /// `asked`: by a client; else only if there is plenty of room.
     Defragment {
-        asked: bool,
+        requested: bool,
     },
     Install(InstallJob),
     Stop,
 }
 
-pub(super) fn run(mut backend: Backend, queue: &Receiver<Work>, signal: &Signal) {
+pub(super) fn run(mut backend: Backend, queue: &Receiver<Work>, to_main: &ResultSender) {
     // When the rewriting began.
-    let mut rewriting: Option<Instant> = None;
+    let mut defragmenting_since: Option<Instant> = None;
     // When its next piece is due, or a part of the space of the file before.
     let mut due: Option<Instant> = None;
     loop {
@@ -54,14 +54,14 @@ pub(super) fn run(mut backend: Backend, queue: &Receiver<Work>, signal: &Signal)
             None => queue.recv().map_err(|_| RecvTimeoutError::Disconnected),
         };
         match work {
-            Ok(Work::Batch(batch)) => commit(&mut backend.committer, &batch, signal),
-            Ok(Work::Defragment { asked }) => {
-                backend.committer.begin_defragmentation(!asked);
-                (rewriting, due) = (Some(Instant::now()), Some(Instant::now()));
+            Ok(Work::Batch(batch)) => commit(&mut backend.committer, &batch, to_main),
+            Ok(Work::Defragment { requested }) => {
+                backend.committer.begin_defragmentation(!requested);
+                (defragmenting_since, due) = (Some(Instant::now()), Some(Instant::now()));
             }
             Ok(Work::Install(job)) => {
-                backend = install(backend, job, signal);
-                if rewriting.is_some() {
+                backend = install(backend, job, to_main);
+                if defragmenting_since.is_some() {
                     backend.committer.begin_defragmentation(false);
                 }
             }
@@ -70,16 +70,17 @@ pub(super) fn run(mut backend: Backend, queue: &Receiver<Work>, signal: &Signal)
             Err(RecvTimeoutError::Disconnected) => return,
         }
         if due.is_some_and(|due| Instant::now() >= due) {
-            let next = rewriting.and_then(|begun| rewrite(&mut backend.committer, begun, signal));
-            rewriting = rewriting.filter(|_| next.is_some());
+            let next = defragmenting_since
+                .and_then(|started| defragment_chunk(&mut backend.committer, started, to_main));
+            defragmenting_since = defragmenting_since.filter(|_| next.is_some());
             let more = backend.committer.release();
             due = next.or_else(|| more.then(|| Instant::now() + PAUSE_MAX));
         }
     }
 }
 
-fn commit(committer: &mut Committer, batch: &Batch, signal: &Signal) {
-    let begun = Instant::now();
+fn commit(committer: &mut Committer, batch: &Batch, to_main: &ResultSender) {
+    let started = Instant::now();
     let before = [
         "beforeStartDBTxn",
         "afterStartDBTxn",
@@ -88,16 +89,16 @@ fn commit(committer: &mut Committer, batch: &Batch, signal: &Signal) {
         "beforeCommit",
     ];
     before.into_iter().for_each(pass);
-    let mut took = CommitTook::default();
+    let mut took = CommitTiming::default();
     let root = committer
-        .commit_observed(batch, &mut |phase| took.until_phase[phase as usize] = begun.elapsed())
+        .commit_observed(batch, &mut |phase| took.until_phase[phase as usize] = started.elapsed())
         .unwrap_or_else(|error| fault::die(&error));
     pass("afterCommit");
-    took.whole = begun.elapsed();
-    signal.send(Done::Committed { root, took, open_roots: committer.open_roots() });
+    took.whole = started.elapsed();
+    to_main.send(Done::Committed { root, took, open_roots: committer.open_roots() });
 }
 
-fn install(backend: Backend, job: InstallJob, signal: &Signal) -> Backend {
+fn install(backend: Backend, job: InstallJob, to_main: &ResultSender) -> Backend {
     let Backend { mut committer, disk, layout, options } = backend;
     committer.abandon_defragmentation();
     pass("applyBeforeOpenSnapshot");
@@ -105,21 +106,21 @@ fn install(backend: Backend, job: InstallJob, signal: &Signal) -> Backend {
         .unwrap_or_else(|error| fault::die(&error));
     log::info!("applySnapshot: opened snapshot backend");
     pass("applyAfterOpenSnapshot");
-    signal.send(Done::Installed(Box::new(state)));
+    to_main.send(Done::Installed(Box::new(state)));
     Backend { committer, disk, layout, options }
 }
 
 /// The next piece, and when the one after it is due: half of the time is for others.
-fn rewrite(committer: &mut Committer, begun: Instant, signal: &Signal) -> Option<Instant> {
-    let piece = Instant::now();
+fn defragment_chunk(committer: &mut Committer, started: Instant, to_main: &ResultSender) -> Option<Instant> {
+    let chunk_start = Instant::now();
     let end = committer.go_on().unwrap_or_else(|error| fault::die(&error));
-    let Some(end) = end else { return Some(Instant::now() + piece.elapsed().min(PAUSE_MAX)) };
+    let Some(end) = end else { return Some(Instant::now() + chunk_start.elapsed().min(PAUSE_MAX)) };
     let root = end.map_err(|reason| match reason {
         backend::Error::Io(error) if error.kind() == ErrorKind::StorageFull => {
             "no space left on device".to_owned()
         }
         reason => reason.to_string(),
     });
-    signal.send(Done::Defragmented { root, took: begun.elapsed() });
+    to_main.send(Done::Defragmented { root, took: started.elapsed() });
     None
 }

@@ -4,7 +4,7 @@
 
 use super::Shell;
 use crate::{
-    failpoints::{held, pass},
+    failpoints::{pass, stall_duration},
     host::fault,
 };
 use ::server::Server;
@@ -68,7 +68,7 @@ impl Shell {
     }
 
     pub(super) fn stall_at(&mut self, point: &'static str, server: &mut Server) {
-        let duration = held(point);
+        let duration = stall_duration(point);
         if duration.is_zero() {
             return;
         }

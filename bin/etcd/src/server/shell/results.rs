@@ -3,7 +3,7 @@
 use super::Shell;
 use crate::host::{
     notices, observe,
-    stages::{Done, LogTook},
+    stages::{Done, LogTiming},
 };
 use ::server::{JobResult, Server};
 
@@ -45,14 +45,14 @@ impl Shell {
                 events.into_iter().flatten().for_each(|event| self.client_event(event, server));
                 JobResult::HandledByDriver
             }
-            Done::Answered { call, response } => {
+            Done::HttpResponse { call, response } => {
                 server.outbox().http(call, response);
                 JobResult::HandledByDriver
             }
         }
     }
 
-    pub(super) fn record_log_write(&self, took: &LogTook) {
+    pub(super) fn record_log_write(&self, took: &LogTiming) {
         observe::logged(&self.metrics, took);
         took.sync.into_iter().for_each(notices::synced);
     }

@@ -29,7 +29,7 @@ pub fn prepare(config: &mut Config) -> Result<(), String> {
         }
         Discovery::Records { .. } if initialized => {}
         Discovery::Records { domain, suffix } => {
-            let found = records::founders(config, domain, suffix)
+            let found = records::initial_members(config, domain, suffix)
                 .map_err(|error| format!("error setting up initial cluster: {error}"))?;
             let settings = &mut config.security.members.settings;
             if found.contains("https://") && settings.authorities.is_none() {

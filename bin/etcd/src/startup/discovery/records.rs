@@ -12,7 +12,7 @@ use std::{
 ///
 /// # Errors
 /// In etcd's words: no record, or none is this member's.
-pub(super) fn founders(config: &Config, domain: &str, suffix: &str) -> Result<String, String> {
+pub(super) fn initial_members(config: &Config, domain: &str, suffix: &str) -> Result<String, String> {
     let suffix = if suffix.is_empty() { String::new() } else { format!("-{suffix}") };
     let (name, urls) = (&config.member.name, &config.advertise.peer_urls);
     let (mut found, mut errors) = (Vec::new(), Vec::new());
@@ -97,7 +97,7 @@ mod tests {
     use notation::parse_urls;
 
     #[test]
-    fn records_become_founders() {
+    fn records_become_initial_members() {
         let target = |host: &str, port| srv::Target { priority: 0, weight: 0, host: host.into(), port };
         let targets = [target("a.x.", 1), target("b.x.", 1), target("gone.x.", 1), target("c.x.", 2)];
         let resolve = |host: &str| {

@@ -19,13 +19,13 @@ const PAUSE_EXPONENT_MAX: u32 = 8;
 ///
 /// # Errors
 /// In etcd's words.
-pub(super) fn join(service: &Service, id: u64, founder: &str) -> Result<String, String> {
+pub(super) fn join(service: &Service, id: u64, member_entry: &str) -> Result<String, String> {
     let config = config(service)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| error.to_string())?;
     let client = runtime.block_on(Client::connect(config)).map_err(|error| error.to_string())?;
     let own = format!("{PREFIX}/{}/members/{id:x}", service.token);
-    let joined = runtime.block_on(Registry { client, service, own }.join(founder));
+    let joined = runtime.block_on(Registry { client, service, own }.join(member_entry));
     let endpoints = service.endpoints.join(",");
     match &joined {
         Ok(cluster) => log::info!(
@@ -71,17 +71,17 @@ struct Registry<'a> {
 }
 
 /// Who has registered: by create revision, which is unique, the key and its value.
-type Founders = BTreeMap<i64, (String, String)>;
+type Registrations = BTreeMap<i64, (String, String)>;
 
 impl Registry<'_> {
-    async fn join(&self, founder: &str) -> Result<String, String> {
-        self.look().await?;
-        self.patiently("register member itself", || self.register(founder)).await;
-        let (size, mut founders, revision) = self.look().await?;
-        if founders.len() < size {
-            self.wait(size, &mut founders, revision).await;
+    async fn join(&self, member_entry: &str) -> Result<String, String> {
+        self.read_registry().await?;
+        self.retry("register member itself", || self.register(member_entry)).await;
+        let (size, mut initial_members, revision) = self.read_registry().await?;
+        if initial_members.len() < size {
+            self.wait(size, &mut initial_members, revision).await;
         }
-        let all: Vec<&str> = founders.values().take(size).map(|(_, value)| value.as_str()).collect();
+        let all: Vec<&str> = initial_members.values().take(size).map(|(_, value)| value.as_str()).collect();
         let all = all.join(",");
         InitialMembers::parse(&all).map_err(|_| "discovery: invalid peer URL".to_owned())?;
         Ok(all)
@@ -92,9 +92,9 @@ impl Registry<'_> {
     }
 
     /// How many founders there are to be, who has come, and as of which revision.
-    async fn look(&self) -> Result<(usize, Founders, i64), String> {
+    async fn read_registry(&self) -> Result<(usize, Registrations, i64), String> {
         let key = self.key("_config/size");
-        let found = self.patiently("cluster status check", || self.range(&key, Vec::new())).await;
+        let found = self.retry("cluster status check", || self.range(&key, Vec::new())).await;
         let size = found.kvs.first().ok_or("discovery: size key not found")?;
         let size = std::str::from_utf8(&size.value).ok().and_then(|text| text.parse::<i64>().ok());
         let size = size.and_then(|size| usize::try_from(size).ok()).filter(|size| *size > 0);
@@ -102,15 +102,17 @@ impl Registry<'_> {
 
         let prefix = self.key("members");
         let end = prefix_range_end(prefix.as_bytes());
-        let found = self.patiently("cluster status check", || self.range(&prefix, end.clone())).await;
-        let mut founders = Founders::new();
+        let found = self.retry("cluster status check", || self.range(&prefix, end.clone())).await;
+        let mut initial_members = Registrations::new();
         for pair in &found.kvs {
-            add(&mut founders, pair);
+            add(&mut initial_members, pair);
         }
-        if !founders.values().take(size).any(|(key, _)| *key == self.own) && founders.len() >= size {
+        if !initial_members.values().take(size).any(|(key, _)| *key == self.own)
+            && initial_members.len() >= size
+        {
             return Err("discovery: cluster is full".into());
         }
-        Ok((size, founders, found.header.map_or(0, |header| header.revision)))
+        Ok((size, initial_members, found.header.map_or(0, |header| header.revision)))
     }
 
     async fn range(&self, key: &str, range_end: Vec<u8>) -> Result<RangeResponse, Error> {
@@ -122,19 +124,19 @@ impl Registry<'_> {
         self.client.call(&method::RANGE, Call::within(self.service.request_timeout), request).await
     }
 
-    async fn register(&self, founder: &str) -> Result<(), Error> {
+    async fn register(&self, member_entry: &str) -> Result<(), Error> {
         let request = PutRequest {
             key: self.own.as_bytes().to_vec().into(),
-            value: founder.as_bytes().to_vec().into(),
+            value: member_entry.as_bytes().to_vec().into(),
             ..PutRequest::default()
         };
         self.client.call(&method::PUT, Call::within(self.service.request_timeout), request).await?;
-        log::info!(memberKey = self.own, memberInfo = founder; "register member itself successfully");
+        log::info!(memberKey = self.own, memberInfo = member_entry; "register member itself successfully");
         Ok(())
     }
 
     /// Tries until it succeeds, with longer and longer pauses.
-    async fn patiently<T>(&self, what: &str, act: impl AsyncFn() -> Result<T, Error>) -> T {
+    async fn retry<T>(&self, what: &str, act: impl AsyncFn() -> Result<T, Error>) -> T {
         let mut failures = 0;
         loop {
             match act().await {
@@ -153,12 +155,12 @@ impl Registry<'_> {
     }
 
     /// Waits for the founders still missing.
-    async fn wait(&self, size: usize, founders: &mut Founders, revision: i64) {
+    async fn wait(&self, size: usize, initial_members: &mut Registrations, revision: i64) {
         let prefix = self.key("members");
         log::info!(
-            clusterSize = size, "found-peers" = founders.len(); "waiting for peers from discovery service"
+            clusterSize = size, "found-peers" = initial_members.len(); "waiting for peers from discovery service"
         );
-        while founders.len() < size {
+        while initial_members.len() < size {
             let mut watcher = Watcher::new(&self.client);
             let request = WatchCreateRequest {
                 range_end: prefix_range_end(prefix.as_bytes()).into(),
@@ -168,35 +170,35 @@ impl Registry<'_> {
             };
             let created = watcher.create(request).await;
             while created.is_ok()
-                && founders.len() < size
+                && initial_members.len() < size
                 && let Some((_, notification)) = watcher.next().await
                 && !notification.canceled
             {
                 for pair in notification.events.iter().filter_map(|event| event.kv.as_ref()) {
-                    add(founders, pair);
+                    add(initial_members, pair);
                 }
             }
-            if founders.len() < size {
+            if initial_members.len() < size {
                 // The watch was lost; it begins again at the same revision, and who is known is passed over.
                 tokio::time::sleep(Duration::from_secs(1)).await;
             }
         }
         log::info!(
-            clusterSize = size, "found-peers" = founders.len(); "found all needed peers from discovery service"
+            clusterSize = size, "found-peers" = initial_members.len(); "found all needed peers from discovery service"
         );
     }
 }
 
-fn add(founders: &mut Founders, pair: &KeyValue) {
+fn add(initial_members: &mut Registrations, pair: &KeyValue) {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
     let (key, value) = (text(&pair.key), text(&pair.value));
     let refused = if !value.contains('=') {
         "invalid peer info returned from discovery service"
-    } else if founders.values().any(|(known, _)| *known == key) {
+    } else if initial_members.values().any(|(known, _)| *known == key) {
         "found duplicate peer from discovery service"
     } else {
         log::info!(memberKey = key, memberInfo = value; "found peer from discovery service");
-        founders.insert(pair.create_revision, (key, value));
+        initial_members.insert(pair.create_revision, (key, value));
         return;
     };
     log::warn!(memberKey = key, memberInfo = value; "{refused}");

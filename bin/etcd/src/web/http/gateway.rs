@@ -9,19 +9,24 @@ use call::{
 use notation::path;
 
 #[derive(Debug)]
-pub enum Passed {
+pub enum GatewayRoute {
     /// Not for the gateway.
-    Elsewhere,
-    Answered(HttpResponse),
+    NotGateway,
+    Respond(HttpResponse),
     /// For the gateway; these headers belong on the response.
-    On(wrapper::Headers),
+    Forward(wrapper::Headers),
 }
 
 const REFUSED_NAME: &str =
     "CommonName of client sending a request against gateway will be ignored and not used as expected";
 
 /// Names by their older path are brought to the one that is in use. `names_count`: authentication is on.
-pub fn for_gateway(origin: &Origin, request: &mut HttpRequest, rules: &Http, names_count: bool) -> Passed {
+pub fn for_gateway(
+    origin: &Origin,
+    request: &mut HttpRequest,
+    rules: &Http,
+    auth_enabled: bool,
+) -> GatewayRoute {
     if request.path.contains('%')
         && let Some(path) = path::decoded(&request.path)
     {
@@ -32,20 +37,20 @@ pub fn for_gateway(origin: &Origin, request: &mut HttpRequest, rules: &Http, nam
     }
     let below = request.path.starts_with("/v3/");
     if !below && request.path != "/v3" || path::clean(&request.path) != request.path {
-        return Passed::Elsewhere;
+        return GatewayRoute::NotGateway;
     }
     let named = origin.common_name.as_ref().is_some_and(|name| !name.is_empty());
-    if below && named && names_count {
-        return Passed::Answered(text_error(400, REFUSED_NAME));
+    if below && named && auth_enabled {
+        return GatewayRoute::Respond(text_error(400, REFUSED_NAME));
     }
     match wrapper::check(origin, request, rules) {
-        wrapper::Verdict::Refused(response) => Passed::Answered(response),
+        wrapper::Verdict::Refused(response) => GatewayRoute::Respond(response),
         wrapper::Verdict::Options(headers) => {
-            Passed::Answered(HttpResponse { status: 200, headers, body: Default::default() })
+            GatewayRoute::Respond(HttpResponse { status: 200, headers, body: Default::default() })
         }
-        wrapper::Verdict::Passed(headers) if below => Passed::On(headers),
+        wrapper::Verdict::Passed(headers) if below => GatewayRoute::Forward(headers),
         wrapper::Verdict::Passed(headers) => {
-            Passed::Answered(with_headers(redirect(request, "/v3/"), headers))
+            GatewayRoute::Respond(with_headers(redirect(request, "/v3/"), headers))
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Health: `/health`, and the checks of `/livez` and `/readyz`, together and one by one.
 
-use super::{Facts, Handled};
+use super::{Handled, MemberStatus};
 use crate::metrics::Metrics;
 use call::{
     HttpRequest, HttpResponse,
@@ -36,7 +36,7 @@ const READYZ: &[Check] =
 
 /// A health check that waits for reads. A read is a range over one key, for its existence alone, with every right.
 #[derive(Debug)]
-pub struct Plan {
+pub struct HealthCheck {
     kind: Kind,
     headers: Vec<(&'static str, String)>,
 }
@@ -58,12 +58,12 @@ enum Kind {
 
 /// What the reads gave: nothing, or the error's text. A read the plan does not need may be anything.
 #[derive(Clone, Debug)]
-pub struct Outcomes {
+pub struct ReadResults {
     pub serializable: Result<(), String>,
     pub linearizable: Result<(), String>,
 }
 
-impl Plan {
+impl HealthCheck {
     /// Whether the read must go through consensus; else one on local state is enough.
     pub fn needs_linearizable(&self) -> bool {
         match &self.kind {
@@ -72,13 +72,13 @@ impl Plan {
         }
     }
 
-    pub(super) fn with_headers(mut self, headers: Vec<(&'static str, String)>) -> Plan {
+    pub(super) fn with_headers(mut self, headers: Vec<(&'static str, String)>) -> HealthCheck {
         self.headers = headers;
         self
     }
 
     /// The response, with `facts` as they are now.
-    pub fn answer(self, outcomes: &Outcomes, facts: &Facts<'_>, metrics: &Metrics) -> HttpResponse {
+    pub fn answer(self, outcomes: &ReadResults, facts: &MemberStatus<'_>, metrics: &Metrics) -> HttpResponse {
         let response = match self.kind {
             Kind::Health { serializable } => {
                 let read = if serializable { &outcomes.serializable } else { &outcomes.linearizable };
@@ -99,7 +99,7 @@ impl Plan {
 }
 
 /// `/health`.
-pub fn health(request: &HttpRequest, facts: &Facts<'_>, metrics: &Metrics) -> Handled {
+pub fn health(request: &HttpRequest, facts: &MemberStatus<'_>, metrics: &Metrics) -> Handled {
     if request.method != "GET" {
         log::warn!("status-code" = 405; "/health error");
         return Handled::Response(method_not_allowed("GET"));
@@ -116,11 +116,11 @@ pub fn health(request: &HttpRequest, facts: &Facts<'_>, metrics: &Metrics) -> Ha
         log::warn!("serving /health false; no leader");
         return Handled::Response(health_response(Some("RAFT NO LEADER".to_string()), metrics));
     }
-    Handled::Plan(Plan { kind: Kind::Health { serializable }, headers: Vec::new() })
+    Handled::HealthCheck(HealthCheck { kind: Kind::Health { serializable }, headers: Vec::new() })
 }
 
 /// `/livez`, `/readyz` and the paths below them; any other path is not found.
-pub fn checks(request: &HttpRequest, facts: &Facts<'_>, metrics: &Metrics) -> Handled {
+pub fn checks(request: &HttpRequest, facts: &MemberStatus<'_>, metrics: &Metrics) -> Handled {
     let path = request.path.as_str();
     let (root, sub) = match path.get(1..).and_then(|rest| rest.split_once('/')) {
         Some((root, sub)) => (root, Some(sub)),
@@ -146,11 +146,11 @@ pub fn checks(request: &HttpRequest, facts: &Facts<'_>, metrics: &Metrics) -> Ha
     let verbose = !query_values(&request.query, "verbose").is_empty();
     let reads = checks.iter().any(|check| matches!(check, Check::SerializableRead | Check::LinearizableRead));
     let kind = Kind::Checks { family, path: path.to_string(), checks, verbose };
-    let plan = Plan { kind, headers: Vec::new() };
+    let plan = HealthCheck { kind, headers: Vec::new() };
     if reads {
-        return Handled::Plan(plan);
+        return Handled::HealthCheck(plan);
     }
-    let unused = Outcomes { serializable: Ok(()), linearizable: Ok(()) };
+    let unused = ReadResults { serializable: Ok(()), linearizable: Ok(()) };
     Handled::Response(plan.answer(&unused, facts, metrics))
 }
 
@@ -168,7 +168,7 @@ fn non_empty(values: Vec<String>) -> BTreeSet<String> {
     values.into_iter().filter(|value| !value.is_empty()).collect()
 }
 
-fn run(check: Check, outcomes: &Outcomes, facts: &Facts<'_>) -> Result<(), String> {
+fn run(check: Check, outcomes: &ReadResults, facts: &MemberStatus<'_>) -> Result<(), String> {
     let corrupt = |alarm: &AlarmMember| alarm.alarm() == AlarmType::Corrupt;
     match check {
         Check::DataCorruption if facts.alarms.iter().any(corrupt) => {

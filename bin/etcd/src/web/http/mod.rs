@@ -10,15 +10,15 @@ mod health;
 mod vars;
 mod wrapper;
 
-pub use gateway::{Passed, for_gateway};
-pub use health::{Outcomes, Plan};
+pub use gateway::{GatewayRoute, for_gateway};
+pub use health::{HealthCheck, ReadResults};
 pub use vars::{Progress, RaftStatus};
 pub use wrapper::Headers;
 
 use crate::{
     config,
     metrics::{self, Metrics, Process},
-    profiles::{self, Found, Wanted},
+    profiles::{self, ProfileKind, Route},
 };
 use call::{
     HttpRequest, HttpResponse, Origin,
@@ -37,7 +37,7 @@ pub enum Port {
 
 /// What a response may tell of the server. Borrowed from whoever owns it, for one request.
 #[derive(Clone, Debug)]
-pub struct Facts<'a> {
+pub struct MemberStatus<'a> {
     pub versions: Versions,
     pub alarms: &'a [AlarmMember],
     pub has_leader: bool,
@@ -52,15 +52,15 @@ pub struct Facts<'a> {
 pub enum Handled {
     Response(HttpResponse),
     /// A response depends on reads: make them, then call [`Plan::answer`].
-    Plan(Plan),
+    HealthCheck(HealthCheck),
     /// Somebody else answers, and adds the headers.
-    Later(Later, Headers),
+    Deferred(Deferred, Headers),
 }
 
 /// What is answered by a thread that has the time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Later {
-    Profile(Wanted),
+pub enum Deferred {
+    Profile(ProfileKind),
     /// [`scrape`].
     Scrape,
     /// `/debug/requests`.
@@ -74,7 +74,7 @@ pub fn handle(
     port: Port,
     origin: &Origin,
     request: &HttpRequest,
-    facts: &Facts<'_>,
+    facts: &MemberStatus<'_>,
     rules: &config::Http,
     metrics: &Metrics,
 ) -> Handled {
@@ -90,15 +90,15 @@ pub fn handle(
     };
     match route(port, request, facts, rules, metrics) {
         Handled::Response(response) => Handled::Response(with_headers(response, added)),
-        Handled::Plan(plan) => Handled::Plan(plan.with_headers(added)),
-        Handled::Later(what, _) => Handled::Later(what, added),
+        Handled::HealthCheck(plan) => Handled::HealthCheck(plan.with_headers(added)),
+        Handled::Deferred(what, _) => Handled::Deferred(what, added),
     }
 }
 
 fn route(
     port: Port,
     request: &HttpRequest,
-    facts: &Facts<'_>,
+    facts: &MemberStatus<'_>,
     rules: &config::Http,
     metrics: &Metrics,
 ) -> Handled {
@@ -109,24 +109,24 @@ fn route(
     let client = port == Port::Client;
     Handled::Response(match clean.as_str() {
         "/health" => return health::health(request, facts, metrics),
-        "/metrics" => return later(Later::Scrape),
+        "/metrics" => return later(Deferred::Scrape),
         "/version" if client => get(request, || json(&facts.versions)),
         "/debug/vars" if client => get(request, || vars::variables(facts)),
-        "/debug/requests" if client && rules.requests => return later(Later::Requests),
-        "/debug/events" if client && rules.requests => return later(Later::Events),
+        "/debug/requests" if client && rules.requests => return later(Deferred::Requests),
+        "/debug/events" if client && rules.requests => return later(Deferred::Events),
         "/debug/pprof" if client && rules.profiles => redirect(request, profiles::PREFIX),
         path if client && rules.profiles && path.starts_with(profiles::PREFIX) => {
             match profiles::find(request, facts.arguments) {
-                Found::Response(response) => response,
-                Found::Profile(wanted) => return later(Later::Profile(wanted)),
+                Route::Response(response) => response,
+                Route::Profile(wanted) => return later(Deferred::Profile(wanted)),
             }
         }
         _ => return health::checks(request, facts, metrics),
     })
 }
 
-fn later(what: Later) -> Handled {
-    Handled::Later(what, Headers::new())
+fn later(what: Deferred) -> Handled {
+    Handled::Deferred(what, Headers::new())
 }
 
 /// Only `GET` itself; `HEAD` is refused, too.

@@ -12,7 +12,7 @@ struct World {
     arguments: Vec<String>,
     has_leader: bool,
     is_learner: bool,
-    outcomes: Outcomes,
+    outcomes: ReadResults,
     metrics: Metrics,
 }
 
@@ -31,13 +31,13 @@ impl World {
             arguments: vec!["etcd".to_string(), "--name=<a>".to_string()],
             has_leader: true,
             is_learner: false,
-            outcomes: Outcomes { serializable: Ok(()), linearizable: Ok(()) },
+            outcomes: ReadResults { serializable: Ok(()), linearizable: Ok(()) },
             metrics: Metrics::new(1, &Gates::default(), false),
         }
     }
 
-    fn facts(&self) -> Facts<'_> {
-        Facts {
+    fn facts(&self) -> MemberStatus<'_> {
+        MemberStatus {
             versions: Versions { server: "3.7.4".into(), cluster: "3.7.0".into(), storage: "3.7.0".into() },
             alarms: &self.alarms,
             has_leader: self.has_leader,
@@ -67,9 +67,9 @@ impl World {
         let response =
             match handle(port, &Origin::default(), request, &self.facts(), &self.rules, &self.metrics) {
                 Handled::Response(response) => response,
-                Handled::Plan(plan) => plan.answer(&self.outcomes, &self.facts(), &self.metrics),
-                Handled::Later(Later::Scrape, _) => scrape(&self.metrics),
-                Handled::Later(what, headers) => return format!("{what:?} {headers:?}"),
+                Handled::HealthCheck(plan) => plan.answer(&self.outcomes, &self.facts(), &self.metrics),
+                Handled::Deferred(Deferred::Scrape, _) => scrape(&self.metrics),
+                Handled::Deferred(what, headers) => return format!("{what:?} {headers:?}"),
             };
         let headers: String =
             response.headers.iter().map(|(name, value)| format!("{name}: {value}\n")).collect();
@@ -246,7 +246,7 @@ fn plans_say_which_read_they_need() {
         let handled =
             handle(Port::Client, &Origin::default(), &request, &world.facts(), &world.rules, &world.metrics);
         let found = match handled {
-            Handled::Plan(plan) => Some(plan.needs_linearizable()),
+            Handled::HealthCheck(plan) => Some(plan.needs_linearizable()),
             _ => None,
         };
         assert_eq!(found, linearizable, "{target}");
@@ -285,9 +285,9 @@ fn the_gateway_gets_what_is_below_its_path() {
     let ask = |origin: &Origin, rules: &config::Http, auth, method, path| {
         let mut request = request(method, path, &[("Host", "b")]);
         match for_gateway(origin, &mut request, rules, auth) {
-            Passed::On(headers) => format!("{} with {} headers", request.path, headers.len()),
-            Passed::Answered(response) => response.status.to_string(),
-            Passed::Elsewhere => "elsewhere".to_owned(),
+            GatewayRoute::Forward(headers) => format!("{} with {} headers", request.path, headers.len()),
+            GatewayRoute::Respond(response) => response.status.to_string(),
+            GatewayRoute::NotGateway => "elsewhere".to_owned(),
         }
     };
     let plain = Origin::default();

@@ -1,6 +1,6 @@
 //! `/debug/vars`: the command line, the limit of file descriptors, memory, and raft's own view of itself.
 
-use super::Facts;
+use super::MemberStatus;
 use crate::metrics::Process;
 use call::{
     HttpResponse,
@@ -35,7 +35,7 @@ pub struct Progress {
     pub state: &'static str,
 }
 
-pub fn variables(facts: &Facts<'_>) -> HttpResponse {
+pub fn variables(facts: &MemberStatus<'_>) -> HttpResponse {
     let process = Process::read();
     let whole = |figure: Option<f64>| figure.unwrap_or(0.0) as u64;
     let entries = [

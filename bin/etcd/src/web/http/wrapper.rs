@@ -21,7 +21,7 @@ pub fn check(origin: &Origin, request: &HttpRequest, rules: &Http) -> Verdict {
         log::warn!(host:%; "rejecting HTTP request to prevent DNS rebinding attacks");
         return Verdict::Refused(text_error(421, &refusal(&host)));
     }
-    let headers = sharing_headers(rules, header(request, "origin").as_deref());
+    let headers = cors_headers(rules, header(request, "origin").as_deref());
     if request.method == "OPTIONS" { Verdict::Options(headers) } else { Verdict::Passed(headers) }
 }
 
@@ -48,7 +48,7 @@ fn host_of(request: &HttpRequest) -> String {
     }
 }
 
-fn sharing_headers(rules: &Http, origin: Option<&str>) -> Headers {
+fn cors_headers(rules: &Http, origin: Option<&str>) -> Headers {
     let list = &rules.cors;
     let allowed = if list.is_empty() || list.contains("*") {
         "*"

@@ -7,7 +7,7 @@ fn error(text: &str) -> Invalid {
 }
 
 #[test]
-fn unknown_keys_are_passed_over_and_nothing_is_valid() {
+fn unknown_keys_and_empty_files_are_accepted() {
     for text in
         ["", "nothing: here\nproxy: 'off'", "{}", "discovery-config:\n  unknown: {a: [1, {b: 2}]}", "name:"]
     {
@@ -33,7 +33,7 @@ socket-options:
 }
 
 #[test]
-fn defaults_give_way_or_come_back() {
+fn defaults_are_cleared_or_restored() {
     let flags = parse("discovery-srv: x").expect("valid");
     assert_eq!(flags.text("initial-cluster"), "");
     let flags = parse("discovery-srv-name: x").expect("valid");
@@ -47,7 +47,7 @@ fn defaults_give_way_or_come_back() {
 }
 
 #[test]
-fn wrong_types_are_told_in_gos_words() {
+fn type_errors_match_go() {
     for (text, reason) in [
         ("name: 1", "number into Go struct field configYAML.Config.name of type string"),
         ("max-wals: -1", "number -1 into Go struct field configYAML.Config.max-wals of type uint"),

@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_yaml_or_no_json_is_told_with_its_line() {
+    fn syntax_errors_name_their_line() {
         for (text, error) in [
             ("name: a\nx: y: z\n", "yaml: line 2: mapping values are not allowed in this context"),
             ("a: \"\\q\"", "yaml: found unknown escape character"),

@@ -12,7 +12,7 @@ pub const ROWS: &[Row] = &[
         Kind::Urls,
         "http://localhost:2380",
         Clustering,
-        "URLs under which other members find this one.",
+        "Peer URLs to advertise to the other members.",
     )
     .unit("URLs"),
     row(
@@ -28,21 +28,21 @@ pub const ROWS: &[Row] = &[
         Kind::Choice(STATES),
         "new",
         Clustering,
-        "Whether to found a cluster (new) or to join one (existing); ignored once there is data.",
+        "Bootstrap a cluster (new) or join one (existing); ignored once the member has data.",
     ),
     row(
         "initial-cluster-token",
         Kind::Text,
         "etcd-cluster",
         Clustering,
-        "Tells clusters apart that are founded with the same URLs.",
+        "Token that distinguishes clusters bootstrapped with the same URLs.",
     ),
     row(
         "advertise-client-urls",
         Kind::Urls,
         "http://localhost:2379",
         Clustering,
-        "URLs under which clients find this member.",
+        "URLs to advertise to clients.",
     )
     .unit("URLs"),
     row(
@@ -50,24 +50,18 @@ pub const ROWS: &[Row] = &[
         Kind::Text,
         "",
         Clustering,
-        "Discovery service: token of the cluster to be founded.",
+        "Discovery service: token of the cluster to bootstrap.",
     )
     .yaml("discovery-config.token"),
     row("discovery-endpoints", Kind::TextSet, "", Clustering, "Discovery service: its gRPC endpoints.")
         .yaml("discovery-config.client.endpoints")
         .unit("endpoints"),
-    row("discovery-dial-timeout", Kind::Duration, "2s", Clustering, "Discovery service: time to connect.")
+    row("discovery-dial-timeout", Kind::Duration, "2s", Clustering, "Discovery service: dial timeout.")
         .yaml("discovery-config.client.dial-timeout")
         .unit("duration"),
-    row(
-        "discovery-request-timeout",
-        Kind::Duration,
-        "5s",
-        Clustering,
-        "Discovery service: time for a request.",
-    )
-    .yaml("discovery-config.client.request-timeout")
-    .unit("duration"),
+    row("discovery-request-timeout", Kind::Duration, "5s", Clustering, "Discovery service: request timeout.")
+        .yaml("discovery-config.client.request-timeout")
+        .unit("duration"),
     row(
         "discovery-keepalive-time",
         Kind::Duration,
@@ -77,15 +71,9 @@ pub const ROWS: &[Row] = &[
     )
     .yaml("discovery-config.client.keepalive-time")
     .unit("duration"),
-    row(
-        "discovery-keepalive-timeout",
-        Kind::Duration,
-        "6s",
-        Clustering,
-        "Discovery service: time for a ping's answer.",
-    )
-    .yaml("discovery-config.client.keepalive-timeout")
-    .unit("duration"),
+    row("discovery-keepalive-timeout", Kind::Duration, "6s", Clustering, "Discovery service: ping timeout.")
+        .yaml("discovery-config.client.keepalive-timeout")
+        .unit("duration"),
     row(
         "discovery-insecure-transport",
         Kind::Bool,
@@ -99,7 +87,7 @@ pub const ROWS: &[Row] = &[
         Kind::Bool,
         "false",
         Clustering,
-        "Discovery service: take any certificate. For tests only.",
+        "Discovery service: accept any server certificate. For tests only.",
     )
     .yaml("discovery-config.client.secure.insecure-skip-tls-verify"),
     row("discovery-cert", Kind::Text, "", Clustering, "Discovery service: certificate of this client.")
@@ -108,7 +96,7 @@ pub const ROWS: &[Row] = &[
     row("discovery-key", Kind::Text, "", Clustering, "Discovery service: key of this client's certificate.")
         .yaml("discovery-config.client.secure.key")
         .unit("path"),
-    row("discovery-cacert", Kind::Text, "", Clustering, "Discovery service: authorities to trust.")
+    row("discovery-cacert", Kind::Text, "", Clustering, "Discovery service: trusted CA certificates.")
         .yaml("discovery-config.client.secure.cacert")
         .unit("path"),
     row("discovery-user", Kind::Text, "", Clustering, "Discovery service: user name.")
@@ -120,7 +108,7 @@ pub const ROWS: &[Row] = &[
         Kind::Choice(FALLBACKS),
         "exit",
         Clustering,
-        "What to do if discovery fails; only exit is left.",
+        "Action if discovery fails; only exit is supported.",
     )
     .no_yaml(),
     row("discovery-srv", Kind::Text, "", Clustering, "DNS domain whose SRV records name the members."),
@@ -138,26 +126,32 @@ pub const ROWS: &[Row] = &[
         Clustering,
         "Refuse changes of membership that would lose the quorum.",
     ),
-    row("pre-vote", Kind::Bool, "true", Clustering, "Ask for votes without raising the term first."),
+    row(
+        "pre-vote",
+        Kind::Bool,
+        "true",
+        Clustering,
+        "Run raft's pre-vote phase before raising the term for an election.",
+    ),
     row(
         "auto-compaction-retention",
         Kind::Text,
         "0",
         Clustering,
-        "History that automatic compaction leaves: hours, a duration or revisions; 0 for no compaction.",
+        "History that automatic compaction keeps, as hours, a duration or revisions; 0 disables it.",
     ),
     row(
         "auto-compaction-mode",
         Kind::Text,
         "periodic",
         Clustering,
-        "What the retention counts: time (periodic) or revisions (revision).",
+        "Unit of the retention: time (periodic) or revisions (revision).",
     ),
     row(
         "v2-deprecation",
         Kind::ChoiceList(V2_STAGES),
         "",
         Clustering,
-        "Without effect; write-only is in force. Deprecated.",
+        "Has no effect; the mode is always write-only. Deprecated.",
     ),
 ];

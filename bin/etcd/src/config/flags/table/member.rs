@@ -6,8 +6,7 @@ pub const ROWS: &[Row] = &[
     row("name", Kind::Text, "default", Member, "Name of this member, unique in its cluster."),
     row("data-dir", Kind::Text, "", Member, "Directory that holds the data; by default ${name}.etcd.")
         .unit("path"),
-    row("wal-dir", Kind::Text, "", Member, "Directory for the write-ahead log, if it shall lie apart.")
-        .unit("path"),
+    row("wal-dir", Kind::Text, "", Member, "Separate directory for the write-ahead log.").unit("path"),
     row(
         "snapshot-count",
         Kind::Uint64,
@@ -23,7 +22,7 @@ pub const ROWS: &[Row] = &[
         Kind::Uint,
         "1000",
         Member,
-        "Time without heartbeats after which to stand for election.",
+        "Time without a heartbeat after which a follower starts an election.",
     )
     .unit("milliseconds"),
     row(
@@ -48,7 +47,7 @@ pub const ROWS: &[Row] = &[
         Kind::Urls,
         "",
         Member,
-        "URLs for clients of HTTP alone; takes HTTP off --listen-client-urls.",
+        "URLs that serve only HTTP; if set, --listen-client-urls serves only gRPC.",
     )
     .unit("URLs"),
     row("max-snapshots", Kind::Uint, "5", Member, "Snapshot files to keep, 0 for all. Deprecated.")
@@ -60,7 +59,7 @@ pub const ROWS: &[Row] = &[
         Kind::Bool,
         "false",
         Member,
-        "Keep the whole database in memory, and memory out of the swap area.",
+        "Keep the whole database in memory, and prevent swapping.",
     ),
     row(
         "quota-backend-bytes",
@@ -75,7 +74,7 @@ pub const ROWS: &[Row] = &[
         Kind::Text,
         "",
         Member,
-        "How etcd holds free pages in memory: map or array. Without effect here, there is one way only.",
+        "Freelist type: map or array. Has no effect, because there is only one implementation.",
     ),
     row(
         "backend-batch-interval",
@@ -90,12 +89,12 @@ pub const ROWS: &[Row] = &[
         Kind::Int,
         "0",
         Member,
-        "Most changes before they are committed to the database, 0 for 10000.",
+        "Maximum number of changes before a commit to the database, 0 for 10000.",
     )
     .unit("operations"),
     row("max-txn-ops", Kind::Uint, "128", Member, "Operations allowed in each list of a transaction.")
         .unit("operations"),
-    row("max-request-bytes", Kind::Uint, "1572864", Member, "Size of the largest request taken.")
+    row("max-request-bytes", Kind::Uint, "1572864", Member, "Maximum size of a client request.")
         .unit("bytes"),
     row(
         "max-concurrent-streams",
@@ -110,7 +109,7 @@ pub const ROWS: &[Row] = &[
         Kind::Duration,
         "5s",
         Member,
-        "Shortest time between two pings of a client that is tolerated.",
+        "Minimum time that a client must wait between pings.",
     )
     .unit("duration"),
     row(
@@ -118,7 +117,7 @@ pub const ROWS: &[Row] = &[
         Kind::Duration,
         "2h",
         Member,
-        "Time between two pings to a client, 0 for none.",
+        "Time between two pings to a client, 0 for 2h.",
     )
     .unit("duration"),
     row(
@@ -126,7 +125,7 @@ pub const ROWS: &[Row] = &[
         Kind::Duration,
         "20s",
         Member,
-        "Time for a client to answer a ping before it is cut off, 0 for none.",
+        "Time to wait for a ping response before closing the connection, 0 for 20s.",
     )
     .unit("duration"),
     row("socket-reuse-port", Kind::Bool, "false", Member, "Set SO_REUSEPORT on listening sockets.")
@@ -146,5 +145,5 @@ pub const ROWS: &[Row] = &[
     row("raft-write-timeout", Kind::Duration, "5s", Member, "Write timeout of connections between members.")
         .unit("duration")
         .no_yaml(),
-    row("feature-gates", Kind::Gates, "", Member, "Switches of features that are on trial:"),
+    row("feature-gates", Kind::Gates, "", Member, "Enable or disable experimental features:"),
 ];

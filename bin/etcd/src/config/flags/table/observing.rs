@@ -15,7 +15,7 @@ pub const ROWS: &[Row] = &[
         Kind::Text,
         "basic",
         Monitoring,
-        "extensive adds histograms for every gRPC method and for the server's loop.",
+        "Level of detail: basic, or extensive to add histograms for every gRPC method and the main loop.",
     ),
     row(
         "listen-metrics-urls",
@@ -25,7 +25,7 @@ pub const ROWS: &[Row] = &[
         "Further URLs on which to serve metrics and health.",
     )
     .unit("URLs"),
-    row("logger", Kind::Text, "zap", Logging, "Kind of log; only zap is known."),
+    row("logger", Kind::Text, "zap", Logging, "Logger type; only zap is supported."),
     row(
         "log-outputs",
         Kind::TextSet,
@@ -40,20 +40,38 @@ pub const ROWS: &[Row] = &[
         Logging,
         "Lowest level to log: debug, info, warn, error, panic, fatal.",
     ),
-    row("log-format", Kind::Text, "json", Logging, "Form of the log's lines: json or console."),
-    row("enable-log-rotation", Kind::Bool, "false", Logging, "Rotate the one file that is logged to."),
-    row("log-rotation-config-json", Kind::Text, ROTATION, Logging, "When to rotate, and what to keep."),
+    row("log-format", Kind::Text, "json", Logging, "Log format: json or console."),
+    row(
+        "enable-log-rotation",
+        Kind::Bool,
+        "false",
+        Logging,
+        "Rotate the log file; --log-outputs must name a single file.",
+    ),
+    row(
+        "log-rotation-config-json",
+        Kind::Text,
+        ROTATION,
+        Logging,
+        "Log rotation and retention settings, as JSON.",
+    ),
     row(
         "warning-unary-request-duration",
         Kind::Duration,
         "300ms",
         Logging,
-        "A request that takes longer is logged; 0 for the default.",
+        "Log unary requests that take longer than this, 0 for the default.",
     )
     .unit("duration"),
     row("enable-distributed-tracing", Kind::Bool, "false", Tracing, "Export traces by OTLP."),
-    row("distributed-tracing-address", Kind::Text, "localhost:4317", Tracing, "Where to export traces to.")
-        .unit("host:port"),
+    row(
+        "distributed-tracing-address",
+        Kind::Text,
+        "localhost:4317",
+        Tracing,
+        "Address of the trace collector.",
+    )
+    .unit("host:port"),
     row("distributed-tracing-service-name", Kind::Text, "etcd", Tracing, "Name of the service in traces."),
     row("distributed-tracing-instance-id", Kind::Text, "", Tracing, "Name of this instance in traces."),
     row(
@@ -61,7 +79,7 @@ pub const ROWS: &[Row] = &[
         Kind::Int,
         "0",
         Tracing,
-        "How many of a million spans to export.",
+        "Number of spans to sample per million.",
     )
     .unit("spans per million"),
 ];

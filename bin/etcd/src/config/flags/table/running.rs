@@ -39,7 +39,7 @@ pub const ROWS: &[Row] = &[
         Kind::Bool,
         "false",
         Features,
-        "Take a member's certificate whatever address it comes from.",
+        "Do not check a peer's address against the SANs of its certificate.",
     )
     .yaml("peer-transport-security.skip-client-san-verification"),
     row(
@@ -47,7 +47,7 @@ pub const ROWS: &[Row] = &[
         Kind::Duration,
         "0s",
         Features,
-        "Time between two progress notices of a watch, 0 for 10m.",
+        "Time between progress notifications of a watch, 0 for 10m.",
     )
     .unit("duration"),
     row(
@@ -55,7 +55,7 @@ pub const ROWS: &[Row] = &[
         Kind::Duration,
         "100ms",
         Features,
-        "A request that applies longer is logged.",
+        "Log requests that take longer than this to apply.",
     )
     .unit("duration"),
     row(
@@ -63,7 +63,7 @@ pub const ROWS: &[Row] = &[
         Kind::Uint,
         "0",
         Features,
-        "Free space from which the database is defragmented at start, 0 for never.",
+        "Defragment the database at startup if it has this much free space, 0 for never.",
     )
     .unit("MiB"),
     row("max-learners", Kind::Int, "1", Features, "Learners allowed in the cluster.").unit("members"),
@@ -80,7 +80,7 @@ pub const ROWS: &[Row] = &[
         Kind::Duration,
         "5s",
         Features,
-        "Time between two looks at a running downgrade, 0 for none.",
+        "Time between checks of a running downgrade, 0 for none.",
     )
     .unit("duration"),
     row(
@@ -91,24 +91,24 @@ pub const ROWS: &[Row] = &[
         "Entries kept in memory for members that lag behind.",
     )
     .unit("entries"),
-    row("force-new-cluster", Kind::Bool, "false", Unsafe, "Drop all other members and go on alone."),
-    row("unsafe-no-fsync", Kind::Bool, "false", Unsafe, "Do not wait for the disk. Loses data in a crash."),
+    row("force-new-cluster", Kind::Bool, "false", Unsafe, "Remove all other members and continue as a single-member cluster."),
+    row("unsafe-no-fsync", Kind::Bool, "false", Unsafe, "Disable fsync. A crash can lose data."),
     row(
         "quorate-cluster-version-max",
         Kind::Text,
         "",
         Quorate,
-        "The highest version the cluster may rise to: this member then says it is that release, so that members and \
-         data can go back to it. 3.4 to 3.7.",
+        "Highest cluster version allowed, 3.4 to 3.7. The member reports this release as its own, so that members \
+         and data can be rolled back to it.",
     ),
     row(
         "quorate-client-memory-bytes",
         Kind::Uint,
         "0",
         Quorate,
-        "Memory for what waits for clients: answers being built or not yet taken, unfinished requests. The largest \
-         answer is as large. The log's newest entries may take as much again, watchers half as much. 0: a sixteenth \
-         of the machine's, 512 MiB at most.",
+        "Memory budget for pending client requests and responses; also the maximum response size. Recent log \
+         entries may use the same amount again, and watchers half of it. 0 for 1/16 of the machine's memory, at \
+         most 512 MiB.",
     )
     .unit("bytes"),
     row(
@@ -116,8 +116,8 @@ pub const ROWS: &[Row] = &[
         Kind::Uint,
         "0",
         Quorate,
-        "Threads for the sockets of clients. 0: as many as the machine has use for; on one or two cores none, since the \
-         thread that owns the state does them for less.",
+        "Threads for client connections, at most 8. 0 for a quarter of the cores; on one or two cores the main \
+         loop then serves the connections itself.",
     ),
     row("config-file", Kind::Text, "", Hidden, "").unit("path").no_yaml(),
     row("version", Kind::Bool, "false", Hidden, "").no_yaml(),

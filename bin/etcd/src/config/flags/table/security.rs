@@ -12,15 +12,21 @@ pub const ROWS: &[Row] = &[
     row("key-file", Kind::Text, "", Security, "Key of the certificate shown to clients.")
         .yaml("client-transport-security.key-file")
         .unit("path"),
-    row("client-cert-auth", Kind::Bool, "false", Security, "Require certificates of clients.")
+    row("client-cert-auth", Kind::Bool, "false", Security, "Require a certificate from clients.")
         .yaml("client-transport-security.client-cert-auth"),
-    row("client-cert-file", Kind::Text, "", Security, "Certificate to dial this server itself with.")
-        .yaml("client-transport-security.client-cert-file")
-        .unit("path"),
+    row(
+        "client-cert-file",
+        Kind::Text,
+        "",
+        Security,
+        "Client certificate for connections to this server itself.",
+    )
+    .yaml("client-transport-security.client-cert-file")
+    .unit("path"),
     row("client-key-file", Kind::Text, "", Security, "Key of --client-cert-file.")
         .yaml("client-transport-security.client-key-file")
         .unit("path"),
-    row("client-crl-file", Kind::Text, "", Security, "Revoked certificates of clients.")
+    row("client-crl-file", Kind::Text, "", Security, "Revocation list for client certificates.")
         .unit("path")
         .no_yaml(),
     row(
@@ -28,10 +34,10 @@ pub const ROWS: &[Row] = &[
         Kind::TextList,
         "",
         Security,
-        "Names a client's certificate may hold.",
+        "Host names allowed in client certificates.",
     )
     .yaml("client-transport-security.allowed-hostname"),
-    row("trusted-ca-file", Kind::Text, "", Security, "Authorities for certificates of clients.")
+    row("trusted-ca-file", Kind::Text, "", Security, "Trusted CAs for client certificates.")
         .yaml("client-transport-security.trusted-ca-file")
         .unit("path"),
     row("auto-tls", Kind::Bool, "false", Security, "Generate the certificate shown to clients.")
@@ -42,7 +48,7 @@ pub const ROWS: &[Row] = &[
     row("peer-key-file", Kind::Text, "", Security, "Key of the certificate shown to members.")
         .yaml("peer-transport-security.key-file")
         .unit("path"),
-    row("peer-client-cert-auth", Kind::Bool, "false", Security, "Require certificates of members.")
+    row("peer-client-cert-auth", Kind::Bool, "false", Security, "Require a certificate from peers.")
         .yaml("peer-transport-security.client-cert-auth"),
     row("peer-client-cert-file", Kind::Text, "", Security, "Certificate to dial members with.")
         .yaml("peer-transport-security.client-cert-file")
@@ -50,33 +56,35 @@ pub const ROWS: &[Row] = &[
     row("peer-client-key-file", Kind::Text, "", Security, "Key of --peer-client-cert-file.")
         .yaml("peer-transport-security.client-key-file")
         .unit("path"),
-    row("peer-trusted-ca-file", Kind::Text, "", Security, "Authorities for certificates of members.")
+    row("peer-trusted-ca-file", Kind::Text, "", Security, "Trusted CAs for peer certificates.")
         .yaml("peer-transport-security.trusted-ca-file")
         .unit("path"),
+    row("peer-cert-allowed-cn", Kind::TextList, "", Security, "Common names allowed in peer certificates.")
+        .yaml("peer-transport-security.allowed-cn"),
     row(
-        "peer-cert-allowed-cn",
+        "peer-cert-allowed-hostname",
         Kind::TextList,
         "",
         Security,
-        "Common names a member's certificate may hold.",
+        "Host names allowed in peer certificates.",
     )
-    .yaml("peer-transport-security.allowed-cn"),
-    row("peer-cert-allowed-hostname", Kind::TextList, "", Security, "Names a member's certificate may hold.")
-        .yaml("peer-transport-security.allowed-hostname"),
+    .yaml("peer-transport-security.allowed-hostname"),
     row("peer-auto-tls", Kind::Bool, "false", Security, "Generate the certificate shown to members.")
         .yaml("peer-transport-security.auto-tls"),
     row("self-signed-cert-validity", Kind::Uint, "1", Security, "Validity of generated certificates.")
         .unit("years"),
-    row("peer-crl-file", Kind::Text, "", Security, "Revoked certificates of members.").unit("path").no_yaml(),
+    row("peer-crl-file", Kind::Text, "", Security, "Revocation list for peer certificates.")
+        .unit("path")
+        .no_yaml(),
     row("cipher-suites", Kind::TextList, "", Security, "Cipher suites for TLS 1.2."),
-    row("cors", Kind::UrlsOr("*"), "*", Security, "Origins allowed to share resources; * or empty for all.")
+    row("cors", Kind::UrlsOr("*"), "*", Security, "Origins allowed by CORS; * or empty for all.")
         .unit("origins"),
     row(
         "host-whitelist",
         Kind::TextSet,
         "*",
         Security,
-        "Host names taken in plain HTTP requests; * or empty for all.",
+        "Host names accepted in plain HTTP requests; * or empty for all.",
     )
     .unit("host names"),
     row("tls-min-version", Kind::Text, "TLS1.2", Security, "Lowest version of TLS: TLS1.2 or TLS1.3."),

@@ -12,7 +12,7 @@ use std::time::Duration;
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The cluster that the flags describe. The errors are those of etcd's start.
-pub(super) fn found(
+pub(super) fn bootstrap(
     config: &Config,
     dialer: &Dialer,
     members: &InitialMembers,
@@ -26,9 +26,9 @@ pub(super) fn found(
     let id = cluster.local_id().map_err(|e| e.to_string())?;
     let others = members.urls_without(&config.member.name);
     if let Ok(running) = peer::bootstrap::members(&others, dialer, PROBE_TIMEOUT, false)
-        && lost::was_at_work(&running, id)
+        && lost::has_published(&running, id)
     {
-        lost::say_what_to_do(&running, id);
+        lost::log_replace_command(&running, id);
         return Err(format!("member {id:x} has already been bootstrapped"));
     }
     let Some(found) = discovery::register(config, id)? else { return Ok(cluster) };

@@ -2,8 +2,8 @@
 //! for such a member; it asks the others over the network, and blocks.
 
 use super::{
-    founding,
     joining::{self, Remote},
+    new_cluster,
 };
 use crate::config::{ClusterState, Config};
 use member::restart;
@@ -25,7 +25,7 @@ pub fn begin(config: &Config, dialer: &Dialer) -> Result<Start, String> {
     }
     match config.cluster.state {
         ClusterState::New => {
-            let beginning = restart::Beginning::Found(founding::found(config, dialer, &members)?);
+            let beginning = restart::Beginning::Found(new_cluster::bootstrap(config, dialer, &members)?);
             Ok(Start { beginning, remotes: Vec::new() })
         }
         ClusterState::Existing => {

@@ -1,7 +1,7 @@
 //! The program as it is called: what it prints where, and with which exit code, for command lines and environments
 //! that do not start a member, and the log of one that does. Texts and codes are those of etcd 3.7.4 for the same call.
 
-use crate::{Call, flags, free_ports, line, url};
+use crate::{Invocation, flags, free_ports, line, url};
 use serde_json::Value;
 use std::{
     fs,
@@ -17,12 +17,12 @@ const SINGLE_PORT: &str =
 
 #[test]
 fn version_and_help_are_printed() {
-    let ran = Call::new("version", "--version").run();
+    let ran = Invocation::new("version", "--version").run();
     assert_eq!((ran.code, ran.stderr.as_str()), (Some(0), ""));
     assert_eq!(ran.stdout.lines().next(), Some("etcd Version: 3.7.4"));
     assert_eq!(ran.stdout.lines().count(), 4);
     for line in ["-h", "--help", "--name x --help --nope"] {
-        let ran = Call::new("help", line).run();
+        let ran = Invocation::new("help", line).run();
         assert_eq!(ran.code, Some(0));
         assert!(ran.stderr.starts_with("Usage:\n\n  etcd [flags]\n"), "{}", ran.stderr);
         assert!(ran.stdout.starts_with("Member:\n  --name 'default'\n"), "{}", ran.stdout);
@@ -30,11 +30,11 @@ fn version_and_help_are_printed() {
 }
 
 #[test]
-fn without_a_reader_the_program_ends_as_others_do() {
+fn a_closed_pipe_raises_sigpipe() {
     for line in ["--help", "--version", "--nope"] {
         let (reader, writer) = std::io::pipe().expect("a pipe");
         drop(reader);
-        let mut call = Call::new("reader", line);
+        let mut call = Invocation::new("reader", line);
         call.command.stdout(writer.try_clone().expect("a descriptor")).stderr(writer);
         let status = call.command.status().expect("the program runs");
         assert_eq!(status.signal(), Some(signal_hook::consts::SIGPIPE), "{line}: {status}");
@@ -42,7 +42,7 @@ fn without_a_reader_the_program_ends_as_others_do() {
 }
 
 #[test]
-fn a_command_line_that_cannot_be_read_is_told_with_the_usage() {
+fn an_invalid_command_line_prints_the_usage() {
     for (line, text) in [
         ("--nope", "flag provided but not defined: -nope"),
         ("--nope --version", "flag provided but not defined: -nope"),
@@ -51,21 +51,21 @@ fn a_command_line_that_cannot_be_read_is_told_with_the_usage() {
             "invalid value \"not-yet\" for flag -v2-deprecation: invalid value \"not-yet\"",
         ),
     ] {
-        let ran = Call::new("mistake", line).run();
+        let ran = Invocation::new("mistake", line).run();
         assert_eq!((ran.code, ran.stdout.as_str()), (Some(2), ""));
         assert!(ran.stderr.starts_with(&format!("{text}\nUsage:\n")), "{}", ran.stderr);
     }
 }
 
 #[test]
-fn a_level_that_is_none_is_a_panic() {
-    let ran = Call::new("level", "--log-level bad").run();
+fn an_unknown_log_level_is_a_panic() {
+    let ran = Invocation::new("level", "--log-level bad").run();
     assert_eq!((ran.code, ran.stderr.as_str()), (Some(2), "panic: unrecognized level: \"bad\"\n"));
 }
 
 #[test]
-fn a_configuration_that_is_invalid_is_told_in_the_log() {
-    let ran = Call::new("invalid", "--name x --heartbeat-interval 0").run();
+fn an_invalid_configuration_is_logged() {
+    let ran = Invocation::new("invalid", "--name x --heartbeat-interval 0").run();
     assert_eq!((ran.code, ran.stdout.as_str()), (Some(1), ""));
     let lines = ran.lines();
     assert_eq!(ran.messages(), [SINGLE_PORT, "info Running: ", "warn failed to verify flags"]);
@@ -74,11 +74,11 @@ fn a_configuration_that_is_invalid_is_told_in_the_log() {
     assert_eq!(arguments[1..], ["--name", "x", "--heartbeat-interval", "0"]);
     assert_eq!(lines[2].2, serde_json::json!({"error": "--heartbeat-interval must be >0 (set to 0ms)"}));
 
-    let ran = Call::new("positional", "foo --version").run();
+    let ran = Invocation::new("positional", "foo --version").run();
     assert_eq!(ran.code, Some(1));
     assert_eq!(ran.lines()[1].2["error"], "\"foo\" is not a valid flag");
 
-    let ran = Call::new("unset", "--name x --listen-client-urls http://127.0.0.1:1").run();
+    let ran = Invocation::new("unset", "--name x --listen-client-urls http://127.0.0.1:1").run();
     assert_eq!(ran.code, Some(1));
     assert_eq!(
         ran.messages(),
@@ -93,7 +93,7 @@ fn a_configuration_that_is_invalid_is_told_in_the_log() {
 
 #[test]
 fn variables_are_used_reported_or_refused() {
-    let ran = Call::new("env", "")
+    let ran = Invocation::new("env", "")
         .env("ETCD_NAME", "zed")
         .env("ETCD_HEARTBEAT_INTERVAL", "x")
         .env("ETCD_FOO", "1")
@@ -115,7 +115,7 @@ fn variables_are_used_reported_or_refused() {
     assert_eq!(lines[2].2, serde_json::json!({"environment-variable": "ETCD_FOO=1"}));
     assert_eq!(lines[4].2["error"], "invalid value \"x\" for ETCD_HEARTBEAT_INTERVAL: parse error");
 
-    let ran = Call::new("shadow", "--name x").env("ETCD_NAME", "").run();
+    let ran = Invocation::new("shadow", "--name x").env("ETCD_NAME", "").run();
     assert_eq!(ran.code, Some(1));
     let lines = ran.lines();
     assert_eq!(
@@ -131,12 +131,12 @@ fn variables_are_used_reported_or_refused() {
 
 #[test]
 fn lines_go_where_the_flags_send_them() {
-    let ran = Call::new("stdout", "--name x --heartbeat-interval 0 --log-outputs stdout").run();
+    let ran = Invocation::new("stdout", "--name x --heartbeat-interval 0 --log-outputs stdout").run();
     assert_eq!((ran.code, ran.stderr.as_str(), ran.stdout.lines().count()), (Some(1), "", 3));
-    let ran = Call::new("null", "--name x --heartbeat-interval 0 --log-outputs stdout,/dev/null").run();
+    let ran = Invocation::new("null", "--name x --heartbeat-interval 0 --log-outputs stdout,/dev/null").run();
     assert_eq!((ran.code, ran.stderr.as_str(), ran.stdout.as_str()), (Some(1), "", ""));
 
-    let mut call = Call::new("file", "--name x --heartbeat-interval 0 --log-outputs log,stderr");
+    let mut call = Invocation::new("file", "--name x --heartbeat-interval 0 --log-outputs log,stderr");
     for runs in 1..=2 {
         let ran = call.run();
         assert_eq!(ran.stderr.lines().count(), 3);
@@ -145,22 +145,24 @@ fn lines_go_where_the_flags_send_them() {
         assert!(file.ends_with(&ran.stderr));
     }
 
-    let ran = Call::new("console", "--name x --heartbeat-interval 0 --log-format console").run();
+    let ran = Invocation::new("console", "--name x --heartbeat-interval 0 --log-format console").run();
     let last = ran.stderr.lines().last().expect("a line");
     let columns: Vec<&str> = last.split('\t').collect();
     assert_eq!(columns.len(), 5, "{last}");
     assert_eq!((columns[1], columns[3]), ("warn", "failed to verify flags"));
     assert_eq!(columns[4], "{\"error\": \"--heartbeat-interval must be >0 (set to 0ms)\"}");
 
-    let ran = Call::new("quiet", "--name x --heartbeat-interval 0 --log-level error").run();
+    let ran = Invocation::new("quiet", "--name x --heartbeat-interval 0 --log-level error").run();
     assert_eq!((ran.code, ran.stderr.as_str()), (Some(1), ""));
 }
 
 #[test]
 fn deprecated_flags_are_warned_of() {
-    let ran =
-        Call::new("deprecated", "--name x --max-snapshots 5 --v2-deprecation gone --heartbeat-interval 0")
-            .run();
+    let ran = Invocation::new(
+        "deprecated",
+        "--name x --max-snapshots 5 --v2-deprecation gone --heartbeat-interval 0",
+    )
+    .run();
     assert_eq!(
         ran.messages(),
         [
@@ -197,7 +199,7 @@ fn get(port: u16, path: &str) -> (String, String) {
 fn metrics_and_health_are_served_on_their_urls_while_there_is_no_leader() {
     let [client, peer, other, metrics] = free_ports();
     let line = flags("a", [client, peer], &format!(",b={}", url(other)));
-    let mut call = Call::new("metrics", &format!("{line} --listen-metrics-urls {}", url(metrics)));
+    let mut call = Invocation::new("metrics", &format!("{line} --listen-metrics-urls {}", url(metrics)));
     let member = call.start();
     for (path, status, body) in [
         ("/health", "503 Service Unavailable", "{\"health\":\"false\",\"reason\":\"RAFT NO LEADER\"}\n"),
@@ -215,7 +217,7 @@ fn metrics_and_health_are_served_on_their_urls_while_there_is_no_leader() {
 
 /// Message and keys of lines that operators and other people's tests look for, as Go etcd 3.7.4 writes them for a
 /// member that founds its cluster and is ended.
-const LIFE: &str = "\
+const FIRST_RUN: &str = "\
 configuring peer listeners: listen-peer-urls
 configuring client listeners: listen-client-urls
 starting local member: local-member-id cluster-id
@@ -242,7 +244,7 @@ closed etcd server: name data-dir advertise-peer-urls advertise-client-urls
 ";
 
 /// The same of a second run, where it says something else.
-const SECOND_LIFE: &str = "\
+const SECOND_RUN: &str = "\
 recovered v3 backend: backend-size-bytes backend-size backend-size-in-use-bytes backend-size-in-use
 restarting local member: cluster-id local-member-id commit-index
 recovered/added member from store: cluster-id local-member-id recovered-remote-peer-id recovered-remote-peer-urls recovered-remote-peer-is-learner
@@ -252,7 +254,7 @@ closed etcd server: name data-dir advertise-peer-urls advertise-client-urls
 ";
 
 /// Runs a member until a message, ends it, and gives its log as message and keys.
-fn log_until(call: &mut Call, message: &str) -> Vec<String> {
+fn log_until(call: &mut Invocation, message: &str) -> Vec<String> {
     let mut member = call.start();
     let mut lines = Vec::new();
     while let Some(text) = member.log.next() {
@@ -278,13 +280,13 @@ fn keys(text: &str) -> String {
 }
 
 #[test]
-fn the_log_tells_of_starts_and_stops_in_the_words_of_etcd() {
+fn start_and_stop_log_lines_match_etcd() {
     let [client, peer, metrics] = free_ports();
     let line = flags("a", [client, peer], "");
-    let mut call = Call::new("log", &format!("{line} --listen-metrics-urls {}", url(metrics)));
+    let mut call = Invocation::new("log", &format!("{line} --listen-metrics-urls {}", url(metrics)));
     for (until, expected) in [
-        ("cluster version is updated", LIFE),
-        ("serving client traffic insecurely; this is strongly discouraged!", SECOND_LIFE),
+        ("cluster version is updated", FIRST_RUN),
+        ("serving client traffic insecurely; this is strongly discouraged!", SECOND_RUN),
     ] {
         let lines = log_until(&mut call, until);
         for expected in expected.lines() {
@@ -295,8 +297,8 @@ fn the_log_tells_of_starts_and_stops_in_the_words_of_etcd() {
 
 /// Where that is allowed; where it is not, the member does not start, as etcd's does not.
 #[test]
-fn memory_is_locked_from_the_start_or_there_is_none() {
-    let mut call = Call::new("mlock", &format!("{} --memory-mlock", flags("a", free_ports(), "")));
+fn memory_is_locked_or_startup_fails() {
+    let mut call = Invocation::new("mlock", &format!("{} --memory-mlock", flags("a", free_ports(), "")));
     let mut member = call.start();
     let last = member.log.by_ref().map(|text| line(&text.expect("text")).1).find(|message| {
         ["ready to serve client requests", "failed to open database"].contains(&message.as_str())

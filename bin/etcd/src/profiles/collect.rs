@@ -3,7 +3,7 @@
 //! CPU time is sampled by a signal, [`HERTZ`] times a second of it; system calls that it interrupts go on or are made again.
 //! Addresses become names afterwards, here: that takes seconds in a program that is not optimised.
 
-use super::{Wanted, refusal, stacks::Stacks};
+use super::{ProfileKind, refusal, stacks::Stacks};
 use call::{
     HttpResponse,
     http::{NO_SNIFF, plain, with_headers},
@@ -19,13 +19,13 @@ const SAMPLE_NS: f64 = 1e9 / HERTZ as f64;
 const ALLOCATOR_DEPTH_MAX: usize = 12;
 
 /// Takes as long as it takes.
-pub fn make(wanted: Wanted) -> HttpResponse {
+pub fn make(wanted: ProfileKind) -> HttpResponse {
     match wanted {
-        Wanted::Cpu(time) => match cpu(time) {
+        ProfileKind::Cpu(time) => match cpu(time) {
             Ok(profile) => packed("profile", profile),
             Err(error) => refusal(500, &format!("Could not enable CPU profiling: {error}")),
         },
-        Wanted::Heap => match memory() {
+        ProfileKind::Heap => match memory() {
             Ok(profile) => packed("heap", profile),
             Err(error) => refusal(500, &format!("Could not profile memory: {error}")),
         },

@@ -1,6 +1,6 @@
 //! Looking into a member at work: its profiles, its last requests, and the spans that it sends to a collector.
 
-use crate::{Call, flags, free_ports, scrape::get, scrape::work, url};
+use crate::{Invocation, flags, free_ports, scrape::get, scrape::work, url};
 use call::{Budget, Event, Method, Outbox};
 use client::{Client, Config, method};
 use etcd::traces::messages::{ExportRequest, KeyValue, ScopeSpans, Span, Value};
@@ -33,7 +33,7 @@ fn profile(port: u16, path: &str) -> String {
 #[test]
 fn profiles_name_who_uses_time_and_memory() {
     let ports = free_ports();
-    let mut call = Call::new("profiles", &(flags("a", ports, "") + " --enable-pprof"));
+    let mut call = Invocation::new("profiles", &(flags("a", ports, "") + " --enable-pprof"));
     let mut member = call.start();
     assert_eq!(member.until("pprof is enabled")["path"], "/debug/pprof");
     member.until("ready to serve client requests");
@@ -67,7 +67,7 @@ fn profiles_name_who_uses_time_and_memory() {
 #[test]
 fn the_last_requests_are_shown_while_debugging() {
     let ports = free_ports();
-    let mut call = Call::new("requests", &(flags("a", ports, "") + " --log-level=debug"));
+    let mut call = Invocation::new("requests", &(flags("a", ports, "") + " --log-level=debug"));
     let mut member = call.start();
     member.until("ready to serve client requests");
     runtime().block_on(work(ports[0]));
@@ -139,7 +139,7 @@ fn spans_reach_the_collector() {
         " --enable-distributed-tracing --distributed-tracing-address=127.0.0.1:{port} \
          --distributed-tracing-sampling-rate=1000000 --distributed-tracing-instance-id=first"
     );
-    let mut call = Call::new("spans", &(flags("a", [client, peer], "") + &tracing));
+    let mut call = Invocation::new("spans", &(flags("a", [client, peer], "") + &tracing));
     let mut member = call.start();
     member.until("ready to serve client requests");
     runtime().block_on(work(client));
