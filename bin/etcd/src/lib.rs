@@ -1,8 +1,8 @@
-//! The `etcd` program: flags, log, HTTP edges and metrics around the member. Command line in, exit code out.
+//! The `etcd` program: configuration, logging, HTTP endpoints, metrics and the production driver of a member. Start
+//! reading at [`run`].
 //!
-//! It never holds replicated state and decides nothing about it; that is `core`. What users and scripts see (texts,
-//! exit codes, the order of lines) is etcd 3.7.4's. Exit codes: 0 for what was asked, 1 for a configuration or
-//! start that failed, 2 for a command line that could not be read and for what etcd panics at. Start at [`run`].
+//! Replicated state and all decisions about it are in `core`. Messages, their order and exit codes match etcd 3.7.4: 0
+//! for success, otherwise [`EXIT_FAILURE`] or [`EXIT_USAGE`].
 
 pub mod config;
 mod failpoints;
@@ -24,13 +24,13 @@ use logging::Level;
 use signal_hook::{consts::SIGPIPE, low_level::emulate_default_handler};
 use std::{ffi::OsString, io, panic::resume_unwind, process::ExitCode, thread};
 
-/// A configuration or a start that failed.
+/// Exit code for an invalid configuration or a failed start.
 pub const EXIT_FAILURE: u8 = 1;
-/// A command line that cannot be read, or what etcd panics at.
+/// Exit code for a command line that cannot be parsed, and for cases in which etcd panics.
 pub const EXIT_USAGE: u8 = 2;
 
-/// Does what the process's command line and environment say, on a thread of its own: the first one's stack may be too small for
-/// the deepest transactions.
+/// Runs the program on the thread `state`, because the initial thread's stack may be too small for deeply nested
+/// transactions.
 pub fn main() -> ExitCode {
     let text = |os: OsString| os.to_string_lossy().into_owned();
     let variables = std::env::vars_os().map(|(key, value)| (text(key), text(value))).collect();
@@ -63,11 +63,11 @@ pub fn run(arguments: Vec<String>, mut variables: Vec<(String, String)>) -> Exit
     }
 }
 
-/// Writes to a standard stream. Whoever reads it may have seen enough: then the program ends as others do, by a signal.
+/// Writes to a standard stream. If the pipe is closed, the process ends with SIGPIPE, like other Unix programs.
 fn write_text(stream: &mut impl io::Write, text: &str) {
     let written = stream.write_all(text.as_bytes()).and_then(|()| stream.flush());
     if written.is_err_and(|error| error.kind() == io::ErrorKind::BrokenPipe) {
-        // It does not return, unless the signal is blocked; then there is still nobody to write for.
+        // This returns only if the signal is blocked. The output is then dropped.
         let _ = emulate_default_handler(SIGPIPE);
     }
 }
@@ -115,7 +115,7 @@ fn configure(arguments: &[String], variables: &[(String, String)]) -> Result<Con
     })
 }
 
-/// Start-up up to where the listeners are opened.
+/// Prepares the process and runs the server.
 fn start(mut config: Config) -> ExitCode {
     config.apply_default_host(&config::detect_default_host());
     if config.member.data_dir_is_default {
@@ -144,8 +144,8 @@ fn start(mut config: Config) -> ExitCode {
     }
 }
 
-/// etcd runs unasked on four architectures; on others only if `ETCD_UNSUPPORTED_ARCH` names them. The variable is
-/// then spent.
+/// etcd supports four architectures, and runs on another only if `ETCD_UNSUPPORTED_ARCH` names it. The variable is then
+/// removed from `variables`.
 fn check_architecture(variables: &mut Vec<(String, String)>) -> Result<(), ExitCode> {
     let arch = version::arch();
     if ["amd64", "arm64", "ppc64le", "s390x"].contains(&arch) {

@@ -1,20 +1,20 @@
-//! The version this program passes for, and its own.
+//! The etcd version that this program reports, and Quorate's own version.
 
-/// The etcd release whose behaviour, wire and files this program has.
+/// The etcd release whose behaviour, protocols and file formats this program implements.
 pub const ETCD: &str = "3.7.4";
-/// The cluster version a cluster of such members agrees on.
+/// The cluster version of that release.
 pub const CLUSTER: &str = "3.7.0";
-/// The lowest cluster version it can be in.
+/// The lowest supported cluster version.
 pub const MIN_CLUSTER: &str = "3.0.0";
 /// Our own release.
 pub const OWN: &str = env!("CARGO_PKG_VERSION");
 
-/// The commit the program was built from, if its build was told (`QUORATE_GIT_SHA`).
+/// The source commit, from `QUORATE_GIT_SHA` at build time.
 pub fn commit() -> &'static str {
     option_env!("QUORATE_GIT_SHA").unwrap_or("Not provided (set QUORATE_GIT_SHA when building)")
 }
 
-/// What stands where etcd shows its toolchain.
+/// The text shown in place of etcd's Go version.
 pub fn toolchain() -> String {
     format!("none (Quorate {OWN}, Rust)")
 }
@@ -39,7 +39,7 @@ pub fn arch() -> &'static str {
     }
 }
 
-/// What `--version` prints.
+/// The output of `--version`.
 pub fn report() -> String {
     format!(
         "etcd Version: {ETCD}\nGit SHA: {}\nGo Version: {}\nGo OS/Arch: {}/{}\n",

@@ -1,5 +1,5 @@
-//! What a member advertises when it was not told: the machine's own address instead of `localhost`, and itself as
-//! the only founder.
+//! Defaults for advertised addresses: the machine's address replaces `localhost`, and the initial cluster contains only
+//! this member.
 
 use super::Config;
 use notation::Url;
@@ -9,7 +9,7 @@ const DEFAULT_NAME: &str = "default";
 const DEFAULT_PEER_URL: &str = "http://localhost:2380";
 const DEFAULT_CLIENT_URL: &str = "http://localhost:2379";
 const DEFAULT_CLUSTER: &str = "default=http://localhost:2380";
-/// Addresses set aside for documentation: only the default route leads there.
+/// Addresses reserved for documentation, which only the default route matches.
 const FAR_V4: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);
 const FAR_V6: Ipv6Addr = Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1);
 
@@ -29,8 +29,8 @@ pub fn detect_default_host() -> Result<String, String> {
 }
 
 impl Config {
-    /// Replaces default URLs by the detected host where the listener is open to all (`0.0.0.0`), and makes the
-    /// member its own founder if only its name was given. Gives the host if it was used. Logs what etcd logs.
+    /// Replaces `localhost` in default advertised URLs with the detected host if the listener is on `0.0.0.0`, and
+    /// adapts the default initial cluster to the member's name. Returns the host if it was used.
     pub fn apply_default_host(&mut self, detected: &Result<String, String>) -> Option<String> {
         let host = detected.as_deref().ok();
         let mut used = false;
@@ -62,8 +62,8 @@ impl Config {
 }
 
 impl Config {
-    /// With the gate `SetMemberLocalAddr`, other members are gone to from the first advertised address that can be seen
-    /// from outside. Logs what etcd logs.
+    /// With the gate `SetMemberLocalAddr`, peers are dialed from the first advertised IP address that is neither
+    /// loopback nor unspecified.
     pub fn choose_local_address(&mut self) {
         if !self.flags.gates().is_on("SetMemberLocalAddr") {
             return;

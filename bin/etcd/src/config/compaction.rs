@@ -1,4 +1,4 @@
-//! Automatic compaction: what `--auto-compaction-mode` and `--auto-compaction-retention` ask for together.
+//! Interprets `--auto-compaction-mode` and `--auto-compaction-retention`.
 
 use super::Compaction;
 use notation::{GoDuration, parse_duration};
@@ -16,7 +16,7 @@ pub(super) enum Mode {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AutoCompaction {
     Off,
-    /// Keep the history of this long.
+    /// Keep the history of this period.
     Periodic(Duration),
     /// Keep this many revisions.
     Revision(i64),
@@ -32,8 +32,8 @@ impl Compaction {
         Compaction { mode, retention: retention.to_string(), batch_limit, sleep_interval }
     }
 
-    /// A whole number is hours or revisions; everything else a duration, which as a count of revisions means its
-    /// nanoseconds. The error, of a start that fails, is etcd's.
+    /// Parses the retention. An integer means hours or revisions. Anything else is a duration, whose nanoseconds are
+    /// the count in revision mode. An error aborts startup.
     pub fn auto(&self) -> Result<AutoCompaction, String> {
         let retention = self.retention_duration()?;
         Ok(match (retention.0, self.mode) {

@@ -1,4 +1,4 @@
-//! What the flags say of founders that `--initial-cluster` does not name.
+//! Settings for discovering the initial cluster.
 
 use super::flags::Flags;
 use std::{path::PathBuf, time::Duration};
@@ -6,19 +6,19 @@ use tls::{Pair, Settings};
 
 #[derive(Clone, Debug)]
 pub enum Discovery {
-    /// They are named.
+    /// `--initial-cluster` lists the members.
     Nothing,
-    /// They register with another cluster.
+    /// The members register with another etcd cluster.
     Service(Box<Service>),
-    /// They are in the SRV records of a domain.
+    /// The members are listed in a domain's SRV records.
     Records {
         domain: String,
-        /// Stands behind the service's name, if not empty.
+        /// Appended to the SRV service name, if not empty.
         suffix: String,
     },
 }
 
-/// An etcd cluster with which founders register.
+/// The etcd cluster that acts as the discovery service.
 #[derive(Clone, Debug)]
 pub struct Service {
     pub token: String,
@@ -29,12 +29,12 @@ pub struct Service {
     pub keepalive_timeout: Duration,
     pub user: String,
     pub password: String,
-    /// Proves who we are, instead of the two.
+    /// An alternative to user and password.
     pub auth_token: String,
-    /// Of a message; 0: the client's own bound.
+    /// Maximum message size; 0 uses the client's default.
     pub request_bytes_max: usize,
     pub response_bytes_max: usize,
-    /// `None`: in the clear, unless an endpoint says otherwise.
+    /// `None` means plaintext, unless an endpoint's scheme requires TLS.
     pub tls: Option<Settings>,
 }
 

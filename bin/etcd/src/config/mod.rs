@@ -1,9 +1,7 @@
-//! The validated configuration: a struct of structs, each the business of one part of the server. Built once from the
-//! flags, the environment or a file; binds nothing.
+//! The validated configuration, built once from flags, the environment or a file. Start reading at [`configure`].
 //!
-//! Invariants: what is in a [`Config`] has passed etcd's validation and this build honours it; zeros that stand for
-//! a default are resolved. What etcd checks only while it starts ([`Cluster::initial_members`],
-//! [`Compaction::auto`]) is a method, so that it fails at the same moment. Start at [`configure`].
+//! A [`Config`] has passed etcd's validation, and zeros that mean a default are resolved. Checks that etcd makes later
+//! in startup ([`Cluster::initial_members`], [`Compaction::auto`]) are methods, so that they fail at the same point.
 
 mod advertise;
 mod build;
@@ -43,7 +41,7 @@ const COMPACTION_SLEEP_DEFAULT: Duration = Duration::from_millis(10);
 const PROGRESS_INTERVAL_DEFAULT: Duration = Duration::from_secs(600);
 const PROGRESS_INTERVAL_MIN: Duration = Duration::from_millis(100);
 const SLOW_REQUEST_DEFAULT: Duration = Duration::from_millis(300);
-/// Base of the time a request may take; two election timeouts come on top.
+/// The request timeout is this plus two election timeouts.
 const REQUEST_TIMEOUT_BASE: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Debug)]
@@ -61,7 +59,7 @@ pub struct Config {
     pub corruption: Corruption,
     pub observe: Observe,
     pub http: Http,
-    /// Unless it is off.
+    /// `None` if tracing is disabled.
     pub tracing: Option<Tracing>,
     pub logging: logging::Settings,
     pub auth: Auth,
@@ -70,13 +68,13 @@ pub struct Config {
     flags: Flags,
 }
 
-/// Who this member is and where its data lies.
+/// The member's name and directories.
 #[derive(Clone, Debug)]
 pub struct Member {
     pub name: String,
     pub data_dir: PathBuf,
     pub data_dir_is_default: bool,
-    /// `--wal-dir`, if the log shall lie apart.
+    /// `--wal-dir`, if given.
     pub wal_dir: Option<PathBuf>,
 }
 
@@ -90,18 +88,18 @@ impl Member {
     pub fn backend_path(&self) -> PathBuf {
         self.snap_dir().join("db")
     }
-    /// Where the log lies, set apart or not.
+    /// The effective WAL directory.
     pub fn wal_dir(&self) -> PathBuf {
         self.wal_dir.clone().unwrap_or_else(|| self.member_dir().join("wal"))
     }
 }
 
-/// Sorted, no URL twice.
+/// The URLs to listen on, sorted and deduplicated.
 #[derive(Clone, Debug)]
 pub struct Listen {
     pub peer_urls: Vec<Url>,
     pub client_urls: Vec<Url>,
-    /// For HTTP alone; if there are any, `client_urls` are for gRPC alone.
+    /// HTTP-only URLs. If there are any, `client_urls` serve only gRPC.
     pub client_http_urls: Vec<Url>,
     pub metrics_urls: Vec<Url>,
     pub reuse_port: bool,
@@ -109,12 +107,12 @@ pub struct Listen {
     pub reuse_address: bool,
 }
 
-/// Sorted, no URL twice.
+/// The URLs to advertise, sorted and deduplicated.
 #[derive(Clone, Debug)]
 pub struct Advertise {
     pub peer_urls: Vec<Url>,
     pub client_urls: Vec<Url>,
-    /// The address to go to other members from, if it is to be an advertised one.
+    /// The source address for dialing peers, chosen with the gate `SetMemberLocalAddr`.
     pub local_address: Option<IpAddr>,
 }
 
@@ -135,33 +133,33 @@ impl ClusterState {
 
 #[derive(Clone, Debug)]
 pub struct Cluster {
-    /// `name=URL,…`, not yet parsed: it counts only while there is no log.
+    /// `name=URL,…`. It is parsed only if the member has no WAL.
     pub initial: String,
-    /// How the founders are found if `initial` does not name them.
+    /// How the initial members are found if `initial` does not list them.
     pub discovery: Discovery,
     pub state: ClusterState,
     pub token: String,
     pub strict_reconfig_check: bool,
     pub learners_max: i64,
     pub force_new: bool,
-    /// The release this member says it is; the cluster version never rises above it.
+    /// The release that this member reports. The cluster version never rises above it.
     pub release: state::Version,
-    /// How often a leader looks whether a downgrade is over; `None`: never.
+    /// How often the leader checks whether a downgrade has finished; `None` disables the check.
     pub downgrade_check: Option<Duration>,
 }
 
 impl Cluster {
-    /// The members to found a cluster with. Only for a member without a log; the error is that of etcd's start.
+    /// Parses the initial cluster, for a member without a WAL. The error text matches etcd's.
     pub fn initial_members(&self) -> Result<InitialMembers, String> {
         InitialMembers::parse(&self.initial)
             .map_err(|error| format!("error setting up initial cluster: {error}"))
     }
 }
 
-/// When a leader compares the members' data.
+/// The intervals of the leader's corruption checks.
 #[derive(Clone, Debug)]
 pub struct Corruption {
-    /// Zero: never.
+    /// Zero disables the check.
     pub periodic: Duration,
     /// `None`: hashes of compactions are not compared.
     pub compaction: Option<Duration>,
@@ -175,13 +173,13 @@ pub struct Timing {
     pub election_ticks: u32,
     pub initial_election_tick_advance: bool,
     pub pre_vote: bool,
-    /// After which a connection to another member is lost on which nothing moves.
+    /// A peer connection is closed after this long without progress.
     pub peer_read_timeout: Duration,
     pub peer_write_timeout: Duration,
 }
 
 impl Timing {
-    /// The election timeout that is in force: whole ticks.
+    /// The effective election timeout, rounded down to whole ticks.
     pub fn election_timeout(&self) -> Duration {
         self.heartbeat * self.election_ticks
     }
@@ -227,7 +225,7 @@ pub struct Features {
     pub gates: Gates,
 }
 
-/// Zero: switched off.
+/// gRPC keepalive settings. Zero selects gRPC's default.
 #[derive(Clone, Debug)]
 pub struct Keepalive {
     pub ping_interval_min: Duration,
@@ -250,12 +248,12 @@ pub struct Storage {
     /// The quota in status responses and the log; negative for no quota.
     pub quota_reported: i64,
     pub no_fsync: bool,
-    /// Changes stay uncommitted at most this long, and at most as many.
+    /// The longest time that changes stay uncommitted.
     pub batch_interval: Duration,
     pub batch_changes_max: usize,
-    /// The database stays in memory, and memory out of the swap area.
+    /// `--memory-mlock`: cache the whole database and prevent swapping.
     pub locked: bool,
-    /// Free space from which the database is rewritten at start.
+    /// Free space from which the database is defragmented at startup.
     pub defragment_from_bytes: Option<u64>,
 }
 
@@ -263,7 +261,7 @@ pub struct Storage {
 pub struct Compaction {
     mode: compaction::Mode,
     retention: String,
-    /// Revisions removed at once.
+    /// Revisions removed per batch.
     pub batch_limit: usize,
     pub sleep_interval: Duration,
 }
@@ -279,24 +277,24 @@ pub struct Observe {
     pub extensive_metrics: bool,
 }
 
-/// What is allowed of HTTP/1.1 clients.
+/// Access rules and optional endpoints for plain HTTP.
 #[derive(Clone, Debug, Default)]
 pub struct Http {
     /// Origins, `*` for all, empty for all.
     pub cors: BTreeSet<String>,
     /// Host names, `*` for all, empty for all.
     pub host_whitelist: BTreeSet<String>,
-    /// The JSON gateway is there.
+    /// True if the JSON gateway is enabled.
     pub gateway: bool,
     /// `--enable-pprof`.
     pub pprof_enabled: bool,
     /// Profiles are served, because of that flag or the debug log level.
     pub profiles: bool,
-    /// The last requests are shown.
+    /// True if `/debug/requests` is served.
     pub requests: bool,
 }
 
-/// Where spans go, and which.
+/// Settings for sampling and exporting spans.
 #[derive(Clone, Debug)]
 pub struct Tracing {
     /// `host:port` of the collector.
@@ -308,17 +306,17 @@ pub struct Tracing {
 }
 
 impl Config {
-    /// Validates the flags in etcd's order and logs its warnings on the way. `logging` is already in force.
+    /// Validates the flags in etcd's order and logs etcd's warnings. `logging` is already installed.
     fn new(flags: Flags, logging: logging::Settings) -> Result<Config, Invalid> {
         validate::validate(flags, logging)
     }
 
-    /// The warnings of [`Config::new`], which etcd repeats when it begins to start.
+    /// Logs the warnings of [`Config::new`] again, as etcd does at startup.
     pub fn repeat_warnings(&self) {
         validate::warn(&self.flags);
     }
 
-    /// Lines on limits of our own choice or beyond what is recommended; etcd writes them first when it opens its data.
+    /// Logs custom batch limits and an oversized request limit, as etcd does before it opens its data.
     pub fn log_limits(&self) {
         match self.flags.int("backend-batch-limit") {
             0 => {}
@@ -341,7 +339,7 @@ impl Config {
         }
     }
 
-    /// Lines on choices between two ways of etcd's to do a thing that this server does in one way of its own.
+    /// Logs the given settings that have no effect in this implementation.
     fn log_without_effect(&self) {
         if self.flags.text("backend-bbolt-freelist-type") == "array" {
             log::info!("backend-bbolt-freelist-type has no effect: free pages are held in one way only");
@@ -351,7 +349,7 @@ impl Config {
         }
     }
 
-    /// Lines on values replaced by their default or bound; etcd writes them when its server starts.
+    /// Logs the values that were replaced by a default or a bound, as etcd does when its server starts.
     pub fn log_replacements(&self) {
         let given = self.flags.uint("snapshot-count");
         if given != self.storage.snapshot_count {
@@ -377,7 +375,7 @@ impl Config {
         }
     }
 
-    /// The line on the quota; etcd writes it when its applier starts.
+    /// Logs the quota, as etcd does when its applier starts.
     pub fn log_quota(&self) {
         const NAME: &str = "v3-applier";
         let given = self.flags.int("quota-backend-bytes");
@@ -413,7 +411,7 @@ impl Config {
 pub mod testing {
     use super::*;
 
-    /// What becomes of a command line that can be read.
+    /// Validates a command line, which must parse.
     pub fn outcome(line: &str) -> Result<Config, Invalid> {
         let arguments: Vec<String> = line.split_whitespace().map(Into::into).collect();
         let flags = flags::parse(&arguments).expect("readable").flags;

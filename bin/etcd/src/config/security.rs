@@ -1,4 +1,4 @@
-//! What the flags say of TLS, for the two sides that a member has: its clients and the other members.
+//! The TLS settings for clients and for peers.
 
 use super::{Invalid, flags::Flags};
 use std::path::PathBuf;
@@ -7,18 +7,18 @@ use tls::{Pair, Settings, Versions};
 #[derive(Clone, Debug)]
 pub struct Security {
     pub clients: TlsConfig,
-    /// Of clients for metrics and health: whether their certificates must come from where they say.
+    /// True if metrics listeners check a client's address against its certificate.
     pub verify_metrics_client_san: bool,
     pub members: TlsConfig,
-    /// Of certificates made at start, in years.
+    /// The validity of self-signed certificates, in years.
     pub validity: u64,
 }
 
-/// Files and rules of one side.
+/// The TLS settings for either clients or peers.
 #[derive(Clone, Debug)]
 pub struct TlsConfig {
     pub settings: Settings,
-    /// Makes a certificate if none is given.
+    /// Generate a self-signed certificate if none is given.
     pub automatic: bool,
 }
 
@@ -77,12 +77,12 @@ pub(super) fn path(flags: &Flags, flag: &str) -> Option<PathBuf> {
     Some(flags.text(flag)).filter(|text| !text.is_empty()).map(PathBuf::from)
 }
 
-/// What to dial with; etcd looks at it only beside a pair to be met with.
+/// The key pair for dialing. etcd uses it only if a server key pair is also set.
 fn client_pair(flags: &Flags, server: [&str; 2], client: [&str; 2]) -> Option<Pair> {
     pair(flags, server[0], server[1]).and_then(|_| pair(flags, client[0], client[1]))
 }
 
-/// Half a pair is one, too: whoever loads it says what is missing.
+/// Also returns an incomplete pair, so that loading it reports the missing file.
 fn pair(flags: &Flags, certificate: &str, key: &str) -> Option<Pair> {
     let (certificate, key) = (path(flags, certificate), path(flags, key));
     let given = certificate.is_some() || key.is_some();

@@ -1,5 +1,5 @@
-//! Where the values of flags come from: a configuration file alone, or the command line and then the environment. Judges
-//! no value; it does to them what etcd does before it judges them.
+//! Reads the flags either from a configuration file alone, or from the command line and then the environment. Applies
+//! etcd's adjustments before validation.
 
 use super::{
     Config, Invalid,
@@ -17,7 +17,7 @@ use std::{
 const RAFT_TIMEOUT_MIN: GoDuration = GoDuration::from_secs(5);
 const RAFT_TIMEOUTS: [&str; 2] = ["raft-read-timeout", "raft-write-timeout"];
 
-/// Flags that are on their way out, and etcd's line for who still gives them.
+/// Deprecated flags and etcd's warning for each.
 const DEPRECATED: [(&str, &str); 2] = [
     ("max-snapshots", "--max-snapshots is deprecated in 3.6 and will be decommissioned in 3.8."),
     (
@@ -27,7 +27,7 @@ const DEPRECATED: [(&str, &str); 2] = [
     ),
 ];
 
-/// The configuration of a process with this command line and environment. The outer error has had its line.
+/// Builds the configuration from the command line and environment. The outer error is already logged.
 pub fn configure(
     given: Flags,
     variables: &environment::Variables,
@@ -42,7 +42,7 @@ pub fn configure(
     }
 }
 
-/// The file decides everything, but for two flags that etcd keeps where no file reaches them.
+/// The file overrides the command line, except for the two raft timeouts, which have no key in the file.
 fn from_file(path: &str, given: &Flags) -> Result<Config, Invalid> {
     let mut flags = file::parse(&read(path).map_err(Invalid::Flag)?)?;
     for name in RAFT_TIMEOUTS {
@@ -59,13 +59,13 @@ fn from_file(path: &str, given: &Flags) -> Result<Config, Invalid> {
             );
             warn_deprecated(&config.flags);
         }
-        // What the file says of the log is not valid either.
+        // The logging settings of an invalid file are discarded too.
         Err(_) => logging::install(&logging::Settings::default()).unwrap_or_default(),
     }
     config
 }
 
-/// The whole file; the error is the system's, as Go words it.
+/// Reads the whole file. Errors use Go's wording.
 fn read(path: &str) -> Result<String, String> {
     let failed = |call: &str, error: &io::Error| format!("{call} {path}: {}", os_error(error));
     let file = File::open(path).map_err(|error| failed("open", &error))?;
@@ -78,7 +78,7 @@ fn read(path: &str) -> Result<String, String> {
     file::decode(&bytes)
 }
 
-/// Variables fill what the command line left.
+/// Environment variables set the flags that the command line omits.
 fn from_command_line(
     mut flags: Flags,
     variables: &environment::Variables,
@@ -87,7 +87,7 @@ fn from_command_line(
         return Ok(Err(Invalid::Flag(error)));
     }
     raise_raft_timeouts(&mut flags);
-    // A default that would contradict what was given.
+    // Clear defaults that would conflict with the given flags.
     if flags.is_given("listen-client-urls") && !flags.is_given("advertise-client-urls") {
         flags.clear("advertise-client-urls");
     }

@@ -1,5 +1,5 @@
-//! The line `starting an etcd server`: the whole configuration, in etcd's fields and order. Its tests (and other
-//! people's) look for parts of the raw text.
+//! The log line `starting an etcd server`, which lists the configuration. Fields and order match etcd's, because etcd's
+//! tests and others search the raw text.
 
 use crate::{config::Config, version};
 use initial_cluster::InitialMembers;
@@ -25,8 +25,8 @@ pub fn log_summary(config: &Config, initialized: bool) -> Result<(), String> {
     Ok(())
 }
 
-/// Fields in order; `initial` is what the cluster is founded with, `None` for a member that has a log. A list of
-/// pairs and not the macro: there are 62.
+/// Builds the fields in order, as a list because there are too many for the macro. `initial` is `None` for a member
+/// that has a WAL.
 fn fields(config: &Config, initial: Option<&InitialMembers>) -> Result<Fields, String> {
     let mut fields = Fields::default();
     process_fields(&mut fields);
@@ -190,7 +190,7 @@ impl log::kv::Source for Fields {
 mod tests {
     use super::*;
 
-    /// The line of etcd 3.7.4 for the same flags, less the process's own fields.
+    /// The line of etcd 3.7.4 for the same flags, without the process-specific fields.
     const ORACLE: &str = r#""member-initialized":false,"name":"default","data-dir":"x","wal-dir":"","wal-dir-dedicated":"","member-dir":"x/member","force-new-cluster":false,"heartbeat-interval":"100ms","election-timeout":"1s","initial-election-tick-advance":true,"snapshot-count":10000,"max-wals":5,"max-snapshots":5,"snapshot-catchup-entries":5000,"initial-advertise-peer-urls":["http://127.0.0.1:21201"],"listen-peer-urls":["http://127.0.0.1:21201"],"advertise-client-urls":["http://127.0.0.1:21200"],"listen-client-urls":["http://127.0.0.1:21200"],"listen-metrics-urls":[],"local-address":"","cors":["*"],"host-whitelist":["*"],"initial-cluster":"default=http://127.0.0.1:21201","initial-cluster-state":"new","initial-cluster-token":"etcd-cluster","quota-backend-bytes":2147483648,"max-request-bytes":1572864,"max-concurrent-streams":4294967295,"pre-vote":true,"feature-gates":"","initial-corrupt-check":false,"corrupt-check-time-interval":"0s","compact-check-time-interval":"1m0s","auto-compaction-mode":"periodic","auto-compaction-retention":"0s","auto-compaction-interval":"0s","discovery-token":"","discovery-endpoints":"","discovery-dial-timeout":"2s","discovery-request-timeout":"5s","discovery-keepalive-time":"2s","discovery-keepalive-timeout":"6s","discovery-insecure-transport":true,"discovery-insecure-skip-tls-verify":false,"discovery-cert":"","discovery-key":"","discovery-cacert":"","discovery-user":"","downgrade-check-interval":"5s","max-learners":1,"v2-deprecation":"write-only"}"#;
 
     #[test]

@@ -1,4 +1,4 @@
-//! What is taken, what is refused and in which words. Every error text is the oracle's (etcd 3.7.4) for that line.
+//! Tests of validation. The expected error texts come from etcd 3.7.4 with the same input.
 
 use super::{
     testing::{config, outcome},

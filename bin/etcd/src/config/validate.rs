@@ -1,4 +1,4 @@
-//! Validation, in etcd's order and with its words.
+//! Validates the flags, in etcd's order and with its error texts.
 
 use super::{build::build, compaction::Mode, *};
 use crate::logging::{Format, JOURNAL, Level, Rotation, Settings};
@@ -7,7 +7,7 @@ use state::{Version, version::SERVER};
 
 const ELECTION_MS_MAX: u64 = 50_000;
 const LOG_DEFAULT: &str = "default";
-/// The releases a member can pass for besides its own.
+/// The older releases that a member can report as its version.
 const RELEASES_BELOW: [Version; 3] = [Version::new(3, 4), Version::new(3, 5), Version::new(3, 6)];
 const SAMPLING_RATE_MAX: i64 = 1_000_000;
 /// The shortest interval of a periodic check: one millisecond, the resolution of the member's clock.
@@ -92,7 +92,7 @@ fn logging_settings(flags: &Flags) -> Result<Settings, Invalid> {
     Ok(Settings { level, format, outputs: outputs.to_vec(), rotation })
 }
 
-/// Several files cannot be rotated, nor is a standard stream alone.
+/// Rejects rotation with several files, or with a standard stream as the only output.
 fn rotation(flags: &Flags, outputs: &[String]) -> Result<Rotation, Invalid> {
     let is_stream = |output: &&String| [LOG_DEFAULT, "stderr", "stdout"].contains(&output.as_str());
     let files = outputs.len() - outputs.iter().filter(is_stream).count();
@@ -143,7 +143,7 @@ fn check_hosts(urls: &[Url]) -> Result<(), String> {
     }
 }
 
-/// Only one way to find the founders, and each way complete.
+/// Requires at most one bootstrap method, with all of its flags.
 fn check_bootstrap(flags: &Flags) -> Result<(), Invalid> {
     let endpoints = flags.texts("discovery-endpoints");
     let ways =
@@ -242,7 +242,7 @@ fn check_intervals(flags: &Flags) -> Result<(), Invalid> {
     Ok(())
 }
 
-/// The release this member says it is: its own, or the one the cluster shall be able to go back to.
+/// The release to report: our own, or the older one to which the cluster must be able to roll back.
 fn release(flags: &Flags) -> Result<Version, Invalid> {
     let given = flags.text("quorate-cluster-version-max");
     if given.is_empty() || given == SERVER.short() {

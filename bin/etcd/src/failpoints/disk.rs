@@ -1,4 +1,4 @@
-//! The system's disk with points in it: where a database is rewritten or received. Everything else it only passes on.
+//! Wraps the real disk with the failpoints of defragmentation and of receiving a snapshot.
 
 use super::points::{pass, return_value};
 use ::disk::{Disk, File, OpenMode, RealDisk};

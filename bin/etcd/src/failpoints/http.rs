@@ -1,4 +1,4 @@
-//! gofail's HTTP protocol: points are read, armed and disarmed one at a time, or several at once. It never looks into terms.
+//! gofail's HTTP protocol, which reads, arms and disarms failpoints.
 
 use super::points::{self, FailpointError};
 use bytes::BytesMut;
@@ -10,26 +10,26 @@ use std::{
     thread,
 };
 
-/// Of a request; terms are short.
+/// Limit on a request body. Failpoint terms are short.
 const BODY_BYTES_MAX: usize = 64 << 10;
 
 pub fn start(address: &str) -> io::Result<()> {
     let listener = TcpListener::bind(address)?;
     let accept = move || {
         for socket in listener.incoming().flatten() {
-            // A tester has one connection or two.
+            // A thread per connection is enough: a test opens one or two.
             let _ = thread::Builder::new().name("failpoints".into()).spawn(move || serve(&socket));
         }
     };
     thread::Builder::new().name("failpoints".into()).spawn(accept).map(drop)
 }
 
-/// Requests of one connection, one after the other, until it breaks off.
+/// Serves the requests of one connection in order, until it closes or fails.
 fn serve(mut socket: &TcpStream) -> Option<()> {
     let mut input = BytesMut::new();
     loop {
         let HttpRequest { method, path, body, .. } = request(socket, &mut input)?;
-        // No point ends the process before its tester has the answer.
+        // Keep failpoints from ending the process before the response is written.
         let _alive = points::keep_alive();
         let (status, text) = respond(&method, path.trim_start_matches('/'), std::str::from_utf8(&body).ok()?);
         let mut output = BytesMut::new();

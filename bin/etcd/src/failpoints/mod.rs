@@ -1,8 +1,7 @@
-//! Points at which a tester makes the process fail, under gofail's names and by its protocol: `GOFAIL_HTTP`,
-//! `GOFAIL_FAILPOINTS`, terms as `sleep("1s")` or `panic`.
+//! Failpoints with etcd's names and gofail's protocol: `GOFAIL_HTTP`, `GOFAIL_FAILPOINTS`, and terms such as
+//! `sleep("1s")` or `panic`.
 //!
-//! It decides nothing about the member. Only a build with the cargo feature `failpoints` has any; in others every function here
-//! is empty, and coming by a point costs nothing.
+//! They exist only with the cargo feature `failpoints`. Without it the functions here are no-ops and cost nothing.
 
 #[cfg(feature = "failpoints")]
 mod disk;
@@ -19,7 +18,7 @@ pub use present::*;
 #[cfg(not(feature = "failpoints"))]
 pub use absent::*;
 
-/// Whether there are any.
+/// True if this build has failpoints.
 pub const ON: bool = cfg!(feature = "failpoints");
 
 #[cfg(feature = "failpoints")]
@@ -29,7 +28,7 @@ mod present {
         points::{pass, stall_duration},
     };
 
-    /// Arms what the environment names, and listens for who wants to change it.
+    /// Arms the failpoints in `GOFAIL_FAILPOINTS` and starts the HTTP server at `GOFAIL_HTTP`.
     pub fn start() -> Result<(), String> {
         let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
         if let Some(text) = variable("GOFAIL_FAILPOINTS") {
@@ -48,10 +47,11 @@ mod absent {
         Ok(())
     }
 
-    /// Comes by a point, on a thread that may wait.
+    /// Evaluates a failpoint. A `sleep` term blocks the calling thread.
     pub fn pass(_point: &str) {}
 
-    /// Comes by a point of a part that shares its thread with others: they go on while it stands still for so long.
+    /// Evaluates a failpoint without blocking. Returns the duration of a `sleep` term, so that the caller can stall one
+    /// component while the others on its thread continue.
     pub fn stall_duration(_point: &str) -> Duration {
         Duration::ZERO
     }

@@ -1,4 +1,4 @@
-//! The points and what they are armed with. Whoever comes by one asks here; the way is short while none is armed.
+//! The registry of failpoints and their terms. While none is armed, an evaluation is one atomic load.
 
 use super::terms::{Action, Terms};
 use crate::write_text;
@@ -15,7 +15,7 @@ use std::{
     time::Duration,
 };
 
-/// Every point there is, by the name that it has in etcd, sorted.
+/// All failpoints, under etcd's names, sorted.
 const POINTS: [&str; 35] = [
     "afterCommit",
     "afterStartDBTxn",
@@ -56,7 +56,7 @@ const POINTS: [&str; 35] = [
 
 static ARMED: Mutex<BTreeMap<&'static str, Terms>> = Mutex::new(BTreeMap::new());
 static COUNT: AtomicUsize = AtomicUsize::new(0);
-/// Held by who must not be cut short.
+/// A `panic` term takes this lock before it ends the process.
 static ALIVE: Mutex<()> = Mutex::new(());
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -73,7 +73,7 @@ fn armed() -> MutexGuard<'static, BTreeMap<&'static str, Terms>> {
     ARMED.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Until it is dropped, no point ends the process.
+/// No failpoint ends the process until the guard is dropped.
 pub fn keep_alive() -> MutexGuard<'static, ()> {
     ALIVE.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -91,7 +91,7 @@ pub fn arm(name: &str, terms: &str) -> Result<(), FailpointError> {
     Ok(())
 }
 
-/// `name=terms;name=terms`.
+/// Arms a list of the form `name=terms;name=terms`.
 pub fn arm_all(text: &str) -> Result<(), String> {
     for one in text.split(';').filter(|one| !one.is_empty()) {
         let (name, terms) = one.split_once('=').ok_or_else(|| format!("bad failpoint \"{one}\""))?;
@@ -108,13 +108,13 @@ pub fn disarm(name: &str) -> Result<(), FailpointError> {
     was.map(drop).ok_or(FailpointError::Disarmed)
 }
 
-/// Its terms, and how often one has counted.
+/// Returns a failpoint's terms and how often they have fired.
 pub fn status(name: &str) -> Result<(String, u64), FailpointError> {
     let point = find(name)?;
     armed().get(point).map(|terms| (terms.text.clone(), terms.count)).ok_or(FailpointError::Disarmed)
 }
 
-/// `name=terms` of every point, a line each.
+/// Returns one `name=terms` line per failpoint.
 pub fn list() -> String {
     let armed = armed();
     let mut text = String::new();
@@ -125,7 +125,7 @@ pub fn list() -> String {
     text
 }
 
-/// What is left to the caller, who has come by.
+/// An action that the caller of [`evaluate`] must carry out.
 enum Effect {
     Sleep(Duration),
     Return(String),
@@ -144,14 +144,14 @@ fn evaluate(point: &'static str) -> Option<Effect> {
         Action::Panic(text) => {
             let _alive = keep_alive();
             write_text(&mut stderr(), &format!("panic: failpoint panic: {text}\n\n{point}\n"));
-            // As a panic of Go's ends a process.
+            // The exit code of a Go panic.
             exit(i32::from(crate::EXIT_USAGE));
         }
         Action::Print => write_text(&mut stdout(), &format!("failpoint print: {point}\n")),
         Action::Break => {
             let program = std::env::current_exe().unwrap_or_default();
             let debugger = Command::new("gdb").arg(program).arg(std::process::id().to_string()).spawn();
-            // It attaches meanwhile.
+            // Give the debugger time to attach.
             match debugger {
                 Ok(_) => thread::sleep(Duration::from_secs(3)),
                 Err(error) => write_text(&mut stderr(), &format!("gdb: {error}\n")),
@@ -161,12 +161,12 @@ fn evaluate(point: &'static str) -> Option<Effect> {
     None
 }
 
-/// Comes by a point, on a thread that may wait.
+/// Evaluates a failpoint. A `sleep` term blocks the calling thread.
 pub fn pass(point: &'static str) {
     return_value(point);
 }
 
-/// As [`pass`], at a point that may have a value.
+/// Like [`pass`], but returns the value of a `return` term.
 pub fn return_value(point: &'static str) -> Option<String> {
     match evaluate(point)? {
         Effect::Return(value) => Some(value),
@@ -177,7 +177,8 @@ pub fn return_value(point: &'static str) -> Option<String> {
     }
 }
 
-/// Comes by a point of a part that shares its thread with others: they go on while it stands still for so long.
+/// Evaluates a failpoint without blocking. Returns the duration of a `sleep` term, so that the caller can stall one
+/// component while the others on its thread continue.
 pub fn stall_duration(point: &'static str) -> Duration {
     match evaluate(point) {
         Some(Effect::Sleep(time)) => time,

@@ -1,4 +1,4 @@
-//! Terms of a failpoint as gofail reads them: `50%3*sleep("1s")->panic`. It says what is to be done and does nothing.
+//! Parses and evaluates gofail's terms, such as `50%3*sleep("1s")->panic`.
 
 use notation::parse_duration;
 use std::{
@@ -6,11 +6,11 @@ use std::{
     time::Duration,
 };
 
-/// A chain of terms; the first whose limits allow it counts.
+/// A chain of terms. The first term whose limits allow it fires.
 #[derive(Debug)]
 pub struct Terms {
     pub text: String,
-    /// Terms that have counted.
+    /// How often any term has fired.
     pub count: u64,
     chain: Vec<Term>,
 }
@@ -24,7 +24,6 @@ struct Term {
 #[derive(Debug)]
 enum Limit {
     Times(u64),
-    /// Of a hundred.
     Percent(f64),
 }
 
@@ -44,7 +43,7 @@ impl Terms {
         Some(Terms { text: text.to_owned(), count: 0, chain })
     }
 
-    /// What is to be done now.
+    /// Returns the action of the first term that fires, and consumes its limits.
     pub fn next(&mut self) -> Action {
         for term in &mut self.chain {
             if term.limits.iter_mut().all(Limit::allows) {
@@ -64,7 +63,7 @@ impl Limit {
                 *left = left.saturating_sub(1);
                 any
             }
-            // A new key is drawn each time.
+            // Each `RandomState` has a new key, which makes the hash a random number.
             Limit::Percent(percent) => {
                 (RandomState::new().hash_one(0) >> 11) as f64 / (1_u64 << 53) as f64 * 100.0 <= *percent
             }
@@ -73,7 +72,7 @@ impl Limit {
 }
 
 impl Term {
-    /// Limits, the act, and its value in brackets if there is one.
+    /// Parses the limits, the action and its optional value in parentheses.
     fn parse(mut text: &str) -> Option<Term> {
         let mut limits = Vec::new();
         while let Some(end) = text.find(|c: char| !c.is_ascii_digit() && c != '.').filter(|end| *end > 0) {

@@ -72,7 +72,7 @@ pub fn certificates(monitor: &mut ExpiryMonitor, unix_seconds: i64, metrics: &Me
     }
 }
 
-/// Names the file or directory behind an error of the start whose text, being etcd's, names none.
+/// Logs the file or directory that caused a startup error, because etcd's error text omits it.
 pub fn unusable_data(error: &restart::Error, config: &Config) {
     use restart::Error::{Backend, ConfChange, NoSnapshotDatabase, State, Wal};
     let path = match error {

@@ -1,8 +1,8 @@
-//! The one place that asks the time.
+//! The source of time for the server.
 
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-/// The loop's clock: milliseconds since it was started, and the wall clock for identifiers.
+/// Monotonic milliseconds since startup, and the wall clock for identifiers.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
     start: Instant,
@@ -13,7 +13,7 @@ impl Clock {
         Clock { start: Instant::now() }
     }
 
-    /// Monotonic.
+    /// Monotonic milliseconds since [`Clock::start`].
     pub fn now_ms(&self) -> u64 {
         self.start.elapsed().as_millis() as u64
     }

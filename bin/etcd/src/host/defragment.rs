@@ -1,5 +1,4 @@
-//! The rewriting of the database at start, if it frees as much as the flags ask for. It never judges how much that
-//! should be.
+//! Defragmentation at startup (`--bootstrap-defrag-threshold-megabytes`).
 
 use super::notices;
 use crate::config::Config;
@@ -7,7 +6,7 @@ use member::restart::Opened;
 use notation::si_size;
 use std::time::Instant;
 
-/// The error is that of a start that fails.
+/// Defragments the database if its free space reaches the threshold. An error aborts startup.
 pub fn at_start(config: &Config, opened: &mut Opened) -> Result<(), String> {
     let Some(threshold) = config.storage.defragment_from_bytes else { return Ok(()) };
     let (size, in_use) = (opened.state.root().size(), opened.state.root().size_in_use());

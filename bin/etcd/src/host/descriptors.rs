@@ -1,16 +1,14 @@
-//! File descriptors: how many the process may open, and how many of them clients and strangers may take. A log that cannot
-//! be opened for want of one ends the process, so that nobody from outside may ever have all.
+//! Divides the file descriptor limit among clients, non-members on the peer port and the server itself.
 //!
-//! It never opens or closes one.
+//! Failing to open a WAL segment ends the process, so incoming connections must never use up all descriptors.
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
-/// Kept from the clients, as by etcd: for the log and the database, the other members, listeners and threads.
+/// Descriptors that clients cannot use, as in etcd. They are for the WAL, the database, peers, listeners and threads.
 const RESERVED: u64 = 150;
-/// What those need of it.
+/// The part of [`RESERVED`] that the server itself needs.
 const INTERNAL: u64 = 75;
-/// Strangers at the members' port, of whom as many again may be in their handshake: so many at most, and one for so many
-/// descriptors.
+/// Upper bound on connections from non-members to the peer port. As many again may be in their TLS handshake.
 const NON_MEMBERS_MAX: u64 = 1024;
 const NON_MEMBERS_MIN: u64 = 16;
 const DESCRIPTORS_PER_NON_MEMBER: u64 = 32;
@@ -28,8 +26,8 @@ pub fn raise_limit() {
     }
 }
 
-/// Connections that clients may have at once; further ones wait in the kernel. `None`: there would be none, which has
-/// been logged.
+/// Returns the limit on client connections; further ones wait in the listen queue. Logs a fatal error and returns
+/// `None` if no descriptors are left for clients.
 pub fn for_clients() -> Option<usize> {
     let Ok((limit, _)) = getrlimit(Resource::RLIMIT_NOFILE) else { return Some(usize::MAX) };
     if limit <= RESERVED {
@@ -43,7 +41,7 @@ pub fn for_clients() -> Option<usize> {
     Some(usize::try_from(limit - others).unwrap_or(usize::MAX))
 }
 
-/// Connections that may be open at once to those at the members' port who are no members.
+/// Returns the limit on connections from non-members to the peer port.
 pub fn for_non_members() -> usize {
     non_members(getrlimit(Resource::RLIMIT_NOFILE).map_or(u64::MAX, |(limit, _)| limit)) as usize
 }

@@ -1,4 +1,4 @@
-//! The end after a fault: what a failed write or a damaged file leaves behind is unknown, so nothing goes on.
+//! Ends the process after a failed write or a damaged file, because the state on disk is then unknown.
 
 use std::{fmt::Display, path::Path, sync::OnceLock};
 

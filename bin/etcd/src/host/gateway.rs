@@ -1,7 +1,7 @@
-//! The thread of the JSON gateway, and what the loop knows of it: which HTTP exchanges it has.
+//! Runs the JSON gateway on its own thread, and tracks its HTTP exchanges for the main loop.
 //!
-//! The loop never sees JSON: it hands requests over and gets events of calls and words for clients back, once a turn.
-//! All that waits for the thread, or comes from it, is charged to the account of what waits for clients.
+//! The main loop handles no JSON. It passes HTTP requests to the thread, and receives call events and HTTP responses
+//! once per turn. Data queued in either direction is charged to the client memory budget.
 
 use super::stages::{Done, ResultSender};
 use crate::{
@@ -20,23 +20,23 @@ use call::{
 use rustc_hash::FxHashMap;
 use std::{io, mem, sync::mpsc, thread};
 
-/// What the thread is told, each with the memory that it takes.
+/// A job for the gateway thread, with the charge for its memory.
 enum Job {
     Event(Event, Charge),
     Responses(Batch, Charge),
-    /// Ends all calls; the last words go to this channel.
+    /// Ends all calls and sends the final responses to this channel.
     Stop(mpsc::Sender<Turn>),
 }
 
-/// An exchange that the thread has.
+/// An HTTP exchange that the gateway thread is handling.
 #[derive(Debug)]
 struct Exchange {
-    /// Of the client port, for the answer.
+    /// The headers that the client port adds to the response.
     headers: Headers,
     response_started: bool,
 }
 
-/// What the server allows its clients.
+/// Derives the gateway's limits from those of the RPC server.
 pub fn limits(server_limits: &::rpc::Limits) -> Limits {
     Limits {
         message_bytes_max: server_limits.message_bytes_max,
@@ -48,7 +48,7 @@ pub fn limits(server_limits: &::rpc::Limits) -> Limits {
 
 #[derive(Debug)]
 pub struct Gateway {
-    /// Its number among the fronts.
+    /// The gateway's index among the connection workers.
     worker: usize,
     jobs: mpsc::Sender<Job>,
     budget: Budget,
@@ -69,7 +69,7 @@ impl Gateway {
         Ok(Gateway { worker, jobs, budget, exchanges: FxHashMap::default() })
     }
 
-    /// Takes what is the gateway's; other events are given back. `names_count`: users may be known by certificates.
+    /// Consumes an event that belongs to the gateway, and returns any other.
     pub fn event(
         &mut self,
         event: Event,
@@ -105,7 +105,7 @@ impl Gateway {
         None
     }
 
-    /// Who sends more than there is memory for is cut off.
+    /// Queues an event for the thread. Ends the exchange if the memory budget cannot cover `bytes`.
     fn submit(&mut self, id: CallId, event: Event, bytes: usize, outbox: &mut Outbox) {
         let Some(exchange) = self.exchanges.get(&id) else { return };
         if let Some(charge) = self.budget.try_charge(bytes) {
@@ -129,7 +129,7 @@ impl Gateway {
         let _ = self.jobs.send(job);
     }
 
-    /// Hands over what the API has said about the gateway's calls.
+    /// Passes the API's responses for the gateway's calls to the thread.
     pub fn deliver(&self, outbox: &mut Outbox) {
         let batch = &mut outbox.batches_mut()[self.worker];
         if !batch.is_empty() {
@@ -138,7 +138,7 @@ impl Gateway {
         }
     }
 
-    /// Ends the open calls with an error, after the answers that are still among the `results`.
+    /// Delivers the responses that remain in `results`, then ends the open calls with an error.
     pub fn stop(mut self, results: impl Iterator<Item = Done>, outbox: &mut Outbox) {
         let (sender, final_turn) = mpsc::channel();
         self.send(Job::Stop(sender));
@@ -150,7 +150,7 @@ impl Gateway {
         }
     }
 
-    /// Passes words on to clients that are still there; gives the events for the API.
+    /// Puts the responses for exchanges that are still open into the outbox. Returns the events for the API.
     pub fn take(&mut self, turn: Turn, outbox: &mut Outbox) -> Vec<Event> {
         for (id, mut word) in turn.words {
             let Some(exchange) = self.exchanges.get_mut(&id) else { continue };

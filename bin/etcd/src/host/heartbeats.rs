@@ -1,4 +1,4 @@
-//! Notices when a leader sends its heartbeats late, which warns of elections to come.
+//! Detects heartbeats that the leader sends late, which can lead to elections.
 
 use notation::{GoDuration, hex};
 use proto::raftpb::{Message, MessageType};

@@ -1,7 +1,7 @@
-//! What the init system is told of the member: that it serves, that it lives, that it stops. The words are systemd's,
-//! each a datagram to the socket that the environment names.
+//! Sends systemd's readiness, watchdog and stop notifications as datagrams to `NOTIFY_SOCKET`.
 //!
-//! Nothing here waits: what the socket has no room for now is said in a later turn of the loop. Nobody needs to listen.
+//! Sending never blocks. If the socket is full, readiness and watchdog notifications are retried in a later turn. A
+//! missing listener does not stop the member.
 
 use notation::os_error;
 use std::{
@@ -19,11 +19,11 @@ const WATCHDOG: &[u8] = b"WATCHDOG=1";
 
 #[derive(Debug)]
 pub struct Init {
-    /// `NOTIFY_SOCKET`: a path, or behind an `@` a name in the abstract namespace.
+    /// `NOTIFY_SOCKET`: a path, or `@` followed by a name in the abstract namespace.
     socket: Option<String>,
-    /// It serves, and that is not said yet.
+    /// True while `READY=1` still has to be sent.
     ready_pending: bool,
-    /// Time between two signs of life; `None` if nobody wants them.
+    /// `None` if the watchdog is disabled.
     watchdog_interval_ms: Option<u64>,
     watchdog_due_ms: u64,
 }
@@ -42,7 +42,7 @@ impl Init {
         }
     }
 
-    /// The member serves.
+    /// Reports that the member serves clients.
     pub fn serving(&mut self) {
         log::info!("notifying init daemon");
         self.ready_pending = true;
@@ -55,7 +55,8 @@ impl Init {
         }
     }
 
-    /// Called by every turn of the loop, and by nobody else: a loop that stands still gives no sign of life.
+    /// Sends the notifications that are due. Only the main loop calls this, so that the watchdog detects a stalled
+    /// loop.
     pub fn turn(&mut self, now_ms: u64) {
         if self.ready_pending {
             self.notify_ready();
@@ -68,7 +69,7 @@ impl Init {
         }
     }
 
-    /// When the loop must turn next for the init system's sake.
+    /// When the next watchdog notification is due.
     pub fn wake_ms(&self) -> Option<u64> {
         self.watchdog_interval_ms.map(|_| self.watchdog_due_ms)
     }
@@ -110,7 +111,7 @@ fn send(socket: &str, message: &[u8]) -> io::Result<()> {
     from.send_to_addr(message, &address).map(drop)
 }
 
-/// Half of a time in microseconds, as milliseconds: who says something so often is never late.
+/// Converts the watchdog timeout to a notification interval. Half the timeout leaves room for delays.
 fn half_in_ms(microseconds: &str) -> Option<u64> {
     microseconds.parse::<u64>().ok().filter(|us| *us > 0).map(|us| us / 2000)
 }

@@ -1,7 +1,7 @@
-//! Signed tokens: JSON Web Tokens with the claims that etcd gives them, and the keys for them.
+//! Signs and verifies JSON Web Tokens with etcd's claims, and loads their keys.
 //!
-//! They are made and read here because libraries for them lack ES512, which etcd takes; the signatures are a library's. A
-//! token is good if the configured method has signed it: what it says of its method must be that.
+//! The format is implemented here because JWT libraries lack ES512, which etcd supports; `aws_lc_rs` does the
+//! cryptography. A token is valid only if its header names the configured signing method.
 
 use api::auth::tokens::Verify;
 use aws_lc_rs::{
@@ -26,7 +26,7 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-/// Go's texts.
+/// The error texts match etcd's.
 const INVALID_OPTIONS: &str = "auth: invalid auth options";
 const MISSING_KEY: &str = "auth: missing key data";
 const KEY_MISMATCH: &str = "auth: public and private keys don't match";
@@ -35,7 +35,7 @@ const VERIFY_ONLY: &str = "auth: token signing attempted with verify-only key";
 const TTL_DEFAULT: Duration = Duration::from_secs(5 * 60);
 const OPTIONS: [&str; 4] = ["sign-method", "pub-key", "priv-key", "ttl"];
 
-/// How a method signs, and how that is checked.
+/// The algorithms of a signing method.
 #[derive(Clone, Copy)]
 enum Method {
     Hmac(hmac::Algorithm),
@@ -120,7 +120,7 @@ impl Private {
 
 enum Key {
     Shared(hmac::Key),
-    /// Without a private part it only verifies.
+    /// Without the private key, tokens can only be verified.
     Pair {
         private: Option<Private>,
         public: UnparsedPublicKey<Vec<u8>>,
@@ -128,13 +128,13 @@ enum Key {
 }
 
 pub struct Keys {
-    /// The method's name, as tokens have it.
+    /// The signing method, as in a token's `alg` header.
     method: String,
     ttl: Duration,
     key: Key,
 }
 
-/// Never shows a key.
+/// Omits the key material.
 impl fmt::Debug for Keys {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Keys").field("method", &self.method).field("ttl", &self.ttl).finish_non_exhaustive()
@@ -148,7 +148,7 @@ struct Header {
     typ: String,
 }
 
-/// In the order in which Go writes them.
+/// The fields are in the order in which Go writes them.
 #[derive(Serialize)]
 struct Claims<'a> {
     exp: u64,
@@ -156,7 +156,7 @@ struct Claims<'a> {
     username: &'a str,
 }
 
-/// As they are read: times may have a fraction, or be missing.
+/// The claims of a received token. Times may be fractional or missing.
 #[derive(Deserialize)]
 struct ParsedClaims {
     exp: Option<f64>,
@@ -166,10 +166,7 @@ struct ParsedClaims {
 }
 
 impl Keys {
-    /// From the options of `--auth-token jwt`.
-    ///
-    /// # Errors
-    /// In etcd's words where it has some.
+    /// Loads the keys named by the options of `--auth-token jwt`. Error texts match etcd's where it has one.
     pub fn read(options: &BTreeMap<&str, &str>) -> Result<Keys, String> {
         let option = |name| options.get(name).copied().filter(|value| !value.is_empty());
         let invalid = |error: String| {
@@ -195,7 +192,7 @@ impl Keys {
         Ok(Keys { method: name.to_owned(), ttl, key: Key::new(method, public, private)? })
     }
 
-    /// A token for this user, as of this auth revision.
+    /// Signs a token for a user at an auth revision.
     pub fn sign(&self, username: &str, revision: u64) -> Result<String, String> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let claims = Claims { exp: (now + self.ttl).as_secs(), revision, username };
@@ -251,7 +248,7 @@ impl Key {
         };
         let public = UnparsedPublicKey::new(method.verification(), bytes);
         if let Some(private) = &private {
-            // They belong together if what one signs the other takes.
+            // The keys match if the public key verifies a signature of the private key.
             let signature = private.sign(b"etcd").map_err(|_| "failed to sign a JWT token")?;
             public.verify(b"etcd", &signature).map_err(|_| KEY_MISMATCH)?;
         }

@@ -1,5 +1,4 @@
-//! How much memory everything that waits for clients may take together, and its lock (`--memory-mlock`). It never
-//! measures what is used.
+//! Sizes the client memory budget, and implements `--memory-mlock`.
 
 use crate::{EXIT_USAGE, config::Config, panic_line};
 use nix::{
@@ -15,13 +14,13 @@ use std::{
     process::ExitCode,
 };
 
-/// The part of the machine's memory: the page cache, the index and the log want theirs.
+/// The default budget is the available memory divided by this. The page cache, index and log need the rest.
 const SHARE: usize = 16;
 const BYTES_MAX: usize = 512 << 20;
-/// Where neither the machine nor the control group says what there is.
+/// The memory assumed if neither `/proc/meminfo` nor a control group gives a limit.
 const UNKNOWN_BYTES: usize = 4 << 30;
 
-/// In bytes: what is `given`, or, if that is 0, a part of what the machine has or the process's control group may take.
+/// Returns the budget in bytes: `given`, or if that is 0, a share of the machine's or control group's memory.
 pub fn for_clients(given: u64) -> usize {
     if given != 0 {
         return usize::try_from(given).unwrap_or(usize::MAX);
@@ -33,8 +32,8 @@ pub fn for_clients(given: u64) -> usize {
     (least.unwrap_or(UNKNOWN_BYTES) / SHARE).min(BYTES_MAX)
 }
 
-/// The files that may limit the process's memory: those of its control group and of every group above it, for versions 1 and 2.
-/// In a container only the topmost may exist, which is then the container's own.
+/// The files that may limit the process's memory: those of its control group and of every group above it, for versions
+/// 1 and 2. In a container only the topmost may exist, which is then the container's own.
 fn limit_files(groups: &str) -> Vec<PathBuf> {
     let mut files = Vec::new();
     for line in groups.lines() {
@@ -53,15 +52,15 @@ fn limit_files(groups: &str) -> Vec<PathBuf> {
     files
 }
 
-/// Keeps every page that the process has or will have out of the swap area, each from its first use on. On error the
-/// line has been written and the code is the process's.
+/// Locks all current and future pages in memory, each from its first use. On failure, logs the error and returns the
+/// exit code.
 pub fn lock(config: &Config) -> Result<(), ExitCode> {
     if !config.storage.locked {
         return Ok(());
     }
     let onfault = MlockAllFlags::from_bits_retain(libc::MCL_ONFAULT);
     let all = MlockAllFlags::MCL_CURRENT | MlockAllFlags::MCL_FUTURE | onfault;
-    // Within a limit it would work now, and the first allocation beyond would end the process.
+    // Under a finite limit `mlockall` could succeed, but the first allocation beyond it would end the process.
     let locked = match is_unlimited() {
         true => mlockall(all).map_err(|error| error.desc().to_lowercase()),
         false => Err("cannot allocate memory: RLIMIT_MEMLOCK limits what may be locked".to_string()),

@@ -1,5 +1,5 @@
-//! What the loop stands on: threads of the stages, clock, signals, the other members' transport, and what is told of
-//! them in log and metrics. It carries between the member and the world, and decides nothing.
+//! The operating-system side of a member: worker threads, clock, signals, the peer transport, and the log lines and
+//! metrics that describe them. The shell uses these to carry out the server's decisions.
 
 pub mod advice;
 pub mod clock;

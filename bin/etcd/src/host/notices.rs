@@ -1,4 +1,4 @@
-//! The member's notices as etcd's log lines.
+//! Writes the member's notices as etcd's log lines.
 
 use crate::{
     config::Config,
@@ -12,7 +12,7 @@ use notation::{GoDuration, Url, hex, si_size};
 use proto::raftpb::{ConfChange, ConfChangeType};
 use std::time::Duration;
 
-/// A sync that takes longer is worth a line.
+/// A WAL sync that takes at least this long is logged.
 const SLOW_SYNC: Duration = Duration::from_secs(1);
 
 pub fn listening(config: &Config) {
@@ -74,7 +74,7 @@ pub fn opened(config: &Config, opened: &Opened) {
     }
 }
 
-/// What a member that was here before finds of itself and the others.
+/// Logs the backend and the membership that a restarted member has recovered.
 fn recovered(opened: &Opened, root: &ReadTx) {
     if let Some((snapshot, backend)) = opened.snapshot {
         let message =
@@ -102,7 +102,7 @@ fn recovered(opened: &Opened, root: &ReadTx) {
     }
 }
 
-/// The member runs, and other members are served; clients are not yet.
+/// Logs that the member serves peers. It does not serve clients yet.
 pub fn started(config: &Config, member_id: u64, alone: bool) {
     let ticks = config.timing.election_ticks;
     if alone {
@@ -127,7 +127,7 @@ pub fn started(config: &Config, member_id: u64, alone: bool) {
     }
 }
 
-/// As the log shows them. They could be bound, so that they can be read.
+/// The peer addresses in log format. They are already bound, so parsing cannot fail.
 fn peer_addresses(config: &Config) -> Vec<String> {
     let listeners = startup::peer_listeners(&config.listen).unwrap_or_default();
     listeners.iter().map(Listener::shown).collect()
@@ -194,7 +194,7 @@ pub fn write(notice: &Notice, member: &Member, config: &Config) {
     }
 }
 
-/// Who came, rose or changed. A change that was refused has node 0, and there is no such member.
+/// Logs an added, promoted or updated member. A rejected change has node ID 0, which matches no member.
 fn members(cluster: &str, own: &str, change: &ConfChange, member: &Member) {
     let Some(changed) = member.state().members().get(change.node_id()) else { return };
     let (id, urls) = (hex(changed.id), &changed.peer_urls);
@@ -220,7 +220,7 @@ fn is_promotion(change: &ConfChange) -> bool {
     context.is_some_and(|context| context["isPromote"] == true)
 }
 
-/// raft's own words for a change of leader; the raft crate's log tells of roles.
+/// Logs a leader change in the wording of etcd's raft. Raft itself logs role changes.
 fn leader(id: &str, before: &Standing, now: &Standing) {
     let term = now.term;
     match (before.leader, now.leader) {
@@ -233,7 +233,7 @@ fn leader(id: &str, before: &Standing, now: &Standing) {
     }
 }
 
-/// `3.7.0` as the log has it: `3.7`.
+/// Shortens `3.7.0` to `3.7`.
 fn short(version: &str) -> &str {
     version.rsplit_once('.').map_or(version, |(short, _)| short)
 }
@@ -253,7 +253,7 @@ pub fn purged(names: &[String]) {
     }
 }
 
-/// A client has asked for a defragmentation.
+/// Logs the start of a defragmentation that a client requested.
 pub fn defragmenting(config: &Config, root: &ReadTx) {
     log::info!("starting defragment");
     if config.features.stop_grpc_service_on_defrag {
@@ -264,7 +264,7 @@ pub fn defragmenting(config: &Config, root: &ReadTx) {
     defragment_started(config, root);
 }
 
-/// `asked`: by a client.
+/// `requested` is true if a client requested the defragmentation.
 pub fn defragmented(outcome: &Result<ReadTx, String>, took: Duration, requested: bool) {
     match outcome {
         Ok(root) if !requested => return defragment_finished(root, took),
@@ -327,7 +327,7 @@ pub fn removed() {
     log::warn!("data-dir used by this member must be removed");
 }
 
-/// Before and after the transport to the other members ends.
+/// Calls `end`, which stops the peer transport, and logs before and after.
 pub fn stopping_peers(config: &Config, end: impl FnOnce()) {
     let addresses = peer_addresses(config);
     for address in &addresses {

@@ -1,4 +1,4 @@
-//! What the metrics show of the member: gauges read when somebody looks, counters raised by notices.
+//! Feeds the metrics: gauges are refreshed when an HTTP request arrives, and counters by notices and job results.
 
 use super::stages::{CommitTiming, LogTiming};
 use crate::{
@@ -46,7 +46,7 @@ pub fn gauges(metrics: &Metrics, member: &Member, server: &Server, config: &Conf
     }
 }
 
-/// Clients' calls. `slow_applies`: turns that were slow to apply.
+/// Updates the metrics of client calls. `slow_applies` counts the turns whose apply phase was slow.
 pub fn calls(metrics: &Metrics, api: &Api, slow_applies: u64) {
     raise(&metrics.slow_apply, api.slow_reads() + slow_applies);
     raise(&metrics.slow_read_indexes, api.reads_timed_out());
@@ -67,7 +67,7 @@ pub fn calls(metrics: &Metrics, api: &Api, slow_applies: u64) {
     raise(&metrics.proposals_failed, figures.failed);
 }
 
-/// What a round of the log writer took.
+/// Records the timing of one batch of the log writer.
 pub fn logged(metrics: &Metrics, took: &LogTiming) {
     metrics.wal_write_bytes.set(took.bytes as i64);
     if let Some(sync) = took.sync {
@@ -82,7 +82,7 @@ pub fn logged(metrics: &Metrics, took: &LogTiming) {
     }
 }
 
-/// A batch of changes has become durable.
+/// Records the timing of a backend commit.
 pub fn committed(metrics: &Metrics, took: &CommitTiming, open_roots: usize) {
     let [rebalance, spill, write] = took.until_phase;
     metrics.backend_commit.observe_time(took.whole);
@@ -106,7 +106,7 @@ pub fn snapshot_accepted(metrics: &Metrics, from: u64, took: Duration, totals: &
     metrics.snapshot_receive.with([&hex(from)]).observe_time(took);
 }
 
-/// What a reader thread was busy with.
+/// Records the duration of a hash job.
 pub fn read(metrics: &Metrics, done: &ReadDone, took: Duration) {
     match done {
         ReadDone::Hash { .. } => metrics.mvcc_hash.observe_time(took),
@@ -115,7 +115,7 @@ pub fn read(metrics: &Metrics, done: &ReadDone, took: Duration) {
     }
 }
 
-/// Counts a notice. `applying`: what the member's turn took that it comes from.
+/// Counts a notice. `applying` is the duration of the apply phase that produced it.
 pub fn notice(metrics: &Metrics, notice: &Notice, applying: Duration) {
     match notice {
         Notice::Standing { before, now } if now.leader != 0 && now.leader != before.leader => {
@@ -135,7 +135,7 @@ pub fn notice(metrics: &Metrics, notice: &Notice, applying: Duration) {
     }
 }
 
-/// What the transport has counted, and who the members are.
+/// Updates the metrics of the peer transport and the known members.
 pub fn peers(metrics: &Metrics, member: &Member, totals: &peer::Totals, late_heartbeats: u64) {
     raise(&metrics.heartbeat_send_failures, late_heartbeats);
     let own = hex(member.settings().member_id);
@@ -155,7 +155,7 @@ pub fn peers(metrics: &Metrics, member: &Member, totals: &peer::Totals, late_hea
     }
 }
 
-/// A figure that is 0 is not shown before its first use.
+/// A series is created only when it is first used.
 fn one_peer(metrics: &Metrics, own: &str, id: &str, figures: &peer::PeerTotals) {
     if let Some(active) = figures.active {
         metrics.active_peers.with([own, id]).set(i64::from(active));
@@ -207,7 +207,7 @@ fn totals(metrics: &Metrics, member: &Member) {
     raise(&metrics.lease_renewed, totals.leases_renewed);
 }
 
-/// What the member's turns took, shared among what was done in them.
+/// Copies the member's duration histograms, in which a turn's time is divided among its operations.
 fn times(metrics: &Metrics, times: &member::times::Times) {
     let text = |good| if good { "true" } else { "false" };
     for (op, good, took) in times.applies() {

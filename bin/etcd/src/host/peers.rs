@@ -42,7 +42,7 @@ pub fn listen(config: &Config, acceptor: Option<&Arc<tls::Acceptor>>) -> Result<
     startup::peer_listeners(&config.listen)?.iter().map(bind).collect()
 }
 
-/// Whom a member that was stopped before it knew anybody may ask: the others of its flags.
+/// The other members' URLs from `--initial-cluster`, for a member that stopped before it learned the membership.
 fn introducers(config: &Config) -> Vec<String> {
     let members = config.cluster.initial_members();
     members.map(|members| members.urls_without(&config.member.name)).unwrap_or_default()
@@ -84,7 +84,7 @@ impl Peers {
             write_timeout: config.timing.peer_write_timeout,
         };
         let events = Box::new(move |events| {
-            // The loop has ended if nobody listens any more.
+            // Sending fails only after the main loop has ended.
             if sink.send(events).is_ok()
                 && let Err(error) = waker.wake()
             {
@@ -145,7 +145,7 @@ impl Peers {
         })
     }
 
-    /// Only messages of some kinds; the rest is for [`Peers::events`].
+    /// Returns the raft messages of the `wanted` types, and keeps all other events for [`Peers::events`].
     pub fn messages(&mut self, wanted: impl Fn(MessageType) -> bool) -> Vec<Message> {
         let mut messages = Vec::new();
         for mut event in self.inbox.try_iter().flatten() {
@@ -160,7 +160,7 @@ impl Peers {
         messages
     }
 
-    /// Tells the transport who the members are now.
+    /// Updates the transport's peers to match the membership.
     pub fn set_members(&mut self, members: &Membership) {
         let gone: Vec<u64> = self.known.keys().copied().filter(|id| members.get(*id).is_none()).collect();
         for id in gone {

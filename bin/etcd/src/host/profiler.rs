@@ -1,4 +1,4 @@
-//! Threads that make profiles, one each. They never hold up the loop, which only passes the answer on.
+//! Collects each profile on its own thread, so that the main loop is not blocked.
 
 use super::stages::{Done, ResultSender};
 use crate::profiles::{self, ProfileKind, refusal};
@@ -11,9 +11,9 @@ use std::{
     thread,
 };
 
-/// Profiles made at the same time.
+/// Limit on concurrent profiles.
 const IN_FLIGHT_MAX: usize = 4;
-/// Finding the names of functions goes deep in a program that is not optimised.
+/// Resolving symbols needs a deep stack in an unoptimized build.
 const STACK_BYTES: usize = 8 << 20;
 
 #[derive(Debug)]
@@ -27,7 +27,7 @@ impl Profiler {
         Profiler { to_main, in_flight: Arc::default() }
     }
 
-    /// The response, with further headers, comes with what the stages have done.
+    /// The response, with `headers` added, reaches the main loop as [`Done::HttpResponse`].
     pub fn begin(&self, call: CallId, wanted: ProfileKind, headers: Vec<(&'static str, String)>) {
         let to_main = self.to_main.clone();
         let respond = move |response: HttpResponse| {

@@ -9,11 +9,11 @@ use std::{
     time::Instant,
 };
 
-/// Threads for those who ask for much. Two, so that one backup does not hold up a hash.
+/// Threads for large reads. There are two, so that a backup does not delay a hash.
 const MANY_THREADS: usize = 2;
 
-/// Sends jobs to the reader threads; their results come with the other stages'. The queues are bounded by what asks:
-/// one pass over history, one job per call under way.
+/// Sends jobs to the reader threads. The producers bound the queues: there is at most one history scan, and one job per
+/// call in flight.
 #[derive(Debug)]
 pub struct Readers {
     entry: mpsc::Sender<ReadJob>,
@@ -25,12 +25,12 @@ impl Readers {
     pub fn start(to_main: &ResultSender) -> io::Result<Readers> {
         let (entry, few) = (start("reader-entry", to_main)?, start("reader-few", to_main)?);
         let (many, queue) = mpsc::channel();
-        // Shared by the threads; held only while one waits for the next job.
+        // A thread holds the lock only while it waits for the next job.
         let queue = Arc::new(Mutex::new(queue));
         for n in 0..MANY_THREADS {
             let (queue, to_main) = (queue.clone(), to_main.clone());
             thread::Builder::new().name(format!("reader-{n}")).spawn(move || {
-                // Whoever asks for little, or writes, does not wait for whoever asks for much.
+                // Lower the priority, so that large reads do not delay small reads and writes.
                 link::give_way();
                 work(&to_main, || queue.lock().ok()?.recv().ok());
             })?;
@@ -49,7 +49,7 @@ impl Readers {
     }
 }
 
-/// A thread with a queue of its own.
+/// Starts a reader thread with its own queue.
 fn start(name: &str, to_main: &ResultSender) -> io::Result<mpsc::Sender<ReadJob>> {
     let (jobs, queue) = mpsc::channel();
     let to_main = to_main.clone();
@@ -57,7 +57,7 @@ fn start(name: &str, to_main: &ResultSender) -> io::Result<mpsc::Sender<ReadJob>
     Ok(jobs)
 }
 
-/// Until there is no next job.
+/// Runs jobs until `next` returns `None`.
 fn work(to_main: &ResultSender, next: impl Fn() -> Option<ReadJob>) {
     while let Some(job) = next() {
         let started = Instant::now();

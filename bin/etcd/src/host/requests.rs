@@ -1,4 +1,4 @@
-//! Requests as etcd's log shows them: values by their size, and never a password or a token.
+//! Formats requests as etcd's log does. Values appear only as sizes; passwords and tokens are omitted.
 
 use notation::quote;
 use prost::encoding::{encoded_len_varint, key_len};
@@ -19,11 +19,11 @@ use state::{
 };
 use std::fmt::{Arguments, Display, Write};
 
-/// A request in the log, with who asked it; empty if there is none.
+/// Formats the request in a raft entry, with its caller. Returns an empty string if there is none.
 pub fn entry(entry: &raftpb::Entry) -> String {
     let Some(Ok(request)) = entry.data.as_ref().map(command::read) else { return String::new() };
     let command::Request { id, caller: Caller { name, revision }, command } = request;
-    // etcd writes some kinds itself, others are in protobuf's text form.
+    // etcd has its own format for these requests, and uses protobuf's text format for the others.
     let own = matches!(
         command,
         Command::Put(_) | Command::Txn(_) | Command::LeaseGrant(_) | Command::LeaseRevoke(_)
@@ -42,7 +42,7 @@ pub fn entry(entry: &raftpb::Entry) -> String {
     out
 }
 
-/// The request of a call; `None` for those that are not about keys.
+/// Formats a KV or watch request. Returns `None` for other methods and undecodable messages.
 pub fn format_call(path: &str, body: &[u8]) -> Option<String> {
     let mut out = String::new();
     match path {
@@ -71,7 +71,7 @@ pub fn format_call(path: &str, body: &[u8]) -> Option<String> {
     Some(out)
 }
 
-/// What a request on keys asks for; empty for others.
+/// Formats the fields of a KV command. Returns an empty string for other commands.
 pub fn content(command: &Command<'_>) -> String {
     let mut out = String::new();
     add_content(command, &mut out);
@@ -84,8 +84,8 @@ pub fn range(request: &pb::RangeRequest) -> String {
     out
 }
 
-/// Operations that write, a transaction's if its compares hold, and the request's bytes; −1 for what [`content`] is
-/// silent about.
+/// Returns `request count` and `request size` for the `request stats` line. A transaction counts its success
+/// operations. Both are -1 for commands other than put, delete and transaction.
 pub fn size(command: &Command<'_>) -> (i64, i64) {
     match command {
         Command::Put(r) => (1, put_bytes(r) as i64),
@@ -95,7 +95,7 @@ pub fn size(command: &Command<'_>) -> (i64, i64) {
     }
 }
 
-/// Of the request as it was sent.
+/// The encoded size of the original `PutRequest`.
 fn put_bytes(r: &Put<'_>) -> usize {
     let Put { key, value, lease, prev_kv, ignore_value, ignore_lease } = *r;
     let rest = pb::PutRequest { lease, prev_kv, ignore_value, ignore_lease, ..Default::default() };
@@ -106,7 +106,7 @@ fn put_bytes(r: &Put<'_>) -> usize {
     field(key) + field(value) + rest.encoded_len()
 }
 
-// Each part is appended to what is there: however deep a transaction goes, no text is copied from one level to the next.
+// Appends to `out`, so that no text is copied between the levels of a nested transaction.
 
 fn add_content(command: &Command<'_>, out: &mut String) {
     match command {
@@ -137,7 +137,7 @@ fn add_range(r: &pb::RangeRequest, out: &mut String) {
         .number("max_create_revision", r.max_create_revision);
 }
 
-/// As with transactions' compares, each field has a blank behind it.
+/// The text ends with a space, as in etcd.
 fn add_put(r: Put<'_>, out: &mut String) {
     Fields::of(out)
         .text("key", r.key)
@@ -220,7 +220,7 @@ fn add_operation(op: &RequestOp, out: &mut String) {
     out.push(close);
 }
 
-/// `ClusterVersionSet` as `cluster_version_set`.
+/// Converts `ClusterVersionSet` to `cluster_version_set`.
 fn snake(name: &str) -> String {
     let mut out = String::new();
     for (at, letter) in name.char_indices() {
@@ -236,7 +236,7 @@ fn add(out: &mut String, text: Arguments<'_>) {
     out.write_fmt(text).expect("writing to a String cannot fail");
 }
 
-/// Appends `name:value` pairs as protobuf's text form has them: without those that are zero.
+/// Appends `name:value` pairs in protobuf's text format, omitting zero values.
 struct Fields<'a> {
     out: &'a mut String,
     empty: bool,
@@ -282,7 +282,7 @@ mod tests {
         entry(&raftpb::Entry { data, ..Default::default() })
     }
 
-    /// Texts of etcd 3.7.1 with `--warning-apply-duration=1ns`, but for the IDs.
+    /// The expected texts come from etcd 3.7.1 with `--warning-apply-duration=1ns`, except for the IDs.
     #[test]
     fn requests_read_as_in_etcds_log() {
         let put = |key: &str, value: &str| pb::PutRequest {
@@ -323,7 +323,7 @@ mod tests {
             pb::AuthUserAddRequest { name: "u".into(), password: "secret".into(), ..Default::default() };
         assert_eq!(text(|r| r.auth_user_add = Some(user)), "header:{ID:7} auth_user_add:{}");
     }
-    /// Each level once copied the text of those below it: this one took minutes.
+    /// This would take minutes if each level copied the text of the levels below it.
     #[test]
     fn a_deep_transaction_is_shown_at_once() {
         const DEPTH: usize = 4000;

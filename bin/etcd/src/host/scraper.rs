@@ -1,6 +1,6 @@
-//! The thread that writes scrapes: a text of thousands of figures takes milliseconds, and the loop has none to spare.
+//! Renders `/metrics` on its own thread, because thousands of series take milliseconds, too long for the main loop.
 //!
-//! It also checks the dates of certificates, which reads files.
+//! The thread also checks certificate expiry, which reads files.
 
 use super::{
     advice,
@@ -51,7 +51,7 @@ impl Scraper {
                 };
                 check_certificates();
                 let Some(first) = first else { continue };
-                // All that have asked meanwhile share a text: however many ask, few wait.
+                // All queued requests share one rendering, which keeps the queue short.
                 let requested: Vec<_> = std::iter::once(first).chain(queue.try_iter()).collect();
                 let text = http::scrape(&metrics);
                 metrics.scrapes.with(["200"]).add(requested.len() as u64 - 1);
@@ -63,7 +63,7 @@ impl Scraper {
         Ok(Scraper { requested })
     }
 
-    /// The response, with further headers, comes with what the stages have done.
+    /// The response, with `headers` added, reaches the main loop as [`Done::HttpResponse`].
     pub fn scrape(&self, call: CallId, headers: Headers) {
         // The thread ends only when this sender is dropped.
         let _ = self.requested.send((call, headers));

@@ -1,6 +1,6 @@
-//! Threads that hash and compare passwords and sign tokens: each takes tens of milliseconds, on purpose.
+//! Threads that hash and verify passwords and sign tokens. bcrypt takes tens of milliseconds by design.
 //!
-//! They never see the state. The queue is bounded by the API, which counts what it has given.
+//! The API bounds the queue by counting the jobs in flight.
 
 use super::{
     jwt::Keys,
@@ -16,7 +16,7 @@ use std::{
     thread,
 };
 
-/// More would only take the processors from whoever is logged in.
+/// More threads would take CPU time from clients that are already authenticated.
 const THREADS_MAX: usize = 4;
 const LETTERS: &[u8; 52] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
 
@@ -25,14 +25,14 @@ pub struct Secrets {
     jobs: mpsc::Sender<SecretJob>,
 }
 
-/// Passwords found right that are remembered; when there are more, it begins anew.
+/// The password cache is cleared when it reaches this many entries.
 const CACHED_MAX: usize = 10_000;
 
-/// Passwords that were found right, so that only a user's first login takes long. What is kept is made of the password, the
-/// hash that it belongs to and a key of this process: a new password has a new hash, and is not known.
+/// Remembers verified passwords, so that only a user's first login runs bcrypt. An entry is an HMAC of the password and
+/// its bcrypt hash under a per-process key. A changed password has a new hash, so old entries do not match.
 #[derive(Default)]
 struct PasswordCache {
-    /// Made when it is first needed, as the first random number takes 70 ms; `None` if there are none.
+    /// Created on first use, because the first random number takes 70 ms. `None` if the generator fails.
     key: OnceLock<Option<hmac::Key>>,
     digests: Mutex<HashSet<[u8; SHA256_OUTPUT_LEN]>>,
 }
@@ -51,7 +51,7 @@ impl PasswordCache {
         text.sign().as_ref().try_into().ok()
     }
 
-    /// Compares, unless this pair was right before.
+    /// Verifies with bcrypt, unless the pair is cached.
     fn verify(&self, password: &str, hash: &str) -> bool {
         let digest = self.digest(password, hash);
         let is_known = |digest| self.digests.lock().is_ok_and(|digests| digests.contains(digest));
@@ -72,11 +72,11 @@ impl PasswordCache {
     }
 }
 
-/// What the threads work with.
+/// Settings for hashing passwords and signing tokens.
 #[derive(Clone, Debug)]
 pub struct SecretSettings {
     pub bcrypt_cost: u32,
-    /// For signed tokens.
+    /// The JWT keys, if tokens are signed.
     pub keys: Option<Arc<Keys>>,
 }
 
@@ -130,7 +130,7 @@ fn run_job(
             Ok(SecretResult::Hash(STANDARD.encode(hash.format_for_version(bcrypt::Version::TwoA))))
         }
         Secret::Compare { password, hash } => {
-            // What is no hash is nobody's password.
+            // A malformed hash matches no password.
             let right = std::str::from_utf8(&hash).is_ok_and(|hash| cache.verify(&password, hash));
             if right { Ok(SecretResult::Match(token_prefix()?)) } else { Ok(SecretResult::Mismatch) }
         }
@@ -141,7 +141,7 @@ fn run_job(
     }
 }
 
-/// The beginning of a token, each letter as likely as any other.
+/// Generates the random prefix of a simple token, with uniformly distributed letters.
 fn token_prefix() -> Result<String, String> {
     let mut text = String::with_capacity(TOKEN_LETTERS);
     while text.len() < TOKEN_LETTERS {

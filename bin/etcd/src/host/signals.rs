@@ -1,7 +1,8 @@
-//! SIGTERM and SIGINT: at once the end of a member that does not serve yet, afterwards the beginning of its stop.
+//! Handles SIGTERM and SIGINT. They end the process at once before it serves clients, and start a graceful shutdown
+//! afterwards.
 //!
-//! The handlers only set a flag and wake the loop. A second signal during the stop changes nothing. In the end the
-//! signal is raised again with its default effect, so that the exit status says what ended the process.
+//! The handlers only set a flag and wake the main loop; a second signal has no effect. After the shutdown the signal is
+//! raised again with its default action, so that the exit status shows it.
 
 use mio::Waker;
 use signal_hook::{
@@ -21,19 +22,19 @@ use std::{
 
 const STOPPING: [i32; 2] = [SIGTERM, SIGINT];
 
-/// The default effect of a signal does not end process 1 (that of a container, say). Go's runtime then exits with this.
+/// The default action does not end PID 1, as in a container. Go's runtime exits with this code instead.
 const EXIT_BEFORE_SERVING: i32 = 2;
 
-/// The signals a member stops at.
+/// The state of the stop signals.
 #[derive(Debug)]
 pub struct Signals {
     received: Arc<AtomicI32>,
-    /// Process 1 does not serve yet.
+    /// True while the process is PID 1 and does not serve clients yet.
     exit_at_once: Arc<AtomicBool>,
 }
 
 impl Signals {
-    /// They keep their default effect for now, which is to end the process.
+    /// Until [`Signals::take_over`], a stop signal ends the process.
     pub fn with_default_handlers() -> io::Result<Signals> {
         let exit_at_once = Arc::new(AtomicBool::new(process::id() == 1));
         if process::id() == 1 {
@@ -44,14 +45,14 @@ impl Signals {
         Ok(Signals { received: Arc::new(AtomicI32::new(0)), exit_at_once })
     }
 
-    /// From here on they are the loop's, which `waker` wakes when one comes.
+    /// From now on, a stop signal is recorded and wakes the main loop.
     pub fn take_over(&self, waker: Arc<Waker>) -> io::Result<()> {
         let mut signals = Iterator::new(STOPPING)?;
         self.exit_at_once.store(false, Ordering::SeqCst);
         let received = self.received.clone();
         thread::Builder::new().name("signals".into()).spawn(move || {
             for signal in signals.forever() {
-                // The first one counts.
+                // Only the first signal is recorded.
                 let _ = received.compare_exchange(0, signal, Ordering::SeqCst, Ordering::SeqCst);
                 let _ = waker.wake();
             }
@@ -59,7 +60,7 @@ impl Signals {
         Ok(())
     }
 
-    /// The first signal that came.
+    /// The first stop signal received.
     pub fn received(&self) -> Option<i32> {
         match self.received.load(Ordering::SeqCst) {
             0 => None,
@@ -67,7 +68,7 @@ impl Signals {
         }
     }
 
-    /// Ends the process by the signal that stopped it; process 1 exits with 0.
+    /// Ends the process with the recorded signal. For PID 1 it returns, and the process exits with 0.
     pub fn raise_again(self) {
         if let (Some(signal), true) = (self.received(), process::id() != 1) {
             let _ = low_level::emulate_default_handler(signal);
@@ -75,7 +76,7 @@ impl Signals {
     }
 }
 
-/// etcd's word for a signal.
+/// The signal's name in etcd's log.
 pub fn name(signal: i32) -> &'static str {
     if signal == SIGINT { "interrupt" } else { "terminated" }
 }

@@ -1,6 +1,6 @@
-//! Lines for what takes long, with where the time went; and the marks in the loop's turn that tell what took how long.
+//! Times the phases of a turn, and logs slow requests with a breakdown of their time.
 //!
-//! It never reads a clock for a single request: a few marks a turn are shared by all that was done between them.
+//! The clock is read a few times per turn, not per request. The requests handled between two readings share that time.
 
 use super::{clock::Clock, requests};
 use crate::{
@@ -20,22 +20,22 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The last mark, and what the edge's part of the turn has cost so far.
+/// Times the phases of a turn.
 #[derive(Debug)]
 pub struct TurnTimer {
     mark: Instant,
     serving: Duration,
     calls: usize,
-    /// What the member's last turn took.
+    /// The duration of the last apply phase.
     pub applying: Duration,
-    /// Turns whose applying took long.
+    /// The number of turns whose apply phase was slow.
     pub slow_applies: u64,
-    /// CPU time of the loop's rounds, if it is to be known, and the thread's so far.
+    /// The histogram of CPU time per turn, if enabled, and the thread's CPU time at the end of the last turn.
     rounds: Option<(Arc<Histogram>, Duration)>,
 }
 
 impl TurnTimer {
-    /// `rounds`: for the CPU time of each of the loop's rounds, which costs a system call to know.
+    /// `rounds` records the CPU time of each turn, at the cost of a system call.
     pub fn new(rounds: Option<Arc<Histogram>>) -> TurnTimer {
         TurnTimer {
             mark: Instant::now(),
@@ -47,11 +47,11 @@ impl TurnTimer {
         }
     }
 
-    /// The loop has been round.
+    /// Records the CPU time of the turn that has just ended.
     pub fn round(&mut self) {
         if let Some((rounds, before)) = &mut self.rounds {
             let now = clock_gettime(ClockId::CLOCK_THREAD_CPUTIME_ID).map_or(*before, Duration::from);
-            // The first one is what came before the loop.
+            // Skip the first reading, which includes startup.
             if !before.is_zero() {
                 rounds.observe_time(now - *before);
             }
@@ -59,7 +59,7 @@ impl TurnTimer {
         }
     }
 
-    /// What comes now is to be measured.
+    /// Starts timing a phase.
     pub fn begin(&mut self) {
         self.mark = Instant::now();
     }
@@ -69,7 +69,7 @@ impl TurnTimer {
         now - std::mem::replace(&mut self.mark, now)
     }
 
-    /// The member has had its turn.
+    /// Ends the apply phase: records its duration, and logs it if it was slow.
     pub fn applied(&mut self, member: &mut Member, config: &Config, metrics: &Metrics) {
         let compacted = member.times_mut().take_compacted();
         if compacted {
@@ -93,14 +93,14 @@ impl TurnTimer {
         }
     }
 
-    /// So many calls were taken or answered since the last mark.
+    /// Ends a phase in which `calls` calls were received or responded to.
     pub fn served(&mut self, calls: usize) {
         let took = self.lap();
         self.serving += took;
         self.calls += calls;
     }
 
-    /// The turn is over; so many calls were answered since the last mark.
+    /// Ends the last phase, which responded to `calls` calls, and records the turn's average time per call.
     pub fn end(&mut self, calls: usize, member: &mut Member) {
         self.served(calls);
         let (serving, calls) = (std::mem::take(&mut self.serving), std::mem::take(&mut self.calls));
@@ -108,7 +108,7 @@ impl TurnTimer {
     }
 }
 
-/// What was applied in one turn took long together; the request that did most is shown.
+/// Logs a slow apply phase with the request that did the most work in it.
 fn slow_apply(member: &Member, entries: u64, took: Duration, expected: Duration) {
     let request = member.heaviest_entry().map(|entry| requests::entry(&entry)).unwrap_or_default();
     log::warn!(
@@ -117,7 +117,7 @@ fn slow_apply(member: &Member, entries: u64, took: Duration, expected: Duration)
     );
 }
 
-/// Requests that took long.
+/// Logs the slow calls that the API has collected.
 pub fn calls(api: &mut Api, clock: &Clock, config: &Config) {
     if !api.has_slow() {
         return;
@@ -197,7 +197,7 @@ fn request_stats(call: &SlowCall, took: Duration, unix_origin_ms: u64) {
     );
 }
 
-/// `queue:1ms wal-sync:400ms`.
+/// Formats steps as `queue:1ms wal-sync:400ms`.
 fn steps_text(steps: &[(&str, u64)]) -> String {
     let step = |(name, took): &(&str, u64)| format!("{name}:{}", ms(*took));
     steps.iter().map(step).collect::<Vec<_>>().join(" ")

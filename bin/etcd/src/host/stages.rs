@@ -1,7 +1,9 @@
-//! Threads for the stages that block: the log writer, the preparer of its segments, the committer.
+//! Threads for blocking disk work: `wal` writes the log, `wal-prepare` preallocates segments and purges old files, and
+//! `commit` writes the database.
 //!
-//! Each owns its stage alone. Jobs go in by a channel, results come back by one channel and wake the loop once per
-//! batch. A fault ends the process at once: after a failed write nothing may be answered.
+//! `wal` alone owns the open segment, and `commit` the write transaction. Each thread has a job channel. All results
+//! return through one channel and wake the main loop once per batch. A fault ends the process at once, because no
+//! response may follow a failed write.
 
 mod commit;
 
@@ -26,14 +28,14 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// What the threads tell the loop.
+/// A result that a worker thread sends to the main loop.
 #[derive(Debug)]
 pub enum Done {
     Log {
         done: Vec<LogDone>,
         took: LogTiming,
     },
-    /// Old files by their names.
+    /// The names of the deleted files.
     Purged(Vec<String>),
     Committed {
         root: ReadTx,
@@ -41,7 +43,7 @@ pub enum Done {
         /// Versions of the database that readers hold, the new one included.
         open_roots: usize,
     },
-    /// Or why not: then nothing has changed.
+    /// On error the database is unchanged.
     Defragmented {
         root: Result<ReadTx, String>,
         took: Duration,
@@ -56,23 +58,23 @@ pub enum Done {
         result: SecretResult,
     },
     Gateway(::gateway::Turn),
-    /// A request beside gRPC that somebody had to have time for.
+    /// The response to a plain HTTP request that a worker thread has handled.
     HttpResponse {
         call: CallId,
         response: HttpResponse,
     },
 }
 
-/// What a round of the log writer took.
+/// The timing of one batch of the log writer.
 #[derive(Clone, Copy, Debug)]
 pub struct LogTiming {
     pub records: u64,
-    /// Written since the start.
+    /// Total bytes written since startup.
     pub bytes: u64,
     pub write: Duration,
-    /// `None` if nothing had to be durable.
+    /// `None` if the batch needed no sync.
     pub sync: Option<Duration>,
-    /// A snapshot file was written and made durable, which is most of `write` then.
+    /// True if a snapshot file was written and synced, which then accounts for most of `write`.
     pub saved: bool,
     /// The part of `write` in which that file was encoded.
     pub encode: Duration,
@@ -85,7 +87,7 @@ pub struct CommitTiming {
     pub whole: Duration,
 }
 
-/// The way back to the loop.
+/// Sends a result to the main loop and wakes it.
 #[derive(Clone, Debug)]
 pub struct ResultSender {
     done: mpsc::Sender<Done>,
@@ -98,7 +100,7 @@ impl ResultSender {
     }
 
     pub fn send(&self, done: Done) {
-        // The loop has ended if nobody listens any more.
+        // Sending fails only after the main loop has ended.
         if self.done.send(done).is_ok()
             && let Err(error) = self.waker.wake()
         {
@@ -107,10 +109,10 @@ impl ResultSender {
     }
 }
 
-/// What is not urgent.
+/// A background job for the thread `wal-prepare`.
 #[derive(Debug)]
 enum FileJob {
-    /// The log's next segment is to be made ready.
+    /// Preallocate the next WAL segment.
     Segment(PathBuf),
     Purge {
         wals_max: usize,
@@ -118,7 +120,7 @@ enum FileJob {
     },
 }
 
-/// `Segment`: the next one was made ready, or could not be.
+/// Input for the thread `wal`. `Segment` reports whether preallocation succeeded.
 #[derive(Debug)]
 enum LogWork {
     Job(Box<LogJob>),
@@ -146,7 +148,7 @@ impl Stages {
         let (commit, commit_queue) = mpsc::channel();
         let (file_jobs, file_queue) = mpsc::channel();
         let (prepared, layout, file_sender) = (log.clone(), backend.layout.clone(), to_main.clone());
-        // Not joined: it may be in the middle of writing 64 MB of zeroes that nobody will need.
+        // This thread is not joined: it may be writing 64 MB of zeroes that are no longer needed.
         thread::Builder::new()
             .name("wal-prepare".into())
             .spawn(move || run_file_jobs(&*disk, &layout, &file_queue, &prepared, &file_sender))?;
@@ -165,7 +167,7 @@ impl Stages {
         let _ = self.log.send(LogWork::Job(Box::new(job)));
     }
 
-    /// Deletes old files beyond these numbers.
+    /// Deletes the oldest WAL segments and snapshot files beyond these limits.
     pub fn purge(&self, wals_max: usize, snapshots_max: usize) {
         let _ = self.file_jobs.send(FileJob::Purge { wals_max, snapshots_max });
     }
@@ -174,12 +176,12 @@ impl Stages {
         let _ = self.commit.send(commit::Work::Batch(batch));
     }
 
-    /// `asked`: by a client.
+    /// `requested` is true if a client requested the defragmentation.
     pub fn defragment(&self, requested: bool) {
         let _ = self.commit.send(commit::Work::Defragment { requested });
     }
 
-    /// Behind the batches given before.
+    /// Installs a received snapshot after the batches that are already queued.
     pub fn install(&self, job: InstallJob) {
         let _ = self.commit.send(commit::Work::Install(job));
     }
@@ -223,7 +225,7 @@ fn run_file_jobs(
     }
 }
 
-/// Everything queued when a sync ends goes into the next one; a lone job waits for nobody.
+/// Group commit: all jobs queued during one sync share the next. A single job is written without delay.
 fn write_log(
     mut writer: LogWriter,
     queue: &mpsc::Receiver<LogWork>,
@@ -280,7 +282,7 @@ fn handle(writer: &mut LogWriter, jobs: Vec<LogJob>) -> wal::Result<(Vec<LogDone
     ))
 }
 
-/// A segment that is just being prepared is waited for, so that closing can remove it.
+/// Waits for a segment that is being preallocated, so that closing can remove it.
 fn close_log(mut writer: LogWriter, queue: &mpsc::Receiver<LogWork>, preparing: bool) {
     let outcome = |work| if let LogWork::Segment { ready } = work { Some(ready) } else { None };
     if preparing && let Some(ready) = queue.iter().find_map(outcome) {

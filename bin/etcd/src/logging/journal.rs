@@ -1,5 +1,4 @@
-//! The journal of systemd, by its native protocol: a datagram of fields for every line. Never formats a line, and knows
-//! nothing of what the journal keeps.
+//! Writes to the systemd journal in its native protocol, one datagram per line.
 
 use super::{Level, Line};
 use nix::{
@@ -22,14 +21,14 @@ const SOCKET: &str = "/run/systemd/journal/socket";
 
 #[derive(Debug)]
 pub struct Journal {
-    /// Not connected: the journal may be restarted, and is found again by its name.
+    /// Unconnected, so that logging continues after the journal restarts.
     socket: UnixDatagram,
     /// The program's name.
     identifier: String,
 }
 
 impl Journal {
-    /// The error is a journal that is not there.
+    /// Fails if the journal's socket cannot be reached.
     pub fn find() -> io::Result<Journal> {
         let socket = UnixDatagram::unbound()?;
         UnixDatagram::unbound()?.connect(SOCKET).map_err(|error| {
@@ -54,7 +53,7 @@ impl Journal {
         }
     }
 
-    /// What is too long for a datagram goes in a file without a name, sealed, so that the journal may trust it.
+    /// Sends an entry that is too long for a datagram as a memfd, sealed so that the journal can trust it.
     fn send_file(&self, entry: &[u8]) -> io::Result<()> {
         let file = memfd_create(c"journal", MFdFlags::MFD_CLOEXEC | MFdFlags::MFD_ALLOW_SEALING)?;
         let mut file = File::from(file);
@@ -72,7 +71,7 @@ impl Journal {
     }
 }
 
-/// The fields of a line as they are sent. A text with a newline (a line's has one at its end) is led by its length.
+/// Encodes a journal entry. The message ends with a newline, so it needs the length-prefixed encoding.
 fn entry(line: &Line<'_>, text: &[u8], identifier: &str) -> Vec<u8> {
     let priority = match line.level {
         Level::Debug => 7,

@@ -1,14 +1,13 @@
-//! The process's log: lines shaped as etcd's (zap's) are, JSON or console, behind the `log` crate's macros.
+//! A backend for the `log` crate that writes etcd's (zap's) JSON or console format. Start reading at [`install`].
 //!
-//! `log::warn!(took:% = GoDuration::from(elapsed), count = 3; "message")` becomes
-//! `{"level":"warn","ts":"…","caller":"src/file.rs:7","msg":"message","took":"1.2s","count":3}`: fields in the order
-//! written, numbers bare, text (also by `:%`) quoted, lists by `:serde`. An error goes under the key `error`.
-//! A record whose target is `raft` or `bbolt` carries it as `logger`. [`fatal!`] and [`panic_line!`] write the two
-//! levels `log` does not have; they end nothing, the caller returns the exit code.
+//! `log::warn!(count = 3; "message")` becomes
+//! `{"level":"warn","ts":"…","caller":"src/file.rs:7","msg":"message","count":3}`. Fields keep their order. Numbers are
+//! bare, text and `:%` values are quoted, and lists use `:serde`. Errors go under the key `error`. The targets `raft`
+//! and `bbolt` appear as `logger`. Levels from `error` up add `stacktrace`.
 //!
-//! Invariants: a line is one write; at most one line in flight per process; a logger installed later replaces the
-//! one before. Nothing here decides what is worth a line. Format: one object per line, keys `level`, `ts`,
-//! `logger`, `caller`, `msg`, fields, and from `error` up `stacktrace`. Start at [`install`].
+//! [`fatal!`] and [`panic_line!`] add the two levels that `log` lacks. They do not end the process.
+//!
+//! Each line is a single write. Installing a logger replaces the previous one.
 
 mod journal;
 mod outputs;
@@ -32,7 +31,7 @@ use std::{
 };
 use zap::{Line, console, json};
 
-/// One line's buffer starts with this many bytes; the longest usual line, the start summary, fits.
+/// Initial capacity of a line's buffer. It fits the startup summary, the longest usual line.
 const LINE_BYTES_TYPICAL: usize = 2048;
 
 /// Writes a line at level `fatal`. The caller ends the process with exit code 1.
@@ -54,19 +53,20 @@ pub enum Format {
     Console,
 }
 
-/// What the flags of the log ask for.
+/// The settings from the logging flags.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
     pub level: Level,
     pub format: Format,
-    /// `default`, `stderr`, `stdout` or file paths, or [`JOURNAL`] alone. One `/dev/null` among them discards every line.
+    /// `default`, `stderr`, `stdout` or file paths, or [`JOURNAL`] alone. One `/dev/null` among them discards every
+    /// line.
     pub outputs: Vec<String>,
-    /// When files begin anew.
+    /// `None` if rotation is disabled.
     pub rotation: Option<Rotation>,
 }
 
 impl Default for Settings {
-    /// What is in force until the flags are read: `info`, JSON, stderr.
+    /// The settings used until the flags are parsed: `info`, JSON, stderr.
     fn default() -> Settings {
         Settings {
             level: Level::Info,
@@ -77,7 +77,7 @@ impl Default for Settings {
     }
 }
 
-/// Opens the outputs and makes them the process's log from here on. May be called again, with other settings.
+/// Opens the outputs and installs the logger, replacing any previous one.
 pub fn install(settings: &Settings) -> Result<(), SinkError> {
     let outputs = Outputs::open(&settings.outputs, settings.rotation.as_ref())?;
     let core = Core {
@@ -88,7 +88,7 @@ pub fn install(settings: &Settings) -> Result<(), SinkError> {
     };
     let logger = LOGGER.get_or_init(|| Logger { core: RwLock::new(None) });
     *logger.core.write().expect(LOCK_HELD) = Some(Arc::new(core));
-    // It fails for every install but the first; the logger is this one then, too.
+    // This fails after the first call, when the same logger is already registered.
     let _ = log::set_logger(logger);
     log::set_max_level(settings.level.filter());
     Ok(())
@@ -102,13 +102,12 @@ pub fn set_level(level: Level) {
     }
 }
 
-/// A moment in milliseconds since 1970, as the log shows it.
+/// Formats Unix milliseconds as a log timestamp.
 pub fn time_text(unix_ms: u64) -> String {
     let moment = i64::try_from(unix_ms).ok().and_then(|ms| Timestamp::from_millisecond(ms).ok());
     zap::timestamp(&moment.unwrap_or_default().to_zoned(TimeZone::system()))
 }
 
-/// The present one.
 fn now_text() -> String {
     zap::timestamp(&Zoned::now())
 }
@@ -117,7 +116,7 @@ const LOCK_HELD: &str = "nothing that holds this lock can panic";
 static LOGGER: OnceLock<Logger> = OnceLock::new();
 
 struct Logger {
-    /// Locked, because the logger of the flags phase is replaced once by that of the flags; else only read.
+    /// Written only when [`install`] replaces the logger.
     core: RwLock<Option<Arc<Core>>>,
 }
 
@@ -125,7 +124,7 @@ struct Core {
     level: AtomicU8,
     format: Format,
     outputs: Outputs,
-    /// `None` for the journal: every line goes out, and none has a stack.
+    /// `None` for the journal, which gets every line and no stack traces.
     sampler: Option<Sampler>,
 }
 

@@ -1,5 +1,5 @@
-//! Where lines go: stderr, stdout, files, the journal. Never formats a line. Every line is handed over as one write; a
-//! process that shares the file can then not cut it in two.
+//! Log outputs: stderr, stdout, files and the journal. Each line is one write, so that another process that shares the
+//! file cannot split it.
 
 use super::{Line, journal::Journal, rotated::RotatedFile, rotation::Rotation};
 use notation::quote;
@@ -12,7 +12,7 @@ use std::{
 use thiserror::Error;
 
 const DEV_NULL: &str = "/dev/null";
-/// The output that is systemd's journal.
+/// The output name of the systemd journal.
 pub const JOURNAL: &str = "systemd/journal";
 
 #[derive(Debug, Error)]
@@ -25,7 +25,7 @@ pub enum SinkError {
 
 #[derive(Debug)]
 pub struct Outputs {
-    /// Sorted by name, each once.
+    /// Sorted by name, without duplicates.
     sinks: Vec<Sink>,
 }
 
@@ -39,8 +39,7 @@ enum Sink {
 }
 
 impl Outputs {
-    /// Opens every output. `default` is stderr; files are made if missing and appended to, and with a `rotation` begin
-    /// anew when they are full.
+    /// Opens every output. `default` means stderr. Files are created or appended to, and rotated if `rotation` is set.
     pub fn open(names: &[String], rotation: Option<&Rotation>) -> Result<Outputs, SinkError> {
         let mut names: Vec<&str> =
             names.iter().map(|name| if name == "default" { "stderr" } else { name.as_str() }).collect();
@@ -53,13 +52,12 @@ impl Outputs {
         Ok(Outputs { sinks })
     }
 
-    /// The journal counts and cuts by itself what comes too often; it is never one of several.
+    /// True if the output is the journal, which limits the rate itself and cannot be combined with other outputs.
     pub fn is_journal(&self) -> bool {
         matches!(self.sinks[..], [Sink::Journal(_)])
     }
 
-    /// Writes one line, `text`, to all. An output that cannot be written to is reported on stderr, and if that cannot be
-    /// either, nowhere: a server is not stopped for its log.
+    /// Writes a line to every output. A failure is reported on stderr if possible, and never stops the server.
     pub fn write(&self, line: &Line<'_>, text: &[u8]) {
         for sink in &self.sinks {
             if let Err(error) = sink.write(line, text) {

@@ -1,7 +1,7 @@
-//! A log file that begins anew when it is full. The former one stays beside it as `NAME-2006-01-02T15-04-05.000.EXT`,
-//! later perhaps compressed (`.gz`), in the end removed; a thread of its own does that, so that no line waits for it.
+//! A log file that is rotated when it is full.
 //!
-//! Invariant: a line is never parted. Names are those that etcd gives, so that files it left are cleaned up, too.
+//! Backups are named `NAME-2006-01-02T15-04-05.000.EXT`, as in etcd, so that etcd's backups are cleaned up too. A
+//! background thread compresses (`.gz`) and removes them. A line is never split between files.
 
 use super::rotation::Rotation;
 use flate2::{Compression, write::GzEncoder};
@@ -19,21 +19,21 @@ use std::{
 const DIR_MODE: u32 = 0o755;
 const FILE_MODE: u32 = 0o600;
 const COMPRESSED: &str = ".gz";
-/// To the second; milliseconds follow.
+/// The time format in backup names. Milliseconds are appended.
 const TIME: &str = "%Y-%m-%dT%H-%M-%S";
 
 #[derive(Debug)]
 pub struct RotatedFile {
     path: PathBuf,
     rotation: Rotation,
-    /// Opened by the first line, and its size.
+    /// The file and its size. The first write opens it.
     current: Option<(File, u64)>,
-    /// Asks for a clean-up. One that is asked for while another waits is the same.
+    /// Requests a cleanup. Pending requests are merged.
     clean: SyncSender<()>,
 }
 
 impl RotatedFile {
-    /// Touches no file yet.
+    /// Starts the cleanup thread. The file is not opened yet.
     pub fn new(path: PathBuf, rotation: Rotation) -> io::Result<RotatedFile> {
         let (clean, requested) = sync_channel(1);
         let (backups, rules) = (Backups::of(&path), rotation.clone());
@@ -60,7 +60,7 @@ impl RotatedFile {
         written
     }
 
-    /// Opens the file that an earlier process left, if the line fits.
+    /// Appends to the existing file if `length` more bytes fit, and rotates otherwise.
     fn open_existing(&mut self, length: u64) -> io::Result<(File, u64)> {
         let _ = self.clean.try_send(());
         if let Ok(metadata) = fs::metadata(&self.path)
@@ -72,7 +72,7 @@ impl RotatedFile {
         Ok((self.rotate()?, 0))
     }
 
-    /// Puts the file aside, if there is one, and makes a new one that the same people may read.
+    /// Renames any existing file to a backup, and creates a new one with the same mode and owner.
     fn rotate(&mut self) -> io::Result<File> {
         let previous = match fs::metadata(&self.path) {
             Ok(metadata) => {
@@ -94,7 +94,7 @@ impl RotatedFile {
     }
 }
 
-/// An empty file with the mode and the owner of another.
+/// Creates an empty file with the mode and owner of `like`.
 fn create(path: &Path, like: Option<&Metadata>) -> io::Result<File> {
     let mode = like.map_or(FILE_MODE, |metadata| metadata.permissions().mode() & 0o777);
     let file = OpenOptions::new().write(true).create(true).truncate(true).mode(mode).open(path)?;
@@ -104,10 +104,10 @@ fn create(path: &Path, like: Option<&Metadata>) -> io::Result<File> {
     Ok(file)
 }
 
-/// The files that a log file was before.
+/// The rotated backups of a log file.
 struct Backups {
     directory: PathBuf,
-    /// What stands before the time in their names, and behind it.
+    /// The prefix and suffix around the time in a backup's name.
     affixes: (String, String),
 }
 
@@ -128,7 +128,7 @@ impl Backups {
         self.directory.join(format!("{before}{}.{:03}{behind}", time.strftime(TIME), time.millisecond()))
     }
 
-    /// The time in a name, in UTC whatever it was.
+    /// Parses the time in a backup's name. Local times are also read as UTC.
     fn time_in(&self, name: &str) -> Option<Timestamp> {
         let (before, behind) = &self.affixes;
         let name = name.strip_suffix(COMPRESSED).unwrap_or(name);
@@ -138,8 +138,8 @@ impl Backups {
         time.timestamp().checked_add(Duration::from_millis(milliseconds.unsigned_abs())).ok()
     }
 
-    /// Removes what is too old or too many, compresses the rest. What fails is tried again the next time: there is no log
-    /// to report it to but this one.
+    /// Removes backups beyond the age and count limits, and compresses the rest. Failures are not logged, since this is
+    /// the log; the next cleanup retries.
     fn clean_up(&self, rules: &Rotation, now: Timestamp) {
         let names = fs::read_dir(&self.directory).into_iter().flatten().flatten();
         let names = names.map(|entry| entry.file_name().to_string_lossy().into_owned());
@@ -148,7 +148,7 @@ impl Backups {
         files.sort_unstable();
         let (mut kept, mut last) = (0, None);
         for (time, name) in files.into_iter().rev() {
-            // A file and its compressed form, left by a process that was killed between, count as one.
+            // A process killed during compression leaves both forms of a backup. They count as one.
             kept += usize::from(last != Some(time));
             last = Some(time);
             let path = self.directory.join(&name);
@@ -179,7 +179,7 @@ mod tests {
     use super::*;
     use jiff::SignedDuration;
 
-    /// A directory of this test alone, removed at its end.
+    /// A temporary directory that is removed on drop.
     struct TempDir(PathBuf);
 
     impl TempDir {
@@ -218,7 +218,7 @@ mod tests {
         assert_eq!(fs::metadata(&path).expect("there").permissions().mode() & 0o777, 0o600);
         fs::set_permissions(&path, fs::Permissions::from_mode(0o640)).expect("ours");
         assert!(file.write(b"twelve bytes").is_err());
-        // Another process goes on with the file, as long as there is room.
+        // After a restart the existing file is used until it is full.
         let mut file = open();
         file.write(b"3").expect("written");
         assert_eq!(fs::read(&path).expect("there"), b"one\ntwo\n3");

@@ -1,5 +1,4 @@
-//! `--log-rotation-config-json`: when the file that is logged to begins anew, and what is kept of the former ones. Only
-//! reads the text; errors are Go's.
+//! Parses `--log-rotation-config-json`. Error texts match Go's.
 
 use jiff::SignedDuration;
 use notation::quote;
@@ -12,18 +11,18 @@ const DAY: SignedDuration = SignedDuration::from_hours(24);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rotation {
-    /// No file grows beyond.
+    /// Maximum size of a log file.
     pub bytes_max: u64,
-    /// Former files older than this go.
+    /// Older backups are removed.
     pub age_max: Option<SignedDuration>,
-    /// So many former files stay.
+    /// The number of backups to keep.
     pub files_max: Option<usize>,
-    /// The time in the names of former files is local, not UTC.
+    /// Backup names use local time instead of UTC.
     pub local_time: bool,
     pub compress: bool,
 }
 
-/// The keys of the object, as they were written.
+/// The fields of the JSON object, with unparsed values.
 type Fields<'a> = BTreeMap<String, &'a RawValue>;
 
 impl Rotation {
@@ -47,7 +46,7 @@ impl Rotation {
         let positive =
             |number: i64| Some(number.clamp(0, i32::MAX.into()) as i32).filter(|number| *number > 0);
         Ok(Rotation {
-            // Nothing fits into a file of less than no size.
+            // A negative size becomes 0, so that every write fails.
             bytes_max: match u64::try_from(megabytes) {
                 Ok(0) => MEGABYTES_DEFAULT * MEGABYTE,
                 given => given.unwrap_or(0).saturating_mul(MEGABYTE),
@@ -86,7 +85,7 @@ fn mistyped(what: &str) -> String {
     format!("invalid log rotation config: json: cannot unmarshal {what}")
 }
 
-/// Go's name for what a JSON text is, by its first letter.
+/// Go's name for the type of a JSON value, judged by its first character.
 fn kind(text: &str) -> &'static str {
     match text.chars().next() {
         Some('{') => "object",
@@ -97,7 +96,7 @@ fn kind(text: &str) -> &'static str {
     }
 }
 
-/// What is wrong with a text that is no JSON.
+/// Translates a JSON syntax error into the wording of Go's `encoding/json`.
 fn go_syntax_error(text: &str, error: &serde_json::Error) -> String {
     if error.is_eof() {
         return "unexpected end of JSON input".to_string();

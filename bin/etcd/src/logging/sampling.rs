@@ -1,5 +1,5 @@
-//! Sampling of repeated lines, with the figures etcd uses: of each level and message, the first 100 of a second
-//! pass, then every 100th. Messages share 4096 counters per level by hash. Lock-free; never reads a clock.
+//! Lock-free sampling of repeated log lines, with etcd's parameters. For each level and message, the first 100 lines of
+//! a second pass, then every 100th. Messages are hashed onto 4096 counters per level.
 
 use super::Level;
 use std::{
@@ -9,14 +9,14 @@ use std::{
 
 /// Lines of one message let through at the start of each second.
 const FIRST: u64 = 100;
-/// After those, one line in this many.
+/// After the first lines, one in this many passes.
 const THEREAFTER: u64 = 100;
 const COUNTERS_PER_LEVEL: usize = 4096;
 const TICK_NANOS: u64 = 1_000_000_000;
 
 #[derive(Debug)]
 pub struct Sampler {
-    /// Levels times [`COUNTERS_PER_LEVEL`].
+    /// [`COUNTERS_PER_LEVEL`] counters for each level.
     counters: Box<[Counter]>,
 }
 
@@ -52,7 +52,7 @@ impl Counter {
         }
         self.count.store(1, Relaxed);
         let renewed = self.reset_at.compare_exchange(reset_at, now_nanos + TICK_NANOS, Relaxed, Relaxed);
-        // Another thread began the second meanwhile: count in its second.
+        // If another thread has reset the counter first, count in its interval.
         if renewed.is_err() { self.count.fetch_add(1, Relaxed) + 1 } else { 1 }
     }
 }

@@ -1,4 +1,4 @@
-//! Families: a name, its help, and one value or one per label set.
+//! Metric families: a name, a help text, and either one value or one per label set.
 
 use super::value::{Counter, Gauge, Histogram, Value};
 use std::{
@@ -8,7 +8,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard},
 };
 
-/// What can be scraped.
+/// A family that can be rendered in Prometheus' text format.
 pub trait Render {
     fn name(&self) -> &'static str;
     /// Appends help, kind and samples; nothing if there is no sample.
@@ -22,7 +22,7 @@ pub fn text(family: &dyn Render) -> (&'static str, String) {
     (family.name(), out)
 }
 
-/// Appends the two lines that head a family.
+/// Appends the `# HELP` and `# TYPE` lines.
 pub fn head(out: &mut String, name: &str, help: &str, kind: &str) {
     let help = help.replace('\\', "\\\\").replace('\n', "\\n");
     out.push_str(&format!("# HELP {name} {help}\n# TYPE {name} {kind}\n"));
@@ -74,14 +74,14 @@ impl<T: Value> Render for One<T> {
     }
 }
 
-/// A family of one value per label set. Whoever feeds one often keeps the `Arc`.
+/// A family with one value per label set. Frequent callers should keep the `Arc` to avoid the lookup.
 pub struct Labelled<T: Value, const N: usize> {
     name: &'static str,
     help: &'static str,
     /// In alphabetical order.
     labels: [&'static str; N],
     shape: T::Shape,
-    /// Locked to look up or add a label set and to render; never to feed a value.
+    /// Locked for lookups, insertions and rendering. Updating a value takes no lock.
     values: Mutex<BTreeMap<[String; N], Arc<T>>>,
 }
 
@@ -103,7 +103,7 @@ pub fn labelled_histogram<const N: usize>(
 }
 
 impl<T: Value, const N: usize> Labelled<T, N> {
-    /// The value of a label set, made if it is new. Label values in the order of the family's labels.
+    /// Returns the value of a label set, creating it if needed. `values` follow the order of the family's labels.
     pub fn with(&self, values: [&str; N]) -> Arc<T> {
         let key = values.map(ToString::to_string);
         self.lock().entry(key).or_insert_with(|| Arc::new(T::new(&self.shape))).clone()

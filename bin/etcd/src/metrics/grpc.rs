@@ -1,5 +1,5 @@
-//! Calls by service, method, kind and status code. The methods are a fixed list, so feeding a series needs no look-up;
-//! all are shown from the start but those of [`SHOWN_WHEN_USED`].
+//! gRPC metrics by service, method, type and status code. The method list is fixed, so an update needs no lookup. All
+//! series exist from startup, except those of [`SHOWN_WHEN_USED`].
 
 use super::{
     family::{head, label_text},
@@ -9,7 +9,7 @@ use ::rpc::{MethodTotals, TIME_BOUNDS};
 use call::code;
 use std::sync::Arc;
 
-/// Service and its methods, those that stream with their kind.
+/// Each service with its methods and their types.
 const SERVICES: &[(&str, &[(&str, &str)])] = &[
     (
         "etcdserverpb.Auth",
@@ -80,7 +80,7 @@ const SERVICES: &[(&str, &[(&str, &str)])] = &[
     ("etcdserverpb.Watch", &[("Watch", BIDI_STREAM)]),
     ("grpc.health.v1.Health", &[("Check", UNARY), ("List", UNARY), ("Watch", SERVER_STREAM)]),
 ];
-/// Services that etcd adds when its counters are already set up: a series of theirs is shown once it counts something.
+/// etcd registers these services after it initializes its counters, so their series appear on first use.
 const SHOWN_WHEN_USED: &[(&str, &[(&str, &str)])] = &[
     (
         "v3electionpb.Election",
@@ -100,7 +100,7 @@ const BIDI_STREAM: &str = "bidi_stream";
 
 const LABELS: [&str; 3] = ["grpc_method", "grpc_service", "grpc_type"];
 
-/// One method's figures. Kept by whoever serves the method.
+/// The metrics of one method.
 #[derive(Debug)]
 pub struct MethodMetrics {
     service: &'static str,
@@ -115,7 +115,7 @@ pub struct MethodMetrics {
 }
 
 impl MethodMetrics {
-    /// Brings the calls ended, by status code and by time, up to totals counted elsewhere.
+    /// Raises the status counters and the duration histogram to the RPC server's totals.
     pub fn raise_handled(&self, totals: &MethodTotals) {
         for (counter, total) in self.handled.iter().zip(&totals.handled) {
             counter.add(total.saturating_sub(counter.value()));
@@ -136,7 +136,7 @@ impl MethodMetrics {
 
 #[derive(Debug)]
 pub struct GrpcMetrics {
-    /// By method, service, kind: the order of series.
+    /// Sorted by method, service and type, which is the output order.
     methods: Vec<Arc<MethodMetrics>>,
 }
 
@@ -165,7 +165,7 @@ impl GrpcMetrics {
         GrpcMetrics { methods }
     }
 
-    /// The figures of the method at a path like `/etcdserverpb.KV/Put`; `None` for services that are not counted.
+    /// Looks up a method by a path such as `/etcdserverpb.KV/Put`. Returns `None` if it has no metrics.
     pub fn method(&self, path: &str) -> Option<Arc<MethodMetrics>> {
         let (service, method) = path.strip_prefix('/')?.split_once('/')?;
         self.methods.iter().find(|known| known.service == service && known.method == method).cloned()

@@ -1,9 +1,8 @@
-//! The server's metrics: every family under etcd's name, with its labels and bucket bounds, in Prometheus' text form.
+//! The server's metrics, with etcd's names, labels and buckets, in Prometheus' text format 0.0.4.
 //!
-//! It never measures: stages return counts, the loop times them and feeds plain methods here. Values are atomics, so
-//! any thread may feed them; what is fed per request takes no lock. Invariants: a family is written once in
-//! [`Metrics`], and rendered in the order of names; a labelled family shows the label sets that were used, others
-//! are shown from the start. Format: text 0.0.4. Start at [`Metrics`].
+//! Each family is defined once, in [`Metrics`]. Callers do the measuring. Values are atomics, so any thread can update
+//! them without a lock. Families are rendered in name order. A labelled family shows only the label sets that were
+//! used; the others are shown from startup.
 
 mod family;
 mod grpc;
@@ -147,7 +146,7 @@ families! {
     watchers: One<Gauge> = gauge("etcd_debugging_mvcc_watcher_total", "Watchers."),
     slow_watchers: One<Gauge> = gauge("etcd_debugging_mvcc_slow_watcher_total", "Watchers that are behind."),
 
-    // What only this server has.
+    // Metrics that etcd does not have.
     certificate_days_left: Labelled<Gauge, 1> = labelled("quorate_certificate_days_left", "Whole days until the first certificate in a file expires; negative afterwards.", ["file"]),
     no_leader: Labelled<Gauge, 1> = labelled("quorate_no_leader_info", "1 while this member reports that it has no leader.", ["reason"]),
     rounds: Labelled<Histogram, 1> = labelled_histogram("quorate_loop_cpu_seconds", "CPU time of one round of a thread's loop.", ["thread"], [1e-4, 2e-4, 5e-4, 1e-3, 2e-3, 5e-3, 1e-2, 2e-2, 5e-2, 1e-1].into()),
@@ -159,7 +158,7 @@ families! {
     lease_ttl: One<Histogram> = histogram("etcd_debugging_lease_ttl_total", "Seconds that leases were granted for.", exponential(1.0, 2.0, 24)),
     auth_revision: One<Gauge> = gauge("etcd_debugging_auth_revision", "Revision of users and roles."),
 
-    // Of what this server has no part of; dashboards and tests ask for them.
+    // Always zero in a server, but dashboards and tests expect them.
     store_expires: One<Counter> = counter("etcd_debugging_store_expires_total", "Always 0: there is no v2 store."),
     store_watch_requests: One<Counter> = counter("etcd_debugging_store_watch_requests_total", "Always 0: there is no v2 store."),
     store_watchers: One<Gauge> = gauge("etcd_debugging_store_watchers", "Always 0: there is no v2 store."),
@@ -175,7 +174,7 @@ families! {
 }
 
 impl Metrics {
-    /// The families as they are in any process, member or not.
+    /// Creates the families with the values that members and proxies share.
     fn of_process(extensive: bool) -> Metrics {
         let metrics = Metrics::empty(extensive);
         metrics.version.with([version::ETCD]).set(1);
@@ -198,19 +197,19 @@ impl Metrics {
         metrics
     }
 
-    /// Shows the cluster's version; the one before stays, at 0.
+    /// Sets the series of `version` to 1. Earlier versions remain, at 0.
     pub fn set_cluster_version(&self, version: &str) {
         self.cluster_version.each(|gauge| gauge.set(0));
         self.cluster_version.with([version]).set(1);
     }
 
-    /// The result of one `livez` or `readyz` check.
+    /// Records the result of one `livez` or `readyz` check.
     pub fn record_check(&self, kind: &str, name: &str, good: bool) {
         self.healthcheck.with([name, kind]).set(i64::from(good));
         self.healthchecks.with([name, if good { "success" } else { "error" }, kind]).increment();
     }
 
-    /// One scrape's text. `process` is what was just read of the process.
+    /// Renders all families, including the statistics in `process`.
     pub fn render(&self, process: &Process) -> String {
         self.render_only(process, |_| true)
     }

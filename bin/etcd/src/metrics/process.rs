@@ -1,15 +1,15 @@
-//! What the system knows of the process, read from `/proc` for each scrape.
+//! Process statistics, read from `/proc` for each scrape.
 
 use super::{family::head, value::sample};
 use std::{fs, io};
 
-/// Clock ticks per second in `/proc`; a constant of Linux' interface on every architecture it serves.
+/// Clock ticks per second in `/proc` (Linux's `USER_HZ`).
 pub const TICKS_PER_SECOND: f64 = 100.0;
 const PAGE_BYTES: f64 = 4096.0;
-/// What an unlimited resource is shown as.
+/// The value reported for an unlimited resource.
 const UNLIMITED: f64 = u64::MAX as f64;
 
-/// One reading. A figure that could not be read is `None` and not shown.
+/// A sample of the statistics. A value that cannot be read is `None` and is omitted.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Process {
     /// User and system time, seconds.
@@ -41,7 +41,7 @@ impl Process {
     }
 
     fn parse(stat: &str, limits: &str, system: &str, network: &str) -> Process {
-        // The command's name may hold blanks and brackets; the fields proper follow its last bracket.
+        // The command name may contain spaces and parentheses, so the fields start after the last `)`.
         let after_name = stat.rsplit_once(')').map_or("", |(_, rest)| rest);
         let fields: Vec<&str> = after_name.split_whitespace().collect();
         // proc(5) counts fields from 1, with process ID and name as the first two.
@@ -102,7 +102,7 @@ impl Process {
 }
 
 fn open_fds() -> io::Result<f64> {
-    // The reading itself holds one that is gone by the time it is counted.
+    // Exclude the descriptor that `read_dir` itself holds.
     Ok(fs::read_dir("/proc/self/fd")?.count().saturating_sub(1) as f64)
 }
 
@@ -114,7 +114,7 @@ fn soft_limit(limits: &str, name: &str) -> Option<f64> {
     }
 }
 
-/// A figure of the `IpExt` pair of lines: names, then values.
+/// Reads a value from the two `IpExt` lines, which hold the names and the values.
 fn ip_extension(network: &str, name: &str) -> Option<f64> {
     let mut lines = network.lines().filter_map(|line| line.strip_prefix("IpExt: "));
     let (names, values) = (lines.next()?, lines.next()?);

@@ -1,11 +1,11 @@
-//! The families of Go's runtime. There is none here; dashboards and tests expect the names, so they are shown with
-//! zero, but for what has a meaning in any process: threads, resident memory, processors.
+//! The metric families of Go's runtime, which dashboards and tests expect. Threads, resident memory and processors have
+//! real values; the rest are zero.
 
 use super::{family::head, process::Process, value::sample};
 use crate::version;
 use std::thread::available_parallelism;
 
-/// Families without a meaning here.
+/// The families that are always zero.
 const ABSENT: &[(&str, &str)] = &[
     ("go_gc_gogc_percent", "gauge"),
     ("go_gc_gomemlimit_bytes", "gauge"),
@@ -54,7 +54,7 @@ pub fn texts(process: &Process) -> Vec<(&'static str, String)> {
     texts
 }
 
-/// The one summary.
+/// Renders the garbage collection summary, with zero values.
 fn collections() -> (&'static str, String) {
     const NAME: &str = "go_gc_duration_seconds";
     let mut out = String::new();

@@ -1,5 +1,4 @@
-//! The three kinds of values. Each is a few atomics; feeding one takes no lock. Orders are relaxed: a scrape needs
-//! no exact moment.
+//! Counters, gauges and histograms. They use relaxed atomics, because a scrape needs no consistent snapshot.
 
 use notation::float_text;
 use std::{
@@ -11,17 +10,16 @@ use std::{
     time::Duration,
 };
 
-/// What a family holds: one value, or one per label set.
+/// The value of one series.
 pub trait Value {
-    /// What is needed to make one.
+    /// The parameters of a new value, such as bucket bounds.
     type Shape: Clone;
     const KIND: &'static str;
     fn new(shape: &Self::Shape) -> Self;
-    /// Appends the value's lines. `labels` are those between the braces, without them.
+    /// Appends the value's lines. `labels` is the label text without braces.
     fn write(&self, name: &str, labels: &str, out: &mut String);
 }
 
-/// Only grows.
 #[derive(Debug, Default)]
 pub struct Counter(AtomicU64);
 
@@ -48,7 +46,6 @@ impl Value for Counter {
     }
 }
 
-/// Goes up and down.
 #[derive(Debug, Default)]
 pub struct Gauge(AtomicI64);
 
@@ -80,7 +77,7 @@ impl Value for Gauge {
 pub struct Histogram {
     /// Upper bounds, inclusive, ascending.
     bounds: Arc<[f64]>,
-    /// Observations of each bucket alone; the last one is for what exceeds every bound.
+    /// Non-cumulative counts. The last bucket is `+Inf`.
     counts: Box<[AtomicU64]>,
     /// Bits of an `f64`.
     sum: AtomicU64,
@@ -90,19 +87,19 @@ impl Histogram {
     pub fn observe(&self, value: f64) {
         self.observe_times(value, 1);
     }
-    /// So many observations of one value.
+    /// Records `count` observations of `value`.
     pub fn observe_times(&self, value: f64, count: u64) {
         let bucket = self.bounds.partition_point(|bound| *bound < value);
         self.counts[bucket].fetch_add(count, Relaxed);
         let add = |bits: u64| Some((f64::from_bits(bits) + value * count as f64).to_bits());
-        // It fails only if the closure gives nothing.
+        // This cannot fail, because the closure always returns `Some`.
         _ = self.sum.fetch_update(Relaxed, Relaxed, add);
     }
-    /// In seconds.
+    /// Records a duration in seconds.
     pub fn observe_time(&self, took: Duration) {
         self.observe(took.as_secs_f64());
     }
-    /// Brings every bucket up to totals counted elsewhere, with the sum of all that was observed.
+    /// Raises the buckets to externally counted totals, and sets the sum.
     pub fn raise(&self, totals: &[u64], sum: f64) {
         for (count, total) in self.counts.iter().zip(totals) {
             count.fetch_max(*total, Relaxed);

@@ -1,7 +1,7 @@
-//! Profiles that take a while: CPU time and memory in use. It never answers for a thread that it has not seen at work.
+//! Collects CPU and heap profiles.
 //!
-//! CPU time is sampled by a signal, [`HERTZ`] times a second of it; system calls that it interrupts go on or are made again.
-//! Addresses become names afterwards, here: that takes seconds in a program that is not optimised.
+//! A signal samples the stack [`HERTZ`] times per CPU second; interrupted system calls resume or are retried. Symbols
+//! are resolved afterwards, which takes seconds in an unoptimized build.
 
 use super::{ProfileKind, refusal, stacks::Stacks};
 use call::{
@@ -11,14 +11,14 @@ use call::{
 use rpprof::ProfilerGuardBuilder;
 use std::{collections::HashMap, ptr, thread, time::Duration};
 
-/// As in Go.
+/// The sampling rate that Go uses.
 const HERTZ: i32 = 100;
 const SAMPLE_NS: f64 = 1e9 / HERTZ as f64;
 
-/// Calls within one another that an allocation takes.
+/// The number of innermost frames that are searched for allocator functions.
 const ALLOCATOR_DEPTH_MAX: usize = 12;
 
-/// Takes as long as it takes.
+/// Blocks until the profile is complete.
 pub fn make(wanted: ProfileKind) -> HttpResponse {
     match wanted {
         ProfileKind::Cpu(time) => match cpu(time) {
@@ -56,7 +56,7 @@ fn memory() -> Result<Vec<u8>, String> {
     let mut profile = Stacks::new("inuse_space", "bytes");
     let mut known = HashMap::new();
     for allocator::Sample { stack, bytes } in allocator::live_samples() {
-        // Who asked the allocator is meant, not where within it the sample was taken.
+        // Skip the allocator's frames, to attribute the sample to its caller.
         let allocates = |address: &usize| *known.entry(*address).or_insert_with(|| is_allocator(*address));
         let within = stack.iter().take(ALLOCATOR_DEPTH_MAX).map(allocates).collect::<Vec<_>>();
         let asked = within.iter().rposition(|allocates| *allocates).map_or(0, |at| at + 1);
@@ -65,7 +65,7 @@ fn memory() -> Result<Vec<u8>, String> {
     profile.finish().map_err(|e| e.to_string())
 }
 
-/// Addresses within calls. All but the first `exact` ones are where a call returns to: behind it.
+/// Moves return addresses back into their call instructions. The first `exact` addresses are left unchanged.
 fn calls(addresses: impl Iterator<Item = usize>, exact: usize) -> impl Iterator<Item = usize> {
     addresses.enumerate().map(move |(at, address)| address - usize::from(at >= exact))
 }

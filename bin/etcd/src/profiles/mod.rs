@@ -1,8 +1,8 @@
-//! `/debug/pprof/`: where CPU time and memory go, in the format of Go's pprof.
+//! `/debug/pprof/`: CPU and heap profiles in Go's pprof format.
 //!
-//! It starts no threads: [`find`] answers at once or says what takes a while, and [`make`] is for a thread that has the time.
-//! What only a Go runtime has (goroutines, blocked channels, traces) is refused in words that `go tool pprof` shows. While
-//! nobody profiles, there is no timer and no signal handler.
+//! [`find`] responds at once or names a profile, which a worker thread then collects with [`make`]. Profiles specific
+//! to Go (goroutines, blocking, traces) return an error that `go tool pprof` displays. The timer and signal handler
+//! exist only during profiling.
 
 mod collect;
 mod stacks;
@@ -20,7 +20,7 @@ pub use collect::make;
 pub const PREFIX: &str = "/debug/pprof/";
 
 const SECONDS_DEFAULT: u64 = 30;
-/// Longer ones end here.
+/// Longer durations are clamped to this.
 const SECONDS_MAX: u64 = 3600;
 
 const NO_GOROUTINES: &str = "this server has threads, not goroutines: see goroutine?debug=1";
@@ -33,21 +33,21 @@ const INDEX: &[(&str, &str)] = &[
     ("profile?seconds=30", "CPU time, by function. The parameter is the sampling duration."),
 ];
 
-/// A profile that takes a while.
+/// A profile that must be collected on a worker thread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ProfileKind {
     Cpu(Duration),
     Heap,
 }
 
-/// What a request comes to.
+/// An immediate response, or the profile to collect.
 #[derive(Debug)]
 pub enum Route {
     Response(HttpResponse),
     Profile(ProfileKind),
 }
 
-/// The request's path begins with [`PREFIX`].
+/// Routes a request whose path begins with [`PREFIX`].
 pub fn find(request: &HttpRequest, arguments: &[String]) -> Route {
     let number = |name| {
         let value = query_values(&request.query, name).into_iter().next();
@@ -56,7 +56,7 @@ pub fn find(request: &HttpRequest, arguments: &[String]) -> Route {
     Route::Response(match request.path.strip_prefix(PREFIX).unwrap_or_default() {
         "" => index(),
         "cmdline" => declared_text(200, arguments.join("\0")),
-        // pprof asks for names that a profile lacks; there are no more than what it has.
+        // pprof looks up missing symbols here. Our profiles already contain all known symbols.
         "symbol" => declared_text(200, "num_symbols: 0\n".to_owned()),
         "profile" => {
             let seconds = number("seconds").unwrap_or(SECONDS_DEFAULT).min(SECONDS_MAX);
@@ -80,7 +80,7 @@ fn index() -> HttpResponse {
     with_headers(plain(200, "text/html; charset=utf-8", page), vec![sniff])
 }
 
-/// An error whose text pprof shows, because of the header.
+/// An error response with the header that makes pprof display its text.
 pub fn refusal(status: u16, text: &str) -> HttpResponse {
     with_headers(text_error(status, text), vec![("X-Go-Pprof", "1".to_owned())])
 }

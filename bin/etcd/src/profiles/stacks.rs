@@ -1,5 +1,4 @@
-//! Stacks with weights, as a profile that pprof reads: `perftools.profiles.Profile`, gzipped. Field numbers are those of its
-//! `profile.proto`. It never takes a sample.
+//! Encodes weighted stacks as a gzipped `perftools.profiles.Profile`. Field numbers follow pprof's `profile.proto`.
 
 use flate2::{Compression, write::GzEncoder};
 use prost::Message;
@@ -32,7 +31,7 @@ struct Profile {
     period: i64,
 }
 
-/// Its texts are numbers of [`Profile::strings`], as everywhere.
+/// As in all these messages, strings are indexes into [`Profile::strings`].
 #[derive(Clone, PartialEq, Message)]
 struct ValueType {
     #[prost(int64, tag = "1")]
@@ -43,7 +42,7 @@ struct ValueType {
 
 #[derive(Clone, PartialEq, Message)]
 struct Sample {
-    /// The innermost first.
+    /// Innermost frame first.
     #[prost(uint64, repeated, tag = "1")]
     location_ids: Vec<u64>,
     #[prost(int64, repeated, tag = "2")]
@@ -56,7 +55,7 @@ struct Location {
     id: u64,
     #[prost(uint64, tag = "3")]
     address: u64,
-    /// Functions that were inlined, then the one that holds them.
+    /// The inlined functions, then the function that contains them.
     #[prost(message, repeated, tag = "4")]
     lines: Vec<Line>,
 }
@@ -81,7 +80,7 @@ struct Function {
     file: i64,
 }
 
-/// A profile under way.
+/// Builds a profile.
 #[derive(Default)]
 pub struct Stacks {
     profile: Profile,
@@ -91,10 +90,10 @@ pub struct Stacks {
 }
 
 impl Stacks {
-    /// `kind` and `unit` of the weights.
+    /// `kind` and `unit` describe the sample weights.
     pub fn new(kind: &str, unit: &str) -> Stacks {
         let mut stacks = Stacks::default();
-        // The first text has to be the empty one.
+        // The format requires string 0 to be empty.
         stacks.string("");
         let what = ValueType { name: stacks.string(kind), unit: stacks.string(unit) };
         stacks.profile.sample_type.push(what.clone());
@@ -107,7 +106,7 @@ impl Stacks {
         (self.profile.duration_ns, self.profile.period) = (duration.as_nanos() as i64, period as i64);
     }
 
-    /// Addresses within calls, the innermost first.
+    /// Adds a stack of call addresses, innermost first.
     pub fn add(&mut self, addresses: impl IntoIterator<Item = usize>, weight: f64) {
         let location_ids = addresses.into_iter().map(|address| self.location(address)).collect();
         self.profile.samples.push(Sample { location_ids, values: vec![weight as i64] });

@@ -45,7 +45,7 @@ fn the_rest_is_answered_at_once() {
     }
 }
 
-/// The names of functions are texts in the unpacked profile.
+/// Function names are plain strings in the decompressed profile.
 #[test]
 fn a_busy_function_appears_in_the_cpu_profile() {
     let profile = std::thread::spawn(|| make(ProfileKind::Cpu(Duration::from_secs(1))));

@@ -1,4 +1,4 @@
-//! The process's threads as text, from `/proc`. It never stops one to look at it.
+//! Lists the process's threads from `/proc`.
 
 use crate::metrics::TICKS_PER_SECOND;
 use std::{fmt::Write, fs};
@@ -6,7 +6,7 @@ use std::{fmt::Write, fs};
 /// A line per thread: ID, state as in proc(5), seconds of CPU time, name.
 pub fn list() -> String {
     let tasks = fs::read_dir("/proc/self/task").into_iter().flatten().flatten();
-    // A thread may end while it is looked at.
+    // A thread may exit during the listing.
     let mut threads: Vec<Thread> =
         tasks.filter_map(|task| Thread::parse(&fs::read_to_string(task.path().join("stat")).ok()?)).collect();
     threads.sort_by_key(|thread| thread.id);
@@ -26,7 +26,7 @@ struct Thread {
 }
 
 impl Thread {
-    /// The name may hold blanks and brackets.
+    /// The thread name may contain spaces and parentheses.
     fn parse(stat: &str) -> Option<Thread> {
         let (id, rest) = stat.split_once(" (")?;
         let (name, rest) = rest.rsplit_once(") ")?;

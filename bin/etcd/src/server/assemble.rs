@@ -108,7 +108,7 @@ pub(super) fn assemble(
     Ok((server, shell))
 }
 
-/// Binds the addresses for clients, and says how they are met.
+/// Binds the client listeners. Also returns their TLS acceptors.
 fn listen(config: &Config, limits: Limits) -> Result<(rpc::Server, Clients), String> {
     let mut server = rpc::Server::new(api::table(), limits).map_err(|error| error.to_string())?;
     notices::listening(config);
@@ -125,7 +125,7 @@ fn listen(config: &Config, limits: Limits) -> Result<(rpc::Server, Clients), Str
     Ok((server, clients))
 }
 
-/// What lies on disk, or a beginning; with the members of a cluster that is joined.
+/// Opens the data directory or bootstraps a new member. When joining a cluster, also returns its other members.
 fn open(config: &mut Config, dialer: &Dialer, disk: &Arc<dyn Disk>) -> Result<(Opened, Vec<Remote>), String> {
     crate::config::log_summary(config, startup::is_initialized(&config.member))?;
     config.log_limits();

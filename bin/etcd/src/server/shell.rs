@@ -109,7 +109,8 @@ impl Shell {
         self.timer.round();
     }
 
-    /// Waits for the queued disk jobs and stops the threads. If a signal caused the exit, raises it again, as etcd does.
+    /// Waits for the queued disk jobs and stops the threads. If a signal caused the exit, raises it again, as etcd
+    /// does.
     pub fn close(mut self, exit: Exit, outbox: &mut Outbox) {
         if exit == Exit::Removed {
             notices::removed();

@@ -1,5 +1,4 @@
-//! How a member without a log begins: with the others that found its cluster, or in one that has added it. Runs only
-//! for such a member; it asks the others over the network, and blocks.
+//! Bootstraps a member that has no WAL, in a new or an existing cluster. Blocks on requests to the other members.
 
 use super::{
     joining::{self, Remote},
@@ -9,7 +8,7 @@ use crate::config::{ClusterState, Config};
 use member::restart;
 use peer::Dialer;
 
-/// A beginning, and whom the transport must know before the member's own state lists them.
+/// How to bootstrap, and the peers that the transport needs before the member's state lists them.
 #[derive(Debug)]
 pub struct Start {
     pub beginning: restart::Beginning,
@@ -17,7 +16,7 @@ pub struct Start {
     pub remotes: Vec<Remote>,
 }
 
-/// Checks the flags against each other and against the running members. The errors are those of etcd's start.
+/// Checks the flags against each other and against the running members. Error texts match etcd's.
 pub fn begin(config: &Config, dialer: &Dialer) -> Result<Start, String> {
     let members = config.cluster.initial_members()?;
     if config.cluster.learners_max < 0 {

@@ -1,4 +1,4 @@
-//! The data directory before it is opened: what it holds, who may read it, whether it can be written.
+//! Checks the data directory's contents, permissions and writability before it is opened.
 
 use crate::{EXIT_FAILURE, EXIT_USAGE, config::Member, fatal, panic_line};
 use notation::{os_error, quote};
@@ -13,12 +13,12 @@ use std::{
 const DIR_MODE: u32 = 0o700;
 /// Mode of files that hold data, and of the probe.
 const FILE_MODE: u32 = 0o600;
-/// Made and removed to see whether a directory can be written.
+/// The file that is created and removed to test whether a directory is writable.
 const PROBE: &str = ".touch";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DirType {
-    /// Nothing there yet.
+    /// The directory holds no member data.
     Empty,
     /// A member's data.
     Member,
@@ -33,8 +33,8 @@ impl DirType {
     }
 }
 
-/// Looks at the names in the data directory and logs what etcd logs of them. On error the line has been written and
-/// the code is the process's.
+/// Classifies the data directory by its entries, and logs as etcd does. On failure, logs the error and returns the exit
+/// code.
 pub fn identify_data_dir(dir: &Path) -> Result<DirType, ExitCode> {
     let shown = dir.display().to_string();
     let names = list(dir).map_err(|error| {
@@ -69,7 +69,7 @@ pub fn identify_data_dir(dir: &Path) -> Result<DirType, ExitCode> {
     }
 }
 
-/// Whether the member has a log: flags on founding a cluster then no longer count.
+/// True if the member has a WAL. The bootstrap flags are then ignored.
 pub fn is_initialized(member: &Member) -> bool {
     list(&member.wal_dir()).is_ok_and(|names| names.iter().any(|name| name.ends_with(".wal")))
 }
@@ -87,8 +87,7 @@ fn list(dir: &Path) -> io::Result<Vec<String>> {
     Ok(names)
 }
 
-/// Makes the data, member and snapshot directories and probes each, and that of a log that is there. The error is that of
-/// etcd's start.
+/// Creates the data, member and snapshot directories. Checks that they and any existing WAL directory are writable.
 pub fn prepare_directories(member: &Member) -> Result<(), String> {
     for (dir, what) in
         [(member.data_dir.clone(), "data"), (member.member_dir(), "member"), (member.snap_dir(), "snapshot")]
@@ -105,8 +104,8 @@ fn failed(call: &str, path: &Path, error: &io::Error) -> String {
     format!("{call} {}: {}", path.display(), os_error(error))
 }
 
-/// Makes the directory if it is missing, warns if others may read it, and makes and removes a file in it. The error
-/// is the system's, as Go words it.
+/// Creates the directory if needed, warns if its mode is not 0700, and checks that it is writable. Errors use Go's
+/// wording.
 pub fn prepare_directory(dir: &Path) -> Result<(), String> {
     match fs::metadata(dir) {
         Ok(metadata) => {
@@ -123,7 +122,7 @@ pub fn prepare_directory(dir: &Path) -> Result<(), String> {
     probe(dir)
 }
 
-/// Makes a file in the directory, and removes it.
+/// Creates and removes a file in the directory.
 fn probe(dir: &Path) -> Result<(), String> {
     let probe = path::absolute(dir).unwrap_or_else(|_| dir.to_path_buf()).join(PROBE);
     let made = fs::OpenOptions::new().write(true).create(true).truncate(true).mode(FILE_MODE).open(&probe);
@@ -167,7 +166,7 @@ mod tests {
     use super::*;
     use std::path::PathBuf;
 
-    /// A directory of this test alone, removed at its end.
+    /// A temporary directory that is removed on drop.
     struct TempDir(PathBuf);
 
     impl TempDir {

@@ -1,9 +1,9 @@
 //! Makes `--force-new-cluster` act only once, and reports what it did.
 //!
-//! A flag that is left in a unit file would drop, at the next restart, every member added since. So a start with the flag
-//! leaves a marker file, the flag is ignored while the marker exists, and a start without the flag deletes it. The marker is
-//! durable before any member can be added; after a crash before that, forcing again changes nothing. It lies directly in
-//! `member/`, which Go etcd never lists.
+//! A flag that is left in a unit file would drop, at the next restart, every member added since. So a start with the
+//! flag leaves a marker file, the flag is ignored while the marker exists, and a start without the flag deletes it. The
+//! marker is durable before any member can be added; after a crash before that, forcing again changes nothing. It lies
+//! directly in `member/`, which Go etcd never lists.
 
 use crate::{config::Config, startup::data_dir::is_initialized};
 use disk::{Disk, OpenMode};

@@ -1,5 +1,5 @@
-//! A database that another process has open, such as the one this process takes over from: waited for, however long it
-//! takes, since nothing may be touched before. Never keeps the lock; who opens the database takes it.
+//! Waits indefinitely for another process, such as a predecessor, to close the database, because no data may be touched
+//! before then. The lock is only tested here; opening the database takes it.
 
 use nix::{
     errno::Errno,
@@ -13,12 +13,12 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Time between two looks at the lock.
+/// Time between two tests of the lock.
 const PAUSE: Duration = Duration::from_millis(50);
-/// Somebody may want to know why nothing happens after this long.
+/// The wait is logged once after this long.
 const LOG_AFTER: Duration = Duration::from_secs(10);
 
-/// Returns when nobody has the file open, or there is none.
+/// Returns when the file is unlocked or does not exist.
 pub fn wait_for_database(path: &Path) {
     let started = Instant::now();
     let mut silent = true;
@@ -34,7 +34,7 @@ pub fn wait_for_database(path: &Path) {
     }
 }
 
-/// Asks anew by name: the other process may put another file in its place.
+/// Reopens the path each time, because the other process may replace the file.
 fn is_locked(path: &Path) -> bool {
     let Ok(file) = File::open(path) else { return false };
     matches!(Flock::lock(file, FlockArg::LockExclusiveNonblock), Err((_, Errno::EWOULDBLOCK)))

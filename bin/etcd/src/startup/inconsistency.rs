@@ -1,7 +1,7 @@
-//! The check before a restarted member serves (gate `InitialCorruptCheck`): what it holds against what the others hold.
+//! The gate `InitialCorruptCheck`: compares a restarted member's hash with those of its peers before it serves.
 //!
-//! It blocks, and changes nothing. Only a hash that differs at the same revision and the same compaction stops the
-//! start; a member that cannot be asked, or is behind or ahead, is no proof.
+//! Startup fails only if a hash differs at the same revision and compaction revision. A peer that is unreachable,
+//! behind or ahead proves nothing.
 
 use member::restart::Opened;
 use mvcc::{HashJob, HashKv};
@@ -9,10 +9,7 @@ use notation::hex;
 use peer::{Dialer, bootstrap};
 use std::time::Duration;
 
-/// Compares hashes with every other member that answers.
-///
-/// # Errors
-/// etcd's words if one differs, or if the own hash cannot be computed.
+/// Blocks on a request to each peer. Fails if a hash differs or the local hash cannot be computed.
 pub fn check_initial_hashes(opened: &mut Opened, dialer: &Dialer, timeout: Duration) -> Result<(), String> {
     let failed = |error: String| {
         log::error!(error:% = error; "checkInitialHashKV failed");
@@ -26,7 +23,7 @@ pub fn check_initial_hashes(opened: &mut Opened, dialer: &Dialer, timeout: Durat
             .peer_urls
             .iter()
             .map(|url| bootstrap::hash_kv(url, dialer, cluster, own.hash_revision, timeout));
-        // The first that answers, or what the last one came to.
+        // Use the first URL that responds.
         let found = answers.find(Result::is_ok).unwrap_or_else(|| Err("no member URL answers".to_owned()));
         match found {
             Ok(theirs) if theirs.hash == own.hash => {}

@@ -1,5 +1,5 @@
-//! The checks of a member that joins a running cluster: it asks the others who they are, finds every one of them in
-//! its own flags, and sees whether it can be in a cluster of that version. Runs only for a member without a log.
+//! Checks before a member without a WAL joins a running cluster: the cluster's members must match `--initial-cluster`,
+//! and its version must be compatible.
 
 use super::lost;
 use crate::config::Config;
@@ -13,7 +13,7 @@ use peer::{
 use state::{Version, version::UNDECIDED};
 use std::{collections::BTreeSet, net::SocketAddr, time::Duration};
 
-/// How long each of the others may take to list the members.
+/// Timeout for fetching the member list from each peer.
 const MEMBERS_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A member of the cluster that is joined.
@@ -23,7 +23,7 @@ pub struct Remote {
     pub peer_urls: Vec<String>,
 }
 
-/// A member of the flags and the ID it has in the running cluster.
+/// A member of `--initial-cluster`, with its ID in the running cluster.
 #[derive(Debug, PartialEq, Eq)]
 struct MatchedMember<'a> {
     name: &'a str,
@@ -31,7 +31,7 @@ struct MatchedMember<'a> {
     id: u64,
 }
 
-/// The place of the local member in the running cluster, and the other members. The errors are those of etcd's start.
+/// Returns the local member's and the cluster's IDs, and the other members. Error texts match etcd's.
 pub(super) fn join(
     config: &Config,
     dialer: &Dialer,
@@ -85,8 +85,8 @@ fn advise_on_members(config: &Config, cluster: &Cluster) {
     );
 }
 
-/// Formats the members as `--initial-cluster`; `own` is the local member's ID and name. The flag needs distinct names, so a
-/// member that has none yet, or shares it, is named by its ID.
+/// Formats the members as `--initial-cluster`; `own` is the local member's ID and name. The flag needs distinct names,
+/// so a member that has none yet, or shares it, is named by its ID.
 fn initial_cluster(cluster: &Cluster, own: Option<(u64, &str)>) -> String {
     let mut taken = BTreeSet::from(["", own.map_or("", |(_, name)| name)]);
     let mut pairs = Vec::new();
@@ -102,8 +102,8 @@ fn initial_cluster(cluster: &Cluster, own: Option<(u64, &str)>) -> String {
     pairs.join(",")
 }
 
-/// Gives each member of the flags its ID: both lists are as long, and every running member is in the flags by its
-/// peer URLs.
+/// Matches the running members to `--initial-cluster` by peer URLs. Fails if the counts differ or a member has no
+/// match.
 fn find_all<'a>(
     cluster: &Cluster,
     members: &'a InitialMembers,
@@ -150,7 +150,7 @@ fn same(
     same_addresses(&running, given, resolve)
 }
 
-/// The running cluster as Go prints the structure that holds it.
+/// Formats the cluster as Go prints its struct.
 fn show(cluster: &Cluster) -> String {
     let members: Vec<String> = cluster
         .members
@@ -169,7 +169,7 @@ fn show(cluster: &Cluster) -> String {
     format!("{{ClusterID:{:x} Members:[{}] RemovedMemberIDs:[]}}", cluster.id, members.join(" "))
 }
 
-/// At least one of the others has a cluster version that this release can be in, and none that says one has another.
+/// True if at least one peer reports a compatible cluster version, and none reports an incompatible one.
 fn is_compatible(
     others: &[&MatchedMember<'_>],
     dialer: &Dialer,
@@ -186,7 +186,7 @@ fn is_compatible(
 fn allowed(release: Version, downgrade: bool) -> (Version, Version) {
     let own = release.minor_only();
     match downgrade {
-        // The cluster still has the version it is brought down from.
+        // During a downgrade the cluster still has the next higher minor version.
         true => (Version::new(own.major, own.minor + 1), Version::new(own.major, own.minor + 1)),
         false => (UNDECIDED, own),
     }
@@ -242,7 +242,7 @@ fn downgrade_by(member: &MatchedMember<'_>, dialer: &Dialer, timeout: Duration) 
     enabled.ok()
 }
 
-/// Asks by each URL in turn; the last error if none answers.
+/// Returns the first successful response, or the last error.
 fn try_each_url<T>(
     member: &MatchedMember<'_>,
     request: impl Fn(&str) -> Result<T, String>,

@@ -1,4 +1,4 @@
-//! Which sockets the URLs of the configuration mean. It accepts nothing.
+//! Maps the configured URLs to listening sockets. Error texts match etcd's.
 
 use crate::config::Listen;
 use ::rpc::{Address, ListenOptions, Protocols, Security, Server};
@@ -13,15 +13,15 @@ use tls::Acceptor;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listener {
     pub address: Address,
-    /// A URL says `http`.
+    /// True if a URL for this address has a plaintext scheme.
     pub plain: bool,
-    /// A URL says `https`.
+    /// True if a URL for this address has a TLS scheme.
     pub secure: bool,
     pub protocols: Protocols,
 }
 
 impl Listener {
-    /// The address as etcd's log shows it: Go listens on any IPv4 address by listening on any address.
+    /// The address as etcd logs it. Go reports a listener on `0.0.0.0` as `[::]`.
     pub fn shown(&self) -> String {
         match &self.address {
             Address::Tcp(address) if address.ip().is_unspecified() => format!("[::]:{}", address.port()),
@@ -35,7 +35,7 @@ impl Listener {
         format!("listen {network} {}: bind: {error}", self.address)
     }
 
-    /// What connections are met with. Without an acceptor there is no URL that says `https`.
+    /// Chooses plaintext, TLS or both. `acceptor` is `None` only if no URL uses `https`.
     pub fn security(&self, acceptor: Option<&Arc<Acceptor>>) -> Security {
         match acceptor {
             Some(acceptor) if self.secure && self.plain => Security::Either(acceptor.clone()),
@@ -45,20 +45,16 @@ impl Listener {
     }
 }
 
-/// Binds a socket of the server's.
-///
-/// # Errors
-/// In etcd's words.
+/// Binds a listener of the RPC server.
 pub fn bind(server: &mut Server, listener: &Listener, options: ListenOptions) -> Result<(), String> {
     server.listen(&listener.address, options).map(drop).map_err(|error| listener.bind_error(&error))
 }
 
-/// Sockets for other members. The errors are those of etcd's start.
 pub fn peer_listeners(listen: &Listen) -> Result<Vec<Listener>, String> {
     listen.peer_urls.iter().map(|url| listener(url, url.socket(), Protocols::Http)).collect()
 }
 
-/// Sockets for clients, each address once. The errors are those of etcd's start.
+/// URLs with the same address share one listener.
 pub fn client_listeners(listen: &Listen) -> Result<Vec<Listener>, String> {
     let (both, http) = (&listen.client_urls, &listen.client_http_urls);
     let protocols = if http.is_empty() { Protocols::Both } else { Protocols::Grpc };
@@ -82,12 +78,12 @@ pub fn client_listeners(listen: &Listen) -> Result<Vec<Listener>, String> {
     Ok(listeners)
 }
 
-/// Sockets for metrics and health alone. The errors are those of etcd's start.
+/// The listeners that serve only metrics and health.
 pub fn metrics_listeners(listen: &Listen) -> Result<Vec<Listener>, String> {
     listen.metrics_urls.iter().map(|url| listener(url, url.socket(), Protocols::Http)).collect()
 }
 
-/// `socket` is the file, if the URL is one of a unix socket.
+/// `socket` is the path to use if the URL names a Unix socket.
 fn listener(url: &Url, socket: &str, protocols: Protocols) -> Result<Listener, String> {
     let address = match url.scheme().is_unix() {
         true => Address::Unix(socket.into()),

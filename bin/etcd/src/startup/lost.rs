@@ -1,14 +1,14 @@
-//! A member whose data is gone while its cluster still counts on it. It must not come back as the same one: it has
-//! forgotten whom it voted for and what it had promised to keep.
+//! Detects a member that has lost its data but is still in its cluster. It must not return under the same ID, because
+//! it has forgotten its vote and the entries that it acknowledged.
 
 use peer::bootstrap::Cluster;
 
-/// Whether a running cluster has known this member at work.
+/// True if the member has published its client URLs, which proves that it has run before.
 pub(super) fn has_published(cluster: &Cluster, id: u64) -> bool {
     cluster.members.iter().any(|member| member.id == id && !member.client_urls.is_empty())
 }
 
-/// Says in one line what to run.
+/// Logs the `etcdctl` command that replaces the member.
 pub(super) fn log_replace_command(cluster: &Cluster, id: u64) {
     let endpoints =
         cluster.members.iter().filter(|member| member.id != id).flat_map(|member| &member.client_urls);

@@ -1,6 +1,4 @@
-//! The steps of a start that need no storage: what kind of directory the data lies in, whether it can be written,
-//! which addresses to listen on, and how a member without data begins.
-//! Opens no data file.
+//! Startup steps: checking and opening the data directory, listeners, TLS, and bootstrapping a member without data.
 
 mod bootstrap;
 mod data_dir;

@@ -1,5 +1,5 @@
-//! The checks of a cluster that is to be founded: this member is in it, under the URLs it advertises, no two members
-//! share a URL, and no member that can be reached knows this one already. Runs only for a member without a log.
+//! Checks before bootstrapping a new cluster: this member is listed with its advertised URLs, no two members share a
+//! URL, and no reachable member has seen this one run before.
 
 use super::{discovery, lost};
 use crate::config::Config;
@@ -8,10 +8,10 @@ use member::restart::NewCluster;
 use peer::Dialer;
 use std::time::Duration;
 
-/// How long each of the others is asked whether it knows this member.
+/// Timeout for fetching the member list from each peer.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The cluster that the flags describe. The errors are those of etcd's start.
+/// Returns the cluster described by the flags or by discovery. Error texts match etcd's.
 pub(super) fn bootstrap(
     config: &Config,
     dialer: &Dialer,

@@ -1,5 +1,4 @@
-//! From the settings of TLS to what connections are met with: files are read, certificates made where they are asked for.
-//! Binds nothing.
+//! Builds the TLS acceptors and the peer dialer, loading or generating certificates.
 
 use crate::config::{Config, TlsConfig};
 use notation::{Scheme, Url};
@@ -7,25 +6,24 @@ use peer::Dialer;
 use std::sync::Arc;
 use tls::{Acceptor, Connector, ExpiryMonitor, Settings};
 
-/// How the other members are met, and gone to.
+/// TLS for incoming and outgoing peer connections.
 #[derive(Debug)]
 pub struct Members {
-    /// `None`: there is no certificate.
+    /// `None` if there is no certificate.
     pub acceptor: Option<Arc<Acceptor>>,
     pub dialer: Dialer,
 }
 
-/// How clients are met.
+/// TLS for incoming client connections.
 #[derive(Debug)]
 pub struct Clients {
-    /// `None`: there is no certificate.
+    /// `None` if no client URL uses TLS.
     pub acceptor: Option<Arc<Acceptor>>,
-    /// For metrics and health: etcd looks there whether a certificate comes from where it says.
+    /// The acceptor for metrics listeners, where etcd also checks a client's address against its certificate.
     pub scrapes: Option<Arc<Acceptor>>,
 }
 
-/// # Errors
-/// In etcd's words: a file cannot be used.
+/// Fails with etcd's error text if a certificate is missing or a file is unusable.
 pub fn for_peers(config: &Config) -> Result<Members, String> {
     let urls = &config.listen.peer_urls;
     let settings = effective_settings(config, &config.security.members, "peer", urls.iter())?;
@@ -46,7 +44,7 @@ pub fn for_peers(config: &Config) -> Result<Members, String> {
             "scheme is HTTP while --peer-client-cert-auth is enabled; ignoring client cert auth for this URL",
         );
     }
-    // As in etcd, a unix socket is then open to all who may open its file.
+    // As in etcd, a `unixs` URL without a certificate is accepted; only file permissions then protect the socket.
     if let Some(url) = urls.iter().find(|url| settings.certificate.is_none() && url.scheme() == Scheme::Https)
     {
         return Err(format!(
@@ -60,8 +58,7 @@ pub fn for_peers(config: &Config) -> Result<Members, String> {
     Ok(Members { acceptor: acceptor.map(Arc::new), dialer })
 }
 
-/// # Errors
-/// In etcd's words: a file cannot be used.
+/// Fails with etcd's error text if a certificate is missing or a file is unusable.
 pub fn for_clients(config: &Config) -> Result<Clients, String> {
     let urls = || config.listen.client_urls.iter().chain(&config.listen.client_http_urls);
     let settings = effective_settings(config, &config.security.clients, "client", urls())?;
@@ -111,7 +108,7 @@ pub fn expiry_monitor(members: &Members, clients: &Clients) -> ExpiryMonitor {
     ExpiryMonitor::new(acceptors.chain([members.dialer.connector.settings()]))
 }
 
-/// What was configured, or a certificate that is made for the hosts of the URLs.
+/// Returns the configured settings, or with automatic TLS, a self-signed certificate for the URLs' hosts.
 fn effective_settings<'a>(
     config: &Config,
     side: &TlsConfig,
@@ -133,7 +130,7 @@ fn effective_settings<'a>(
     let directory = config.member.data_dir.join("fixtures").join(name);
     let made = tls::self_signed(&directory, &hosts, config.security.validity)
         .map_err(|error| format!("failed to get {name} self-signed certs: {error}"))?;
-    // As in etcd, rules for certificates of others do not count beside it.
+    // As in etcd, automatic TLS discards the rules for verifying other certificates.
     let Settings { versions, cipher_suites, .. } = side.settings.clone();
     Ok(Settings { versions, cipher_suites, ..made })
 }
@@ -144,7 +141,7 @@ fn log_ignored<'a>(urls: impl Iterator<Item = &'a Url>, key: &str, message: &str
     }
 }
 
-/// As Go prints its `TLSInfo`.
+/// Formats the settings as Go prints `TLSInfo`.
 fn info(settings: &Settings) -> String {
     let path =
         |path: Option<&std::path::PathBuf>| path.map(|path| path.display().to_string()).unwrap_or_default();

@@ -1,6 +1,4 @@
-//! What the configuration means to each part of the server: its settings, limits and the data directory it opens.
-//!
-//! It starts nothing and keeps nothing.
+//! Translates the configuration into the settings of each component, and opens the data directory with them.
 
 use crate::{
     config::{AutoCompaction, Config},
@@ -20,26 +18,26 @@ use member::{
 use peer::Dialer;
 use std::{sync::Arc, time::Duration};
 
-/// The remaining time of long leases is noted this often, if the gate `LeaseCheckpoint` is on.
+/// The interval between checkpoints of long leases' remaining time, with the gate `LeaseCheckpoint`.
 const LEASE_CHECKPOINT_MS: u64 = 5 * 60 * 1000;
 
-/// Entries after which the log in memory is trimmed, if so many are kept for members that catch up.
+/// The in-memory log is trimmed after this many entries, or after the catch-up count if that is lower.
 const LOG_TRIM_ENTRIES: u64 = 1000;
 
 /// How long a member must have been connected to count when the configuration changes: etcd's `HealthInterval`.
 const HEALTHY_AFTER_MS: u64 = 5000;
 
-/// Who takes nothing of what he asked for is cut after this, once memory for clients is short.
+/// When client memory is low, a client that has read nothing for this long is disconnected.
 const CLIENT_STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// An entry that looks at so many keys takes more than a millisecond.
+/// The threshold for a long entry: visiting this many keys takes over a millisecond.
 const ENTRY_KEYS_MAX: usize = 5000;
 
-/// What the client of a watch, a long answer or a backup may be behind. Sockets hold as much again; beyond that watchers are
-/// served from history.
+/// Limit on the unsent bytes of a watch, chunked response or backup. Socket buffers hold as much again. Beyond that,
+/// watchers catch up from history.
 const BACKLOG_BYTES_MAX: usize = 512 << 10;
 
-/// More threads for sockets than this find nothing to do: the state's owner is busy first.
+/// More connection workers would be idle, because the main loop saturates first.
 const WORKER_THREADS_MAX: usize = 8;
 
 /// Output buffered for one connection before reading from it pauses.
@@ -62,7 +60,7 @@ pub fn bolt_options(config: &Config) -> bolt::Options {
     bolt::Options { cache_bytes, no_sync: config.storage.no_fsync, ..usual }
 }
 
-/// Opens the data directory as the flags say; with it, the members of the cluster it joins.
+/// Opens the data directory. When joining a cluster, also returns its other members.
 pub fn open(
     config: &Config,
     dialer: &Dialer,
@@ -155,7 +153,7 @@ pub fn limits(config: &Config, connections_max: usize, budget: &Budget) -> Limit
     }
 }
 
-/// `given`, or, if that is 0, a quarter of the cores, but none on one or two.
+/// The number of connection worker threads: `given`, or if that is 0, a quarter of the cores (none on one or two).
 fn front_threads(given: u64) -> usize {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     match (given, cores) {
@@ -165,7 +163,7 @@ fn front_threads(given: u64) -> usize {
     }
 }
 
-/// `log_bytes_max`: what the log and its proposals may take of the memory; as much as all that waits for clients.
+/// `log_bytes_max` limits the memory of the log and pending proposals. It equals the client memory budget.
 fn member_settings(config: &Config, member_id: u64, cluster_id: u64, log_bytes_max: usize) -> Settings {
     Settings {
         member_id,
@@ -195,7 +193,7 @@ fn member_settings(config: &Config, member_id: u64, cluster_id: u64, log_bytes_m
     }
 }
 
-/// `unix_origin_ms`: the wall clock when the loop's showed 0.
+/// `unix_origin_ms` is the wall-clock time at which the main loop's clock was 0.
 pub fn api_config(config: &Config, tokens: Kind, unix_origin_ms: u64) -> api::Config {
     api::Config {
         tokens,
@@ -216,7 +214,7 @@ pub fn api_config(config: &Config, tokens: Kind, unix_origin_ms: u64) -> api::Co
     }
 }
 
-/// A thread for the index, while the file is read.
+/// Spawns the thread that builds the index while the database is read.
 fn beside(work: Box<dyn FnOnce() + Send>) {
     let thread = std::thread::Builder::new().name("index".into()).spawn(work);
     thread.unwrap_or_else(|error| crate::host::fault::die(&error));

@@ -1,4 +1,4 @@
-//! `--auth-token` and what else concerns logins: the kind of token, its keys, the cost of a password.
+//! Interprets `--auth-token` and `--bcrypt-cost`.
 
 use crate::{
     config::Config,
@@ -7,16 +7,14 @@ use crate::{
 use api::auth::tokens::Kind;
 use std::{collections::BTreeMap, sync::Arc};
 
-/// In Go's words.
+/// etcd's error text.
 const INVALID_OPTIONS: &str = "auth: invalid auth options";
 const BCRYPT_COST_MIN: u64 = 4;
 const BCRYPT_COST_MAX: u64 = 31;
 const BCRYPT_COST_DEFAULT: u32 = 10;
 
-/// What the API and the threads for passwords are to know.
-///
-/// # Errors
-/// In etcd's words: an option is wrong, or a key cannot be used.
+/// Returns the token type for the API and the settings for the password threads. Fails if an option is invalid or a key
+/// is unusable.
 pub fn tokens(config: &Config) -> Result<(Kind, SecretSettings), String> {
     let bcrypt_cost = bcrypt_cost(config.auth.bcrypt_cost);
     let (kind, keys) = kind(config).inspect_err(|error| {
@@ -56,7 +54,7 @@ fn kind(config: &Config) -> Result<(Kind, Option<Arc<Keys>>), String> {
     }
 }
 
-/// The kind, and options as `name=value`, each once.
+/// Splits the flag into the token type and its `name=value` options. Duplicate options are an error.
 fn split(text: &str) -> Result<(&str, BTreeMap<&str, &str>), String> {
     let mut parts = text.split(',');
     let kind = parts.next().unwrap_or_default();

@@ -1,5 +1,4 @@
-//! The way to the collector: a thread that sends spans by OTLP, in batches, and waits for each. It never repeats one that
-//! failed: who misses spans finds the reason in the log.
+//! A thread that exports spans by OTLP, one batch at a time. A failed batch is logged and not retried.
 
 use super::messages::{ExportRequest, ExportResponse, KeyValue, Resource, ResourceSpans, ScopeSpans};
 use crate::config::Tracing;
@@ -18,10 +17,10 @@ use tonic::{
 use tonic_prost::ProstCodec;
 
 const EXPORT: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
-/// For one batch.
+/// Timeout for connecting, and for sending one batch.
 const EXPORT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// One batch may wait while another is on its way.
+/// The export thread. One batch can be queued while another is in flight.
 #[derive(Debug)]
 pub struct Collector {
     batches: SyncSender<Vec<ScopeSpans>>,
@@ -29,7 +28,7 @@ pub struct Collector {
 }
 
 impl Collector {
-    /// It is not looked for before there is something to send.
+    /// Starts the thread. It connects when it has the first batch.
     pub fn start(tracing: &Tracing) -> io::Result<Collector> {
         let (batches, queue) = sync_channel(1);
         let mut attributes = vec![KeyValue::new("service.name", tracing.service_name.as_str())];
@@ -47,7 +46,7 @@ impl Collector {
         Ok(Collector { batches, thread })
     }
 
-    /// Gives the batch back if the collector is busy.
+    /// Queues a batch, or returns it if the queue is full.
     pub fn offer(&self, batch: Vec<ScopeSpans>) -> Option<Vec<ScopeSpans>> {
         match self.batches.try_send(batch) {
             Err(TrySendError::Full(batch)) => Some(batch),
@@ -55,7 +54,7 @@ impl Collector {
         }
     }
 
-    /// Sends the last batches and waits for the end.
+    /// Sends the remaining batches and joins the thread.
     pub fn finish(self, last: impl Iterator<Item = Vec<ScopeSpans>>) {
         for batch in last.filter(|batch| !batch.is_empty()) {
             let _ = self.batches.send(batch);
@@ -65,7 +64,7 @@ impl Collector {
     }
 }
 
-/// Ends when nobody will send more. Nothing else runs on this thread's runtime, so it may block between batches.
+/// Runs until the sender is dropped. It may block between batches, because it has its runtime to itself.
 async fn export(channel: Channel, resource: Resource, batches: &Receiver<Vec<ScopeSpans>>) {
     let mut collector = Grpc::new(channel);
     while let Ok(scope_spans) = batches.recv() {

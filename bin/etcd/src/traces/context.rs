@@ -1,22 +1,22 @@
-//! To which trace a call belongs, as its client says in `traceparent` (W3C Trace Context), and whether it is exported.
+//! Parses `traceparent` (W3C Trace Context) and decides which calls are sampled.
 //!
-//! It never changes what a client has decided: a call whose parent is exported is exported, one whose parent is not is not.
-//! Only calls without a parent are sampled here, by their trace's number, so that every server decides alike.
+//! A call with a parent follows the client's sampling decision. Other calls are sampled by trace ID, so that the same
+//! ID gives the same decision on every server.
 
 use bytes::Bytes;
 use std::hash::{BuildHasher, RandomState};
 
-/// Of a span that is exported.
+/// The trace context of a sampled call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Context {
     pub trace_id: [u8; 16],
-    /// The client's span; `None` for the first of a trace.
+    /// The client's span ID; `None` for a root span.
     pub parent: Option<[u8; 8]>,
-    /// `tracestate`, handed on as it came.
+    /// The `tracestate` header, unchanged.
     pub state: String,
 }
 
-/// What a client says of its span.
+/// A parsed `traceparent` header.
 #[derive(Debug, PartialEq, Eq)]
 struct Parent {
     trace_id: [u8; 16],
@@ -26,7 +26,7 @@ struct Parent {
 
 #[derive(Debug)]
 pub struct Sampler {
-    /// Traces whose number, without its lowest bit, is below this are exported.
+    /// A trace is sampled if the low 64 bits of its ID, shifted right by one, are below this.
     below: u64,
     ids: Ids,
 }
@@ -59,7 +59,7 @@ impl Sampler {
 }
 
 impl Parent {
-    /// `00-<32 digits>-<16 digits>-<2 digits>`; later versions may have more behind it.
+    /// Parses `00-<32 digits>-<16 digits>-<2 digits>`. Later versions may append fields.
     fn parse(value: &[u8]) -> Option<Parent> {
         let text = std::str::from_utf8(value).ok()?.trim();
         let mut parts = text.split('-');
@@ -74,7 +74,7 @@ impl Parent {
     }
 }
 
-/// So many bytes in lower-case hexadecimal.
+/// Parses exactly `BYTES` bytes of lowercase hexadecimal.
 fn digits<const BYTES: usize>(text: &str) -> Option<[u8; BYTES]> {
     let mut bytes = [0; BYTES];
     let plain = |digit: u8| digit.is_ascii_digit() || (b'a'..=b'f').contains(&digit);
@@ -87,7 +87,7 @@ fn digits<const BYTES: usize>(text: &str) -> Option<[u8; BYTES]> {
     Some(bytes)
 }
 
-/// Numbers that nobody else has: a counter under a hash whose key the system has drawn.
+/// Generates random IDs by hashing a counter with a random key.
 #[derive(Debug)]
 pub struct Ids {
     key: RandomState,
@@ -99,7 +99,7 @@ impl Ids {
         Ids { key: RandomState::new(), last: 0 }
     }
 
-    /// Never 0.
+    /// Returns a nonzero ID.
     pub fn next(&mut self) -> [u8; 8] {
         self.last += 1;
         self.key.hash_one(self.last).max(1).to_be_bytes()

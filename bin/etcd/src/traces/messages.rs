@@ -1,5 +1,5 @@
-//! Messages of OTLP, version 1, as far as spans are told with them. Field numbers are those of the protocol's definition
-//! (`opentelemetry/proto/trace/v1/trace.proto` and what that imports).
+//! The OTLP v1 messages needed to export spans. Field numbers follow `opentelemetry/proto/trace/v1/trace.proto` and its
+//! imports.
 
 use prost::{Message, Oneof};
 
@@ -80,7 +80,7 @@ pub struct Span {
     pub events: Vec<Event>,
     #[prost(message, optional, tag = "15")]
     pub status: Option<Status>,
-    /// Trace flags in the lowest byte, then whether the parent is elsewhere.
+    /// The low byte holds the trace flags. The next two bits say whether the parent is remote.
     #[prost(fixed32, tag = "16")]
     pub flags: u32,
 }
@@ -135,7 +135,7 @@ impl From<&str> for Value {
     }
 }
 
-/// Bytes are text here; what is none is replaced.
+/// Converts bytes to text, replacing invalid UTF-8.
 impl From<&bytes::Bytes> for Value {
     fn from(bytes: &bytes::Bytes) -> Value {
         Value::Text(String::from_utf8_lossy(bytes).into_owned())

@@ -1,8 +1,8 @@
-//! Calls as they come and go, for who looks into a running member: the page `/debug/requests`, and spans for a collector.
+//! Traces calls for `/debug/requests` and for export to an OTLP collector.
 //!
-//! The loop never waits for it and never looks into a message for it: a [`Follower`] hands over what was heard and said, once
-//! a turn, to a thread that does the rest. Calls that there is no room for are not followed. Where nobody looks, there is no
-//! follower and no thread.
+//! The main loop neither blocks nor decodes messages for tracing: once per turn, the [`Tracer`] passes its events to a
+//! thread that does the work. Calls beyond the limits are not traced. If both uses are disabled, there is no tracer and
+//! no thread.
 
 mod collector;
 mod context;
@@ -28,16 +28,16 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-/// Calls followed at the same time.
+/// Limit on calls traced at the same time.
 const TRACED_MAX: usize = 16_384;
-/// News that may wait for the thread; beyond that, only ends are told.
+/// Limit on pending events. Beyond it, only the ends of calls are recorded.
 const PENDING_MAX: usize = 4096;
-/// Turns' news on their way to the thread.
+/// Capacity of the channel to the thread, in turns.
 const TURNS_MAX: usize = 64;
-/// Answers up to this length are told whole.
+/// Responses up to this size are copied into the event.
 const SHORT_RESPONSE_BYTES: usize = 64;
 
-/// Something about one call.
+/// An event of one call.
 #[derive(Debug)]
 struct TraceEvent {
     id: CallId,
@@ -48,18 +48,18 @@ struct TraceEvent {
 #[derive(Debug)]
 enum EventKind {
     Started(Box<Started>),
-    /// A further message of the client.
+    /// A message on a client stream.
     Received(Message),
-    /// A message of a streaming response, so long.
+    /// A message of a streaming response, with its size in bytes.
     Sent(usize),
-    /// With the answer, if it is short.
+    /// A unary response. `response` is empty unless the response is short.
     Responded {
         bytes: usize,
         response: Vec<u8>,
     },
-    /// After messages, or with an error.
+    /// The end of a stream, or an error.
     Ended(Option<Box<Status>>),
-    /// Somebody wants to see a page.
+    /// A request for a debug page.
     Page(Deferred, Headers, Box<HttpRequest>),
 }
 
@@ -68,23 +68,23 @@ struct Started {
     path: &'static str,
     peer: Option<SocketAddr>,
     timeout: Option<Duration>,
-    /// If it belongs to a trace that is exported.
+    /// `None` if the call is not sampled.
     context: Option<Context>,
     request: Option<Message>,
 }
 
-/// A request's message, if there was memory left for it.
+/// A request message. `body` is `None` if the memory budget could not cover it.
 #[derive(Debug)]
 struct Message {
     bytes: usize,
     body: Option<(bytes::Bytes, Charge)>,
 }
 
-/// The loop's side.
+/// Collects trace events on the main loop.
 #[derive(Debug)]
 pub struct Tracer {
     methods: Vec<call::Method>,
-    /// Follow all calls, for the pages.
+    /// True if every call is traced, for `/debug/requests`.
     all: bool,
     sampler: Option<Sampler>,
     traced: FxHashSet<CallId>,
@@ -95,7 +95,7 @@ pub struct Tracer {
 }
 
 impl Tracer {
-    /// `None` if nobody looks.
+    /// Returns `None` if both tracing and `/debug/requests` are disabled.
     pub fn start(config: &Config, budget: &Budget, to_main: &ResultSender) -> io::Result<Option<Tracer>> {
         if config.tracing.is_none() && !config.http.requests {
             return Ok(None);
@@ -113,14 +113,14 @@ impl Tracer {
         }))
     }
 
-    /// Waits until what there is has left, or the collector has had its time.
+    /// Waits until the remaining spans are exported or their export times out.
     pub fn stop(self) {
         let _ = self.sender.send(self.pending);
         drop(self.sender);
         let _ = self.thread.join();
     }
 
-    /// What the network has heard.
+    /// Records an event from a client.
     pub fn record_event(&mut self, event: &Event) {
         match event {
             Event::Call { id, method, metadata, body } => self.started(*id, *method, metadata, Some(body)),
@@ -165,12 +165,12 @@ impl Tracer {
         self.pending.push(TraceEvent { id, at: SystemTime::now(), kind });
     }
 
-    /// Somebody wants to see a page: the thread answers.
+    /// Passes a request for a debug page to the thread, which responds to it.
     pub fn page(&mut self, id: CallId, page: Deferred, headers: Headers, request: HttpRequest) {
         self.push(id, EventKind::Page(page, headers, Box::new(request)));
     }
 
-    /// The turn is over, and this is said to clients.
+    /// Records the responses in the outbox, and sends the turn's events to the thread.
     pub fn record_responses(&mut self, outbox: &mut Outbox) {
         for batch in outbox.batches_mut() {
             if self.traced.is_empty() {

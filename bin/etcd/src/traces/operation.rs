@@ -1,4 +1,4 @@
-//! The span within a call's: what the server does for it, with etcd's names and attributes. It never tells a value.
+//! Describes the child span of a call, with etcd's names and attributes. Stored values are never included.
 
 use super::messages::KeyValue;
 use proto::{
@@ -14,13 +14,13 @@ use proto::{
 pub struct Operation {
     pub name: &'static str,
     pub attributes: Vec<KeyValue>,
-    /// It goes through the log.
+    /// True if the operation is a raft proposal.
     pub proposes: bool,
-    /// Until its call ends, and not until the next answer.
+    /// True if the span ends with the call instead of with the next response.
     pub ends_with_call: bool,
 }
 
-/// `None` for calls that have no span of their own, and for messages that are none.
+/// Returns `None` if the request has no child span or cannot be decoded.
 pub fn of(path: &str, body: &[u8]) -> Option<Operation> {
     let read = |name, attributes| Operation { name, attributes, proposes: false, ends_with_call: false };
     let write = |name, attributes| Operation { proposes: true, ..read(name, attributes) };
@@ -128,7 +128,7 @@ fn kind_of(op: &RequestOp) -> Option<&'static str> {
     })
 }
 
-/// As etcd has it: a transaction within a transaction counts as a write.
+/// As in etcd, a nested transaction counts as a write.
 fn reads_only(request: &TxnRequest) -> bool {
     let mut operations = request.success.iter().chain(&request.failure);
     operations.all(|op| matches!(op.request, Some(Request::RequestRange(_))))

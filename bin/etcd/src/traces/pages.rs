@@ -1,7 +1,7 @@
-//! `/debug/requests`: calls under way, and the last ones by service and by what they took; and `/debug/events`. Bounded: of each
-//! kind [`KEPT`] calls, of each call [`EVENTS_MAX`] events.
+//! Renders `/debug/events` and `/debug/requests`, which lists active and recent calls by service and duration.
 //!
-//! It never shows a value, a password or a token: requests read as in the log.
+//! Each bucket keeps [`KEPT`] calls, and each call [`EVENTS_MAX`] events. Requests are formatted as in the log, without
+//! values, passwords or tokens.
 
 use super::{EventKind, Message};
 use crate::{host::requests, logging::time_text, web::http::Deferred};
@@ -15,13 +15,13 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-/// Calls that took at least so long are kept apart, in milliseconds.
+/// The lower bounds of the duration buckets.
 const BUCKETS_MS: [u64; 8] = [0, 50, 100, 200, 500, 1000, 10_000, 100_000];
-/// The number of the calls that have failed, behind those.
+/// The index of the bucket for failed calls.
 const FAILED: usize = BUCKETS_MS.len();
 const KEPT: usize = 10;
 const EVENTS_MAX: usize = 10;
-/// Longer requests are not looked into, and longer texts are cut.
+/// Larger requests are shown only by their size.
 const READ_BYTES_MAX: usize = 64 << 10;
 const TEXT_CHARS_MAX: usize = 200;
 
@@ -31,7 +31,7 @@ struct Call {
     started: SystemTime,
     took: Duration,
     events: Vec<(SystemTime, String)>,
-    /// Events beyond those.
+    /// The number of events dropped beyond [`EVENTS_MAX`].
     more: usize,
 }
 
@@ -58,7 +58,7 @@ impl Call {
     }
 }
 
-/// `etcdserverpb.KV` of `/etcdserverpb.KV/Put`.
+/// Extracts `etcdserverpb.KV` from `/etcdserverpb.KV/Put`.
 fn service(path: &'static str) -> &'static str {
     path.split('/').nth(1).unwrap_or_default()
 }
@@ -118,7 +118,7 @@ impl Pages {
         }
     }
 
-    /// `query`: which service (`fam`), which of its calls (`b`: −1 for those under way), and whether with their events (`exp`).
+    /// `query` selects the service (`fam`), the bucket (`b`, -1 for active calls) and whether to show events (`exp`).
     pub fn render(&self, page: Deferred, query: &str, now: SystemTime) -> String {
         let title = if matches!(page, Deferred::Events) { "/debug/events" } else { "/debug/requests" };
         let body = if matches!(page, Deferred::Events) { self.events() } else { self.requests(query, now) };
@@ -168,7 +168,7 @@ impl Pages {
         out
     }
 
-    /// What the gRPC server has done since it began: it serves.
+    /// Lists the gRPC server's only events: the registration of its services.
     fn events(&self) -> String {
         let mut names: Vec<&str> = api::table().iter().map(|method| service(method.path)).collect();
         names.dedup();

@@ -1,6 +1,6 @@
-//! Calls as spans: one for each call, and one within it for what the server does. It never sends them.
+//! Builds a span for each sampled call, and child spans for its operations.
 //!
-//! Names, attributes, kinds and scopes are those of etcd 3.7.4.
+//! Names, attributes, kinds and scopes match etcd 3.7.4.
 
 use super::{
     EventKind, Started,
@@ -20,12 +20,12 @@ use std::{
     time::{SystemTime, UNIX_EPOCH},
 };
 
-/// Spans that wait for the collector; more are dropped.
+/// Limit on finished spans pending export. Further spans are dropped.
 const PENDING_MAX: usize = 2048;
-/// Spans within one call, at a time.
+/// Limit on the open child spans of one call.
 const CHILDREN_MAX: usize = 256;
 
-/// Flags of a span: it is exported; it is known whether its parent is elsewhere; it is (etcd says so of every call).
+/// Span flags: sampled; remoteness of the parent is known; the parent is remote (etcd sets this on every call).
 const EXPORTED: u32 = 0x001;
 const PARENT_KNOWN: u32 = 0x100;
 const PARENT_REMOTE: u32 = 0x200;
@@ -57,17 +57,17 @@ struct ChildSpan {
 #[derive(Debug)]
 pub struct Spans {
     ids: Ids,
-    /// `server.address` and `server.port`, if there is one.
+    /// The attributes `server.address` and `server.port`, or none.
     server: Vec<KeyValue>,
     open: FxHashMap<CallId, Open>,
     calls: Vec<Span>,
     operations: Vec<Span>,
-    /// Since the last [`Spans::take`].
+    /// Spans dropped since the last [`Spans::take`].
     dropped: usize,
 }
 
 impl Spans {
-    /// Where clients come to is only told if it is one place.
+    /// Spans carry the server's address only if there is exactly one client URL.
     pub fn new(client_urls: &[Url]) -> Spans {
         let server = match client_urls {
             [url] => {
@@ -132,7 +132,7 @@ impl Spans {
         }
     }
 
-    /// The server begins to do something for a call.
+    /// Opens the child span for a request message.
     fn begin_operation(&mut self, id: CallId, now: u64, body: &[u8]) {
         let Some(open) = self.open.get_mut(&id).filter(|open| open.within.len() < CHILDREN_MAX) else {
             return;
@@ -162,11 +162,11 @@ impl Spans {
             && let (Ok(granted), Some(grant)) = (LeaseGrantResponse::decode(response), within.front_mut())
             && granted.id != 0
         {
-            // Clients may leave the choice to the server.
+            // The server may have chosen the lease ID.
             grant.span.attributes[0] = KeyValue::new("id", granted.id);
         }
         let code = status.map_or(code::OK, |status| status.code);
-        // What is malformed is refused before anything is done for it.
+        // An invalid request is rejected before its operation starts, so it has no child span.
         for within in within.into_iter().filter(|_| code != code::INVALID_ARGUMENT) {
             self.ended(Some(within), now);
         }
@@ -207,7 +207,7 @@ impl Spans {
         self.calls.len() + self.operations.len()
     }
 
-    /// What has ended since this was last asked, by scope, and how many spans there was no room for.
+    /// Takes the finished spans, grouped by scope, and the number of dropped spans.
     pub fn take(&mut self) -> (Vec<ScopeSpans>, usize) {
         let scope = |name: &str, version: &str, spans| ScopeSpans {
             scope: Some(Scope { name: name.to_owned(), version: version.to_owned() }),

@@ -1,4 +1,5 @@
-//! The thread that is told of calls. It never holds up who tells it: what it has no time for, it does not hear.
+//! The thread that turns trace events into debug pages and spans. If it falls behind, the main loop traces fewer calls
+//! instead of waiting.
 
 use super::{EventKind, TraceEvent, collector::Collector, messages::ScopeSpans, pages::Pages, spans::Spans};
 use crate::{
@@ -14,11 +15,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Spans are sent when so many wait, or after so long.
+/// A batch is exported when this many spans are pending, or after [`BATCH_TIME`].
 const BATCH_SPANS: usize = 512;
 const BATCH_TIME: Duration = Duration::from_secs(5);
 
-/// So many turns' news may wait. The thread ends, and with it the export, when there is nobody to tell it anything.
+/// Starts the thread with a queue of `turns_max` batches. Dropping the sender ends the thread and the export.
 pub fn start(
     config: &Config,
     to_main: &ResultSender,
@@ -68,7 +69,7 @@ fn listen(
 struct Export {
     spans: Spans,
     collector: Collector,
-    /// When the last batch was made, and that batch until the collector takes it.
+    /// When the last batch was built. It stays in `batch` until the collector accepts it.
     batched: Instant,
     batch: Option<Vec<ScopeSpans>>,
 }
@@ -83,7 +84,7 @@ impl Export {
         })
     }
 
-    /// What there is, if it is time for it.
+    /// Offers the pending spans to the collector if a batch is due.
     fn send(&mut self) {
         let pending = self.spans.pending();
         let due = pending >= BATCH_SPANS || pending > 0 && self.batched.elapsed() >= BATCH_TIME;

@@ -1,6 +1,6 @@
-//! HTTP/1.1 requests of the client and metrics ports: facts gathered from the member, health reads waited for.
+//! Serves plain HTTP on the client and metrics ports: gathers the member's status and tracks pending health checks.
 //!
-//! It never reads keys itself: a linearizable health read joins the API's read rounds like any client's.
+//! A linearizable health read joins the API's ReadIndex rounds like a client's read.
 
 pub mod http;
 
@@ -19,16 +19,16 @@ use member::{Member, raft::Role};
 use proto::etcdserverpb::AlarmType;
 use std::{collections::HashMap, sync::Arc};
 
-/// The door of the listeners for metrics; clients come by number 0.
+/// Client listeners have tag 0.
 const METRICS_LISTENER_TAG: u8 = 1;
 
-/// The port behind a door.
+/// Maps a listener tag to its port.
 pub fn port(door: u8) -> Port {
     if door == METRICS_LISTENER_TAG { Port::Metrics } else { Port::Client }
 }
 
-/// Opens the listeners of `--listen-metrics-urls`. They serve from now on: also before clients may come, and while
-/// there is no leader.
+/// Opens the listeners of `--listen-metrics-urls`. They serve at once, even before clients are accepted and without a
+/// leader.
 pub fn listen_for_metrics(
     server: &mut Server,
     listen: &Listen,
@@ -48,7 +48,7 @@ pub fn listen_for_metrics(
     Ok(())
 }
 
-/// Health checks under way.
+/// Tracks the health checks that wait for a read.
 #[derive(Debug, Default)]
 pub struct Web {
     plans: HashMap<CallId, HealthCheck>,
@@ -61,7 +61,7 @@ impl Web {
         Web { plans: HashMap::new(), arguments }
     }
 
-    /// Answers at once, or begins the read that the answer depends on, or gives back what somebody else has to answer.
+    /// Responds at once, starts a health read, or returns the work for a worker thread.
     pub fn request(
         &mut self,
         (call, origin): (CallId, &Origin),
@@ -85,7 +85,7 @@ impl Web {
         None
     }
 
-    /// Answers the health checks whose reads are through.
+    /// Responds to the health checks whose reads have completed.
     pub fn probed(&mut self, probes: Vec<Probe>, metrics: &Metrics, cx: &mut Context<'_>) {
         for Probe { call, result } in probes {
             let Some(plan) = self.plans.remove(&call) else { continue };

@@ -30,7 +30,7 @@ fn restart(node: &mut Node, flags: &[&str]) {
     node.await_log(READY, 1);
 }
 
-/// Starts three founding members; the last one gets `last_flags`.
+/// Bootstraps three members; the last one gets `last_flags`.
 fn three(prefix: &str, last_flags: &str) -> [Node; 3] {
     let ports: [[u16; 2]; 3] = [(); 3].map(|()| free_ports());
     [0, 1, 2].map(|own| {

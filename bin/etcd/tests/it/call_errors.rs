@@ -1,4 +1,4 @@
-//! How calls end that cannot be answered.
+//! The errors that end calls which cannot complete.
 
 use crate::{
     free_ports,

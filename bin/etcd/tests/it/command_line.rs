@@ -1,5 +1,5 @@
-//! The program as it is called: what it prints where, and with which exit code, for command lines and environments
-//! that do not start a member, and the log of one that does. Texts and codes are those of etcd 3.7.4 for the same call.
+//! Output and exit codes for various command lines and environments, and the log of a member's start and stop. The
+//! expected values come from etcd 3.7.4.
 
 use crate::{Invocation, flags, free_ports, line, url};
 use serde_json::Value;
@@ -176,7 +176,7 @@ fn deprecated_flags_are_warned_of() {
     );
 }
 
-/// Status line and body of the answer to a `GET`.
+/// Sends a `GET` and returns the status line and body.
 fn get(port: u16, path: &str) -> (String, String) {
     const TRIES_MAX: usize = 600;
     let mut stream = (0..TRIES_MAX)
@@ -215,8 +215,8 @@ fn metrics_and_health_are_served_on_their_urls_while_there_is_no_leader() {
     drop(member);
 }
 
-/// Message and keys of lines that operators and other people's tests look for, as Go etcd 3.7.4 writes them for a
-/// member that founds its cluster and is ended.
+/// The messages and keys that Go etcd 3.7.4 logs when a member bootstraps a cluster and is then stopped. Operators and
+/// third-party tests rely on them.
 const FIRST_RUN: &str = "\
 configuring peer listeners: listen-peer-urls
 configuring client listeners: listen-client-urls
@@ -243,7 +243,7 @@ stopped serving peer traffic: address
 closed etcd server: name data-dir advertise-peer-urls advertise-client-urls
 ";
 
-/// The same of a second run, where it says something else.
+/// The lines expected after a restart.
 const SECOND_RUN: &str = "\
 recovered v3 backend: backend-size-bytes backend-size backend-size-in-use-bytes backend-size-in-use
 restarting local member: cluster-id local-member-id commit-index
@@ -253,7 +253,7 @@ starting etcd server: local-member-id local-server-version cluster-id cluster-ve
 closed etcd server: name data-dir advertise-peer-urls advertise-client-urls
 ";
 
-/// Runs a member until a message, ends it, and gives its log as message and keys.
+/// Runs a member until it logs `message`, stops it, and returns each line's message and keys.
 fn log_until(call: &mut Invocation, message: &str) -> Vec<String> {
     let mut member = call.start();
     let mut lines = Vec::new();
@@ -295,7 +295,7 @@ fn start_and_stop_log_lines_match_etcd() {
     }
 }
 
-/// Where that is allowed; where it is not, the member does not start, as etcd's does not.
+/// If locking is not permitted, startup fails, as in etcd.
 #[test]
 fn memory_is_locked_or_startup_fails() {
     let mut call = Invocation::new("mlock", &format!("{} --memory-mlock", flags("a", free_ports(), "")));

@@ -1,5 +1,5 @@
-//! Files that a member has open. If its clients want more connections than it may have, it goes on, and the connections that
-//! do not fit wait until others end. A database that was rewritten is let go of.
+//! File descriptor use: client connections beyond the limit wait while the member keeps serving, and the old database
+//! file is closed after defragmentation.
 
 use crate::{Invocation, diagnostics::runtime, flags, free_ports, url};
 use client::{Client, Config, method};
@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-/// Asks for the health and reads the whole answer; the connection stays.
+/// Requests `/health` and reads the whole response, leaving the connection open.
 fn health(stream: &mut TcpStream) -> String {
     stream.set_read_timeout(Some(Duration::from_secs(60))).expect("a time limit");
     stream.write_all(b"GET /health HTTP/1.1\r\nHost: a\r\n\r\n").expect("it takes a request");
@@ -39,7 +39,7 @@ fn idle_connections_leave_descriptors_for_the_data() {
     member.until("serving client traffic insecurely; this is strongly discouraged!");
     let connect = || TcpStream::connect(("127.0.0.1", client)).expect("the kernel takes the connection");
     let mut idle: Vec<TcpStream> = (0..600).map(|_| connect()).collect();
-    // The first ones are served. After so many turns, all are accepted that will be.
+    // The first connections are served. After 20 requests the member has accepted all that it will.
     for _ in 0..20 {
         assert!(health(&mut idle[0]).starts_with("HTTP/1.1 200 OK"));
     }
@@ -49,7 +49,7 @@ fn idle_connections_leave_descriptors_for_the_data() {
     assert!(health(&mut connect()).starts_with("HTTP/1.1 200 OK"));
 }
 
-/// Nobody writes any more: no commit comes along that could do it.
+/// The file must be closed even though no further commit happens.
 #[test]
 fn an_idle_member_closes_the_old_file_after_defragmentation() {
     let ports = free_ports();

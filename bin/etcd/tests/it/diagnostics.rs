@@ -1,4 +1,4 @@
-//! Looking into a member at work: its profiles, its last requests, and the spans that it sends to a collector.
+//! Diagnostics of a running member: profiles, `/debug/requests` and exported spans.
 
 use crate::{Invocation, flags, free_ports, scrape::get, scrape::work, url};
 use call::{Budget, Event, Method, Outbox};
@@ -13,14 +13,14 @@ use std::{
     time::Duration,
 };
 
-/// On a busy machine the member may get no time in the second in which it is looked at.
+/// Limit on attempts. On a busy machine the member may get no CPU time during a one-second profile.
 const PROFILES_MAX: usize = 10;
 
 pub fn runtime() -> tokio::runtime::Runtime {
     tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime")
 }
 
-/// The texts of a profile, unpacked.
+/// Fetches a profile and returns it decompressed, as lossy text.
 fn profile(port: u16, path: &str) -> String {
     let (status, headers, body) = get(port, path);
     assert_eq!(status, "HTTP/1.1 200 OK", "{path}: {}", String::from_utf8_lossy(&body));
@@ -45,7 +45,7 @@ fn profiles_name_who_uses_time_and_memory() {
         cpu.join().expect("a profile").contains("src/server.rs")
     };
     assert!((0..PROFILES_MAX).any(|_| names_the_loop()));
-    // Each is noticed with a chance of six in seven.
+    // Each of these values is sampled with a probability of 6/7.
     runtime().block_on(async {
         let config = Config { endpoints: vec![url(ports[0])], ..Config::default() };
         let client = Client::connect(config).await.expect("a client");
@@ -80,7 +80,7 @@ fn the_last_requests_are_shown_while_debugging() {
     assert!(page("/debug/events").contains("RegisterService(\"etcdserverpb.KV\")"));
 }
 
-/// Takes spans until the test ends.
+/// Starts an OTLP collector that runs until the test ends.
 fn collector(port: u16) -> Receiver<ExportRequest> {
     let export = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
     let limits = rpc::Limits {
@@ -143,7 +143,7 @@ fn spans_reach_the_collector() {
     let mut member = call.start();
     member.until("ready to serve client requests");
     runtime().block_on(work(client));
-    // What it has not sent yet leaves before its end.
+    // The member flushes its pending spans before it exits.
     member.signal("-TERM");
     member.end();
 

@@ -1,4 +1,4 @@
-//! A member and what it runs under: the init system, signals, another process on its data.
+//! A member and its environment: the init system, signals, and another process that uses its data directory.
 
 use crate::{Invocation, flags, free_ports, url};
 use signal_hook::consts::{SIGINT, SIGTERM};
@@ -13,14 +13,13 @@ use std::{
     time::Duration,
 };
 
-/// What the socket hears next.
 fn receive(init: &UnixDatagram) -> String {
     let mut buffer = [0; 64];
     let length = init.recv(&mut buffer).expect("a datagram");
     String::from_utf8_lossy(&buffer[..length]).into_owned()
 }
 
-/// The next words that are no sign of life.
+/// Receives the next notification other than `WATCHDOG=1`.
 fn receive_status(init: &UnixDatagram) -> String {
     let alive = |words: &String| words == "WATCHDOG=1";
     std::iter::repeat_with(|| receive(init)).find(|words| !alive(words)).expect("it goes on")
@@ -36,7 +35,7 @@ fn the_init_system_is_told_when_there_is_a_quorum_and_when_it_ends() {
     call = call.env("NOTIFY_SOCKET", path.to_str().expect("text")).env("WATCHDOG_USEC", "20000");
     let mut member = call.start();
     member.until("now serving peer/client/metrics");
-    // Signs of life are the proof that nothing else was said so far.
+    // Receiving only watchdog notifications proves that `READY=1` has not been sent.
     for _ in 0..3 {
         assert_eq!(receive(&init), "WATCHDOG=1");
     }
@@ -76,7 +75,7 @@ fn a_signal_before_serving_ends_the_process_at_once() {
     let mut call = Invocation::new("unserved", &flags("a", free_ports(), &others));
     let mut member = call.start();
     member.until("now serving peer/client/metrics");
-    // Not SIGINT: whoever started the tests may have it ignored, as shells do for what runs in the background.
+    // SIGINT may be ignored, because shells ignore it for background jobs.
     member.signal("-TERM");
     let (messages, status) = member.end();
     assert!(!messages.contains(&"received signal; shutting down".to_string()));
@@ -88,7 +87,7 @@ fn a_second_signal_changes_nothing() {
     let mut call = Invocation::new("twice", &flags("a", free_ports(), ""));
     let mut member = call.start();
     member.until("ready to serve client requests");
-    // Both are there before it can end by one.
+    // While the process is stopped, both signals become pending.
     for signal in ["-STOP", "-INT", "-TERM", "-CONT"] {
         member.signal(signal);
     }

@@ -1,4 +1,4 @@
-//! The `etcd` program as a process: how it is called and ends, what it writes where, whom it tells of itself.
+//! Tests of the `etcd` program as a process.
 
 mod advice;
 mod call_errors;
@@ -22,7 +22,7 @@ use std::{
     sync::atomic::{AtomicU32, Ordering::Relaxed},
 };
 
-/// A call in an empty directory and an environment of its own.
+/// A command line to run in its own empty directory, with a clean environment.
 struct Invocation {
     dir: PathBuf,
     command: Command,
@@ -69,7 +69,7 @@ struct Finished {
 }
 
 impl Finished {
-    /// Level, message and fields of every line of stderr; the keys that differ from call to call are left out.
+    /// The level, message and fields of every line of stderr, without timestamp and caller.
     fn lines(&self) -> Vec<(String, String, Value)> {
         self.stderr.lines().map(line).collect()
     }
@@ -91,14 +91,14 @@ fn line(text: &str) -> (String, String, Value) {
     (level, message, Value::Object(object))
 }
 
-/// A process that goes on by itself. Ends with the test.
+/// A running process, killed on drop.
 struct Member {
     process: Child,
     log: Lines<BufReader<ChildStderr>>,
 }
 
 impl Member {
-    /// Reads the log up to a message, and gives its fields.
+    /// Reads the log up to `message` and returns that line's fields.
     fn until(&mut self, message: &str) -> Value {
         let mut last = String::new();
         loop {
@@ -120,7 +120,7 @@ impl Member {
         assert!(kill.expect("the shell runs").success());
     }
 
-    /// Waits for its end: the remaining messages, and what it ended by.
+    /// Waits for the process to exit. Returns its remaining log messages and exit status.
     fn end(mut self) -> (Vec<String>, ExitStatus) {
         let messages = self.log.by_ref().map(|text| line(&text.expect("text")).1).collect();
         (messages, self.process.wait().expect("it was started"))
@@ -134,8 +134,8 @@ impl Drop for Member {
     }
 }
 
-/// Ports that nobody listens on. They are below those that the system gives to outgoing connections, so nobody takes one before
-/// its member does; other runs of this program begin elsewhere.
+/// Returns unused ports below the ephemeral range, so that no outgoing connection takes one before its member binds it.
+/// The process ID sets the starting point, which keeps concurrent test runs apart.
 fn free_ports<const N: usize>() -> [u16; N] {
     static TAKEN: AtomicU32 = AtomicU32::new(0);
     let next = |_| 10_000 + ((process::id() * 100 + TAKEN.fetch_add(1, Relaxed)) % 20_000) as u16;
@@ -147,7 +147,7 @@ fn url(port: u16) -> String {
     format!("http://127.0.0.1:{port}")
 }
 
-/// The flags of a member with its data in `d`. `others` are further founders of its cluster: `,b=http://…`.
+/// The flags of a member with its data in `d`. `others` lists further initial members: `,b=http://…`.
 fn flags(name: &str, [client, peer]: [u16; 2], others: &str) -> String {
     format!(
         "--name {name} --data-dir d --listen-client-urls {0} --advertise-client-urls {0} --listen-peer-urls {1} \

@@ -1,6 +1,6 @@
-//! Every metric of `contract/metrics.tsv` has an event that moves it.
+//! Checks that some event changes every metric in `contract/metrics.tsv`.
 //!
-//! Names are written by a part that is unique enough; a part stands for all families that contain it.
+//! Families are selected by substrings of their names.
 
 use crate::{
     free_ports,
@@ -52,7 +52,7 @@ impl Unmoved {
         });
     }
 
-    /// The families have left zero since the member started.
+    /// Expects the families to have become nonzero since the member started.
     #[track_caller]
     fn since_start(&mut self, node: &Node, parts: &str) {
         self.expect(node, parts, |_, series| series.lines().any(|line| !line.ends_with(" 0")));
@@ -114,7 +114,7 @@ fn watches(left: &mut Unmoved, a: &Node) {
     };
     let _unread = left.by(a, "mvcc_watch control_stream loop_progress", || watch("YQ=="));
     left.by(a, "mvcc_events loop_watch_stream", || put(a, 1, 4));
-    // More than the sockets hold.
+    // Write more than the socket buffers hold.
     left.by(a, "pending_events slow_watcher", || put(a, 40, 1 << 20));
     left.by(a, "stream_failures", || watch(&"A".repeat(3 << 20)));
 }
@@ -171,7 +171,7 @@ fn transport_failures(left: &mut Unmoved, a: &Node, added: &serde_json::Value) {
         |path: &str, body: &[u8]| response(send(a.ports[1], &format!("POST {path}\r\n{headers}"), body));
     left.by(a, "peer_received_failures", || post("/raft", b"no message"));
     left.by(a, "snapshot_receive_failures", || post("/raft/snapshot", b"no message"));
-    // A sign of life makes the leader send a snapshot.
+    // A heartbeat response makes the leader send a snapshot.
     let kind = Some(raftpb::MessageType::MsgHeartbeatResp as i32);
     let alive = raftpb::Message {
         r#type: kind,
@@ -183,7 +183,7 @@ fn transport_failures(left: &mut Unmoved, a: &Node, added: &serde_json::Value) {
     left.by(a, "snapshot_send_failures send_inflights", || post("/raft", &alive.encode_to_vec()));
 }
 
-/// The other voter falls silent under a write and two reads: the first is cut off, the second finds no leader.
+/// Pauses the other voter during a write and two reads. The first read is aborted; the second finds no leader.
 fn silence(left: &mut Unmoved, a: &Node, b: &Node) {
     let ask = |path: &str| send(a.ports[0], &format!("POST /v3/kv/{path}"), r#"{"key":"YQ=="}"#);
     let _open = left.by(a, "proposals_pending proposals_failed read_indexes_failed", || {

@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-/// Looks at a condition, 50 ms apart, after which a test has failed.
+/// The number of attempts, 50 ms apart, after which [`eventually`] fails.
 const ATTEMPTS_MAX: usize = 2400;
 
 /// Waits until `attempt` succeeds; its error says what is missing.
@@ -25,7 +25,8 @@ pub fn eventually<T>(mut attempt: impl FnMut() -> Result<T, String>) -> T {
     attempt().expect("it comes true in the end")
 }
 
-/// Sends a request whose response ends with the connection. `head` is method and path, perhaps followed by header lines.
+/// Sends a request whose response ends with the connection. `head` is method and path, perhaps followed by header
+/// lines.
 pub fn send(port: u16, head: &str, body: &(impl AsRef<[u8]> + ?Sized)) -> TcpStream {
     let body = body.as_ref();
     let mut socket = TcpStream::connect(("127.0.0.1", port)).expect("it listens");

@@ -1,5 +1,5 @@
-//! What monitoring sees of a member at work. `watched.txt` has the names and types that etcd's published alert rules and
-//! Grafana dashboard use (its `contrib/mixin`), but for the one counter that only shows once messages to a member failed.
+//! Scrapes of a running member. `watched.txt` lists the families that etcd's alert rules and Grafana dashboard
+//! (`contrib/mixin`) use, except one counter that appears only after a send to a peer has failed.
 
 use crate::{
     Invocation, flags, free_ports,
@@ -21,7 +21,7 @@ use std::{
 
 const WATCHED: &str = include_str!("watched.txt");
 
-/// One look at a path: status, headers in lower case, body.
+/// Sends a `GET` and returns the status line, lowercased headers and body.
 pub fn get(port: u16, path: &str) -> (String, String, Vec<u8>) {
     let mut socket = TcpStream::connect(("127.0.0.1", port)).expect("it listens");
     write!(socket, "GET {path} HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: close\r\n\r\n").expect("it reads");
@@ -90,7 +90,7 @@ pub async fn work(port: u16) {
     client.call(&method::LEASE_GRANT, call(), request).await.expect("lease");
 }
 
-/// With the lease of [`work`].
+/// Takes a lock with the lease that [`work`] has granted.
 async fn lock(port: u16) {
     let config = Config { endpoints: vec![url(port)], ..Config::default() };
     let client = Client::connect(config).await.expect("a client");
@@ -156,10 +156,10 @@ fn alerts_and_dashboards_find_what_they_use_and_it_moves() {
     let locks = "grpc_server_handled_total{grpc_code=\"OK\",grpc_method=\"Lock\",\
                  grpc_service=\"v3lockpb.Lock\",grpc_type=\"unary\"}";
     assert_eq!(scrape.value(locks), 1.0);
-    // What a lock asks of the key space counts like clients' requests.
+    // A lock's internal KV requests are counted like client requests.
     assert!(scrape.value(&format!("etcd_server_request_duration_seconds_count{{{ok},type=\"Txn\"}}")) > 0.0);
 
-    // The others are probed every few seconds.
+    // Peers are probed every few seconds.
     while !scrape.types.contains_key("etcd_network_peer_round_trip_time_seconds") {
         thread::sleep(Duration::from_millis(200));
         scrape = Scrape::take(ports[0]);

@@ -1,29 +1,29 @@
-//! The command line in the syntax of Go's flag package: `-x=v`, `--x v`, booleans alone or with `=`, `--` ends the
-//! flags, the last of a repeated flag wins. Reading stops at the first mistake.
+//! Parses the command line like Go's `flag` package: `-x=v` or `--x v`, booleans alone or with `=`, and `--` to end the
+//! flags. The last of repeated flags wins. Parsing stops at the first error.
 
 use super::{Flags, table};
 use notation::quote;
 
-/// A command line that could be read.
+/// A parsed command line.
 #[derive(Clone, Debug)]
 pub struct Parsed {
     pub flags: Flags,
     /// True for `--version`.
     pub version: bool,
-    /// What follows the flags.
+    /// The arguments after the flags.
     pub positional: Vec<String>,
 }
 
-/// Why the command line is not to be run.
+/// The reason why parsing stopped.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ParseError {
     /// `-h` or `--help`.
     Help,
-    /// A mistake, with Go's words for it.
+    /// An invalid argument, with Go's error text.
     Invalid(String),
 }
 
-/// Reads the arguments behind the program's name.
+/// Parses the arguments after the program name.
 pub fn parse(arguments: &[String]) -> Result<Parsed, ParseError> {
     let mut flags = Flags::default();
     let mut rest = arguments;
@@ -41,7 +41,7 @@ pub fn parse(arguments: &[String]) -> Result<Parsed, ParseError> {
     Ok(Parsed { version: flags.bool("version"), flags, positional: rest.to_vec() })
 }
 
-/// One flag, `argument` without its dashes; gives the arguments it did not use.
+/// Parses one flag; `argument` is `written` without its dashes. Returns the remaining arguments.
 fn parse_flag<'a>(
     flags: &mut Flags,
     written: &str,
@@ -112,7 +112,7 @@ mod tests {
         assert_eq!(parsed.positional, ["9"]);
     }
 
-    /// Every text is what etcd 3.7.4 answers to that command line.
+    /// The expected error texts come from etcd 3.7.4 with the same input.
     #[test]
     fn errors_match_go() {
         for (line, text) in [

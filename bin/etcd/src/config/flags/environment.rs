@@ -1,5 +1,4 @@
-//! `ETCD_*` variables: the second source of flags. A variable counts only if its flag was not on the command line;
-//! a variable whose flag was is an error, empty or not.
+//! Sets flags from `ETCD_*` variables. A variable whose flag is also on the command line is an error, even if empty.
 
 use super::{Flags, table};
 use notation::quote;
@@ -12,12 +11,12 @@ const SPECIAL: &str = "ETCD_VERSION";
 /// The environment, in the system's order: names and values.
 pub type Variables = [(String, String)];
 
-/// A variable stands beside its own flag: the process must not start. The line was logged.
+/// A variable and its flag are both set, so the process must not start. The error is already logged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shadowed;
 
-/// Sets the flags that have a variable and were not given, logging what was used and what is not known. Of several
-/// bad values the last one's error (by flag name) is the inner result.
+/// Sets flags from their variables, and logs the used and unknown variables. If several values are invalid, the inner
+/// result is the error of the last one in flag name order.
 pub fn apply(flags: &mut Flags, variables: &Variables) -> Result<Result<(), String>, Shadowed> {
     if let Some((key, value)) = variables.iter().find(|(key, value)| key == SPECIAL && !value.is_empty()) {
         log::warn!(key:%, value:%; "cannot set special environment variable");

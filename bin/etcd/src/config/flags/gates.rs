@@ -23,7 +23,7 @@ pub struct Gate {
     pub name: &'static str,
     pub stage: Stage,
     pub default: bool,
-    /// What the help says of it besides; mostly nothing.
+    /// Extra help text, usually empty.
     pub note: &'static str,
 }
 
@@ -52,7 +52,7 @@ pub const GATES: [Gate; 11] = [
     },
 ];
 
-/// What was set; gates not in here have their default.
+/// The gates that were set explicitly. All others have their defaults.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Gates {
     set: BTreeMap<&'static str, bool>,
@@ -90,7 +90,7 @@ impl Gates {
         GATES.into_iter().map(|gate| (gate, self.is_on(gate.name)))
     }
 
-    /// Whether a gate is on. Panics for a name that is no gate: names are literals.
+    /// Whether a gate is on. Panics for an unknown name; callers pass literals.
     pub(in crate::config) fn is_on(&self, name: &str) -> bool {
         let gate = GATES.iter().find(|gate| gate.name == name);
         let gate = gate.unwrap_or_else(|| panic!("no feature gate {name}"));
@@ -99,7 +99,7 @@ impl Gates {
 }
 
 impl fmt::Display for Gates {
-    /// `A=true,B=false`, by name, of what was set.
+    /// Formats the explicitly set gates as `A=true,B=false`, sorted by name.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (at, (name, enabled)) in self.set.iter().enumerate() {
             write!(f, "{}{name}={enabled}", if at > 0 { "," } else { "" })?;

@@ -1,4 +1,4 @@
-//! What `--help` and a mistake print: usage on stderr, the listing of flags (on request) on stdout.
+//! The usage text, printed to stderr, and the flag listing that `--help` prints to stdout.
 
 use super::{
     gates::GATES,
@@ -6,7 +6,6 @@ use super::{
     value::Kind,
 };
 
-/// How the program is called.
 pub const USAGE: &str = "\
 Usage:
 

@@ -1,8 +1,7 @@
-//! The flags of the `etcd` program: one table ([`table::rows`]), read from the command line in Go's syntax, from `ETCD_*`
-//! variables, or from a configuration file. Never judges whether values fit together; `config` does.
+//! The flags of `etcd`, defined in [`table::rows`] and read from the command line, `ETCD_*` variables or a
+//! configuration file. `config` validates their combination. Start reading at [`parse`].
 //!
-//! Invariants: every flag of etcd 3.7.4 has exactly one row, and a row knows whether this build honours it; a value
-//! in [`Flags`] has the type of its row. Start at [`parse`].
+//! Every flag of etcd 3.7.4 has exactly one row, and each value in [`Flags`] has the type of its row.
 
 mod command_line;
 pub mod environment;
@@ -50,17 +49,17 @@ impl Flags {
         self.given.insert(row.name);
     }
 
-    /// Takes the value away; whether the flag was given stays known.
+    /// Empties the value, without changing whether the flag counts as given.
     pub(super) fn clear(&mut self, name: &str) {
         self.values[Flags::index(name)] = table::find(name).kind.empty();
     }
 
-    /// Puts the default in the value's place; whether the flag was given stays known.
+    /// Restores the default, without changing whether the flag counts as given.
     pub(super) fn reset(&mut self, name: &str) {
         self.values[Flags::index(name)] = table::find(name).default_value();
     }
 
-    /// Takes over a flag of `other`, with whether it was given.
+    /// Copies a flag from `other`, and marks it as given if it was given there.
     pub(super) fn take_from(&mut self, other: &Flags, name: &str) {
         self.values[Flags::index(name)] = other.value(name).clone();
         if let Some(name) = other.given.get(name) {
@@ -78,7 +77,7 @@ impl Flags {
         self.given.iter().copied()
     }
 
-    /// The value of a flag. Panics if the table has no such flag: names are literals.
+    /// The value of a flag. Panics for an unknown name; callers pass literals.
     pub(super) fn value(&self, name: &str) -> &Value {
         &self.values[Flags::index(name)]
     }
@@ -87,7 +86,7 @@ impl Flags {
         table::rows().position(|row| row.name == name).unwrap_or_else(|| panic!("{name} is not in the table"))
     }
 
-    // The typed views panic if the row has another type, for the same reason.
+    // Like the other typed getters, this panics if the flag has a different type.
 
     pub(super) fn bool(&self, name: &str) -> bool {
         match self.value(name) {

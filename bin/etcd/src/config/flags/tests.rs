@@ -1,5 +1,4 @@
-//! Every row of the table: against the table of etcd's flags in `contract/`, and through every way in which its value can
-//! come.
+//! Checks every row of the table against `contract/flags.tsv`, and sets it from every source.
 
 use super::{
     file,
@@ -9,11 +8,11 @@ use super::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A flag as `contract/flags.tsv` has it.
+/// A row of `contract/flags.tsv`.
 struct Known<'a> {
     kind: &'a str,
     default: &'a str,
-    /// For two flags with an explanation behind it.
+    /// For two flags, an explanation follows the variable's name.
     variable: &'a str,
     yaml: &'a str,
 }
@@ -26,7 +25,7 @@ fn contract() -> BTreeMap<&'static str, Known<'static>> {
         .take_while(|line| !line.is_empty())
         .map(|line| {
             let cells: Vec<&str> = line.split('\t').collect();
-            // What stands in brackets explains.
+            // Strip the explanation in parentheses.
             let bare = |cell: &'static str| cell.split(" (").next().unwrap_or(cell);
             (
                 cells[0],
@@ -75,7 +74,7 @@ fn the_table_is_that_of_etcd() {
         assert_eq!(row.yaml, Some(known.yaml).filter(|yaml| !yaml.starts_with('(')), "{name}");
         let default = match known.default.split(" (").next().unwrap_or_default() {
             text if text.starts_with("(empty") || text == "-" => "",
-            // In force whatever is given.
+            // etcd enforces this value regardless of the flag.
             "write-only" => "",
             text => text,
         };
@@ -106,7 +105,7 @@ fn sample(row: &Row) -> (String, String) {
     }
 }
 
-/// `a.b.c` and a value as nested keys.
+/// Builds a document that nests `value` under a path such as `a.b.c`.
 fn document(path: &str, value: &str) -> String {
     path.rsplit('.').fold(value.to_string(), |inner, key| format!("{{\"{key}\": {inner}}}"))
 }
@@ -129,7 +128,7 @@ fn every_flag_is_set_by_one_dash_or_two_by_its_variable_and_by_its_key() {
                 let line = [format!("--{}", row.name), text.clone()];
                 check(&parse(&line).expect("readable").flags, "the next word");
             }
-            // The one variable that etcd drops.
+            // etcd ignores `ETCD_VERSION`.
             if row.name != "version" {
                 let mut flags = Flags::default();
                 let outcome = environment::apply(&mut flags, &[(row.variable(), text.clone())]);

@@ -1,4 +1,4 @@
-//! The types of flags: how each reads its text, and what it holds.
+//! Flag types, their values and their parsing.
 
 use super::gates::Gates;
 use notation::{
@@ -10,29 +10,29 @@ use notation::{
 pub enum Kind {
     Bool,
     Int,
-    /// As `Int`; a configuration file's errors name the difference.
+    /// Like `Int`, except for the type name in configuration file errors.
     Int64,
     Uint,
-    /// As `Uint`; a configuration file's errors name the difference.
+    /// Like `Uint`, except for the type name in configuration file errors.
     Uint64,
-    /// 32 bits; its errors are the number parser's own.
+    /// Errors carry the full `strconv.ParseUint` text.
     Uint32,
     Duration,
     Text,
-    /// Comma list of URLs, each kept once, sorted. An empty text leaves the value as it is.
+    /// Comma-separated URLs, sorted and deduplicated. An empty string keeps the current value.
     Urls,
-    /// Comma list of URLs, or one of the words in it: a set, sorted.
+    /// Comma-separated URLs or the given keyword, sorted and deduplicated.
     UrlsOr(&'static str),
-    /// Comma list: a set, sorted.
+    /// Comma-separated strings, sorted and deduplicated.
     TextSet,
-    /// Comma list, as written.
+    /// Comma-separated strings, in the given order.
     TextList,
-    /// One of some words.
+    /// One of the listed strings.
     Choice(&'static [&'static str]),
-    /// Comma list of some words; repeated flags add up.
+    /// Comma-separated choices. Repeated flags accumulate.
     ChoiceList(&'static [&'static str]),
     Gates,
-    /// Taken and dropped: flags of etcd 0.4 and 2.
+    /// Flags of etcd 0.4 and 2, which are accepted and ignored.
     Ignored,
 }
 
@@ -105,7 +105,7 @@ impl Kind {
 }
 
 fn set_urls(urls: &mut Vec<Url>, text: &str) -> Result<(), String> {
-    // etcd drops a text that is a member of the list already; `a,b` and then `a` stays `a,b`.
+    // etcd ignores a value that is already in the list: `a,b` followed by `a` stays `a,b`.
     if text.is_empty() || urls.iter().any(|url| url.as_str() == text) {
         return Ok(());
     }

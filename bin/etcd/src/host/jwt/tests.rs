@@ -1,5 +1,5 @@
-//! Tokens of golang-jwt v5.3.1 (`golden/jwt`: a public key and what its private one has signed, with the claims
-//! `exp: 4102444800, revision: 7, username: alice`), and our own.
+//! Tests with our own tokens and those of golang-jwt v5.3.1. Each file in `golden/jwt` holds a public key and a token
+//! with the claims `exp: 4102444800, revision: 7, username: alice`.
 
 use super::*;
 use aws_lc_rs::{encoding::AsDer, rsa::KeySize};

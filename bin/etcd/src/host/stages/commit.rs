@@ -1,7 +1,6 @@
-//! The thread `commit`: batches become transactions, received databases take the file's place, and between the two the file is
-//! rewritten without its free pages if somebody wants that.
+//! The thread `commit`: commits batches, installs received databases, and defragments between those jobs.
 //!
-//! It never lets a batch wait for more than a piece of that rewriting.
+//! A batch waits for at most one chunk of a defragmentation.
 
 use super::{CommitTiming, Done, ResultSender};
 use crate::{failpoints::pass, host::fault};
@@ -20,10 +19,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Between two pieces of a rewriting, at most, and between two parts of space that is given back.
+/// The longest pause between two defragmentation chunks, and the pause between steps that shrink the replaced file.
 const PAUSE_MAX: Duration = Duration::from_millis(100);
 
-/// The committer and what it takes to exchange its file for a received one.
+/// The committer, and the settings needed to reopen it on a received database.
 #[derive(Debug)]
 pub struct Backend {
     pub committer: Committer,
@@ -35,7 +34,7 @@ pub struct Backend {
 #[derive(Debug)]
 pub(super) enum Work {
     Batch(Batch),
-    /// `asked`: by a client; else only if there is plenty of room.
+    /// Unless a client has `requested` it, defragmentation runs only if the disk has ample free space.
     Defragment {
         requested: bool,
     },
@@ -44,9 +43,8 @@ pub(super) enum Work {
 }
 
 pub(super) fn run(mut backend: Backend, queue: &Receiver<Work>, to_main: &ResultSender) {
-    // When the rewriting began.
     let mut defragmenting_since: Option<Instant> = None;
-    // When its next piece is due, or a part of the space of the file before.
+    // When the next chunk is due, or the next step of shrinking the replaced file.
     let mut due: Option<Instant> = None;
     loop {
         let work = match due {
@@ -110,7 +108,8 @@ fn install(backend: Backend, job: InstallJob, to_main: &ResultSender) -> Backend
     Backend { committer, disk, layout, options }
 }
 
-/// The next piece, and when the one after it is due: half of the time is for others.
+/// Copies one chunk and returns when the next is due, or `None` at the end. The pause is as long as the chunk took, up
+/// to [`PAUSE_MAX`], which leaves time for other work.
 fn defragment_chunk(committer: &mut Committer, started: Instant, to_main: &ResultSender) -> Option<Instant> {
     let chunk_start = Instant::now();
     let end = committer.go_on().unwrap_or_else(|error| fault::die(&error));

@@ -51,7 +51,7 @@ impl Shell {
             }
         }
         let (out, leads) = (server.pending_outputs(), server.member().consensus().is_leader());
-        // Go etcd passes the points of sending for every output of raft, even without peers.
+        // Go etcd evaluates the send failpoints for every raft output, even without peers.
         let has_output = !out.messages.is_empty() || !out.log.is_empty();
         let is_snapshot = |job: &LogJob| matches!(job, LogJob::Persist(job) if job.snapshot.is_some());
         let points = [

@@ -1,6 +1,6 @@
-//! Founders that no flag names: registered with another etcd cluster, or in the records of a domain.
+//! Discovers the initial cluster through another etcd cluster or DNS SRV records.
 //!
-//! It blocks, as long as it takes, and only for a member without a log.
+//! Discovery runs only for a member without a WAL, and may block indefinitely.
 
 mod records;
 mod service;
@@ -11,10 +11,8 @@ use crate::{
 };
 use initial_cluster::InitialMembers;
 
-/// Puts into the configuration what can be known before the start: all founders, or this one alone.
-///
-/// # Errors
-/// In etcd's words: the records do not name this member.
+/// Sets the initial cluster: all members from the SRV records, or only this member if it will register with a discovery
+/// service. Fails if the records do not include this member.
 pub fn prepare(config: &mut Config) -> Result<(), String> {
     let initialized = startup::is_initialized(&config.member);
     match &config.cluster.discovery {
@@ -41,10 +39,8 @@ pub fn prepare(config: &mut Config) -> Result<(), String> {
     Ok(())
 }
 
-/// All founders, once this one has registered, if that is how they are found.
-///
-/// # Errors
-/// In etcd's words: the cluster is full, or the service has no such token.
+/// Registers with the discovery service, if one is configured, and returns all initial members. Fails if the cluster is
+/// full or the token is unknown.
 pub(super) fn register(config: &Config, id: u64) -> Result<Option<InitialMembers>, String> {
     let Discovery::Service(service) = &config.cluster.discovery else { return Ok(None) };
     log::info!("Bootstrapping cluster using v3 discovery.");
@@ -61,7 +57,7 @@ pub(super) fn register(config: &Config, id: u64) -> Result<Option<InitialMembers
     Ok(Some(members))
 }
 
-/// This member as `--initial-cluster` would name it.
+/// Formats this member's part of `--initial-cluster`.
 fn own(config: &Config) -> String {
     let name = &config.member.name;
     let pairs: Vec<String> = config.advertise.peer_urls.iter().map(|url| format!("{name}={url}")).collect();

@@ -1,4 +1,4 @@
-//! Founders by the SRV records of a domain: `_etcd-server-ssl._tcp` and `_etcd-server._tcp`. It never registers anybody.
+//! Discovers the initial cluster from the SRV records `_etcd-server-ssl._tcp` and `_etcd-server._tcp`.
 
 use crate::config::Config;
 use client::srv;
@@ -8,10 +8,7 @@ use std::{
     net::{SocketAddr, ToSocketAddrs},
 };
 
-/// `name=URL,…`: this member under its name, the others numbered.
-///
-/// # Errors
-/// In etcd's words: no record, or none is this member's.
+/// Returns `name=URL,…`, with numbers as the names of the other members. Fails if no record matches this member.
 pub(super) fn initial_members(config: &Config, domain: &str, suffix: &str) -> Result<String, String> {
     let suffix = if suffix.is_empty() { String::new() } else { format!("-{suffix}") };
     let (name, urls) = (&config.member.name, &config.advertise.peer_urls);
@@ -51,7 +48,7 @@ fn resolve(address: &str) -> Result<SocketAddr, String> {
     chosen.ok_or_else(|| format!("lookup {address}: no such host"))
 }
 
-/// One service's part of the founders.
+/// Converts the targets of one SRV service to `name=URL` entries.
 fn entries(
     targets: &[srv::Target],
     scheme: &str,
@@ -117,7 +114,7 @@ mod tests {
             entries("http", "http://10.0.0.2:1").expect("found"),
             ["0=http://a.x:1", "me=http://b.x:1", "1=http://c.x:2"]
         );
-        // The last entry's other scheme is no error while there are others.
+        // A scheme mismatch skips the entry, and is no error while other entries remain.
         assert_eq!(entries("https", "http://10.0.0.2:1").expect("found").len(), 2);
         assert_eq!(entries("http", "http://nobody:1"), Err("lookup nobody: no such host".into()));
     }

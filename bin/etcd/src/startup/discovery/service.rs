@@ -1,6 +1,6 @@
-//! The v3 discovery protocol: under a token another etcd cluster holds how many founders there are to be, and who has come.
+//! The v3 discovery protocol: another etcd cluster stores the expected size and the registered members under a token.
 //!
-//! It never gives up for want of a connection, and never takes more than the first so many.
+//! Failed requests are retried indefinitely. The first members to register, up to that size, form the cluster.
 
 use crate::config::Service;
 use client::{Call, Client, Error, Login, Tls, method, prefix_range_end, watch::Watcher};
@@ -12,13 +12,11 @@ use proto::{
 use std::{collections::BTreeMap, time::Duration};
 
 const PREFIX: &str = "/_etcd/registry";
-/// Pauses after failures double up to 2 to this power, in seconds.
+/// The retry backoff doubles up to 2 to this power, in seconds.
 const PAUSE_EXPONENT_MAX: u32 = 8;
 
-/// Registers a founder (`name=URL,…`) and waits for the others; all of them, in the same form.
-///
-/// # Errors
-/// In etcd's words.
+/// Registers this member (`name=URL,…`), waits for the others, and returns all of them in the same format. Error texts
+/// match etcd's.
 pub(super) fn join(service: &Service, id: u64, member_entry: &str) -> Result<String, String> {
     let config = config(service)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
@@ -66,11 +64,11 @@ fn config(service: &Service) -> Result<client::Config, String> {
 struct Registry<'a> {
     client: Client,
     service: &'a Service,
-    /// Key of the founder that registers.
+    /// This member's registration key.
     own: String,
 }
 
-/// Who has registered: by create revision, which is unique, the key and its value.
+/// The key and value of each registration, by its unique create revision.
 type Registrations = BTreeMap<i64, (String, String)>;
 
 impl Registry<'_> {
@@ -91,7 +89,7 @@ impl Registry<'_> {
         format!("{PREFIX}/{}/{last}", self.service.token)
     }
 
-    /// How many founders there are to be, who has come, and as of which revision.
+    /// Returns the expected cluster size, the registrations and the revision at which they were read.
     async fn read_registry(&self) -> Result<(usize, Registrations, i64), String> {
         let key = self.key("_config/size");
         let found = self.retry("cluster status check", || self.range(&key, Vec::new())).await;
@@ -135,7 +133,7 @@ impl Registry<'_> {
         Ok(())
     }
 
-    /// Tries until it succeeds, with longer and longer pauses.
+    /// Retries with exponential backoff until `act` succeeds.
     async fn retry<T>(&self, what: &str, act: impl AsyncFn() -> Result<T, Error>) -> T {
         let mut failures = 0;
         loop {
@@ -154,7 +152,7 @@ impl Registry<'_> {
         }
     }
 
-    /// Waits for the founders still missing.
+    /// Watches until `size` members have registered.
     async fn wait(&self, size: usize, initial_members: &mut Registrations, revision: i64) {
         let prefix = self.key("members");
         log::info!(
@@ -179,7 +177,7 @@ impl Registry<'_> {
                 }
             }
             if initial_members.len() < size {
-                // The watch was lost; it begins again at the same revision, and who is known is passed over.
+                // The watch was lost. It restarts at the same revision, and known members are skipped.
                 tokio::time::sleep(Duration::from_secs(1)).await;
             }
         }

@@ -1,4 +1,4 @@
-//! Which requests on the client port are the JSON gateway's. It never looks into one beyond its path.
+//! Decides which requests on the client port go to the JSON gateway.
 
 use super::wrapper;
 use crate::config::Http;
@@ -10,17 +10,16 @@ use notation::path;
 
 #[derive(Debug)]
 pub enum GatewayRoute {
-    /// Not for the gateway.
     NotGateway,
     Respond(HttpResponse),
-    /// For the gateway; these headers belong on the response.
+    /// Forward to the gateway, and add these headers to the response.
     Forward(wrapper::Headers),
 }
 
 const REFUSED_NAME: &str =
     "CommonName of client sending a request against gateway will be ignored and not used as expected";
 
-/// Names by their older path are brought to the one that is in use. `names_count`: authentication is on.
+/// Routes a request. Also percent-decodes its path and rewrites `/v3beta/` to `/v3/`.
 pub fn for_gateway(
     origin: &Origin,
     request: &mut HttpRequest,

@@ -34,7 +34,7 @@ const LIVEZ: &[Check] = &[Check::SerializableRead];
 const READYZ: &[Check] =
     &[Check::DataCorruption, Check::SerializableRead, Check::LinearizableRead, Check::NonLearner];
 
-/// A health check that waits for reads. A read is a range over one key, for its existence alone, with every right.
+/// A health check that needs a read. The read tests one key for existence, with full permissions.
 #[derive(Debug)]
 pub struct HealthCheck {
     kind: Kind,
@@ -49,14 +49,14 @@ enum Kind {
     Checks {
         /// `livez` or `readyz`.
         family: &'static str,
-        /// As the log shows it.
+        /// The request path, for the log.
         path: String,
         checks: Vec<Check>,
         verbose: bool,
     },
 }
 
-/// What the reads gave: nothing, or the error's text. A read the plan does not need may be anything.
+/// The results of the health reads. A result that the check does not need is ignored.
 #[derive(Clone, Debug)]
 pub struct ReadResults {
     pub serializable: Result<(), String>,
@@ -64,7 +64,7 @@ pub struct ReadResults {
 }
 
 impl HealthCheck {
-    /// Whether the read must go through consensus; else one on local state is enough.
+    /// True if the check needs a linearizable read; otherwise a serializable one is enough.
     pub fn needs_linearizable(&self) -> bool {
         match &self.kind {
             Kind::Health { serializable } => !serializable,
@@ -77,7 +77,7 @@ impl HealthCheck {
         self
     }
 
-    /// The response, with `facts` as they are now.
+    /// Builds the response from the read results and the member's current status.
     pub fn answer(self, outcomes: &ReadResults, facts: &MemberStatus<'_>, metrics: &Metrics) -> HttpResponse {
         let response = match self.kind {
             Kind::Health { serializable } => {
@@ -211,7 +211,7 @@ struct Health<'a> {
     reason: &'a str,
 }
 
-/// Healthy without a reason.
+/// The member is healthy if `reason` is `None`.
 fn health_response(reason: Option<String>, metrics: &Metrics) -> HttpResponse {
     let Some(reason) = reason else {
         metrics.health_success.increment();

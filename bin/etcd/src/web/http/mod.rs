@@ -1,9 +1,8 @@
-//! The HTTP/1.1 edge: versions, health, metrics, variables, and the wrapper around the client port. Requests and a
-//! few facts in, responses out.
+//! Routes the plain HTTP endpoints: version, health, metrics and debug pages. Start reading at [`handle`].
 //!
-//! It never reads the state or waits: a health check that needs a read becomes a [`Plan`], and the caller comes back
-//! with what the read gave. Bodies, statuses and headers are etcd 3.7.4's, headers by name. Invariants: a request
-//! gets exactly one response; what the wrapper adds is on every response of the client port. Start at [`handle`].
+//! Routing never blocks or reads keys. A request that needs a read returns a [`HealthCheck`], which the caller
+//! completes. Each request gets exactly one response, and on the client port it carries the CORS headers. Bodies,
+//! statuses and headers match etcd 3.7.4, with headers sorted by name.
 
 mod gateway;
 mod health;
@@ -27,7 +26,7 @@ use call::{
 };
 use proto::etcdserverpb::AlarmMember;
 
-/// Which port a request came in by.
+/// The port on which a request arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Port {
     Client,
@@ -35,7 +34,7 @@ pub enum Port {
     Metrics,
 }
 
-/// What a response may tell of the server. Borrowed from whoever owns it, for one request.
+/// The state of the member that responses report, borrowed for one request.
 #[derive(Clone, Debug)]
 pub struct MemberStatus<'a> {
     pub versions: Versions,
@@ -47,17 +46,17 @@ pub struct MemberStatus<'a> {
     pub arguments: &'a [String],
 }
 
-/// What becomes of a request at once.
+/// The result of routing a request.
 #[derive(Debug)]
 pub enum Handled {
     Response(HttpResponse),
-    /// A response depends on reads: make them, then call [`Plan::answer`].
+    /// The caller must perform the reads, then call [`HealthCheck::answer`].
     HealthCheck(HealthCheck),
-    /// Somebody else answers, and adds the headers.
+    /// A worker thread must respond, adding these headers.
     Deferred(Deferred, Headers),
 }
 
-/// What is answered by a thread that has the time.
+/// A request that is too slow for the main loop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Deferred {
     Profile(ProfileKind),
@@ -69,7 +68,7 @@ pub enum Deferred {
     Events,
 }
 
-/// Answers a request, or says what must be read first. Logs what etcd logs and counts health checks.
+/// Routes a request. Also logs as etcd does, and counts health checks.
 pub fn handle(
     port: Port,
     origin: &Origin,
@@ -129,7 +128,7 @@ fn later(what: Deferred) -> Handled {
     Handled::Deferred(what, Headers::new())
 }
 
-/// Only `GET` itself; `HEAD` is refused, too.
+/// Rejects every method but `GET`, including `HEAD`.
 fn get(request: &HttpRequest, respond: impl FnOnce() -> HttpResponse) -> HttpResponse {
     if request.method == "GET" { respond() } else { method_not_allowed("GET") }
 }

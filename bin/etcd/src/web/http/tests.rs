@@ -1,11 +1,11 @@
-//! Responses against those of etcd 3.7.4 (`curl -i`, less `Date`, length and transfer headers).
+//! Compares responses with those of etcd 3.7.4 (`curl -i`, without the date, length and transfer headers).
 
 use super::*;
 use crate::config::flags::gates::Gates;
 use bytes::Bytes;
 use proto::etcdserverpb::AlarmType;
 
-/// What a test may vary.
+/// The inputs that a test can vary.
 struct World {
     rules: config::Http,
     alarms: Vec<AlarmMember>,
@@ -62,7 +62,7 @@ impl World {
         self
     }
 
-    /// Status, headers one a line, an empty line, body.
+    /// Returns the response as text: status, headers, an empty line and the body.
     fn ask(&self, port: Port, request: &HttpRequest) -> String {
         let response =
             match handle(port, &Origin::default(), request, &self.facts(), &self.rules, &self.metrics) {
@@ -76,7 +76,7 @@ impl World {
         format!("{}\n{headers}\n{}", response.status, String::from_utf8_lossy(&response.body))
     }
 
-    /// As `ask`, on the metrics port, which adds no headers, and without the usual ones of text.
+    /// Sends a `GET` to the metrics port, which adds no CORS headers, and strips the usual plain-text headers.
     fn get(&self, target: &str) -> String {
         let text = "Content-Type: text/plain; charset=utf-8\n";
         let answer = self.ask(Port::Metrics, &request("GET", target, &[]));
@@ -304,7 +304,8 @@ fn the_gateway_gets_what_is_below_its_path() {
         assert_eq!(ask(&plain, &rules, true, method, path), passed, "{method} {path}");
     }
     assert_eq!(ask(&plain, &strict, false, "POST", "/v3/kv/put"), "421");
-    // Who comes by TLS may use any name; one with a name in his certificate must not think that it counts.
+    // Over TLS any host name is allowed. With authentication on, the gateway rejects a certificate that has a common
+    // name, because it would ignore that name.
     let secure = Origin { secure: true, common_name: Some("ann".into()), ..Origin::default() };
     assert_eq!(ask(&secure, &strict, false, "POST", "/v3/kv/put"), "/v3/kv/put with 3 headers");
     assert_eq!(ask(&secure, &strict, true, "POST", "/v3/kv/put"), "400");

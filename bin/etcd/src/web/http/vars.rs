@@ -19,13 +19,13 @@ pub struct RaftStatus {
     /// `StateLeader`, `StateFollower`, `StateCandidate` or `StatePreCandidate`.
     pub state: &'static str,
     pub applied: u64,
-    /// On the leader only.
+    /// Empty unless this member is the leader.
     pub progress: Vec<Progress>,
-    /// 0 if no transfer runs.
+    /// 0 if no leadership transfer is in progress.
     pub lead_transferee: u64,
 }
 
-/// How far a member's log is known to be.
+/// A member's replication progress, as the leader knows it.
 #[derive(Clone, Debug)]
 pub struct Progress {
     pub id: u64,

@@ -1,4 +1,4 @@
-//! What surrounds the client port: the check of the host name, and the headers that let browsers share resources.
+//! The host whitelist and the CORS headers of the client port.
 
 use crate::config::Http;
 use call::{HttpRequest, HttpResponse, Origin, http::text_error};
@@ -8,13 +8,13 @@ pub type Headers = Vec<(&'static str, String)>;
 #[derive(Debug)]
 pub enum Verdict {
     Refused(HttpResponse),
-    /// Answered with these headers alone.
+    /// An `OPTIONS` request, whose response has only these headers.
     Options(Headers),
-    /// To be routed; these headers belong on the response.
+    /// Route the request, and add these headers to the response.
     Passed(Headers),
 }
 
-/// Applies the rules. Who has a secure connection has asked for a name that the certificate has.
+/// Applies the rules. TLS connections skip the whitelist, because the client checks the name against the certificate.
 pub fn check(origin: &Origin, request: &HttpRequest, rules: &Http) -> Verdict {
     let host = host_of(request);
     if !origin.secure && !is_host_allowed(rules, &host) {
@@ -39,7 +39,7 @@ fn refusal(host: &str) -> String {
     )
 }
 
-/// The host that was asked for, without its port; as it is if it does not split.
+/// The `Host` header without its port, if it has one.
 fn host_of(request: &HttpRequest) -> String {
     let host = header(request, "host").unwrap_or_default();
     match notation::split_host_port(&host) {

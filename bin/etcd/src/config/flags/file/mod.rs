@@ -1,9 +1,8 @@
-//! The configuration file: the flags' values under the keys of the table's `yaml` column, in YAML or JSON. Opens no file,
-//! and judges a value by its type alone.
+//! Parses the YAML or JSON configuration file, whose keys are in the flag table's `yaml` column. Only types are checked
+//! here.
 //!
-//! Keys are found whatever their case, unknown ones are passed over. Types and their error texts are those of the Go
-//! structs that etcd reads the file into: a duration is a number of nanoseconds, most lists are lists, but lists of URLs
-//! are one text.
+//! Keys are case-insensitive, and unknown keys are ignored. Types and error texts follow etcd's Go structs: a duration
+//! is a number of nanoseconds, and a list of URLs is one comma-separated string.
 
 mod wrapped;
 mod yaml;
@@ -20,7 +19,7 @@ use serde_json::{Map, Number, Value as Json};
 /// A longer file is refused.
 pub const BYTES_MAX: usize = 1 << 20;
 
-/// Keys that hold other keys, and the Go types behind them.
+/// The nested sections and their Go types.
 const SECTIONS: [(&str, &str); 7] = [
     ("client-transport-security", "embed.securityConfig"),
     ("peer-transport-security", "embed.securityConfig"),
@@ -32,7 +31,7 @@ const SECTIONS: [(&str, &str); 7] = [
 ];
 const ROOT_TYPE: &str = "embed.configYAML";
 
-/// Keys whose text etcd reads only after all others, in this order. An empty one leaves the default.
+/// etcd parses these values after all others, in this order. An empty string keeps the default.
 const READ_LAST: [&str; 9] = [
     "feature-gates",
     "listen-peer-urls",
@@ -63,7 +62,7 @@ pub fn decode(bytes: &[u8]) -> Result<String, String> {
     text.map_err(|reason| format!("error converting YAML to JSON: yaml: {reason}"))
 }
 
-/// The flags of a file with this text, the others with their defaults.
+/// Parses a file's text. Flags that it does not set keep their defaults.
 pub fn parse(text: &str) -> Result<Flags, Invalid> {
     let refuse = |text: String| Invalid::Flag(text);
     let json =
@@ -91,7 +90,7 @@ pub fn parse(text: &str) -> Result<Flags, Invalid> {
     Ok(flags)
 }
 
-/// What stands for a default here though it does not on the command line.
+/// Applies the rules for defaults that are specific to the configuration file.
 fn complete(flags: &mut Flags) {
     let discovery = !flags.text("discovery-srv").is_empty() || !flags.texts("discovery-endpoints").is_empty();
     if discovery && flags.text("initial-cluster") == table::find("initial-cluster").default {
@@ -112,9 +111,9 @@ fn read_last(flags: &mut Flags, key: &'static str, text: &str) -> Result<(), Inv
     let row = table::find(key);
     let mut value = row.kind.empty();
     match row.kind {
-        // Not made unique, unlike a flag's.
+        // Unlike on the command line, duplicates are kept.
         Kind::Urls => {
-            // etcd calls the one by the other's name.
+            // etcd's error names the wrong key here.
             let shown = if key == "advertise-client-urls" { "advertise-peer-urls" } else { key };
             let urls = parse_urls(text);
             value = Value::Urls(urls.map_err(|error| Invalid::FileUrls(format!("{shown}: {error}")))?);
@@ -131,13 +130,13 @@ fn read_last(flags: &mut Flags, key: &'static str, text: &str) -> Result<(), Inv
 
 struct Reader {
     flags: Flags,
-    /// Texts of [`READ_LAST`].
+    /// The values of the [`READ_LAST`] keys.
     last: Map<String, Json>,
 }
 
 impl Reader {
-    /// The keys of one section in their order, so that the first mistake is etcd's first; `section` ends in a dot unless it
-    /// is the root.
+    /// Reads a section's keys in order, so that the first error matches etcd's. `section` ends with a dot, except for
+    /// the root.
     fn keys(&mut self, keys: &Map<String, Json>, section: &str) -> Result<(), String> {
         for (key, json) in keys {
             let path = format!("{section}{}", key.to_ascii_lowercase());
@@ -172,8 +171,8 @@ impl Reader {
     }
 }
 
-/// What JSON means for a flag of this kind; null leaves its value, or empties a list. The error: what was found, and the Go
-/// type that was wanted.
+/// Converts JSON to a flag value. Null keeps the current value, or empties a list. The error holds the type found and
+/// the Go type expected.
 fn typed(kind: Kind, json: &Json) -> Result<Option<Value>, (String, &'static str)> {
     let go_type = match kind {
         Kind::Bool => "bool",
@@ -219,7 +218,7 @@ fn typed(kind: Kind, json: &Json) -> Result<Option<Value>, (String, &'static str
     }))
 }
 
-/// Go's words for a value of the wrong type. They name the struct that holds the key and the way to it.
+/// Go's error text for a type mismatch, which names the enclosing struct and the key's path.
 fn mismatch(path: &str, found: &str, wanted: &str) -> String {
     let section =
         path.rsplit_once('.').and_then(|(section, _)| SECTIONS.iter().find(|(key, _)| *key == section));

@@ -1,4 +1,4 @@
-//! What a file may say and what becomes of it. Every error text is that of etcd 3.7.4 for the same file.
+//! Tests of configuration file parsing. The expected error texts come from etcd 3.7.4 with the same input.
 
 use super::*;
 
@@ -80,7 +80,7 @@ fn type_errors_match_go() {
     }
 }
 
-/// Also the order in which etcd finds them.
+/// Also checks the order in which errors are detected.
 #[test]
 fn texts_that_etcd_reads_last_fail_in_their_own_ways() {
     let scheme = "URL scheme must be http, https, unix, or unixs: x";

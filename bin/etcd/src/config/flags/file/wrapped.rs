@@ -1,7 +1,7 @@
 //! Indents the lines that continue a quoted value, a `[list]` or a `{map}`.
 //!
-//! Go's YAML reader ignores the indentation of such lines, tabs included; ours follows YAML 1.2, which demands one. Leading
-//! spaces mean nothing there, so adding some changes no value, and no line number in an error.
+//! Go's YAML reader ignores the indentation of such lines, tabs included; ours follows YAML 1.2, which demands one.
+//! Leading spaces mean nothing there, so adding some changes no value, and no line number in an error.
 
 /// Spaces added to a line at most. No key of a configuration is nested that deep.
 const INDENT_MAX: usize = 64;
@@ -40,7 +40,7 @@ impl Scanner {
         let mut letters = line.char_indices().peekable();
         while let Some((at, letter)) = letters.next() {
             if let Some(quote) = self.quote {
-                // Two single quotes for one end the value and begin it again.
+                // An escaped quote (`''`) is scanned as closing and reopening the value.
                 self.quote.take_if(|_| letter == quote);
                 letters.next_if(|_| (quote, letter) == ('"', '\\'));
                 continue;

@@ -1,19 +1,20 @@
-//! A YAML document as the JSON that etcd makes of it: plain words have the types of YAML 1.1 (`yes` is true, `010` is 8),
-//! keys are texts, of equal keys the last one counts. Never looks at what a key means.
+//! Converts YAML to JSON as etcd does: plain scalars have YAML 1.1 types (`yes` is true, `010` is 8), keys are strings,
+//! and the last of duplicate keys wins.
 //!
-//! Nesting and size are bounded, size with all that aliases stand for.
+//! Depth and size are bounded. The size includes expanded aliases.
 
 use notation::parse_int;
 use saphyr_parser::{Event, Parser, ScalarStyle, ScanError, StrInput, Tag};
 use serde_json::{Map, Value};
 use std::collections::HashMap;
 
-/// Collections inside one another.
+/// Limit on the nesting of collections.
 const DEPTH_MAX: usize = 100;
-/// Values and bytes of text of a whole document. One without aliases has at most one and a half for each of its bytes.
+/// Limit on a document's weight: its number of values plus its bytes of text. Without aliases, the weight is at most
+/// 1.5 per input byte.
 const WEIGHT_MAX: usize = 2 * super::BYTES_MAX;
 
-/// The first document of `text`; nothing is null. The errors are etcd's, the parser's own words behind the line.
+/// Converts the first document; empty input is null. Errors have etcd's format, with our parser's reason.
 pub fn to_json(text: &str) -> Result<Value, String> {
     read(text).or_else(|_| read(&super::wrapped::indented(text)))
 }
@@ -35,7 +36,7 @@ fn read(text: &str) -> Result<Value, String> {
 
 struct Reader<'a> {
     events: Parser<'a, StrInput<'a>>,
-    /// Values that aliases may name, and what each weighs.
+    /// The anchored values and their weights.
     anchors: HashMap<usize, (Value, usize)>,
     weight: usize,
 }
@@ -117,7 +118,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Adds the pairs of a mapping, or of several, of which the first counts most.
+/// Merges a mapping or a list of mappings (`<<`). Earlier mappings take precedence.
 fn merge(pairs: &mut Map<String, Value>, value: Value) -> Result<(), String> {
     let sources = match value {
         Value::Array(sources) => sources,
@@ -141,7 +142,7 @@ fn key_text(key: Value) -> Result<String, String> {
     }
 }
 
-/// Only a plain word without a tag, or with one of YAML's own, is anything but text.
+/// A scalar is a string unless it is plain and untagged, or has a core schema tag other than `str`.
 fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Result<Value, String> {
     let is_text = match tag {
         Some(tag) => !tag.is_yaml_core_schema() || tag.suffix == "str",
@@ -167,7 +168,7 @@ fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Result<Value, St
     })
 }
 
-/// Integers in every base of Go's, with underscores anywhere; floats, of which whole ones are integers too.
+/// Parses a float, or an integer in any of Go's bases. Underscores are ignored, and whole floats become integers.
 fn number(text: &str) -> Option<Value> {
     if !text.starts_with(|first: char| first.is_ascii_digit() || "+-.".contains(first)) {
         return None;
@@ -185,7 +186,7 @@ fn number(text: &str) -> Option<Value> {
     Some(if whole { Value::from(value as i64) } else { Value::from(value) })
 }
 
-/// `yaml: line 2: REASON`; the first line is not named, nor what was being read.
+/// Formats `yaml: line 2: REASON`, omitting the parser's context, and the line number for line 1.
 fn syntax_error(error: &ScanError) -> String {
     let reason = match error.info().split_once(", ") {
         Some((context, reason)) if context.starts_with("while ") => reason,
@@ -201,7 +202,7 @@ fn syntax_error(error: &ScanError) -> String {
 mod tests {
     use super::*;
 
-    /// Every JSON is what etcd's own reader makes of the same text.
+    /// The expected JSON comes from etcd's YAML reader.
     #[test]
     fn documents_become_the_json_that_etcd_sees() {
         for (text, json) in [
@@ -262,7 +263,7 @@ mod tests {
             bomb += &format!("a{level}: &a{level} [{}]\n", vec![format!("*a{before}"); 8].join(","));
         }
         assert_eq!(to_json(&bomb), Err("yaml: document contains excessive aliasing".to_string()));
-        // The densest documents that are as long as a file may be.
+        // The densest documents of the maximum file size.
         for part in ["[],", "a,", "- \n"] {
             let text = part.repeat(super::super::BYTES_MAX / part.len());
             let text = if part.starts_with('-') { text } else { format!("[{text}]") };

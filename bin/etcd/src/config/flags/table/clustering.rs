@@ -1,4 +1,4 @@
-//! Clustering.
+//! The flags of the help section "Clustering".
 
 use super::{Group::Clustering, Kind, Row, row};
 

@@ -1,4 +1,4 @@
-//! Member.
+//! The flags of the help section "Member".
 
 use super::{Group::Member, Kind, Row, row};
 

@@ -1,6 +1,5 @@
-//! One row per flag of etcd 3.7.4, per flag of our own (`quorate-…`), and per setting that only the configuration file has.
-//! Help, defaults, names of variables and of keys, and refusals come from here; nowhere else is a flag's name, type or default
-//! written down.
+//! The flag table: one row for each flag of etcd 3.7.4, each `quorate-…` flag and each file-only setting. It is the
+//! single source of types, defaults, help texts, variable names and file keys.
 
 mod clustering;
 mod file_only;
@@ -25,9 +24,9 @@ pub enum Group {
     Unsafe,
     /// Flags that etcd does not have.
     Quorate,
-    /// Not listed.
+    /// Flags that the help omits.
     Hidden,
-    /// No flags: keys of the configuration file alone.
+    /// Settings that exist only in the configuration file.
     FileOnly,
 }
 
@@ -66,10 +65,9 @@ impl Group {
 pub struct Row {
     pub name: &'static str,
     pub kind: Kind,
-    /// As text; empty for the type's empty value.
+    /// The default as text; empty for the type's zero value.
     pub default: &'static str,
     pub group: Group,
-    /// One sentence.
     pub help: &'static str,
     /// Unit of the value; empty if it has none.
     pub unit: &'static str,
@@ -123,12 +121,12 @@ pub fn rows() -> impl Iterator<Item = &'static Row> {
     groups.into_iter().flatten()
 }
 
-/// The rows that the command line and the environment know.
+/// The rows that can be set on the command line and in the environment.
 pub fn flags() -> impl Iterator<Item = &'static Row> {
     rows().filter(|row| row.group != Group::FileOnly)
 }
 
-/// The row of a name. Panics if there is none: names are literals.
+/// Looks up a row. Panics for an unknown name; callers pass literals.
 pub fn find(name: &str) -> &'static Row {
     rows().find(|row| row.name == name).unwrap_or_else(|| panic!("{name} is not in the table"))
 }

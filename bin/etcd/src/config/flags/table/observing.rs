@@ -1,4 +1,4 @@
-//! Profiling and Monitoring, Logging, Distributed tracing.
+//! The flags for profiling, monitoring, logging and distributed tracing.
 
 use super::{
     Group::{Logging, Monitoring, Tracing},

@@ -1,4 +1,4 @@
-//! Features, Unsafe feature, Quorate, and what the help does not list.
+//! The flags of the help sections "Features", "Unsafe feature" and "Quorate", and the hidden flags.
 
 use super::{
     Group::{Features, Hidden, Quorate, Unsafe},

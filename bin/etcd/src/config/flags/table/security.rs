@@ -1,4 +1,4 @@
-//! Security and Auth.
+//! The flags of the help sections "Security" and "Auth".
 
 use super::{
     Group::{Auth, Security},
