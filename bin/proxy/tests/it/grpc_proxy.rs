@@ -147,7 +147,7 @@ async fn a_watch_resumes_without_repeating_events() {
     watcher.create(request.clone()).await.unwrap();
     assert!(watcher.next().await.unwrap().1.created);
     assert_eq!(watcher.next().await.unwrap().1.events.len(), 1);
-    member.cut_connections_after(member.calls().len()).await;
+    member.close_connections_after(member.calls().len()).await;
     while member.calls().iter().filter(|path| *path == WATCH).count() < 2 {
         tokio::task::yield_now().await;
     }
