@@ -9,6 +9,7 @@
 mod cli;
 mod command;
 mod discovery;
+mod hints;
 mod logging;
 mod print;
 mod prompt;

@@ -13,7 +13,7 @@ use tls::{Pair, Settings};
 use crate::cli::Invocation;
 use crate::discovery;
 use crate::print::{Printer, Style};
-use crate::{logging, prompt};
+use crate::{hints, logging, prompt};
 use cobra::exit::{self, Failure};
 use cobra::flag::Flags;
 use cobra::format::Format;
@@ -62,6 +62,7 @@ impl Session {
             tls: load_tls(flags, "", flags.bool("insecure-skip-tls-verify"))?,
             ..Config::default()
         };
+        hints::remember(&config);
         let format = Format::of(flags)?;
         let style = Style { hex: flags.bool("hex"), value_only: false };
         let command_timeout = flags.duration("command-timeout").to_std();

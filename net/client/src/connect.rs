@@ -95,12 +95,21 @@ impl AsyncRead for PrefaceReporter {
         let read = ready!(Pin::new(&mut self.stream).poll_read(cx, buffer));
         if let Some(first_read) = self.first_read.take() {
             let _receiver_dropped = first_read.send(match &read {
-                Ok(()) if buffer.filled().len() > before => Ok(()),
-                Ok(()) => Err("EOF".to_owned()),
+                Ok(()) => check_preface(&buffer.filled()[before..]),
                 Err(error) => Err(tls_text(error).unwrap_or_else(|| notation::os_error(error))),
             });
         }
         Poll::Ready(read)
+    }
+}
+
+/// A server of HTTP/2 begins with a SETTINGS frame. Any other answer fails the attempt, so that the next one waits for its backoff.
+fn check_preface(first_bytes: &[u8]) -> Result<(), String> {
+    const SETTINGS: u8 = 4;
+    match first_bytes {
+        [] => Err("EOF".to_owned()),
+        [0] | [0, _] | [0, _, _] | [0, _, _, SETTINGS, ..] => Ok(()),
+        _ => Err("first frame received is not a setting frame".to_owned()),
     }
 }
 

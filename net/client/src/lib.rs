@@ -23,6 +23,7 @@ mod http_proxy;
 pub mod lease;
 pub mod method;
 pub mod metrics;
+pub mod probe;
 pub mod queue;
 mod raw;
 mod server_stream;

@@ -35,6 +35,7 @@ use proto::etcdserverpb as pb;
 use crate::cli::Invocation;
 use crate::cli::action::Action;
 use crate::cli::table::{GLOBAL, PROGRAM};
+use crate::hints;
 use crate::session::Session;
 use cobra::exit::{self, Failure, Outcome, write_line};
 use cobra::parse::Arg;
@@ -46,7 +47,22 @@ pub fn run(run: Invocation, argv: &[Arg]) -> Outcome {
         .enable_all()
         .build()
         .map_err(exit::with(exit::ERROR))?;
-    runtime.block_on(dispatch(run, argv))
+    // These commands print an error for each endpoint, and then fail without a cause.
+    let per_endpoint = matches!(
+        run.path.command().action,
+        Some(Action::EndpointHealth | Action::EndpointStatus | Action::EndpointHashKv | Action::Defrag)
+    );
+    let outcome = runtime.block_on(async {
+        match dispatch(run, argv).await {
+            Err(failure) if per_endpoint && failure.code == exit::ERROR || hints::may_explain(&failure) => {
+                Err(hints::report(failure).await)
+            }
+            outcome => outcome,
+        }
+    });
+    // A name lookup that hangs must not delay the exit.
+    runtime.shutdown_background();
+    outcome
 }
 
 async fn dispatch(mut run: Invocation, argv: &[Arg]) -> Outcome {

@@ -1,0 +1,88 @@
+//! Explains a timeout: after etcd's error line, each endpoint is probed and a line that begins with `Hint:` says what is wrong.
+//!
+//! A member without a leader cannot log anybody in, so its state is read from its metrics. The exit code does not change.
+
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use client::{Call, Client, Config, Login, metrics, probe};
+use cobra::complain;
+use cobra::exit::Failure;
+use tokio::task::JoinSet;
+
+/// The longest time by which the probes delay the exit.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+const SYMPTOMS: [&str; 4] = [
+    "context deadline exceeded",
+    "code = DeadlineExceeded",
+    "etcdserver: request timed out",
+    "etcdserver: no leader",
+];
+
+/// How the command connects. Reading the flags again would repeat warnings, DNS discovery and the password prompt.
+static CONFIG: OnceLock<Config> = OnceLock::new();
+
+pub fn remember(config: &Config) {
+    CONFIG.get_or_init(|| Config { login: Login::Anonymous, ..config.clone() });
+}
+
+pub fn may_explain(failure: &Failure) -> bool {
+    failure.message.as_ref().is_some_and(|message| SYMPTOMS.iter().any(|symptom| message.contains(symptom)))
+}
+
+/// Prints the failure and then the hints. Returns a failure that has only the exit code left.
+pub async fn report(failure: Failure) -> Failure {
+    let Some(config) = CONFIG.get() else { return failure };
+    let Ok(client) = Client::connect(config.clone()).await else { return failure };
+    if let Some(message) = &failure.message {
+        complain!("Error: {message}");
+    }
+    let probes: JoinSet<_> = config.endpoints.iter().map(|endpoint| hint(client.clone(), endpoint)).collect();
+    let mut hints: Vec<String> = probes.join_all().await.into_iter().flatten().collect();
+    hints.sort();
+    hints.iter().for_each(|hint| complain!("Hint: {hint}"));
+    Failure::silent(failure.code)
+}
+
+async fn hint(client: Client, endpoint: &str) -> Option<String> {
+    let diagnosis = async {
+        match metrics::fetch(&client, endpoint, Call::default()).await {
+            Ok(page) => no_leader(&page).map(|text| format!("{text}; see docs/recovery.md")),
+            Err(_) => probe::lacks_tls(&client, endpoint).await.then(|| {
+                "this port speaks TLS; use https:// with --cacert, and --cert and --key if the member requires them; \
+                 see docs/errors.md".to_owned()
+            }),
+        }
+    };
+    let silent = "no answer; the host is unreachable or stalled, or the member has started and still waits for a quorum, \
+                  which its log would say; see docs/errors.md";
+    let text =
+        tokio::time::timeout(PROBE_TIMEOUT, diagnosis).await.unwrap_or_else(|_| Some(silent.to_owned()))?;
+    Some(format!("{endpoint}: {text}"))
+}
+
+/// Returns what a member's metrics say about a missing leader. Go etcd gives no reason, and a proxy is not a member.
+fn no_leader(page: &str) -> Option<String> {
+    let after = |prefix: &str| page.lines().find_map(|line| line.strip_prefix(prefix));
+    after("etcd_server_id{").and(after("etcd_server_has_leader 0"))?;
+    Some(match after("quorate_no_leader_info{reason=\"").and_then(|rest| rest.strip_suffix("\"} 1")) {
+        Some(reason) => format!("no leader: {}", reason.replace(char::is_control, " ")),
+        None => "no leader: a majority of the voters must be running and connected".to_owned(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::no_leader;
+
+    #[test]
+    fn only_a_member_without_a_leader_is_reported() {
+        let proxy = "etcd_server_has_leader 0\n";
+        let go = format!("{proxy}etcd_server_id{{server_id=\"a\"}} 1\n");
+        let ours = format!("{go}quorate_no_leader_info{{reason=\"1 of 3\x1bvoters\"}} 1\n");
+        assert_eq!(no_leader(proxy), None);
+        assert_eq!(no_leader(&go.replace("leader 0", "leader 1")), None);
+        assert!(no_leader(&go).is_some_and(|text| text.starts_with("no leader: a majority")));
+        assert_eq!(no_leader(&ours).as_deref(), Some("no leader: 1 of 3 voters"));
+    }
+}
