@@ -38,13 +38,17 @@ programs() {
         rustflags+=" --remap-path-prefix=$mapping"
         cflags+=" -ffile-prefix-map=$mapping"
     done
+    # Cargo.toml lowers the optimization of some crates to shorten the first build. Undo that, unless the caller sets a level.
+    local optimized=()
+    [ -n "${CARGO_PROFILE_RELEASE_OPT_LEVEL:-}" ] ||
+        mapfile -t optimized < <(sed -n 's/^\(.*\.opt-level\) = .*/--config=profile.release.package.\1=3/p' Cargo.toml)
     # With --target, RUSTFLAGS does not apply to build scripts and macros. The linker strips the program, so that the
     # build ID does not depend on debug information.
     RUSTFLAGS=$rustflags CFLAGS=$cflags CARGO_INCREMENTAL=0 \
         CARGO_PROFILE_RELEASE_DEBUG=false CARGO_PROFILE_RELEASE_STRIP=symbols \
         CARGO_PROFILE_RELEASE_LTO=${CARGO_PROFILE_RELEASE_LTO:-fat} \
         CARGO_PROFILE_RELEASE_CODEGEN_UNITS=${CARGO_PROFILE_RELEASE_CODEGEN_UNITS:-1} \
-        cargo build --release --locked --target "$triple" --package quorate
+        cargo build --release --locked --target "$triple" --package quorate "${optimized[@]}"
     install "$target/$triple/release/quorate" "$out/bin/etcd"
     "$here/sbom.py" "$triple" "${linked[@]}" >"$out/quorate-$version.cdx.json"
     for program in etcdctl etcdutl; do

@@ -135,7 +135,6 @@ impl Node {
             applied: log.index,
             max_size_per_msg: MESSAGE_BYTES_MAX,
             max_inflight_msgs: INFLIGHT_MESSAGES_MAX,
-            max_committed_size_per_ready: MESSAGE_BYTES_MAX,
             check_quorum: true,
             pre_vote: config.pre_vote,
             read_only_option: ReadOnlyOption::Safe,
