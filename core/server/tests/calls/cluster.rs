@@ -8,7 +8,7 @@ use call::{
 use disk::{Disk, sim::SimDisk};
 use member::restart::{self, Beginning, InitialMember, Layout, NewCluster};
 use proto::{Message, raftpb};
-use server::{Config, Output, PeerEvent, Server, inline::InlineDriver};
+use server::{Config, Exit, Output, PeerEvent, Server, inline::InlineDriver};
 use std::{collections::HashMap, sync::Arc};
 
 pub const LEADER: usize = 0;
@@ -18,13 +18,14 @@ const HEARTBEAT_MS: u64 = 100;
 /// Enough turns for any exchange that needs no timer.
 const TURNS: usize = 20;
 
-struct Process {
-    server: Server,
-    driver: InlineDriver,
+pub struct Process {
+    pub server: Server,
+    pub driver: InlineDriver,
+    pub exit: Option<Exit>,
 }
 
 impl Process {
-    fn start(name: &str) -> Process {
+    pub fn start(name: &str) -> Process {
         let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
         let layout = Layout {
             wal_dir: "d/member/wal".into(),
@@ -41,13 +42,13 @@ impl Process {
             restart::open(&disk, &layout, bolt::Options::default(), state::Options::default(), new).unwrap();
         let config = Config::for_tests(opened.member_id, opened.cluster_id);
         let server = Server::new(config, opened.log, opened.state, 1).unwrap();
-        Process { server, driver: InlineDriver::new(opened.committer, 1) }
+        Process { server, driver: InlineDriver::new(opened.committer, 1), exit: None }
     }
 }
 
 #[derive(Default)]
 pub struct Cluster {
-    processes: Vec<Process>,
+    pub processes: Vec<Process>,
     /// Raft messages to [`FOLLOWER`] are lost. Its HTTP requests still reach the leader.
     pub follower_is_cut_off: bool,
     /// The data of the entry that was replicated last.
@@ -103,10 +104,10 @@ impl Cluster {
         panic!("no response");
     }
 
-    fn run(&mut self) {
+    pub fn run(&mut self) {
         for index in (0..TURNS).flat_map(|_| 0..NAMES.len()) {
-            let Process { server, driver } = &mut self.processes[index];
-            server.turn(driver).unwrap();
+            let Process { server, driver, exit: exit @ None } = &mut self.processes[index] else { continue };
+            *exit = server.turn(driver).unwrap();
             driver.responses.drain(|id, word, body| {
                 self.responses.entry(id).or_insert(match word {
                     Word::Fail(status) => Err(status.message),

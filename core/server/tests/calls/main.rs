@@ -1,6 +1,7 @@
 //! Client calls against a cluster in which one follower lags behind.
 
 mod cluster;
+mod lifecycle;
 
 use cluster::{Cluster, FOLLOWER, LEADER};
 use proto::{
