@@ -1,7 +1,7 @@
 //! Modules that import each other in a circle can only be understood together.
 //!
-//! One exception: what a module says of those above it (`super`, the crate's root) does not count. They are one family,
-//! and a part may use what the whole declares.
+//! Imports from a module's ancestors (`super`, the crate's root) do not count,
+//! because a submodule may use the types that its parent declares.
 
 use crate::{
     Tree,
@@ -33,7 +33,7 @@ pub(crate) fn check(tree: &Tree) -> Vec<String> {
     findings
 }
 
-/// Edges by name, without those that lead up to a module's own parents.
+/// Returns the import edges by module name, without the edges to a module's ancestors.
 fn by_name(edges: &BTreeSet<(ModulePath, ModulePath)>) -> BTreeMap<String, BTreeSet<String>> {
     let mut named: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for (from, to) in edges.iter().filter(|(from, to)| !from.starts_with(to)) {
@@ -42,7 +42,7 @@ fn by_name(edges: &BTreeSet<(ModulePath, ModulePath)>) -> BTreeMap<String, BTree
     named
 }
 
-/// Groups of modules each of which reaches all the others of its group.
+/// Returns the groups of modules in which each module reaches all the others.
 fn circles(edges: &BTreeMap<String, BTreeSet<String>>) -> Vec<Vec<String>> {
     let reach: BTreeMap<&String, BTreeSet<&String>> =
         edges.keys().map(|from| (from, reachable(edges, from))).collect();
@@ -56,7 +56,7 @@ fn circles(edges: &BTreeMap<String, BTreeSet<String>>) -> Vec<Vec<String>> {
     circles.into_iter().collect()
 }
 
-/// Who in a circle mentions whom.
+/// Describes the imports within a circle.
 fn explain(circle: &[String], edges: &BTreeMap<String, BTreeSet<String>>) -> String {
     let inside =
         |from: &String| edges[from].iter().filter(|to| circle.contains(to)).cloned().collect::<Vec<_>>();
@@ -64,7 +64,7 @@ fn explain(circle: &[String], edges: &BTreeMap<String, BTreeSet<String>>) -> Str
     lines.join("; ")
 }
 
-/// All that can be reached from `from` in one step or more.
+/// Returns the modules that `from` imports, directly or indirectly.
 fn reachable<'a>(edges: &'a BTreeMap<String, BTreeSet<String>>, from: &String) -> BTreeSet<&'a String> {
     let mut seen = BTreeSet::new();
     let mut open: Vec<&String> = edges[from].iter().collect();
@@ -92,9 +92,9 @@ mod tests {
             &[("a.rs", "use crate::b::B;"), ("b.rs", "use crate::a::A;")],
             &[("a.rs", "use super::b::B;"), ("b.rs", "fn f() { crate::a::f() }")],
             &[("a.rs", "use crate::{c, b::B};"), ("b.rs", "fn f(_: super::a::A) {}"), ("c.rs", "")],
-            // Through a third.
+            // A circle through a third module.
             &[("a.rs", "use crate::b;"), ("b.rs", "use crate::c;"), ("c.rs", "use crate::a as other;")],
-            // Hidden behind what the root hands on, and behind a glob.
+            // A circle through a re-export of the root and a glob import.
             &[("lib.rs", "pub use a::A;"), ("a.rs", "use crate::b::B;"), ("b.rs", "use crate::A;")],
             &[("lib.rs", "use a::A;"), ("a.rs", "use crate::b::B;"), ("b.rs", "use super::*; type T = A;")],
             &[
@@ -102,9 +102,9 @@ mod tests {
                 ("a.rs", "use super::*; type T = b::B;"),
                 ("b.rs", "use super::a;"),
             ],
-            // Through a parent, which is made of its parts.
+            // A circle through a parent, which depends on its submodules.
             &[("a.rs", "mod x; use x::X;"), ("a/x.rs", "use crate::b::B;"), ("b.rs", "use crate::a::A;")],
-            // Between siblings further down.
+            // A circle between nested siblings.
             &[("a.rs", "mod x; mod y;"), ("a/x.rs", "use super::y::Y;"), ("a/y.rs", "use crate::a::x::X;")],
         ];
         for files in cases {
@@ -120,11 +120,11 @@ mod tests {
                 ("a.rs", "use crate::{b::B, Error};"),
                 ("b.rs", "use crate::Error;"),
             ],
-            // Two parts of a side that have nothing to do with each other.
+            // Two submodules of one parent that do not import each other.
             &[("a.rs", "mod x;"), ("a/x.rs", "use crate::b::B;"), ("b.rs", "use crate::a::A;")],
-            // A family.
+            // A submodule imports from its parent.
             &[("a.rs", "mod x; use x::X;"), ("a/x.rs", "use super::A;")],
-            // Tests may look anywhere.
+            // Tests may import anything.
             &[("a.rs", "use crate::b::B;"), ("b.rs", "#[cfg(test)]\nmod tests { use crate::a::A; }")],
             &[("a.rs", "use crate::b::B;"), ("b.rs", "//! See [`crate::a`].\nuse a::b;")],
             &[

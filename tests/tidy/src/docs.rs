@@ -1,4 +1,4 @@
-//! Every module begins with what it is: a `//!` comment before anything else. (Tests apart: theirs is the code beside.)
+//! Every module, except a test module, begins with a `//!` comment that says what it is for.
 
 use crate::Tree;
 

@@ -1,7 +1,7 @@
 //! Which crate may import which. A new edge is a design change: it belongs into `ARCHITECTURE.md` first, then here.
 //!
-//! Only direct dependencies count. Tests may use more than the code they test, but nothing above it. A package that is a
-//! workspace of its own stands for a user of ours, and imports nothing of ours.
+//! Only direct dependencies count. A crate's tests may import any lower crate. A package with its own workspace represents
+//! an outside user, and may import none of our crates.
 
 use crate::Tree;
 use toml::{Table, Value};
@@ -9,7 +9,7 @@ use toml::{Table, Value};
 /// One crate of the workspace.
 struct Layer {
     name: &'static str,
-    /// Its directory: `core`, `net`, `bin`, `tests` or `bench` comes first.
+    /// Its directory, relative to the repository's root.
     dir: &'static str,
     /// Crates of ours that it may import.
     imports: &'static [&'static str],
@@ -130,7 +130,7 @@ const LAYERS: [Layer; 37] = [
     layer("tidy", "tests/tidy", &[]),
 ];
 
-/// What the deterministic core may not depend on: it does no network I/O and draws no random numbers.
+/// Libraries that the deterministic core may not use, because they do network I/O or draw random numbers.
 const NOT_IN_CORE: [&str; 14] = [
     "futures",
     "getrandom",
@@ -151,10 +151,10 @@ const NOT_IN_CORE: [&str; 14] = [
 /// Features of tokio that the core may use: channels.
 const TOKIO_IN_CORE: [&str; 1] = ["sync"];
 
-/// Libraries that have one home.
+/// Each of these libraries may be imported by only one crate.
 const HOMES: [(&str, &str); 1] = [("raft", "member")];
 
-/// Where packages stand that use our programs as anybody would.
+/// The directory of the packages that represent outside users.
 const USERS: &str = "tests/conformance/";
 
 pub(crate) fn check(tree: &Tree) -> Vec<String> {
@@ -184,7 +184,7 @@ pub(crate) fn check(tree: &Tree) -> Vec<String> {
     findings
 }
 
-/// A package apart from the workspace.
+/// Checks a package outside the workspace.
 fn check_user(path: &str, manifest: &Table, findings: &mut Vec<String>) {
     if !path.starts_with(USERS) {
         findings.push(format!("{path}: a workspace of its own belongs into {USERS}"));
@@ -225,7 +225,7 @@ fn check_crate(path: &str, rank: usize, manifest: &Table, findings: &mut Vec<Str
     }
 }
 
-/// Names and declarations in a section, those for one target included.
+/// Returns the dependencies in a section of a manifest, including target-specific ones.
 fn dependencies<'a>(manifest: &'a Table, section: &'a str) -> impl Iterator<Item = (&'a str, &'a Value)> {
     let targets = manifest.get("target").and_then(Value::as_table).into_iter().flat_map(Table::values);
     let tables = std::iter::once(manifest).chain(targets.filter_map(Value::as_table));

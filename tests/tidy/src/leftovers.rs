@@ -1,8 +1,8 @@
-//! Unfinished code: placeholders, notes to oneself, and warnings silenced instead of heeded.
+//! Finds unfinished code: placeholders, reminders and silenced warnings.
 
 use crate::Tree;
 
-/// Texts that no source may have. Written in two parts, so that this file has none.
+/// Forbidden strings. Each is split in two, so that this file passes the rule.
 const LEFTOVERS: [(&str, &str); 10] = [
     ("to", "do!("),
     ("unimplement", "ed!("),
@@ -13,11 +13,11 @@ const LEFTOVERS: [(&str, &str); 10] = [
     ("allow(dead_", "code"),
     ("allow(unus", "ed"),
     ("expect(dead_", "code"),
-    // A test that is passed over without a reason.
+    // A test that is ignored without a reason.
     ("#[ign", "ore]"),
 ];
 
-/// Endings of files with code.
+/// Extensions of source files.
 const CODE: [&str; 7] = [".rs", ".sh", ".py", ".go", ".toml", ".proto", ".yml"];
 
 pub(crate) fn check(tree: &Tree) -> Vec<String> {

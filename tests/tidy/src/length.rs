@@ -1,10 +1,10 @@
-//! Files of 100 to 300 lines are read whole; above [`LINES_MAX`] nobody does.
+//! A file has at most [`LINES_MAX`] lines, so that it can be read in one sitting.
 //!
 //! Tests do not count: neither a package's `tests/` nor the test module at a file's end.
 
 use crate::Tree;
 
-/// Longest file, lines.
+/// The maximum number of lines in a file.
 const LINES_MAX: usize = 600;
 
 pub(crate) fn check(tree: &Tree) -> Vec<String> {

@@ -1,7 +1,7 @@
-//! The house rules that a machine can check, each in a file of its own with a test that a planted violation is found.
+//! The rules of `CONTRIBUTING.md` that a program can check. Each has a test in which a planted violation is found.
 //!
-//! It never looks at what code does, never changes a file, and knows no exception that is not in a table here with
-//! its reason. Start at [`Tree`]; `tests/it.rs` runs every rule of [`RULES`] over the repository.
+//! The rules read the text of the repository, a [`Tree`]. Every exception is listed with its reason in the rule's module.
+//! `tests/it.rs` runs all [`RULES`].
 
 mod circles;
 mod docs;
@@ -10,23 +10,31 @@ mod leftovers;
 mod length;
 mod modules;
 mod names;
-mod passed_over;
 mod paths;
+mod shape;
+mod threads;
 mod tree;
+mod unrun_tests;
+mod wording;
 
 pub use tree::Tree;
 
-/// A rule: its name, and what it finds in a tree (one line each, beginning with the file).
+/// A rule's name and its check. The check returns one line for each violation, starting with the file's path.
 pub type Rule = (&'static str, fn(&Tree) -> Vec<String>);
 
-/// Every rule there is.
-pub const RULES: [Rule; 8] = [
+/// All rules.
+pub const RULES: [Rule; 13] = [
     ("crates import only what the architecture allows", layers::check),
     ("modules of a crate do not import each other in circles", circles::check),
     ("files are short", length::check),
     ("file names say what is in them", names::check),
     ("every module says what it is", docs::check),
     ("nothing is left half done", leftovers::check),
-    ("tests stand where they are run", passed_over::check),
-    ("no path of somebody's machine", paths::check),
+    ("tests stand where they are run", unrun_tests::check),
+    ("no path of a developer's machine", paths::check),
+    ("functions have at most 70 lines", shape::check_functions),
+    ("types have at most 15 fields", shape::check_fields),
+    ("methods stand in their type's file or folder", shape::check_impls),
+    ("comments are in plain words", wording::check),
+    ("the table of threads is complete", threads::check),
 ];

@@ -1,7 +1,7 @@
-//! The modules of a crate, one per file, and which of them mention which.
+//! The import graph of a crate's modules, with one node for each file.
 //!
-//! It never expands macros: what is mentioned only inside one is not seen. Tests are left out, and so are modules
-//! written inside a file: they are part of it.
+//! Macros are not expanded, so paths inside them are missed. Tests are left out. An inline module counts as
+//! part of its file.
 
 use std::collections::{BTreeMap, BTreeSet};
 use syn::{
@@ -21,18 +21,18 @@ pub(crate) struct Modules {
 }
 
 impl Modules {
-    /// From the sources of one crate: paths relative to its `src/`.
+    /// Parses the sources of one crate. Their paths are relative to its `src/`.
     ///
     /// # Errors
-    /// The first file that is not Rust.
+    /// A file does not parse.
     pub(crate) fn parse<'a>(sources: impl Iterator<Item = (&'a str, &'a str)>) -> Result<Modules, String> {
         let mut modules = Modules::default();
         for (path, text) in sources {
             let file = syn::parse_file(text).map_err(|error| format!("{path}: {error}"))?;
             modules.files.insert(module_of(path), file);
         }
-        // An import may come from a module that itself imports it, so names settle after as many rounds as that
-        // chain is long.
+        // A name may be re-exported through a chain of modules. Each round resolves one more
+        // link of such chains.
         for _ in 0..IMPORT_CHAIN_MAX {
             let imports = modules.files.iter().map(|(module, file)| {
                 let mut names = BTreeMap::new();
@@ -107,7 +107,7 @@ impl Modules {
         let first = segments.first()?;
         globs.iter().find_map(|glob| {
             let from = self.resolve(module, glob)?;
-            // A lone name may be a variable that is called like a module.
+            // A single identifier may be a variable with the same name as a module.
             let child = segments.len() > 1 && self.has_child(&from, first);
             if child { self.resolve(&from, segments) } else { self.imported(&from, first) }
         })
@@ -124,7 +124,7 @@ impl Modules {
     }
 }
 
-/// Longest chain of modules that hand on an imported name.
+/// The longest chain of re-exports that is resolved.
 const IMPORT_CHAIN_MAX: usize = 4;
 
 /// `lock/kind.rs` and `lock/kind/mod.rs` are `lock::kind`.
@@ -140,7 +140,7 @@ fn module_of(path: &str) -> ModulePath {
 #[derive(Default)]
 struct Mentions {
     paths: Vec<Vec<String>>,
-    /// Those of them that end in `*`.
+    /// The paths of glob imports.
     globs: Vec<Vec<String>>,
 }
 
@@ -188,7 +188,7 @@ fn as_use(item: &Item) -> Option<&ItemUse> {
 /// One name that a `use` brings in.
 struct UsePath {
     segments: Vec<String>,
-    /// What it is called here; `None` for `*`.
+    /// The local name; `None` for `*`.
     name: Option<String>,
 }
 

@@ -1,8 +1,8 @@
-//! A file whose name fits everything has no home for what is in it.
+//! Refuses generic file names such as `util`, which do not say what the file contains.
 
 use crate::Tree;
 
-/// Names, without ending, of files and directories.
+/// Forbidden names of files, without extension, and of directories.
 const BANNED: [&str; 12] = [
     "common",
     "commons",

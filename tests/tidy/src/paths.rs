@@ -2,7 +2,7 @@
 
 use crate::Tree;
 
-/// First parts of such paths. Written without their slash, so that this file has none.
+/// The first components of such paths. They lack their slash, so that this file passes the rule.
 const ROOTS: [&str; 4] = ["work", "root", "home", "Users"];
 
 pub(crate) fn check(tree: &Tree) -> Vec<String> {
@@ -22,11 +22,11 @@ fn has_path(line: &str, root: &str) -> bool {
     let path = format!("/{root}");
     line.match_indices(&path).any(|(at, _)| {
         let head = &line[..at];
-        // `"$dir"/root` goes on after a quote that closes.
+        // In `"$dir"/root`, the path starts before the closing quote.
         let closing = head.ends_with('"') && head.matches('"').count().is_multiple_of(2);
         let before = head.chars().next_back();
         let after = line[at + path.len()..].chars().next();
-        // `a/root` and `https://root` are no absolute paths; `/rooted` has another first part.
+        // `a/root` and `https://root` are not absolute paths, and `/rooted` has a different first component.
         let inside =
             |c: char| c.is_alphanumeric() || matches!(c, '/' | '.' | '_' | '-' | '~' | '}' | ')' | '*' | '>');
         !closing

@@ -1,13 +1,13 @@
-//! The files of a repository: what git tracks, and what it would if it were added now.
+//! The files of a repository: the tracked ones, and the untracked ones that are not ignored.
 
 use std::{collections::BTreeMap, fs, path::Path, process::Command};
 
-/// Directory of code that a tool wrote.
+/// The name of directories with generated code.
 const GENERATED: &str = "/generated/";
-/// Directories of files that others wrote, kept byte for byte.
+/// The name of directories with recorded output of other programs.
 const GOLDEN: &str = "/golden/";
 
-/// Paths, with `/` between their parts and relative to the root, and contents. Binary files are not in it.
+/// The content of each text file, by its path relative to the root.
 #[derive(Debug, Default)]
 pub struct Tree {
     files: BTreeMap<String, String>,
@@ -56,17 +56,17 @@ impl Tree {
         self.files.iter().map(|(path, text)| (path.as_str(), text.as_str()))
     }
 
-    /// Rust that people write.
+    /// Hand-written Rust files.
     pub(crate) fn rust(&self) -> impl Iterator<Item = (&str, &str)> {
         self.files().filter(|(path, _)| path.ends_with(".rs") && !path.contains(GENERATED))
     }
 
-    /// Rust of libraries and programs, tests apart.
+    /// Hand-written Rust files, except tests.
     pub(crate) fn rust_sources(&self) -> impl Iterator<Item = (&str, &str)> {
         self.rust().filter(|(path, _)| !is_test(path))
     }
 
-    /// Text that people write: no generated code and no golden files.
+    /// All files except generated code and golden files.
     pub(crate) fn written(&self) -> impl Iterator<Item = (&str, &str)> {
         self.files().filter(|(path, _)| !path.contains(GENERATED) && !path.contains(GOLDEN))
     }

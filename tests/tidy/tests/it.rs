@@ -3,7 +3,7 @@
 use std::path::Path;
 use tidy::{RULES, Tree};
 
-/// Fewer files than the repository ever had: a tree that was not read passes every rule.
+/// Guards against an empty tree, which would pass every rule.
 const FILES_MIN: usize = 50;
 
 #[test]

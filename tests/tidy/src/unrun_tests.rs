@@ -1,5 +1,5 @@
-//! Tests that nobody would run. Most manifests say that a program or library has none, or no examples in its documentation,
-//! which saves building and starting them.
+//! Finds tests that Cargo would not run. Most manifests set `test = false` or `doctest = false` to save build time,
+//! so a test that is added to such a target would be skipped silently.
 
 use crate::Tree;
 use toml::{Table, Value};
@@ -8,7 +8,7 @@ pub(crate) fn check(tree: &Tree) -> Vec<String> {
     let mut findings = Vec::new();
     for (path, text) in tree.files() {
         let Some(dir) = path.strip_suffix("/Cargo.toml") else { continue };
-        // What cannot be read, the rule about layers says.
+        // The rule about layers reports manifests that do not parse.
         let Ok(manifest) = text.parse::<Table>() else { continue };
         let library = manifest.get("lib");
         let programs = manifest.get("bin").and_then(Value::as_array).into_iter().flatten();
@@ -26,7 +26,7 @@ pub(crate) fn check(tree: &Tree) -> Vec<String> {
     findings
 }
 
-/// Tests in a target's files, with the setting that has them run. A program beside a library has but its one file.
+/// Finds tests in a target's files, with the setting that enables them. A binary beside a library has only one file.
 fn written_tests<'a>(
     tree: &'a Tree,
     source: &str,
