@@ -1,9 +1,9 @@
-//! What the thread that owns the state spends on a put and on a linearizable get, sockets and system calls aside:
+//! Measures the main loop's CPU time for a put and for a linearizable get, without sockets and system calls:
 //! `serial PATH [KEYS PUTS GETS]`.
 //!
-//! Calls come in as from a front, a few hundred a turn, are logged (nothing is written), applied and answered. Puts of
-//! 256-byte values to scattered keys, then gets of a tenth of them. What the commit thread does is not counted. Prints
-//! nanoseconds of CPU an operation.
+//! A few hundred calls arrive in each turn: first puts of 256-byte values to random keys, then gets of a tenth of those
+//! keys. The log is not written, and the time of commits is not counted. The output is in
+//! nanoseconds per operation.
 
 use backend::Committer;
 use bytes::{Bytes, BytesMut};
@@ -21,11 +21,11 @@ use state::State;
 use std::{env, error::Error, path::Path, sync::Arc, time::Duration};
 
 const VALUE: [u8; 256] = [b'v'; 256];
-/// Calls that come in together, and how many of them by one connection.
+/// The number of calls that arrive in one turn, and in one read from a connection.
 const CALLS_PER_TURN: usize = 250;
 const CALLS_PER_READ: usize = 10;
 
-/// The one that the server has.
+/// The server uses the same allocator.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -59,7 +59,7 @@ impl Bench {
         Ok(bench)
     }
 
-    /// Calls of one method that come in together, until each is answered. `request` encodes one.
+    /// Sends one turn's calls of a method and runs until all are answered. `request` encodes one request.
     fn serve(&mut self, path: &str, mut request: impl FnMut(&mut BytesMut)) -> Result<(), Box<dyn Error>> {
         let method = api::table().iter().position(|method| method.path == path).ok_or("no such method")?;
         let metadata = Metadata::default();
