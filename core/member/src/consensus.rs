@@ -103,7 +103,7 @@ pub struct Consensus {
 impl Consensus {
     /// `contexts` identifies read rounds. Its IDs must be unique across members and restarts.
     pub fn new(node: Node, contexts: RequestIds) -> Self {
-        let standing = node.standing();
+        let standing = node.status();
         Consensus {
             node,
             proposals: Vec::new(),
@@ -159,7 +159,7 @@ impl Consensus {
     }
 
     pub fn standing(&self) -> Standing {
-        self.node.standing()
+        self.node.status()
     }
 
     /// An upper bound on the commit index, as far as this member knows. A new leader must assume that its whole log is
@@ -353,7 +353,7 @@ impl Consensus {
     }
 
     fn track_status(&mut self, turn: &mut Turn) {
-        let now = self.node.standing();
+        let now = self.node.status();
         let before = self.standing;
         self.standing = now;
         if (now.role, now.term, now.leader) == (before.role, before.term, before.leader) {

@@ -130,7 +130,7 @@ impl Harness {
     }
 
     fn resolve(&self, number: Number) -> u64 {
-        let standing = self.node.standing();
+        let standing = self.node.status();
         match number {
             Number::Small(number) => number,
             Number::NearLast(above) => (self.node.last_index() + above).saturating_sub(2),

@@ -120,7 +120,7 @@ pub struct Node {
 
 impl std::fmt::Debug for Node {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Node").field("standing", &self.standing()).finish_non_exhaustive()
+        f.debug_struct("Node").field("standing", &self.status()).finish_non_exhaustive()
     }
 }
 
@@ -439,7 +439,7 @@ impl Node {
         });
     }
 
-    pub fn standing(&self) -> Standing {
+    pub fn status(&self) -> Standing {
         let raft = &self.raw.raft;
         let role = match raft.state {
             StateRole::Follower => Role::Follower,

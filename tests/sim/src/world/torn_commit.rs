@@ -75,7 +75,7 @@ impl World {
         let (mut log, replay) = Wal::open_sized(disk, &layout.wal_dir, &snapshot, layout.segment_bytes)?;
         let node = self.survivor().consensus().node();
         // A follower logs its leader's term before that leader's entries.
-        let standing = node.standing();
+        let standing = node.status();
         if standing.term > replay.hard_state.term() {
             log.append_state(&raftpb::HardState::new(standing.term, 0, replay.hard_state.commit()));
         }

@@ -32,7 +32,7 @@ fn a_single_node_elects_itself_and_commits_only_what_is_persisted() {
         node.tick();
     }
     drive(&mut node);
-    assert_eq!(node.standing().role, Role::Leader);
+    assert_eq!(node.status().role, Role::Leader);
     assert!(node.propose(vec![Bytes::from_static(b"a"), Bytes::from_static(b"b")]));
     let first = node.poll().unwrap();
     let job = first.persist.unwrap();
@@ -95,9 +95,9 @@ fn election_timeouts_come_from_the_seed() {
             term: Some(1),
             ..Default::default()
         };
-        assert_eq!(node.standing().role, Role::PreCandidate);
+        assert_eq!(node.status().role, Role::PreCandidate);
         node.step(&heartbeat).unwrap();
-        assert_eq!(node.standing().role, Role::Follower);
+        assert_eq!(node.status().role, Role::Follower);
         vec![first, node.raw.raft.randomized_election_timeout()]
     };
     assert_eq!(timeouts(), timeouts());
@@ -125,12 +125,12 @@ fn a_snapshot_is_applied_before_the_next_campaign() {
     for step in 0..2 {
         node.step(&message(raftpb::MessageType::MsgTimeoutNow, None)).unwrap();
         (0..40).for_each(|_| node.tick());
-        assert_eq!(node.standing().role, Role::Follower, "step {step}");
+        assert_eq!(node.status().role, Role::Follower, "step {step}");
         node.persisted(job.number);
     }
     node.applied(10);
     (0..40).for_each(|_| node.tick());
-    assert_eq!(node.standing().role, Role::PreCandidate);
+    assert_eq!(node.status().role, Role::PreCandidate);
 }
 
 /// Guards against a lookup in the crate of the progress that a removed leader no longer has.
@@ -145,7 +145,7 @@ fn a_leader_that_is_removed_may_still_persist() {
         nodes[0].tick();
     }
     exchange(&mut nodes);
-    assert_eq!(nodes[0].standing().role, Role::Leader);
+    assert_eq!(nodes[0].status().role, Role::Leader);
     assert!(nodes[0].propose(vec![Bytes::from_static(b"x")]));
     let job = nodes[0].poll().unwrap().persist.unwrap();
     nodes[0].apply_conf_change(&raftpb::ConfChange {
@@ -173,7 +173,7 @@ fn a_leader_whose_disk_hangs_transfers_leadership() {
     assert!(output.persist.is_some());
     output.messages.iter().for_each(|message| nodes[1].step(message).unwrap());
     let mut ticks = 0;
-    while nodes[0].standing().role == Role::Leader {
+    while nodes[0].status().role == Role::Leader {
         nodes[0].tick();
         exchange_while(&mut nodes, |id| id != 1);
         ticks += 1;
@@ -183,7 +183,7 @@ fn a_leader_whose_disk_hangs_transfers_leadership() {
     // Its vote for the other one waits for the disk, too.
     nodes[0].persisted(u64::MAX);
     exchange(&mut nodes);
-    assert_eq!(nodes.map(|node| node.standing().leader), [2, 2]);
+    assert_eq!(nodes.map(|node| node.status().leader), [2, 2]);
 }
 
 /// The leader must not keep streaming entries to a peer whose responses are lost.
@@ -218,7 +218,7 @@ fn a_read_index_comes_back_with_its_context() {
     drive(&mut node);
     node.read_index(77);
     let (_, reads) = drive(&mut node);
-    assert_eq!(reads, [ReadIndex { context: 77, index: node.standing().commit }]);
+    assert_eq!(reads, [ReadIndex { context: 77, index: node.status().commit }]);
 }
 
 #[test]
@@ -244,7 +244,7 @@ fn a_learner_with_a_longer_log_learns_the_commit_index_from_a_candidate() {
             ..Default::default()
         };
         node.step(&request).unwrap();
-        node.standing().commit
+        node.status().commit
     };
     assert_eq!(commit_after_request(2), 3);
     assert_eq!(commit_after_request(1), 1, "the logs differ");
