@@ -9,7 +9,7 @@
 //! its successor.
 
 use crate::{
-    raft::{Node, Persist, ReadIndex, Refused, Role, Standing},
+    raft::{Node, Persist, ReadIndex, Refused, Role, RaftStatus},
     request_id::RequestIds,
 };
 use bytes::Bytes;
@@ -49,7 +49,7 @@ pub struct Turn {
     /// The context of the read round that timed out and was retried.
     pub retried: Option<u64>,
     /// The status before and after each change of role, term or leader, oldest first.
-    pub changed: Vec<(Standing, Standing)>,
+    pub changed: Vec<(RaftStatus, RaftStatus)>,
 }
 
 impl Turn {
@@ -91,7 +91,7 @@ pub struct Consensus {
     waiting_reads: Vec<u64>,
     round: Option<Round>,
     contexts: RequestIds,
-    standing: Standing,
+    standing: RaftStatus,
     committed_in_term: bool,
     /// The latest time passed in. A jump of at least `stall_ms` counts as a stall.
     now_ms: u64,
@@ -158,7 +158,7 @@ impl Consensus {
         &mut self.node
     }
 
-    pub fn standing(&self) -> Standing {
+    pub fn standing(&self) -> RaftStatus {
         self.node.status()
     }
 

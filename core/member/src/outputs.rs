@@ -1,6 +1,6 @@
 //! The outputs of a member's turn.
 
-use crate::{log_writer::LogJob, raft::Standing, reader::ReadJob};
+use crate::{log_writer::LogJob, raft::RaftStatus, reader::ReadJob};
 use backend::{Batch, ReadTx};
 use proto::raftpb;
 use state::{Reject, Reply};
@@ -57,8 +57,8 @@ pub struct InstallJob {
 pub enum Notice {
     /// Role, term or leader changed.
     Standing {
-        before: Standing,
-        now: Standing,
+        before: RaftStatus,
+        now: RaftStatus,
     },
     /// This member's name and client URLs are known to the cluster: it may serve.
     Published,

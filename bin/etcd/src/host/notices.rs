@@ -7,7 +7,7 @@ use crate::{
 };
 use ::rpc::Protocols;
 use bolt::ReadTx;
-use member::{Member, Notice, consensus::READ_RETRY_MS, raft::Standing, restart::Opened};
+use member::{Member, Notice, consensus::READ_RETRY_MS, raft::RaftStatus, restart::Opened};
 use notation::{GoDuration, Url, hex, si_size};
 use proto::raftpb::{ConfChange, ConfChangeType};
 use std::time::Duration;
@@ -221,7 +221,7 @@ fn is_promotion(change: &ConfChange) -> bool {
 }
 
 /// Logs a leader change in the wording of etcd's raft. Raft itself logs role changes.
-fn leader(id: &str, before: &Standing, now: &Standing) {
+fn leader(id: &str, before: &RaftStatus, now: &RaftStatus) {
     let term = now.term;
     match (before.leader, now.leader) {
         (old, new) if old == new => {}

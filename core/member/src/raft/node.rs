@@ -50,7 +50,7 @@ pub enum Role {
 
 /// The node's current role, term, leader, vote and commit index.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Standing {
+pub struct RaftStatus {
     pub role: Role,
     pub term: u64,
     /// 0: unknown.
@@ -439,7 +439,7 @@ impl Node {
         });
     }
 
-    pub fn status(&self) -> Standing {
+    pub fn status(&self) -> RaftStatus {
         let raft = &self.raw.raft;
         let role = match raft.state {
             StateRole::Follower => Role::Follower,
@@ -447,7 +447,7 @@ impl Node {
             StateRole::Candidate => Role::Candidate,
             StateRole::Leader => Role::Leader,
         };
-        Standing {
+        RaftStatus {
             role,
             term: raft.term,
             leader: raft.leader_id,
