@@ -127,7 +127,7 @@ impl Env<'_> {
 
     /// Returns 0 while no leader is known.
     pub fn leader_id(&self) -> u64 {
-        self.member.consensus().standing().leader
+        self.member.consensus().status().leader
     }
 
     /// True if every entry that this member knows to be committed is applied.

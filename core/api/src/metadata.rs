@@ -24,7 +24,7 @@ pub fn check_leader(metadata: &Metadata, member: &Member) -> Result<(), Status> 
     if metadata.headers.is_empty() {
         return Ok(());
     }
-    if requires_leader(metadata) && member.consensus().standing().leader == 0 {
+    if requires_leader(metadata) && member.consensus().status().leader == 0 {
         return Err(status::no_leader());
     }
     Ok(())

@@ -91,7 +91,7 @@ pub struct Consensus {
     waiting_reads: Vec<u64>,
     round: Option<Round>,
     contexts: RequestIds,
-    standing: RaftStatus,
+    status: RaftStatus,
     committed_in_term: bool,
     /// The latest time passed in. A jump of at least `stall_ms` counts as a stall.
     now_ms: u64,
@@ -115,7 +115,7 @@ impl Consensus {
             waiting_reads: Vec::new(),
             round: None,
             contexts,
-            standing,
+            status: standing,
             committed_in_term: false,
             now_ms: 0,
             stall_ms: u64::MAX,
@@ -158,7 +158,7 @@ impl Consensus {
         &mut self.node
     }
 
-    pub fn standing(&self) -> RaftStatus {
+    pub fn status(&self) -> RaftStatus {
         self.node.status()
     }
 
@@ -168,7 +168,7 @@ impl Consensus {
         if self.is_leader() && !self.node.committed_in_term() {
             self.node.last_index()
         } else {
-            self.standing().commit
+            self.status().commit
         }
     }
 
@@ -228,7 +228,7 @@ impl Consensus {
     }
 
     fn knows_leader(&self) -> bool {
-        self.standing().leader != 0 && !self.stalled
+        self.status().leader != 0 && !self.stalled
     }
 
     fn needs_round(&self) -> bool {
@@ -294,7 +294,7 @@ impl Consensus {
 
     fn submit(&mut self, turn: &mut Turn) {
         // A turn reports the lost leadership first, so that the caller can withdraw what it decided as the leader.
-        let just_deposed = self.standing.role == Role::Leader && !self.is_leader();
+        let just_deposed = self.status.role == Role::Leader && !self.is_leader();
         if just_deposed || !self.knows_leader() {
             return;
         }
@@ -354,8 +354,8 @@ impl Consensus {
 
     fn track_status(&mut self, turn: &mut Turn) {
         let now = self.node.status();
-        let before = self.standing;
-        self.standing = now;
+        let before = self.status;
+        self.status = now;
         if (now.role, now.term, now.leader) == (before.role, before.term, before.leader) {
             return;
         }
@@ -401,13 +401,13 @@ impl Consensus {
 
     /// Request IDs of the proposals that are queued because there is no leader.
     pub fn unproposed(&self) -> impl Iterator<Item = u64> {
-        let leaderless = self.standing().leader == 0;
+        let leaderless = self.status().leader == 0;
         let proposals = self.proposals.iter().map(|(id, _)| *id);
         proposals.chain(self.changes.iter().map(|change| change.id())).filter(move |_| leaderless)
     }
 
     pub fn is_leader(&self) -> bool {
-        self.standing().role == Role::Leader
+        self.status().role == Role::Leader
     }
 }
 

@@ -214,7 +214,7 @@ impl Member {
 
     /// Like [`Member::propose`], but the permissions of `caller` are checked when the entry is applied.
     pub fn propose_for(&mut self, caller: &Caller, payload: Payload<'_>) -> Result<u64, Refused> {
-        let gap = self.consensus.standing().commit.saturating_sub(self.queue.applied_index)
+        let gap = self.consensus.status().commit.saturating_sub(self.queue.applied_index)
             + self.consensus.held_back() as u64;
         let goes_first = self.settings.revokes_go_first && matches!(payload, Payload::LeaseRevoke(_));
         if gap > if goes_first { REVOKE_APPLY_GAP_MAX } else { APPLY_GAP_MAX } {
@@ -304,7 +304,7 @@ impl Member {
         self.take_turn(turn, out);
         self.apply(out)?;
         self.maybe_snapshot(out);
-        if self.queue.campaigns_once_applied && self.queue.applied_index >= self.consensus.standing().commit {
+        if self.queue.campaigns_once_applied && self.queue.applied_index >= self.consensus.status().commit {
             self.queue.campaigns_once_applied = false;
             self.consensus.node_mut().campaign();
             let turn = self.consensus.turn(now_ms);
@@ -494,7 +494,7 @@ impl Member {
 
     /// Once a new leader has applied its empty entry, its state includes all entries of earlier terms.
     fn first_entry_of_term(&mut self, entry: &raftpb::Entry) {
-        let standing = self.consensus.standing();
+        let standing = self.consensus.status();
         if standing.role == Role::Leader && standing.term == entry.term() {
             self.expiry.deadlines.promote(self.state.leases(), self.now_ms, self.settings.election_ms);
             self.versions.check_now();

@@ -53,7 +53,7 @@ impl Bench {
         let log = NodeLog { conf_state: ConfState::simple(vec![1], vec![]), ..NodeLog::default() };
         let server = Server::new(Config::for_tests(1, 1), log, state, 1)?;
         let mut bench = Bench { server, driver: InlineDriver::new(committer, 1), spent_ns: 0, answered: 0 };
-        while bench.server.member().consensus().standing().leader == 0 {
+        while bench.server.member().consensus().status().leader == 0 {
             bench.turn()?;
         }
         Ok(bench)

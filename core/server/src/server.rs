@@ -177,7 +177,7 @@ impl Server {
         }
         (0..ticks).for_each(|_| self.member.tick());
         self.with_api(Api::tick);
-        let has_leader = self.member.consensus().standing().leader != 0;
+        let has_leader = self.member.consensus().status().leader != 0;
         if self.timers.take_leaderless_timeout(has_leader, now_ms) {
             self.with_api(Api::no_leader);
         }

@@ -29,7 +29,7 @@ impl Shutdown {
             return self.transferee.is_none();
         };
         let local = hex(member.settings().member_id);
-        if member.consensus().standing().leader == transferee {
+        if member.consensus().status().leader == transferee {
             log::info!(
                 "local-member-id":% = local, "old-leader-member-id":% = local,
                 "new-leader-member-id":% = hex(transferee), took:% = GoDuration::from(Duration::from_millis(elapsed_ms));
@@ -53,7 +53,7 @@ fn start_transfer(member: &mut Member, peers: &Connected) -> Option<u64> {
     let local = hex(id);
     if !member.consensus().is_leader() {
         log::info!(
-            "local-member-id":% = local, "current-leader-member-id":% = hex(member.consensus().standing().leader);
+            "local-member-id":% = local, "current-leader-member-id":% = hex(member.consensus().status().leader);
             "skipped leadership transfer; local server is not leader"
         );
         return None;

@@ -34,7 +34,7 @@ const PATHS: [&str; 6] = [
 pub(crate) fn calls(input: &[u8]) {
     let methods = api::table();
     let mut harness = Harness::new(vec![1]);
-    while harness.server.member().consensus().standing().leader == 0 {
+    while harness.server.member().consensus().status().leader == 0 {
         harness.turn().expect("a new member works");
     }
     for (number, part) in (1..).zip(parts(input)) {

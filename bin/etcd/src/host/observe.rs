@@ -20,7 +20,7 @@ pub fn gauges(metrics: &Metrics, member: &Member, server: &Server, config: &Conf
     rpcs(metrics, server);
     totals(metrics, member);
     times(metrics, member.times());
-    let (state, standing) = (member.state(), member.consensus().standing());
+    let (state, standing) = (member.state(), member.consensus().status());
     metrics.has_leader.set(i64::from(standing.leader != 0));
     metrics.is_leader.set(i64::from(standing.role == Role::Leader));
     let learner = state.members().get(member.settings().member_id).is_some_and(|m| m.is_learner);

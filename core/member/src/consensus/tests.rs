@@ -57,7 +57,7 @@ fn reads_that_arrive_together_share_a_round() {
         stage.read(token);
     }
     let turn = settle(&mut stage);
-    assert_eq!(turn.rounds, [ReadRound { index: stage.standing().commit, tokens: vec![1, 2, 3] }]);
+    assert_eq!(turn.rounds, [ReadRound { index: stage.status().commit, tokens: vec![1, 2, 3] }]);
 }
 
 #[test]

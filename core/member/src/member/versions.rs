@@ -60,7 +60,7 @@ impl Member {
             self.versions.next_ms = self.now_ms + INTERVAL_MS;
             self.follow_cluster_version(out);
         }
-        let standing = self.consensus.standing();
+        let standing = self.consensus.status();
         // A leader has applied all entries of earlier terms once it has applied one of its own term.
         let caught_up = standing.role != Role::Leader || self.state.applied_term() == standing.term;
         if standing.leader == 0 || !caught_up {
@@ -97,7 +97,7 @@ impl Member {
     pub fn versions_known(&mut self, others: BTreeMap<u64, Option<Version>>) {
         self.versions.asking = false;
         self.versions.others = Some(others);
-        if self.consensus.is_leader() && self.state.applied_term() == self.consensus.standing().term {
+        if self.consensus.is_leader() && self.state.applied_term() == self.consensus.status().term {
             self.decide_version();
         }
     }

@@ -223,7 +223,7 @@ fn leadership_survives_a_long_entry() {
 
     let mut others = mem::take(&mut cluster.worlds);
     let mut world = others.remove(leader);
-    let (standing, own) = (world.member.consensus().standing(), world.member.settings().member_id);
+    let (standing, own) = (world.member.consensus().status(), world.member.settings().member_id);
     let (entry, mut meanwhile) = world.member.take_long_entry().unwrap();
     let mut out = Outputs::default();
     let mut heard = 0;
@@ -249,7 +249,7 @@ fn leadership_survives_a_long_entry() {
     assert!(heard >= 50, "{heard} answers to heartbeats");
     let applied = entry.apply().unwrap();
     world.member.long_entry_applied(applied, &mut out);
-    assert_eq!(world.member.consensus().standing(), standing);
+    assert_eq!(world.member.consensus().status(), standing);
     let answer = out.replies.iter().find(|(done, _)| *done == id);
     assert!(matches!(answer, Some((_, Ok(Reply::DeleteRange(_))))), "{answer:?}");
     let keys = |world: &World| world.member.state().mvcc().keys_live();
@@ -289,7 +289,7 @@ fn only_the_leader_tracks_lease_deadlines() {
     let to = cluster.worlds[next].member.settings().member_id;
     cluster.worlds[before].member.transfer_leader(to);
     cluster.until(|c| c.worlds[next].member.remaining(5).is_some());
-    assert_eq!(cluster.worlds[before].member.consensus().standing().role, Role::Follower);
+    assert_eq!(cluster.worlds[before].member.consensus().status().role, Role::Follower);
     assert_eq!(cluster.worlds[before].member.remaining(5), None);
     assert_eq!(cluster.worlds[next].member.totals().leases_renewed, 0);
     assert_eq!(cluster.worlds[before].member.totals().leases_renewed, 1);
@@ -368,7 +368,7 @@ fn cancelled_requests_are_dropped() {
     let mut cluster = Cluster::start(|_, _| {});
     let isolated = (cluster.leader() + 1) % NAMES.len();
     cluster.isolated = Some(isolated);
-    cluster.until(|c| c.worlds[isolated].member.consensus().standing().leader == 0);
+    cluster.until(|c| c.worlds[isolated].member.consensus().status().leader == 0);
     let put = |key: &str| pb::PutRequest { key: key.to_owned().into(), ..Default::default() }.encode_to_vec();
     let member = &mut cluster.worlds[isolated].member;
     let [gone, stays] = ["gone", "stays"].map(|key| member.propose(Payload::Put(&put(key))).unwrap());

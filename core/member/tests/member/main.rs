@@ -562,6 +562,6 @@ fn a_member_alone_need_not_wait_for_an_election() {
         for _ in 0..QUIET_TURNS {
             world.quiet_turn().unwrap();
         }
-        assert_eq!(world.member.consensus().standing().role, Role::Leader, "fresh: {fresh}");
+        assert_eq!(world.member.consensus().status().role, Role::Leader, "fresh: {fresh}");
     }
 }

@@ -92,13 +92,13 @@ fn a_slow_disk_gets_fewer_batches_and_then_fewer_writes() {
     let mut world = started(|settings| settings.snapshot_entries = u64::MAX);
     let batches = batches_of_a_slow_disk(&mut world, 1);
     assert_eq!(batches.len(), 2, "what comes later goes into one batch");
-    assert_eq!(world.member.applied_index(), world.member.consensus().standing().commit);
+    assert_eq!(world.member.applied_index(), world.member.consensus().status().commit);
 
     let mut full = started(|settings| settings.batch_changes_max = 1);
     let batches = batches_of_a_slow_disk(&mut full, 1);
     assert!((8..10).contains(&batches.len()), "{}", batches.len());
     let applied = full.member.applied_index();
-    assert_eq!(applied, full.member.consensus().standing().commit, "what waits is not proposed yet");
+    assert_eq!(applied, full.member.consensus().status().commit, "what waits is not proposed yet");
     full.member.read(7);
     let mut out = Outputs::default();
     logged_turns(&mut full, &mut out);

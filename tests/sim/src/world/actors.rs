@@ -14,7 +14,7 @@ impl World {
     fn seen(&self) -> Vec<MachineView> {
         let seen = self.machines.iter().map(|machine| {
             let member = machine.process.as_ref().map(|process| process.member());
-            let standing = member.map(|member| member.consensus().standing());
+            let standing = member.map(|member| member.consensus().status());
             let own = member.and_then(|member| member.state().members().get(machine.member_id));
             MachineView {
                 member_id: machine.member_id,

@@ -27,7 +27,7 @@ impl World {
         if lasted(&mut machine.removed_since, removed) > RUNNING_AFTER_REMOVAL_MAX {
             self.evidence.report_violation(format!("m{slot} keeps running after its removal"));
         }
-        let leaderless = member.consensus().standing().leader == 0;
+        let leaderless = member.consensus().status().leader == 0;
         if lasted(&mut machine.leaderless_since, leaderless) > LEADERLESS_STREAM_MAX
             && self.calls.values().any(|call| call.required_leader_before(slot, now - LEADERLESS_STREAM_MAX))
         {

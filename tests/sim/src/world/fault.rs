@@ -140,7 +140,7 @@ impl World {
     pub(super) fn leader(&self) -> Option<usize> {
         let leads = |machine: &crate::machine::Machine| {
             let process = machine.process.as_ref();
-            process.map(|process| process.member().consensus().standing())
+            process.map(|process| process.member().consensus().status())
         };
         let leaders = self.machines.iter().enumerate().filter_map(|(slot, machine)| {
             leads(machine)

@@ -326,7 +326,7 @@ impl World {
     /// Tracks whether exactly one member considers itself the leader.
     fn note_leaders(&mut self) {
         let leaders = self.machines.iter().enumerate().filter_map(|(slot, machine)| {
-            let standing = machine.process.as_ref()?.member().consensus().standing();
+            let standing = machine.process.as_ref()?.member().consensus().status();
             (standing.role == Role::Leader).then_some((slot, standing.term))
         });
         let leaders: Vec<(usize, u64)> = leaders.collect();
