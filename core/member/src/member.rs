@@ -366,7 +366,7 @@ impl Member {
             }
             // An alarm in flight may be lost in a leader change. Raising it twice is harmless.
             self.space.end_alarm();
-            out.notices.push(Notice::Standing { before, now });
+            out.notices.push(Notice::RaftStatusChanged { before, now });
         }
     }
 

@@ -56,7 +56,7 @@ pub struct InstallJob {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Notice {
     /// Role, term or leader changed.
-    Standing {
+    RaftStatusChanged {
         before: RaftStatus,
         now: RaftStatus,
     },

@@ -136,7 +136,7 @@ fn peer_addresses(config: &Config) -> Vec<String> {
 pub fn write(notice: &Notice, member: &Member, config: &Config) {
     let (id, cluster) = (hex(member.settings().member_id), hex(member.settings().cluster_id));
     match notice {
-        Notice::Standing { before, now } => leader(&id, before, now),
+        Notice::RaftStatusChanged { before, now } => leader(&id, before, now),
         Notice::Published => log::info!(
             "local-member-id":% = id,
             "local-member-attributes":% = format!("{{Name:{} ClientURLs:[{}]}}", config.member.name, member.settings().client_urls.join(" ")),

@@ -118,7 +118,7 @@ pub fn read(metrics: &Metrics, done: &ReadDone, took: Duration) {
 /// Counts a notice. `applying` is the duration of the apply phase that produced it.
 pub fn notice(metrics: &Metrics, notice: &Notice, applying: Duration) {
     match notice {
-        Notice::Standing { before, now } if now.leader != 0 && now.leader != before.leader => {
+        Notice::RaftStatusChanged { before, now } if now.leader != 0 && now.leader != before.leader => {
             metrics.leader_changes.increment();
         }
         Notice::CompactionScheduled { .. } => {

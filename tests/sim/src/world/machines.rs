@@ -341,7 +341,7 @@ impl World {
 
     fn notice(&mut self, slot: usize, notice: &Notice) {
         match notice {
-            Notice::Standing { now: standing, .. } => {
+            Notice::RaftStatusChanged { now: standing, .. } => {
                 if standing.role == Role::Leader {
                     self.trace.tell(
                         self.now,
