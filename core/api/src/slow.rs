@@ -125,7 +125,7 @@ impl CallTimer {
         if now_ms - self.current.since_ms <= self.slow_request_ms || self.omit_if_full() {
             return;
         }
-        let trace = member.way_of(request_id, self.current.since_ms);
+        let trace = member.trace_request(request_id, self.current.since_ms);
         let (entry, steps) = trace.map_or((None, None), |(entry, steps)| (Some(entry), steps));
         let response_bytes = match result {
             Ok(Reply::Put(answer) | Reply::DeleteRange(answer) | Reply::Txn(answer)) => match answer {

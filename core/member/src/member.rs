@@ -187,7 +187,7 @@ impl Member {
 
     /// Makes a sole voter campaign without waiting for an election timeout. It first applies all committed entries,
     /// because the raft crate would refuse to campaign earlier.
-    pub fn stand_once_applied(&mut self) {
+    pub fn campaign_once_applied(&mut self) {
         self.queue.campaigns_once_applied = true;
     }
 

@@ -57,7 +57,7 @@ impl Server {
         let compaction = config.auto_compaction.map(|policy| AutoCompaction::new(policy, now_ms));
         let mut member = Member::new(config.member, consensus, state, compaction, snapshot_index, unix_ms);
         if is_only_voter {
-            member.stand_once_applied();
+            member.campaign_once_applied();
         }
         Ok(Server {
             member,

@@ -44,7 +44,7 @@ impl Member {
         self.consensus.node().entry(self.stats.heaviest.index)
     }
     /// Returns the entry of a recently applied request, and a breakdown of its latency since `since_ms`.
-    pub fn way_of(&self, request_id: u64, since_ms: u64) -> Option<(raftpb::Entry, Option<Steps>)> {
+    pub fn trace_request(&self, request_id: u64, since_ms: u64) -> Option<(raftpb::Entry, Option<Steps>)> {
         let newest = (0..ENTRIES_SEARCHED_MAX).map_while(|back| self.queue.applied_index.checked_sub(back));
         let mut entries = newest.map_while(|index| self.consensus.node().entry(index));
         let entry = entries.find(|entry| state::command::request_id(entry.data()) == Some(request_id))?;

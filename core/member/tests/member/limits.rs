@@ -81,13 +81,13 @@ fn a_request_is_known_by_its_entry_for_a_while() {
     let put = pb::PutRequest { key: "known".into(), ..Default::default() }.encode_to_vec();
     let (id, since_ms) = (world.member.propose(Payload::Put(&put)).unwrap(), world.now_ms);
     world.until(|w| w.replies.iter().any(|(done, _)| *done == id));
-    let (entry, steps) = world.member.way_of(id, since_ms).unwrap();
+    let (entry, steps) = world.member.trace_request(id, since_ms).unwrap();
     assert!(entry.data().windows(5).any(|part| part == b"known"));
     assert_eq!(world.member.heaviest_entry(), Some(entry));
     let steps = steps.unwrap();
     let together = steps.queue_ms + steps.sync_ms + steps.commit_ms + steps.apply_ms;
     assert_eq!(together, world.now_ms - since_ms);
-    assert!(world.member.way_of(id + 1, since_ms).is_none());
+    assert!(world.member.trace_request(id + 1, since_ms).is_none());
     assert_eq!(world.member.operations().puts, 1);
 }
 

@@ -558,7 +558,7 @@ fn a_member_alone_need_not_wait_for_an_election() {
     for fresh in [true, false] {
         let disk = if fresh { SimDisk::new() } else { disk.clone() };
         let mut world = World::new(Arc::new(disk), now_ms);
-        world.member.stand_once_applied();
+        world.member.campaign_once_applied();
         for _ in 0..QUIET_TURNS {
             world.quiet_turn().unwrap();
         }

@@ -63,7 +63,7 @@ impl Cluster {
     pub fn start() -> Cluster {
         let mut cluster = Cluster { processes: NAMES.map(Process::start).into(), ..Cluster::default() };
         cluster.run();
-        cluster.processes[LEADER].server.member_mut().stand_once_applied();
+        cluster.processes[LEADER].server.member_mut().campaign_once_applied();
         cluster.run();
         cluster
     }
