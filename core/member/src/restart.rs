@@ -57,9 +57,9 @@ pub struct InitialMember {
 
 /// The way in which a member without a log bootstraps.
 #[derive(Clone, Debug)]
-pub enum Beginning {
+pub enum Bootstrap {
     /// Starts a new cluster. All initial members write the same log.
-    Found(NewCluster),
+    NewCluster(NewCluster),
     /// Joins a cluster that has added this member. The configuration is empty until entries or a snapshot arrive.
     Join { member_id: u64, cluster_id: u64 },
 }
@@ -167,7 +167,7 @@ pub fn open(
     layout: &Layout,
     bolt: bolt::Options,
     options: state::Options,
-    beginning: impl FnOnce() -> Result<Beginning, Error>,
+    beginning: impl FnOnce() -> Result<Bootstrap, Error>,
 ) -> Result<Opened, Error> {
     open_with(disk, layout, bolt, options, beginning, |opened| {
         let others = force_new_cluster::members_at_end(opened)?
@@ -184,7 +184,7 @@ pub fn open_alone(
     layout: &Layout,
     bolt: bolt::Options,
     options: state::Options,
-    beginning: impl FnOnce() -> Result<Beginning, Error>,
+    beginning: impl FnOnce() -> Result<Bootstrap, Error>,
 ) -> Result<Opened, Error> {
     open_with(disk, layout, bolt, options, beginning, |opened| {
         check_end(opened, layout, false)?;
@@ -197,7 +197,7 @@ fn open_with(
     layout: &Layout,
     bolt: bolt::Options,
     options: state::Options,
-    beginning: impl FnOnce() -> Result<Beginning, Error>,
+    beginning: impl FnOnce() -> Result<Bootstrap, Error>,
     resumed: impl FnOnce(&mut Opened) -> Result<(), Error>,
 ) -> Result<Opened, Error> {
     disk.create_dir_all(&layout.snap_dir)?;
@@ -210,8 +210,8 @@ fn open_with(
     let had_backend = disk.exists(&layout.backend())?;
     let (committer, rows) = open_backend(disk, layout, bolt.clone(), options.beside)?;
     match beginning {
-        Some(Beginning::Found(cluster)) => bootstrap(disk, layout, committer, options, &cluster),
-        Some(Beginning::Join { member_id, cluster_id }) => create(
+        Some(Bootstrap::NewCluster(cluster)) => bootstrap(disk, layout, committer, options, &cluster),
+        Some(Bootstrap::Join { member_id, cluster_id }) => create(
             disk,
             layout,
             committer,

@@ -2,7 +2,7 @@
 
 use member::{
     corruption::Intervals,
-    restart::{Beginning, Layout},
+    restart::{Bootstrap, Layout},
 };
 use server::Config;
 use std::path::PathBuf;
@@ -14,7 +14,7 @@ pub const BACKLOG_BYTES_MAX: usize = 512;
 #[derive(Clone, Debug)]
 pub struct Boot {
     pub name: String,
-    pub beginning: Beginning,
+    pub beginning: Bootstrap,
     /// How much faster than simulated time the clock runs, in parts per million.
     pub fast_ppm: i64,
     pub snapshot_entries: u64,

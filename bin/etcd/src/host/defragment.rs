@@ -34,7 +34,7 @@ mod tests {
     use crate::{config::testing::config, startup::settings};
     use backend::{Batch, Bucket};
     use disk::{Disk, sim::SimDisk};
-    use member::restart::{Beginning, open};
+    use member::restart::{Bootstrap, open};
     use std::sync::Arc;
 
     #[test]
@@ -43,7 +43,7 @@ mod tests {
             let config = config(&format!("--name m --bootstrap-defrag-threshold-megabytes {threshold}"));
             let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
             let (layout, begin) =
-                (settings::layout(&config), || Ok(Beginning::Join { member_id: 1, cluster_id: 1 }));
+                (settings::layout(&config), || Ok(Bootstrap::Join { member_id: 1, cluster_id: 1 }));
             let mut opened = open(&disk, &layout, bolt::Options::default(), state::Options::default(), begin)
                 .expect("a new member");
             let (mut full, mut empty) = (Batch::default(), Batch::default());

@@ -11,7 +11,7 @@ use peer::Dialer;
 /// How to bootstrap, and the peers that the transport needs before the member's state lists them.
 #[derive(Debug)]
 pub struct Start {
-    pub beginning: restart::Beginning,
+    pub beginning: restart::Bootstrap,
     /// The other members of the cluster it joins.
     pub remotes: Vec<Remote>,
 }
@@ -24,7 +24,7 @@ pub fn begin(config: &Config, dialer: &Dialer) -> Result<Start, String> {
     }
     match config.cluster.state {
         ClusterState::New => {
-            let beginning = restart::Beginning::Found(new_cluster::bootstrap(config, dialer, &members)?);
+            let beginning = restart::Bootstrap::NewCluster(new_cluster::bootstrap(config, dialer, &members)?);
             Ok(Start { beginning, remotes: Vec::new() })
         }
         ClusterState::Existing => {

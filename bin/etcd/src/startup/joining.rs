@@ -4,7 +4,7 @@
 use super::lost;
 use crate::config::Config;
 use initial_cluster::{InitialMembers, resolver, same_addresses};
-use member::restart::Beginning;
+use member::restart::Bootstrap;
 use notation::{Url, quote};
 use peer::{
     Dialer,
@@ -36,7 +36,7 @@ pub(super) fn join(
     config: &Config,
     dialer: &Dialer,
     members: &InitialMembers,
-) -> Result<(Beginning, Vec<Remote>), String> {
+) -> Result<(Bootstrap, Vec<Remote>), String> {
     let name = &config.member.name;
     members.urls_of(name)?;
     members.check_duplicates()?;
@@ -60,7 +60,7 @@ pub(super) fn join(
     }
     let remotes = cluster.members.into_iter().filter(|member| member.id != member_id);
     let remotes = remotes.map(|member| Remote { id: member.id, peer_urls: member.peer_urls });
-    Ok((Beginning::Join { member_id, cluster_id: cluster.id }, remotes.collect()))
+    Ok((Bootstrap::Join { member_id, cluster_id: cluster.id }, remotes.collect()))
 }
 
 /// Logs the `--initial-cluster` that matches the running cluster, or the command that adds this member to it.

@@ -71,7 +71,7 @@ pub(super) fn members_at_end(opened: &Opened) -> Result<BTreeMap<u64, bool>, Err
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Beginning, InitialMember, Layout, NewCluster, open, open_alone};
+    use super::super::{Bootstrap, InitialMember, Layout, NewCluster, open, open_alone};
     use super::*;
     use disk::{Disk, sim::SimDisk};
     use std::{path::PathBuf, sync::Arc};
@@ -81,7 +81,7 @@ mod tests {
         &Layout,
         bolt::Options,
         state::Options,
-        fn() -> Result<Beginning, Error>,
+        fn() -> Result<Bootstrap, Error>,
     ) -> Result<Opened, Error>;
 
     fn opened(disk: &Arc<dyn Disk>, open: Open) -> Opened {
@@ -96,7 +96,7 @@ mod tests {
                 peer_urls: vec![format!("http://{name}:2380")],
             };
             let members = ["a", "b", "c"].map(member).into();
-            Ok(Beginning::Found(NewCluster { token: "t".into(), name: "b".into(), members }))
+            Ok(Bootstrap::NewCluster(NewCluster { token: "t".into(), name: "b".into(), members }))
         })
         .unwrap()
     }
@@ -172,7 +172,7 @@ mod tests {
             snap_dir: PathBuf::from("d/snap"),
             segment_bytes: wal::SEGMENT_BYTES,
         };
-        let join = || Ok(Beginning::Join { member_id: 7, cluster_id: 1 });
+        let join = || Ok(Bootstrap::Join { member_id: 7, cluster_id: 1 });
         let options = (bolt::Options::default(), state::Options::default());
         drop(open(&disk, &layout, options.0.clone(), options.1.clone(), join).unwrap());
         let forced = open_alone(&disk, &layout, options.0, options.1, join).unwrap();

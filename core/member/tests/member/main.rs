@@ -14,7 +14,7 @@ use member::{
     raft::{Node, NodeConfig, Role},
     reader,
     request_id::RequestIds,
-    restart::{Beginning, InitialMember, Layout, NewCluster, install, open},
+    restart::{Bootstrap, InitialMember, Layout, NewCluster, install, open},
 };
 use mvcc::{
     KeyRange, RangeEnd,
@@ -150,7 +150,7 @@ impl World {
         };
         let new = || {
             let members = names.iter().map(initial).collect();
-            Ok(Beginning::Found(NewCluster { token: "t".into(), name: names[place].into(), members }))
+            Ok(Bootstrap::NewCluster(NewCluster { token: "t".into(), name: names[place].into(), members }))
         };
         let opened = open(&disk, &layout, options, state::Options::default(), new)?;
         // Seeds must differ even with their lowest bit set, because equal timeouts would split every vote.

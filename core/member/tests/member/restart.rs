@@ -5,7 +5,7 @@ use disk::{Disk, OpenMode, sim::SimDisk};
 use member::{
     Notice,
     proposal::Payload,
-    restart::{self, Beginning, Error},
+    restart::{self, Bootstrap, Error},
 };
 use proto::membershippb::DowngradeInfoSetRequest;
 use state::version::{V3_6, V3_7};
@@ -13,7 +13,7 @@ use std::{path::PathBuf, sync::Arc};
 use wal::Wal;
 
 fn reopen(disk: &SimDisk) -> Result<restart::Opened, Error> {
-    let beginning = || -> Result<Beginning, Error> { unreachable!("there is a log") };
+    let beginning = || -> Result<Bootstrap, Error> { unreachable!("there is a log") };
     let disk: Arc<dyn Disk> = Arc::new(disk.clone());
     restart::open(&disk, &layout(), bolt::Options::default(), state::Options::default(), beginning)
 }

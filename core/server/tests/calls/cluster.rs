@@ -6,7 +6,7 @@ use call::{
     peer::{Answer, RequestId},
 };
 use disk::{Disk, sim::SimDisk};
-use member::restart::{self, Beginning, InitialMember, Layout, NewCluster};
+use member::restart::{self, Bootstrap, InitialMember, Layout, NewCluster};
 use proto::{Message, raftpb};
 use server::{Config, Exit, Output, PeerEvent, Server, inline::InlineDriver};
 use std::{collections::HashMap, sync::Arc};
@@ -37,7 +37,7 @@ impl Process {
             peer_urls: vec![format!("http://{name}.example:2380")],
         };
         let members = NAMES.map(initial).into();
-        let new = || Ok(Beginning::Found(NewCluster { token: "t".into(), name: name.into(), members }));
+        let new = || Ok(Bootstrap::NewCluster(NewCluster { token: "t".into(), name: name.into(), members }));
         let opened =
             restart::open(&disk, &layout, bolt::Options::default(), state::Options::default(), new).unwrap();
         let config = Config::for_tests(opened.member_id, opened.cluster_id);

@@ -14,7 +14,7 @@ use disk::sim::Crash;
 use member::{
     Notice, SnapshotJob,
     raft::Role,
-    restart::{Beginning, InitialMember, NewCluster},
+    restart::{Bootstrap, InitialMember, NewCluster},
 };
 use proto::raftpb::{self, MessageType};
 use server::{Exit, PeerEvent};
@@ -26,11 +26,11 @@ impl World {
         let members: Vec<InitialMember> = (0..self.plan.initial_members).map(initial).collect();
         for InitialMember { name, peer_urls } in members.clone() {
             let cluster = NewCluster { token: "sim".into(), name: name.clone(), members: members.clone() };
-            self.make_machine(name, peer_urls[0].clone(), Beginning::Found(cluster));
+            self.make_machine(name, peer_urls[0].clone(), Bootstrap::NewCluster(cluster));
         }
     }
 
-    fn make_machine(&mut self, name: String, peer_url: String, beginning: Beginning) {
+    fn make_machine(&mut self, name: String, peer_url: String, beginning: Bootstrap) {
         let boot = Boot {
             name: name.clone(),
             beginning,
@@ -52,7 +52,7 @@ impl World {
             return;
         }
         let url = member.peer_urls[0].clone();
-        let beginning = Beginning::Join { member_id, cluster_id: self.cluster_id };
+        let beginning = Bootstrap::Join { member_id, cluster_id: self.cluster_id };
         self.make_machine(format!("m{}", self.machines.len()), url, beginning);
         let joiner = self.machines.len() - 1;
         self.trace.tell(self.now, format_args!("The operator has added the member m{joiner}."));
