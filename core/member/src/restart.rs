@@ -179,7 +179,7 @@ pub fn open(
 
 /// Like [`open`], with `--force-new-cluster`: drops the uncommitted entries of an existing log and commits the removal
 /// of all other members.
-pub fn open_alone(
+pub fn open_as_new_cluster(
     disk: &Arc<dyn Disk>,
     layout: &Layout,
     bolt: bolt::Options,

@@ -82,7 +82,7 @@ pub fn open(
         Ok(start.beginning)
     };
     let opened = match config.cluster.force_new {
-        true => restart::open_alone(disk, &layout(config), bolt_options(config), options, beginning)
+        true => restart::open_as_new_cluster(disk, &layout(config), bolt_options(config), options, beginning)
             .inspect_err(log_not_forced)?,
         false => restart::open(disk, &layout(config), bolt_options(config), options, beginning)?,
     };

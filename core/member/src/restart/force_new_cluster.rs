@@ -71,7 +71,7 @@ pub(super) fn members_at_end(opened: &Opened) -> Result<BTreeMap<u64, bool>, Err
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Bootstrap, InitialMember, Layout, NewCluster, open, open_alone};
+    use super::super::{Bootstrap, InitialMember, Layout, NewCluster, open, open_as_new_cluster};
     use super::*;
     use disk::{Disk, sim::SimDisk};
     use std::{path::PathBuf, sync::Arc};
@@ -147,7 +147,7 @@ mod tests {
         first.wal.sync().unwrap();
         drop(first);
 
-        let forced = opened(&disk, open_alone);
+        let forced = opened(&disk, open_as_new_cluster);
         assert_eq!(forced.forced, Some(Forced { commit: 6, discarded: 2 }));
         assert_eq!(forced.member_id, own);
         assert_eq!(forced.log.hard_state, raftpb::HardState::new(2, own, 8));
@@ -160,7 +160,7 @@ mod tests {
         assert_eq!((again.forced, again.log.hard_state.commit()), (None, 8), "the log says so from now on");
         let repeated = changes(&again);
         drop(again);
-        let forced = opened(&disk, open_alone);
+        let forced = opened(&disk, open_as_new_cluster);
         assert_eq!(changes(&forced), repeated, "there is nobody left to remove");
     }
 
@@ -175,7 +175,7 @@ mod tests {
         let join = || Ok(Bootstrap::Join { member_id: 7, cluster_id: 1 });
         let options = (bolt::Options::default(), state::Options::default());
         drop(open(&disk, &layout, options.0.clone(), options.1.clone(), join).unwrap());
-        let forced = open_alone(&disk, &layout, options.0, options.1, join).unwrap();
+        let forced = open_as_new_cluster(&disk, &layout, options.0, options.1, join).unwrap();
         assert_eq!(changes(&forced), [(1, raftpb::ConfChangeType::ConfChangeAddNode, 7)]);
         assert_eq!(forced.log.hard_state.commit(), 1);
     }
