@@ -14,7 +14,7 @@ pub type PeerHashes = BTreeMap<u64, Option<HashKv>>;
 
 /// The input that a round needs next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Ask {
+pub enum Query {
     /// This member's hash at its current revision.
     OwnHash,
     /// Every other member's hash at this revision.
@@ -26,7 +26,7 @@ pub enum Ask {
 /// The result of one step of a round.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    Next(Ask),
+    Next(Query),
     /// The round is over; these members differ.
     Over {
         corrupt: Vec<u64>,
@@ -87,7 +87,7 @@ impl Corruption {
     }
 
     /// Starts a round if one is due and this member leads other members. `compactions` are the local hashes.
-    pub fn poll(&mut self, now_ms: u64, leads_others: bool, compactions: &[CompactionHash]) -> Option<Ask> {
+    pub fn poll(&mut self, now_ms: u64, leads_others: bool, compactions: &[CompactionHash]) -> Option<Query> {
         let due = |interval: Option<u64>, next: &mut u64| {
             let due = interval.is_some() && now_ms >= *next;
             if due {
@@ -103,7 +103,7 @@ impl Corruption {
             self.intervals.compaction_ms.is_none() || self.next_periodic_ms <= self.next_compaction_ms;
         if periodic_is_first && due(self.intervals.periodic_ms, &mut self.next_periodic_ms) && leads_others {
             self.round = Some(Round::First);
-            return Some(Ask::OwnHash);
+            return Some(Query::OwnHash);
         }
         if !due(self.intervals.compaction_ms, &mut self.next_compaction_ms) || !leads_others {
             return None;
@@ -113,7 +113,7 @@ impl Corruption {
         left.sort_by_key(|hash| std::cmp::Reverse(hash.revision));
         let revision = left.first()?.revision;
         self.round = Some(Round::Compactions { left, checked: 0 });
-        Some(Ask::PeerHashes { revision })
+        Some(Query::PeerHashes { revision })
     }
 
     /// Aborts the round because its next input is unavailable.
@@ -125,7 +125,7 @@ impl Corruption {
         match self.round.take()? {
             Round::First => {
                 self.round = Some(Round::Peers(hash));
-                Some(Step::Next(Ask::PeerHashes { revision: hash.hash_revision }))
+                Some(Step::Next(Query::PeerHashes { revision: hash.hash_revision }))
             }
             Round::Second(first, peers) => {
                 let checked = peers.values().flatten().count();
@@ -143,7 +143,7 @@ impl Corruption {
         match self.round.take()? {
             Round::Peers(first) => {
                 self.round = Some(Round::Reading(first, peers));
-                Some(Step::Next(Ask::Read))
+                Some(Step::Next(Query::Read))
             }
             Round::Compactions { left, checked } => Some(self.compare(left, checked + 1, &peers)),
             other => {
@@ -157,7 +157,7 @@ impl Corruption {
         match self.round.take()? {
             Round::Reading(first, peers) => {
                 self.round = Some(Round::Second(first, peers));
-                Some(Step::Next(Ask::OwnHash))
+                Some(Step::Next(Query::OwnHash))
             }
             other => {
                 self.round = Some(other);
@@ -191,7 +191,7 @@ impl Corruption {
         match left.first().map(|hash| hash.revision) {
             Some(revision) => {
                 self.round = Some(Round::Compactions { left, checked });
-                Step::Next(Ask::PeerHashes { revision })
+                Step::Next(Query::PeerHashes { revision })
             }
             None => over(Vec::new()),
         }
@@ -238,12 +238,12 @@ mod tests {
     fn periodic(first: HashKv, second: HashKv, peers: PeerHashes) -> Vec<u64> {
         let mut checks = Corruption::new(1, Intervals { periodic_ms: Some(100), compaction_ms: None }, 0);
         assert_eq!(checks.poll(99, true, &[]), None);
-        assert_eq!(checks.poll(100, true, &[]), Some(Ask::OwnHash));
+        assert_eq!(checks.poll(100, true, &[]), Some(Query::OwnHash));
         assert_eq!(checks.poll(500, true, &[]), None, "one round at a time");
         let revision = first.hash_revision;
-        assert_eq!(checks.own_hash(first), Some(Step::Next(Ask::PeerHashes { revision })));
-        assert_eq!(checks.peer_hashes(peers), Some(Step::Next(Ask::Read)));
-        assert_eq!(checks.read(), Some(Step::Next(Ask::OwnHash)));
+        assert_eq!(checks.own_hash(first), Some(Step::Next(Query::PeerHashes { revision })));
+        assert_eq!(checks.peer_hashes(peers), Some(Step::Next(Query::Read)));
+        assert_eq!(checks.read(), Some(Step::Next(Query::OwnHash)));
         match checks.own_hash(second) {
             Some(Step::Over { corrupt, .. }) => corrupt,
             other => panic!("{other:?}"),
@@ -265,7 +265,7 @@ mod tests {
     fn compactions(peers: &[(u64, Option<u32>)]) -> Vec<u64> {
         let mut checks = Corruption::new(1, Intervals { periodic_ms: None, compaction_ms: Some(100) }, 0);
         let own = [compaction(7, 20), compaction(8, 40)];
-        assert_eq!(checks.poll(100, true, &own), Some(Ask::PeerHashes { revision: 40 }));
+        assert_eq!(checks.poll(100, true, &own), Some(Query::PeerHashes { revision: 40 }));
         let answer = |(id, value): &(u64, Option<u32>)| (*id, value.map(|value| hash(value, 40, 30)));
         match checks.peer_hashes(peers.iter().map(answer).collect()) {
             Some(Step::Over { corrupt, .. }) => {
@@ -275,7 +275,7 @@ mod tests {
                 corrupt
             }
             Some(Step::Next(ask)) => {
-                assert_eq!(ask, Ask::PeerHashes { revision: 20 });
+                assert_eq!(ask, Query::PeerHashes { revision: 20 });
                 vec![99]
             }
             None => panic!("no step"),
@@ -314,7 +314,7 @@ mod tests {
             checks.give_up();
             checks.poll(now_ms, true, &[compaction(7, 20)])
         });
-        let (periodic, compaction) = (Some(Ask::OwnHash), Some(Ask::PeerHashes { revision: 20 }));
+        let (periodic, compaction) = (Some(Query::OwnHash), Some(Query::PeerHashes { revision: 20 }));
         assert_eq!(asked, [periodic, compaction, periodic, compaction]);
     }
 

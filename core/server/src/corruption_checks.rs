@@ -3,7 +3,7 @@
 use crate::peer_requests::PeerRequests;
 use member::{
     Member, Outputs,
-    corruption::{Ask, Corruption, Kind, NOBODY, PeerHashes, Step},
+    corruption::{Query, Corruption, Kind, NOBODY, PeerHashes, Step},
     reader::ReadJob,
 };
 use mvcc::{HashJob, HashKv};
@@ -54,16 +54,16 @@ impl CorruptionChecks<'_> {
         }
     }
 
-    fn fetch(&mut self, ask: Ask) {
+    fn fetch(&mut self, ask: Query) {
         match ask {
-            Ask::PeerHashes { revision } => {
+            Query::PeerHashes { revision } => {
                 // The last peer may have been removed since the check started.
                 if !self.requests.survey_hashes(revision, self.member) {
                     self.rounds.give_up();
                 }
             }
-            Ask::Read => self.member.read(TOKEN),
-            Ask::OwnHash => match self.member.state_mut().hash_kv(0) {
+            Query::Read => self.member.read(TOKEN),
+            Query::OwnHash => match self.member.state_mut().hash_kv(0) {
                 Ok(HashJob::Done(hash)) => self.on_local_hash(hash),
                 Ok(HashJob::Work(work)) => self.out.reads.push(ReadJob::HashKv { tag: TOKEN, work }),
                 Err(_) => self.rounds.give_up(),
