@@ -30,7 +30,7 @@ pub enum ReadJob {
         bounds: Bounds,
     },
     /// Encodes the next chunk of a long response.
-    Piece {
+    Chunk {
         tag: u64,
         rest: Box<LongAnswer>,
     },
@@ -184,7 +184,7 @@ pub fn run(job: ReadJob) -> Result<ReadDone, state::Error> {
             ReadDone::Rows
         }
         ReadJob::Range { tag, fetch, bounds } => ReadDone::Range { tag, fetched: fetch.run(bounds)? },
-        ReadJob::Piece { tag, mut rest } => {
+        ReadJob::Chunk { tag, mut rest } => {
             let piece = rest.next_piece()?;
             ReadDone::Piece { tag, rest, piece }
         }

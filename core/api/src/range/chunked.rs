@@ -107,5 +107,5 @@ impl ChunkedResponses {
 }
 
 fn request_chunk(id: CallId, rest: Box<LongAnswer>, env: &mut Env<'_>) {
-    env.run_on_reader(id, FetchStep::NextChunk, |tag| ReadJob::Piece { tag, rest });
+    env.run_on_reader(id, FetchStep::NextChunk, |tag| ReadJob::Chunk { tag, rest });
 }
