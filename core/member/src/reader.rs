@@ -96,7 +96,7 @@ pub enum ReadDone {
         fetched: Fetched,
     },
     /// A chunk, and the remainder of the response.
-    Piece {
+    Chunk {
         tag: u64,
         rest: Box<LongAnswer>,
         piece: Bytes,
@@ -186,7 +186,7 @@ pub fn run(job: ReadJob) -> Result<ReadDone, state::Error> {
         ReadJob::Range { tag, fetch, bounds } => ReadDone::Range { tag, fetched: fetch.run(bounds)? },
         ReadJob::Chunk { tag, mut rest } => {
             let piece = rest.next_piece()?;
-            ReadDone::Piece { tag, rest, piece }
+            ReadDone::Chunk { tag, rest, piece }
         }
         ReadJob::HashKv { tag, work } => ReadDone::HashKv { tag, hash: work.run().map_err(fault)? },
         ReadJob::Hash { tag, root } => {

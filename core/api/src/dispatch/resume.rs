@@ -146,7 +146,7 @@ impl Services {
             ReadDone::Range { tag, .. }
             | ReadDone::HashKv { tag, .. }
             | ReadDone::Hash { tag, .. }
-            | ReadDone::Piece { tag, .. }
+            | ReadDone::Chunk { tag, .. }
             | ReadDone::Image { tag, .. } => *tag,
             ReadDone::History { .. } | ReadDone::Compaction(_) | ReadDone::Rows => {
                 unreachable!("the member started this job")

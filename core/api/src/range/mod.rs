@@ -343,7 +343,7 @@ impl Ranges {
     pub fn on_fetched(&mut self, id: CallId, step: FetchStep, done: ReadDone, env: &mut Env<'_>) {
         let fetched = match done {
             ReadDone::Range { fetched, .. } => fetched,
-            ReadDone::Piece { rest, piece, .. } => return self.chunked.send_next(id, rest, &piece, env),
+            ReadDone::Chunk { rest, piece, .. } => return self.chunked.send_next(id, rest, &piece, env),
             _ => unreachable!("{step:?} does not expect {done:?}"),
         };
         let (reply, request) = match (fetched, step) {
