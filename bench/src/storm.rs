@@ -4,7 +4,7 @@
 use crate::cluster::Cluster;
 use crate::driver::{self, Driver, Measurement, Meter, Next};
 use crate::process::Target;
-use link::{Done, Handshake, Handshakes, Side, Stream};
+use link::{HandshakeCallback, Handshake, Handshakes, Side, Stream};
 use mio::net::TcpStream;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -58,7 +58,7 @@ pub fn connections(target: &Target, count: u32, stop: &AtomicBool) -> io::Result
                 let side =
                     Side::Connect { connector: connector.clone(), host: target.address.ip().to_string() };
                 let sender = sender.clone();
-                let done = Done::new(move |result| drop(sender.send(result.map(drop))));
+                let done = HandshakeCallback::new(move |result| drop(sender.send(result.map(drop))));
                 handshakes.begin(Handshake { stream, remote: Some(target.address), side, done });
             }
             drop(sender);

@@ -50,17 +50,17 @@ pub struct Handshake {
     /// `None` for a Unix socket.
     pub remote: Option<SocketAddr>,
     pub side: Side,
-    pub done: Done,
+    pub done: HandshakeCallback,
 }
 
 type Callback = Box<dyn FnOnce(Result<Stream, Failure>) + Send>;
 
 /// Receives the result of a handshake exactly once, on another thread. If dropped before that, it reports a failure.
-pub struct Done(Option<Callback>);
+pub struct HandshakeCallback(Option<Callback>);
 
-impl Done {
-    pub fn new(callback: impl FnOnce(Result<Stream, Failure>) + Send + 'static) -> Done {
-        Done(Some(Box::new(callback)))
+impl HandshakeCallback {
+    pub fn new(callback: impl FnOnce(Result<Stream, Failure>) + Send + 'static) -> HandshakeCallback {
+        HandshakeCallback(Some(Box::new(callback)))
     }
 
     fn call(mut self, result: Result<Stream, Failure>) {
@@ -70,7 +70,7 @@ impl Done {
     }
 }
 
-impl Drop for Done {
+impl Drop for HandshakeCallback {
     fn drop(&mut self) {
         if let Some(callback) = self.0.take() {
             callback(Err(Failure { error: "given up".into(), ended: true, ..Failure::default() }));

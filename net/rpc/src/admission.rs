@@ -7,7 +7,7 @@ use crate::{
     listener::{Accepted, Security},
     service::Service,
 };
-use link::{Done, Failure, Handshake, Handshakes, Mailbox, Side, Stream};
+use link::{HandshakeCallback, Failure, Handshake, Handshakes, Mailbox, Side, Stream};
 use mio::Waker;
 use std::{
     io,
@@ -78,7 +78,7 @@ impl Admission {
             }
         };
         let side = Side::Accept { acceptor: acceptor.clone(), plain };
-        handshakes.begin(Handshake { stream, remote: peer, side, done: Done::new(done) });
+        handshakes.begin(Handshake { stream, remote: peer, side, done: HandshakeCallback::new(done) });
         None
     }
 

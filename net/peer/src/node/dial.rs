@@ -8,7 +8,7 @@ use super::{
     role::{Attempt, CloseReason, Dialling, Role},
 };
 use crate::{blocking, endpoint::Endpoint, mailbox::Command};
-use link::{Address, Done, Handshake, Handshakes, Side, Stream};
+use link::{Address, HandshakeCallback, Handshake, Handshakes, Side, Stream};
 use std::{
     collections::{HashMap, VecDeque},
     io,
@@ -131,7 +131,7 @@ impl Dials {
                 connector: cx.config.dialer.connector.clone(),
                 host: dialling.attempt.endpoint.host.clone(),
             },
-            done: Done::new(done),
+            done: HandshakeCallback::new(done),
         });
         self.handshaking.insert(id, dialling);
     }

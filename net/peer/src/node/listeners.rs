@@ -2,7 +2,7 @@
 
 use super::{WAKER, context::Context, role::CloseReason, server};
 use crate::{Listener, mailbox::Command};
-use link::{Done, Failure, Handshake, Handshakes, Side, Stream};
+use link::{HandshakeCallback, Failure, Handshake, Handshakes, Side, Stream};
 use mio::{Registry, Token};
 use std::{io, net::SocketAddr, sync::Arc};
 
@@ -100,7 +100,7 @@ impl Listeners {
         };
         self.handshakes_in_flight += 1;
         let side = Side::Accept { acceptor, plain: false };
-        self.handshakes.begin(Handshake { stream, remote, side, done: Done::new(done) });
+        self.handshakes.begin(Handshake { stream, remote, side, done: HandshakeCallback::new(done) });
     }
 
     pub(super) fn on_handshake_ended(&mut self) {
