@@ -212,7 +212,7 @@ impl Handshakes {
     }
 
     /// Evicts the oldest handshake of each thread as soon as its grace period is over.
-    pub fn make_room(&self) {
+    pub fn evict_oldest(&self) {
         self.threads.iter().for_each(|thread| thread.inbox.put(|inbox| inbox.eviction_requested = true));
     }
 }

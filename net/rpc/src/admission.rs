@@ -26,7 +26,7 @@ pub(crate) struct Admission {
     handshakes: Option<Handshakes>,
     /// Connections that have completed their handshake.
     secured: Arc<Mailbox<Vec<Accepted>>>,
-    /// [`Admission::make_room`] was called, and no handshake has ended since.
+    /// [`Admission::evict_oldest`] was called, and no handshake has ended since.
     eviction_requested: Arc<AtomicBool>,
     service: Arc<Service>,
 }
@@ -87,7 +87,7 @@ impl Admission {
         if let Some(handshakes) = &self.handshakes
             && !self.eviction_requested.swap(true, Relaxed)
         {
-            handshakes.make_room();
+            handshakes.evict_oldest();
         }
     }
 

@@ -60,7 +60,7 @@ impl Listeners {
             let listener = &self.listeners[index];
             if listener.acceptor.is_some() && self.handshakes_in_flight >= self.handshakes_max {
                 // Accepting resumes when any handshake ends.
-                return self.handshakes.make_room();
+                return self.handshakes.evict_oldest();
             }
             let (stream, remote) = match listener.socket.accept() {
                 Ok(accepted) => accepted,
