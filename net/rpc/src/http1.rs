@@ -6,7 +6,7 @@
 use crate::{HttpRequest, HttpResponse, sent_bytes::SentBytes};
 use bytes::{Bytes, BytesMut};
 use link::http1::{
-    Body, Broken, Framing, Manner, RequestHead, in_words, put_response, put_response_head, request_head,
+    Body, ParseError, Framing, Manner, RequestHead, in_words, put_response, put_response_head, request_head,
 };
 
 /// The result of parsing the buffered input.
@@ -146,7 +146,7 @@ impl Exchange {
 
     /// Parses a request head. The error is the HTTP status to respond with.
     fn head(&mut self, buffer: &mut BytesMut, out: &mut BytesMut) -> Result<Progress, u16> {
-        let Some(head) = request_head(buffer).map_err(Broken::status)? else {
+        let Some(head) = request_head(buffer).map_err(ParseError::status)? else {
             self.state = State::Idle;
             return Ok(Progress::Wait);
         };

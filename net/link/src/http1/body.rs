@@ -4,7 +4,7 @@
 //! The decoder buffers nothing. It moves body bytes from the connection's buffer to the caller's, so a body can be
 //! endless. Chunk extensions and trailers are skipped.
 
-use super::Broken;
+use super::ParseError;
 use bytes::{Buf, BytesMut};
 
 /// Maximum length of a chunk size line or a trailer line, in bytes.
@@ -61,7 +61,7 @@ impl Body {
     }
 
     /// Moves body bytes from `input` to `out`. Bytes after the end of the body stay in `input`.
-    pub fn advance(&mut self, input: &mut BytesMut, out: &mut BytesMut) -> Result<(), Broken> {
+    pub fn advance(&mut self, input: &mut BytesMut, out: &mut BytesMut) -> Result<(), ParseError> {
         loop {
             match &mut self.next {
                 Next::Done => return Ok(()),
@@ -91,7 +91,7 @@ impl Body {
                 Next::ChunkEnd => {
                     let Some(empty) = line(input, <[u8]>::is_empty)? else { return Ok(()) };
                     if !empty {
-                        return Err(Broken::Malformed);
+                        return Err(ParseError::Malformed);
                     }
                     self.next = Next::ChunkSize;
                 }
@@ -101,7 +101,7 @@ impl Body {
                     if empty {
                         self.next = Next::Done;
                     } else if *seen > TRAILERS_MAX {
-                        return Err(Broken::Malformed);
+                        return Err(ParseError::Malformed);
                     }
                 }
             }
@@ -117,24 +117,24 @@ fn move_bytes(input: &mut BytesMut, out: &mut BytesMut, left: &mut u64) {
 }
 
 /// Passes the next line, without its CRLF, to `read` and consumes it. Returns `None` if the line is incomplete.
-fn line<T>(input: &mut BytesMut, read: impl FnOnce(&[u8]) -> T) -> Result<Option<T>, Broken> {
+fn line<T>(input: &mut BytesMut, read: impl FnOnce(&[u8]) -> T) -> Result<Option<T>, ParseError> {
     let Some(end) = input.iter().take(LINE_BYTES_MAX).position(|&byte| byte == b'\n') else {
-        return if input.len() < LINE_BYTES_MAX { Ok(None) } else { Err(Broken::TooLarge) };
+        return if input.len() < LINE_BYTES_MAX { Ok(None) } else { Err(ParseError::TooLarge) };
     };
-    let line = input[..end].strip_suffix(b"\r").ok_or(Broken::Malformed)?;
+    let line = input[..end].strip_suffix(b"\r").ok_or(ParseError::Malformed)?;
     let value = read(line);
     input.advance(end + 1);
     Ok(Some(value))
 }
 
 /// Parses a hexadecimal chunk size and ignores any extension.
-fn chunk_size(line: &[u8]) -> Result<u64, Broken> {
+fn chunk_size(line: &[u8]) -> Result<u64, ParseError> {
     let digits = line.split(|&byte| byte == b';').next().unwrap_or_default().trim_ascii_end();
     if digits.is_empty() || digits.len() > 15 || !digits.iter().all(u8::is_ascii_hexdigit) {
-        return Err(Broken::Malformed);
+        return Err(ParseError::Malformed);
     }
-    let text = std::str::from_utf8(digits).map_err(|_| Broken::Malformed)?;
-    u64::from_str_radix(text, 16).map_err(|_| Broken::Malformed)
+    let text = std::str::from_utf8(digits).map_err(|_| ParseError::Malformed)?;
+    u64::from_str_radix(text, 16).map_err(|_| ParseError::Malformed)
 }
 
 #[cfg(test)]
@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     /// Decodes `text` with several read sizes. `expected` is (body complete, decoded body, remaining input).
-    fn check(framing: Framing, text: &str, expected: Result<(bool, &str, &str), Broken>) {
+    fn check(framing: Framing, text: &str, expected: Result<(bool, &str, &str), ParseError>) {
         for read_size in [1, 3, text.len().max(1)] {
             let (mut body, mut input, mut out) = (Body::new(framing), BytesMut::new(), BytesMut::new());
             let mut result = body.advance(&mut input, &mut out);
@@ -176,14 +176,14 @@ mod tests {
             Ok((true, "abc0123456789", "")),
         );
         check(Framing::Chunked, "3\r\nab", Ok((false, "ab", "")));
-        check(Framing::Chunked, "3\r\nabcd\r\n", Err(Broken::Malformed));
-        check(Framing::Chunked, "x\r\n", Err(Broken::Malformed));
-        check(Framing::Chunked, "-1\r\n", Err(Broken::Malformed));
-        check(Framing::Chunked, "\r\n", Err(Broken::Malformed));
-        check(Framing::Chunked, "3\nabc", Err(Broken::Malformed));
+        check(Framing::Chunked, "3\r\nabcd\r\n", Err(ParseError::Malformed));
+        check(Framing::Chunked, "x\r\n", Err(ParseError::Malformed));
+        check(Framing::Chunked, "-1\r\n", Err(ParseError::Malformed));
+        check(Framing::Chunked, "\r\n", Err(ParseError::Malformed));
+        check(Framing::Chunked, "3\nabc", Err(ParseError::Malformed));
         check(Framing::Chunked, "fffffffffffffff\r\nab", Ok((false, "ab", "")));
-        check(Framing::Chunked, "1000000000000000\r\n", Err(Broken::Malformed));
-        check(Framing::Chunked, &"1".repeat(LINE_BYTES_MAX), Err(Broken::TooLarge));
-        check(Framing::Chunked, &format!("0\r\n{}", "a: b\r\n".repeat(65)), Err(Broken::Malformed));
+        check(Framing::Chunked, "1000000000000000\r\n", Err(ParseError::Malformed));
+        check(Framing::Chunked, &"1".repeat(LINE_BYTES_MAX), Err(ParseError::TooLarge));
+        check(Framing::Chunked, &format!("0\r\n{}", "a: b\r\n".repeat(65)), Err(ParseError::Malformed));
     }
 }

@@ -3,7 +3,7 @@
 //! Ambiguous framing, which two parsers could read differently, is rejected: conflicting `Content-Length` headers, or a
 //! length together with chunked encoding.
 
-use super::{Body, Broken, Framing, find};
+use super::{Body, ParseError, Framing, find};
 use bytes::{Buf, Bytes, BytesMut};
 use call::{HttpRequest, HttpResponse, http::plain};
 use std::fmt::Write;
@@ -74,14 +74,14 @@ impl ResponseHead {
 }
 
 /// Parses and consumes a request head. Returns `None` if it is incomplete.
-pub fn request_head(input: &mut BytesMut) -> Result<Option<RequestHead>, Broken> {
+pub fn request_head(input: &mut BytesMut) -> Result<Option<RequestHead>, ParseError> {
     let mut space = [httparse::EMPTY_HEADER; HEADERS_MAX];
     let mut parsed = httparse::Request::new(&mut space);
     let Some(length) = head_length(parsed.parse(input), input)? else { return Ok(None) };
     let old = parsed.version == Some(0);
     let mut fields = Fields::read(parsed.headers)?;
     if old && fields.chunked {
-        return Err(Broken::Unsupported);
+        return Err(ParseError::Unsupported);
     }
     let target = parsed.path.unwrap_or_default();
     let (path, query) = target.split_once('?').unwrap_or((target, ""));
@@ -101,13 +101,13 @@ pub fn request_head(input: &mut BytesMut) -> Result<Option<RequestHead>, Broken>
 }
 
 /// Parses and consumes a response head, skipping interim (1xx) responses. Returns `None` if it is incomplete.
-pub fn response_head(input: &mut BytesMut) -> Result<Option<ResponseHead>, Broken> {
+pub fn response_head(input: &mut BytesMut) -> Result<Option<ResponseHead>, ParseError> {
     loop {
         let mut space = [httparse::EMPTY_HEADER; HEADERS_MAX];
         let mut parsed = httparse::Response::new(&mut space);
         let Some(length) = head_length(parsed.parse(input), input)? else { return Ok(None) };
         let old = parsed.version == Some(0);
-        let status = parsed.code.ok_or(Broken::Malformed)?;
+        let status = parsed.code.ok_or(ParseError::Malformed)?;
         let fields = Fields::read(parsed.headers)?;
         input.advance(length);
         if status < 200 {
@@ -127,12 +127,12 @@ pub fn response_head(input: &mut BytesMut) -> Result<Option<ResponseHead>, Broke
 fn head_length(
     parsed: Result<httparse::Status<usize>, httparse::Error>,
     input: &BytesMut,
-) -> Result<Option<usize>, Broken> {
+) -> Result<Option<usize>, ParseError> {
     match parsed {
         Ok(httparse::Status::Complete(length)) if length <= HEAD_BYTES_MAX => Ok(Some(length)),
         Ok(httparse::Status::Partial) if input.len() < HEAD_BYTES_MAX => Ok(None),
-        Ok(_) | Err(httparse::Error::TooManyHeaders) => Err(Broken::TooLarge),
-        Err(_) => Err(Broken::Malformed),
+        Ok(_) | Err(httparse::Error::TooManyHeaders) => Err(ParseError::TooLarge),
+        Err(_) => Err(ParseError::Malformed),
     }
 }
 
@@ -161,19 +161,19 @@ impl Fields {
         path
     }
 
-    fn read(headers: &[httparse::Header<'_>]) -> Result<Fields, Broken> {
+    fn read(headers: &[httparse::Header<'_>]) -> Result<Fields, ParseError> {
         let mut fields = Fields::default();
         for header in headers {
             let value = String::from_utf8_lossy(header.value).into_owned();
             let is = |name: &str| header.name.eq_ignore_ascii_case(name);
             if is("content-length") {
-                let length = decimal(&value).ok_or(Broken::Malformed)?;
+                let length = decimal(&value).ok_or(ParseError::Malformed)?;
                 if fields.length.replace(length).is_some_and(|before| before != length) {
-                    return Err(Broken::Malformed);
+                    return Err(ParseError::Malformed);
                 }
             } else if is("transfer-encoding") {
                 if fields.chunked || !value.eq_ignore_ascii_case("chunked") {
-                    return Err(Broken::Unsupported);
+                    return Err(ParseError::Unsupported);
                 }
                 fields.chunked = true;
             } else if is("connection") {
@@ -186,7 +186,7 @@ impl Fields {
             fields.headers.push((header.name.to_owned(), value));
         }
         if fields.chunked && fields.length.is_some() {
-            return Err(Broken::Malformed);
+            return Err(ParseError::Malformed);
         }
         Ok(fields)
     }
@@ -311,7 +311,7 @@ mod tests {
     use super::*;
 
     /// Parses a head both at once and byte by byte. Checks that the results agree and that only the head is consumed.
-    fn request(text: &str) -> Result<Option<RequestHead>, Broken> {
+    fn request(text: &str) -> Result<Option<RequestHead>, ParseError> {
         let mut whole = BytesMut::from(format!("{text}rest").as_bytes());
         let at_once = request_head(&mut whole);
         let mut cut = BytesMut::new();
@@ -354,20 +354,20 @@ mod tests {
     #[test]
     fn hostile_requests_are_refused() {
         for (text, expected) in [
-            ("GET /\r\n\r\n", Broken::Malformed),
-            ("GET / HTTP/1.1\r\nTransfer-Encoding: chunked\r\nContent-Length: 1\r\n\r\n", Broken::Malformed),
-            ("GET / HTTP/1.1\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\n", Broken::Malformed),
-            ("GET / HTTP/1.1\r\nContent-Length: +1\r\n\r\n", Broken::Malformed),
-            ("GET / HTTP/1.1\r\nContent-Length: 99999999999999999999\r\n\r\n", Broken::Malformed),
-            ("GET / HTTP/1.1\r\nTransfer-Encoding: gzip\r\n\r\n", Broken::Unsupported),
-            ("GET / HTTP/1.0\r\nTransfer-Encoding: chunked\r\n\r\n", Broken::Unsupported),
+            ("GET /\r\n\r\n", ParseError::Malformed),
+            ("GET / HTTP/1.1\r\nTransfer-Encoding: chunked\r\nContent-Length: 1\r\n\r\n", ParseError::Malformed),
+            ("GET / HTTP/1.1\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\n", ParseError::Malformed),
+            ("GET / HTTP/1.1\r\nContent-Length: +1\r\n\r\n", ParseError::Malformed),
+            ("GET / HTTP/1.1\r\nContent-Length: 99999999999999999999\r\n\r\n", ParseError::Malformed),
+            ("GET / HTTP/1.1\r\nTransfer-Encoding: gzip\r\n\r\n", ParseError::Unsupported),
+            ("GET / HTTP/1.0\r\nTransfer-Encoding: chunked\r\n\r\n", ParseError::Unsupported),
         ] {
             assert_eq!(request(text), Err(expected), "{text:?}");
         }
         let mut endless = BytesMut::from(format!("GET /{}", "a".repeat(HEAD_BYTES_MAX)).as_bytes());
-        assert_eq!(request_head(&mut endless), Err(Broken::TooLarge));
+        assert_eq!(request_head(&mut endless), Err(ParseError::TooLarge));
         let many = format!("GET / HTTP/1.1\r\n{}\r\n", "a: b\r\n".repeat(HEADERS_MAX + 1));
-        assert_eq!(request_head(&mut BytesMut::from(many.as_bytes())), Err(Broken::TooLarge));
+        assert_eq!(request_head(&mut BytesMut::from(many.as_bytes())), Err(ParseError::TooLarge));
     }
 
     #[test]
@@ -388,7 +388,7 @@ mod tests {
             assert_eq!((head.status, head.framing, head.close), (status, framing, close), "{text:?}");
         }
         assert_eq!(response_head(&mut BytesMut::from("HTTP/1.1 20")), Ok(None));
-        assert_eq!(response_head(&mut BytesMut::from("SSH-2.0\r\n")), Err(Broken::Malformed));
+        assert_eq!(response_head(&mut BytesMut::from("SSH-2.0\r\n")), Err(ParseError::Malformed));
     }
 
     #[test]

@@ -17,7 +17,7 @@ pub fn find<'a>(headers: &'a [(String, String)], name: &str) -> Option<&'a str> 
 
 /// The reason why an HTTP message cannot be parsed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Broken {
+pub enum ParseError {
     Malformed,
     /// A head, line or body exceeds its size limit.
     TooLarge,
@@ -25,23 +25,23 @@ pub enum Broken {
     Unsupported,
 }
 
-impl Broken {
+impl ParseError {
     /// Returns the response status for a request head that has this error.
     pub fn status(self) -> u16 {
         match self {
-            Broken::Malformed => 400,
-            Broken::TooLarge => 431,
-            Broken::Unsupported => 501,
+            ParseError::Malformed => 400,
+            ParseError::TooLarge => 431,
+            ParseError::Unsupported => 501,
         }
     }
 }
 
-impl fmt::Display for Broken {
+impl fmt::Display for ParseError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Broken::Malformed => "malformed HTTP",
-            Broken::TooLarge => "HTTP message too large",
-            Broken::Unsupported => "unsupported transfer encoding",
+            ParseError::Malformed => "malformed HTTP",
+            ParseError::TooLarge => "HTTP message too large",
+            ParseError::Unsupported => "unsupported transfer encoding",
         })
     }
 }
@@ -80,7 +80,7 @@ mod tests {
     }
 
     /// Parses `bytes` in chunks of the given size. Returns the heads and bodies in order, and the error, if any.
-    fn read(bytes: &[u8], chunk: usize, requests: bool) -> (Vec<String>, Option<Broken>) {
+    fn read(bytes: &[u8], chunk: usize, requests: bool) -> (Vec<String>, Option<ParseError>) {
         let (mut input, mut body, mut read) = (BytesMut::new(), None::<Body>, Vec::new());
         let mut out = BytesMut::new();
         for bytes in bytes.chunks(chunk) {

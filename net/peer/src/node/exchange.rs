@@ -8,7 +8,7 @@ use super::{
 };
 use crate::Answer;
 use bytes::BytesMut;
-use link::http1::{Broken, response_head};
+use link::http1::{ParseError, response_head};
 use std::{collections::HashMap, time::Duration};
 
 /// Limit on idle connections for one URL.
@@ -123,8 +123,8 @@ fn advance(
     eof: bool,
 ) -> Result<Option<Answer>, ExchangeError> {
     let convert = |error| match error {
-        Broken::TooLarge => ExchangeError::TooLarge,
-        Broken::Malformed | Broken::Unsupported => ExchangeError::Error(error.to_string()),
+        ParseError::TooLarge => ExchangeError::TooLarge,
+        ParseError::Malformed | ParseError::Unsupported => ExchangeError::Error(error.to_string()),
     };
     if matches!(requesting.state, ResponseState::Head) {
         let Some(head) = response_head(&mut connection.input).map_err(convert)? else { return Ok(None) };

@@ -26,7 +26,7 @@ use call::{
 use link::{
     Stream,
     http1::{
-        Body, Broken, Framing, Manner, RequestHead, in_words, put_response, put_response_head, request_head,
+        Body, ParseError, Framing, Manner, RequestHead, in_words, put_response, put_response_head, request_head,
     },
     remote_text,
 };
@@ -86,7 +86,7 @@ impl Server {
                 },
                 Serving::Body { head, mut body, mut bytes, bytes_max } => {
                     let result = body.advance(&mut connection.input, &mut bytes);
-                    let result = if bytes.len() > bytes_max { Err(Broken::TooLarge) } else { result };
+                    let result = if bytes.len() > bytes_max { Err(ParseError::TooLarge) } else { result };
                     if let Err(error) = result {
                         break reject_body(cx, key, &head, error);
                     }
@@ -399,7 +399,7 @@ fn respond_to_snapshot(responder: &SyncSender<HttpResponse>, response: HttpRespo
     }
 }
 
-fn reject_body(cx: &mut Context, key: usize, head: &RequestHead, error: Broken) -> Serving {
+fn reject_body(cx: &mut Context, key: usize, head: &RequestHead, error: ParseError) -> Serving {
     let raft = head.path == MESSAGES;
     if raft {
         log::warn!(
@@ -410,8 +410,8 @@ fn reject_body(cx: &mut Context, key: usize, head: &RequestHead, error: Broken) 
     }
     let response = match error {
         _ if raft => with_headers(text_error(400, "error reading raft message"), cluster_header(cx)),
-        Broken::TooLarge => text_error(413, "request body too large"),
-        Broken::Malformed | Broken::Unsupported => text_error(400, "error reading body"),
+        ParseError::TooLarge => text_error(413, "request body too large"),
+        ParseError::Malformed | ParseError::Unsupported => text_error(400, "error reading body"),
     };
     queue_response(cx, key, &response, head.manner.last())
 }
