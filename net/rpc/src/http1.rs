@@ -6,7 +6,7 @@
 use crate::{HttpRequest, HttpResponse, sent_bytes::SentBytes};
 use bytes::{Bytes, BytesMut};
 use link::http1::{
-    Body, ParseError, Framing, Manner, RequestHead, in_words, put_response, put_response_head, request_head,
+    Body, ParseError, Framing, ResponseMode, RequestHead, in_words, put_response, put_response_head, request_head,
 };
 
 /// The result of parsing the buffered input.
@@ -32,9 +32,9 @@ enum State {
         body: Body,
         bytes: BytesMut,
     },
-    AwaitingResponse(Manner),
+    AwaitingResponse(ResponseMode),
     /// A streaming response has started.
-    Streaming(Manner),
+    Streaming(ResponseMode),
     /// The connection is upgraded: raw bytes pass in both directions.
     Tunnel,
     Closed,
@@ -139,7 +139,7 @@ impl Exchange {
 
     /// Responds with an error status and closes the connection.
     pub(crate) fn refuse(&mut self, status: u16, out: &mut BytesMut) -> Progress {
-        put_response(out, &in_words(status), Manner::default().last());
+        put_response(out, &in_words(status), ResponseMode::default().with_close());
         self.state = State::Closed;
         Progress::Close
     }
@@ -191,7 +191,7 @@ impl Exchange {
     /// Responds to the current request, if there is one.
     pub(crate) fn reply(&mut self, response: &HttpResponse, out: &mut BytesMut) {
         if let State::AwaitingResponse(manner) = self.state {
-            let manner = if self.has_open_body() { manner.last() } else { manner };
+            let manner = if self.has_open_body() { manner.with_close() } else { manner };
             put_response(out, response, manner);
             self.state = if manner.close { State::Closed } else { State::Idle };
         }
@@ -200,7 +200,7 @@ impl Exchange {
     /// Starts a streaming response with `response.body` as its first chunk.
     pub(crate) fn open(&mut self, response: &HttpResponse, out: &mut BytesMut) {
         if let State::AwaitingResponse(manner) = self.state {
-            let framing = if manner.old { Framing::UntilClose } else { Framing::Chunked };
+            let framing = if manner.is_http10 { Framing::UntilClose } else { Framing::Chunked };
             put_response_head(out, response.status, &response.headers, manner, framing);
             (self.state, self.sent_bytes) = (State::Streaming(manner), SentBytes::default());
             self.send(&response.body, out);
@@ -210,7 +210,7 @@ impl Exchange {
     /// Sends the response head and turns the connection into a raw tunnel.
     pub(crate) fn upgrade(&mut self, response: &HttpResponse, out: &mut BytesMut) {
         if let State::AwaitingResponse(_) = self.state {
-            let manner = Manner::default();
+            let manner = ResponseMode::default();
             put_response_head(out, response.status, &response.headers, manner, Framing::UntilClose);
             (self.state, self.sent_bytes) = (State::Tunnel, SentBytes::default());
         }
@@ -226,7 +226,7 @@ impl Exchange {
             return;
         }
         self.sent_bytes.sent(part.len());
-        if manner.is_none_or(|manner| manner.old) {
+        if manner.is_none_or(|manner| manner.is_http10) {
             out.extend_from_slice(part);
             return;
         }
@@ -240,10 +240,10 @@ impl Exchange {
             self.state = State::Closed;
         }
         let State::Streaming(manner) = self.state else { return };
-        if !manner.old && !manner.head_only {
+        if !manner.is_http10 && !manner.head_only {
             out.extend_from_slice(b"0\r\n\r\n");
         }
         self.state =
-            if manner.close || manner.old || self.has_open_body() { State::Closed } else { State::Idle };
+            if manner.close || manner.is_http10 || self.has_open_body() { State::Closed } else { State::Idle };
     }
 }

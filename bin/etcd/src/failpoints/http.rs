@@ -3,7 +3,7 @@
 use super::points::{self, FailpointError};
 use bytes::BytesMut;
 use call::{HttpRequest, http::plain};
-use link::http1::{Body, Manner, put_response, request_head};
+use link::http1::{Body, ResponseMode, put_response, request_head};
 use std::{
     io::{self, Read, Write},
     net::{TcpListener, TcpStream},
@@ -33,7 +33,7 @@ fn serve(mut socket: &TcpStream) -> Option<()> {
         let _alive = points::keep_alive();
         let (status, text) = respond(&method, path.trim_start_matches('/'), std::str::from_utf8(&body).ok()?);
         let mut output = BytesMut::new();
-        put_response(&mut output, &plain(status, "text/plain; charset=utf-8", text), Manner::default());
+        put_response(&mut output, &plain(status, "text/plain; charset=utf-8", text), ResponseMode::default());
         socket.write_all(&output).ok()?;
     }
 }

@@ -20,24 +20,24 @@ pub struct RequestHead {
     pub query: String,
     pub headers: Vec<(String, String)>,
     pub framing: Framing,
-    pub manner: Manner,
+    pub manner: ResponseMode,
     pub expects_continue: bool,
 }
 
 /// The properties of a request that determine how its response is written.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Manner {
+pub struct ResponseMode {
     /// The response has no body, because the method is HEAD.
     pub head_only: bool,
     /// The connection closes after the response.
     pub close: bool,
     /// The client uses HTTP/1.0, which has no chunked encoding.
-    pub old: bool,
+    pub is_http10: bool,
 }
 
-impl Manner {
-    pub fn last(self) -> Manner {
-        Manner { close: true, ..self }
+impl ResponseMode {
+    pub fn with_close(self) -> ResponseMode {
+        ResponseMode { close: true, ..self }
     }
 }
 
@@ -49,7 +49,7 @@ impl RequestHead {
     /// HTTP/1.1 demands exactly one `Host` header, HTTP/1.0 at most one.
     pub fn has_valid_host(&self) -> bool {
         let hosts = self.headers.iter().filter(|(name, _)| name.eq_ignore_ascii_case("host")).count();
-        hosts == 1 || hosts == 0 && self.manner.old
+        hosts == 1 || hosts == 0 && self.manner.is_http10
     }
 
     pub fn into_request(self, body: Bytes) -> HttpRequest {
@@ -92,7 +92,7 @@ pub fn request_head(input: &mut BytesMut) -> Result<Option<RequestHead>, ParseEr
         path: path.to_owned(),
         query: query.to_owned(),
         framing: if fields.chunked { Framing::Chunked } else { Framing::Length(fields.length.unwrap_or(0)) },
-        manner: Manner { head_only: method == "HEAD", close: fields.close || old && !fields.keep_alive, old },
+        manner: ResponseMode { head_only: method == "HEAD", close: fields.close || old && !fields.keep_alive, is_http10: old },
         expects_continue: fields.expects_continue,
         headers: fields.headers,
     };
@@ -223,7 +223,7 @@ pub fn put_request(
 }
 
 /// Writes a whole response.
-pub fn put_response(out: &mut BytesMut, response: &HttpResponse, manner: Manner) {
+pub fn put_response(out: &mut BytesMut, response: &HttpResponse, manner: ResponseMode) {
     let length = Framing::Length(response.body.len() as u64);
     put_response_head(out, response.status, &response.headers, manner, length);
     if !is_bodiless(response.status) && !manner.head_only {
@@ -236,7 +236,7 @@ pub fn put_response_head(
     out: &mut BytesMut,
     status: u16,
     headers: &[(&'static str, String)],
-    manner: Manner,
+    manner: ResponseMode,
     framing: Framing,
 ) {
     let _ = write!(out, "HTTP/1.1 {status} {}\r\n", reason(status));
@@ -246,7 +246,7 @@ pub fn put_response_head(
         out.extend(value.bytes().filter(|byte| !matches!(byte, b'\r' | b'\n')));
         out.extend_from_slice(b"\r\n");
     }
-    if manner.close || manner.old {
+    if manner.close || manner.is_http10 {
         let value = if manner.close { "close" } else { "keep-alive" };
         let _ = write!(out, "Connection: {value}\r\n");
     }
@@ -346,9 +346,9 @@ mod tests {
             (Framing::Chunked, false, true)
         );
         let manner = |text| request(text).unwrap().unwrap().manner;
-        assert_eq!(manner("HEAD / HTTP/1.0\r\n\r\n"), Manner { head_only: true, close: true, old: true });
+        assert_eq!(manner("HEAD / HTTP/1.0\r\n\r\n"), ResponseMode { head_only: true, close: true, is_http10: true });
         let kept = manner("GET / HTTP/1.0\r\nConnection: Keep-Alive\r\n\r\n");
-        assert_eq!(kept, Manner { head_only: false, close: false, old: true });
+        assert_eq!(kept, ResponseMode { head_only: false, close: false, is_http10: true });
     }
 
     #[test]
@@ -400,7 +400,7 @@ mod tests {
         let mut out = BytesMut::new();
         let response =
             HttpResponse { status: 412, headers: vec![("X-A", "b\r\nc".into())], body: Bytes::from("no\n") };
-        put_response(&mut out, &response, Manner::default().last());
+        put_response(&mut out, &response, ResponseMode::default().with_close());
         let expected = "HTTP/1.1 412 Precondition Failed\r\nX-A: bc\r\nConnection: close\r\nContent-Length: 3\r\n\r\nno\n";
         assert_eq!(out, expected.as_bytes());
     }

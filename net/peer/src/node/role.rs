@@ -8,7 +8,7 @@ use crate::{
 use bytes::BytesMut;
 use link::{
     Address,
-    http1::{Body, Manner, RequestHead, ResponseHead},
+    http1::{Body, ResponseMode, RequestHead, ResponseHead},
 };
 use std::{
     collections::VecDeque,
@@ -87,7 +87,7 @@ pub(super) enum Serving {
     /// Reads a request body.
     Body { head: RequestHead, body: Body, bytes: BytesMut, bytes_max: usize },
     /// Waits for the main loop's response.
-    Waiting { id: u64, manner: Manner },
+    Waiting { id: u64, manner: ResponseMode },
     /// Flushes the final response, then lingers: discards input until EOF, so that no reset destroys the response.
     Closing { lingering: bool },
 }

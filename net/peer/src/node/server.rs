@@ -26,7 +26,7 @@ use call::{
 use link::{
     Stream,
     http1::{
-        Body, ParseError, Framing, Manner, RequestHead, in_words, put_response, put_response_head, request_head,
+        Body, ParseError, Framing, ResponseMode, RequestHead, in_words, put_response, put_response_head, request_head,
     },
     remote_text,
 };
@@ -81,7 +81,7 @@ impl Server {
                     },
                     Ok(None) => break serving,
                     Err(error) => {
-                        break queue_response(cx, key, &in_words(error.status()), Manner::default().last());
+                        break queue_response(cx, key, &in_words(error.status()), ResponseMode::default().with_close());
                     }
                 },
                 Serving::Body { head, mut body, mut bytes, bytes_max } => {
@@ -127,7 +127,7 @@ impl Server {
             MESSAGES => {
                 let response = with_headers(receive_message(cx, key, &head, body), cluster_header(cx));
                 // etcd closes the connection after a message that it could not process.
-                let manner = if response.status == 500 { manner.last() } else { manner };
+                let manner = if response.status == 500 { manner.with_close() } else { manner };
                 queue_response(cx, key, &response, manner)
             }
             "/raft/probing" => {
@@ -218,7 +218,7 @@ fn on_head(cx: &mut Context, key: usize, head: RequestHead) -> ControlFlow<Hando
                 if head.path == SNAPSHOTS {
                     cx.counts.snapshot_of_unknown_failed();
                 }
-                return Continue(queue_response(cx, key, &response, head.manner.last()));
+                return Continue(queue_response(cx, key, &response, head.manner.with_close()));
             }
         },
         _ => NON_MEMBERS,
@@ -284,7 +284,7 @@ fn cluster_header(cx: &Context) -> Vec<(&'static str, String)> {
 
 fn on_stream_request(cx: &mut Context, key: usize, head: &RequestHead) -> ControlFlow<Handover, Serving> {
     if head.method != "GET" {
-        return Continue(queue_response(cx, key, &method_not_allowed("GET"), head.manner.last()));
+        return Continue(queue_response(cx, key, &method_not_allowed("GET"), head.manner.with_close()));
     }
     let mut headers = vec![("X-Server-Version", cx.identity.version.clone())];
     if let Some(response) = reject_incompatible(cx, head, headers.clone()) {
@@ -294,7 +294,7 @@ fn on_stream_request(cx: &mut Context, key: usize, head: &RequestHead) -> Contro
     match check_stream(cx, head) {
         Ok((peer, kind)) => {
             let output = &mut cx.connections[key].output;
-            put_response_head(output, 200, &headers, Manner::default(), Framing::Chunked);
+            put_response_head(output, 200, &headers, ResponseMode::default(), Framing::Chunked);
             Break(Handover::Stream { peer, kind })
         }
         Err((status, text)) => {
@@ -386,7 +386,7 @@ pub(super) fn queue_response(
     cx: &mut Context,
     key: usize,
     response: &HttpResponse,
-    manner: Manner,
+    manner: ResponseMode,
 ) -> Serving {
     put_response(&mut cx.connections[key].output, response, manner);
     if manner.close { Serving::Closing { lingering: false } } else { Serving::Head { begun: false } }
@@ -413,7 +413,7 @@ fn reject_body(cx: &mut Context, key: usize, head: &RequestHead, error: ParseErr
         ParseError::TooLarge => text_error(413, "request body too large"),
         ParseError::Malformed | ParseError::Unsupported => text_error(400, "error reading body"),
     };
-    queue_response(cx, key, &response, head.manner.last())
+    queue_response(cx, key, &response, head.manner.with_close())
 }
 
 /// Returns the new timeout for the client, or `None` to keep the current deadline. A head has a fixed deadline, and

@@ -15,7 +15,7 @@ use bytes::BytesMut;
 use call::{HttpResponse, http::text_error};
 use link::{
     Blocking,
-    http1::{Body, Framing, Manner, put_response},
+    http1::{Body, Framing, ResponseMode, put_response},
     remote_text,
 };
 use proto::{
@@ -246,7 +246,7 @@ impl Receiver {
     fn respond(&self, mut incoming: BodyReader, mut response: HttpResponse) {
         response.headers.push(("X-Etcd-Cluster-ID", self.identity.cluster_id.clone()));
         let mut out = BytesMut::new();
-        put_response(&mut out, &response, Manner::default().last());
+        put_response(&mut out, &response, ResponseMode::default().with_close());
         match incoming.socket.write_all(&out, IO_TIMEOUT) {
             Ok(()) => incoming.socket.close(IO_TIMEOUT),
             Err(error) => {
