@@ -97,7 +97,7 @@ impl Exchange {
     pub(crate) fn close_after(&mut self) {
         match &mut self.state {
             State::Idle => self.state = State::Closed,
-            State::Body { head: RequestHead { manner, .. }, .. }
+            State::Body { head: RequestHead { response_mode: manner, .. }, .. }
             | State::AwaitingResponse(manner)
             | State::Streaming(manner) => manner.close = true,
             State::Tunnel | State::Closed => {}
@@ -177,14 +177,14 @@ impl Exchange {
         result.map_err(|_| 400u16)?;
         if !body.is_done() {
             // Any other body is merely slow to arrive, and its client expects to reuse the connection.
-            let may_be_endless = head.framing == Framing::Chunked || head.manner.close;
+            let may_be_endless = head.framing == Framing::Chunked || head.response_mode.close;
             if !may_be_endless || !self.streaming_paths.contains(&head.path.as_str()) {
                 self.state = State::Body { head, body, bytes };
                 return Ok(Progress::Wait);
             }
             self.open_body = Some(body);
         }
-        self.state = State::AwaitingResponse(head.manner);
+        self.state = State::AwaitingResponse(head.response_mode);
         Ok(Progress::Request(head.into_request(bytes.freeze())))
     }
 

@@ -20,7 +20,7 @@ pub struct RequestHead {
     pub query: String,
     pub headers: Vec<(String, String)>,
     pub framing: Framing,
-    pub manner: ResponseMode,
+    pub response_mode: ResponseMode,
     pub expects_continue: bool,
 }
 
@@ -49,7 +49,7 @@ impl RequestHead {
     /// HTTP/1.1 demands exactly one `Host` header, HTTP/1.0 at most one.
     pub fn has_valid_host(&self) -> bool {
         let hosts = self.headers.iter().filter(|(name, _)| name.eq_ignore_ascii_case("host")).count();
-        hosts == 1 || hosts == 0 && self.manner.is_http10
+        hosts == 1 || hosts == 0 && self.response_mode.is_http10
     }
 
     pub fn into_request(self, body: Bytes) -> HttpRequest {
@@ -92,7 +92,7 @@ pub fn request_head(input: &mut BytesMut) -> Result<Option<RequestHead>, ParseEr
         path: path.to_owned(),
         query: query.to_owned(),
         framing: if fields.chunked { Framing::Chunked } else { Framing::Length(fields.length.unwrap_or(0)) },
-        manner: ResponseMode { head_only: method == "HEAD", close: fields.close || old && !fields.keep_alive, is_http10: old },
+        response_mode: ResponseMode { head_only: method == "HEAD", close: fields.close || old && !fields.keep_alive, is_http10: old },
         expects_continue: fields.expects_continue,
         headers: fields.headers,
     };
@@ -337,15 +337,15 @@ mod tests {
         );
         let head = head.unwrap().unwrap();
         assert_eq!((head.method.as_str(), head.path.as_str(), head.query.as_str()), ("POST", "/raft", "x=1"));
-        assert_eq!((head.framing, head.manner.close), (Framing::Length(5), true));
+        assert_eq!((head.framing, head.response_mode.close), (Framing::Length(5), true));
         assert_eq!((head.header("x-raft-to"), head.header("absent")), (Some("1"), None));
         let chunked = request("PUT / HTTP/1.1\r\nTransfer-Encoding: Chunked\r\nExpect: 100-continue\r\n\r\n");
         let chunked = chunked.unwrap().unwrap();
         assert_eq!(
-            (chunked.framing, chunked.manner.close, chunked.expects_continue),
+            (chunked.framing, chunked.response_mode.close, chunked.expects_continue),
             (Framing::Chunked, false, true)
         );
-        let manner = |text| request(text).unwrap().unwrap().manner;
+        let manner = |text| request(text).unwrap().unwrap().response_mode;
         assert_eq!(manner("HEAD / HTTP/1.0\r\n\r\n"), ResponseMode { head_only: true, close: true, is_http10: true });
         let kept = manner("GET / HTTP/1.0\r\nConnection: Keep-Alive\r\n\r\n");
         assert_eq!(kept, ResponseMode { head_only: false, close: false, is_http10: true });

@@ -330,7 +330,7 @@ impl Node {
             Some(Handover::Stream { peer, kind }) => self.writers.attach(cx, key, peer, kind),
             Some(Handover::Snapshot { head, sender }) => {
                 if let Err(response) = self.snapshots.receive(cx, key, &head, sender) {
-                    let closing = server::queue_response(cx, key, &response, head.manner.with_close());
+                    let closing = server::queue_response(cx, key, &response, head.response_mode.with_close());
                     return self.serve(key, closing);
                 }
             }

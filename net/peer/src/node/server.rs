@@ -122,7 +122,7 @@ impl Server {
 
     /// Handles a request whose body is complete.
     fn on_request(&mut self, cx: &mut Context, key: usize, head: RequestHead, body: Bytes) -> Serving {
-        let manner = head.manner;
+        let manner = head.response_mode;
         match head.path.as_str() {
             MESSAGES => {
                 let response = with_headers(receive_message(cx, key, &head, body), cluster_header(cx));
@@ -218,7 +218,7 @@ fn on_head(cx: &mut Context, key: usize, head: RequestHead) -> ControlFlow<Hando
                 if head.path == SNAPSHOTS {
                     cx.counts.snapshot_of_unknown_failed();
                 }
-                return Continue(queue_response(cx, key, &response, head.manner.with_close()));
+                return Continue(queue_response(cx, key, &response, head.response_mode.with_close()));
             }
         },
         _ => NON_MEMBERS,
@@ -284,11 +284,11 @@ fn cluster_header(cx: &Context) -> Vec<(&'static str, String)> {
 
 fn on_stream_request(cx: &mut Context, key: usize, head: &RequestHead) -> ControlFlow<Handover, Serving> {
     if head.method != "GET" {
-        return Continue(queue_response(cx, key, &method_not_allowed("GET"), head.manner.with_close()));
+        return Continue(queue_response(cx, key, &method_not_allowed("GET"), head.response_mode.with_close()));
     }
     let mut headers = vec![("X-Server-Version", cx.identity.version.clone())];
     if let Some(response) = reject_incompatible(cx, head, headers.clone()) {
-        return Continue(queue_response(cx, key, &response, head.manner));
+        return Continue(queue_response(cx, key, &response, head.response_mode));
     }
     headers.extend(cluster_header(cx));
     match check_stream(cx, head) {
@@ -298,7 +298,7 @@ fn on_stream_request(cx: &mut Context, key: usize, head: &RequestHead) -> Contro
             Break(Handover::Stream { peer, kind })
         }
         Err((status, text)) => {
-            Continue(queue_response(cx, key, &with_headers(text_error(status, text), headers), head.manner))
+            Continue(queue_response(cx, key, &with_headers(text_error(status, text), headers), head.response_mode))
         }
     }
 }
@@ -413,7 +413,7 @@ fn reject_body(cx: &mut Context, key: usize, head: &RequestHead, error: ParseErr
         ParseError::TooLarge => text_error(413, "request body too large"),
         ParseError::Malformed | ParseError::Unsupported => text_error(400, "error reading body"),
     };
-    queue_response(cx, key, &response, head.manner.with_close())
+    queue_response(cx, key, &response, head.response_mode.with_close())
 }
 
 /// Returns the new timeout for the client, or `None` to keep the current deadline. A head has a fixed deadline, and
