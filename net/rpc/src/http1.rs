@@ -6,7 +6,7 @@
 use crate::{HttpRequest, HttpResponse, sent_bytes::SentBytes};
 use bytes::{Bytes, BytesMut};
 use link::http1::{
-    Body, ParseError, Framing, ResponseMode, RequestHead, in_words, put_response, put_response_head, request_head,
+    Body, ParseError, Framing, ResponseMode, RequestHead, status_response, put_response, put_response_head, request_head,
 };
 
 /// The result of parsing the buffered input.
@@ -139,7 +139,7 @@ impl Exchange {
 
     /// Responds with an error status and closes the connection.
     pub(crate) fn refuse(&mut self, status: u16, out: &mut BytesMut) -> Progress {
-        put_response(out, &in_words(status), ResponseMode::default().with_close());
+        put_response(out, &status_response(status), ResponseMode::default().with_close());
         self.state = State::Closed;
         Progress::Close
     }

@@ -265,7 +265,7 @@ fn is_bodiless(status: u16) -> bool {
 }
 
 /// Returns a response whose body is the status code and reason phrase, for requests that cannot be parsed.
-pub fn in_words(status: u16) -> HttpResponse {
+pub fn status_response(status: u16) -> HttpResponse {
     plain(status, "text/plain; charset=utf-8", format!("{status} {}\n", reason(status)))
 }
 

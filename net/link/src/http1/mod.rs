@@ -5,7 +5,7 @@ mod head;
 
 pub use body::{Body, Framing};
 pub use head::{
-    ResponseMode, RequestHead, ResponseHead, in_words, put_request, put_response, put_response_head, reason,
+    ResponseMode, RequestHead, ResponseHead, status_response, put_request, put_response, put_response_head, reason,
     request_head, response_head,
 };
 

@@ -26,7 +26,7 @@ use call::{
 use link::{
     Stream,
     http1::{
-        Body, ParseError, Framing, ResponseMode, RequestHead, in_words, put_response, put_response_head, request_head,
+        Body, ParseError, Framing, ResponseMode, RequestHead, status_response, put_response, put_response_head, request_head,
     },
     remote_text,
 };
@@ -81,7 +81,7 @@ impl Server {
                     },
                     Ok(None) => break serving,
                     Err(error) => {
-                        break queue_response(cx, key, &in_words(error.status()), ResponseMode::default().with_close());
+                        break queue_response(cx, key, &status_response(error.status()), ResponseMode::default().with_close());
                     }
                 },
                 Serving::Body { head, mut body, mut bytes, bytes_max } => {
