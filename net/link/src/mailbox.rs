@@ -44,7 +44,7 @@ impl<T: Default> Mailbox<T> {
     }
 
     /// Lets a sender access the content without waking the receiver.
-    pub fn look<R>(&self, access: impl FnOnce(&mut T) -> R) -> R {
+    pub fn inspect<R>(&self, access: impl FnOnce(&mut T) -> R) -> R {
         access(&mut self.lock().content)
     }
 

@@ -244,7 +244,7 @@ impl WorkerThread {
     /// Queues the worker's events. Returns true if the queue is full and reading must pause.
     fn send_events(&mut self, paused: bool) -> bool {
         if self.worker.events.is_empty() {
-            return paused && self.event_queue.look(EventQueue::is_full);
+            return paused && self.event_queue.inspect(EventQueue::is_full);
         }
         let events = mem::take(&mut self.worker.events);
         let bytes = self.worker.read_bytes;
