@@ -9,7 +9,7 @@
 //! cannot lock others out.
 
 use crate::{
-    Mailbox, Stream, give_way,
+    Mailbox, Stream, lower_thread_priority,
     listener::remote_text,
     session::{self, HandshakeError, Progress, Session, log_alert_error},
 };
@@ -193,7 +193,7 @@ impl Handshakes {
             };
             let run = move || {
                 if !urgent {
-                    give_way();
+                    lower_thread_priority();
                 }
                 worker.run();
             };

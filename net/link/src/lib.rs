@@ -17,5 +17,5 @@ pub use blocking::Blocking;
 pub use handshakes::{HandshakeCallback, Failure, Handshake, Handshakes, Side};
 pub use listener::{Address, Listener, bind_port, remote_text};
 pub use mailbox::Mailbox;
-pub use priority::give_way;
+pub use priority::lower_thread_priority;
 pub use stream::Stream;

@@ -5,7 +5,7 @@
 const NICENESS: i32 = 5;
 
 /// Lowers the scheduling priority of the calling thread permanently.
-pub fn give_way() {
+pub fn lower_thread_priority() {
     // If the system refuses, the thread keeps its normal priority.
     let _ = rustix::process::setpriority_process(None, NICENESS);
 }

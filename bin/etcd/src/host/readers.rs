@@ -31,7 +31,7 @@ impl Readers {
             let (queue, to_main) = (queue.clone(), to_main.clone());
             thread::Builder::new().name(format!("reader-{n}")).spawn(move || {
                 // Lower the priority, so that large reads do not delay small reads and writes.
-                link::give_way();
+                link::lower_thread_priority();
                 work(&to_main, || queue.lock().ok()?.recv().ok());
             })?;
         }

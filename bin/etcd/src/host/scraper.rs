@@ -40,7 +40,7 @@ impl Scraper {
     ) -> io::Result<Scraper> {
         let (requested, queue) = mpsc::channel();
         thread::Builder::new().name("scrape".into()).spawn(move || {
-            link::give_way();
+            link::lower_thread_priority();
             let mut check_certificates =
                 || advice::certificates(&mut certificates, (clock.unix_ms() / 1000) as i64, &metrics);
             check_certificates();

@@ -90,7 +90,7 @@ impl Secrets {
             let (queue, cache) = (queue.clone(), cache.clone());
             let (secret_settings, to_main) = (secret_settings.clone(), to_main.clone());
             thread::Builder::new().name(format!("secret-{n}")).spawn(move || {
-                link::give_way();
+                link::lower_thread_priority();
                 work(&queue, &cache, &secret_settings, &to_main);
             })?;
         }
