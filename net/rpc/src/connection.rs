@@ -302,7 +302,7 @@ impl Connection {
         self.protocol = Protocol::Lingering;
         self.tail = BytesMut::new();
         self.since = now;
-        match self.stream.end_output() {
+        match self.stream.shutdown_write() {
             Ok(()) => Disposition::Keep,
             Err(_) => Disposition::Close,
         }

@@ -107,7 +107,7 @@ impl Connection {
 
     /// Shuts down the write half: the remote side reads all written data, then EOF.
     pub(super) fn end_output(&mut self) {
-        if let Err(error) = self.socket.end_output() {
+        if let Err(error) = self.socket.shutdown_write() {
             log::debug!(error:% = error; "failed to end a connection");
         }
     }
