@@ -61,7 +61,7 @@ impl Blocking {
     }
 
     /// Shuts down the write half: the remote side reads all written data, then EOF.
-    pub fn end_output(&mut self) -> io::Result<()> {
+    pub fn shutdown_write(&mut self) -> io::Result<()> {
         if let Some(session) = &mut self.session {
             session.send_close_notify(&mut self.socket)?;
         }

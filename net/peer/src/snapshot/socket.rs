@@ -45,7 +45,7 @@ impl CancellableSocket {
     pub(super) fn close(mut self, timeout: Duration) {
         let deadline = Instant::now() + timeout;
         let mut rest = [0; 4096];
-        if self.stream.end_output().is_ok() {
+        if self.stream.shutdown_write().is_ok() {
             while Instant::now() < deadline && matches!(self.read(&mut rest, timeout), Ok(1..)) {}
         }
     }
