@@ -106,7 +106,7 @@ impl Connection {
     }
 
     /// Shuts down the write half: the remote side reads all written data, then EOF.
-    pub(super) fn end_output(&mut self) {
+    pub(super) fn shutdown_write(&mut self) {
         if let Err(error) = self.socket.shutdown_write() {
             log::debug!(error:% = error; "failed to end a connection");
         }

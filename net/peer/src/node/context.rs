@@ -156,7 +156,7 @@ impl Context {
                 if connection.eof {
                     return self.close(key, CloseReason::Eof);
                 }
-                connection.end_output();
+                connection.shutdown_write();
                 connection.role = Role::Serving(Serving::Closing { lingering: true });
                 connection.deadline = Some(self.now + self.config.read_timeout);
             }
