@@ -182,8 +182,8 @@ mod tests {
             dial_timeout: Duration::from_secs(1),
             snap_dir: "snap".into(),
             sync_snap_dir: |_| Ok(()),
-            introducers: Vec::new(),
-            strangers_max: 1,
+            seed_urls: Vec::new(),
+            non_member_connections_max: 1,
             dialer: crate::Dialer {
                 from: None,
                 connector: tls::Connector::new(tls::Settings::default(), &[]).unwrap().into(),

@@ -64,9 +64,9 @@ pub struct Config {
     pub snap_dir: PathBuf,
     pub sync_snap_dir: DirectorySync,
     /// Peer URLs from which to fetch the member list while the transport knows no other member.
-    pub introducers: Vec<String>,
+    pub seed_urls: Vec<String>,
     /// Limit on open connections from non-members. At the limit, the connection with the oldest request is evicted.
-    pub strangers_max: usize,
+    pub non_member_connections_max: usize,
     pub dialer: Dialer,
     /// With `write_timeout`, etcd's I/O deadlines: a connection that makes no progress for this long is closed.
     pub read_timeout: Duration,

@@ -61,7 +61,7 @@ impl Context {
     ) -> Context {
         let (identity, now) = (Arc::new(Identity::new(&config)), Instant::now());
         Context {
-            connections: Connections::new(poll, config.strangers_max),
+            connections: Connections::new(poll, config.non_member_connections_max),
             peers: Peers::new(config.member_id),
             outbox: Outbox::new(sink, counts.clone()),
             mailbox: Arc::new(mailbox),

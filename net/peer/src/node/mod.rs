@@ -87,7 +87,7 @@ impl Node {
     ) -> io::Result<Node> {
         let poll = Poll::new()?;
         let mailbox = Mailbox::new(Waker::new(poll.registry(), WAKER)?);
-        let listeners = Listeners::new(listeners, poll.registry(), config.strangers_max)?;
+        let listeners = Listeners::new(listeners, poll.registry(), config.non_member_connections_max)?;
         let cx = Context::new(config, poll, mailbox, sink, counts);
         Ok(Node {
             listeners,
@@ -100,7 +100,7 @@ impl Node {
             snapshots: Snapshots::new(check),
             probes: Probes::default(),
             requests: Requests::default(),
-            member_lookup: MemberLookup::new(&cx.config.introducers, cx.now),
+            member_lookup: MemberLookup::new(&cx.config.seed_urls, cx.now),
             cx,
         })
     }

@@ -66,8 +66,8 @@ impl Member {
             dial_timeout: Duration::from_secs(2),
             snap_dir: directory.clone(),
             sync_snap_dir: |directory| std::fs::File::open(directory)?.sync_all(),
-            introducers: Vec::new(),
-            strangers_max: NON_MEMBERS_MAX,
+            seed_urls: Vec::new(),
+            non_member_connections_max: NON_MEMBERS_MAX,
             dialer: Dialer {
                 from: None,
                 connector: Arc::new(Connector::new(settings.unwrap_or_default(), &[]).unwrap()),

@@ -81,7 +81,7 @@ fn a_member_that_others_know_is_accepted() {
 fn seed_urls_are_used_while_no_member_is_known() {
     let other = Member::start(2);
     let any = Address::Tcp("127.0.0.1:0".parse().unwrap());
-    let member = Member::start_with(1, &any, None, |config| config.introducers = vec![other.url()]);
+    let member = Member::start_with(1, &any, None, |config| config.seed_urls = vec![other.url()]);
     introduce(&member, &other);
 }
 
