@@ -102,9 +102,9 @@ pub enum Event {
     SnapshotSent { to: u64, delivered: bool, took: Duration },
     /// A received database is durable as `<index>.snap.db`. The caller must step the message, then send 204 or an error
     /// with [`Transport::respond`].
-    SnapshotReceived { message: Box<Message>, answer: RequestId },
+    SnapshotReceived { message: Box<Message>, request_id: RequestId },
     /// A received snapshot was acknowledged with 204. `took` is measured from the start of its request.
-    SnapshotTaken { from: u64, took: Duration },
+    SnapshotAccepted { from: u64, took: Duration },
     /// A periodic sample of the smoothed round-trip time from one of a peer's two probers; zero until a probe succeeds.
     RoundTrip { id: u64, smoothed: Duration },
     /// A peer reports that the local member was permanently removed from the cluster. Reported once.

@@ -126,7 +126,7 @@ impl Peers {
                 }
                 PeerEvent::SnapshotSent { to, delivered }
             }
-            Event::SnapshotReceived { message, answer } => {
+            Event::SnapshotReceived { message, request_id: answer } => {
                 PeerEvent::SnapshotReceived { id: answer, message }
             }
             Event::Removed => PeerEvent::Removed,
@@ -134,7 +134,7 @@ impl Peers {
             Event::Inactive { id, .. } => PeerEvent::Disconnected(id),
             Event::Http { id, request } => PeerEvent::Request { id, request },
             Event::Response { token, result } => PeerEvent::Response { token, result },
-            Event::SnapshotTaken { from, took } => {
+            Event::SnapshotAccepted { from, took } => {
                 observe::snapshot_accepted(metrics, from, took, &self.totals());
                 return None;
             }

@@ -167,7 +167,7 @@ impl Snapshots {
     ) {
         self.remove_thread(cx, thread);
         if let Some(took) = took {
-            cx.outbox.push(Event::SnapshotTaken { from, took });
+            cx.outbox.push(Event::SnapshotAccepted { from, took });
         }
     }
 
