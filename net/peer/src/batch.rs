@@ -53,7 +53,7 @@ impl Batch {
     }
 
     /// Takes the messages whose type is `wanted`. The others stay in the batch and in the backlog.
-    pub fn take_some(&mut self, wanted: impl Fn(MessageType) -> bool) -> Vec<Message> {
+    pub fn take_matching(&mut self, wanted: impl Fn(MessageType) -> bool) -> Vec<Message> {
         let messages = self.messages.extract_if(.., |message| wanted(message.r#type()));
         let taken = |message: &Message| {
             self.backlog.count(message).fetch_sub(1, Relaxed);

@@ -150,7 +150,7 @@ impl Peers {
         let mut messages = Vec::new();
         for mut event in self.inbox.try_iter().flatten() {
             if let Event::Messages(batch) = &mut event {
-                messages.extend(batch.take_some(&wanted));
+                messages.extend(batch.take_matching(&wanted));
                 if batch.is_empty() {
                     continue;
                 }
