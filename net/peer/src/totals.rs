@@ -20,7 +20,7 @@ pub struct Totals {
     /// Keyed by member ID. ID 0 counts received link heartbeats, and snapshots whose message could not be read.
     pub peers: BTreeMap<u64, PeerTotals>,
     /// Requests that could not be read or decoded, keyed by the sender's `ip:port`, or `@` for a Unix socket.
-    pub broken: BTreeMap<String, u64>,
+    pub malformed_requests: BTreeMap<String, u64>,
     /// Snapshots refused before their sender was known.
     pub snapshot_receive_failures_unknown: u64,
 }
@@ -59,7 +59,7 @@ impl Counts {
     }
 
     pub(crate) fn malformed_request(&self, remote: Option<SocketAddr>) {
-        let (remote, broken) = (remote_text(remote), &mut self.lock().broken);
+        let (remote, broken) = (remote_text(remote), &mut self.lock().malformed_requests);
         if broken.len() < ADDRESSES_MAX || broken.contains_key(&remote) {
             *broken.entry(remote).or_default() += 1;
         }

@@ -146,7 +146,7 @@ pub fn peers(metrics: &Metrics, member: &Member, totals: &peer::Totals, late_hea
     for (id, figures) in &totals.peers {
         one_peer(metrics, &own, &hex(*id), figures);
     }
-    for (remote, count) in &totals.broken {
+    for (remote, count) in &totals.malformed_requests {
         raise(&metrics.peer_received_failures.with([remote]), *count);
     }
     if totals.snapshot_receive_failures_unknown > 0 {

@@ -109,7 +109,7 @@ fn invalid_requests_get_etcds_responses() {
         status == 200 && body.starts_with(b"{\"OK\":true,\"Now\":\"") && body.ends_with(b"\"}\n"),
         "{head}"
     );
-    assert_eq!(member.transport.totals().broken.len(), 1);
+    assert_eq!(member.transport.totals().malformed_requests.len(), 1);
 }
 
 /// Pipelined requests on one connection are served in order.
