@@ -74,7 +74,7 @@ impl Transport {
     }
 
     /// Records the members that were removed before the transport started.
-    pub fn removed(&self, ids: Vec<u64>) {
+    pub fn mark_removed(&self, ids: Vec<u64>) {
         self.mailbox.post(Command::Removed(ids));
     }
 

@@ -167,7 +167,7 @@ impl Peers {
             self.known.remove(&id);
             self.transport.remove_peer(id);
         }
-        self.transport.removed(members.removed().collect());
+        self.transport.mark_removed(members.removed().collect());
         for member in members.iter().filter(|member| member.id != self.own) {
             match self.known.insert(member.id, member.peer_urls.clone()) {
                 None => self.transport.add_peer(member.id, member.peer_urls.clone()),

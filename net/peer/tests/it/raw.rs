@@ -50,7 +50,7 @@ fn invalid_requests_get_etcds_responses() {
     let member = Member::start(1);
     let other = Member::start(2);
     member.add_peer(&other);
-    member.transport.removed(vec![7]);
+    member.transport.mark_removed(vec![7]);
     let foreign = MEMBER_HEADERS.replace("c0ffee", "bad");
     let old = MEMBER_HEADERS.replace("X-Server-Version: 3.7.1\r\n", "");
     let new = MEMBER_HEADERS.replace("3.0.0", "3.8.0");
