@@ -14,7 +14,7 @@ pub mod peer;
 pub use budget::{Budget, Charge};
 pub use headers::{Header, Headers};
 pub use http::{HttpRequest, HttpResponse};
-pub use outbox::{Batch, BatchEntry, Outbox, Word};
+pub use outbox::{Batch, BatchEntry, Outbox, ResponsePart};
 
 use bytes::Bytes;
 use std::{net::SocketAddr, sync::Arc, time::Duration};

@@ -31,16 +31,16 @@ pub struct Batch {
 #[derive(Debug)]
 pub struct BatchEntry {
     pub id: CallId,
-    pub part: Word,
+    pub part: ResponsePart,
 }
 
 #[derive(Debug)]
-pub enum Word {
+pub enum ResponsePart {
     /// The complete response of a unary call; `len` is its size in bytes.
     Reply { len: usize },
     /// A chunk of a unary response: `len` bytes, with `remaining` bytes to follow. The last chunk ends the call.
     /// Progress is reported by [`crate::Event::Sent`].
-    Piece { len: usize, remaining: usize },
+    Chunk { len: usize, remaining: usize },
     /// A message of `len` bytes in a streaming response. The first one also sends the response headers.
     Message { len: usize },
     /// The end of a streaming response, with OK.
@@ -59,11 +59,11 @@ pub enum Word {
     HttpUpgrade(Box<HttpResponse>),
 }
 
-impl Word {
+impl ResponsePart {
     /// Bytes that this part occupies in the batch's buffer.
     fn len(&self) -> usize {
         match self {
-            Word::Reply { len } | Word::Piece { len, .. } | Word::Message { len } => *len,
+            ResponsePart::Reply { len } | ResponsePart::Chunk { len, .. } | ResponsePart::Message { len } => *len,
             _ => 0,
         }
     }
@@ -90,12 +90,12 @@ impl Outbox {
 
     /// Sends a chunk of a unary response, with `remaining` bytes to follow. Returns the chunk's size.
     pub fn piece(&mut self, id: CallId, remaining: usize, encode: impl FnOnce(&mut BytesMut)) -> usize {
-        self.batch(id).message(id, encode, |len| Word::Piece { len, remaining })
+        self.batch(id).message(id, encode, |len| ResponsePart::Chunk { len, remaining })
     }
 
     /// Responds to a unary call; `encode` appends the message.
     pub fn reply(&mut self, id: CallId, encode: impl FnOnce(&mut BytesMut)) {
-        self.batch(id).message(id, encode, |len| Word::Reply { len });
+        self.batch(id).message(id, encode, |len| ResponsePart::Reply { len });
     }
 
     pub fn reply_message(&mut self, id: CallId, response: &impl Message) {
@@ -104,7 +104,7 @@ impl Outbox {
 
     /// Sends one message of a streaming response. Returns its size, in the bytes that [`crate::Event::Sent`] counts.
     pub fn send(&mut self, id: CallId, encode: impl FnOnce(&mut BytesMut)) -> usize {
-        self.batch(id).message(id, encode, |len| Word::Message { len })
+        self.batch(id).message(id, encode, |len| ResponsePart::Message { len })
     }
 
     pub fn send_message(&mut self, id: CallId, message: &impl Message) -> usize {
@@ -113,16 +113,16 @@ impl Outbox {
 
     /// Ends a streaming response with OK.
     pub fn finish(&mut self, id: CallId) {
-        self.word(id, Word::Finish);
+        self.word(id, ResponsePart::Finish);
     }
 
     pub fn fail(&mut self, id: CallId, status: &Status) {
-        self.word(id, Word::Fail(Box::new(status.clone())));
+        self.word(id, ResponsePart::Fail(Box::new(status.clone())));
     }
 
     /// Responds to a plain HTTP request.
     pub fn http(&mut self, id: CallId, response: HttpResponse) {
-        self.word(id, Word::Http(Box::new(response)));
+        self.word(id, ResponsePart::Http(Box::new(response)));
     }
 
     /// Responds to another member's request.
@@ -130,7 +130,7 @@ impl Outbox {
         self.responses.push((id, response));
     }
 
-    pub fn word(&mut self, id: CallId, part: Word) {
+    pub fn word(&mut self, id: CallId, part: ResponsePart) {
         self.batch(id).entries.push(BatchEntry { id, part });
     }
 
@@ -159,7 +159,7 @@ impl Batch {
         &mut self,
         id: CallId,
         encode: impl FnOnce(&mut BytesMut),
-        part: impl FnOnce(usize) -> Word,
+        part: impl FnOnce(usize) -> ResponsePart,
     ) -> usize {
         let before = self.bytes.len();
         encode(&mut self.bytes);
@@ -178,7 +178,7 @@ impl Batch {
     }
 
     /// Visits every response part in order, with its message (empty if it has none).
-    pub fn each(&self, mut each: impl FnMut(CallId, &Word, &[u8])) {
+    pub fn each(&self, mut each: impl FnMut(CallId, &ResponsePart, &[u8])) {
         let mut at = 0;
         for BatchEntry { id, part } in &self.entries {
             each(*id, part, &self.bytes[at..at + part.len()]);
@@ -187,7 +187,7 @@ impl Batch {
     }
 
     /// Like [`Batch::each`], but empties the batch.
-    pub fn drain(&mut self, mut each: impl FnMut(CallId, Word, &[u8])) {
+    pub fn drain(&mut self, mut each: impl FnMut(CallId, ResponsePart, &[u8])) {
         let mut at = 0;
         for BatchEntry { id, part } in self.entries.drain(..) {
             let len = part.len();

@@ -12,7 +12,7 @@ use crate::{
     socket::{self, Received, Socket},
 };
 use bytes::Bytes;
-use call::{Batch, Budget, CallId, Charge, Event, HttpRequest, Metadata, Method, Status, Word, code};
+use call::{Batch, Budget, CallId, Charge, Event, HttpRequest, Metadata, Method, Status, ResponsePart, code};
 use rpc::Counts;
 use rustc_hash::FxHashMap;
 use std::{collections::VecDeque, sync::Arc, time::Instant};
@@ -38,7 +38,7 @@ pub struct Turn {
     /// Events for the API.
     pub events: Vec<Event>,
     /// HTTP responses for the connection workers.
-    pub words: Vec<(CallId, Word)>,
+    pub words: Vec<(CallId, ResponsePart)>,
     /// Charges this batch to the memory budget until it is dropped.
     pub held: Option<Charge>,
 }
@@ -55,8 +55,8 @@ impl Turn {
             _ => 0,
         });
         let responses = self.words.iter().map(|(_, part)| match part {
-            Word::Http(response) | Word::HttpOpen(response) => response.body.len(),
-            Word::HttpPart(bytes) => bytes.len(),
+            ResponsePart::Http(response) | ResponsePart::HttpOpen(response) => response.body.len(),
+            ResponsePart::HttpPart(bytes) => bytes.len(),
             _ => 0,
         });
         events.chain(responses).sum()
@@ -182,9 +182,9 @@ impl Gateway {
 
     fn upgrade(&mut self, client: CallId, request: &HttpRequest) {
         match socket::accept(request) {
-            Err(refusal) => self.turn.words.push((client, Word::Http(Box::new(refusal)))),
+            Err(refusal) => self.turn.words.push((client, ResponsePart::Http(Box::new(refusal)))),
             Ok(accepted) => {
-                self.turn.words.push((client, Word::HttpUpgrade(Box::new(accepted))));
+                self.turn.words.push((client, ResponsePart::HttpUpgrade(Box::new(accepted))));
                 let socket = Socket::new(VALUE_FACTOR * self.limits.message_bytes_max, &self.limits.budget);
                 self.sockets.insert(client, socket);
                 self.begin(client, &socket::inner_request(request), true);
@@ -199,7 +199,7 @@ impl Gateway {
         }
         if received.closed && self.sockets.contains_key(&client) {
             self.on_closed(client);
-            self.turn.words.push((client, Word::HttpFinish));
+            self.turn.words.push((client, ResponsePart::HttpFinish));
         }
     }
 
@@ -221,7 +221,7 @@ impl Gateway {
 
     fn begin(&mut self, client: CallId, request: &HttpRequest, open: bool) {
         if let Err(status) = self.try_begin(client, request, open) {
-            self.respond(client, Word::Http(Box::new(response::failure(&status))));
+            self.respond(client, ResponsePart::Http(Box::new(response::failure(&status))));
         }
     }
 
@@ -349,29 +349,29 @@ impl Gateway {
         self.turn.events.push(Event::Taken { id: *id, bytes: sent_bytes });
     }
 
-    fn translate(&mut self, id: CallId, part: Word, message: &[u8]) {
+    fn translate(&mut self, id: CallId, part: ResponsePart, message: &[u8]) {
         let Some(call) = self.calls.get_mut(&id) else { return };
-        if let (Word::Reply { .. } | Word::Message { .. }, Some((method, _))) = (&part, call.announced) {
+        if let (ResponsePart::Reply { .. } | ResponsePart::Message { .. }, Some((method, _))) = (&part, call.announced) {
             self.counts.sent(method, message.len());
         }
         match part {
-            Word::Reply { .. } => {
+            ResponsePart::Reply { .. } => {
                 let response = response::reply(&call.route.response, message);
-                self.end(id, 0, Word::Http(Box::new(response)));
+                self.end(id, 0, ResponsePart::Http(Box::new(response)));
             }
-            Word::Message { .. } => {
+            ResponsePart::Message { .. } => {
                 let line = response::line(&call.route.response, message);
                 call.sent = (call.sent.0 + line.len(), call.sent.1 + message.len());
                 self.send(id, line);
             }
-            Word::Finish => {
+            ResponsePart::Finish => {
                 if !call.opened {
                     self.send(id, Vec::new());
                 }
-                self.end(id, 0, Word::HttpFinish);
+                self.end(id, 0, ResponsePart::HttpFinish);
             }
-            Word::Fail(status) => self.fail(id, &status),
-            Word::Piece { remaining, .. } => {
+            ResponsePart::Fail(status) => self.fail(id, &status),
+            ResponsePart::Chunk { remaining, .. } => {
                 let length = message.len() + remaining;
                 if let (None, Some((method, _))) = (&call.printer, call.announced) {
                     self.counts.sent(method, length);
@@ -386,14 +386,14 @@ impl Gateway {
                     self.send(id, text);
                 }
                 if remaining == 0 {
-                    self.end(id, 0, Word::HttpFinish);
+                    self.end(id, 0, ResponsePart::HttpFinish);
                 }
             }
-            Word::Http(_)
-            | Word::HttpOpen(_)
-            | Word::HttpPart(_)
-            | Word::HttpFinish
-            | Word::HttpUpgrade(_) => unreachable!("the API sends no HTTP responses to calls"),
+            ResponsePart::Http(_)
+            | ResponsePart::HttpOpen(_)
+            | ResponsePart::HttpPart(_)
+            | ResponsePart::HttpFinish
+            | ResponsePart::HttpUpgrade(_) => unreachable!("the API sends no HTTP responses to calls"),
         }
     }
 
@@ -401,8 +401,8 @@ impl Gateway {
     fn send(&mut self, id: CallId, lines: Vec<u8>) {
         let Some(call) = self.calls.get_mut(&id) else { return };
         let part = match std::mem::replace(&mut call.opened, true) {
-            false => Word::HttpOpen(Box::new(response::opening(lines))),
-            true => Word::HttpPart(lines.into()),
+            false => ResponsePart::HttpOpen(Box::new(response::opening(lines))),
+            true => ResponsePart::HttpPart(lines.into()),
         };
         let client = call.client;
         self.respond(client, part);
@@ -417,18 +417,18 @@ impl Gateway {
             status.code == code::UNAVAILABLE && call.deadline.is_some_and(|at| at <= Instant::now());
         let status = if expired { &headers::deadline_exceeded() } else { status };
         if !call.route.server_stream && !opened {
-            return self.end(id, status.code, Word::Http(Box::new(response::failure(status))));
+            return self.end(id, status.code, ResponsePart::Http(Box::new(response::failure(status))));
         }
         let last = match opened {
-            true => Word::HttpPart(response::failure_line(status).into()),
-            false => Word::HttpOpen(Box::new(response::failed_opening(status))),
+            true => ResponsePart::HttpPart(response::failure_line(status).into()),
+            false => ResponsePart::HttpOpen(Box::new(response::failed_opening(status))),
         };
         self.respond(client, last);
-        self.end(id, status.code, Word::HttpFinish);
+        self.end(id, status.code, ResponsePart::HttpFinish);
     }
 
     /// Removes the call and sends the last part of its response.
-    fn end(&mut self, id: CallId, code: u8, part: Word) {
+    fn end(&mut self, id: CallId, code: u8, part: ResponsePart) {
         if let Some(call) = self.remove(id, code) {
             self.clients.remove(&call.client);
             self.respond(call.client, part);
@@ -436,28 +436,28 @@ impl Gateway {
     }
 
     /// Sends a response part, in WebSocket frames if the connection is upgraded.
-    fn respond(&mut self, client: CallId, part: Word) {
+    fn respond(&mut self, client: CallId, part: ResponsePart) {
         let Some(socket) = self.sockets.get_mut(&client) else {
             return self.turn.words.push((client, part));
         };
         let (lines, last) = match part {
-            Word::Http(response) => (response.body, true),
-            Word::HttpOpen(response) => (response.body, false),
-            Word::HttpPart(bytes) => (bytes, false),
+            ResponsePart::Http(response) => (response.body, true),
+            ResponsePart::HttpOpen(response) => (response.body, false),
+            ResponsePart::HttpPart(bytes) => (bytes, false),
             _ => (Bytes::new(), true),
         };
         socket.send(&lines, last);
         self.flush(client);
         if last {
             self.sockets.remove(&client);
-            self.turn.words.push((client, Word::HttpFinish));
+            self.turn.words.push((client, ResponsePart::HttpFinish));
         }
     }
 
     /// Moves a WebSocket's pending output to the batch.
     fn flush(&mut self, client: CallId) {
         let output = self.sockets.get_mut(&client).map(Socket::output).filter(|output| !output.is_empty());
-        self.turn.words.extend(output.map(|output| (client, Word::HttpPart(output))));
+        self.turn.words.extend(output.map(|output| (client, ResponsePart::HttpPart(output))));
     }
 }
 

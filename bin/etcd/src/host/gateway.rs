@@ -14,7 +14,7 @@ use crate::{
 use ::gateway::{Limits, Turn};
 use ::rpc::Server;
 use call::{
-    Batch, Budget, CallId, Charge, Event, Origin, Outbox, Word,
+    Batch, Budget, CallId, Charge, Event, Origin, Outbox, ResponsePart,
     http::{text_error, with_headers},
 };
 use rustc_hash::FxHashMap;
@@ -112,8 +112,8 @@ impl Gateway {
             return self.send(Job::Event(event, charge));
         }
         let word = match exchange.response_started {
-            false => Word::Http(Box::new(text_error(503, "too much waits for clients"))),
-            true => Word::HttpFinish,
+            false => ResponsePart::Http(Box::new(text_error(503, "too much waits for clients"))),
+            true => ResponsePart::HttpFinish,
         };
         outbox.word(id, word);
         self.cancel(id);
@@ -155,11 +155,11 @@ impl Gateway {
         for (id, mut word) in turn.words {
             let Some(exchange) = self.exchanges.get_mut(&id) else { continue };
             exchange.response_started = true;
-            if let Word::Http(response) | Word::HttpOpen(response) = &mut word {
+            if let ResponsePart::Http(response) | ResponsePart::HttpOpen(response) = &mut word {
                 let headers = mem::take(&mut exchange.headers);
                 **response = with_headers(mem::take(response), headers);
             }
-            if matches!(word, Word::Http(_) | Word::HttpFinish) {
+            if matches!(word, ResponsePart::Http(_) | ResponsePart::HttpFinish) {
                 self.exchanges.remove(&id);
             }
             outbox.word(id, word);

@@ -17,7 +17,7 @@ use crate::{
     host::stages::ResultSender,
     web::http::{Deferred, Headers},
 };
-use call::{Budget, CallId, Charge, Event, HttpRequest, Metadata, Outbox, Status, Word, code};
+use call::{Budget, CallId, Charge, Event, HttpRequest, Metadata, Outbox, Status, ResponsePart, code};
 use context::{Context, Sampler};
 use rustc_hash::FxHashSet;
 use std::{
@@ -179,19 +179,19 @@ impl Tracer {
             batch.each(|id, word, message| {
                 let kind = match word {
                     _ if !self.traced.contains(&id) => return,
-                    Word::Piece { len, remaining: 0 } => {
+                    ResponsePart::Chunk { len, remaining: 0 } => {
                         EventKind::Responded { bytes: *len, response: Vec::new() }
                     }
-                    Word::Message { len } | Word::Piece { len, .. } if self.pending.len() < PENDING_MAX => {
+                    ResponsePart::Message { len } | ResponsePart::Chunk { len, .. } if self.pending.len() < PENDING_MAX => {
                         EventKind::Sent(*len)
                     }
-                    Word::Reply { len } => {
+                    ResponsePart::Reply { len } => {
                         let response =
                             if *len <= SHORT_RESPONSE_BYTES { message.to_vec() } else { Vec::new() };
                         EventKind::Responded { bytes: *len, response }
                     }
-                    Word::Finish => EventKind::Ended(None),
-                    Word::Fail(status) => EventKind::Ended(Some(status.clone())),
+                    ResponsePart::Finish => EventKind::Ended(None),
+                    ResponsePart::Fail(status) => EventKind::Ended(Some(status.clone())),
                     _ => return,
                 };
                 if !matches!(kind, EventKind::Sent(_)) {

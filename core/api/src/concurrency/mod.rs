@@ -23,7 +23,7 @@ use crate::{
     watch::Watches,
 };
 use bytes::{BufMut, Bytes};
-use call::{CallId, Metadata, Status, Word};
+use call::{CallId, Metadata, Status, ResponsePart};
 use proto::etcdserverpb as pb;
 use rustc_hash::FxHashMap;
 
@@ -118,7 +118,7 @@ impl Concurrency {
                 return;
             }
             responses.drain(|id, word, message| match word {
-                Word::Fail(status) => self.on_response(id, Err(as_client_error(*status)), keys, env),
+                ResponsePart::Fail(status) => self.on_response(id, Err(as_client_error(*status)), keys, env),
                 _ => self.on_response(id, Ok(Bytes::copy_from_slice(message)), keys, env),
             });
         }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use call::{
-    CallId, Event, HttpRequest, Metadata, Word,
+    CallId, Event, HttpRequest, Metadata, ResponsePart,
     peer::{Answer, RequestId},
 };
 use disk::{Disk, sim::SimDisk};
@@ -110,7 +110,7 @@ impl Cluster {
             *exit = server.turn(driver).unwrap();
             driver.responses.drain(|id, word, body| {
                 self.responses.entry(id).or_insert(match word {
-                    Word::Fail(status) => Err(status.message),
+                    ResponsePart::Fail(status) => Err(status.message),
                     _ => Ok(Bytes::copy_from_slice(body)),
                 });
             });

@@ -1,7 +1,7 @@
 //! Tests of the gateway with a scripted network and API.
 
 use bytes::Bytes;
-use call::{CallId, Event, HttpRequest, HttpResponse, Method, Origin, Outbox, Status, Word};
+use call::{CallId, Event, HttpRequest, HttpResponse, Method, Origin, Outbox, Status, ResponsePart};
 use gateway::{Gateway, Limits};
 use proto::{
     Message,
@@ -87,11 +87,11 @@ impl Harness {
         let text = |response: &HttpResponse| {
             format!("{} {}", response.status, String::from_utf8_lossy(&response.body))
         };
-        let describe = |describe: &Word| match describe {
-            Word::Http(response) => text(response),
-            Word::HttpOpen(response) => format!("open {}", text(response)),
-            Word::HttpPart(part) => format!("part {}", String::from_utf8_lossy(part)),
-            Word::HttpFinish => "finish".into(),
+        let describe = |describe: &ResponsePart| match describe {
+            ResponsePart::Http(response) => text(response),
+            ResponsePart::HttpOpen(response) => format!("open {}", text(response)),
+            ResponsePart::HttpPart(part) => format!("part {}", String::from_utf8_lossy(part)),
+            ResponsePart::HttpFinish => "finish".into(),
             other => panic!("{other:?}"),
         };
         turn.words.iter().map(|(_, part)| describe(part)).collect()
@@ -237,7 +237,7 @@ fn a_half_close_cancels_the_call() {
     harness.gateway.event(Event::HttpBody { id: client, bytes: Bytes::new(), end: true });
     let turn = harness.gateway.take();
     assert!(matches!(turn.events[..], [Event::Gone { .. }]));
-    assert!(matches!(&turn.words[..], [(_, Word::Http(response))] if response.status == 499));
+    assert!(matches!(&turn.words[..], [(_, ResponsePart::Http(response))] if response.status == 499));
 }
 
 #[test]

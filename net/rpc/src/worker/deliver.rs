@@ -2,7 +2,7 @@
 
 use crate::{CallId, Event, connection::Protocol, grpc::Session, http1::Exchange, worker::ConnectionWorker};
 use bytes::BytesMut;
-use call::{Batch, Word};
+use call::{Batch, ResponsePart};
 use std::time::SystemTime;
 
 impl ConnectionWorker {
@@ -11,31 +11,31 @@ impl ConnectionWorker {
         batch.drain(|id, part, message| self.deliver_part(id, part, message));
     }
 
-    fn deliver_part(&mut self, id: CallId, mut part: Word, message: &[u8]) {
-        if let Word::Http(response) | Word::HttpOpen(response) = &mut part {
+    fn deliver_part(&mut self, id: CallId, mut part: ResponsePart, message: &[u8]) {
+        if let ResponsePart::Http(response) | ResponsePart::HttpOpen(response) = &mut part {
             response.headers.push(("Date", httpdate::fmt_http_date(SystemTime::now())));
         }
         match part {
-            Word::Reply { .. } => {
+            ResponsePart::Reply { .. } => {
                 self.with_session(id, |session, out| session.reply(id.stream, message, out))
             }
-            Word::Piece { remaining, .. } => {
+            ResponsePart::Chunk { remaining, .. } => {
                 self.stream(id, |session, out| session.chunk(id.stream, message, remaining, out));
             }
-            Word::Message { .. } => self.stream(id, |session, out| session.send(id.stream, message, out)),
-            Word::Finish => self.with_session(id, |session, out| session.finish(id.stream, out)),
-            Word::Fail(status) => self.with_session(id, |session, out| session.fail(id.stream, &status, out)),
-            Word::HttpOpen(response) if id.stream > 0 => {
+            ResponsePart::Message { .. } => self.stream(id, |session, out| session.send(id.stream, message, out)),
+            ResponsePart::Finish => self.with_session(id, |session, out| session.finish(id.stream, out)),
+            ResponsePart::Fail(status) => self.with_session(id, |session, out| session.fail(id.stream, &status, out)),
+            ResponsePart::HttpOpen(response) if id.stream > 0 => {
                 self.stream(id, |session, out| session.open(id.stream, &response, out));
             }
-            Word::HttpPart(bytes) if id.stream > 0 => {
+            ResponsePart::HttpPart(bytes) if id.stream > 0 => {
                 self.stream(id, |session, out| session.part(id.stream, &bytes, out));
             }
             _ if id.stream > 0 => self.with_session(id, |session, out| match &part {
-                Word::Http(response) => session.respond(id.stream, response, out),
+                ResponsePart::Http(response) => session.respond(id.stream, response, out),
                 _ => session.finish_parts(id.stream, out),
             }),
-            Word::HttpUpgrade(response) => {
+            ResponsePart::HttpUpgrade(response) => {
                 self.with_exchange(id, |exchange, out| exchange.upgrade(&response, out));
                 // Handle the bytes that followed the request, and read again to notice an earlier EOF.
                 if let Some(slot) = self.slot(id) {
@@ -43,10 +43,10 @@ impl ConnectionWorker {
                     self.enqueue(slot);
                 }
             }
-            Word::Http(response) => self.with_exchange(id, |exchange, out| exchange.reply(&response, out)),
-            Word::HttpOpen(response) => self.with_exchange(id, |exchange, out| exchange.open(&response, out)),
-            Word::HttpPart(bytes) => self.with_exchange(id, |exchange, out| exchange.send(&bytes, out)),
-            Word::HttpFinish => self.with_exchange(id, |exchange, out| exchange.finish(out)),
+            ResponsePart::Http(response) => self.with_exchange(id, |exchange, out| exchange.reply(&response, out)),
+            ResponsePart::HttpOpen(response) => self.with_exchange(id, |exchange, out| exchange.open(&response, out)),
+            ResponsePart::HttpPart(bytes) => self.with_exchange(id, |exchange, out| exchange.send(&bytes, out)),
+            ResponsePart::HttpFinish => self.with_exchange(id, |exchange, out| exchange.finish(out)),
         }
     }
 

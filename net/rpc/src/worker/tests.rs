@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::{HttpResponse, Protocols, fuzz};
-use call::{Budget, Charge, Outbox, Word};
+use call::{Budget, Charge, Outbox, ResponsePart};
 use mio::net::UnixStream;
 
 /// Far more than a socket buffer holds, so nearly all of a response stays in the worker.
@@ -48,7 +48,7 @@ impl Harness {
         let response =
             HttpResponse { status: 200, headers: Vec::new(), body: vec![0; RESPONSE_BYTES].into() };
         let mut outbox = Outbox::new(1);
-        outbox.word(id, Word::HttpOpen(Box::new(response)));
+        outbox.word(id, ResponsePart::HttpOpen(Box::new(response)));
         self.worker.deliver(&mut outbox.batches_mut()[0]);
     }
 

@@ -8,7 +8,7 @@
 //! - `Never` does not respond.
 
 use bytes::{BufMut, Bytes};
-use call::{Budget, CallId, Event, HttpRequest, HttpResponse, Metadata, Method, Outbox, Status, Word};
+use call::{Budget, CallId, Event, HttpRequest, HttpResponse, Metadata, Method, Outbox, Status, ResponsePart};
 use rpc::{Address, Limits, ListenOptions, Server};
 use std::{
     collections::HashMap,
@@ -218,9 +218,9 @@ impl Service {
             Event::Http { id, request, .. } => self.http(id, request),
             Event::HttpBody { id, bytes, end } => {
                 let last = end || bytes.ends_with(b"bye");
-                self.outbox.word(id, Word::HttpPart(bytes));
+                self.outbox.word(id, ResponsePart::HttpPart(bytes));
                 if last {
-                    self.outbox.word(id, Word::HttpFinish);
+                    self.outbox.word(id, ResponsePart::HttpFinish);
                 }
             }
             Event::Woken => {}
@@ -282,16 +282,16 @@ impl Service {
             body: body.into(),
         };
         match request.path.as_str() {
-            "/endless" => self.outbox.word(id, Word::HttpOpen(Box::new(response("it begins".into())))),
-            "/upgrade" => self.outbox.word(id, Word::HttpUpgrade(Box::new(response(String::new())))),
-            "/stream" => self.outbox.word(id, Word::HttpOpen(Box::new(response("go on,".into())))),
-            "/flood" => self.outbox.word(id, Word::HttpOpen(Box::new(response("~".repeat(32 << 20))))),
+            "/endless" => self.outbox.word(id, ResponsePart::HttpOpen(Box::new(response("it begins".into())))),
+            "/upgrade" => self.outbox.word(id, ResponsePart::HttpUpgrade(Box::new(response(String::new())))),
+            "/stream" => self.outbox.word(id, ResponsePart::HttpOpen(Box::new(response("go on,".into())))),
+            "/flood" => self.outbox.word(id, ResponsePart::HttpOpen(Box::new(response("~".repeat(32 << 20))))),
             "/large" => self.outbox.http(id, response("~".repeat(32 << 20))),
             "/parts" => {
-                self.outbox.word(id, Word::HttpOpen(Box::new(response("one,".into()))));
-                self.outbox.word(id, Word::HttpPart("two,".into()));
-                self.outbox.word(id, Word::HttpPart("three".into()));
-                self.outbox.word(id, Word::HttpFinish);
+                self.outbox.word(id, ResponsePart::HttpOpen(Box::new(response("one,".into()))));
+                self.outbox.word(id, ResponsePart::HttpPart("two,".into()));
+                self.outbox.word(id, ResponsePart::HttpPart("three".into()));
+                self.outbox.word(id, ResponsePart::HttpFinish);
             }
             _ => self.outbox.http(id, response(text)),
         }

@@ -6,7 +6,7 @@
 use super::{Cx, Due, Effect, Host};
 use crate::{rpc::Frame, schedule::MS};
 use bytes::Bytes;
-use call::{Outbox, Word};
+use call::{Outbox, ResponsePart};
 use member::{LongEntry, LongEntryApplied, Member, Notice, raft::Refused};
 use server::{Driver, JobResult, Output, PeerEvent, Phase, RaftOnly, Server};
 use std::mem::take;
@@ -68,11 +68,11 @@ impl Driver for SimDriver<'_, '_> {
         outbox.batches_mut()[0].drain(|call, word, message| {
             let message = Bytes::copy_from_slice(message);
             let frame = match word {
-                Word::Reply { .. } => Frame::Reply(message),
-                Word::Piece { remaining, .. } => Frame::Chunk { bytes: message, remaining },
-                Word::Message { .. } => Frame::Message(message),
-                Word::Finish => Frame::Finish,
-                Word::Fail(status) => Frame::Fail(*status),
+                ResponsePart::Reply { .. } => Frame::Reply(message),
+                ResponsePart::Chunk { remaining, .. } => Frame::Chunk { bytes: message, remaining },
+                ResponsePart::Message { .. } => Frame::Message(message),
+                ResponsePart::Finish => Frame::Finish,
+                ResponsePart::Fail(status) => Frame::Fail(*status),
                 http => unreachable!("no client asked for {http:?}"),
             };
             self.cx.effects.extend(self.cx.plant.frame(frame).map(|frame| Effect::Transmit(call, frame)));

@@ -8,7 +8,7 @@ use crate::{
     host::fault,
 };
 use ::server::Server;
-use call::{Outbox, Word};
+use call::{Outbox, ResponsePart};
 use member::{Notice, log_writer::LogJob};
 use std::time::{Duration, Instant};
 
@@ -18,7 +18,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 pub fn before_delivery(outbox: &mut Outbox) {
     let mut streams = false;
     for batch in outbox.batches_mut() {
-        batch.each(|_, word, _| streams |= matches!(word, Word::Message { .. }));
+        batch.each(|_, word, _| streams |= matches!(word, ResponsePart::Message { .. }));
     }
     if streams {
         pass("beforeSendWatchResponse");
