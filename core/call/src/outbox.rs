@@ -84,12 +84,12 @@ impl Outbox {
     }
 
     /// Whether the response may be chunked. The API's internal calls need theirs whole.
-    pub fn takes_pieces(&self, id: CallId) -> bool {
+    pub fn accepts_chunks(&self, id: CallId) -> bool {
         id.front() < self.batches.len()
     }
 
     /// Sends a chunk of a unary response, with `remaining` bytes to follow. Returns the chunk's size.
-    pub fn piece(&mut self, id: CallId, remaining: usize, encode: impl FnOnce(&mut BytesMut)) -> usize {
+    pub fn chunk(&mut self, id: CallId, remaining: usize, encode: impl FnOnce(&mut BytesMut)) -> usize {
         self.batch(id).message(id, encode, |len| ResponsePart::Chunk { len, remaining })
     }
 
@@ -113,16 +113,16 @@ impl Outbox {
 
     /// Ends a streaming response with OK.
     pub fn finish(&mut self, id: CallId) {
-        self.word(id, ResponsePart::Finish);
+        self.push(id, ResponsePart::Finish);
     }
 
     pub fn fail(&mut self, id: CallId, status: &Status) {
-        self.word(id, ResponsePart::Fail(Box::new(status.clone())));
+        self.push(id, ResponsePart::Fail(Box::new(status.clone())));
     }
 
     /// Responds to a plain HTTP request.
     pub fn http(&mut self, id: CallId, response: HttpResponse) {
-        self.word(id, ResponsePart::Http(Box::new(response)));
+        self.push(id, ResponsePart::Http(Box::new(response)));
     }
 
     /// Responds to another member's request.
@@ -130,7 +130,7 @@ impl Outbox {
         self.responses.push((id, response));
     }
 
-    pub fn word(&mut self, id: CallId, part: ResponsePart) {
+    pub fn push(&mut self, id: CallId, part: ResponsePart) {
         self.batch(id).entries.push(BatchEntry { id, part });
     }
 
@@ -139,7 +139,7 @@ impl Outbox {
     }
 
     /// Takes the pending responses to the API's internal calls.
-    pub fn take_own(&mut self) -> Batch {
+    pub fn take_internal(&mut self) -> Batch {
         std::mem::take(&mut self.internal)
     }
 
@@ -230,7 +230,7 @@ mod tests {
             expected.map(|(stream, part, message)| (stream, part.to_owned(), message.to_vec()))
         );
         assert!(outbox.batches_mut()[0].is_empty() && !outbox.batches_mut()[1].is_empty());
-        outbox.take_own().drain(|_, _, message| assert_eq!(message, b"own"));
-        assert!(outbox.take_own().is_empty());
+        outbox.take_internal().drain(|_, _, message| assert_eq!(message, b"own"));
+        assert!(outbox.take_internal().is_empty());
     }
 }

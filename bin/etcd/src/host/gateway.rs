@@ -115,7 +115,7 @@ impl Gateway {
             false => ResponsePart::Http(Box::new(text_error(503, "too much waits for clients"))),
             true => ResponsePart::HttpFinish,
         };
-        outbox.word(id, word);
+        outbox.push(id, word);
         self.cancel(id);
     }
 
@@ -162,7 +162,7 @@ impl Gateway {
             if matches!(word, ResponsePart::Http(_) | ResponsePart::HttpFinish) {
                 self.exchanges.remove(&id);
             }
-            outbox.word(id, word);
+            outbox.push(id, word);
         }
         turn.events
     }

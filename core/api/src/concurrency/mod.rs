@@ -113,7 +113,7 @@ impl Concurrency {
     /// Feeds the responses of subrequests to their recipes until there are no more.
     pub fn advance(&mut self, keys: &mut KeySpace<'_>, env: &mut Env<'_>) {
         loop {
-            let mut responses = env.outbox.take_own();
+            let mut responses = env.outbox.take_internal();
             if responses.is_empty() {
                 return;
             }

@@ -35,7 +35,7 @@ struct Response {
 impl ChunkedResponses {
     pub fn send_first(&mut self, id: CallId, first: &KvReply, rest: Box<LongAnswer>, env: &mut Env<'_>) {
         let header = headers::fields(env.member);
-        let sent = env.outbox.piece(id, rest.remaining(), |out| first.encode(header, out));
+        let sent = env.outbox.chunk(id, rest.remaining(), |out| first.encode(header, out));
         let charge = env.budget.charge(rest.bytes());
         self.responses.insert(id, Response { rest: Some(rest), started_ms: env.now_ms, charge });
         env.backlogs.open(id);
@@ -44,7 +44,7 @@ impl ChunkedResponses {
 
     pub fn send_next(&mut self, id: CallId, rest: Box<LongAnswer>, chunk: &[u8], env: &mut Env<'_>) {
         let Some(response) = self.responses.get_mut(&id) else { return };
-        let sent = env.outbox.piece(id, rest.remaining(), |out| out.extend_from_slice(chunk));
+        let sent = env.outbox.chunk(id, rest.remaining(), |out| out.extend_from_slice(chunk));
         if rest.remaining() == 0 {
             self.responses.remove(&id);
             return env.backlogs.close(id);

@@ -249,7 +249,7 @@ fn a_long_response_is_chunked() {
         let client = harness.request("POST", "kv/range", "", false);
         let Event::Call { id, .. } = harness.event() else { panic!("a call") };
         // The first row and a part of the second one.
-        harness.outbox.piece(id, bytes.len() - 6, |out| out.extend_from_slice(&bytes[..6]));
+        harness.outbox.chunk(id, bytes.len() - 6, |out| out.extend_from_slice(&bytes[..6]));
         assert_eq!(harness.responses(), [r#"open 200 {"kvs":[{"key":"YQ=="}"#]);
         harness.gateway.event(Event::Taken { id: client, bytes: usize::MAX });
         assert!(matches!(harness.event(), Event::Taken { bytes: 6, .. }));
@@ -257,7 +257,7 @@ fn a_long_response_is_chunked() {
             harness.outbox.fail(id, &Status { code: 8, message: String::new() });
             assert_eq!(harness.responses(), ["part {\"error\":{\"code\":8}}\n", "finish"]);
         } else {
-            harness.outbox.piece(id, 0, |out| out.extend_from_slice(&bytes[6..]));
+            harness.outbox.chunk(id, 0, |out| out.extend_from_slice(&bytes[6..]));
             assert_eq!(harness.responses(), [r#"part ,{"key":"YQ=="}],"count":"2"}"#, "finish"]);
         }
     }

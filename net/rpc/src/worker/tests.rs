@@ -48,7 +48,7 @@ impl Harness {
         let response =
             HttpResponse { status: 200, headers: Vec::new(), body: vec![0; RESPONSE_BYTES].into() };
         let mut outbox = Outbox::new(1);
-        outbox.word(id, ResponsePart::HttpOpen(Box::new(response)));
+        outbox.push(id, ResponsePart::HttpOpen(Box::new(response)));
         self.worker.deliver(&mut outbox.batches_mut()[0]);
     }
 

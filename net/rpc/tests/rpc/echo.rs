@@ -218,9 +218,9 @@ impl Service {
             Event::Http { id, request, .. } => self.http(id, request),
             Event::HttpBody { id, bytes, end } => {
                 let last = end || bytes.ends_with(b"bye");
-                self.outbox.word(id, ResponsePart::HttpPart(bytes));
+                self.outbox.push(id, ResponsePart::HttpPart(bytes));
                 if last {
-                    self.outbox.word(id, ResponsePart::HttpFinish);
+                    self.outbox.push(id, ResponsePart::HttpFinish);
                 }
             }
             Event::Woken => {}
@@ -238,7 +238,7 @@ impl Service {
                     let mut remaining = body.len();
                     for chunk in body.chunks(bytes as usize) {
                         remaining -= chunk.len();
-                        self.outbox.piece(id, remaining, |out| out.put(chunk));
+                        self.outbox.chunk(id, remaining, |out| out.put(chunk));
                     }
                 }
                 None => self.outbox.reply(id, |out| out.put(body)),
@@ -282,16 +282,16 @@ impl Service {
             body: body.into(),
         };
         match request.path.as_str() {
-            "/endless" => self.outbox.word(id, ResponsePart::HttpOpen(Box::new(response("it begins".into())))),
-            "/upgrade" => self.outbox.word(id, ResponsePart::HttpUpgrade(Box::new(response(String::new())))),
-            "/stream" => self.outbox.word(id, ResponsePart::HttpOpen(Box::new(response("go on,".into())))),
-            "/flood" => self.outbox.word(id, ResponsePart::HttpOpen(Box::new(response("~".repeat(32 << 20))))),
+            "/endless" => self.outbox.push(id, ResponsePart::HttpOpen(Box::new(response("it begins".into())))),
+            "/upgrade" => self.outbox.push(id, ResponsePart::HttpUpgrade(Box::new(response(String::new())))),
+            "/stream" => self.outbox.push(id, ResponsePart::HttpOpen(Box::new(response("go on,".into())))),
+            "/flood" => self.outbox.push(id, ResponsePart::HttpOpen(Box::new(response("~".repeat(32 << 20))))),
             "/large" => self.outbox.http(id, response("~".repeat(32 << 20))),
             "/parts" => {
-                self.outbox.word(id, ResponsePart::HttpOpen(Box::new(response("one,".into()))));
-                self.outbox.word(id, ResponsePart::HttpPart("two,".into()));
-                self.outbox.word(id, ResponsePart::HttpPart("three".into()));
-                self.outbox.word(id, ResponsePart::HttpFinish);
+                self.outbox.push(id, ResponsePart::HttpOpen(Box::new(response("one,".into()))));
+                self.outbox.push(id, ResponsePart::HttpPart("two,".into()));
+                self.outbox.push(id, ResponsePart::HttpPart("three".into()));
+                self.outbox.push(id, ResponsePart::HttpFinish);
             }
             _ => self.outbox.http(id, response(text)),
         }
