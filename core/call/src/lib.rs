@@ -102,13 +102,13 @@ pub enum Event {
     },
     /// Backpressure for a streaming or chunked response: `bytes` more of it have been sent since the last report.
     /// Reported once [`SENT_REPORT_BYTES`] have accumulated, so a shorter response produces no event.
-    Taken {
+    Sent {
         id: CallId,
         bytes: usize,
     },
     /// The client cancelled the call, disconnected, or sent something invalid. Reported for every call, unary or not,
     /// whose response was unfinished at the time. The API may have finished it since, in the same batch.
-    Gone {
+    Closed {
         id: CallId,
     },
     /// A plain HTTP request, as opposed to a gRPC call.

@@ -156,8 +156,8 @@ impl Gateway {
                     self.texts(id, received);
                 }
             },
-            Event::Taken { id, bytes } => self.on_sent(id, bytes),
-            Event::Gone { id } => self.on_closed(id),
+            Event::Sent { id, bytes } => self.on_sent(id, bytes),
+            Event::Closed { id } => self.on_closed(id),
             _ => {}
         }
     }
@@ -206,7 +206,7 @@ impl Gateway {
     /// Cancels the call of an HTTP/1.1 client that has half-closed its connection, as Go does.
     fn cancel(&mut self, client: CallId) {
         if let Some(&id) = self.clients.get(&client) {
-            self.turn.events.push(Event::Gone { id });
+            self.turn.events.push(Event::Closed { id });
             self.fail(id, &Status { code: code::CANCELLED, message: "context canceled".into() });
         }
     }
@@ -215,7 +215,7 @@ impl Gateway {
         self.sockets.remove(&client);
         if let Some(id) = self.clients.remove(&client) {
             self.remove(id, code::CANCELLED);
-            self.turn.events.push(Event::Gone { id });
+            self.turn.events.push(Event::Closed { id });
         }
     }
 
@@ -301,7 +301,7 @@ impl Gateway {
         self.calls.insert(id, call);
         if let Err(status) = fed {
             if announced {
-                self.turn.events.push(Event::Gone { id });
+                self.turn.events.push(Event::Closed { id });
             }
             self.fail(id, &status);
         }
@@ -346,7 +346,7 @@ impl Gateway {
         let bytes = bytes.min(*text);
         let sent_bytes = if bytes == *text { *messages } else { *messages * bytes / *text };
         (*text, *messages) = (*text - bytes, *messages - sent_bytes);
-        self.turn.events.push(Event::Taken { id: *id, bytes: sent_bytes });
+        self.turn.events.push(Event::Sent { id: *id, bytes: sent_bytes });
     }
 
     fn translate(&mut self, id: CallId, part: ResponsePart, message: &[u8]) {

@@ -245,7 +245,7 @@ impl Connection {
         match progress {
             Progress::Wait => {}
             Progress::Close => {
-                cx.events.extend(has_request.then_some(Event::Gone { id }));
+                cx.events.extend(has_request.then_some(Event::Closed { id }));
                 self.close_soon(cx.now);
             }
             Progress::Request(request) => {
@@ -372,7 +372,7 @@ impl Connection {
         match &mut self.protocol {
             Protocol::Grpc(session) => session.abandon(self.id, events),
             Protocol::Http(exchange) if exchange.has_request() => {
-                events.push(Event::Gone { id: CallId { connection: self.id, stream: 0 } });
+                events.push(Event::Closed { id: CallId { connection: self.id, stream: 0 } });
             }
             Protocol::Http(_) | Protocol::Unknown | Protocol::Lingering => {}
         }

@@ -106,9 +106,9 @@ fn track(event: &Event, open: &mut HashSet<CallId>) {
         Event::Call { id, .. } | Event::Open { id, .. } | Event::Http { id, .. } => {
             assert!(open.insert(*id), "{id:?} twice");
         }
-        Event::Gone { id } => assert!(open.remove(id), "{id:?} gone and not open"),
+        Event::Closed { id } => assert!(open.remove(id), "{id:?} gone and not open"),
         Event::Message { .. } | Event::HalfClose { .. } | Event::HttpBody { .. } => {}
-        Event::Taken { .. } | Event::Woken => panic!("no event of a session: {event:?}"),
+        Event::Sent { .. } | Event::Woken => panic!("no event of a session: {event:?}"),
     }
 }
 

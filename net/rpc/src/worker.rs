@@ -397,7 +397,7 @@ impl ConnectionWorker {
         if let Protocol::Http(exchange) = &mut connection.protocol {
             let id = CallId { connection: connection.id, stream: 0 };
             let sent = exchange.report_sent(connection.out.len());
-            self.events.extend(sent.map(|bytes| Event::Taken { id, bytes }));
+            self.events.extend(sent.map(|bytes| Event::Sent { id, bytes }));
         }
         if connection.out.is_empty() && !connection.flags.dead {
             let last = connection.flags.closing || connection.finished();

@@ -60,7 +60,7 @@ fn send_request(path: &str, headers: &[u8], chunks: &[&[u8]]) -> String {
             gateway.event(Event::HttpBody { id: CLIENT, bytes, end: n == chunks.len() });
             output += &take_output(gateway);
         }
-        gateway.event(Event::Gone { id: CLIENT });
+        gateway.event(Event::Closed { id: CLIENT });
         drop(gateway.take());
         output
     })
@@ -85,7 +85,7 @@ fn take_output(gateway: &mut Gateway) -> String {
         Event::Open { method, metadata, .. } => format!("{method} {metadata:?}\n"),
         Event::Message { body, .. } => format!("{body:?}\n"),
         Event::HalfClose { .. } => "half closed\n".to_owned(),
-        Event::Gone { .. } => "gone\n".to_owned(),
+        Event::Closed { .. } => "gone\n".to_owned(),
         other => unreachable!("no event of a call: {other:?}"),
     });
     events.chain(words.iter().map(|part| format!("{part:?}\n"))).collect()

@@ -98,8 +98,8 @@ impl Gateway {
                 let length = bytes.len();
                 self.submit(id, Event::HttpBody { id, bytes, end }, length, outbox);
             }
-            Event::Taken { id, .. } if self.exchanges.contains_key(&id) => self.submit(id, event, 0, outbox),
-            Event::Gone { id } if self.exchanges.contains_key(&id) => self.cancel(id),
+            Event::Sent { id, .. } if self.exchanges.contains_key(&id) => self.submit(id, event, 0, outbox),
+            Event::Closed { id } if self.exchanges.contains_key(&id) => self.cancel(id),
             event => return Some(event),
         }
         None
@@ -121,7 +121,7 @@ impl Gateway {
 
     fn cancel(&mut self, id: CallId) {
         self.exchanges.remove(&id);
-        self.send(Job::Event(Event::Gone { id }, self.budget.charge(0)));
+        self.send(Job::Event(Event::Closed { id }, self.budget.charge(0)));
     }
 
     fn send(&self, job: Job) {

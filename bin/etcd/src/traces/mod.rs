@@ -129,7 +129,7 @@ impl Tracer {
                 let message = self.retain_message(body);
                 self.push(*id, EventKind::Received(message));
             }
-            Event::Gone { id } if self.traced.remove(id) => {
+            Event::Closed { id } if self.traced.remove(id) => {
                 let cancelled = Status { code: code::CANCELLED, message: "context canceled".to_owned() };
                 self.push(*id, EventKind::Ended(Some(Box::new(cancelled))));
             }

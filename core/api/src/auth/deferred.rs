@@ -42,7 +42,7 @@ impl DeferredCalls {
     pub fn intercept(&mut self, event: Event) -> Intercepted {
         let id = match &event {
             Event::Message { id, .. } | Event::HalfClose { id } => *id,
-            Event::Gone { id } => {
+            Event::Closed { id } => {
                 self.calls.remove(id);
                 return Intercepted::NotDeferred(event);
             }

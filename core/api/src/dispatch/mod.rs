@@ -66,7 +66,7 @@ impl Services {
             }
             // A watch stream continues after a half-close.
             Event::HalfClose { id } => self.leases.on_half_close(id, env),
-            Event::Taken { id, bytes } => {
+            Event::Sent { id, bytes } => {
                 env.backlogs.subtract(id, bytes);
                 if env.backlogs.has_room(id) {
                     self.watches.on_room(id, env);
@@ -74,7 +74,7 @@ impl Services {
                     self.concurrency.on_room(id, &mut self.watches, env);
                 }
             }
-            Event::Gone { id } => self.cancel(id, env),
+            Event::Closed { id } => self.cancel(id, env),
             Event::Http { id, origin, request, .. } => return Some((id, origin, request)),
             Event::HttpBody { .. } | Event::Woken => {}
         }

@@ -183,8 +183,8 @@ fn a_stream_both_ways() {
     // Sent bytes are converted from JSON to protobuf sizes, and add up exactly.
     let mut left = 0;
     for bytes in [line.len(), 2 * line.len()] {
-        harness.gateway.event(Event::Taken { id: client, bytes });
-        let Event::Taken { bytes, .. } = harness.event() else { panic!("a report of sent bytes") };
+        harness.gateway.event(Event::Sent { id: client, bytes });
+        let Event::Sent { bytes, .. } = harness.event() else { panic!("a report of sent bytes") };
         assert!(bytes > 0);
         left += bytes;
     }
@@ -193,8 +193,8 @@ fn a_stream_both_ways() {
     // Invalid JSON only half-closes the stream.
     harness.gateway.event(Event::HttpBody { id: client, bytes: "x".into(), end: false });
     assert!(matches!(harness.event(), Event::HalfClose { .. }));
-    harness.gateway.event(Event::Gone { id: client });
-    assert!(matches!(harness.event(), Event::Gone { id: gone } if gone == id));
+    harness.gateway.event(Event::Closed { id: client });
+    assert!(matches!(harness.event(), Event::Closed { id: gone } if gone == id));
     harness.outbox.finish(id);
     assert_eq!(harness.responses(), [""; 0]);
     assert_eq!(harness.totals(2), (1, 1, 3, vec![1]));
@@ -210,13 +210,13 @@ fn calls_over_the_limit_wait() {
     let leaves = harness.request("POST", "kv/range", "{}", false);
     harness.request("POST", "kv/put", "{}", false);
     assert!(harness.gateway.take().is_empty());
-    harness.gateway.event(Event::Gone { id: leaves });
-    assert!(matches!(harness.event(), Event::Gone { .. }));
-    harness.gateway.event(Event::Gone { id: first });
+    harness.gateway.event(Event::Closed { id: leaves });
+    assert!(matches!(harness.event(), Event::Closed { .. }));
+    harness.gateway.event(Event::Closed { id: first });
     let events = harness.gateway.take().events;
-    assert!(matches!(events[..], [Event::Gone { .. }, Event::Call { method: 1, .. }]), "{events:?}");
-    harness.gateway.event(Event::Gone { id: second });
-    assert!(matches!(harness.event(), Event::Gone { .. }));
+    assert!(matches!(events[..], [Event::Closed { .. }, Event::Call { method: 1, .. }]), "{events:?}");
+    harness.gateway.event(Event::Closed { id: second });
+    assert!(matches!(harness.event(), Event::Closed { .. }));
 }
 
 #[test]
@@ -236,7 +236,7 @@ fn a_half_close_cancels_the_call() {
     assert!(matches!(harness.event(), Event::Call { .. }));
     harness.gateway.event(Event::HttpBody { id: client, bytes: Bytes::new(), end: true });
     let turn = harness.gateway.take();
-    assert!(matches!(turn.events[..], [Event::Gone { .. }]));
+    assert!(matches!(turn.events[..], [Event::Closed { .. }]));
     assert!(matches!(&turn.words[..], [(_, ResponsePart::Http(response))] if response.status == 499));
 }
 
@@ -251,8 +251,8 @@ fn a_long_response_is_chunked() {
         // The first row and a part of the second one.
         harness.outbox.chunk(id, bytes.len() - 6, |out| out.extend_from_slice(&bytes[..6]));
         assert_eq!(harness.responses(), [r#"open 200 {"kvs":[{"key":"YQ=="}"#]);
-        harness.gateway.event(Event::Taken { id: client, bytes: usize::MAX });
-        assert!(matches!(harness.event(), Event::Taken { bytes: 6, .. }));
+        harness.gateway.event(Event::Sent { id: client, bytes: usize::MAX });
+        assert!(matches!(harness.event(), Event::Sent { bytes: 6, .. }));
         if fails {
             harness.outbox.fail(id, &Status { code: 8, message: String::new() });
             assert_eq!(harness.responses(), ["part {\"error\":{\"code\":8}}\n", "finish"]);

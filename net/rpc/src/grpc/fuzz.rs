@@ -192,6 +192,6 @@ fn generated_frames_produce_calls() {
     let kinds: Vec<&str> = log.lines().map(|line| line.split(' ').next().unwrap_or_default()).collect();
     assert_eq!(kinds[..3], ["Call", "Open", "Message"]);
     let id = CallId { connection: 7, stream: 3 };
-    assert_eq!(Vec::from_iter(log.lines().skip(3)), [format!("{:?}", Event::Gone { id })]);
+    assert_eq!(Vec::from_iter(log.lines().skip(3)), [format!("{:?}", Event::Closed { id })]);
     assert!(log.contains(&format!("{:?}", Event::Message { id, body: Bytes::from_static(&[1; 3]) })));
 }

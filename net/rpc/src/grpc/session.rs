@@ -295,7 +295,7 @@ impl Session {
     fn reject(&mut self, key: Key, status: &Status, cx: &mut Context, out: &mut BytesMut) {
         let stream = self.http2.stream_id(key);
         if self.call(key).is_some_and(|call| call.announced()) {
-            cx.events.push(Event::Gone { id: cx.id(stream) });
+            cx.events.push(Event::Closed { id: cx.id(stream) });
         }
         self.fail_at(key, status, out);
     }
@@ -303,7 +303,7 @@ impl Session {
     fn on_reset(&mut self, stream: u32, state: &Stream, cx: &mut Context) {
         self.partial_bytes -= state.buffered_bytes();
         if self.record_cancellation(state) {
-            cx.events.push(Event::Gone { id: cx.id(stream) });
+            cx.events.push(Event::Closed { id: cx.id(stream) });
         }
     }
 
@@ -329,7 +329,7 @@ impl Session {
     pub(crate) fn abandon(&mut self, connection: u64, events: &mut Vec<Event>) {
         for (stream, state) in self.http2.abandon() {
             if self.record_cancellation(&state) {
-                events.push(Event::Gone { id: CallId { connection, stream } });
+                events.push(Event::Closed { id: CallId { connection, stream } });
             }
         }
         self.partial_bytes = 0;
@@ -450,7 +450,7 @@ impl Session {
     pub(crate) fn pump(&mut self, connection: u64, out: &mut BytesMut, events: &mut Vec<Event>) {
         self.http2.pump(out, |stream, state, queued| {
             let id = CallId { connection, stream };
-            events.extend(state.sent_bytes().report(queued).map(|bytes| Event::Taken { id, bytes }));
+            events.extend(state.sent_bytes().report(queued).map(|bytes| Event::Sent { id, bytes }));
         });
     }
 

@@ -54,7 +54,7 @@ impl ConnectionWorker {
     fn stream(&mut self, id: CallId, send: impl FnOnce(&mut Session, &mut BytesMut) -> Option<usize>) {
         let mut sent = None;
         self.with_session(id, |session, out| sent = send(session, out));
-        self.events.extend(sent.map(|bytes| Event::Taken { id, bytes }));
+        self.events.extend(sent.map(|bytes| Event::Sent { id, bytes }));
     }
 
     fn with_session(&mut self, id: CallId, act: impl FnOnce(&mut Session, &mut BytesMut)) {

@@ -78,7 +78,7 @@ impl Harness {
     }
 
     fn closed(&mut self) -> Vec<CallId> {
-        let closed = |event| if let Event::Gone { id } = event { Some(id) } else { None };
+        let closed = |event| if let Event::Closed { id } = event { Some(id) } else { None };
         self.worker.events.drain(..).filter_map(closed).collect()
     }
 }

@@ -206,11 +206,11 @@ impl Service {
                 Some(sum) => self.outbox.reply(id, |out| out.put_u64(sum)),
                 None => self.outbox.finish(id),
             },
-            Event::Taken { id, bytes } => match self.streams.get_mut(&id) {
+            Event::Sent { id, bytes } => match self.streams.get_mut(&id) {
                 Some(stream) => stream.in_flight -= bytes,
                 None => self.seen.lock().unwrap().sent_bytes += bytes,
             },
-            Event::Gone { id } => {
+            Event::Closed { id } => {
                 self.sums.remove(&id);
                 self.streams.remove(&id);
                 self.seen.lock().unwrap().closed.push(id);

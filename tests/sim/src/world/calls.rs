@@ -219,7 +219,7 @@ impl World {
                     && let Some(open) = self.calls.get_mut(&call)
                 {
                     open.taken = 0;
-                    self.send_to_member(call, call::Event::Taken { id: call, bytes });
+                    self.send_to_member(call, call::Event::Sent { id: call, bytes });
                 }
             }
             Frame::Chunk { bytes, remaining } => {
@@ -274,14 +274,14 @@ impl World {
     /// Cancels a call whose timeout has expired.
     pub(super) fn give_up(&mut self, call: CallId) {
         if self.calls.contains_key(&call) {
-            self.send_to_member(call, call::Event::Gone { id: call });
+            self.send_to_member(call, call::Event::Closed { id: call });
             self.end(call, Some(Response::Lost));
         }
     }
 
     /// The client ends a stream.
     pub(super) fn hang_up(&mut self, call: CallId) {
-        self.send_to_member(call, call::Event::Gone { id: call });
+        self.send_to_member(call, call::Event::Closed { id: call });
         self.calls.remove(&call);
     }
 
