@@ -74,7 +74,7 @@ pub struct Origin {
 }
 
 /// Bytes that a call must have sent before an [`Event::Sent`] reports them.
-pub const TAKEN_BYTES: usize = 64 << 10;
+pub const SENT_REPORT_BYTES: usize = 64 << 10;
 
 /// Input from the network to the API.
 #[derive(Debug)]

@@ -1,6 +1,6 @@
 //! Counts the bytes of a response that [`call::Event::Sent`] has not reported yet.
 
-use call::TAKEN_BYTES;
+use call::SENT_REPORT_BYTES;
 
 #[derive(Debug, Default)]
 pub(crate) struct SentBytes(usize);
@@ -14,7 +14,7 @@ impl SentBytes {
     /// [`SENT_REPORT_BYTES`].
     pub(crate) fn report(&mut self, waiting: usize) -> Option<usize> {
         let report = self.0.saturating_sub(waiting);
-        (report >= TAKEN_BYTES).then(|| {
+        (report >= SENT_REPORT_BYTES).then(|| {
             self.0 -= report;
             report
         })

@@ -293,7 +293,7 @@ fn sent_bytes_of_a_streaming_response_are_reported() {
         rest -= buffer[..length].iter().filter(|byte| **byte == b'~').count();
     }
     // A remainder below the threshold is not reported.
-    echo.wait("all bytes are sent", |seen| seen.sent_bytes > (32 << 20) - call::TAKEN_BYTES);
+    echo.wait("all bytes are sent", |seen| seen.sent_bytes > (32 << 20) - call::SENT_REPORT_BYTES);
 }
 
 #[test]
