@@ -30,14 +30,14 @@ pub struct CallId {
 
 impl CallId {
     /// Position of the worker number in [`CallId::connection`].
-    pub const FRONT_SHIFT: u32 = 56;
+    pub const WORKER_SHIFT: u32 = 56;
 
     /// The worker number of calls that the API makes itself. No network connection uses it.
-    pub const OWN_FRONT: u64 = 0xff;
+    pub const INTERNAL_WORKER: u64 = 0xff;
 
     /// The number of the worker that owns the connection.
-    pub fn front(self) -> usize {
-        (self.connection >> Self::FRONT_SHIFT) as usize
+    pub fn worker(self) -> usize {
+        (self.connection >> Self::WORKER_SHIFT) as usize
     }
 }
 

@@ -85,7 +85,7 @@ impl Outbox {
 
     /// Whether the response may be chunked. The API's internal calls need theirs whole.
     pub fn accepts_chunks(&self, id: CallId) -> bool {
-        id.front() < self.batches.len()
+        id.worker() < self.batches.len()
     }
 
     /// Sends a chunk of a unary response, with `remaining` bytes to follow. Returns the chunk's size.
@@ -135,7 +135,7 @@ impl Outbox {
     }
 
     fn batch(&mut self, id: CallId) -> &mut Batch {
-        self.batches.get_mut(id.front()).unwrap_or(&mut self.internal)
+        self.batches.get_mut(id.worker()).unwrap_or(&mut self.internal)
     }
 
     /// Takes the pending responses to the API's internal calls.
@@ -207,14 +207,14 @@ mod tests {
 
     #[test]
     fn each_worker_gets_its_responses_in_order() {
-        let call = |worker: u64, stream| CallId { connection: worker << CallId::FRONT_SHIFT | 7, stream };
+        let call = |worker: u64, stream| CallId { connection: worker << CallId::WORKER_SHIFT | 7, stream };
         let mut outbox = Outbox::new(2);
         outbox.reply(call(0, 1), |out| out.extend_from_slice(b"one"));
         assert_eq!(outbox.send(call(1, 1), |out| out.extend_from_slice(b"other")), 5);
         outbox.send(call(0, 3), |out| out.extend_from_slice(b"two"));
         outbox.finish(call(0, 3));
         outbox.reply(call(0, 5), |_| {});
-        outbox.reply(call(CallId::OWN_FRONT, 1), |out| out.extend_from_slice(b"own"));
+        outbox.reply(call(CallId::INTERNAL_WORKER, 1), |out| out.extend_from_slice(b"own"));
         let mut drained = Vec::new();
         outbox.batches_mut()[0].drain(|id, part, message| {
             drained.push((id.stream, format!("{part:?}"), message.to_vec()));

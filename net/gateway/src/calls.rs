@@ -236,7 +236,7 @@ impl Gateway {
         }
         let (route, metadata) = (route.clone(), headers::metadata(request)?);
         self.calls_created += 1;
-        let id = CallId { connection: self.worker << CallId::FRONT_SHIFT | self.calls_created, stream: 1 };
+        let id = CallId { connection: self.worker << CallId::WORKER_SHIFT | self.calls_created, stream: 1 };
         let call = Call {
             client,
             input: Some(Input::new(&self.limits.budget)),

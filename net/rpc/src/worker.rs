@@ -196,7 +196,7 @@ impl ConnectionWorker {
         let entry = self.connections.vacant_entry();
         let slot = entry.key();
         assert!(slot < OTHER_TOKENS);
-        let id = self.number << CallId::FRONT_SHIFT | self.generation << SLOT_BITS | slot as u64;
+        let id = self.number << CallId::WORKER_SHIFT | self.generation << SLOT_BITS | slot as u64;
         let connection = entry.insert(Connection::new(id, accepted, &self.service.limits.budget, now));
         if let Err(error) = connection.stream.register(self.poll.registry(), Token(slot)) {
             log::warn!(error:% = error; "failed to watch a connection");

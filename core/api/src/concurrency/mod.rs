@@ -93,7 +93,7 @@ impl Concurrency {
             lease => (Phase::Running, recipe.start(lease)),
         };
         self.runs_started += 1;
-        let connection = CallId::OWN_FRONT << CallId::FRONT_SHIFT | self.runs_started;
+        let connection = CallId::INTERNAL_WORKER << CallId::WORKER_SHIFT | self.runs_started;
         self.by_call.insert(call.id, connection);
         let run = Run {
             call: call.id,
