@@ -66,7 +66,7 @@ pub struct Metadata {
 #[derive(Clone, Debug, Default)]
 pub struct Origin {
     /// The tag with which the listener was created.
-    pub door: u8,
+    pub listener_tag: u8,
     /// The connection uses TLS.
     pub secure: bool,
     /// The client certificate's common name, if certificates identify users.

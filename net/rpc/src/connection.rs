@@ -260,7 +260,7 @@ impl Connection {
 
     fn origin(&self, limits: &Limits) -> Origin {
         let named = self.stream.common_name().filter(|_| limits.certificates_name_clients);
-        Origin { door: self.listener_tag, secure: self.stream.is_secure(), common_name: named.map(Arc::from) }
+        Origin { listener_tag: self.listener_tag, secure: self.stream.is_secure(), common_name: named.map(Arc::from) }
     }
 
     /// Discards further input, and closes the connection once its output is written.

@@ -72,7 +72,7 @@ impl Web {
         cx: &mut Context<'_>,
     ) -> Option<(Deferred, Headers)> {
         let handled = with_member_status(cx.member, &self.arguments, |facts| {
-            http::handle(port(origin.door), origin, request, facts, &config.http, metrics)
+            http::handle(port(origin.listener_tag), origin, request, facts, &config.http, metrics)
         });
         match handled {
             Handled::Response(response) => cx.outbox.http(call, response),

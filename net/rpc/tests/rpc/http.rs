@@ -234,7 +234,7 @@ fn respond_to_next(server: &mut Server) -> Option<u8> {
             outbox.http(id, HttpResponse { status: 200, headers: Vec::new(), body: "".into() });
             server.deliver(&mut outbox);
             server.flush();
-            return Some(origin.door);
+            return Some(origin.listener_tag);
         }
     }
     None
