@@ -37,13 +37,13 @@ impl Budget {
     }
 
     /// Bytes still available; 0 if usage exceeds the limit.
-    pub fn left(&self) -> usize {
+    pub fn remaining(&self) -> usize {
         self.0.limit.saturating_sub(self.used())
     }
 
     /// Less than half of the budget remains: large responses wait, and stalled clients are evicted.
-    pub fn is_short(&self) -> bool {
-        self.left() < self.limit() / 2
+    pub fn is_low(&self) -> bool {
+        self.remaining() < self.limit() / 2
     }
 
     /// Bytes by which short responses and watch events, which are charged unconditionally, may exceed the limit.
@@ -132,10 +132,10 @@ mod tests {
         let second = budget.try_charge(40).expect("just enough");
         assert!(!first.try_set(61) && first.bytes() == 60);
         drop(second);
-        assert!(first.try_set(100) && budget.left() == 0);
+        assert!(first.try_set(100) && budget.remaining() == 0);
         // An unconditional charge may exceed the limit.
         let third = budget.charge(50);
-        assert_eq!((budget.used(), budget.left()), (150, 0));
+        assert_eq!((budget.used(), budget.remaining()), (150, 0));
         assert!(first.try_set(10), "less is always possible");
         drop((first, third));
         assert_eq!(budget.used(), 0);

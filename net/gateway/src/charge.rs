@@ -19,7 +19,7 @@ impl RequestCharge {
     /// Resizes the charge. Returns false if the request must be rejected for lack of memory.
     pub(crate) fn set(&mut self, bytes: usize) -> bool {
         self.charge.set(bytes);
-        bytes <= BYTES_MIN || self.budget.left() > 0
+        bytes <= BYTES_MIN || self.budget.remaining() > 0
     }
 }
 

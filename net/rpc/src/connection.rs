@@ -239,7 +239,7 @@ impl Connection {
         let id = CallId { connection: self.id, stream: 0 };
         let has_request = exchange.has_request();
         let mut progress = exchange.receive(&mut self.tail, &mut self.out);
-        if exchange.buffered_bytes() > CHARGE_STEP_BYTES && cx.limits.budget.left() == 0 {
+        if exchange.buffered_bytes() > CHARGE_STEP_BYTES && cx.limits.budget.remaining() == 0 {
             progress = exchange.refuse(503, &mut self.out);
         }
         match progress {
@@ -328,7 +328,7 @@ impl Connection {
     pub(crate) fn tick(&mut self, limits: &Limits, now: Instant) -> Disposition {
         let urgent = limits.budget.is_overdrawn() && self.blocked_output().is_some();
         let timeout = if urgent { OVERDRAWN_STALL_TIMEOUT } else { limits.stall_timeout };
-        if self.stall.is_stalled(self.unsent_bytes() > 0, timeout, now) && limits.budget.is_short() {
+        if self.stall.is_stalled(self.unsent_bytes() > 0, timeout, now) && limits.budget.is_low() {
             self.log_eviction();
             return Disposition::Close;
         }

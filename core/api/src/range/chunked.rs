@@ -87,7 +87,7 @@ impl ChunkedResponses {
                 rest.at_once();
                 request_chunk(*id, rest, env);
             } else {
-                env.fail(*id, &status::response_too_large(rest.remaining(), env.budget.left(), false));
+                env.fail(*id, &status::response_too_large(rest.remaining(), env.budget.remaining(), false));
             }
             fits
         });

@@ -433,7 +433,7 @@ fn evict(mut scan: Scan, bytes: usize, env: &mut Env<'_>) {
     env.timer.current = scan.timing;
     env.timer.count_failed_read(env.member, env.now_ms);
     env.member.state_mut().end_range(&mut scan.task);
-    env.fail(scan.id, &status::response_too_large(bytes, env.budget.left(), false));
+    env.fail(scan.id, &status::response_too_large(bytes, env.budget.remaining(), false));
 }
 
 fn start_fetch(id: CallId, step: FetchStep, fetch: Box<RangeFetch>, env: &mut Env<'_>) -> Ticket {

@@ -263,7 +263,7 @@ impl Session {
     }
 
     fn exceeds_partial_limit(&self, budget: &Budget) -> bool {
-        self.partial_bytes > PARTIAL_BYTES_MAX || self.partial_bytes > PARTIAL_BYTES_MIN && budget.left() == 0
+        self.partial_bytes > PARTIAL_BYTES_MAX || self.partial_bytes > PARTIAL_BYTES_MIN && budget.remaining() == 0
     }
 
     /// Bytes of incomplete requests and queued responses.
