@@ -10,7 +10,7 @@ use crate::{
 };
 use call::{
     Budget, CallId, Event, HttpRequest, Origin,
-    peer::{Answer, RequestError, RequestId},
+    peer::{ReceivedResponse, RequestError, RequestId},
 };
 use member::reader::ReadDone;
 
@@ -43,7 +43,7 @@ impl Api {
     }
 
     /// Handles the outcome of a request from [`call::Outbox::requests`].
-    pub fn peer_response(&mut self, ticket: u64, result: Result<Answer, RequestError>, cx: &mut Context<'_>) {
+    pub fn peer_response(&mut self, ticket: u64, result: Result<ReceivedResponse, RequestError>, cx: &mut Context<'_>) {
         self.services.on_leader_response(ticket, result.ok(), &mut self.shared.env(cx));
     }
 

@@ -11,7 +11,7 @@ use crate::{
 use bytes::Bytes;
 use call::{
     Status,
-    peer::{Answer, Member, Request},
+    peer::{ReceivedResponse, Member, Request},
 };
 use prost::Message;
 use proto::{etcdserverpb as pb, leasepb};
@@ -48,7 +48,7 @@ pub fn send_due(env: &mut Env<'_>) -> Vec<Wait> {
 }
 
 /// Ends the wait if the leader's response is definite, and schedules another attempt otherwise.
-pub fn complete(ticket: Ticket, answer: Option<Answer>, env: &mut Env<'_>) -> Option<(Wait, LeaderResponse)> {
+pub fn complete(ticket: Ticket, answer: Option<ReceivedResponse>, env: &mut Env<'_>) -> Option<(Wait, LeaderResponse)> {
     let wait = env.waits.get(ticket)?;
     let Some(response) = answer.and_then(|answer| parse(&wait.next, &answer)) else {
         env.waits.schedule_forward(ticket, env.now_ms + RETRY_MS);
@@ -98,7 +98,7 @@ pub enum LeaderResponse {
 }
 
 /// Returns `None` if the response is not definite and the request must be repeated.
-fn parse(next: &Continuation, answer: &Answer) -> Option<LeaderResponse> {
+fn parse(next: &Continuation, answer: &ReceivedResponse) -> Option<LeaderResponse> {
     match (next, answer.status) {
         (Continuation::Lease(LeaseStep::Renew { .. }), 404) => Some(LeaderResponse::Renewed { ttl: 0 }),
         (Continuation::Lease(LeaseStep::Renew { lease, .. }), 200) => {
@@ -148,8 +148,8 @@ mod tests {
         Continuation::Cluster(ClusterStep::Promote { id: 9, token: Some("t".into()) })
     }
 
-    fn answer(status: u16, body: impl Into<Bytes>) -> Answer {
-        Answer { status, headers: Vec::new(), body: body.into() }
+    fn answer(status: u16, body: impl Into<Bytes>) -> ReceivedResponse {
+        ReceivedResponse { status, headers: Vec::new(), body: body.into() }
     }
 
     #[test]

@@ -4,7 +4,7 @@ use api::auth::secret::{SecretJob, SecretResult};
 use backend::{Batch, ReadTx};
 use call::{
     HttpRequest, HttpResponse,
-    peer::{Answer, Request, RequestError, RequestId},
+    peer::{ReceivedResponse, Request, RequestError, RequestId},
 };
 use member::{
     InstallJob, SnapshotJob,
@@ -91,7 +91,7 @@ pub enum PeerEvent {
     },
     Response {
         token: u64,
-        result: Result<Answer, RequestError>,
+        result: Result<ReceivedResponse, RequestError>,
     },
 }
 

@@ -1,6 +1,6 @@
 //! A blocking HTTP client for bootstrap requests and snapshot threads. Every socket operation has a deadline.
 
-use crate::{Answer, Dialer, endpoint::Endpoint};
+use crate::{ReceivedResponse, Dialer, endpoint::Endpoint};
 use bytes::BytesMut;
 use link::{Address, Blocking, http1::response_head};
 use std::{
@@ -74,7 +74,7 @@ pub(crate) fn read_response(
     stream: &mut Blocking,
     deadline: Instant,
     body_bytes_max: usize,
-) -> Result<Answer, String> {
+) -> Result<ReceivedResponse, String> {
     let (mut input, mut body_bytes) = (BytesMut::new(), BytesMut::new());
     let head = loop {
         match response_head(&mut input).map_err(|error| error.to_string())? {
@@ -99,7 +99,7 @@ pub(crate) fn read_response(
             return Err("unexpected EOF".into());
         }
     }
-    Ok(Answer { status: head.status, headers: head.headers, body: body_bytes.freeze() })
+    Ok(ReceivedResponse { status: head.status, headers: head.headers, body: body_bytes.freeze() })
 }
 
 fn read_some(stream: &mut Blocking, input: &mut BytesMut, deadline: Instant) -> Result<usize, String> {

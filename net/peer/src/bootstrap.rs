@@ -2,7 +2,7 @@
 //! key-value hashes. Each request has its own timeout, as in etcd.
 
 use crate::{
-    Answer, Dialer,
+    ReceivedResponse, Dialer,
     blocking::{connect, error_text, read_response},
     endpoint::Endpoint,
 };
@@ -125,7 +125,7 @@ pub fn hash_kv(
     serde_json::from_slice(&response.body).map_err(|error| error.to_string())
 }
 
-fn get(url: &str, path: &str, dialer: &Dialer, timeout: Duration) -> Result<Answer, String> {
+fn get(url: &str, path: &str, dialer: &Dialer, timeout: Duration) -> Result<ReceivedResponse, String> {
     get_with_body(url, path, dialer, &[], &[], timeout)
 }
 
@@ -136,9 +136,9 @@ fn get_with_body(
     headers: &[&str],
     body: &[u8],
     timeout: Duration,
-) -> Result<Answer, String> {
+) -> Result<ReceivedResponse, String> {
     let deadline = Instant::now() + timeout;
-    let exchange = || -> Result<Answer, String> {
+    let exchange = || -> Result<ReceivedResponse, String> {
         let endpoint = Endpoint::parse(url)?;
         let mut stream = connect(&endpoint, dialer, timeout)?;
         let mut request = BytesMut::new();

@@ -34,7 +34,7 @@ mod wire;
 pub use batch::Batch;
 pub use call::{
     HttpRequest, HttpResponse,
-    peer::{Answer, Request, RequestError, RequestId},
+    peer::{ReceivedResponse, Request, RequestError, RequestId},
 };
 pub use dialer::Dialer;
 pub use link::Listener as Socket;
@@ -116,7 +116,7 @@ pub enum Event {
     /// A request on the peer port for a path other than raft's. Its body has at most [`BODY_BYTES_MAX`] bytes.
     Http { id: RequestId, request: HttpRequest },
     /// The result of a [`Request`].
-    Response { token: u64, result: Result<Answer, RequestError> },
+    Response { token: u64, result: Result<ReceivedResponse, RequestError> },
 }
 
 /// Maximum body size of an [`Event::Http`] request, in bytes. This is etcd's limit for lease requests.

@@ -1,7 +1,7 @@
 //! Interprets the response to a posted message or snapshot, and logs failures that need an operator's attention.
 
 use crate::{
-    Answer,
+    ReceivedResponse,
     endpoint::Endpoint,
     identity::{Identity, Incompatible, hex},
     throttle::throttled,
@@ -35,7 +35,7 @@ impl PostError {
     /// # Errors
     /// The status is not 204.
     pub(crate) fn check(
-        response: &Answer,
+        response: &ReceivedResponse,
         endpoint: &Endpoint,
         path: &str,
         to: u64,
@@ -57,7 +57,7 @@ impl PostError {
     }
 }
 
-fn precondition_error(text: &str, response: &Answer, to: u64, identity: &Identity) -> PostError {
+fn precondition_error(text: &str, response: &ReceivedResponse, to: u64, identity: &Identity) -> PostError {
     let line = text.strip_suffix('\n').unwrap_or(text);
     if line == Incompatible::Version.to_string() {
         throttled!(

@@ -30,7 +30,7 @@ use crate::{
     transfer::Transfer,
     watcher::Watcher,
 };
-use call::peer::{Answer, Request, RequestError, RequestId};
+use call::peer::{ReceivedResponse, Request, RequestError, RequestId};
 use disk::sim::Crash;
 use history::{Keys, lock::Held};
 use proto::raftpb;
@@ -79,7 +79,7 @@ enum Event {
     },
     PeerResponse {
         id: RequestId,
-        result: Result<Answer, RequestError>,
+        result: Result<ReceivedResponse, RequestError>,
     },
     Wake(Actor),
     Start(usize),

@@ -15,7 +15,7 @@ use crate::{
     status,
     waits::{Requester, Ticket, Wait, WaitFor},
 };
-use call::{CallId, Status, peer::Answer};
+use call::{CallId, Status, peer::ReceivedResponse};
 use member::reader::ReadDone;
 use state::{Reject, Reply};
 use std::mem;
@@ -165,7 +165,7 @@ impl Services {
     }
 
     /// `answer` is `None` if the forwarded request failed in the transport.
-    pub fn on_leader_response(&mut self, ticket: Ticket, answer: Option<Answer>, env: &mut Env<'_>) {
+    pub fn on_leader_response(&mut self, ticket: Ticket, answer: Option<ReceivedResponse>, env: &mut Env<'_>) {
         let Some((Wait { requester, next, .. }, response)) = forward::complete(ticket, answer, env) else {
             return;
         };

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use call::{
     CallId, Event, HttpRequest, Metadata, ResponsePart,
-    peer::{Answer, RequestId},
+    peer::{ReceivedResponse, RequestId},
 };
 use disk::{Disk, sim::SimDisk};
 use member::restart::{self, Bootstrap, InitialMember, Layout, NewCluster};
@@ -136,7 +136,7 @@ impl Cluster {
             }
             Output::Response(RequestId(id), response) => {
                 let (to, token) = self.peer_requests[id as usize];
-                let answer = Answer { status: response.status, headers: Vec::new(), body: response.body };
+                let answer = ReceivedResponse { status: response.status, headers: Vec::new(), body: response.body };
                 (to, PeerEvent::Response { token, result: Ok(answer) })
             }
             _ => return,

@@ -8,7 +8,7 @@ use super::{
     role::{CloseReason, Role, Serving},
 };
 use crate::{
-    Answer, Config, EventSink, endpoint::Endpoint, identity::Identity, mailbox::Mailbox, totals::Counts,
+    ReceivedResponse, Config, EventSink, endpoint::Endpoint, identity::Identity, mailbox::Mailbox, totals::Counts,
 };
 use mio::{Events, Poll};
 use std::{
@@ -30,7 +30,7 @@ pub(super) enum Task {
     /// Sends a request on an idle or a new connection.
     Exchange(Exchange),
     /// Delivers the result of a request to the component that sent it.
-    ExchangeDone(Exchange, Result<Answer, ExchangeError>),
+    ExchangeDone(Exchange, Result<ReceivedResponse, ExchangeError>),
     /// Notifies the component that used a connection.
     Closed { key: usize, role: Role, reason: CloseReason },
     /// Fetches the member list, because an unknown sender has the local cluster ID.

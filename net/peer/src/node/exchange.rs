@@ -6,7 +6,7 @@ use super::{
     outgoing::{Exchange, ExchangeError, Target},
     role::{CloseReason, Requesting, ResponseState, Role},
 };
-use crate::Answer;
+use crate::ReceivedResponse;
 use bytes::BytesMut;
 use link::http1::{ParseError, response_head};
 use std::{collections::HashMap, time::Duration};
@@ -121,7 +121,7 @@ fn advance(
     requesting: &mut Requesting,
     connection: &mut Connection,
     eof: bool,
-) -> Result<Option<Answer>, ExchangeError> {
+) -> Result<Option<ReceivedResponse>, ExchangeError> {
     let convert = |error| match error {
         ParseError::TooLarge => ExchangeError::TooLarge,
         ParseError::Malformed | ParseError::Unsupported => ExchangeError::Error(error.to_string()),
@@ -138,7 +138,7 @@ fn advance(
         return Err(ExchangeError::TooLarge);
     }
     let complete = body.is_done() || eof && body.ends_with_connection();
-    Ok(complete.then(|| Answer {
+    Ok(complete.then(|| ReceivedResponse {
         status: head.status,
         headers: std::mem::take(&mut head.headers),
         body: std::mem::take(bytes).freeze(),

@@ -8,7 +8,7 @@ use super::{
     outgoing::{Exchange, ExchangeError, Purpose},
 };
 use crate::{
-    Answer,
+    ReceivedResponse,
     endpoint::{Endpoint, Picker},
 };
 use bytes::BytesMut;
@@ -63,7 +63,7 @@ impl MemberLookup {
         &mut self,
         cx: &mut Context,
         endpoint: &Endpoint,
-        result: Result<Answer, ExchangeError>,
+        result: Result<ReceivedResponse, ExchangeError>,
     ) {
         match result.map_err(|error| error.to_string()).and_then(|response| parse_members(cx, &response)) {
             Ok(members) => {
@@ -83,7 +83,7 @@ impl MemberLookup {
     }
 }
 
-fn parse_members(cx: &Context, response: &Answer) -> Result<Vec<Member>, String> {
+fn parse_members(cx: &Context, response: &ReceivedResponse) -> Result<Vec<Member>, String> {
     if response.status != 200 || response.header("X-Etcd-Cluster-ID") != Some(&cx.identity.cluster_id) {
         return Err(format!("status {}, or another cluster", response.status));
     }

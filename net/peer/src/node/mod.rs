@@ -31,7 +31,7 @@ mod snapshot;
 mod writer;
 
 use crate::{
-    Answer, Config, DatabaseCheck, EventSink, Listener,
+    ReceivedResponse, Config, DatabaseCheck, EventSink, Listener,
     identity::hex,
     mailbox::{Command, Inbox, Mailbox},
     totals::Counts,
@@ -389,7 +389,7 @@ impl Node {
         }
     }
 
-    fn on_exchange_done(&mut self, exchange: Exchange, result: Result<Answer, ExchangeError>) {
+    fn on_exchange_done(&mut self, exchange: Exchange, result: Result<ReceivedResponse, ExchangeError>) {
         let (cx, endpoint) = (&mut self.cx, &exchange.endpoint);
         match exchange.purpose {
             Purpose::Post(post) => self.pipelines.on_result(cx, &post, endpoint, result),

@@ -4,7 +4,7 @@ use super::{
     context::{Context, Task},
     outgoing::{Exchange, ExchangeError, Post, Purpose},
 };
-use crate::{Answer, Event, endpoint::Endpoint, post_error::PostError};
+use crate::{ReceivedResponse, Event, endpoint::Endpoint, post_error::PostError};
 use bytes::BytesMut;
 use link::http1::{Framing, put_request};
 use proto::{
@@ -71,7 +71,7 @@ impl Pipelines {
         cx: &mut Context,
         post: &Post,
         endpoint: &Endpoint,
-        result: Result<Answer, ExchangeError>,
+        result: Result<ReceivedResponse, ExchangeError>,
     ) {
         let to = post.peer;
         let Some(pipeline) = self.by_peer.get_mut(&to) else { return };

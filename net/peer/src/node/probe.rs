@@ -4,7 +4,7 @@ use super::{
     context::{Context, Task},
     outgoing::{Exchange, ExchangeError, Probe, Purpose},
 };
-use crate::{Answer, Event, endpoint::Endpoint, identity::hex};
+use crate::{ReceivedResponse, Event, endpoint::Endpoint, identity::hex};
 use bytes::BytesMut;
 use jiff::Timestamp;
 use link::http1::{Framing, put_request};
@@ -88,7 +88,7 @@ impl Probes {
         now: Instant,
         probe: &Probe,
         endpoint: &Endpoint,
-        result: Result<Answer, ExchangeError>,
+        result: Result<ReceivedResponse, ExchangeError>,
     ) {
         let Some(probers) = self.by_peer.get_mut(&probe.peer) else { return };
         let prober = &mut probers[probe.prober];
@@ -161,7 +161,7 @@ fn send(cx: &mut Context, probe: Probe, endpoint: Endpoint) {
 }
 
 /// Returns the remote member's clock reading from a probe response.
-fn parse_health(response: &Answer, endpoint: &Endpoint) -> Result<Timestamp, String> {
+fn parse_health(response: &ReceivedResponse, endpoint: &Endpoint) -> Result<Timestamp, String> {
     if response.status != 200 {
         return Err(format!("got unexpected HTTP status code {} from {}", response.status, endpoint.url));
     }
@@ -184,7 +184,7 @@ mod tests {
     #[test]
     fn probe_responses_are_parsed() {
         let endpoint = Endpoint::parse("http://a:1").unwrap();
-        let response = |status, body: &str| Answer {
+        let response = |status, body: &str| ReceivedResponse {
             status,
             headers: Vec::new(),
             body: bytes::Bytes::copy_from_slice(body.as_bytes()),

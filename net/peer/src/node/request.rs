@@ -4,7 +4,7 @@ use super::{
     context::{Context, Task},
     outgoing::{Exchange, ExchangeError, PendingRequest, Purpose},
 };
-use crate::{Answer, Event, REQUESTS_MAX, Request, RequestError, endpoint::Endpoint};
+use crate::{ReceivedResponse, Event, REQUESTS_MAX, Request, RequestError, endpoint::Endpoint};
 use bytes::BytesMut;
 use link::http1::{Framing, put_request};
 use std::fmt::Write;
@@ -58,7 +58,7 @@ impl Requests {
         &mut self,
         cx: &mut Context,
         pending: PendingRequest,
-        result: Result<Answer, ExchangeError>,
+        result: Result<ReceivedResponse, ExchangeError>,
     ) {
         match result {
             Ok(response) => self.finish(cx, pending.request.token, Ok(response)),
@@ -66,7 +66,7 @@ impl Requests {
         }
     }
 
-    fn finish(&mut self, cx: &mut Context, token: u64, result: Result<Answer, RequestError>) {
+    fn finish(&mut self, cx: &mut Context, token: u64, result: Result<ReceivedResponse, RequestError>) {
         self.in_flight -= 1;
         cx.outbox.push(Event::Response { token, result });
     }

@@ -2,7 +2,7 @@
 
 use super::{CHUNK_BYTES, size_text, socket::CancellableSocket};
 use crate::{
-    Answer, Dialer, Image, blocking,
+    ReceivedResponse, Dialer, Image, blocking,
     endpoint::Endpoint,
     identity::{Identity, hex},
     post_error::PostError,
@@ -140,7 +140,7 @@ fn put_chunk(out: &mut BytesMut, bytes: &[u8]) {
     out.extend_from_slice(b"\r\n");
 }
 
-fn read_response(socket: &mut CancellableSocket, timeout: Duration) -> Result<Answer, String> {
+fn read_response(socket: &mut CancellableSocket, timeout: Duration) -> Result<ReceivedResponse, String> {
     let (mut input, mut bytes, mut chunk) = (BytesMut::new(), BytesMut::new(), [0; 4096]);
     let head = loop {
         if let Some(head) = response_head(&mut input).map_err(|error| error.to_string())? {
@@ -162,5 +162,5 @@ fn read_response(socket: &mut CancellableSocket, timeout: Duration) -> Result<An
             read => input.extend_from_slice(&chunk[..read]),
         }
     }
-    Ok(Answer { status: head.status, headers: head.headers, body: bytes.freeze() })
+    Ok(ReceivedResponse { status: head.status, headers: head.headers, body: bytes.freeze() })
 }

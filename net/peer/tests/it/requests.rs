@@ -2,7 +2,7 @@
 
 use crate::member::Member;
 use bytes::Bytes;
-use peer::{Answer, Event, HttpResponse, Request, RequestError};
+use peer::{ReceivedResponse, Event, HttpResponse, Request, RequestError};
 use std::{net::TcpListener, time::Duration};
 
 pub fn request(token: u64, urls: Vec<String>, path: &str) -> Request {
@@ -18,7 +18,7 @@ pub fn request(token: u64, urls: Vec<String>, path: &str) -> Request {
     }
 }
 
-pub fn response(member: &Member) -> (u64, Result<Answer, RequestError>) {
+pub fn response(member: &Member) -> (u64, Result<ReceivedResponse, RequestError>) {
     member.wait("a response", |event| match event {
         Event::Response { token, result } => Some((token, result)),
         _ => None,

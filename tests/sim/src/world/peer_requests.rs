@@ -7,7 +7,7 @@ use crate::{
 };
 use call::{
     HttpRequest, HttpResponse,
-    peer::{Answer, Request, RequestError, RequestId},
+    peer::{ReceivedResponse, Request, RequestError, RequestId},
 };
 use server::PeerEvent;
 
@@ -72,12 +72,12 @@ impl World {
         let arrivals = self.network.send((slot, send_peer_request.from), self.now, false, &mut self.draw);
         let Some(at) = arrivals.first() else { return };
         let headers = response.headers.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
-        let answer = Answer { status: response.status, headers, body: response.body };
+        let answer = ReceivedResponse { status: response.status, headers, body: response.body };
         self.schedule.at(*at, Event::PeerResponse { id, result: Ok(answer) });
     }
 
     /// Completes a request with its first result. Later results, such as the timeout, are ignored.
-    pub(super) fn end_peer_request(&mut self, id: RequestId, result: Result<Answer, RequestError>) {
+    pub(super) fn end_peer_request(&mut self, id: RequestId, result: Result<ReceivedResponse, RequestError>) {
         let Some(PeerRequest { from, incarnation, token }) = self.peer_requests.remove(&id) else { return };
         self.trace.step(self.now, &[16, from as u64, id.0], || format!("m{from} {} -> {result:?}", id.0));
         self.schedule.at(
