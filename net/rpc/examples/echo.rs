@@ -25,7 +25,7 @@ fn main() -> std::io::Result<()> {
         keepalive_timeout: Duration::from_secs(20),
         stall_timeout: Duration::from_secs(30),
         ping_interval_min: Duration::from_secs(5),
-        front_threads,
+        worker_threads: front_threads,
         budget: Budget::new(usize::MAX),
         connections_max: 10_000,
         certificates_name_clients: false,

@@ -44,7 +44,7 @@ impl Admission {
     /// If a thread cannot be spawned.
     pub(crate) fn prepare(&mut self, security: &Security) -> io::Result<()> {
         if !matches!(security, Security::Plain) && self.handshakes.is_none() {
-            let threads = self.service.limits.front_threads.max(1);
+            let threads = self.service.limits.worker_threads.max(1);
             let in_flight_max = HANDSHAKES_MAX.min(self.service.limits.connections_max / threads).max(1);
             self.handshakes = Some(Handshakes::start("tls", threads, in_flight_max, false)?);
         }

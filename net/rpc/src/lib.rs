@@ -48,7 +48,7 @@ pub struct Limits {
     pub ping_interval_min: Duration,
     /// Threads for connection workers; with 0, the caller's thread serves the connections. Extra threads do not pay off
     /// on one or two cores.
-    pub front_threads: usize,
+    pub worker_threads: usize,
     /// Unread output and incomplete requests are charged to this budget.
     pub budget: Budget,
     /// Concurrent connections; more wait in the listen backlog. etcd uses the file descriptor limit minus 150.

@@ -47,7 +47,7 @@ impl Server {
     /// # Panics
     /// If a method's path is a duplicate or is not of the form `/service/method`.
     pub fn new(methods: Vec<Method>, limits: Limits) -> io::Result<Server> {
-        let threads = limits.front_threads;
+        let threads = limits.worker_threads;
         let service = Arc::new(Service::new(methods, limits));
         let worker = ConnectionWorker::new(0, service.clone())?;
         let waker = Arc::new(Waker::new(worker.registry(), WAKER)?);

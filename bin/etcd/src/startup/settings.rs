@@ -144,7 +144,7 @@ pub fn limits(config: &Config, connections_max: usize, budget: &Budget) -> Limit
         stall_timeout: CLIENT_STALL_TIMEOUT,
         ping_interval_min: some(config.keepalive.ping_interval_min).unwrap_or(Duration::from_secs(300)),
         output_bytes_max: OUTPUT_BYTES_MAX,
-        front_threads: front_threads(config.limits.front_threads),
+        worker_threads: front_threads(config.limits.front_threads),
         budget: budget.clone(),
         connections_max,
         certificates_name_clients: config.security.clients.settings.client_cert_auth,

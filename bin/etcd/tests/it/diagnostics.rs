@@ -91,7 +91,7 @@ fn collector(port: u16) -> Receiver<ExportRequest> {
         keepalive_timeout: Duration::from_secs(20),
         stall_timeout: Duration::from_secs(30),
         ping_interval_min: Duration::from_secs(5),
-        front_threads: 0,
+        worker_threads: 0,
         budget: Budget::new(usize::MAX),
         connections_max: 10,
         certificates_name_clients: false,

@@ -38,7 +38,7 @@ impl Harness {
             keepalive_timeout: std::time::Duration::from_secs(1),
             stall_timeout: std::time::Duration::from_secs(1),
             ping_interval_min: std::time::Duration::from_secs(1),
-            front_threads: 0,
+            worker_threads: 0,
             budget: call::Budget::new(0),
             connections_max: 1,
             certificates_name_clients: false,

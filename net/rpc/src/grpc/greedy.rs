@@ -30,7 +30,7 @@ fn limits(budget: Budget) -> Limits {
         keepalive_timeout: Duration::from_secs(20),
         stall_timeout: Duration::from_secs(30),
         ping_interval_min: Duration::from_secs(5),
-        front_threads: 0,
+        worker_threads: 0,
         budget,
         connections_max: 1,
         certificates_name_clients: false,

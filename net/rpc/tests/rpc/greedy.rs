@@ -194,7 +194,7 @@ fn rejections_resume_as_the_client_reads() {
 #[test]
 fn a_fast_reader_does_not_starve_others() {
     const LENGTH: usize = 32 << 20;
-    let mut server = Server::new(methods(), Limits { front_threads: 0, ..limits() }).unwrap();
+    let mut server = Server::new(methods(), Limits { worker_threads: 0, ..limits() }).unwrap();
     let address = listen(&mut server, ListenOptions::default());
     server.accept().unwrap();
     let mut clients = [(); 3].map(|()| {
