@@ -53,9 +53,9 @@ pub struct ListenOptions {
     /// SO_REUSEPORT, for TCP.
     pub reuse_port: bool,
     /// Accept connections without waiting for [`crate::Server::accept`].
-    pub at_once: bool,
+    pub accept_early: bool,
     /// Chosen by the caller, and reported with every plain HTTP request that arrives on this listener.
-    pub door: u8,
+    pub listener_tag: u8,
 }
 
 /// An accepted connection that no worker owns yet.
@@ -89,7 +89,7 @@ impl Listener {
             socket: link::Listener::bind(address, options.reuse_port)?,
             protocols: options.protocols,
             security: options.security,
-            listener_tag: options.door,
+            listener_tag: options.listener_tag,
             registered: false,
             ready: false,
             paused_until: None,

@@ -79,7 +79,7 @@ impl Server {
     /// wait in the listen backlog until [`Server::accept`], unless [`ListenOptions::accept_early`] is set.
     pub fn listen(&mut self, address: &Address, options: ListenOptions) -> io::Result<Address> {
         self.admission.prepare(&options.security)?;
-        let at_once = options.at_once;
+        let at_once = options.accept_early;
         let mut listener = Listener::bind(address, options)?;
         if self.accepting || at_once {
             listener.register(self.worker.registry(), listener_token(self.listeners.len()))?;

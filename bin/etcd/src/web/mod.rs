@@ -39,8 +39,8 @@ pub fn listen_for_metrics(
             protocols: listener.protocols,
             security: listener.security(acceptor),
             reuse_port: listen.reuse_port,
-            at_once: true,
-            door: METRICS_LISTENER_TAG,
+            accept_early: true,
+            listener_tag: METRICS_LISTENER_TAG,
         };
         startup::bind(server, listener, options)?;
         log::info!(address:% = url; "serving metrics");
