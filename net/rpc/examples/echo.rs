@@ -36,7 +36,7 @@ fn main() -> std::io::Result<()> {
     server.listen(&Address::Tcp(address), ListenOptions::default())?;
     server.accept()?;
     let mut events = Vec::new();
-    let mut outbox = Outbox::new(server.fronts());
+    let mut outbox = Outbox::new(server.workers());
     loop {
         server.poll(None, &mut events)?;
         for event in events.drain(..) {

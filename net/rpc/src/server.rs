@@ -58,7 +58,7 @@ impl Server {
     }
 
     /// The number of workers, external ones included, for [`Outbox::new`].
-    pub fn fronts(&self) -> usize {
+    pub fn workers(&self) -> usize {
         self.connection_workers() + self.counts.len()
     }
 
@@ -69,10 +69,10 @@ impl Server {
 
     /// Registers a source of calls outside this server, such as the JSON gateway, and returns its worker number and
     /// counters. The caller must empty that worker's batch of the [`Outbox`] before [`Server::deliver`].
-    pub fn add_front(&mut self) -> (usize, Arc<Counts>) {
+    pub fn add_external_worker(&mut self) -> (usize, Arc<Counts>) {
         let counts = Arc::new(Counts::new(self.service.methods.len()));
         self.counts.push(counts.clone());
-        (self.fronts() - 1, counts)
+        (self.workers() - 1, counts)
     }
 
     /// Binds a listener and returns its address. Accepted sockets get TCP_NODELAY and a 30 s keep-alive. Connections

@@ -59,7 +59,7 @@ impl Gateway {
     pub fn start(server: &mut Server, limits: Limits, to_main: &ResultSender) -> io::Result<Gateway> {
         let (jobs, queue) = mpsc::channel();
         let budget = limits.budget.clone();
-        let (worker, counts) = server.add_front();
+        let (worker, counts) = server.add_external_worker();
         let gateway = ::gateway::Gateway::new((worker, counts), &api::table(), limits);
         let to_main = to_main.clone();
         thread::Builder::new()

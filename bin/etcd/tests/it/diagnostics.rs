@@ -105,7 +105,7 @@ fn collector(port: u16) -> Receiver<ExportRequest> {
     server.accept().expect("it listens");
     let (sender, spans) = mpsc::channel();
     thread::spawn(move || {
-        let (mut events, mut outbox) = (Vec::new(), Outbox::new(server.fronts()));
+        let (mut events, mut outbox) = (Vec::new(), Outbox::new(server.workers()));
         loop {
             server.poll(None, &mut events).expect("it goes on");
             for event in events.drain(..) {

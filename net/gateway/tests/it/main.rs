@@ -46,7 +46,7 @@ impl Harness {
             streaming_paths: &[],
         };
         let mut server = Server::new(METHODS.into(), limits).unwrap();
-        let worker = server.add_front();
+        let worker = server.add_external_worker();
         let limits = Limits {
             message_bytes_max: MESSAGE_BYTES_MAX,
             calls_max: 2,
@@ -54,7 +54,7 @@ impl Harness {
             budget: call::Budget::new(usize::MAX),
         };
         let gateway = Gateway::new(worker, &METHODS, limits);
-        Harness { outbox: Outbox::new(server.fronts()), server, gateway, clients: 0 }
+        Harness { outbox: Outbox::new(server.workers()), server, gateway, clients: 0 }
     }
 
     /// Sends a request from a new client.

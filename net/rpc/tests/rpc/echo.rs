@@ -105,7 +105,7 @@ impl Echo {
         let (stop, drain) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(false)));
         let waker = server.waker().unwrap();
         let mut service = Service {
-            outbox: Outbox::new(server.fronts()),
+            outbox: Outbox::new(server.workers()),
             seen: seen.clone(),
             sums: HashMap::new(),
             streams: HashMap::new(),

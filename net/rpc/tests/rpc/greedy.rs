@@ -205,7 +205,7 @@ fn a_fast_reader_does_not_starve_others() {
             .unwrap();
         client
     });
-    let (mut events, mut outbox, mut answered) = (Vec::new(), Outbox::new(server.fronts()), 0);
+    let (mut events, mut outbox, mut answered) = (Vec::new(), Outbox::new(server.workers()), 0);
     for _ in 0..TURNS_MAX {
         if answered == clients.len() {
             break;

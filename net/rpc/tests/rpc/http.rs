@@ -230,7 +230,7 @@ fn respond_to_next(server: &mut Server) -> Option<u8> {
     for _ in 0..100 {
         server.poll(Some(Duration::from_millis(50)), &mut events).unwrap();
         if let Some(Event::Http { id, origin, .. }) = events.pop() {
-            let mut outbox = Outbox::new(server.fronts());
+            let mut outbox = Outbox::new(server.workers());
             outbox.http(id, HttpResponse { status: 200, headers: Vec::new(), body: "".into() });
             server.deliver(&mut outbox);
             server.flush();
