@@ -2,7 +2,7 @@
 
 use crate::{
     CallId, Event, Limits, Origin,
-    grpc::{Beside, Context, Session},
+    grpc::{PlainHttp, Context, Session},
     http1::{Exchange, Progress},
     http2::{Input, Keepalive, PREFACE},
     listener::{Accepted, Protocols},
@@ -195,9 +195,9 @@ impl Connection {
             let input = std::mem::take(&mut self.tail).freeze().slice(PREFACE.len()..);
             self.stream.set_user_timeout(cx.limits.keepalive_timeout);
             let plain_http = match self.protocols {
-                Protocols::Both if secure => Beside::Others,
-                Protocols::Http => Beside::Everything,
-                Protocols::Both | Protocols::Grpc => Beside::Nothing,
+                Protocols::Both if secure => PlainHttp::ByContentType,
+                Protocols::Http => PlainHttp::Always,
+                Protocols::Both | Protocols::Grpc => PlainHttp::Never,
             };
             let mut session = Session::new(cx.limits, cx.counts.clone(), plain_http, cx.now, &mut self.out);
             session.origin = self.origin(cx.limits);

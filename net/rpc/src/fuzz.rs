@@ -16,7 +16,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-pub use crate::grpc::Beside;
+pub use crate::grpc::PlainHttp;
 
 const BODY_BYTES_MAX: usize = 1 << 20;
 
@@ -57,7 +57,7 @@ pub enum Service {
 ///
 /// # Panics
 /// If the events contradict each other.
-pub fn run(chunks: &[&[u8]], service: Service, plain_http: Beside) -> (String, Vec<u8>) {
+pub fn run(chunks: &[&[u8]], service: Service, plain_http: PlainHttp) -> (String, Vec<u8>) {
     let (limits, methods, now) = (limits(), methods(), Instant::now());
     let counts = Arc::new(Counts::new(methods.len()));
     let mut out = BytesMut::new();

@@ -4,14 +4,14 @@
 use crate::{parts, split_mode};
 use bytes::BytesMut;
 use link::http1::{Body, request_head, response_head};
-use rpc::fuzz::{Beside, Service};
+use rpc::fuzz::{PlainHttp, Service};
 use std::{fmt::Write, net::Ipv4Addr};
 use tls::{Origin, Subject};
 
 /// The input is the bytes of one client connection after the HTTP/2 preface.
 pub(crate) fn http2(input: &[u8]) {
     let (mode, input) = split_mode(input);
-    let beside = [Beside::Nothing, Beside::Others, Beside::Everything][mode % 3];
+    let beside = [PlainHttp::Never, PlainHttp::ByContentType, PlainHttp::Always][mode % 3];
     let chunks: Vec<&[u8]> = input.chunks(1 + mode).collect();
     match mode % 4 {
         0 => drop(rpc::fuzz::run(&[input], Service::Answers, beside)),

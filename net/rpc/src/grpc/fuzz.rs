@@ -3,7 +3,7 @@
 use crate::{
     CallId, Event,
     fuzz::{Service, run},
-    grpc::Beside::{Nothing, Others},
+    grpc::Beside::{Never, ByContentType},
 };
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -153,27 +153,27 @@ proptest! {
 
     #[test]
     fn chunk_boundaries_do_not_matter(bytes in traffic(), sizes in prop::collection::vec(1usize..3000, 1..8)) {
-        let whole = run(&[&bytes], Service::Silent, Others);
-        prop_assert_eq!(&whole, &run(&cut(&bytes, &sizes), Service::Silent, Others));
+        let whole = run(&[&bytes], Service::Silent, ByContentType);
+        prop_assert_eq!(&whole, &run(&cut(&bytes, &sizes), Service::Silent, ByContentType));
         if bytes.len() < 4000 {
-            prop_assert_eq!(&whole, &run(&cut(&bytes, &[1]), Service::Silent, Others));
+            prop_assert_eq!(&whole, &run(&cut(&bytes, &[1]), Service::Silent, ByContentType));
         }
     }
 
     #[test]
     fn responding_never_panics(bytes in traffic(), sizes in prop::collection::vec(1usize..3000, 1..8)) {
         for service in [Service::Answers, Service::Fails] {
-            run(&[&bytes], service, Others);
-            run(&cut(&bytes, &sizes), service, Nothing);
+            run(&[&bytes], service, ByContentType);
+            run(&cut(&bytes, &sizes), service, Never);
         }
     }
 
     #[test]
     fn noise_never_panics(bytes in prop::collection::vec(any::<u8>(), 0..2000)) {
-        let whole = run(&[&bytes], Service::Silent, Others);
-        prop_assert_eq!(whole, run(&cut(&bytes, &[7]), Service::Silent, Others));
+        let whole = run(&[&bytes], Service::Silent, ByContentType);
+        prop_assert_eq!(whole, run(&cut(&bytes, &[7]), Service::Silent, ByContentType));
         let greeted = [frame(4, 0, 0, &[]), frame(1, 4, 1, &bytes), frame(0, 0, 1, &bytes)].concat();
-        run(&[&greeted], Service::Answers, Others);
+        run(&[&greeted], Service::Answers, ByContentType);
     }
 }
 
@@ -188,7 +188,7 @@ fn generated_frames_produce_calls() {
         frame(0, 0, 3, &payload(1, 3)),
         frame(3, 0, 3, &[0, 0, 0, 8]),
     ];
-    let (log, _) = run(&[&bytes.concat()], Service::Silent, Others);
+    let (log, _) = run(&[&bytes.concat()], Service::Silent, ByContentType);
     let kinds: Vec<&str> = log.lines().map(|line| line.split(' ').next().unwrap_or_default()).collect();
     assert_eq!(kinds[..3], ["Call", "Open", "Message"]);
     let id = CallId { connection: 7, stream: 3 };

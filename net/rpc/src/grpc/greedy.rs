@@ -1,6 +1,6 @@
 //! Tests of the limits on the memory that a client can make a session use.
 
-use super::{Beside, Context, Methods, Session};
+use super::{PlainHttp, Context, Methods, Session};
 use crate::{Limits, Method, counts::Counts, http2::Input};
 use bytes::{BufMut, BytesMut};
 use call::Budget;
@@ -45,7 +45,7 @@ fn rejections_respect_the_output_limit() {
     let limits = limits(Budget::new(usize::MAX));
     let (methods, now, mut out) = (Methods::new(Vec::new()), Instant::now(), BytesMut::new());
     let counts = Arc::new(Counts::new(0));
-    let mut session = Session::new(&limits, counts.clone(), Beside::Nothing, now, &mut out);
+    let mut session = Session::new(&limits, counts.clone(), PlainHttp::Never, now, &mut out);
     let mut bytes = BytesMut::from(&b"\0\0\0\x04\0\0\0\0\0"[..]);
     let path = format!("/{}/x", "x".repeat(3000));
     let content_type = b"\x0f\x10\x10application/grpc";
@@ -83,7 +83,7 @@ fn an_exhausted_budget_limits_incomplete_messages() {
     let limits = limits(budget.clone());
     let methods = Methods::new(vec![Method { path: "/a.A/One", client_stream: false }]);
     let (counts, now, mut out) = (Arc::new(Counts::new(1)), Instant::now(), BytesMut::new());
-    let mut session = Session::new(&limits, counts.clone(), Beside::Nothing, now, &mut out);
+    let mut session = Session::new(&limits, counts.clone(), PlainHttp::Never, now, &mut out);
     let mut rejections = |first: &[u8], stream: u32| {
         let mut bytes = BytesMut::from(first);
         let block = b"\x83\x86\x04\x08/a.A/One\x0f\x10\x10application/grpc";

@@ -8,7 +8,7 @@ use super::{
     metadata,
     methods::{Methods, split},
     status, timeout, web,
-    web::Beside,
+    web::PlainHttp,
 };
 use crate::http2::Fields;
 use crate::{HttpRequest, Status};
@@ -56,7 +56,7 @@ struct RawHead<'a> {
     headers: Vec<Header>,
 }
 
-pub(super) fn interpret(fields: &Fields, methods: &Methods, plain_http: Beside) -> Head {
+pub(super) fn interpret(fields: &Fields, methods: &Methods, plain_http: PlainHttp) -> Head {
     let raw = collect(fields);
     if plain_http.takes(raw.content_type) {
         return Head::Web(Box::new(web::request(fields)));

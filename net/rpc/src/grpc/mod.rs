@@ -18,4 +18,4 @@ mod web;
 
 pub(crate) use methods::Methods;
 pub(crate) use session::{Context, Session};
-pub use web::Beside;
+pub use web::PlainHttp;

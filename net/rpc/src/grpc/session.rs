@@ -10,7 +10,7 @@ use super::{
     message::{self, Encoding, Partial},
     methods::Methods,
     status,
-    web::{Beside, Exchange},
+    web::{PlainHttp, Exchange},
 };
 use crate::{
     CallId, Event, Limits, Metadata, Origin, Status,
@@ -124,7 +124,7 @@ impl Stream {
 #[derive(Debug)]
 pub(crate) struct Session {
     http2: Connection<Stream>,
-    plain_http: Beside,
+    plain_http: PlainHttp,
     pub(crate) origin: Origin,
     /// The interpretation of each header block in the HPACK decoder's cache, by slot.
     heads: [Option<Head>; CACHED_BLOCKS],
@@ -137,14 +137,14 @@ impl Session {
     pub(crate) fn new(
         limits: &Limits,
         counts: Arc<Counts>,
-        plain_http: Beside,
+        plain_http: PlainHttp,
         now: Instant,
         out: &mut BytesMut,
     ) -> Session {
         let timers = http2::Timers {
             interval: limits.keepalive_interval,
             timeout: limits.keepalive_timeout,
-            peer_interval_min: (plain_http == Beside::Nothing).then_some(limits.ping_interval_min),
+            peer_interval_min: (plain_http == PlainHttp::Never).then_some(limits.ping_interval_min),
         };
         let settings = http2::Settings {
             streams_max: limits.streams_max,

@@ -6,22 +6,22 @@ use bytes::{Bytes, BytesMut};
 
 /// Selects which requests of a connection are treated as plain HTTP.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Beside {
+pub enum PlainHttp {
     /// Every request is treated as gRPC.
-    Nothing,
+    Never,
     /// A request is plain HTTP unless it has a gRPC content type.
-    Others,
+    ByContentType,
     /// Every request is treated as plain HTTP.
-    Everything,
+    Always,
 }
 
-impl Beside {
+impl PlainHttp {
     /// Whether a request with this content type is plain HTTP.
     pub(super) fn takes(self, content_type: &[u8]) -> bool {
         match self {
-            Beside::Nothing => false,
-            Beside::Others => !content_type.starts_with(b"application/grpc"),
-            Beside::Everything => true,
+            PlainHttp::Never => false,
+            PlainHttp::ByContentType => !content_type.starts_with(b"application/grpc"),
+            PlainHttp::Always => true,
         }
     }
 }
