@@ -49,7 +49,7 @@ fn methods() -> Methods {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Service {
     Silent,
-    Answers,
+    Responds,
     Fails,
 }
 
@@ -121,14 +121,14 @@ fn respond(
 ) {
     match (event, service) {
         (_, Service::Silent) => {}
-        (Event::Call { id, body, .. }, Service::Answers) => {
+        (Event::Call { id, body, .. }, Service::Responds) => {
             session.reply(id.stream, body, out);
             open.remove(id);
         }
-        (Event::Message { id, body }, Service::Answers) => {
+        (Event::Message { id, body }, Service::Responds) => {
             session.send(id.stream, body, out);
         }
-        (Event::HalfClose { id }, Service::Answers) => {
+        (Event::HalfClose { id }, Service::Responds) => {
             session.finish(id.stream, out);
             open.remove(id);
         }

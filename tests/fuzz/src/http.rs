@@ -14,7 +14,7 @@ pub(crate) fn http2(input: &[u8]) {
     let beside = [PlainHttp::Never, PlainHttp::ByContentType, PlainHttp::Always][mode % 3];
     let chunks: Vec<&[u8]> = input.chunks(1 + mode).collect();
     match mode % 4 {
-        0 => drop(rpc::fuzz::run(&[input], Service::Answers, beside)),
+        0 => drop(rpc::fuzz::run(&[input], Service::Responds, beside)),
         1 => drop(rpc::fuzz::run(&chunks, Service::Fails, beside)),
         _ => {
             let whole = rpc::fuzz::run(&[input], Service::Silent, beside);

@@ -162,7 +162,7 @@ proptest! {
 
     #[test]
     fn responding_never_panics(bytes in traffic(), sizes in prop::collection::vec(1usize..3000, 1..8)) {
-        for service in [Service::Answers, Service::Fails] {
+        for service in [Service::Responds, Service::Fails] {
             run(&[&bytes], service, ByContentType);
             run(&cut(&bytes, &sizes), service, Never);
         }
@@ -173,7 +173,7 @@ proptest! {
         let whole = run(&[&bytes], Service::Silent, ByContentType);
         prop_assert_eq!(whole, run(&cut(&bytes, &[7]), Service::Silent, ByContentType));
         let greeted = [frame(4, 0, 0, &[]), frame(1, 4, 1, &bytes), frame(0, 0, 1, &bytes)].concat();
-        run(&[&greeted], Service::Answers, ByContentType);
+        run(&[&greeted], Service::Responds, ByContentType);
     }
 }
 
