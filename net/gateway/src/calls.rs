@@ -38,14 +38,14 @@ pub struct Turn {
     /// Events for the API.
     pub events: Vec<Event>,
     /// HTTP responses for the connection workers.
-    pub words: Vec<(CallId, ResponsePart)>,
+    pub responses: Vec<(CallId, ResponsePart)>,
     /// Charges this batch to the memory budget until it is dropped.
-    pub held: Option<Charge>,
+    pub charge: Option<Charge>,
 }
 
 impl Turn {
     pub fn is_empty(&self) -> bool {
-        self.events.is_empty() && self.words.is_empty()
+        self.events.is_empty() && self.responses.is_empty()
     }
 
     /// Total size of the batch's messages and bodies.
@@ -54,7 +54,7 @@ impl Turn {
             Event::Call { body, .. } | Event::Message { body, .. } => body.len(),
             _ => 0,
         });
-        let responses = self.words.iter().map(|(_, part)| match part {
+        let responses = self.responses.iter().map(|(_, part)| match part {
             ResponsePart::Http(response) | ResponsePart::HttpOpen(response) => response.body.len(),
             ResponsePart::HttpPart(bytes) => bytes.len(),
             _ => 0,
@@ -136,7 +136,7 @@ impl Gateway {
             }
         }
         let held = Some(self.limits.budget.charge(self.turn.bytes()));
-        Turn { held, ..std::mem::take(&mut self.turn) }
+        Turn { charge: held, ..std::mem::take(&mut self.turn) }
     }
 
     /// Handles a network event for one of the gateway's clients.
@@ -182,9 +182,9 @@ impl Gateway {
 
     fn upgrade(&mut self, client: CallId, request: &HttpRequest) {
         match socket::accept(request) {
-            Err(refusal) => self.turn.words.push((client, ResponsePart::Http(Box::new(refusal)))),
+            Err(refusal) => self.turn.responses.push((client, ResponsePart::Http(Box::new(refusal)))),
             Ok(accepted) => {
-                self.turn.words.push((client, ResponsePart::HttpUpgrade(Box::new(accepted))));
+                self.turn.responses.push((client, ResponsePart::HttpUpgrade(Box::new(accepted))));
                 let socket = Socket::new(VALUE_FACTOR * self.limits.message_bytes_max, &self.limits.budget);
                 self.sockets.insert(client, socket);
                 self.begin(client, &socket::inner_request(request), true);
@@ -199,7 +199,7 @@ impl Gateway {
         }
         if received.closed && self.sockets.contains_key(&client) {
             self.on_closed(client);
-            self.turn.words.push((client, ResponsePart::HttpFinish));
+            self.turn.responses.push((client, ResponsePart::HttpFinish));
         }
     }
 
@@ -438,7 +438,7 @@ impl Gateway {
     /// Sends a response part, in WebSocket frames if the connection is upgraded.
     fn respond(&mut self, client: CallId, part: ResponsePart) {
         let Some(socket) = self.sockets.get_mut(&client) else {
-            return self.turn.words.push((client, part));
+            return self.turn.responses.push((client, part));
         };
         let (lines, last) = match part {
             ResponsePart::Http(response) => (response.body, true),
@@ -450,14 +450,14 @@ impl Gateway {
         self.flush(client);
         if last {
             self.sockets.remove(&client);
-            self.turn.words.push((client, ResponsePart::HttpFinish));
+            self.turn.responses.push((client, ResponsePart::HttpFinish));
         }
     }
 
     /// Moves a WebSocket's pending output to the batch.
     fn flush(&mut self, client: CallId) {
         let output = self.sockets.get_mut(&client).map(Socket::output).filter(|output| !output.is_empty());
-        self.turn.words.extend(output.map(|output| (client, ResponsePart::HttpPart(output))));
+        self.turn.responses.extend(output.map(|output| (client, ResponsePart::HttpPart(output))));
     }
 }
 

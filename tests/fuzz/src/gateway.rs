@@ -79,7 +79,7 @@ fn gateway() -> Gateway {
 
 /// Formats the gateway's pending output without the IDs of its calls, which differ between runs.
 fn take_output(gateway: &mut Gateway) -> String {
-    let Turn { events, words, .. } = gateway.take();
+    let Turn { events, responses: words, .. } = gateway.take();
     let events = events.iter().map(|event| match event {
         Event::Call { method, metadata, body, .. } => format!("{method} {metadata:?} {body:?}\n"),
         Event::Open { method, metadata, .. } => format!("{method} {metadata:?}\n"),

@@ -152,7 +152,7 @@ impl Gateway {
 
     /// Puts the responses for exchanges that are still open into the outbox. Returns the events for the API.
     pub fn take(&mut self, turn: Turn, outbox: &mut Outbox) -> Vec<Event> {
-        for (id, mut word) in turn.words {
+        for (id, mut word) in turn.responses {
             let Some(exchange) = self.exchanges.get_mut(&id) else { continue };
             exchange.response_started = true;
             if let ResponsePart::Http(response) | ResponsePart::HttpOpen(response) = &mut word {

@@ -76,7 +76,7 @@ impl Harness {
     fn event(&mut self) -> Event {
         let turn = self.gateway.take();
         let [event] = <[Event; 1]>::try_from(turn.events).unwrap();
-        assert!(turn.words.is_empty(), "{:?}", turn.words);
+        assert!(turn.responses.is_empty(), "{:?}", turn.responses);
         event
     }
 
@@ -94,7 +94,7 @@ impl Harness {
             ResponsePart::HttpFinish => "finish".into(),
             other => panic!("{other:?}"),
         };
-        turn.words.iter().map(|(_, part)| describe(part)).collect()
+        turn.responses.iter().map(|(_, part)| describe(part)).collect()
     }
 
     fn totals(&self, method: usize) -> (u64, u64, u64, Vec<usize>) {
@@ -237,7 +237,7 @@ fn a_half_close_cancels_the_call() {
     harness.gateway.event(Event::HttpBody { id: client, bytes: Bytes::new(), end: true });
     let turn = harness.gateway.take();
     assert!(matches!(turn.events[..], [Event::Closed { .. }]));
-    assert!(matches!(&turn.words[..], [(_, ResponsePart::Http(response))] if response.status == 499));
+    assert!(matches!(&turn.responses[..], [(_, ResponsePart::Http(response))] if response.status == 499));
 }
 
 #[test]
