@@ -163,7 +163,7 @@ impl Gateway {
     }
 
     /// Translates the API's responses to the gateway's calls.
-    pub fn answer(&mut self, batch: &mut Batch) {
+    pub fn deliver(&mut self, batch: &mut Batch) {
         batch.drain(|id, part, message| self.translate(id, part, message));
     }
 

@@ -176,7 +176,7 @@ fn work(mut gateway: ::gateway::Gateway, queue: &mpsc::Receiver<Job>, to_main: &
                 gateway.stop();
                 return drop(final_turn.send(gateway.take()));
             }
-            Job::Responses(mut batch, _charge) => gateway.answer(&mut batch),
+            Job::Responses(mut batch, _charge) => gateway.deliver(&mut batch),
         }
         let turn = gateway.take();
         if !turn.is_empty() {

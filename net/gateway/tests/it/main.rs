@@ -82,7 +82,7 @@ impl Harness {
 
     /// Delivers the outbox, and summarizes the resulting HTTP responses.
     fn responses(&mut self) -> Vec<String> {
-        self.gateway.answer(self.outbox.batches_mut().last_mut().unwrap());
+        self.gateway.deliver(self.outbox.batches_mut().last_mut().unwrap());
         let turn = self.gateway.take();
         let text = |response: &HttpResponse| {
             format!("{} {}", response.status, String::from_utf8_lossy(&response.body))
