@@ -58,11 +58,11 @@ pub struct Options {
     /// Skips both fdatasyncs of a commit (`--unsafe-no-fsync`).
     pub no_sync: bool,
     /// Approximate bytes copied per defragmentation step. Commits wait while a step runs.
-    pub piece_bytes: usize,
+    pub defragment_chunk_bytes: usize,
 }
 
 impl Default for Options {
     fn default() -> Self {
-        Options { cache_bytes: 64 << 20, page_size: 4096, no_sync: false, piece_bytes: 512 << 10 }
+        Options { cache_bytes: 64 << 20, page_size: 4096, no_sync: false, defragment_chunk_bytes: 512 << 10 }
     }
 }

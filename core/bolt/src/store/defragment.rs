@@ -175,7 +175,7 @@ fn copy_chunk(store: &Store, copy: &mut Store, copied: &mut Copied) -> Result<bo
     if !buckets.is_sorted() {
         return Err(order_error());
     }
-    let mut bytes_left = store.options.piece_bytes;
+    let mut bytes_left = store.options.defragment_chunk_bytes;
     let mut tx = copy.begin();
     for name in &buckets {
         if name[..] > copied.bucket[..] {
