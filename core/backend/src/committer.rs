@@ -94,7 +94,7 @@ impl Committer {
 
     /// Copies the next chunk of the defragmentation. Returns `Some` when it ends: the root of the new file, or the
     /// reason why it was abandoned with the old file unchanged. The outer error is fatal.
-    pub fn go_on(&mut self) -> Result<Option<std::result::Result<ReadTx, Error>>> {
+    pub fn defragment_step(&mut self) -> Result<Option<std::result::Result<ReadTx, Error>>> {
         let Some(defragmentation) = &mut self.defragmentation else { return Ok(None) };
         let end = match defragmentation.step(&mut self.store)? {
             Progress::InProgress => return Ok(None),
@@ -109,7 +109,7 @@ impl Committer {
     }
 
     /// Frees a part of the file that a defragmentation replaced. Returns true while some of it remains.
-    pub fn release(&mut self) -> bool {
+    pub fn shrink_replaced_file(&mut self) -> bool {
         // If truncation fails, close the file, which frees all of its space at once.
         self.replaced.take_if(|replaced| replaced.shrink().unwrap_or(true));
         self.replaced.is_some()

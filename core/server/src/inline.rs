@@ -65,7 +65,7 @@ impl InlineDriver {
     fn defragment(&mut self) -> Result<JobResult, Fault> {
         self.committer.begin_defragmentation(false);
         loop {
-            if let Some(root) = self.committer.go_on()? {
+            if let Some(root) = self.committer.defragment_step()? {
                 return Ok(JobResult::Defragmented(root.map_err(|error| error.to_string())));
             }
         }

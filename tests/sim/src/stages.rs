@@ -205,8 +205,8 @@ impl CommitStage {
                 Ok(None)
             }
             Work::DefragmentStep => {
-                committer.release();
-                let end = committer.go_on().map_err(|e| format!("defragment: {e}"))?;
+                committer.shrink_replaced_file();
+                let end = committer.defragment_step().map_err(|e| format!("defragment: {e}"))?;
                 self.committer = Some(committer);
                 Ok(end.map(|root| JobResult::Defragmented(root.map_err(|reason| reason.to_string()))))
             }

@@ -71,7 +71,7 @@ pub(super) fn run(mut backend: Backend, queue: &Receiver<Work>, to_main: &Result
             let next = defragmenting_since
                 .and_then(|started| defragment_chunk(&mut backend.committer, started, to_main));
             defragmenting_since = defragmenting_since.filter(|_| next.is_some());
-            let more = backend.committer.release();
+            let more = backend.committer.shrink_replaced_file();
             due = next.or_else(|| more.then(|| Instant::now() + PAUSE_MAX));
         }
     }
@@ -112,7 +112,7 @@ fn install(backend: Backend, job: InstallJob, to_main: &ResultSender) -> Backend
 /// to [`PAUSE_MAX`], which leaves time for other work.
 fn defragment_chunk(committer: &mut Committer, started: Instant, to_main: &ResultSender) -> Option<Instant> {
     let chunk_start = Instant::now();
-    let end = committer.go_on().unwrap_or_else(|error| fault::die(&error));
+    let end = committer.defragment_step().unwrap_or_else(|error| fault::die(&error));
     let Some(end) = end else { return Some(Instant::now() + chunk_start.elapsed().min(PAUSE_MAX)) };
     let root = end.map_err(|reason| match reason {
         backend::Error::Io(error) if error.kind() == ErrorKind::StorageFull => {
