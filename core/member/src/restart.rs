@@ -14,7 +14,7 @@ pub use received::{check_received, install};
 use crate::raft::NodeLog;
 use backend::{Committer, ReadTx, meta};
 use disk::Disk;
-use mvcc::{Beside, Indexer};
+use mvcc::{SpawnThread, Indexer};
 use proto::{Message, etcdserverpb, raftpb, walpb};
 use state::State;
 use std::{
@@ -231,7 +231,7 @@ fn open_backend(
     disk: &Arc<dyn Disk>,
     layout: &Layout,
     bolt: bolt::Options,
-    beside: Option<Beside>,
+    beside: Option<SpawnThread>,
 ) -> Result<(Committer, Indexer), Error> {
     let mut rows = Indexer::new(beside);
     let add = &mut |key: &[u8], value: &[u8]| rows.add(key, value);

@@ -4,7 +4,7 @@ use super::{Error, Layout, consistent_index, open_backend};
 use crate::{outputs::InstallJob, raft};
 use backend::{Bucket, Committer, meta};
 use disk::Disk;
-use mvcc::{Beside, Indexer};
+use mvcc::{SpawnThread, Indexer};
 use proto::raftpb;
 use state::State;
 use std::{path::Path, sync::Arc};
@@ -56,7 +56,7 @@ pub(super) fn take(
     disk: &Arc<dyn Disk>,
     layout: &Layout,
     old: Committer,
-    (bolt, beside): (bolt::Options, Option<Beside>),
+    (bolt, beside): (bolt::Options, Option<SpawnThread>),
     index: u64,
 ) -> Result<(Committer, Indexer), Error> {
     let received: &Path = &layout.snap_dir.join(format!("{index:016x}.snap.db"));

@@ -35,7 +35,7 @@ pub struct Restored {
 }
 
 /// Runs a closure on a new thread. The shell supplies it, because the core starts no threads.
-pub type Beside = fn(Box<dyn FnOnce() + Send>);
+pub type SpawnThread = fn(Box<dyn FnOnce() + Send>);
 
 /// Number of rows passed to the index builder at once.
 const BATCH_ROWS: usize = 4096;
@@ -48,7 +48,7 @@ const BATCHES_MAX: usize = 8;
 #[derive(Debug)]
 pub struct Indexer {
     work: Builder,
-    spawn: Option<Beside>,
+    spawn: Option<SpawnThread>,
     batch: Batch,
     rows: usize,
     /// Revision of the last row.
@@ -98,7 +98,7 @@ impl Default for Indexer {
 
 impl Indexer {
     /// With `spawn`, a large index is built on a second thread.
-    pub fn new(spawn: Option<Beside>) -> Indexer {
+    pub fn new(spawn: Option<SpawnThread>) -> Indexer {
         let (work, batch) = (Builder::Inline(Built::default()), Batch::default());
         Indexer { work, spawn, batch, rows: 0, current: FIRST_REVISION, fault: None }
     }
@@ -171,7 +171,7 @@ impl Indexer {
 
 impl Builder {
     /// Moves the partly built index to a second thread.
-    fn begin(mut built: Built, spawn: Beside) -> Builder {
+    fn begin(mut built: Built, spawn: SpawnThread) -> Builder {
         let (batches, queue) = mpsc::sync_channel::<Batch>(BATCHES_MAX);
         let (done, result) = mpsc::sync_channel(1);
         spawn(Box::new(move || {
@@ -241,7 +241,7 @@ mod tests {
     use crate::Revision;
 
     /// Every ninth row is a tombstone. With `fault`, a malformed row follows at the end.
-    fn indexer(spawn: Option<Beside>, rows: usize, fault: bool) -> Indexer {
+    fn indexer(spawn: Option<SpawnThread>, rows: usize, fault: bool) -> Indexer {
         let (mut indexer, mut writer) = (Indexer::new(spawn), RowWriter::default());
         for n in 0..rows {
             let key = format!("{:06}", n * 7919 % 20_000);
@@ -271,7 +271,7 @@ mod tests {
         }
         let rows = SPAWN_THRESHOLD_ROWS + 2 * BATCH_ROWS + 5;
         let [(inline, revision), (threaded, other)] =
-            [None, Some(spawn as Beside)].map(|spawn| indexer(spawn, rows, false).finish().unwrap());
+            [None, Some(spawn as SpawnThread)].map(|spawn| indexer(spawn, rows, false).finish().unwrap());
         assert_eq!((revision, revision), (other, rows as i64 + 1));
         assert_eq!((inline.index.len(), inline.index.live()), (threaded.index.len(), threaded.index.live()));
         for key in (0..20_000).map(|n| format!("{n:06}")) {

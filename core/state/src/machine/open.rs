@@ -15,7 +15,7 @@ pub struct Options {
     /// `--max-learners`.
     pub learners_max: usize,
     /// Spawns a second thread to build a large index at startup; `None` keeps the work on one thread.
-    pub beside: Option<mvcc::Beside>,
+    pub beside: Option<mvcc::SpawnThread>,
     /// `--compaction-batch-limit`: rows to delete between two pauses of a compaction; 0: the default.
     pub compaction_batch_rows: usize,
     /// Number of keys that a transaction's ranges may visit during the apply. Further ranges are deferred.
