@@ -124,7 +124,7 @@ impl State {
 
     /// Frees [`State::changes`] now instead of at the next apply.
     pub fn forget_changes(&mut self) {
-        self.store.mvcc.forget_changes();
+        self.store.mvcc.clear_changes();
     }
 
     pub fn leases(&self) -> &Leases {

@@ -150,7 +150,7 @@ impl Mvcc {
     }
 
     /// Prefetches the key's cached row, ahead of a [`Mvcc::read_cached`].
-    pub fn fetch_recent(&self, key: &[u8]) {
+    pub fn prefetch_cached(&self, key: &[u8]) {
         self.row_cache.prefetch(key);
     }
 

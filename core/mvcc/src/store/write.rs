@@ -87,7 +87,7 @@ pub struct Write<'a> {
 impl Mvcc {
     /// Begins the one write of an entry.
     pub fn write<'a>(&'a mut self, buffer: &'a mut Buffer) -> Write<'a> {
-        self.forget_changes();
+        self.clear_changes();
         Write { mvcc: self, buffer, next_sub: 0, ranges: Cell::new(0), puts: 0, deletes: 0 }
     }
 
@@ -106,7 +106,7 @@ impl Mvcc {
     }
 
     /// Clears [`Mvcc::changes`]. Call it before an entry that might not begin a write.
-    pub fn forget_changes(&mut self) {
+    pub fn clear_changes(&mut self) {
         self.changes.clear();
         self.changes.shrink_to(CHANGES_KEPT_MAX);
     }

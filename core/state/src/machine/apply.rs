@@ -81,7 +81,7 @@ impl State {
             return Err(Error::Entry { index, reason }.into());
         }
         self.applied_term = entry.term();
-        self.store.mvcc.forget_changes();
+        self.store.mvcc.clear_changes();
         let (request_id, outcome) = match entry.r#type() {
             raftpb::EntryType::EntryNormal => self.apply_normal(entry, fresh, context, keys_max)?,
             raftpb::EntryType::EntryConfChange => self.apply_conf_change(entry, fresh)?,
