@@ -386,7 +386,7 @@ impl Member {
             let context = self.context();
             let applied = match std::mem::take(&mut self.queue.rows) {
                 Rows::Ready => self.state.apply(&entry, &context)?,
-                _ => match self.state.apply_soon(&entry, &context, self.settings.entry_keys_max) {
+                _ => match self.state.try_apply(&entry, &context, self.settings.entry_keys_max) {
                     Ok(applied) => applied,
                     Err(Stop::Fault(fault)) => return Err(fault),
                     Err(Stop::LongEntry) => {

@@ -81,7 +81,7 @@ impl State {
     }
 
     /// Switches to the root of the defragmented file, which has the same contents as the current root.
-    pub fn rewritten(&mut self, root: ReadTx) {
+    pub fn defragmented(&mut self, root: ReadTx) {
         self.store.buffer.defragmented(root);
     }
 
@@ -123,7 +123,7 @@ impl State {
     }
 
     /// Frees [`State::changes`] now instead of at the next apply.
-    pub fn forget_changes(&mut self) {
+    pub fn clear_changes(&mut self) {
         self.store.mvcc.clear_changes();
     }
 

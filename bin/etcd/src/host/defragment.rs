@@ -24,7 +24,7 @@ pub fn at_start(config: &Config, opened: &mut Opened) -> Result<(), String> {
     let root = opened.committer.defragment().map_err(|error| error.to_string())?;
     let root = root.ok_or("no space left on device")?;
     notices::defragment_finished(&root, started.elapsed());
-    opened.state.rewritten(root);
+    opened.state.defragmented(root);
     Ok(())
 }
 
@@ -51,7 +51,7 @@ mod tests {
             empty.delete(Bucket::Alarm, "k".into());
             for batch in [&full, &empty] {
                 let root = opened.committer.commit(batch).expect("committed");
-                opened.state.rewritten(root);
+                opened.state.defragmented(root);
             }
             let before = opened.state.root().size();
             at_start(&config, &mut opened).expect("there is room");

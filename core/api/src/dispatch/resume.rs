@@ -93,7 +93,7 @@ impl Services {
     fn on_proposal_result(&mut self, request_id: u64, result: Result<Reply, Reject>, env: &mut Env<'_>) {
         let Some(Wait { requester, reason, next, since_ms, timing }) = env.waits.take(request_id) else {
             if let Ok(Reply::Unread(unread)) = result {
-                env.member.state_mut().forget_rest(&unread);
+                env.member.state_mut().discard_deferred(&unread);
             }
             return;
         };
@@ -129,7 +129,7 @@ impl Services {
                 self.ranges.respond_to_write(id, answer, env)
             }
             Reply::Unread(unread) => {
-                self.ranges.start_scan(id, env.member.state_mut().read_rest(*unread), env)
+                self.ranges.start_scan(id, env.member.state_mut().read_deferred(*unread), env)
             }
             Reply::Compaction(response) => reply_with_header!(response),
             Reply::LeaseGrant(response) => reply_with_header!(response),

@@ -141,7 +141,7 @@ impl Ranges {
         access::check_read(credentials, &request.key, &request.range_end, env)?;
         let is_slow = env.timer.is_slow_read(env.now_ms);
         let header = headers::fields(env.member);
-        if !is_slow && let Some(row) = env.member.state_mut().range_recent(&request) {
+        if !is_slow && let Some(row) = env.member.state_mut().range_cached(&request) {
             env.outbox.reply(id, |out| row.encode(header, out));
             env.timer.count_read(false, env.member, env.now_ms);
             return Ok(());

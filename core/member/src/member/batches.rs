@@ -64,7 +64,7 @@ impl Member {
 
     /// Switches to the defragmented file, which has the same content.
     pub fn defragmented(&mut self, root: ReadTx) {
-        self.state.rewritten(root);
+        self.state.defragmented(root);
     }
 
     /// Seals the open batch. Its changes are durable once [`Member::batches_committed`] reaches the returned count.

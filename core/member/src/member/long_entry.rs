@@ -38,7 +38,7 @@ impl LongEntry<'_> {
         super::notify(hub, state)?;
         let changes = state.changes().len();
         // Freeing the changes is also slow, so do it on this thread.
-        state.forget_changes();
+        state.clear_changes();
         Ok(LongEntryApplied { entry, applied, changes })
     }
 }

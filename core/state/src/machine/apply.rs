@@ -59,7 +59,7 @@ impl State {
 
     /// Like [`State::apply`], but leaves the entry unapplied if it would be slow: if it compares or deletes `keys_max`
     /// keys or more, or needs rows that are not in memory.
-    pub fn apply_soon(
+    pub fn try_apply(
         &mut self,
         entry: &raftpb::Entry,
         context: &Context,
@@ -261,7 +261,7 @@ impl State {
     fn within_quota(&mut self, cost: u64, context: &Context, mut outcome: Outcome) -> Outcome {
         if outcome.result.is_ok() && !space::available(cost, context.backend_bytes, context.quota_bytes) {
             if let Ok(Reply::Unread(deferred)) = &outcome.result {
-                self.forget_rest(deferred);
+                self.discard_deferred(deferred);
             }
             outcome.result = Err(Reject::NoSpace);
             outcome.effect = (!self.alarms.any(AlarmType::Nospace)).then_some(Effect::RaiseNoSpace);

@@ -9,7 +9,7 @@ use proto::etcdserverpb::{RangeRequest, TxnRequest};
 
 impl State {
     /// The hot path of a read: serves one key from the row cache. On `None`, use [`State::range`].
-    pub fn range_recent(&mut self, request: &RangeRequest) -> Option<CachedRow<'_>> {
+    pub fn range_cached(&mut self, request: &RangeRequest) -> Option<CachedRow<'_>> {
         self.store.range_recent(request)
     }
 
@@ -53,12 +53,12 @@ impl State {
     }
 
     /// Starts reading the deferred ranges of a transaction.
-    pub fn read_rest(&mut self, deferred: Unread) -> Box<RangeTask> {
+    pub fn read_deferred(&mut self, deferred: Unread) -> Box<RangeTask> {
         self.store.read_rest(deferred)
     }
 
     /// Releases the pin of deferred ranges that no client is waiting for.
-    pub fn forget_rest(&mut self, deferred: &Unread) {
+    pub fn discard_deferred(&mut self, deferred: &Unread) {
         self.store.forget_rest(deferred);
     }
 }

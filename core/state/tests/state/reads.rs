@@ -98,7 +98,7 @@ fn try_apply_stops_at_cold_rows() {
     for (text, rows) in cases {
         let mut world = cold(200);
         let (entry, revision) = (world.entry(request(text)), world.state.revision());
-        let stopped = match world.state.apply_soon(&entry, &world.context, usize::MAX) {
+        let stopped = match world.state.try_apply(&entry, &world.context, usize::MAX) {
             Ok(applied) => {
                 assert!(applied.result.is_ok(), "{text}");
                 0
@@ -139,11 +139,11 @@ fn try_apply_leaves_a_long_entry_unapplied() {
         (0..200).for_each(|n| drop(world.apply(request(&format!("put k{n:04} v"))).unwrap()));
         let (entry, revision) = (world.entry(request(text)), world.state.revision());
         if keys > 0 {
-            let stopped = world.state.apply_soon(&entry, &world.context, keys);
+            let stopped = world.state.try_apply(&entry, &world.context, keys);
             assert!(matches!(stopped, Err(Stop::LongEntry)), "{text}");
             assert_eq!((world.state.revision(), world.state.consistent_index()), (revision, 200), "{text}");
         }
-        let applied = world.state.apply_soon(&entry, &world.context, keys + 1);
+        let applied = world.state.try_apply(&entry, &world.context, keys + 1);
         assert!(applied.is_ok_and(|applied| applied.result.is_ok()), "{text}");
     }
 }
@@ -360,7 +360,7 @@ proptest! {
                             world.compaction_step();
                         }
                     }
-                    let mut task = after.state.read_rest(*deferred);
+                    let mut task = after.state.read_deferred(*deferred);
                     loop {
                         match after.state.step_range(&mut task).unwrap() {
                             RangeStep::Again => {}
