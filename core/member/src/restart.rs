@@ -208,7 +208,7 @@ fn open_with(
     // A wrong flag must not leave a database behind.
     let beginning = if had_wal { None } else { Some(beginning()?) };
     let had_backend = disk.exists(&layout.backend())?;
-    let (committer, rows) = open_backend(disk, layout, bolt.clone(), options.beside)?;
+    let (committer, rows) = open_backend(disk, layout, bolt.clone(), options.spawn_thread)?;
     match beginning {
         Some(Bootstrap::NewCluster(cluster)) => bootstrap(disk, layout, committer, options, &cluster),
         Some(Bootstrap::Join { member_id, cluster_id }) => create(
@@ -357,7 +357,7 @@ fn resume(
         // Drop the old key index first, so that two are never in memory together.
         drop(std::mem::take(&mut rows));
         (committer, rows) =
-            received::take(disk, layout, committer, (bolt, options.beside), snapshot.index())?;
+            received::take(disk, layout, committer, (bolt, options.spawn_thread), snapshot.index())?;
         let index = consistent_index(&committer.reader())?;
         if index < snapshot.index() && index != 0 {
             let path = layout.backend().display().to_string();

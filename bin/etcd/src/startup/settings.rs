@@ -71,7 +71,7 @@ pub fn open(
         checkpoint_persist: config.features.lease_checkpoint_persist,
         lease_ttl_min_s: (config.timing.election_timeout().as_millis() as i64 * 3 / 2 + 999) / 1000,
         learners_max: config.cluster.learners_max.max(0) as usize,
-        beside: Some(beside),
+        spawn_thread: Some(beside),
         compaction_batch_rows: config.compaction.batch_limit,
         ..state::Options::default()
     };

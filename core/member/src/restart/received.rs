@@ -22,7 +22,7 @@ pub fn check_received(
     let wrong = |reason: String| Err(Error::Received(reason));
     let snapshot = message.snapshot.clone().unwrap_or_default();
     let expected = snapshot.metadata.as_ref().map_or(0, raftpb::SnapshotMetadata::index);
-    let mut rows = Indexer::new(options.beside);
+    let mut rows = Indexer::new(options.spawn_thread);
     let add = &mut |key: &[u8], value: &[u8]| rows.add(key, value);
     let root = bolt::Store::open_reading(disk.clone(), path, bolt, Bucket::Key.name(), add)?.reader();
     let buckets = root.buckets()?;
@@ -78,7 +78,7 @@ pub fn install(
     bolt: bolt::Options,
     job: InstallJob,
 ) -> Result<(Committer, State), Error> {
-    let (committer, rows) = take(disk, layout, old, (bolt, job.options.beside), job.index)?;
+    let (committer, rows) = take(disk, layout, old, (bolt, job.options.spawn_thread), job.index)?;
     // The database may be ahead of the snapshot: a restarted sender's commit index can lag behind its backend.
     let index = consistent_index(&committer.reader())?;
     if index < job.index {

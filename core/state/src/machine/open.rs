@@ -15,7 +15,7 @@ pub struct Options {
     /// `--max-learners`.
     pub learners_max: usize,
     /// Spawns a second thread to build a large index at startup; `None` keeps the work on one thread.
-    pub beside: Option<mvcc::SpawnThread>,
+    pub spawn_thread: Option<mvcc::SpawnThread>,
     /// `--compaction-batch-limit`: rows to delete between two pauses of a compaction; 0: the default.
     pub compaction_batch_rows: usize,
     /// Number of keys that a transaction's ranges may visit during the apply. Further ranges are deferred.
@@ -34,7 +34,7 @@ impl Default for Options {
             release: version::SERVER,
             lease_ttl_min_s: 2,
             learners_max: 1,
-            beside: None,
+            spawn_thread: None,
             compaction_batch_rows: 0,
             txn_keys_max: 1000,
             checkpoint_persist: false,
