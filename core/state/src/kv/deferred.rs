@@ -28,7 +28,7 @@ impl KvStore {
         Unread { draft, pinned }
     }
 
-    pub fn read_rest(&mut self, deferred: Unread) -> Box<RangeTask> {
+    pub fn read_deferred(&mut self, deferred: Unread) -> Box<RangeTask> {
         let mut ranges = Vec::new();
         deferred.draft.each_deferred(&mut |request, before| {
             ranges.push(PendingRange { request: request.clone(), before: Some(before) });
@@ -36,7 +36,7 @@ impl KvStore {
         Box::new(RangeTask::of_deferred(self, deferred.pinned, ranges, deferred.draft))
     }
 
-    pub fn forget_rest(&mut self, deferred: &Unread) {
+    pub fn discard_deferred(&mut self, deferred: &Unread) {
         self.mvcc.unpin(deferred.pinned);
     }
 }

@@ -52,7 +52,7 @@ impl From<KvAnswer> for RangeStep {
 }
 
 impl KvStore {
-    pub fn range_recent(&mut self, request: &RangeRequest) -> Option<CachedRow<'_>> {
+    pub fn range_cached(&mut self, request: &RangeRequest) -> Option<CachedRow<'_>> {
         let revision = self.mvcc.revision();
         if !select::is_one_row(request) || (request.revision > 0 && request.revision != revision) {
             return None;

@@ -10,7 +10,7 @@ use proto::etcdserverpb::{RangeRequest, TxnRequest};
 impl State {
     /// The hot path of a read: serves one key from the row cache. On `None`, use [`State::range`].
     pub fn range_cached(&mut self, request: &RangeRequest) -> Option<CachedRow<'_>> {
-        self.store.range_recent(request)
+        self.store.range_cached(request)
     }
 
     /// Starts a range. It completes at once if it needs only one step and its values are in memory.
@@ -54,11 +54,11 @@ impl State {
 
     /// Starts reading the deferred ranges of a transaction.
     pub fn read_deferred(&mut self, deferred: Unread) -> Box<RangeTask> {
-        self.store.read_rest(deferred)
+        self.store.read_deferred(deferred)
     }
 
     /// Releases the pin of deferred ranges that no client is waiting for.
     pub fn discard_deferred(&mut self, deferred: &Unread) {
-        self.store.forget_rest(deferred);
+        self.store.discard_deferred(deferred);
     }
 }
