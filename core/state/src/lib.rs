@@ -34,7 +34,7 @@ pub use auth::Auth;
 pub use error::{Error, Failure};
 pub use kv::{
     Bounds, ColdRows, Fetched, KvAnswer, KvReply, LongAnswer, RangeAnswer, RangeFetch, RangeStep, RangeTask,
-    Stop, Unread,
+    Stop, DeferredRanges,
 };
 pub use lease::{Deadlines, Leases};
 pub use machine::{Options, State, is_legacy};
@@ -102,7 +102,7 @@ pub enum Reply {
     DeleteRange(KvAnswer),
     Txn(KvAnswer),
     /// A transaction whose long ranges are still to be read.
-    Unread(Box<Unread>),
+    Unread(Box<DeferredRanges>),
     Compaction(pb::CompactionResponse),
     LeaseGrant(pb::LeaseGrantResponse),
     LeaseRevoke(pb::LeaseRevokeResponse),

@@ -14,21 +14,21 @@ use proto::etcdserverpb::RangeRequest;
 /// An applied transaction whose long ranges are still to be read. It pins their revision, so it must be passed to
 /// [`crate::State::read_deferred`] or [`crate::State::discard_deferred`].
 #[derive(Clone, Debug)]
-pub struct Unread {
+pub struct DeferredRanges {
     draft: Draft,
     pinned: i64,
 }
 
 impl KvStore {
     /// Pins the lowest revision that the deferred ranges of a just applied transaction need.
-    pub(super) fn defer_ranges(&mut self, draft: Draft) -> Unread {
+    pub(super) fn defer_ranges(&mut self, draft: Draft) -> DeferredRanges {
         let mut lowest = self.mvcc.revision();
         draft.each_deferred(&mut |request, before| lowest = lowest.min(revision(request, before)));
         let pinned = self.mvcc.pin(lowest).expect("it was readable when the transaction began");
-        Unread { draft, pinned }
+        DeferredRanges { draft, pinned }
     }
 
-    pub fn read_deferred(&mut self, deferred: Unread) -> Box<RangeTask> {
+    pub fn read_deferred(&mut self, deferred: DeferredRanges) -> Box<RangeTask> {
         let mut ranges = Vec::new();
         deferred.draft.each_deferred(&mut |request, before| {
             ranges.push(PendingRange { request: request.clone(), before: Some(before) });
@@ -36,7 +36,7 @@ impl KvStore {
         Box::new(RangeTask::of_deferred(self, deferred.pinned, ranges, deferred.draft))
     }
 
-    pub fn discard_deferred(&mut self, deferred: &Unread) {
+    pub fn discard_deferred(&mut self, deferred: &DeferredRanges) {
         self.mvcc.unpin(deferred.pinned);
     }
 }

@@ -25,7 +25,7 @@ mod writer;
 
 pub use chunked::LongAnswer;
 pub use cold::{ColdRows, Stop};
-pub use deferred::Unread;
+pub use deferred::DeferredRanges;
 pub use fetch::{Fetched, RangeFetch};
 pub use invalid::Invalid;
 pub use range::{INLINE_ROWS_MAX, KvAnswer, RangeAnswer};

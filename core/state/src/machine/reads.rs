@@ -3,7 +3,7 @@
 use super::State;
 use crate::{
     Failure,
-    kv::{CachedRow, RangeAnswer, RangeStep, RangeStream, RangeTask, StreamStep, Unread},
+    kv::{CachedRow, RangeAnswer, RangeStep, RangeStream, RangeTask, StreamStep, DeferredRanges},
 };
 use proto::etcdserverpb::{RangeRequest, TxnRequest};
 
@@ -53,12 +53,12 @@ impl State {
     }
 
     /// Starts reading the deferred ranges of a transaction.
-    pub fn read_deferred(&mut self, deferred: Unread) -> Box<RangeTask> {
+    pub fn read_deferred(&mut self, deferred: DeferredRanges) -> Box<RangeTask> {
         self.store.read_deferred(deferred)
     }
 
     /// Releases the pin of deferred ranges that no client is waiting for.
-    pub fn discard_deferred(&mut self, deferred: &Unread) {
+    pub fn discard_deferred(&mut self, deferred: &DeferredRanges) {
         self.store.discard_deferred(deferred);
     }
 }
