@@ -102,7 +102,7 @@ pub enum Reply {
     DeleteRange(KvAnswer),
     Txn(KvAnswer),
     /// A transaction whose long ranges are still to be read.
-    Unread(Box<DeferredRanges>),
+    Deferred(Box<DeferredRanges>),
     Compaction(pb::CompactionResponse),
     LeaseGrant(pb::LeaseGrantResponse),
     LeaseRevoke(pb::LeaseRevokeResponse),
@@ -111,7 +111,7 @@ pub enum Reply {
     /// `revision` is the key-value revision, not the auth revision.
     Auth {
         revision: i64,
-        answer: auth::Answer,
+        response: auth::Answer,
     },
     /// The members after a configuration change, ascending by ID.
     Members(Vec<pb::Member>),

@@ -92,7 +92,7 @@ impl Services {
 
     fn on_proposal_result(&mut self, request_id: u64, result: Result<Reply, Reject>, env: &mut Env<'_>) {
         let Some(Wait { requester, reason, next, since_ms, timing }) = env.waits.take(request_id) else {
-            if let Ok(Reply::Unread(unread)) = result {
+            if let Ok(Reply::Deferred(unread)) = result {
                 env.member.state_mut().discard_deferred(&unread);
             }
             return;
@@ -103,7 +103,7 @@ impl Services {
             (Continuation::Respond, Ok(reply)) => self.respond(requester.client(), reply, env),
             // The renewal is retried whether or not its checkpoint could be cleared.
             (Continuation::Lease(step), _) => self.leases.resume(requester, step, reason, env),
-            (Continuation::Auth(step), Ok(Reply::Auth { revision, answer })) => {
+            (Continuation::Auth(step), Ok(Reply::Auth { revision, response: answer })) => {
                 self.auth.on_applied(requester.client(), step, revision, answer, env);
             }
             (Continuation::Cluster(step), Ok(Reply::Members(members))) => {
@@ -128,7 +128,7 @@ impl Services {
             Reply::Put(answer) | Reply::DeleteRange(answer) | Reply::Txn(answer) => {
                 self.ranges.respond_to_write(id, answer, env)
             }
-            Reply::Unread(unread) => {
+            Reply::Deferred(unread) => {
                 self.ranges.start_scan(id, env.member.state_mut().read_deferred(*unread), env)
             }
             Reply::Compaction(response) => reply_with_header!(response),
@@ -136,7 +136,7 @@ impl Services {
             Reply::LeaseRevoke(response) => reply_with_header!(response),
             Reply::LeaseCheckpoint(response) => reply_with_header!(response),
             Reply::Alarm(response) => reply_with_header!(response),
-            Reply::Auth { revision, answer } => auth::respond(id, revision, answer, env),
+            Reply::Auth { revision, response: answer } => auth::respond(id, revision, answer, env),
             Reply::Members(_) | Reply::Done => env.outbox.reply(id, |_| {}),
         }
     }

@@ -43,7 +43,7 @@ impl KvStore {
         let draft = done?;
         // The key budget is used up exactly when a range was deferred.
         if left == 0 {
-            return Ok(Reply::Unread(Box::new(self.defer_ranges(draft))));
+            return Ok(Reply::Deferred(Box::new(self.defer_ranges(draft))));
         }
         Ok(Reply::Txn(self.respond(draft)?))
     }

@@ -260,7 +260,7 @@ impl State {
     /// Turns the success of a write over the quota into `NoSpace`, and requests the alarm unless it is active.
     fn within_quota(&mut self, cost: u64, context: &Context, mut outcome: Outcome) -> Outcome {
         if outcome.result.is_ok() && !space::available(cost, context.backend_bytes, context.quota_bytes) {
-            if let Ok(Reply::Unread(deferred)) = &outcome.result {
+            if let Ok(Reply::Deferred(deferred)) = &outcome.result {
                 self.discard_deferred(deferred);
             }
             outcome.result = Err(Reject::NoSpace);

@@ -35,7 +35,7 @@ fn change(world: &mut World, caller: (&str, u64), request: &Request) -> Result<A
     let mut data = pb::InternalRaftRequest { header: Some(header), ..Default::default() }.encode_to_vec();
     prost::encoding::bytes::encode(field, &body, &mut data);
     match world.apply_data(EntryType::EntryNormal, data.into()).unwrap().result {
-        Ok(Reply::Auth { answer, .. }) => Ok(answer),
+        Ok(Reply::Auth { response: answer, .. }) => Ok(answer),
         Err(Reject::Auth(refusal)) => Err(refusal),
         other => panic!("{other:?} is no answer"),
     }
@@ -147,7 +147,7 @@ fn auth_changes_emit_token_events() {
     let (result, effect) = apply_as(&mut world, ("", 0), |r| r.authenticate = Some(log_in));
     let token = format!("abc.{index}");
     let logged_in = Answer::LoggedIn { user: "alice".into(), token: Some(token.clone()) };
-    assert!(matches!(result, Ok(Reply::Auth { answer, .. }) if answer == logged_in));
+    assert!(matches!(result, Ok(Reply::Auth { response: answer, .. }) if answer == logged_in));
     assert_eq!(effect, Some(Effect::Auth(Event::LoggedIn { user: "alice".into(), token })));
     let delete = pb::AuthUserDeleteRequest { name: "alice".into() };
     let (_, effect) = apply_as(&mut world, ("root", 1), |r| r.auth_user_delete = Some(delete));
@@ -171,7 +171,7 @@ fn a_token_of_a_cluster_of_3_4_names_its_entry() {
     let (result, _) = apply_as(&mut world, ("", 0), |r| r.authenticate = Some(log_in));
     let token = Some(format!("abc.{}", world.state.consistent_index()));
     let logged_in = Answer::LoggedIn { user: "alice".into(), token };
-    assert!(matches!(result, Ok(Reply::Auth { answer, .. }) if answer == logged_in));
+    assert!(matches!(result, Ok(Reply::Auth { response: answer, .. }) if answer == logged_in));
 }
 
 /// As in etcd, a grant replaces only the first of several permissions with the same key.

@@ -39,7 +39,7 @@ fn reply(reply: &Reply) -> String {
             let response: pb::TxnResponse = resolve(answer).message().unwrap();
             format!("r{} {}", revision(&response.header), txn(&response))
         }
-        Reply::Unread(_) => panic!("ranges of more keys than scripts have"),
+        Reply::Deferred(_) => panic!("ranges of more keys than scripts have"),
         Reply::Compaction(response) => format!("compacted r{}", revision(&response.header)),
         Reply::LeaseGrant(response) => {
             format!("granted {} ttl {} r{}", response.id, response.ttl, revision(&response.header))
@@ -53,7 +53,7 @@ fn reply(reply: &Reply) -> String {
             format!("alarms [{}] r{}", alarms.join(" "), revision(&response.header))
         }
         Reply::Members(members) => format!("members {}", self::members(members)),
-        Reply::Auth { answer, .. } => format!("{answer:?}"),
+        Reply::Auth { response: answer, .. } => format!("{answer:?}"),
         Reply::Done => "done".into(),
     }
 }

@@ -350,7 +350,7 @@ proptest! {
             };
             let outcome = match applied {
                 Ok(Reply::Txn(outcome)) => resolve(&outcome),
-                Ok(Reply::Unread(deferred)) => {
+                Ok(Reply::Deferred(deferred)) => {
                     for world in [&mut within, &mut after] {
                         apply(world, "put a later");
                         apply(world, "del b 0");
