@@ -6,7 +6,7 @@ use proto::{
     etcdserverpb::{RangeRequest, RangeResponse},
     raftpb,
 };
-use state::{KvAnswer, KvReply, Op, Reject, Reply};
+use state::{KvResponse, KvReply, Op, Reject, Reply};
 use std::{mem, net::SocketAddr};
 
 /// Slow calls that are kept until the server takes them. Further ones are only counted, so that they cannot flood the log.
@@ -129,8 +129,8 @@ impl CallTimer {
         let (entry, steps) = trace.map_or((None, None), |(entry, steps)| (Some(entry), steps));
         let response_bytes = match result {
             Ok(Reply::Put(answer) | Reply::DeleteRange(answer) | Reply::Txn(answer)) => match answer {
-                KvAnswer::Reply(reply) => reply.encoded_len(headers::fields(member)),
-                KvAnswer::Fetch(_) => 0,
+                KvResponse::Reply(reply) => reply.encoded_len(headers::fields(member)),
+                KvResponse::Fetch(_) => 0,
             },
             _ => 0,
         };

@@ -33,7 +33,7 @@ pub use alarm::Alarms;
 pub use auth::Auth;
 pub use error::{Error, Failure};
 pub use kv::{
-    Bounds, ColdRows, Fetched, KvAnswer, KvReply, LongAnswer, RangeAnswer, RangeFetch, RangeStep, RangeTask,
+    Bounds, ColdRows, Fetched, KvResponse, KvReply, LongAnswer, RangeAnswer, RangeFetch, RangeStep, RangeTask,
     Stop, DeferredRanges,
 };
 pub use lease::{Deadlines, Leases};
@@ -98,9 +98,9 @@ pub struct Context {
 /// The response to an applied request. Headers carry only the revision; the API layer adds cluster, member and term.
 #[derive(Clone, Debug)]
 pub enum Reply {
-    Put(KvAnswer),
-    DeleteRange(KvAnswer),
-    Txn(KvAnswer),
+    Put(KvResponse),
+    DeleteRange(KvResponse),
+    Txn(KvResponse),
     /// A transaction whose long ranges are still to be read.
     Deferred(Box<DeferredRanges>),
     Compaction(pb::CompactionResponse),

@@ -24,7 +24,7 @@ use prost::encoding::{WireType, encode_key, encode_varint};
 use proto::etcdserverpb as pb;
 use rustc_hash::FxHashMap;
 use state::{
-    Bounds, Failure, Fetched, KvAnswer, KvReply, RangeAnswer, RangeFetch, RangeStep, RangeTask,
+    Bounds, Failure, Fetched, KvResponse, KvReply, RangeAnswer, RangeFetch, RangeStep, RangeTask,
     auth::Refusal,
     kv::{Invalid, RangeStream, StreamStep, check},
 };
@@ -203,10 +203,10 @@ impl Ranges {
 
     /// Responds to an applied write, after fetching the values that it returns if they are not in memory.
     #[inline]
-    pub fn respond_to_write(&mut self, id: CallId, answer: KvAnswer, env: &mut Env<'_>) {
+    pub fn respond_to_write(&mut self, id: CallId, answer: KvResponse, env: &mut Env<'_>) {
         match answer {
-            KvAnswer::Reply(reply) => env.reply_kv(id, &reply),
-            KvAnswer::Fetch(fetch) => self.fetch(id, FetchStep::Response(None), fetch, env),
+            KvResponse::Reply(reply) => env.reply_kv(id, &reply),
+            KvResponse::Fetch(fetch) => self.fetch(id, FetchStep::Response(None), fetch, env),
         }
     }
 

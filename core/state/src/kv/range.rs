@@ -36,17 +36,17 @@ pub enum RangeAnswer {
 
 /// The response to an executed KV request.
 #[derive(Clone, Debug)]
-pub enum KvAnswer {
+pub enum KvResponse {
     Reply(KvReply),
     /// The values are large or not in memory; run this on a reader thread to get the response.
     Fetch(Box<RangeFetch>),
 }
 
-impl From<KvAnswer> for RangeStep {
-    fn from(response: KvAnswer) -> RangeStep {
+impl From<KvResponse> for RangeStep {
+    fn from(response: KvResponse) -> RangeStep {
         match response {
-            KvAnswer::Reply(reply) => RangeStep::Reply(reply),
-            KvAnswer::Fetch(fetch) => RangeStep::Fetch(fetch),
+            KvResponse::Reply(reply) => RangeStep::Reply(reply),
+            KvResponse::Fetch(fetch) => RangeStep::Fetch(fetch),
         }
     }
 }
@@ -117,20 +117,20 @@ impl KvStore {
     }
 
     /// Encodes the response if it is small and its values are in memory; otherwise returns a job for a reader thread.
-    pub(super) fn respond(&mut self, mut draft: Draft) -> Result<KvAnswer, Error> {
+    pub(super) fn respond(&mut self, mut draft: Draft) -> Result<KvResponse, Error> {
         if let Part::Put { previous: None } = draft.part {
-            return Ok(KvAnswer::Reply(KvReply::new(draft.revision, Vec::new())));
+            return Ok(KvResponse::Reply(KvReply::new(draft.revision, Vec::new())));
         }
         if draft.len() <= INLINE_ROWS_MAX {
             draft.select();
             let row = |at| self.row_in_memory(at)?.ok_or(EncodeError::Cold);
             match writer::encode(&draft, INLINE_BYTES_MAX, &row) {
-                Ok(reply) => return Ok(KvAnswer::Reply(reply)),
+                Ok(reply) => return Ok(KvResponse::Reply(reply)),
                 Err(EncodeError::Fault(fault)) => return Err(fault),
                 Err(EncodeError::TooLarge(_) | EncodeError::Cold) => {}
             }
         }
-        Ok(KvAnswer::Fetch(Box::new(RangeFetch { draft, view: self.buffer.view() })))
+        Ok(KvResponse::Fetch(Box::new(RangeFetch { draft, view: self.buffer.view() })))
     }
 
     pub(super) fn row(&self, at: Revision) -> Result<Bytes, Error> {

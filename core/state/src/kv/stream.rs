@@ -8,7 +8,7 @@ use super::{
     KvStore,
     draft::{Draft, Part, Rows},
     fetch::RangeFetch,
-    range::KvAnswer,
+    range::KvResponse,
     reply::KvReply,
     select,
     task::KEYS_PER_TURN_MAX,
@@ -61,10 +61,10 @@ pub enum StreamStep {
 }
 
 impl StreamStep {
-    fn of(response: KvAnswer, last: bool) -> StreamStep {
+    fn of(response: KvResponse, last: bool) -> StreamStep {
         match response {
-            KvAnswer::Reply(reply) => StreamStep::Chunk { reply, last },
-            KvAnswer::Fetch(fetch) => StreamStep::Fetch { fetch, last },
+            KvResponse::Reply(reply) => StreamStep::Chunk { reply, last },
+            KvResponse::Fetch(fetch) => StreamStep::Fetch { fetch, last },
         }
     }
 }

@@ -9,7 +9,7 @@ use proto::{
     mvccpb::KeyValue,
 };
 use state::{
-    Bounds, Failure, Fetched, KvAnswer, KvReply, LongAnswer, Options, RangeAnswer, RangeStep, Reject, Reply,
+    Bounds, Failure, Fetched, KvResponse, KvReply, LongAnswer, Options, RangeAnswer, RangeStep, Reject, Reply,
     kv::{INLINE_ROWS_MAX, KEYS_PER_TURN_MAX, StreamStep},
 };
 
@@ -316,7 +316,7 @@ fn a_large_transaction_response_is_chunked() {
         range(by_value),
     ]);
     let applied = world.apply(pb::InternalRaftRequest { txn: Some(request), ..Default::default() }).unwrap();
-    let Ok(Reply::Txn(KvAnswer::Fetch(fetch))) = applied.result else { panic!("answered at once") };
+    let Ok(Reply::Txn(KvResponse::Fetch(fetch))) = applied.result else { panic!("answered at once") };
     let whole = fetched((*fetch).clone());
     let response: pb::TxnResponse = whole.message().unwrap();
     assert_eq!(response.responses.len(), 5);

@@ -6,7 +6,7 @@ use crate::{
 };
 use proptest::{prelude::*, sample::select};
 use proto::etcdserverpb as pb;
-use state::{Bounds, Failure, Fetched, KvAnswer, Options, RangeAnswer, RangeStep, Reject, Reply, Stop};
+use state::{Bounds, Failure, Fetched, KvResponse, Options, RangeAnswer, RangeStep, Reject, Reply, Stop};
 
 fn request(text: &str) -> pb::InternalRaftRequest {
     let (name, rest) = text.split_once(' ').unwrap();
@@ -61,15 +61,15 @@ fn values_that_are_not_in_memory_are_left_to_a_reader() {
     let texts =
         ["put k0007 new prev", "del k0003 k0005 prev", "txn then { put k0001 new prev; get k0001 } else { }"];
     let lengths = texts.map(|text| match apply(&mut world, text) {
-        Reply::Put(KvAnswer::Fetch(fetch)) => {
+        Reply::Put(KvResponse::Fetch(fetch)) => {
             let response: pb::PutResponse = fetched(*fetch).message().unwrap();
             response.prev_kv.unwrap().value.len()
         }
-        Reply::DeleteRange(KvAnswer::Fetch(fetch)) => {
+        Reply::DeleteRange(KvResponse::Fetch(fetch)) => {
             let response: pb::DeleteRangeResponse = fetched(*fetch).message().unwrap();
             response.prev_kvs.iter().map(|kv| kv.value.len()).sum()
         }
-        Reply::Txn(KvAnswer::Fetch(fetch)) => {
+        Reply::Txn(KvResponse::Fetch(fetch)) => {
             fetched(*fetch).message::<pb::TxnResponse>().unwrap().responses.len()
         }
         reply => panic!("{text}: {reply:?}"),

@@ -4,7 +4,7 @@ use backend::{Batch, Committer};
 use bytes::Bytes;
 use proto::{Message, etcdserverpb as pb, raftpb};
 use state::{
-    Applied, Bounds, Context, Error, Failure, Fetched, KvAnswer, KvReply, Options, RangeAnswer, RangeFetch,
+    Applied, Bounds, Context, Error, Failure, Fetched, KvResponse, KvReply, Options, RangeAnswer, RangeFetch,
     RangeStep, State,
 };
 use std::{collections::VecDeque, path::Path, sync::Arc};
@@ -143,9 +143,9 @@ pub fn fetched(fetch: RangeFetch) -> KvReply {
     }
 }
 
-pub fn resolve(outcome: &KvAnswer) -> KvReply {
+pub fn resolve(outcome: &KvResponse) -> KvReply {
     match outcome.clone() {
-        KvAnswer::Reply(reply) => reply,
-        KvAnswer::Fetch(fetch) => fetched(*fetch),
+        KvResponse::Reply(reply) => reply,
+        KvResponse::Fetch(fetch) => fetched(*fetch),
     }
 }
