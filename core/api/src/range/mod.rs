@@ -24,7 +24,7 @@ use prost::encoding::{WireType, encode_key, encode_varint};
 use proto::etcdserverpb as pb;
 use rustc_hash::FxHashMap;
 use state::{
-    Bounds, Failure, Fetched, KvResponse, KvReply, RangeAnswer, RangeFetch, RangeStep, RangeTask,
+    Bounds, Failure, Fetched, KvResponse, KvReply, RangeStart, RangeFetch, RangeStep, RangeTask,
     auth::Refusal,
     kv::{Invalid, RangeStream, StreamStep, check},
 };
@@ -188,15 +188,15 @@ impl Ranges {
         &mut self,
         id: CallId,
         logged_request: Option<pb::RangeRequest>,
-        answer: Result<RangeAnswer, Failure>,
+        answer: Result<RangeStart, Failure>,
         env: &mut Env<'_>,
     ) {
         match answer {
-            Ok(RangeAnswer::Reply(reply)) => {
+            Ok(RangeStart::Reply(reply)) => {
                 env.reply_kv(id, &reply);
                 env.timer.record_read(logged_request, &reply, false, env.member, env.now_ms);
             }
-            Ok(RangeAnswer::Task(task)) => self.start_scan(id, task, env),
+            Ok(RangeStart::Task(task)) => self.start_scan(id, task, env),
             Err(failure) => self.fail(id, failure, env),
         }
     }

@@ -28,7 +28,7 @@ pub use cold::{ColdRows, Stop};
 pub use deferred::DeferredRanges;
 pub use fetch::{Fetched, RangeFetch};
 pub use invalid::Invalid;
-pub use range::{INLINE_ROWS_MAX, KvResponse, RangeAnswer};
+pub use range::{INLINE_ROWS_MAX, KvResponse, RangeStart};
 pub use reply::{CachedRow, HeaderFields, KvReply};
 pub use stream::{RangeStream, StreamStep};
 pub use task::{KEYS_PER_TURN_MAX, RangeStep, RangeTask};

@@ -28,7 +28,7 @@ const INLINE_BYTES_MAX: usize = 512 << 10;
 
 /// The result of starting a read: its response, or a task that will produce it.
 #[derive(Debug)]
-pub enum RangeAnswer {
+pub enum RangeStart {
     Reply(KvReply),
     /// Step it with [`crate::State::step_range`].
     Task(Box<RangeTask>),
@@ -60,28 +60,28 @@ impl KvStore {
         Some(CachedRow { revision, row: self.mvcc.read_cached(&request.key)? })
     }
 
-    pub fn range(&mut self, request: RangeRequest) -> Result<RangeAnswer, Failure> {
+    pub fn range(&mut self, request: RangeRequest) -> Result<RangeStart, Failure> {
         if let Some(reply) = self.range_one(&request)? {
             self.mvcc.count_read(1);
-            return Ok(RangeAnswer::Reply(reply));
+            return Ok(RangeStart::Reply(reply));
         }
         let task = RangeTask::of_range(self, request)?;
         self.begin(task)
     }
 
-    pub fn txn_read(&mut self, request: TxnRequest) -> Result<RangeAnswer, Failure> {
+    pub fn txn_read(&mut self, request: TxnRequest) -> Result<RangeStart, Failure> {
         assert!(is_read_only(&request), "a transaction that writes goes through the log");
         let task = RangeTask::of_txn(self, request)?;
         self.begin(task)
     }
 
-    fn begin(&mut self, mut task: RangeTask) -> Result<RangeAnswer, Failure> {
+    fn begin(&mut self, mut task: RangeTask) -> Result<RangeStart, Failure> {
         match self.step_range(&mut task)? {
-            RangeStep::Reply(reply) => return Ok(RangeAnswer::Reply(reply)),
+            RangeStep::Reply(reply) => return Ok(RangeStart::Reply(reply)),
             RangeStep::Again => {}
             RangeStep::Fetch(fetch) => task.fetch_later(fetch),
         }
-        Ok(RangeAnswer::Task(Box::new(task)))
+        Ok(RangeStart::Task(Box::new(task)))
     }
 
     /// Serves a single-key range, unless its row is not in memory.

@@ -3,7 +3,7 @@
 use super::State;
 use crate::{
     Failure,
-    kv::{CachedRow, RangeAnswer, RangeStep, RangeStream, RangeTask, StreamStep, DeferredRanges},
+    kv::{CachedRow, RangeStart, RangeStep, RangeStream, RangeTask, StreamStep, DeferredRanges},
 };
 use proto::etcdserverpb::{RangeRequest, TxnRequest};
 
@@ -14,12 +14,12 @@ impl State {
     }
 
     /// Starts a range. It completes at once if it needs only one step and its values are in memory.
-    pub fn range(&mut self, request: RangeRequest) -> Result<RangeAnswer, Failure> {
+    pub fn range(&mut self, request: RangeRequest) -> Result<RangeStart, Failure> {
         self.store.range(request)
     }
 
     /// Begins a transaction that [`crate::kv::is_read_only`] on the current state, outside the log.
-    pub fn txn_read(&mut self, request: TxnRequest) -> Result<RangeAnswer, Failure> {
+    pub fn txn_read(&mut self, request: TxnRequest) -> Result<RangeStart, Failure> {
         self.store.txn_read(request)
     }
 

@@ -9,7 +9,7 @@ use proto::{
     mvccpb::KeyValue,
 };
 use state::{
-    Bounds, Failure, Fetched, KvResponse, KvReply, LongAnswer, Options, RangeAnswer, RangeStep, Reject, Reply,
+    Bounds, Failure, Fetched, KvResponse, KvReply, LongAnswer, Options, RangeStart, RangeStep, Reject, Reply,
     kv::{INLINE_ROWS_MAX, KEYS_PER_TURN_MAX, StreamStep},
 };
 
@@ -40,7 +40,7 @@ fn compact(world: &mut World, revision: i64) {
 
 /// Turns taken, whether a reader had to fetch, and the response.
 fn steps(world: &mut World, text: &str) -> (usize, bool, pb::RangeResponse) {
-    let RangeAnswer::Task(mut task) = world.state.range(parse::range(text)).unwrap() else {
+    let RangeStart::Task(mut task) = world.state.range(parse::range(text)).unwrap() else {
         panic!("{text:?} was answered at once")
     };
     for turn in 1.. {
@@ -74,7 +74,7 @@ fn a_long_range_needs_several_turns_and_a_reader() {
 fn a_range_sees_one_state() {
     let mut world = filled(KEYS);
     let revision = world.state.revision();
-    let RangeAnswer::Task(mut task) = world.state.range(parse::range("k 0")).unwrap() else {
+    let RangeStart::Task(mut task) = world.state.range(parse::range("k 0")).unwrap() else {
         panic!("answered at once")
     };
     // Between the range's steps, overwrite all keys and compact.
@@ -106,7 +106,7 @@ fn a_range_sees_one_state() {
 #[test]
 fn an_abandoned_task_pins_nothing() {
     let mut world = filled(KEYS);
-    let RangeAnswer::Task(mut task) = world.state.range(parse::range("k 0")).unwrap() else {
+    let RangeStart::Task(mut task) = world.state.range(parse::range("k 0")).unwrap() else {
         panic!("answered at once")
     };
     world.state.end_range(&mut task);
@@ -248,7 +248,7 @@ fn a_large_response_is_chunked() {
     (0..3500).for_each(|n| put(&mut world, &format!("k{n:04} {value}")));
     for limit in [0, 3400] {
         let request = pb::RangeRequest { limit, ..parse::range("k 0") };
-        let RangeAnswer::Task(mut task) = world.state.range(request).unwrap() else { panic!("at once") };
+        let RangeStart::Task(mut task) = world.state.range(request).unwrap() else { panic!("at once") };
         let fetch = loop {
             match world.state.step_range(&mut task).unwrap() {
                 RangeStep::Again => {}

@@ -6,7 +6,7 @@ use crate::{
 };
 use proptest::{prelude::*, sample::select};
 use proto::etcdserverpb as pb;
-use state::{Bounds, Failure, Fetched, KvResponse, Options, RangeAnswer, RangeStep, Reject, Reply, Stop};
+use state::{Bounds, Failure, Fetched, KvResponse, Options, RangeStart, RangeStep, Reject, Reply, Stop};
 
 fn request(text: &str) -> pb::InternalRaftRequest {
     let (name, rest) = text.split_once(' ').unwrap();
@@ -39,8 +39,8 @@ fn cold(keys: usize) -> World {
     world
 }
 
-fn fetch_of(outcome: RangeAnswer, world: &mut World) -> state::RangeFetch {
-    let RangeAnswer::Task(mut task) = outcome else { panic!("answered at once") };
+fn fetch_of(outcome: RangeStart, world: &mut World) -> state::RangeFetch {
+    let RangeStart::Task(mut task) = outcome else { panic!("answered at once") };
     match world.state.step_range(&mut task).unwrap() {
         RangeStep::Fetch(fetch) => *fetch,
         step => panic!("{step:?}"),
@@ -56,7 +56,7 @@ fn values_that_are_not_in_memory_are_left_to_a_reader() {
     assert_eq!((response.count, response.kvs.len(), &response.kvs[0].key[..]), (1, 1, &b"k0007"[..]));
     let outcome = world.state.txn_read(parse::txn("then { get k0007; get k0008 } else { }")).unwrap();
     assert_eq!(fetch_of(outcome, &mut world).len(), 2);
-    assert!(matches!(world.state.range(parse::range("missing")), Ok(RangeAnswer::Reply(_))));
+    assert!(matches!(world.state.range(parse::range("missing")), Ok(RangeStart::Reply(_))));
 
     let texts =
         ["put k0007 new prev", "del k0003 k0005 prev", "txn then { put k0001 new prev; get k0001 } else { }"];
@@ -76,7 +76,7 @@ fn values_that_are_not_in_memory_are_left_to_a_reader() {
     });
     assert_eq!(lengths, [100, 200, 2]);
     assert!(
-        matches!(world.state.range(parse::range("k0007")), Ok(RangeAnswer::Reply(_))),
+        matches!(world.state.range(parse::range("k0007")), Ok(RangeStart::Reply(_))),
         "not committed yet"
     );
 }
@@ -179,7 +179,7 @@ fn a_task_reports_its_memory() {
         apply(&mut world, &format!("put k{n:04} x"));
     }
     let ranges = ["get k 0"; 10].join("; ");
-    let RangeAnswer::Task(mut task) =
+    let RangeStart::Task(mut task) =
         world.state.txn_read(parse::txn(&format!("then {{ {ranges} }} else {{ }}"))).unwrap()
     else {
         panic!("answered at once")
@@ -208,7 +208,7 @@ fn a_transaction_sees_one_state() {
     let revision = world.state.revision();
     let text =
         format!("ver(k,0) = 1 then {{ get k 0 count; get k 0 rev={}; get k0000 }} else {{ }}", revision - 2);
-    let RangeAnswer::Task(mut task) = world.state.txn_read(parse::txn(&text)).unwrap() else {
+    let RangeStart::Task(mut task) = world.state.txn_read(parse::txn(&text)).unwrap() else {
         panic!("answered at once")
     };
     let mut turns = 0;

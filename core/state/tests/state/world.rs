@@ -4,7 +4,7 @@ use backend::{Batch, Committer};
 use bytes::Bytes;
 use proto::{Message, etcdserverpb as pb, raftpb};
 use state::{
-    Applied, Bounds, Context, Error, Failure, Fetched, KvResponse, KvReply, Options, RangeAnswer, RangeFetch,
+    Applied, Bounds, Context, Error, Failure, Fetched, KvResponse, KvReply, Options, RangeStart, RangeFetch,
     RangeStep, State,
 };
 use std::{collections::VecDeque, path::Path, sync::Arc};
@@ -97,10 +97,10 @@ impl World {
         self.finish(outcome)
     }
 
-    fn finish(&mut self, outcome: RangeAnswer) -> Result<KvReply, Failure> {
+    fn finish(&mut self, outcome: RangeStart) -> Result<KvReply, Failure> {
         let mut task = match outcome {
-            RangeAnswer::Reply(reply) => return Ok(reply),
-            RangeAnswer::Task(task) => task,
+            RangeStart::Reply(reply) => return Ok(reply),
+            RangeStart::Task(task) => task,
         };
         for _ in 0..TURNS_MAX {
             match self.state.step_range(&mut task)? {
