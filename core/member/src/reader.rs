@@ -10,7 +10,7 @@ use mvcc::{
     watch::{CatchUp, REVISIONS_PER_PASS_MAX},
 };
 use sha2::{Digest, Sha256};
-use state::{Bounds, ColdRows, Fetched, LongAnswer, RangeFetch};
+use state::{Bounds, ColdRows, Fetched, ChunkedResponse, RangeFetch};
 
 /// Bytes of one chunk of a database image, as etcd sends them.
 pub const IMAGE_CHUNK_BYTES: usize = 32 * 1024;
@@ -32,7 +32,7 @@ pub enum ReadJob {
     /// Encodes the next chunk of a long response.
     Chunk {
         tag: u64,
-        rest: Box<LongAnswer>,
+        rest: Box<ChunkedResponse>,
     },
     HashKv {
         tag: u64,
@@ -98,7 +98,7 @@ pub enum ReadDone {
     /// A chunk, and the remainder of the response.
     Chunk {
         tag: u64,
-        rest: Box<LongAnswer>,
+        rest: Box<ChunkedResponse>,
         piece: Bytes,
     },
     HashKv {
@@ -185,7 +185,7 @@ pub fn run(job: ReadJob) -> Result<ReadDone, state::Error> {
         }
         ReadJob::Range { tag, fetch, bounds } => ReadDone::Range { tag, fetched: fetch.run(bounds)? },
         ReadJob::Chunk { tag, mut rest } => {
-            let piece = rest.next_piece()?;
+            let piece = rest.next_chunk()?;
             ReadDone::Chunk { tag, rest, piece }
         }
         ReadJob::HashKv { tag, work } => ReadDone::HashKv { tag, hash: work.run().map_err(fault)? },

@@ -33,7 +33,7 @@ pub use alarm::Alarms;
 pub use auth::Auth;
 pub use error::{Error, Failure};
 pub use kv::{
-    Bounds, ColdRows, Fetched, KvResponse, KvReply, LongAnswer, RangeStart, RangeFetch, RangeStep, RangeTask,
+    Bounds, ColdRows, Fetched, KvResponse, KvReply, ChunkedResponse, RangeStart, RangeFetch, RangeStep, RangeTask,
     Stop, DeferredRanges,
 };
 pub use lease::{Deadlines, Leases};

@@ -7,7 +7,7 @@ use crate::{continuation::FetchStep, env::Env, headers, status};
 use call::{CallId, Charge};
 use member::reader::ReadJob;
 use rustc_hash::FxHashMap;
-use state::{KvReply, LongAnswer};
+use state::{KvReply, ChunkedResponse};
 use std::collections::VecDeque;
 
 /// Chunks requested from the reader threads per turn.
@@ -26,14 +26,14 @@ pub struct ChunkedResponses {
 #[derive(Debug)]
 struct Response {
     /// `None` while a reader thread encodes the next chunk.
-    rest: Option<Box<LongAnswer>>,
+    rest: Option<Box<ChunkedResponse>>,
     started_ms: u64,
     /// The memory of the list of rows still to send.
     charge: Charge,
 }
 
 impl ChunkedResponses {
-    pub fn send_first(&mut self, id: CallId, first: &KvReply, rest: Box<LongAnswer>, env: &mut Env<'_>) {
+    pub fn send_first(&mut self, id: CallId, first: &KvReply, rest: Box<ChunkedResponse>, env: &mut Env<'_>) {
         let header = headers::fields(env.member);
         let sent = env.outbox.chunk(id, rest.remaining(), |out| first.encode(header, out));
         let charge = env.budget.charge(rest.bytes());
@@ -42,7 +42,7 @@ impl ChunkedResponses {
         self.count_sent(id, sent, env);
     }
 
-    pub fn send_next(&mut self, id: CallId, rest: Box<LongAnswer>, chunk: &[u8], env: &mut Env<'_>) {
+    pub fn send_next(&mut self, id: CallId, rest: Box<ChunkedResponse>, chunk: &[u8], env: &mut Env<'_>) {
         let Some(response) = self.responses.get_mut(&id) else { return };
         let sent = env.outbox.chunk(id, rest.remaining(), |out| out.extend_from_slice(chunk));
         if rest.remaining() == 0 {
@@ -84,7 +84,7 @@ impl ChunkedResponses {
             let Some(mut rest) = response.rest.take_if(|_| is_old) else { return true };
             let fits = response.charge.try_set(rest.remaining());
             if fits {
-                rest.at_once();
+                rest.disable_chunking();
                 request_chunk(*id, rest, env);
             } else {
                 env.fail(*id, &status::response_too_large(rest.remaining(), env.budget.remaining(), false));
@@ -106,6 +106,6 @@ impl ChunkedResponses {
     }
 }
 
-fn request_chunk(id: CallId, rest: Box<LongAnswer>, env: &mut Env<'_>) {
+fn request_chunk(id: CallId, rest: Box<ChunkedResponse>, env: &mut Env<'_>) {
     env.run_on_reader(id, FetchStep::NextChunk, |tag| ReadJob::Chunk { tag, rest });
 }

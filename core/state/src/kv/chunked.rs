@@ -19,7 +19,7 @@ pub(super) const CHUNK_BYTES: usize = 256 << 10;
 
 /// The remainder of a large response: a *skeleton* of already encoded bytes, and sections of rows to insert into it.
 #[derive(Clone, Debug)]
-pub struct LongAnswer {
+pub struct ChunkedResponse {
     view: View,
     skeleton: VecDeque<Bytes>,
     skeleton_left: usize,
@@ -28,7 +28,7 @@ pub struct LongAnswer {
     encoded_rows: usize,
     remaining: usize,
     /// Whether the next chunk contains the whole remainder.
-    at_once: bool,
+    disable_chunking: bool,
 }
 
 /// Consecutive rows of one repeated field.
@@ -40,17 +40,17 @@ pub(super) struct Section {
     pub skeleton_after: usize,
 }
 
-impl LongAnswer {
+impl ChunkedResponse {
     /// A response whose length is not known yet.
-    fn unmeasured(view: View, skeleton: Vec<Bytes>, sections: Vec<Section>) -> LongAnswer {
+    fn unmeasured(view: View, skeleton: Vec<Bytes>, sections: Vec<Section>) -> ChunkedResponse {
         let skeleton_left = skeleton.iter().map(Bytes::len).sum();
         let (skeleton, sections) = (skeleton.into(), sections.into());
-        LongAnswer { view, skeleton, skeleton_left, sections, encoded_rows: 0, remaining: 0, at_once: false }
+        ChunkedResponse { view, skeleton, skeleton_left, sections, encoded_rows: 0, remaining: 0, disable_chunking: false }
     }
 
     /// `len` is the total encoded size of the skeleton and the rows.
-    pub(super) fn new(view: View, skeleton: Vec<Bytes>, sections: Vec<Section>, len: usize) -> LongAnswer {
-        LongAnswer { remaining: len, ..LongAnswer::unmeasured(view, skeleton, sections) }
+    pub(super) fn new(view: View, skeleton: Vec<Bytes>, sections: Vec<Section>, len: usize) -> ChunkedResponse {
+        ChunkedResponse { remaining: len, ..ChunkedResponse::unmeasured(view, skeleton, sections) }
     }
 
     /// Returns the first chunk of a range response, and the remainder if any. `revision` goes into the header.
@@ -60,11 +60,11 @@ impl LongAnswer {
         rows: Vec<Revision>,
         (more, count): (bool, i64),
         bytes_max: usize,
-    ) -> Result<(KvReply, Option<LongAnswer>), EncodeError> {
+    ) -> Result<(KvReply, Option<ChunkedResponse>), EncodeError> {
         let mut tail = Vec::new();
         put_tail(more, count, &mut tail);
         let rows = Section { tag: KVS, rows, skeleton_after: tail.len() };
-        let mut rest = LongAnswer::unmeasured(view, vec![tail.into()], vec![rows]);
+        let mut rest = ChunkedResponse::unmeasured(view, vec![tail.into()], vec![rows]);
         let first = rest.encode()?;
         let mut remaining = rest.skeleton_left;
         for at in rest.sections.iter().flat_map(|section| &section.rows[rest.encoded_rows..]) {
@@ -85,24 +85,24 @@ impl LongAnswer {
     /// Approximate memory use in bytes.
     pub fn bytes(&self) -> usize {
         let rows: usize = self.sections.iter().map(|section| section.rows.capacity()).sum();
-        size_of::<LongAnswer>() + self.skeleton_left + rows * size_of::<Revision>()
+        size_of::<ChunkedResponse>() + self.skeleton_left + rows * size_of::<Revision>()
     }
 
     /// Makes the next chunk contain the whole remainder, so that the view can be released.
-    pub fn at_once(&mut self) {
-        self.at_once = true;
+    pub fn disable_chunking(&mut self) {
+        self.disable_chunking = true;
     }
 
     /// Encodes the next chunk. Call it while `remaining` is above zero.
-    pub fn next_piece(&mut self) -> Result<Bytes, Error> {
+    pub fn next_chunk(&mut self) -> Result<Bytes, Error> {
         let chunk = self.encode()?;
         self.remaining -= chunk.len();
         Ok(chunk)
     }
 
     fn encode(&mut self) -> Result<Bytes, Error> {
-        let mut chunk = Vec::with_capacity(if self.at_once { self.remaining } else { 0 });
-        while (self.at_once || chunk.len() < CHUNK_BYTES) && self.encode_next(&mut chunk)? {}
+        let mut chunk = Vec::with_capacity(if self.disable_chunking { self.remaining } else { 0 });
+        while (self.disable_chunking || chunk.len() < CHUNK_BYTES) && self.encode_next(&mut chunk)? {}
         Ok(chunk.into())
     }
 

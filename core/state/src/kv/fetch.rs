@@ -1,7 +1,7 @@
 //! Builds a response on a reader thread, whole or in chunks, when its values are large or not in memory.
 
 use super::{
-    chunked::{CHUNK_BYTES, LongAnswer},
+    chunked::{CHUNK_BYTES, ChunkedResponse},
     draft::{Draft, Part, Rows},
     reply::{EncodeError, KvReply},
     stored_row,
@@ -27,7 +27,7 @@ pub enum Fetched {
     /// A large response: the first chunk, which gets the header, and the source of the remaining chunks.
     Pieces {
         first: KvReply,
-        rest: Box<LongAnswer>,
+        rest: Box<ChunkedResponse>,
     },
     /// The response has at least `bytes`, which exceeds the limit. It was not built.
     TooLarge {
@@ -42,7 +42,7 @@ impl RangeFetch {
         draft.select();
         let response = match (draft.part, bounds.pieces) {
             (Part::Range { rows: Rows::Stored(rows), more, count }, Some(bytes_max)) => {
-                LongAnswer::begin(view, draft.revision, rows, (more, count), bytes_max)
+                ChunkedResponse::begin(view, draft.revision, rows, (more, count), bytes_max)
             }
             (part, chunked) => {
                 let draft = Draft { part, ..draft };
@@ -83,13 +83,13 @@ fn encode_large(
     draft: &Draft,
     view: View,
     bounds: Bounds,
-) -> Result<(KvReply, Option<LongAnswer>), EncodeError> {
+) -> Result<(KvReply, Option<ChunkedResponse>), EncodeError> {
     let row = |at| Ok(stored_row(&view, at)?);
     let (skeleton, sections, len) = Writer::new(bounds, &row).skip_rows().write(&draft.part)?;
-    let mut response = LongAnswer::new(view, skeleton, sections, len);
+    let mut response = ChunkedResponse::new(view, skeleton, sections, len);
     if bounds.pieces.is_none() {
-        response.at_once();
+        response.disable_chunking();
     }
-    let first = KvReply::new(draft.revision, vec![response.next_piece()?]);
+    let first = KvReply::new(draft.revision, vec![response.next_chunk()?]);
     Ok((first, Some(response).filter(|rest| rest.remaining() > 0)))
 }

@@ -23,7 +23,7 @@ mod task;
 mod txn;
 mod writer;
 
-pub use chunked::LongAnswer;
+pub use chunked::ChunkedResponse;
 pub use cold::{ColdRows, Stop};
 pub use deferred::DeferredRanges;
 pub use fetch::{Fetched, RangeFetch};

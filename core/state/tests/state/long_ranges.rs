@@ -9,7 +9,7 @@ use proto::{
     mvccpb::KeyValue,
 };
 use state::{
-    Bounds, Failure, Fetched, KvResponse, KvReply, LongAnswer, Options, RangeStart, RangeStep, Reject, Reply,
+    Bounds, Failure, Fetched, KvResponse, KvReply, ChunkedResponse, Options, RangeStart, RangeStep, Reject, Reply,
     kv::{INLINE_ROWS_MAX, KEYS_PER_TURN_MAX, StreamStep},
 };
 
@@ -269,16 +269,16 @@ fn a_large_response_is_chunked() {
     }
 }
 
-fn assert_chunks(first: &KvReply, mut rest: LongAnswer, whole: &KvReply) {
+fn assert_chunks(first: &KvReply, mut rest: ChunkedResponse, whole: &KvReply) {
     let (mut bytes, mut expected) = (bytes::BytesMut::new(), bytes::BytesMut::new());
     first.encode_body(&mut bytes);
     whole.encode_body(&mut expected);
     let mut late = rest.clone();
-    late.at_once();
-    assert!(late.next_piece().unwrap() == expected[bytes.len()..] && late.remaining() == 0);
+    late.disable_chunking();
+    assert!(late.next_chunk().unwrap() == expected[bytes.len()..] && late.remaining() == 0);
     while rest.remaining() > 0 {
         assert_eq!(bytes.len() + rest.remaining(), expected.len());
-        let chunk = rest.next_piece().unwrap();
+        let chunk = rest.next_chunk().unwrap();
         assert!(chunk.len() < 300_000);
         bytes.extend_from_slice(&chunk);
     }
