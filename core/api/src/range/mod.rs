@@ -351,7 +351,7 @@ impl Ranges {
                 env.reply_kv(id, &reply);
                 (reply, request)
             }
-            (Fetched::Pieces { first, rest }, FetchStep::Response(request)) => {
+            (Fetched::Chunked { first, rest }, FetchStep::Response(request)) => {
                 self.chunked.send_first(id, &first, rest, env);
                 (first, request)
             }

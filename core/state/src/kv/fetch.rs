@@ -25,7 +25,7 @@ pub struct RangeFetch {
 pub enum Fetched {
     Reply(KvReply),
     /// A large response: the first chunk, which gets the header, and the source of the remaining chunks.
-    Pieces {
+    Chunked {
         first: KvReply,
         rest: Box<ChunkedResponse>,
     },
@@ -56,7 +56,7 @@ impl RangeFetch {
         };
         match response {
             Ok((reply, None)) => Ok(Fetched::Reply(reply)),
-            Ok((first, Some(rest))) => Ok(Fetched::Pieces { first, rest: Box::new(rest) }),
+            Ok((first, Some(rest))) => Ok(Fetched::Chunked { first, rest: Box::new(rest) }),
             Err(EncodeError::TooLarge(bytes)) => Ok(Fetched::TooLarge { bytes }),
             Err(EncodeError::Cold) => unreachable!("a view reads what is not in memory"),
             Err(EncodeError::Fault(fault)) => Err(fault),

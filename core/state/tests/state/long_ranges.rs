@@ -260,7 +260,7 @@ fn a_large_response_is_chunked() {
         let bounds = |pieces| Bounds { whole: 0, pieces: Some(pieces) };
         let too_large = fetch.clone().run(bounds(whole.body_len() - 1)).unwrap();
         assert!(matches!(too_large, Fetched::TooLarge { .. }));
-        let Fetched::Pieces { first, rest } = fetch.run(bounds(whole.body_len())).unwrap() else {
+        let Fetched::Chunked { first, rest } = fetch.run(bounds(whole.body_len())).unwrap() else {
             panic!("as a whole")
         };
         // Later writes do not affect the response.
@@ -327,7 +327,7 @@ fn a_large_transaction_response_is_chunked() {
     // Sorting by value needs all values in memory at once.
     let held = fetch.clone().run(Bounds { whole: 500_000, ..bounds(usize::MAX) }).unwrap();
     assert!(matches!(held, Fetched::TooLarge { .. }));
-    let Fetched::Pieces { first, rest } = fetch.run(bounds(whole.body_len())).unwrap() else {
+    let Fetched::Chunked { first, rest } = fetch.run(bounds(whole.body_len())).unwrap() else {
         panic!("as a whole")
     };
     assert!(rest.bytes() < 100_000, "{} bytes held", rest.bytes());

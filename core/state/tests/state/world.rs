@@ -138,7 +138,7 @@ impl World {
 pub fn fetched(fetch: RangeFetch) -> KvReply {
     match fetch.run(Bounds::whole(usize::MAX)).unwrap() {
         Fetched::Reply(reply) => reply,
-        Fetched::Pieces { .. } => panic!("nobody asked for pieces"),
+        Fetched::Chunked { .. } => panic!("nobody asked for pieces"),
         Fetched::TooLarge { bytes } => panic!("{bytes} bytes"),
     }
 }
