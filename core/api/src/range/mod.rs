@@ -438,7 +438,7 @@ fn evict(mut scan: Scan, bytes: usize, env: &mut Env<'_>) {
 
 fn start_fetch(id: CallId, step: FetchStep, fetch: Box<RangeFetch>, env: &mut Env<'_>) -> Ticket {
     let may_chunk = matches!(step, FetchStep::Response(_)) && env.outbox.accepts_chunks(id);
-    let bounds = Bounds { whole: unchunked_bytes_max(env), pieces: may_chunk.then_some(MESSAGE_BYTES_MAX) };
+    let bounds = Bounds { whole: unchunked_bytes_max(env), chunked: may_chunk.then_some(MESSAGE_BYTES_MAX) };
     env.run_on_reader(id, step, |tag| ReadJob::Range { tag, fetch, bounds })
 }
 

@@ -40,7 +40,7 @@ impl RangeFetch {
     pub fn run(self, bounds: Bounds) -> Result<Fetched, Error> {
         let RangeFetch { mut draft, view } = self;
         draft.select();
-        let response = match (draft.part, bounds.pieces) {
+        let response = match (draft.part, bounds.chunked) {
             (Part::Range { rows: Rows::Stored(rows), more, count }, Some(bytes_max)) => {
                 ChunkedResponse::begin(view, draft.revision, rows, (more, count), bytes_max)
             }
@@ -87,7 +87,7 @@ fn encode_large(
     let row = |at| Ok(stored_row(&view, at)?);
     let (skeleton, sections, len) = Writer::new(bounds, &row).skip_rows().write(&draft.part)?;
     let mut response = ChunkedResponse::new(view, skeleton, sections, len);
-    if bounds.pieces.is_none() {
+    if bounds.chunked.is_none() {
         response.disable_chunking();
     }
     let first = KvReply::new(draft.revision, vec![response.next_chunk()?]);

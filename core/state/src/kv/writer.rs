@@ -20,13 +20,13 @@ pub struct Bounds {
     /// The limit on the bytes held in memory at once.
     pub whole: usize,
     /// The limit on the total size of a chunked response; `None` if the caller cannot accept chunks.
-    pub pieces: Option<usize>,
+    pub chunked: Option<usize>,
 }
 
 impl Bounds {
     /// Limits for a response that cannot be chunked.
     pub fn whole(whole: usize) -> Bounds {
-        Bounds { whole, pieces: None }
+        Bounds { whole, chunked: None }
     }
 }
 
@@ -158,7 +158,7 @@ impl<'a> Writer<'a> {
     }
 
     fn check(&self) -> Result<(), EncodeError> {
-        let Bounds { whole, pieces } = self.bounds;
+        let Bounds { whole, chunked: pieces } = self.bounds;
         let fits = self.out.len() <= pieces.unwrap_or(whole) && self.out.stored_len() <= whole;
         if fits { Ok(()) } else { Err(EncodeError::TooLarge(self.out.len())) }
     }

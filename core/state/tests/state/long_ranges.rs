@@ -257,7 +257,7 @@ fn a_large_response_is_chunked() {
             }
         };
         let whole = fetched(fetch.clone());
-        let bounds = |pieces| Bounds { whole: 0, pieces: Some(pieces) };
+        let bounds = |pieces| Bounds { whole: 0, chunked: Some(pieces) };
         let too_large = fetch.clone().run(bounds(whole.body_len() - 1)).unwrap();
         assert!(matches!(too_large, Fetched::TooLarge { .. }));
         let Fetched::Chunked { first, rest } = fetch.run(bounds(whole.body_len())).unwrap() else {
@@ -321,7 +321,7 @@ fn a_large_transaction_response_is_chunked() {
     let response: pb::TxnResponse = whole.message().unwrap();
     assert_eq!(response.responses.len(), 5);
 
-    let bounds = |pieces| Bounds { whole: 1_200_000, pieces: Some(pieces) };
+    let bounds = |pieces| Bounds { whole: 1_200_000, chunked: Some(pieces) };
     let too_large = fetch.clone().run(bounds(whole.body_len() - 1)).unwrap();
     assert!(matches!(too_large, Fetched::TooLarge { .. }));
     // Sorting by value needs all values in memory at once.
