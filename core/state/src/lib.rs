@@ -111,7 +111,7 @@ pub enum Reply {
     /// `revision` is the key-value revision, not the auth revision.
     Auth {
         revision: i64,
-        response: auth::Answer,
+        response: auth::Response,
     },
     /// The members after a configuration change, ascending by ID.
     Members(Vec<pb::Member>),

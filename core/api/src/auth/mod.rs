@@ -28,7 +28,7 @@ use call::{CallId, Event, Status};
 use member::proposal::Payload;
 use proto::etcdserverpb as pb;
 use state::{
-    auth::{Answer, Refusal, Request},
+    auth::{Response, Refusal, Request},
     version::V3_4,
 };
 use std::mem;
@@ -181,11 +181,11 @@ impl Auth {
         id: CallId,
         step: AuthStep,
         revision: i64,
-        answer: Answer,
+        answer: Response,
         env: &mut Env<'_>,
     ) {
         let result = match (step, answer) {
-            (AuthStep::Login(login), Answer::LoggedIn { token, .. }) => {
+            (AuthStep::Login(login), Response::LoggedIn { token, .. }) => {
                 self.issue_token(id, login, revision, token, env)
             }
             (AuthStep::VerifyGrant(grant), _) => verify_grant(id, grant, revision, env),
@@ -296,7 +296,7 @@ fn propose_grant(id: CallId, grant: Box<Grant>, deadline: Deadline, env: &mut En
 fn verify_grant(id: CallId, grant: Box<Grant>, revision: i64, env: &mut Env<'_>) -> Result<(), Status> {
     let pb::AuthRoleGrantPermissionRequest { name: role, perm } = grant.request.clone();
     let Some(granted) = perm.filter(|granted| env.member.state().auth().is_overridden(&role, granted)) else {
-        respond(id, revision, Answer::Done, env);
+        respond(id, revision, Response::Done, env);
         return Ok(());
     };
     let revoke = pb::AuthRoleRevokePermissionRequest { role, key: granted.key, range_end: granted.range_end };
@@ -305,16 +305,16 @@ fn verify_grant(id: CallId, grant: Box<Grant>, revision: i64, env: &mut Env<'_>)
         .inspect_err(|_| env.member.forget(|_| false, |queued| queued == revoke_id))
 }
 
-pub(crate) fn respond(id: CallId, revision: i64, answer: Answer, env: &mut Env<'_>) {
+pub(crate) fn respond(id: CallId, revision: i64, answer: Response, env: &mut Env<'_>) {
     let header = headers::at(env.member, revision);
     match answer {
         // All responses that consist of a header have the same encoding.
-        Answer::Done => env.reply(id, &pb::AuthEnableResponse { header }),
-        Answer::Status(response) => env.reply(id, &pb::AuthStatusResponse { header, ..response }),
-        Answer::User(response) => env.reply(id, &pb::AuthUserGetResponse { header, ..response }),
-        Answer::Users(response) => env.reply(id, &pb::AuthUserListResponse { header, ..response }),
-        Answer::Role(response) => env.reply(id, &pb::AuthRoleGetResponse { header, ..response }),
-        Answer::Roles(response) => env.reply(id, &pb::AuthRoleListResponse { header, ..response }),
-        Answer::LoggedIn { .. } => unreachable!("a login is answered with its token"),
+        Response::Done => env.reply(id, &pb::AuthEnableResponse { header }),
+        Response::Status(response) => env.reply(id, &pb::AuthStatusResponse { header, ..response }),
+        Response::User(response) => env.reply(id, &pb::AuthUserGetResponse { header, ..response }),
+        Response::Users(response) => env.reply(id, &pb::AuthUserListResponse { header, ..response }),
+        Response::Role(response) => env.reply(id, &pb::AuthRoleGetResponse { header, ..response }),
+        Response::Roles(response) => env.reply(id, &pb::AuthRoleListResponse { header, ..response }),
+        Response::LoggedIn { .. } => unreachable!("a login is answered with its token"),
     }
 }

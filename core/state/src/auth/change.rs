@@ -3,7 +3,7 @@
 //! Every change except enabling authentication increments the auth revision. A rejected request changes nothing.
 
 use super::{
-    Account, Answer, Auth, Caller, ENABLED_KEY, Event, ROOT, Refusal, Request, has_no_password, has_role,
+    Account, Response, Auth, Caller, ENABLED_KEY, Event, ROOT, Refusal, Request, has_no_password, has_role,
     ranges,
 };
 use crate::version::{V3_4, Version};
@@ -20,9 +20,9 @@ use sha1::{Digest, Sha1};
 /// bcrypt cost for a plaintext password that an old member put into the log. It must be the same on all members.
 const OLD_PASSWORD_COST: u32 = 10;
 
-type Done = Result<(Answer, Option<Event>), Refusal>;
+type Done = Result<(Response, Option<Event>), Refusal>;
 
-const DONE: Done = Ok((Answer::Done, None));
+const DONE: Done = Ok((Response::Done, None));
 
 impl Auth {
     /// Applies the request of entry `index`. `cluster` is the cluster version.
@@ -45,7 +45,7 @@ impl Auth {
             Request::Status => {
                 let (enabled, auth_revision) = (self.enabled, self.revision);
                 let status = pb::AuthStatusResponse { header: None, enabled, auth_revision };
-                Ok((Answer::Status(status), None))
+                Ok((Response::Status(status), None))
             }
             Request::Authenticate(request) => self.log_in(index, cluster, request),
             Request::UserAdd(request) => self.add_user(buffer, index, request),
@@ -56,11 +56,11 @@ impl Auth {
             Request::UserRevokeRole(request) => self.revoke_role(buffer, &request.name, &request.role),
             Request::UserList => {
                 let users = self.users.keys().cloned().collect();
-                Ok((Answer::Users(pb::AuthUserListResponse { header: None, users }), None))
+                Ok((Response::Users(pb::AuthUserListResponse { header: None, users }), None))
             }
             Request::RoleList => {
                 let roles = self.roles.keys().cloned().collect();
-                Ok((Answer::Roles(pb::AuthRoleListResponse { header: None, roles }), None))
+                Ok((Response::Roles(pb::AuthRoleListResponse { header: None, roles }), None))
             }
             Request::RoleAdd(request) => self.add_role(buffer, request.name),
             Request::RoleDelete(request) => self.delete_role(buffer, &request.role),
@@ -127,7 +127,7 @@ impl Auth {
         self.put_enabled(buffer, false);
         self.raise_revision(buffer);
         log::info!("disabled authentication");
-        Ok((Answer::Done, Some(Event::Disabled)))
+        Ok((Response::Done, Some(Event::Disabled)))
     }
 
     fn log_in(&self, index: u64, cluster: Option<Version>, request: pb::InternalAuthenticateRequest) -> Done {
@@ -140,7 +140,7 @@ impl Auth {
         let named = if cluster == Some(V3_4) { index } else { index - 1 };
         let token = (!simple_token.is_empty()).then(|| format!("{simple_token}.{named}"));
         let event = token.clone().map(|token| Event::LoggedIn { user: user.clone(), token });
-        Ok((Answer::LoggedIn { user, token }, event))
+        Ok((Response::LoggedIn { user, token }, event))
     }
 
     fn add_user(&mut self, buffer: &mut Buffer, index: u64, request: pb::AuthUserAddRequest) -> Done {
@@ -171,7 +171,7 @@ impl Auth {
         buffer.delete(Bucket::AuthUsers, row.name);
         self.raise_revision(buffer);
         log::info!("user-name" = user.as_str(), "user-roles":? = row.roles; "deleted a user");
-        Ok((Answer::Done, Some(Event::LoggedOut { user })))
+        Ok((Response::Done, Some(Event::LoggedOut { user })))
     }
 
     fn user(&self, caller: &Caller, name: &str) -> Done {
@@ -180,7 +180,7 @@ impl Auth {
             _ => {}
         }
         let roles = self.row(name)?.roles.clone();
-        Ok((Answer::User(pb::AuthUserGetResponse { header: None, roles }), None))
+        Ok((Response::User(pb::AuthUserGetResponse { header: None, roles }), None))
     }
 
     fn change_password(
@@ -198,7 +198,7 @@ impl Auth {
         log::info!("user-name" = user.as_str(), "user-roles":? = row.roles; "changed a password of a user");
         self.put_user(buffer, row);
         self.raise_revision(buffer);
-        Ok((Answer::Done, Some(Event::LoggedOut { user })))
+        Ok((Response::Done, Some(Event::LoggedOut { user })))
     }
 
     fn grant_role(&mut self, buffer: &mut Buffer, user: &str, role: String) -> Done {
@@ -289,7 +289,7 @@ impl Auth {
             }
             _ => role.key_permission.clone(),
         };
-        Ok((Answer::Role(pb::AuthRoleGetResponse { header: None, perm }), None))
+        Ok((Response::Role(pb::AuthRoleGetResponse { header: None, perm }), None))
     }
 
     fn grant_permission(&mut self, buffer: &mut Buffer, request: pb::AuthRoleGrantPermissionRequest) -> Done {

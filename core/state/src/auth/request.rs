@@ -116,7 +116,7 @@ impl Request {
 
 /// The response to an auth request. The API layer adds the header.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Answer {
+pub enum Response {
     /// Nothing but a header.
     Done,
     Status(pb::AuthStatusResponse),

@@ -11,7 +11,7 @@ use proto::{
 };
 use state::{
     Effect, Options, Reject, Reply, State,
-    auth::{Answer, Event, Refusal, Request},
+    auth::{Response, Event, Refusal, Request},
 };
 
 const HASH: &str = "JDJhJDA0JA==";
@@ -29,7 +29,7 @@ fn apply_as(
     (applied.result, applied.effect)
 }
 
-fn change(world: &mut World, caller: (&str, u64), request: &Request) -> Result<Answer, Refusal> {
+fn change(world: &mut World, caller: (&str, u64), request: &Request) -> Result<Response, Refusal> {
     let (field, body) = request.write();
     let header = pb::RequestHeader { id: 1, username: caller.0.into(), auth_revision: caller.1 };
     let mut data = pb::InternalRaftRequest { header: Some(header), ..Default::default() }.encode_to_vec();
@@ -68,7 +68,7 @@ fn world() -> World {
         grant("alice", "r"),
         Request::Enable,
     ] {
-        assert_eq!(change(&mut world, ("", 0), &request), Ok(Answer::Done), "{request:?}");
+        assert_eq!(change(&mut world, ("", 0), &request), Ok(Response::Done), "{request:?}");
     }
     assert_eq!(world.state.auth().revision(), 8);
     world
@@ -146,7 +146,7 @@ fn auth_changes_emit_token_events() {
     let index = world.state.consistent_index();
     let (result, effect) = apply_as(&mut world, ("", 0), |r| r.authenticate = Some(log_in));
     let token = format!("abc.{index}");
-    let logged_in = Answer::LoggedIn { user: "alice".into(), token: Some(token.clone()) };
+    let logged_in = Response::LoggedIn { user: "alice".into(), token: Some(token.clone()) };
     assert!(matches!(result, Ok(Reply::Auth { response: answer, .. }) if answer == logged_in));
     assert_eq!(effect, Some(Effect::Auth(Event::LoggedIn { user: "alice".into(), token })));
     let delete = pb::AuthUserDeleteRequest { name: "alice".into() };
@@ -170,7 +170,7 @@ fn a_token_of_a_cluster_of_3_4_names_its_entry() {
     };
     let (result, _) = apply_as(&mut world, ("", 0), |r| r.authenticate = Some(log_in));
     let token = Some(format!("abc.{}", world.state.consistent_index()));
-    let logged_in = Answer::LoggedIn { user: "alice".into(), token };
+    let logged_in = Response::LoggedIn { user: "alice".into(), token };
     assert!(matches!(result, Ok(Reply::Auth { response: answer, .. }) if answer == logged_in));
 }
 
@@ -182,7 +182,7 @@ fn permissions_are_kept_in_order_of_their_keys() {
         change(&mut world, ("root", 8), &allow("r", Type::Read, key, range_end)).unwrap();
     }
     let get = Request::RoleGet(pb::AuthRoleGetRequest { role: "r".into() });
-    let Ok(Answer::Role(role)) = change(&mut world, ("alice", 8), &get) else { panic!("her own role") };
+    let Ok(Response::Role(role)) = change(&mut world, ("alice", 8), &get) else { panic!("her own role") };
     let ranges: Vec<_> = role.perm.iter().map(|p| (&p.key[..], &p.range_end[..], p.perm_type)).collect();
     let read = Type::Read as i32;
     let expected: [(&[u8], &[u8], i32); 5] =
@@ -293,7 +293,7 @@ fn permissions_are_revoked_and_root_is_protected() {
     change(&mut world, caller, &revoke("root", "r")).unwrap();
     change(&mut world, caller, &delete_role("r")).unwrap();
     let roles = |world: &mut World, name| match change(world, caller, &get_user(name)) {
-        Ok(Answer::User(user)) => user.roles,
+        Ok(Response::User(user)) => user.roles,
         other => panic!("{other:?}"),
     };
     assert_eq!([roles(&mut world, "alice"), roles(&mut world, "root")], [vec![], vec!["root".to_owned()]]);
@@ -327,7 +327,7 @@ fn a_deletion_is_checked_as_a_put_is() {
 #[test]
 fn a_name_that_is_too_long_for_a_key_changes_nothing() {
     let mut world = World::new(Options::default());
-    for (bytes, expected) in [(32_768, Ok(Answer::Done)), (32_769, Err(Refusal::TooLarge))] {
+    for (bytes, expected) in [(32_768, Ok(Response::Done)), (32_769, Err(Refusal::TooLarge))] {
         let name = "n".repeat(bytes);
         for request in [user(&name), Request::RoleAdd(pb::AuthRoleAddRequest { name })] {
             assert_eq!(world.state.auth().may_propose(&request), expected.is_ok());
@@ -346,6 +346,6 @@ fn grants_do_not_grow_a_role_without_bound() {
         Request::RoleGrantPermission(pb::AuthRoleGrantPermissionRequest { name: "r".into(), perm })
     };
     assert!(world.state.auth().may_propose(&large(b'x')));
-    assert_eq!(change(&mut world, ("root", 8), &large(b'x')), Ok(Answer::Done));
+    assert_eq!(change(&mut world, ("root", 8), &large(b'x')), Ok(Response::Done));
     assert!(!world.state.auth().may_propose(&large(b'y')));
 }
