@@ -75,7 +75,7 @@ pub fn require_root(credentials: &Credentials, env: &mut Env<'_>) -> Result<(), 
 /// Refuses anonymous callers.
 pub fn require_user(credentials: &Credentials, env: &mut Env<'_>) -> Result<(), Status> {
     env.caller(credentials)
-        .and_then(|caller| env.member.state().auth().check_known(&caller))
+        .and_then(|caller| env.member.state().auth().check_authenticated(&caller))
         .map_err(status::of_auth)
 }
 
@@ -113,7 +113,7 @@ pub fn check_leased_keys(
     }
     let caller = env.caller(credentials).map_err(status::of_auth)?;
     let (auth, leases) = (env.member.state().auth(), env.member.state().leases());
-    let checked = auth.check_known(&caller).and_then(|()| match lease {
+    let checked = auth.check_authenticated(&caller).and_then(|()| match lease {
         Some(id) => auth.check_keys(&caller, access, leases.get(id).into_iter().flat_map(|l| &l.keys)),
         None => auth.check_keys(&caller, access, leases.iter().flat_map(|lease| &lease.keys)),
     });

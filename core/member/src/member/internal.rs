@@ -71,7 +71,7 @@ impl Member {
     }
 
     pub(super) fn propose_internal(&mut self, kind: InternalProposal, payload: Payload<'_>) -> bool {
-        let itself = self.state.auth().itself();
+        let itself = self.state.auth().internal_caller();
         match self.propose_for(&itself, payload) {
             Ok(id) => self.proposer.internal.insert(id, (kind, self.now_ms)).is_none(),
             Err(_) => false,

@@ -16,7 +16,7 @@ pub enum Access {
 
 impl Auth {
     /// Requires an authenticated caller, with any roles.
-    pub fn check_known(&self, caller: &Caller) -> Result<(), Refusal> {
+    pub fn check_authenticated(&self, caller: &Caller) -> Result<(), Refusal> {
         if self.enabled && caller.revision == 0 { Err(Refusal::UserEmpty) } else { Ok(()) }
     }
 

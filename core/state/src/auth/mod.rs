@@ -98,7 +98,7 @@ impl Auth {
     }
 
     /// The caller for the member's internal proposals, which has full access.
-    pub fn itself(&self) -> Caller {
+    pub fn internal_caller(&self) -> Caller {
         if self.enabled { Caller { name: ROOT.into(), revision: self.revision } } else { Caller::default() }
     }
 
