@@ -120,7 +120,7 @@ mod tests {
 
     /// Three voters and a learner.
     fn members() -> Membership {
-        Membership::founded((1..=4).map(|id| Member { id, is_learner: id == 4, ..Member::default() }))
+        Membership::initial((1..=4).map(|id| Member { id, is_learner: id == 4, ..Member::default() }))
     }
 
     fn report_times(monitor: &mut LeaderMonitor, times_ms: std::ops::Range<u64>) -> Vec<u64> {

@@ -30,8 +30,8 @@ pub fn write_database(
     if bump > 0 {
         bump_revision(&root, &mut buffer, bump)?;
     }
-    Membership::founded(members.iter().cloned())
-        .rewrite(&root, &mut buffer)
+    Membership::initial(members.iter().cloned())
+        .overwrite_rows(&root, &mut buffer)
         .map_err(|error| error.to_string())?;
     let cluster = cluster_id(&ids(members));
     for member in members {
@@ -102,7 +102,7 @@ impl Log<'_> {
 
         let conf_state = raftpb::ConfState { voters: ids, ..raftpb::ConfState::default() };
         let snapshot = raftpb::Snapshot {
-            data: Some(Membership::founded(members.iter().cloned()).to_v2()),
+            data: Some(Membership::initial(members.iter().cloned()).to_v2()),
             metadata: Some(raftpb::SnapshotMetadata {
                 conf_state: Some(conf_state.clone()),
                 index: Some(last),

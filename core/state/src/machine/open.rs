@@ -124,6 +124,6 @@ fn open_members(
         _ => return Ok((stored, false)),
     };
     let members = members.with_downgrade_of(stored);
-    members.rewrite(root, buffer)?;
+    members.overwrite_rows(root, buffer)?;
     Ok((members, true))
 }

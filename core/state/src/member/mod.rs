@@ -79,7 +79,7 @@ pub struct Membership {
 
 impl Membership {
     /// The membership of an initial cluster.
-    pub fn founded(members: impl IntoIterator<Item = Member>) -> Membership {
+    pub fn initial(members: impl IntoIterator<Item = Member>) -> Membership {
         let members = members.into_iter().map(|member| (member.id, member)).collect();
         Membership { members, ..Membership::default() }
     }
@@ -111,7 +111,7 @@ impl Membership {
     }
 
     /// Overwrites the database's member rows with this membership, which comes from another source such as a v2 store.
-    pub fn rewrite(&self, root: &ReadTx, buffer: &mut Buffer) -> Result<(), Error> {
+    pub fn overwrite_rows(&self, root: &ReadTx, buffer: &mut Buffer) -> Result<(), Error> {
         for (bucket, known) in [
             (Bucket::Members, self.members.keys().copied().collect::<BTreeSet<u64>>()),
             (Bucket::MembersRemoved, self.removed.clone()),
