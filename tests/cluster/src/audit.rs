@@ -5,7 +5,7 @@ use crate::cluster::{Cluster, POLL, WAIT_MAX, hash};
 use crate::load::watchers::{Event, Watcher, history};
 use crate::load::{Clock, Recorded, lease_of_key};
 use history::watch::Received;
-use history::{Change, Hashes, Keys, Operation, Position, Revisions, Violation, lease, linear, order, watch};
+use history::{Change, Hashes, Keys, Operation, Timestamp, Revisions, Violation, lease, linear, order, watch};
 use std::collections::BTreeMap;
 use tokio::time::Instant;
 
@@ -145,7 +145,7 @@ impl Audit {
     }
 }
 
-fn note_gone(lease: &mut lease::Watched, at: Position) {
+fn note_gone(lease: &mut lease::Watched, at: Timestamp) {
     lease.seen_gone = Some(lease.seen_gone.map_or(at, |before| before.min(at)));
 }
 

@@ -2,14 +2,14 @@
 //!
 //! Late expiry is not a violation: a new leader restarts the TTL of every lease.
 
-use crate::{operation::Position, violation::Violation};
+use crate::{operation::Timestamp, violation::Violation};
 
 /// A grant or keep-alive whose response carried a TTL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Renewal {
     /// When the client sent the request. The server cannot have started the TTL earlier.
-    pub called: Position,
-    pub answered: Position,
+    pub called: Timestamp,
+    pub answered: Timestamp,
     /// The TTL, in the unit of the other timestamps.
     pub ttl: u64,
 }
@@ -21,9 +21,9 @@ pub struct Watched {
     /// The grant and the keep-alives, in any order.
     pub renewals: Vec<Renewal>,
     /// When a client sent a revoke request, whether or not it got a response.
-    pub revoke_called: Option<Position>,
+    pub revoke_called: Option<Timestamp>,
     /// When a client first found the lease, or a key attached to it, missing.
-    pub seen_gone: Option<Position>,
+    pub seen_gone: Option<Timestamp>,
 }
 
 /// Checks one lease. The server's clock may run up to `fast_ppm` parts per million faster than the recorder's.

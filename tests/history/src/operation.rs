@@ -4,7 +4,7 @@ use bytes::Bytes;
 use std::fmt;
 
 /// A timestamp from a monotonic clock shared by all clients. The caller chooses the unit.
-pub type Position = u64;
+pub type Timestamp = u64;
 
 /// The key or key range of an operation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -104,9 +104,9 @@ pub enum Outcome {
 pub struct Operation {
     pub client: u64,
     pub call: Call,
-    pub called: Position,
+    pub called: Timestamp,
     /// When the outcome was known, or the client gave up.
-    pub ended: Position,
+    pub ended: Timestamp,
     pub outcome: Outcome,
 }
 

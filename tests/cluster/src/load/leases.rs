@@ -3,7 +3,7 @@
 use super::{CALL_TIMEOUT, Clients, PAUSE_UNCONNECTED, Recorded, error_outcome};
 use crate::api::{Api, CallError};
 use client::method;
-use history::{Answer, Call, Operation, Outcome, Position, Seen, lease};
+use history::{Answer, Call, Operation, Outcome, Timestamp, Seen, lease};
 use proto::etcdserverpb as pb;
 use seeded::XorshiftStar;
 use std::sync::Arc;
@@ -114,7 +114,7 @@ impl LeaseClient {
         response.map(|_| ())
     }
 
-    fn renewal(&self, called: Position, ttl_seconds: i64) -> lease::Renewal {
+    fn renewal(&self, called: Timestamp, ttl_seconds: i64) -> lease::Renewal {
         let ttl = ttl_seconds.unsigned_abs() * 1_000_000_000;
         lease::Renewal { called, answered: self.clients.clock.now(), ttl }
     }

@@ -9,7 +9,7 @@ pub use leases::of_key as lease_of_key;
 use crate::Failure;
 use crate::api::CallError;
 use crate::cluster::{POLL, WAIT_MAX};
-use history::{Operation, Outcome, Position, lease};
+use history::{Operation, Outcome, Timestamp, lease};
 use seeded::XorshiftStar;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -128,7 +128,7 @@ impl Clock {
         now.as_secs() << 20 | u64::from(now.subsec_micros())
     }
 
-    pub fn now(self) -> Position {
+    pub fn now(self) -> Timestamp {
         u64::try_from(self.0.elapsed().as_nanos()).expect("runs are short")
     }
 }

@@ -4,7 +4,7 @@ use super::{CALL_TIMEOUT, Clock};
 use crate::Failure;
 use crate::api::Api;
 use crate::cluster::{POLL, WAIT_MAX};
-use history::{Change, Position};
+use history::{Change, Timestamp};
 use proto::etcdserverpb as pb;
 use proto::mvccpb::{Event as Wire, event::EventType};
 use tokio::sync::mpsc;
@@ -19,7 +19,7 @@ pub struct Event {
     pub revision: i64,
     pub change: Change,
     /// When the watcher received the event.
-    pub at: Position,
+    pub at: Timestamp,
 }
 
 /// Watches a member from revision 1 on, reopening the stream whenever it breaks.
@@ -113,7 +113,7 @@ pub async fn history(member: usize, first: i64, last: i64, clock: Clock) -> Resu
     Ok(events)
 }
 
-fn from_wire(event: Wire, at: Position) -> Event {
+fn from_wire(event: Wire, at: Timestamp) -> Event {
     let put = event.r#type() == EventType::Put;
     let kv = event.kv.unwrap_or_default();
     let revision = kv.mod_revision;

@@ -1,7 +1,7 @@
 //! Wing and Gong's linearizability search with Lowe's memoization, implemented iteratively.
 
 use super::step::{Register, Step};
-use crate::operation::Position;
+use crate::operation::Timestamp;
 use rustc_hash::FxHashSet;
 
 pub(super) enum SearchResult {
@@ -83,7 +83,7 @@ fn candidate(
     from: usize,
     first_open: usize,
 ) -> Option<(usize, Register)> {
-    let mut limit = Position::MAX;
+    let mut limit = Timestamp::MAX;
     for (at, step) in order.iter().enumerate().skip(first_open) {
         if step.called > limit {
             return None;

@@ -1,6 +1,6 @@
 //! One key as a register, and what an operation does to it.
 
-use crate::operation::{Call, Kv, Operation, Outcome, Position, Seen};
+use crate::operation::{Call, Kv, Operation, Outcome, Timestamp, Seen};
 use bytes::Bytes;
 
 /// The state of one key, and a lower bound on the store's revision.
@@ -31,9 +31,9 @@ pub(super) enum Action {
 pub(super) struct Step {
     /// Index of the operation that this step belongs to.
     pub(super) operation: usize,
-    pub(super) called: Position,
+    pub(super) called: Timestamp,
     /// `Position::MAX` when the outcome is unknown.
-    pub(super) ended: Position,
+    pub(super) ended: Timestamp,
     /// The revision in the response header; `None` when the outcome is unknown.
     pub(super) revision: Option<i64>,
     pub(super) action: Action,
@@ -124,7 +124,7 @@ pub(super) fn for_key(operations: &[Operation], key: &Bytes) -> Vec<Step> {
     let steps = operations.iter().enumerate().filter_map(|(at, operation)| {
         let action = action(operation, key)?;
         let revision = operation.answer().map(|answer| answer.revision);
-        let ended = if revision.is_some() { operation.ended } else { Position::MAX };
+        let ended = if revision.is_some() { operation.ended } else { Timestamp::MAX };
         Some(Step { operation: at, called: operation.called, ended, revision, action })
     });
     steps.collect()
