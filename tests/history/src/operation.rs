@@ -85,15 +85,15 @@ pub enum Seen {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Answer {
+pub struct Response {
     /// The revision in the response header.
     pub revision: i64,
-    pub seen: Seen,
+    pub observed: Seen,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Outcome {
-    Answered(Answer),
+    Answered(Response),
     /// The operation had no effect and cannot have one later.
     Failed,
     /// The operation may take effect at any time after its call, even after the client gave up.
@@ -111,7 +111,7 @@ pub struct Operation {
 }
 
 impl Operation {
-    pub fn answer(&self) -> Option<&Answer> {
+    pub fn answer(&self) -> Option<&Response> {
         match &self.outcome {
             Outcome::Answered(answer) => Some(answer),
             Outcome::Failed | Outcome::Unknown => None,
@@ -121,7 +121,7 @@ impl Operation {
     /// The revision that this operation created; `None` if it changed nothing or its outcome is unknown.
     pub fn wrote_at(&self) -> Option<i64> {
         let answer = self.answer()?;
-        match answer.seen {
+        match answer.observed {
             Seen::Put | Seen::Swapped | Seen::Deleted(1..) => Some(answer.revision),
             Seen::Deleted(0) | Seen::Found(_) | Seen::NotSwapped(_) => None,
         }
@@ -216,7 +216,7 @@ impl fmt::Display for Operation {
         let Operation { client, call, called, ended, outcome } = self;
         write!(f, "client {client} [{called}, {ended}] {call} -> ")?;
         match outcome {
-            Outcome::Answered(answer) => write!(f, "{} at revision {}", answer.seen, answer.revision),
+            Outcome::Answered(answer) => write!(f, "{} at revision {}", answer.observed, answer.revision),
             Outcome::Failed => write!(f, "failed"),
             Outcome::Unknown => write!(f, "unknown"),
         }

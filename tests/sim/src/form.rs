@@ -4,7 +4,7 @@
 
 use crate::rpc::{Request, Response};
 use bytes::Bytes;
-use history::{Answer, Call, Keys, Kv, Outcome, Seen};
+use history::{Response, Call, Keys, Kv, Outcome, Seen};
 use proto::{
     etcdserverpb::{self as pb, compare, request_op::Request as Op, response_op::Response as Done},
     mvccpb,
@@ -113,7 +113,7 @@ pub fn outcome(call: &Call, form: RequestForm, response: &Response) -> Result<Ou
     answer.map(Outcome::Answered).ok_or_else(|| format!("no answer to {call} ({form:?}): {response:?}"))
 }
 
-fn of_method(call: &Call, form: RequestForm, response: &Response) -> Option<Answer> {
+fn of_method(call: &Call, form: RequestForm, response: &Response) -> Option<Response> {
     let (header, seen) = match call {
         Call::Put { .. } => (response.message::<pb::PutResponse>()?.header, Seen::Put),
         Call::Delete { .. } => {
@@ -129,7 +129,7 @@ fn of_method(call: &Call, form: RequestForm, response: &Response) -> Option<Answ
         }
         Call::Swap { .. } => unreachable!("a transaction"),
     };
-    Some(Answer { revision: header?.revision, seen })
+    Some(Response { revision: header?.revision, observed: seen })
 }
 
 fn parts(response: &Response) -> Option<(bool, i64, Vec<Done>)> {
@@ -138,7 +138,7 @@ fn parts(response: &Response) -> Option<(bool, i64, Vec<Done>)> {
     Some((txn.succeeded, txn.header?.revision, parts))
 }
 
-fn of_txn(call: &Call, response: &Response) -> Option<Answer> {
+fn of_txn(call: &Call, response: &Response) -> Option<Response> {
     let (succeeded, revision, parts) = parts(response)?;
     let seen = match (call, &parts[..]) {
         (Call::Put { value, .. }, [Done::ResponsePut(_), Done::ResponseRange(now)]) => {
@@ -159,7 +159,7 @@ fn of_txn(call: &Call, response: &Response) -> Option<Answer> {
         }
         _ => return None,
     };
-    Some(Answer { revision, seen })
+    Some(Response { revision, observed: seen })
 }
 
 /// Returns the results of an unlimited range, or `None` if they are incomplete.

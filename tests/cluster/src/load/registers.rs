@@ -3,7 +3,7 @@
 use super::{CALL_TIMEOUT, Clients, PAUSE, PAUSE_UNCONNECTED, Recorded, error_outcome};
 use crate::api::{Api, CallError};
 use client::method;
-use history::{Answer, Call, Keys, Kv, Operation, Outcome, Seen};
+use history::{Response, Call, Keys, Kv, Operation, Outcome, Seen};
 use prost::bytes::Bytes;
 use proto::etcdserverpb as pb;
 use proto::mvccpb::KeyValue;
@@ -74,8 +74,8 @@ fn all_of_round(key: &str) -> Keys {
 }
 
 /// Returns the key's mod revision according to a response, or 0 if the key does not exist.
-fn mod_revision(call: &Call, response: &Answer) -> Option<i64> {
-    match &response.seen {
+fn mod_revision(call: &Call, response: &Response) -> Option<i64> {
+    match &response.observed {
         Seen::Put | Seen::Swapped => Some(response.revision),
         Seen::Found(kvs) if matches!(call, Call::Get { keys: Keys::One(_), .. }) => {
             Some(kvs.first().map_or(0, |kv| kv.mod_revision))
@@ -86,32 +86,32 @@ fn mod_revision(call: &Call, response: &Answer) -> Option<i64> {
     }
 }
 
-async fn perform(api: &mut Api, call: &Call) -> Result<Answer, CallError> {
+async fn perform(api: &mut Api, call: &Call) -> Result<Response, CallError> {
     match call.clone() {
         Call::Get { keys, revision, serializable } => {
             let (key, range_end) = ends(keys);
             let request = pb::RangeRequest { key, range_end, revision, serializable, ..Default::default() };
             let response = api.call(&method::RANGE, request).await?;
             let found = response.kvs.into_iter().map(kv).collect();
-            Ok(Answer { revision: header_revision(response.header), seen: Seen::Found(found) })
+            Ok(Response { revision: header_revision(response.header), observed: Seen::Found(found) })
         }
         Call::Put { key, value, lease } => {
             let request = pb::PutRequest { key, value, lease, ..Default::default() };
             let response = api.call(&method::PUT, request).await?;
-            Ok(Answer { revision: header_revision(response.header), seen: Seen::Put })
+            Ok(Response { revision: header_revision(response.header), observed: Seen::Put })
         }
         Call::Delete { keys } => {
             let (key, range_end) = ends(keys);
             let request = pb::DeleteRangeRequest { key, range_end, ..Default::default() };
             let response = api.call(&method::DELETE_RANGE, request).await?;
             let seen = Seen::Deleted(response.deleted.unsigned_abs());
-            Ok(Answer { revision: header_revision(response.header), seen })
+            Ok(Response { revision: header_revision(response.header), observed: seen })
         }
         Call::Swap { key, expected, value } => {
             let put = pb::PutRequest { key: key.clone(), value, ..Default::default() };
             let response = api.call(&method::TXN, swap(expected, put)).await?;
             let seen = if response.succeeded { Seen::Swapped } else { not_swapped(&response)? };
-            Ok(Answer { revision: header_revision(response.header), seen })
+            Ok(Response { revision: header_revision(response.header), observed: seen })
         }
     }
 }

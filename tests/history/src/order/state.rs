@@ -2,13 +2,13 @@
 
 use crate::{
     model::Model,
-    operation::{Answer, Call, Kv, Operation, Seen},
+    operation::{Response, Call, Kv, Operation, Seen},
     revisions::Revisions,
     violation::Violation,
 };
 
 pub(super) fn check(operations: &[Operation], revisions: &Revisions) -> Result<(), Violation> {
-    let mut observations: Vec<(i64, &Operation, &Answer)> =
+    let mut observations: Vec<(i64, &Operation, &Response)> =
         operations.iter().filter_map(|o| o.answer().map(|a| (observed_revision(o, a), o, a))).collect();
     observations.sort_by_key(|(revision, ..)| *revision);
     let mut model = Model::default();
@@ -30,7 +30,7 @@ pub(super) fn check(operations: &[Operation], revisions: &Revisions) -> Result<(
 }
 
 /// The revision whose state the operation saw. For a write, that is the revision before its own.
-fn observed_revision(operation: &Operation, answer: &Answer) -> i64 {
+fn observed_revision(operation: &Operation, answer: &Response) -> i64 {
     match operation.call {
         Call::Get { revision, .. } if revision != 0 => revision,
         _ => answer.revision - i64::from(operation.wrote_at().is_some()),
@@ -38,8 +38,8 @@ fn observed_revision(operation: &Operation, answer: &Answer) -> i64 {
 }
 
 /// Describes the expected result if the response differs from it.
-fn difference(operation: &Operation, answer: &Answer, model: &Model) -> Option<String> {
-    match (&operation.call, &answer.seen) {
+fn difference(operation: &Operation, answer: &Response, model: &Model) -> Option<String> {
+    match (&operation.call, &answer.observed) {
         (Call::Put { .. }, Seen::Put) => None,
         (Call::Delete { keys }, Seen::Deleted(count)) => {
             let stored = model.find(keys).len() as u64;

@@ -4,7 +4,7 @@
 //! lost.
 
 use bytes::Bytes;
-use history::{Answer, Call, Change, Keys, Kv, Operation, Outcome, Recorder, Revisions, Seen};
+use history::{Response, Call, Change, Keys, Kv, Operation, Outcome, Recorder, Revisions, Seen};
 use seeded::Rng;
 use std::collections::BTreeMap;
 
@@ -40,7 +40,7 @@ impl Store {
         self.keys.values().filter(|kv| keys.hold(&kv.key)).cloned().collect()
     }
 
-    fn execute(&mut self, call: &Call) -> Answer {
+    fn execute(&mut self, call: &Call) -> Response {
         let seen = match call {
             Call::Put { key, value, .. } => {
                 self.put(key, value);
@@ -65,7 +65,7 @@ impl Store {
                 }
             }
         };
-        Answer { revision: self.revision(), seen }
+        Response { revision: self.revision(), observed: seen }
     }
 }
 
@@ -73,7 +73,7 @@ impl Store {
 struct InFlight {
     id: history::OperationId,
     call: Call,
-    answer: Option<Answer>,
+    answer: Option<Response>,
     /// The request is lost and will have no effect.
     lost: bool,
 }
