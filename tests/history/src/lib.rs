@@ -23,7 +23,7 @@ mod violation;
 pub mod watch;
 
 pub use hashes::Hashes;
-pub use operation::{Response, Call, Keys, Kv, Operation, Outcome, Timestamp, Seen};
+pub use operation::{Response, Call, Keys, Kv, Operation, Outcome, Timestamp, Observed};
 pub use recorder::{OperationId, Recorder};
 pub use revisions::{Change, Revisions};
 pub use violation::Violation;

@@ -10,7 +10,7 @@ mod step;
 
 use crate::{
     Operation, Violation,
-    operation::{Call, Keys, Seen},
+    operation::{Call, Keys, Observed},
 };
 use bytes::Bytes;
 use std::collections::BTreeSet;
@@ -69,7 +69,7 @@ fn keys(operations: &[Operation]) -> BTreeSet<Bytes> {
             | Call::Get { keys: Keys::One(key), .. } => drop(keys.insert(key.clone())),
             Call::Delete { .. } | Call::Get { .. } => {}
         }
-        if let Some(Seen::Found(found)) = operation.answer().map(|answer| &answer.observed) {
+        if let Some(Observed::Found(found)) = operation.answer().map(|answer| &answer.observed) {
             keys.extend(found.iter().map(|kv| kv.key.clone()));
         }
     }

@@ -73,7 +73,7 @@ pub enum Call {
 
 /// The result that a response reports.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum Seen {
+pub enum Observed {
     Put,
     /// How many keys were deleted.
     Deleted(u64),
@@ -88,7 +88,7 @@ pub enum Seen {
 pub struct Response {
     /// The revision in the response header.
     pub revision: i64,
-    pub observed: Seen,
+    pub observed: Observed,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -122,8 +122,8 @@ impl Operation {
     pub fn wrote_at(&self) -> Option<i64> {
         let answer = self.answer()?;
         match answer.observed {
-            Seen::Put | Seen::Swapped | Seen::Deleted(1..) => Some(answer.revision),
-            Seen::Deleted(0) | Seen::Found(_) | Seen::NotSwapped(_) => None,
+            Observed::Put | Observed::Swapped | Observed::Deleted(1..) => Some(answer.revision),
+            Observed::Deleted(0) | Observed::Found(_) | Observed::NotSwapped(_) => None,
         }
     }
 
@@ -194,19 +194,19 @@ impl fmt::Display for Call {
     }
 }
 
-impl fmt::Display for Seen {
+impl fmt::Display for Observed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Seen::Put => write!(f, "done"),
-            Seen::Deleted(count) => write!(f, "{count} deleted"),
-            Seen::Found(found) if found.is_empty() => write!(f, "nothing"),
-            Seen::Found(found) => {
+            Observed::Put => write!(f, "done"),
+            Observed::Deleted(count) => write!(f, "{count} deleted"),
+            Observed::Found(found) if found.is_empty() => write!(f, "nothing"),
+            Observed::Found(found) => {
                 let list: Vec<String> = found.iter().map(Kv::to_string).collect();
                 write!(f, "{}", list.join(", "))
             }
-            Seen::Swapped => write!(f, "put"),
-            Seen::NotSwapped(None) => write!(f, "not put, there is none"),
-            Seen::NotSwapped(Some(kv)) => write!(f, "not put, it is {kv}"),
+            Observed::Swapped => write!(f, "put"),
+            Observed::NotSwapped(None) => write!(f, "not put, there is none"),
+            Observed::NotSwapped(Some(kv)) => write!(f, "not put, it is {kv}"),
         }
     }
 }

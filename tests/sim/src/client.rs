@@ -7,7 +7,7 @@ use crate::{
     schedule::{MS, Micros, SECOND},
 };
 use bytes::Bytes;
-use history::{Response, Call, Keys, OperationId, Outcome, Seen};
+use history::{Response, Call, Keys, OperationId, Outcome, Observed};
 use seeded::Rng;
 use std::collections::BTreeMap;
 
@@ -147,18 +147,18 @@ impl Client {
         scene.wake(think);
     }
 
-    fn learn(&mut self, revision: i64, seen: &Seen, operation: OperationId, scene: &Scene<'_>) {
+    fn learn(&mut self, revision: i64, seen: &Observed, operation: OperationId, scene: &Scene<'_>) {
         match seen {
-            Seen::Found(kvs) => {
+            Observed::Found(kvs) => {
                 self.known.extend(kvs.iter().map(|kv| (kv.key.clone(), kv.mod_revision)));
             }
-            Seen::NotSwapped(Some(kv)) => drop(self.known.insert(kv.key.clone(), kv.mod_revision)),
-            Seen::Put | Seen::Swapped => {
+            Observed::NotSwapped(Some(kv)) => drop(self.known.insert(kv.key.clone(), kv.mod_revision)),
+            Observed::Put | Observed::Swapped => {
                 if let Some((key, _)) = scene.evidence.recorder.get(operation).puts() {
                     self.known.insert(key.clone(), revision);
                 }
             }
-            Seen::NotSwapped(None) | Seen::Deleted(_) => self.known.clear(),
+            Observed::NotSwapped(None) | Observed::Deleted(_) => self.known.clear(),
         }
     }
 }

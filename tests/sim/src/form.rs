@@ -4,7 +4,7 @@
 
 use crate::rpc::{Request, Response};
 use bytes::Bytes;
-use history::{Response, Call, Keys, Kv, Outcome, Seen};
+use history::{Response, Call, Keys, Kv, Outcome, Observed};
 use proto::{
     etcdserverpb::{self as pb, compare, request_op::Request as Op, response_op::Response as Done},
     mvccpb,
@@ -115,17 +115,17 @@ pub fn outcome(call: &Call, form: RequestForm, response: &Response) -> Result<Ou
 
 fn of_method(call: &Call, form: RequestForm, response: &Response) -> Option<Response> {
     let (header, seen) = match call {
-        Call::Put { .. } => (response.message::<pb::PutResponse>()?.header, Seen::Put),
+        Call::Put { .. } => (response.message::<pb::PutResponse>()?.header, Observed::Put),
         Call::Delete { .. } => {
             let deleted: pb::DeleteRangeResponse = response.message()?;
-            (deleted.header, Seen::Deleted(deleted.deleted as u64))
+            (deleted.header, Observed::Deleted(deleted.deleted as u64))
         }
         Call::Get { .. } => {
             let found = match form {
                 RequestForm::Stream => response.message::<pb::RangeStreamResponse>()?.range_response?,
                 RequestForm::Plain | RequestForm::Txn => response.message::<pb::RangeResponse>()?,
             };
-            (found.header, Seen::Found(whole(found)?))
+            (found.header, Observed::Found(whole(found)?))
         }
         Call::Swap { .. } => unreachable!("a transaction"),
     };
@@ -143,19 +143,19 @@ fn of_txn(call: &Call, response: &Response) -> Option<Response> {
     let seen = match (call, &parts[..]) {
         (Call::Put { value, .. }, [Done::ResponsePut(_), Done::ResponseRange(now)]) => {
             let own = |kv: &mvccpb::KeyValue| (&kv.value, kv.mod_revision) == (value, revision);
-            (now.kvs.len() == 1 && own(&now.kvs[0])).then_some(Seen::Put)?
+            (now.kvs.len() == 1 && own(&now.kvs[0])).then_some(Observed::Put)?
         }
         (
             Call::Delete { .. },
             [Done::ResponseRange(before), Done::ResponseDeleteRange(deleted), Done::ResponseRange(after)],
         ) => {
             let all = deleted.deleted as usize == before.kvs.len() && deleted.prev_kvs == before.kvs;
-            (all && after.kvs.is_empty()).then_some(Seen::Deleted(deleted.deleted as u64))?
+            (all && after.kvs.is_empty()).then_some(Observed::Deleted(deleted.deleted as u64))?
         }
-        (Call::Get { .. }, [Done::ResponseRange(found)]) => Seen::Found(whole(found.clone())?),
-        (Call::Swap { .. }, [Done::ResponsePut(_)]) if succeeded => Seen::Swapped,
+        (Call::Get { .. }, [Done::ResponseRange(found)]) => Observed::Found(whole(found.clone())?),
+        (Call::Swap { .. }, [Done::ResponsePut(_)]) if succeeded => Observed::Swapped,
         (Call::Swap { .. }, [Done::ResponseRange(found)]) if !succeeded => {
-            Seen::NotSwapped(whole(found.clone())?.pop())
+            Observed::NotSwapped(whole(found.clone())?.pop())
         }
         _ => return None,
     };

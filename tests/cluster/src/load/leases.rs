@@ -3,7 +3,7 @@
 use super::{CALL_TIMEOUT, Clients, PAUSE_UNCONNECTED, Recorded, error_outcome};
 use crate::api::{Api, CallError};
 use client::method;
-use history::{Response, Call, Operation, Outcome, Timestamp, Seen, lease};
+use history::{Response, Call, Operation, Outcome, Timestamp, Observed, lease};
 use proto::etcdserverpb as pb;
 use seeded::XorshiftStar;
 use std::sync::Arc;
@@ -105,7 +105,7 @@ impl LeaseClient {
             Ok(response) => {
                 self.clients.count();
                 let revision = response.header.unwrap_or_default().revision;
-                Outcome::Answered(Response { revision, observed: Seen::Put })
+                Outcome::Answered(Response { revision, observed: Observed::Put })
             }
             // An abandoned lease may expire before the put arrives.
             Err(error) => error_outcome(error),

@@ -3,7 +3,7 @@
 use super::{CALL_TIMEOUT, Clients, PAUSE, PAUSE_UNCONNECTED, Recorded, error_outcome};
 use crate::api::{Api, CallError};
 use client::method;
-use history::{Response, Call, Keys, Kv, Operation, Outcome, Seen};
+use history::{Response, Call, Keys, Kv, Operation, Outcome, Observed};
 use prost::bytes::Bytes;
 use proto::etcdserverpb as pb;
 use proto::mvccpb::KeyValue;
@@ -76,13 +76,13 @@ fn all_of_round(key: &str) -> Keys {
 /// Returns the key's mod revision according to a response, or 0 if the key does not exist.
 fn mod_revision(call: &Call, response: &Response) -> Option<i64> {
     match &response.observed {
-        Seen::Put | Seen::Swapped => Some(response.revision),
-        Seen::Found(kvs) if matches!(call, Call::Get { keys: Keys::One(_), .. }) => {
+        Observed::Put | Observed::Swapped => Some(response.revision),
+        Observed::Found(kvs) if matches!(call, Call::Get { keys: Keys::One(_), .. }) => {
             Some(kvs.first().map_or(0, |kv| kv.mod_revision))
         }
-        Seen::Found(_) => None,
-        Seen::NotSwapped(kv) => Some(kv.as_ref().map_or(0, |kv| kv.mod_revision)),
-        Seen::Deleted(_) => Some(0),
+        Observed::Found(_) => None,
+        Observed::NotSwapped(kv) => Some(kv.as_ref().map_or(0, |kv| kv.mod_revision)),
+        Observed::Deleted(_) => Some(0),
     }
 }
 
@@ -93,24 +93,24 @@ async fn perform(api: &mut Api, call: &Call) -> Result<Response, CallError> {
             let request = pb::RangeRequest { key, range_end, revision, serializable, ..Default::default() };
             let response = api.call(&method::RANGE, request).await?;
             let found = response.kvs.into_iter().map(kv).collect();
-            Ok(Response { revision: header_revision(response.header), observed: Seen::Found(found) })
+            Ok(Response { revision: header_revision(response.header), observed: Observed::Found(found) })
         }
         Call::Put { key, value, lease } => {
             let request = pb::PutRequest { key, value, lease, ..Default::default() };
             let response = api.call(&method::PUT, request).await?;
-            Ok(Response { revision: header_revision(response.header), observed: Seen::Put })
+            Ok(Response { revision: header_revision(response.header), observed: Observed::Put })
         }
         Call::Delete { keys } => {
             let (key, range_end) = ends(keys);
             let request = pb::DeleteRangeRequest { key, range_end, ..Default::default() };
             let response = api.call(&method::DELETE_RANGE, request).await?;
-            let seen = Seen::Deleted(response.deleted.unsigned_abs());
+            let seen = Observed::Deleted(response.deleted.unsigned_abs());
             Ok(Response { revision: header_revision(response.header), observed: seen })
         }
         Call::Swap { key, expected, value } => {
             let put = pb::PutRequest { key: key.clone(), value, ..Default::default() };
             let response = api.call(&method::TXN, swap(expected, put)).await?;
-            let seen = if response.succeeded { Seen::Swapped } else { not_swapped(&response)? };
+            let seen = if response.succeeded { Observed::Swapped } else { not_swapped(&response)? };
             Ok(Response { revision: header_revision(response.header), observed: seen })
         }
     }
@@ -134,10 +134,10 @@ fn swap(mod_revision: i64, put: pb::PutRequest) -> pb::TxnRequest {
     }
 }
 
-fn not_swapped(response: &pb::TxnResponse) -> Result<Seen, CallError> {
+fn not_swapped(response: &pb::TxnResponse) -> Result<Observed, CallError> {
     match response.responses.first().and_then(|first| first.response.as_ref()) {
         Some(pb::response_op::Response::ResponseRange(range)) => {
-            Ok(Seen::NotSwapped(range.kvs.first().cloned().map(kv)))
+            Ok(Observed::NotSwapped(range.kvs.first().cloned().map(kv)))
         }
         _ => Err(CallError::Unknown("a txn failed without the read it asked for".to_owned())),
     }

@@ -1,6 +1,6 @@
 //! One key as a register, and what an operation does to it.
 
-use crate::operation::{Call, Kv, Operation, Outcome, Timestamp, Seen};
+use crate::operation::{Call, Kv, Operation, Outcome, Timestamp, Observed};
 use bytes::Bytes;
 
 /// The state of one key, and a lower bound on the store's revision.
@@ -143,18 +143,18 @@ fn action(operation: &Operation, key: &Bytes) -> Option<Action> {
     match (&operation.call, seen) {
         (Call::Put { key: put, value, .. }, _) => (put == key).then(|| Action::Put(value.clone())),
         (Call::Delete { keys }, seen) if keys.hold(key) => Some(Action::Delete(match seen {
-            Some(Seen::Deleted(0)) => Some(false),
-            Some(Seen::Deleted(_)) if matches!(keys, crate::Keys::One(_)) => Some(true),
+            Some(Observed::Deleted(0)) => Some(false),
+            Some(Observed::Deleted(_)) if matches!(keys, crate::Keys::One(_)) => Some(true),
             _ => None,
         })),
-        (Call::Get { keys, revision: 0, serializable: false }, Some(Seen::Found(found)))
+        (Call::Get { keys, revision: 0, serializable: false }, Some(Observed::Found(found)))
             if keys.hold(key) =>
         {
             let at = found.binary_search_by(|kv| kv.key.cmp(key));
             Some(Action::Read(at.ok().map(|at| content(&found[at]))))
         }
         (Call::Swap { key: swapped, expected, value }, seen) if swapped == key => Some(match seen {
-            Some(Seen::NotSwapped(found)) => {
+            Some(Observed::NotSwapped(found)) => {
                 Action::NotSwapped { expected: *expected, found: found.as_ref().map(content) }
             }
             _ => Action::Swap { expected: *expected, value: value.clone() },

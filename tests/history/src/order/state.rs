@@ -2,7 +2,7 @@
 
 use crate::{
     model::Model,
-    operation::{Response, Call, Kv, Operation, Seen},
+    operation::{Response, Call, Kv, Operation, Observed},
     revisions::Revisions,
     violation::Violation,
 };
@@ -40,21 +40,21 @@ fn observed_revision(operation: &Operation, answer: &Response) -> i64 {
 /// Describes the expected result if the response differs from it.
 fn difference(operation: &Operation, answer: &Response, model: &Model) -> Option<String> {
     match (&operation.call, &answer.observed) {
-        (Call::Put { .. }, Seen::Put) => None,
-        (Call::Delete { keys }, Seen::Deleted(count)) => {
+        (Call::Put { .. }, Observed::Put) => None,
+        (Call::Delete { keys }, Observed::Deleted(count)) => {
             let stored = model.find(keys).len() as u64;
             (stored != *count).then(|| format!("{stored} deleted"))
         }
-        (Call::Get { keys, .. }, Seen::Found(found)) => {
+        (Call::Get { keys, .. }, Observed::Found(found)) => {
             let stored = model.find(keys);
-            (stored != *found).then(|| Seen::Found(stored).to_string())
+            (stored != *found).then(|| Observed::Found(stored).to_string())
         }
-        (Call::Swap { key, expected, .. }, Seen::Swapped) => {
+        (Call::Swap { key, expected, .. }, Observed::Swapped) => {
             let stored = model.get(key);
             let modified = stored.map_or(0, |kv| kv.mod_revision);
             (modified != *expected).then(|| describe(stored))
         }
-        (Call::Swap { key, expected, .. }, Seen::NotSwapped(found)) => {
+        (Call::Swap { key, expected, .. }, Observed::NotSwapped(found)) => {
             let stored = model.get(key);
             let modified = stored.map_or(0, |kv| kv.mod_revision);
             (modified == *expected || stored != found.as_ref()).then(|| describe(stored))

@@ -2,7 +2,7 @@
 
 use crate::reference;
 use history::{
-    Response, Call, Change, Keys, Kv, Operation, Outcome, Revisions, Seen, Violation,
+    Response, Call, Change, Keys, Kv, Operation, Outcome, Revisions, Observed, Violation,
     linear::{self, Verdict},
     order,
 };
@@ -175,11 +175,11 @@ fn two_swaps_of_the_same_revision_are_found() {
             // Make a failed compare-and-swap report success.
             let refused = operations.iter_mut().find_map(|o| match (&o.call, &mut o.outcome) {
                 (Call::Swap { .. }, Outcome::Answered(answer)) => {
-                    matches!(answer.observed, Seen::NotSwapped(_)).then_some(answer)
+                    matches!(answer.observed, Observed::NotSwapped(_)).then_some(answer)
                 }
                 _ => None,
             });
-            refused.map(|answer| answer.observed = Seen::Swapped).is_some()
+            refused.map(|answer| answer.observed = Observed::Swapped).is_some()
         },
         |violation| matches!(violation, Violation::LostWrite { .. } | Violation::WrongState { .. }),
     );
@@ -188,7 +188,7 @@ fn two_swaps_of_the_same_revision_are_found() {
 
 fn put(client: u64, span: (u64, u64), value: &'static str, revision: i64) -> Operation {
     let call = Call::Put { key: "a".into(), value: value.into(), lease: 0 };
-    let outcome = Outcome::Answered(Response { revision, observed: Seen::Put });
+    let outcome = Outcome::Answered(Response { revision, observed: Observed::Put });
     Operation { client, call, called: span.0, ended: span.1, outcome }
 }
 
@@ -202,7 +202,7 @@ fn got(client: u64, span: (u64, u64), value: &'static str, modified: i64, revisi
         version: modified - 1,
         lease: 0,
     };
-    let outcome = Outcome::Answered(Response { revision, observed: Seen::Found(vec![kv]) });
+    let outcome = Outcome::Answered(Response { revision, observed: Observed::Found(vec![kv]) });
     Operation { client, call, called: span.0, ended: span.1, outcome }
 }
 

@@ -4,7 +4,7 @@
 //! lost.
 
 use bytes::Bytes;
-use history::{Response, Call, Change, Keys, Kv, Operation, Outcome, Recorder, Revisions, Seen};
+use history::{Response, Call, Change, Keys, Kv, Operation, Outcome, Recorder, Revisions, Observed};
 use seeded::Rng;
 use std::collections::BTreeMap;
 
@@ -44,7 +44,7 @@ impl Store {
         let seen = match call {
             Call::Put { key, value, .. } => {
                 self.put(key, value);
-                Seen::Put
+                Observed::Put
             }
             Call::Delete { keys } => {
                 let found = self.find(keys);
@@ -53,15 +53,15 @@ impl Store {
                     self.revisions.note("reference", self.revision() + 1, changes).unwrap();
                 }
                 self.keys.retain(|key, _| !keys.hold(key));
-                Seen::Deleted(found.len() as u64)
+                Observed::Deleted(found.len() as u64)
             }
-            Call::Get { keys, .. } => Seen::Found(self.find(keys)),
+            Call::Get { keys, .. } => Observed::Found(self.find(keys)),
             Call::Swap { key, expected, value } => {
                 if self.keys.get(key).map_or(0, |kv| kv.mod_revision) == *expected {
                     self.put(key, value);
-                    Seen::Swapped
+                    Observed::Swapped
                 } else {
-                    Seen::NotSwapped(self.keys.get(key).cloned())
+                    Observed::NotSwapped(self.keys.get(key).cloned())
                 }
             }
         };
