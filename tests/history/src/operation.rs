@@ -93,7 +93,7 @@ pub struct Response {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Outcome {
-    Answered(Response),
+    Succeeded(Response),
     /// The operation had no effect and cannot have one later.
     Failed,
     /// The operation may take effect at any time after its call, even after the client gave up.
@@ -113,7 +113,7 @@ pub struct Operation {
 impl Operation {
     pub fn answer(&self) -> Option<&Response> {
         match &self.outcome {
-            Outcome::Answered(answer) => Some(answer),
+            Outcome::Succeeded(answer) => Some(answer),
             Outcome::Failed | Outcome::Unknown => None,
         }
     }
@@ -216,7 +216,7 @@ impl fmt::Display for Operation {
         let Operation { client, call, called, ended, outcome } = self;
         write!(f, "client {client} [{called}, {ended}] {call} -> ")?;
         match outcome {
-            Outcome::Answered(answer) => write!(f, "{} at revision {}", answer.observed, answer.revision),
+            Outcome::Succeeded(answer) => write!(f, "{} at revision {}", answer.observed, answer.revision),
             Outcome::Failed => write!(f, "failed"),
             Outcome::Unknown => write!(f, "unknown"),
         }

@@ -135,7 +135,7 @@ impl Client {
         let Some(current) = self.current.take_if(|current| current.call == call) else { return };
         let operation = current.operation;
         let outcome = scene.evidence.outcome(operation, current.form, response);
-        if let Outcome::Answered(Response { revision, observed: seen }) = &outcome {
+        if let Outcome::Succeeded(Response { revision, observed: seen }) = &outcome {
             self.revision = *revision;
             self.learn(*revision, seen, operation, scene);
         } else {

@@ -110,7 +110,7 @@ pub fn outcome(call: &Call, form: RequestForm, response: &Response) -> Result<Ou
     }
     let in_txn = form == RequestForm::Txn || matches!(call, Call::Swap { .. });
     let answer = if in_txn { of_txn(call, response) } else { of_method(call, form, response) };
-    answer.map(Outcome::Answered).ok_or_else(|| format!("no answer to {call} ({form:?}): {response:?}"))
+    answer.map(Outcome::Succeeded).ok_or_else(|| format!("no answer to {call} ({form:?}): {response:?}"))
 }
 
 fn of_method(call: &Call, form: RequestForm, response: &Response) -> Option<Response> {

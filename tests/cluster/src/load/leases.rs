@@ -105,7 +105,7 @@ impl LeaseClient {
             Ok(response) => {
                 self.clients.count();
                 let revision = response.header.unwrap_or_default().revision;
-                Outcome::Answered(Response { revision, observed: Observed::Put })
+                Outcome::Succeeded(Response { revision, observed: Observed::Put })
             }
             // An abandoned lease may expire before the put arrives.
             Err(error) => error_outcome(error),

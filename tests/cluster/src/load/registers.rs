@@ -41,7 +41,7 @@ pub async fn run(clients: Arc<Clients>, member: usize, client: u64, mut random: 
                     seen[key] = revision;
                 }
                 clients.count();
-                Outcome::Answered(response)
+                Outcome::Succeeded(response)
             }
             Err(error) => error_outcome(&error),
         };

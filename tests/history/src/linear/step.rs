@@ -138,7 +138,7 @@ fn action(operation: &Operation, key: &Bytes) -> Option<Action> {
     let seen = match &operation.outcome {
         Outcome::Failed => return None,
         Outcome::Unknown => None,
-        Outcome::Answered(answer) => Some(&answer.observed),
+        Outcome::Succeeded(answer) => Some(&answer.observed),
     };
     match (&operation.call, seen) {
         (Call::Put { key: put, value, .. }, _) => (put == key).then(|| Action::Put(value.clone())),

@@ -72,7 +72,7 @@ fn make_stale(operations: &mut [Operation], stale_header: bool) -> bool {
             continue;
         }
         let revision = if stale_header { old.revision } else { new.revision };
-        operations[at].outcome = Outcome::Answered(Response { revision, observed: old.observed });
+        operations[at].outcome = Outcome::Succeeded(Response { revision, observed: old.observed });
         return true;
     }
     false
@@ -174,7 +174,7 @@ fn two_swaps_of_the_same_revision_are_found() {
         |operations, _, _| {
             // Make a failed compare-and-swap report success.
             let refused = operations.iter_mut().find_map(|o| match (&o.call, &mut o.outcome) {
-                (Call::Swap { .. }, Outcome::Answered(answer)) => {
+                (Call::Swap { .. }, Outcome::Succeeded(answer)) => {
                     matches!(answer.observed, Observed::NotSwapped(_)).then_some(answer)
                 }
                 _ => None,
@@ -188,7 +188,7 @@ fn two_swaps_of_the_same_revision_are_found() {
 
 fn put(client: u64, span: (u64, u64), value: &'static str, revision: i64) -> Operation {
     let call = Call::Put { key: "a".into(), value: value.into(), lease: 0 };
-    let outcome = Outcome::Answered(Response { revision, observed: Observed::Put });
+    let outcome = Outcome::Succeeded(Response { revision, observed: Observed::Put });
     Operation { client, call, called: span.0, ended: span.1, outcome }
 }
 
@@ -202,7 +202,7 @@ fn got(client: u64, span: (u64, u64), value: &'static str, modified: i64, revisi
         version: modified - 1,
         lease: 0,
     };
-    let outcome = Outcome::Answered(Response { revision, observed: Observed::Found(vec![kv]) });
+    let outcome = Outcome::Succeeded(Response { revision, observed: Observed::Found(vec![kv]) });
     Operation { client, call, called: span.0, ended: span.1, outcome }
 }
 

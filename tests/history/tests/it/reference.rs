@@ -132,7 +132,7 @@ pub fn history(seed: u64, clients: u64, keys: u64, count: u64, lossy: u64) -> (V
             }
             Some(open) => {
                 let answer = open.answer.expect("checked before");
-                let outcome = if rng.one_in(lossy) { Outcome::Unknown } else { Outcome::Answered(answer) };
+                let outcome = if rng.one_in(lossy) { Outcome::Unknown } else { Outcome::Succeeded(answer) };
                 recorder.end(open.id, outcome, now);
             }
         }
