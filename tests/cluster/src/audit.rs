@@ -37,7 +37,7 @@ impl Audit {
 
     /// The number of successful operations so far.
     pub fn succeeded(&self) -> usize {
-        self.operations.iter().filter(|operation| operation.answer().is_some()).count()
+        self.operations.iter().filter(|operation| operation.response().is_some()).count()
     }
 
     /// Adds the results of a finished load and verifies the whole history. All members must be serving.

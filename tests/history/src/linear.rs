@@ -69,7 +69,7 @@ fn keys(operations: &[Operation]) -> BTreeSet<Bytes> {
             | Call::Get { keys: Keys::One(key), .. } => drop(keys.insert(key.clone())),
             Call::Delete { .. } | Call::Get { .. } => {}
         }
-        if let Some(Observed::Found(found)) = operation.answer().map(|answer| &answer.observed) {
+        if let Some(Observed::Found(found)) = operation.response().map(|answer| &answer.observed) {
             keys.extend(found.iter().map(|kv| kv.key.clone()));
         }
     }

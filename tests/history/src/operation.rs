@@ -111,7 +111,7 @@ pub struct Operation {
 }
 
 impl Operation {
-    pub fn answer(&self) -> Option<&Response> {
+    pub fn response(&self) -> Option<&Response> {
         match &self.outcome {
             Outcome::Succeeded(answer) => Some(answer),
             Outcome::Failed | Outcome::Unknown => None,
@@ -120,7 +120,7 @@ impl Operation {
 
     /// The revision that this operation created; `None` if it changed nothing or its outcome is unknown.
     pub fn wrote_at(&self) -> Option<i64> {
-        let answer = self.answer()?;
+        let answer = self.response()?;
         match answer.observed {
             Observed::Put | Observed::Swapped | Observed::Deleted(1..) => Some(answer.revision),
             Observed::Deleted(0) | Observed::Found(_) | Observed::NotSwapped(_) => None,

@@ -332,7 +332,7 @@ impl World {
     fn finish(mut self) -> Report {
         let operations = self.evidence.recorder.operations();
         self.report.operations = operations.len() as u64;
-        self.report.answered = operations.iter().filter(|o| o.answer().is_some()).count() as u64;
+        self.report.answered = operations.iter().filter(|o| o.response().is_some()).count() as u64;
         self.report.revisions = self.evidence.revisions.last();
         self.report.leases_ended =
             self.evidence.leases.values().filter(|lease| lease.seen_gone.is_some()).count() as u64;

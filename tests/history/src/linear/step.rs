@@ -123,7 +123,7 @@ fn may_have_mod_revision(before: &Option<(Bytes, Option<i64>)>, expected: i64) -
 pub(super) fn for_key(operations: &[Operation], key: &Bytes) -> Vec<Step> {
     let steps = operations.iter().enumerate().filter_map(|(at, operation)| {
         let action = action(operation, key)?;
-        let revision = operation.answer().map(|answer| answer.revision);
+        let revision = operation.response().map(|answer| answer.revision);
         let ended = if revision.is_some() { operation.ended } else { Timestamp::MAX };
         Some(Step { operation: at, called: operation.called, ended, revision, action })
     });

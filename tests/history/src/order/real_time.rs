@@ -15,7 +15,7 @@ struct Placed<'a> {
 pub(super) fn check(operations: &[Operation], claims: &Claims) -> Result<(), Violation> {
     let mut answered: Vec<Placed> = operations.iter().filter_map(place).collect();
     let unknown = claims.iter().map(|(revision, at)| (*revision, &operations[*at]));
-    let unknown = unknown.filter(|(_, operation)| operation.answer().is_none());
+    let unknown = unknown.filter(|(_, operation)| operation.response().is_none());
     let mut started: Vec<Placed> = answered.clone();
     started.extend(unknown.map(|(revision, operation)| Placed { operation, revision, writes: true }));
     started.sort_by_key(|placed| placed.operation.called);
@@ -41,6 +41,6 @@ pub(super) fn check(operations: &[Operation], claims: &Claims) -> Result<(), Vio
 }
 
 fn place(operation: &Operation) -> Option<Placed<'_>> {
-    let revision = operation.answer()?.revision;
+    let revision = operation.response()?.revision;
     Some(Placed { operation, revision, writes: operation.wrote_at().is_some() })
 }

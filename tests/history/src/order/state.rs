@@ -9,7 +9,7 @@ use crate::{
 
 pub(super) fn check(operations: &[Operation], revisions: &Revisions) -> Result<(), Violation> {
     let mut observations: Vec<(i64, &Operation, &Response)> =
-        operations.iter().filter_map(|o| o.answer().map(|a| (observed_revision(o, a), o, a))).collect();
+        operations.iter().filter_map(|o| o.response().map(|a| (observed_revision(o, a), o, a))).collect();
     observations.sort_by_key(|(revision, ..)| *revision);
     let mut model = Model::default();
     let mut history = revisions.iter().peekable();

@@ -64,10 +64,10 @@ fn make_stale(operations: &mut [Operation], stale_header: bool) -> bool {
         let writes = between.filter(|o| o.puts().is_some_and(|(put, _)| *put == key));
         let Some(newest) = writes.filter_map(Operation::wrote_at).max() else { continue };
         let old = operations.iter().find_map(|o| {
-            let answer = o.answer()?;
+            let answer = o.response()?;
             (of_one(o).as_ref() == Some(&key) && answer.revision < newest).then(|| answer.clone())
         });
-        let (Some(old), Some(new)) = (old, operations[at].answer().cloned()) else { continue };
+        let (Some(old), Some(new)) = (old, operations[at].response().cloned()) else { continue };
         if old.observed == new.observed {
             continue;
         }
