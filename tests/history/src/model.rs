@@ -44,7 +44,7 @@ impl Model {
             Keys::One(key) => self.get(key).cloned().into_iter().collect(),
             Keys::Between(first, _) | Keys::From(first) => {
                 let from = self.keys.range(first.clone()..);
-                from.take_while(|(key, _)| keys.hold(key)).map(|(_, kv)| kv.clone()).collect()
+                from.take_while(|(key, _)| keys.contains(key)).map(|(_, kv)| kv.clone()).collect()
             }
         }
     }

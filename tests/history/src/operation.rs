@@ -25,7 +25,7 @@ impl Keys {
         Keys::From(Bytes::from_static(b"\0"))
     }
 
-    pub fn hold(&self, key: &[u8]) -> bool {
+    pub fn contains(&self, key: &[u8]) -> bool {
         match self {
             Keys::One(one) => one[..] == *key,
             Keys::Between(first, end) => first[..] <= *key && *key < end[..],

@@ -97,7 +97,7 @@ impl Revisions {
         revision: i64,
         keys: &'a Keys,
     ) -> impl Iterator<Item = &'a Change> {
-        self.changes(revision).iter().filter(|change| keys.hold(&change.key))
+        self.changes(revision).iter().filter(|change| keys.contains(&change.key))
     }
 }
 

@@ -142,13 +142,13 @@ fn action(operation: &Operation, key: &Bytes) -> Option<Action> {
     };
     match (&operation.call, seen) {
         (Call::Put { key: put, value, .. }, _) => (put == key).then(|| Action::Put(value.clone())),
-        (Call::Delete { keys }, seen) if keys.hold(key) => Some(Action::Delete(match seen {
+        (Call::Delete { keys }, seen) if keys.contains(key) => Some(Action::Delete(match seen {
             Some(Observed::Deleted(0)) => Some(false),
             Some(Observed::Deleted(_)) if matches!(keys, crate::Keys::One(_)) => Some(true),
             _ => None,
         })),
         (Call::Get { keys, revision: 0, serializable: false }, Some(Observed::Found(found)))
-            if keys.hold(key) =>
+            if keys.contains(key) =>
         {
             let at = found.binary_search_by(|kv| kv.key.cmp(key));
             Some(Action::Read(at.ok().map(|at| content(&found[at]))))

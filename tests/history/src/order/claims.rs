@@ -56,7 +56,7 @@ fn could_have_made(operation: &Operation, changes: &[Change]) -> bool {
             matches!(changes, [c] if (&c.key, c.value.as_ref(), c.lease) == (key, Some(value), 0))
         }
         Call::Delete { keys } => {
-            !changes.is_empty() && changes.iter().all(|c| c.value.is_none() && keys.hold(&c.key))
+            !changes.is_empty() && changes.iter().all(|c| c.value.is_none() && keys.contains(&c.key))
         }
         Call::Get { .. } => false,
     }

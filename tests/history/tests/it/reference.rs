@@ -37,7 +37,7 @@ impl Store {
     }
 
     fn find(&self, keys: &Keys) -> Vec<Kv> {
-        self.keys.values().filter(|kv| keys.hold(&kv.key)).cloned().collect()
+        self.keys.values().filter(|kv| keys.contains(&kv.key)).cloned().collect()
     }
 
     fn execute(&mut self, call: &Call) -> Response {
@@ -52,7 +52,7 @@ impl Store {
                 if !changes.is_empty() {
                     self.revisions.note("reference", self.revision() + 1, changes).unwrap();
                 }
-                self.keys.retain(|key, _| !keys.hold(key));
+                self.keys.retain(|key, _| !keys.contains(key));
                 Observed::Deleted(found.len() as u64)
             }
             Call::Get { keys, .. } => Observed::Found(self.find(keys)),

@@ -24,7 +24,7 @@ fn sources_must_agree_and_leave_no_gap() {
 fn correct_watcher(revisions: &Revisions, keys: Keys, start: i64) -> Watched {
     let mut received = Vec::new();
     for (revision, changes) in revisions.iter().filter(|(revision, _)| *revision >= start) {
-        for change in changes.iter().filter(|change| keys.hold(&change.key)) {
+        for change in changes.iter().filter(|change| keys.contains(&change.key)) {
             received.push(Received::Event { revision, change: change.clone() });
         }
         if revision % 7 == 0 {
