@@ -15,7 +15,7 @@ pub struct Audit {
     watchers: Vec<(Watcher, Vec<Event>)>,
     revisions: Revisions,
     operations: Vec<Operation>,
-    leases: BTreeMap<i64, lease::Watched>,
+    leases: BTreeMap<i64, lease::LeaseHistory>,
     hashes: Hashes,
     /// The number of linearizability searches that reached their step limit.
     pub undecided: usize,
@@ -138,14 +138,14 @@ impl Audit {
                 .map(|event| Received::Event { revision: event.revision, change: event.change })
                 .collect();
             let name = format!("of member {}", watcher.member);
-            let watched = watch::Watched { name, keys: Keys::all(), start: first, received, through: last };
+            let watched = watch::WatchHistory { name, keys: Keys::all(), start: first, received, through: last };
             watch::check(&watched, &self.revisions).map_err(|violation| violation.to_string())?;
         }
         Ok(())
     }
 }
 
-fn note_gone(lease: &mut lease::Watched, at: Timestamp) {
+fn note_gone(lease: &mut lease::LeaseHistory, at: Timestamp) {
     lease.seen_gone = Some(lease.seen_gone.map_or(at, |before| before.min(at)));
 }
 

@@ -16,7 +16,7 @@ pub struct Renewal {
 
 /// Everything that clients observed about one lease.
 #[derive(Clone, Debug, Default)]
-pub struct Watched {
+pub struct LeaseHistory {
     pub id: i64,
     /// The grant and the keep-alives, in any order.
     pub renewals: Vec<Renewal>,
@@ -30,7 +30,7 @@ pub struct Watched {
 ///
 /// # Errors
 /// The lease expired too early.
-pub fn check(lease: &Watched, fast_ppm: u64) -> Result<(), Violation> {
+pub fn check(lease: &LeaseHistory, fast_ppm: u64) -> Result<(), Violation> {
     let Some(gone) = lease.seen_gone else { return Ok(()) };
     if lease.revoke_called.is_some_and(|revoked| revoked <= gone) {
         return Ok(());

@@ -23,7 +23,7 @@ pub enum Received {
 
 /// Everything that one watcher received.
 #[derive(Clone, Debug)]
-pub struct Watched {
+pub struct WatchHistory {
     /// Identifies the watcher in a violation.
     pub name: String,
     pub keys: Keys,
@@ -36,9 +36,9 @@ pub struct Watched {
 
 /// # Errors
 /// An event is missing, repeated, out of order or different from the history.
-pub fn check(watched: &Watched, revisions: &Revisions) -> Result<(), Violation> {
+pub fn check(watched: &WatchHistory, revisions: &Revisions) -> Result<(), Violation> {
     let fail = |reason: String| {
-        let Watched { name, keys, start, .. } = watched;
+        let WatchHistory { name, keys, start, .. } = watched;
         Err(Violation::Watch { watcher: name.clone(), keys: keys.to_string(), start: *start, reason })
     };
     let last = revisions.last();

@@ -23,7 +23,7 @@ pub struct Evidence {
     pub recorder: Recorder,
     pub revisions: Revisions,
     pub hashes: Hashes,
-    pub leases: BTreeMap<i64, lease::Watched>,
+    pub leases: BTreeMap<i64, lease::LeaseHistory>,
     pub locks: Vec<lock::Held>,
     /// A description of the first violation.
     violation: Option<String>,

@@ -10,7 +10,7 @@ use crate::{
 use bytes::Bytes;
 use history::{
     Keys,
-    watch::{Received, Watched},
+    watch::{Received, WatchHistory},
 };
 use proto::{
     Message,
@@ -32,9 +32,9 @@ pub struct Watcher {
     stream: Option<Stream>,
     /// The first revision that it has not received.
     next: i64,
-    pub watched: Watched,
+    pub watched: WatchHistory,
     /// Earlier watches that a compaction cancelled. Each is checked separately.
-    pub past: Vec<Watched>,
+    pub past: Vec<WatchHistory>,
 }
 
 fn request(union: RequestUnion) -> Request {
@@ -45,7 +45,7 @@ impl Watcher {
     /// A `start` of 0 watches from the next revision.
     pub fn new(id: u64, keys: Keys, start: i64, pause_max: Micros) -> Watcher {
         let name = format!("w{id}");
-        let watched = Watched { name, keys, start, received: Vec::new(), through: 0 };
+        let watched = WatchHistory { name, keys, start, received: Vec::new(), through: 0 };
         Watcher { pause_max, stream: None, next: start, watched, past: Vec::new() }
     }
 
@@ -109,7 +109,7 @@ impl Watcher {
             scene.acts.push(Act::HangUp(call));
             self.stream = None;
             self.next = response.compact_revision + 1;
-            let fresh = Watched { start: self.next, received: Vec::new(), ..self.watched.clone() };
+            let fresh = WatchHistory { start: self.next, received: Vec::new(), ..self.watched.clone() };
             self.past.push(std::mem::replace(&mut self.watched, fresh));
         } else if response.canceled {
             scene

@@ -66,7 +66,7 @@ impl LeaseClient {
         let called = self.clients.clock.now();
         let granted = self.api.call(&method::LEASE_GRANT, pb::LeaseGrantRequest { ttl, id }).await?;
         let renewal = self.renewal(called, granted.ttl);
-        self.done.leases.push(lease::Watched { id, renewals: vec![renewal], ..Default::default() });
+        self.done.leases.push(lease::LeaseHistory { id, renewals: vec![renewal], ..Default::default() });
         self.put(id).await?;
         match fate {
             Fate::Abandoned => Ok(()),
@@ -119,7 +119,7 @@ impl LeaseClient {
         lease::Renewal { called, answered: self.clients.clock.now(), ttl }
     }
 
-    fn lease(&mut self) -> &mut lease::Watched {
+    fn lease(&mut self) -> &mut lease::LeaseHistory {
         self.done.leases.last_mut().expect("put in when granted")
     }
 }

@@ -35,7 +35,7 @@ pub struct Clock(Instant);
 #[derive(Debug, Default)]
 pub struct Recorded {
     pub operations: Vec<Operation>,
-    pub leases: Vec<lease::Watched>,
+    pub leases: Vec<lease::LeaseHistory>,
 }
 
 #[derive(Debug)]

@@ -3,7 +3,7 @@
 use crate::reference;
 use history::{
     Change, Hashes, Keys, Revisions, Violation, lease,
-    watch::{self, Received, Watched},
+    watch::{self, Received, WatchHistory},
 };
 
 #[test]
@@ -21,7 +21,7 @@ fn sources_must_agree_and_leave_no_gap() {
 }
 
 /// Returns a watcher that received every event for `keys` from revision `start` on.
-fn correct_watcher(revisions: &Revisions, keys: Keys, start: i64) -> Watched {
+fn correct_watcher(revisions: &Revisions, keys: Keys, start: i64) -> WatchHistory {
     let mut received = Vec::new();
     for (revision, changes) in revisions.iter().filter(|(revision, _)| *revision >= start) {
         for change in changes.iter().filter(|change| keys.contains(&change.key)) {
@@ -31,13 +31,13 @@ fn correct_watcher(revisions: &Revisions, keys: Keys, start: i64) -> Watched {
             received.push(Received::Progress { revision });
         }
     }
-    Watched { name: "w".into(), keys, start, received, through: revisions.last() }
+    WatchHistory { name: "w".into(), keys, start, received, through: revisions.last() }
 }
 
 /// Each case corrupts a correct watcher's events and names a substring that the violation must contain.
 #[test]
 fn a_watcher_gets_everything_once_and_in_order() {
-    type Damage = fn(&mut Watched, usize);
+    type Damage = fn(&mut WatchHistory, usize);
     let damages: [(&str, Damage, &str); 7] = [
         ("nothing", |_, _| {}, ""),
         ("missing", |w, at| drop(w.received.remove(at)), "without revision"),
@@ -110,7 +110,7 @@ fn equal_revisions_have_equal_hashes() {
 #[test]
 fn a_lease_does_not_end_early() {
     let renewal = |called, answered| lease::Renewal { called, answered, ttl: 5000 };
-    let watched = |revoke_called, seen_gone| lease::Watched {
+    let watched = |revoke_called, seen_gone| lease::LeaseHistory {
         id: 7,
         renewals: vec![renewal(0, 10), renewal(3000, 3100), renewal(7900, 9000)],
         revoke_called,

@@ -181,7 +181,7 @@ impl World {
         }
         // Clocks drift in both directions, so allow twice the maximum.
         let fast_ppm = 2 * self.plan.drift_ppm_max;
-        let leases: Vec<lease::Watched> = self.evidence.leases.values().cloned().collect();
+        let leases: Vec<lease::LeaseHistory> = self.evidence.leases.values().cloned().collect();
         for lease in leases {
             self.evidence.check(lease::check(&lease, fast_ppm));
         }
