@@ -94,7 +94,7 @@ impl Audit {
         let there = keys.into_iter().filter(|(_, there)| *there).filter_map(|(key, _)| lease_of_key(&key));
         let ended = |id: &i64| {
             let lease = self.leases.get(id)?;
-            lease.renewals.iter().map(|renewal| renewal.answered.saturating_add(renewal.ttl)).max()
+            lease.renewals.iter().map(|renewal| renewal.acknowledged.saturating_add(renewal.ttl)).max()
         };
         there.into_iter().find(|id| ended(id).is_some_and(|end| end < now))
     }

@@ -9,7 +9,7 @@ use crate::{operation::Timestamp, violation::Violation};
 pub struct Renewal {
     /// When the client sent the request. The server cannot have started the TTL earlier.
     pub called: Timestamp,
-    pub answered: Timestamp,
+    pub acknowledged: Timestamp,
     /// The TTL, in the unit of the other timestamps.
     pub ttl: u64,
 }
@@ -39,12 +39,12 @@ pub fn check(lease: &LeaseHistory, fast_ppm: u64) -> Result<(), Violation> {
         let ttl = u128::from(renewal.ttl) * 1_000_000 / u128::from(1_000_000 + fast_ppm);
         renewal.called.saturating_add(ttl as u64)
     };
-    let acknowledged = lease.renewals.iter().filter(|renewal| renewal.answered <= gone);
+    let acknowledged = lease.renewals.iter().filter(|renewal| renewal.acknowledged <= gone);
     let Some(last) = acknowledged.max_by_key(|renewal| until(renewal)) else { return Ok(()) };
     if gone >= until(last) {
         return Ok(());
     }
-    let Renewal { called, answered, ttl } = last;
+    let Renewal { called, acknowledged: answered, ttl } = last;
     let reason = format!("was gone at {gone}, though renewed for {ttl} within [{called}, {answered}]");
     Err(Violation::Lease { lease: lease.id, reason })
 }

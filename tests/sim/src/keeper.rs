@@ -166,7 +166,7 @@ impl Keeper {
     }
 
     fn renewal(&self, called: Micros, scene: &Scene<'_>) -> lease::Renewal {
-        lease::Renewal { called, answered: scene.now, ttl: self.ttl_s * SECOND }
+        lease::Renewal { called, acknowledged: scene.now, ttl: self.ttl_s * SECOND }
     }
 
     /// False if a deposed leader may have produced the response, which then guarantees nothing. Go etcd's leader also

@@ -116,7 +116,7 @@ impl LeaseClient {
 
     fn renewal(&self, called: Timestamp, ttl_seconds: i64) -> lease::Renewal {
         let ttl = ttl_seconds.unsigned_abs() * 1_000_000_000;
-        lease::Renewal { called, answered: self.clients.clock.now(), ttl }
+        lease::Renewal { called, acknowledged: self.clients.clock.now(), ttl }
     }
 
     fn lease(&mut self) -> &mut lease::LeaseHistory {

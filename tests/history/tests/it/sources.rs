@@ -109,7 +109,7 @@ fn equal_revisions_have_equal_hashes() {
 /// once it is acknowledged.
 #[test]
 fn a_lease_does_not_end_early() {
-    let renewal = |called, answered| lease::Renewal { called, answered, ttl: 5000 };
+    let renewal = |called, answered| lease::Renewal { called, acknowledged: answered, ttl: 5000 };
     let watched = |revoke_called, seen_gone| lease::LeaseHistory {
         id: 7,
         renewals: vec![renewal(0, 10), renewal(3000, 3100), renewal(7900, 9000)],
