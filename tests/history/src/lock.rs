@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 /// A successful lock acquisition.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Held {
+pub struct Acquisition {
     /// The key range of the lock's queue.
     pub queue: Keys,
     pub key: Bytes,
@@ -16,12 +16,12 @@ pub struct Held {
 
 /// # Errors
 /// A client acquired a lock while its key was not the oldest in the queue.
-pub fn check(held: &[Held], revisions: &Revisions) -> Result<(), Violation> {
-    let mut held: Vec<&Held> = held.iter().collect();
+pub fn check(held: &[Acquisition], revisions: &Revisions) -> Result<(), Violation> {
+    let mut held: Vec<&Acquisition> = held.iter().collect();
     held.sort_by_key(|held| held.revision);
     let mut changes = revisions.iter().peekable();
     let mut model = Model::default();
-    for Held { queue, key, revision } in held {
+    for Acquisition { queue, key, revision } in held {
         while let Some((at, changes)) = changes.next_if(|(at, _)| at <= revision) {
             model.apply(at, changes);
         }

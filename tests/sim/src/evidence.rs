@@ -24,7 +24,7 @@ pub struct Evidence {
     pub revisions: Revisions,
     pub hashes: Hashes,
     pub leases: BTreeMap<i64, lease::LeaseHistory>,
-    pub locks: Vec<lock::Held>,
+    pub locks: Vec<lock::Acquisition>,
     /// A description of the first violation.
     violation: Option<String>,
 }

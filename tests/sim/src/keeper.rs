@@ -10,7 +10,7 @@ use crate::{
     schedule::{MS, Micros, SECOND},
 };
 use bytes::Bytes;
-use history::{Call, Keys, OperationId, lease, lock::Held};
+use history::{Call, Keys, OperationId, lease, lock::Acquisition};
 use proto::{
     etcdserverpb as pb,
     v3lockpb::{LockRequest, LockResponse, UnlockRequest},
@@ -142,7 +142,7 @@ impl Keeper {
             PendingCall::Lock => {
                 if let Some(LockResponse { header, key }) = response.message() {
                     let revision = header.unwrap_or_default().revision;
-                    scene.evidence.locks.push(Held { queue: lock_keys(), key: key.clone(), revision });
+                    scene.evidence.locks.push(Acquisition { queue: lock_keys(), key: key.clone(), revision });
                     self.locked = Some(key);
                     // Release the lock soon, because the other keepers' calls time out quickly.
                     self.renewals_left = scene.draw.below(2);

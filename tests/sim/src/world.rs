@@ -32,7 +32,7 @@ use crate::{
 };
 use call::peer::{ReceivedResponse, Request, RequestError, RequestId};
 use disk::sim::Crash;
-use history::{Keys, lock::Held};
+use history::{Keys, lock::Acquisition};
 use proto::raftpb;
 use seeded::Rng;
 use std::collections::BTreeMap;
@@ -336,7 +336,7 @@ impl World {
         self.report.revisions = self.evidence.revisions.last();
         self.report.leases_ended =
             self.evidence.leases.values().filter(|lease| lease.seen_gone.is_some()).count() as u64;
-        let entered = |held: &&Held| {
+        let entered = |held: &&Acquisition| {
             self.evidence.revisions.changes(held.revision).iter().any(|change| change.key == held.key)
         };
         self.report.locks_passed_on = self.evidence.locks.iter().filter(|held| !entered(held)).count() as u64;
