@@ -113,7 +113,7 @@ impl Audit {
             }
             let hash = hash(number, last).await.map_err(|e| format!("HashKV of {source}: {e}"))?;
             self.hashes
-                .note(&source, last, hash.compact_revision, hash.hash.into())
+                .record(&source, last, hash.compact_revision, hash.hash.into())
                 .map_err(|v| v.to_string())?;
         }
         Ok(last)

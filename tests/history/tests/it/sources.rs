@@ -97,11 +97,11 @@ fn a_watcher_stopped_early_may_miss_later_events() {
 #[test]
 fn equal_revisions_have_equal_hashes() {
     let mut hashes = Hashes::default();
-    hashes.note("m1", 10, 5, 77).unwrap();
-    hashes.note("m2", 10, 5, 77).unwrap();
-    hashes.note("m2", 10, 6, 78).unwrap();
-    hashes.note("m3", 11, 5, 79).unwrap();
-    let violation = hashes.note("m3", 10, 5, 76).unwrap_err();
+    hashes.record("m1", 10, 5, 77).unwrap();
+    hashes.record("m2", 10, 5, 77).unwrap();
+    hashes.record("m2", 10, 6, 78).unwrap();
+    hashes.record("m3", 11, 5, 79).unwrap();
+    let violation = hashes.record("m3", 10, 5, 76).unwrap_err();
     assert_eq!(violation.to_string(), "hash at revision 10, compacted at 5: 77 on m1, 76 on m3");
 }
 
