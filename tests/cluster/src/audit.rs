@@ -109,7 +109,7 @@ impl Audit {
             let source = format!("member {number}");
             let events = history(number, first, last, self.clock).await?;
             for (revision, changes) in by_revision(&events) {
-                self.revisions.note(&source, revision, changes).map_err(|v| v.to_string())?;
+                self.revisions.record(&source, revision, changes).map_err(|v| v.to_string())?;
             }
             let hash = hash(number, last).await.map_err(|e| format!("HashKV of {source}: {e}"))?;
             self.hashes

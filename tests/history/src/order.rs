@@ -18,7 +18,7 @@ use crate::{Operation, Revisions, Violation};
 /// # Errors
 /// The first violation found.
 pub fn check(operations: &[Operation], revisions: &Revisions) -> Result<(), Violation> {
-    revisions.whole()?;
+    revisions.check_complete()?;
     let claims = claims::check(operations, revisions)?;
     state::check(operations, revisions)?;
     real_time::check(operations, &claims)

@@ -50,7 +50,7 @@ impl Revisions {
     ///
     /// # Errors
     /// Another source reported different changes.
-    pub fn note(&mut self, source: &str, revision: i64, changes: Vec<Change>) -> Result<(), Violation> {
+    pub fn record(&mut self, source: &str, revision: i64, changes: Vec<Change>) -> Result<(), Violation> {
         let Some(known) = self.known.get(&revision) else {
             self.known.insert(revision, Reported { source: source.to_owned(), changes });
             return Ok(());
@@ -84,7 +84,7 @@ impl Revisions {
 
     /// # Errors
     /// A revision before the last one is missing.
-    pub fn whole(&self) -> Result<(), Violation> {
+    pub fn check_complete(&self) -> Result<(), Violation> {
         match (FIRST..).zip(self.known.keys()).find(|(expected, known)| expected != *known) {
             Some((revision, _)) => Err(Violation::Gap { revision }),
             None => Ok(()),

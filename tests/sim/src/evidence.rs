@@ -60,7 +60,7 @@ impl Evidence {
                 self.note_end_of_lease(change, now);
             }
         }
-        let noted = self.revisions.note(member, revision, changes);
+        let noted = self.revisions.record(member, revision, changes);
         self.check(noted);
     }
 

@@ -105,7 +105,7 @@ fn rewritten(revisions: &Revisions, edit: impl Fn(i64, &[Change]) -> Vec<Vec<Cha
     let mut out = Revisions::default();
     for (revision, changes) in revisions.iter() {
         for changes in edit(revision, changes) {
-            out.note("edited", out.last() + 1, changes).unwrap();
+            out.record("edited", out.last() + 1, changes).unwrap();
         }
     }
     out
@@ -135,7 +135,7 @@ fn a_write_applied_twice_is_found() {
             let last = operations.iter().rev().find(|o| o.puts().is_some() && o.wrote_at().is_some());
             let Some(twice) = last.and_then(Operation::wrote_at) else { return false };
             let again = revisions.changes(twice).to_vec();
-            revisions.note("edited", revisions.last() + 1, again).unwrap();
+            revisions.record("edited", revisions.last() + 1, again).unwrap();
             true
         },
         |violation| matches!(violation, Violation::AppliedTwice { .. }),
@@ -148,7 +148,7 @@ fn a_phantom_write_is_found() {
     let (tried, by_order, _) = inject(
         |_, revisions, _| {
             let change = Change::put("k0".into(), "from nowhere".into(), 0);
-            revisions.note("edited", revisions.last() + 1, vec![change]).unwrap();
+            revisions.record("edited", revisions.last() + 1, vec![change]).unwrap();
             true
         },
         |violation| matches!(violation, Violation::Phantom { .. }),

@@ -22,7 +22,7 @@ impl Store {
     fn put(&mut self, key: &Bytes, value: &Bytes) {
         let revision = self.revision() + 1;
         let change = Change::put(key.clone(), value.clone(), 0);
-        self.revisions.note("reference", revision, vec![change]).unwrap();
+        self.revisions.record("reference", revision, vec![change]).unwrap();
         let kv = self.keys.entry(key.clone()).or_insert_with(|| Kv {
             key: key.clone(),
             value: Bytes::new(),
@@ -50,7 +50,7 @@ impl Store {
                 let found = self.find(keys);
                 let changes: Vec<Change> = found.iter().map(|kv| Change::delete(kv.key.clone())).collect();
                 if !changes.is_empty() {
-                    self.revisions.note("reference", self.revision() + 1, changes).unwrap();
+                    self.revisions.record("reference", self.revision() + 1, changes).unwrap();
                 }
                 self.keys.retain(|key, _| !keys.contains(key));
                 Observed::Deleted(found.len() as u64)

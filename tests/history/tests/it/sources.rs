@@ -10,14 +10,14 @@ use history::{
 fn sources_must_agree_and_leave_no_gap() {
     let mut revisions = Revisions::default();
     let change = |value: &'static str| vec![Change::put("a".into(), value.into(), 0)];
-    revisions.note("m1", 2, change("x")).unwrap();
-    revisions.note("m2", 2, change("x")).unwrap();
-    let violation = revisions.note("m2", 2, change("y")).unwrap_err();
+    revisions.record("m1", 2, change("x")).unwrap();
+    revisions.record("m2", 2, change("x")).unwrap();
+    let violation = revisions.record("m2", 2, change("y")).unwrap_err();
     assert_eq!(violation.to_string(), "revision 2: m1 says put a=x, m2 says put a=y");
-    revisions.note("m1", 4, change("z")).unwrap();
-    assert_eq!(revisions.whole(), Err(Violation::Gap { revision: 3 }));
-    revisions.note("m1", 3, change("y")).unwrap();
-    assert_eq!((revisions.whole(), revisions.last()), (Ok(()), 4));
+    revisions.record("m1", 4, change("z")).unwrap();
+    assert_eq!(revisions.check_complete(), Err(Violation::Gap { revision: 3 }));
+    revisions.record("m1", 3, change("y")).unwrap();
+    assert_eq!((revisions.check_complete(), revisions.last()), (Ok(()), 4));
 }
 
 /// Returns a watcher that received every event for `keys` from revision `start` on.
