@@ -20,7 +20,7 @@ pub enum Violation {
     #[error("two writes made the same revision:{}", lines(.operations))]
     SharedRevision { operations: Vec<Operation> },
     #[error("a write that failed was done, at revision {revision}: {operation}")]
-    FailedYetDone { operation: Box<Operation>, revision: i64 },
+    FailedButApplied { operation: Box<Operation>, revision: i64 },
     #[error("nobody asked for what revision {revision} did: {change}")]
     Phantom { revision: i64, change: String },
     /// A read, or the condition of a write, does not match the state at its revision.

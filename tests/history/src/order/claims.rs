@@ -126,7 +126,7 @@ impl<'a> Unclaimed<'a> {
         }
         let failed = |o: &&Operation| o.outcome == Outcome::Failed && o.puts() == Some(put);
         Err(match self.operations.iter().find(failed) {
-            Some(operation) => Violation::FailedYetDone { operation: Box::new(operation.clone()), revision },
+            Some(operation) => Violation::FailedButApplied { operation: Box::new(operation.clone()), revision },
             None => {
                 let change = Change::put(put.0.clone(), put.1.clone(), 0).to_string();
                 Violation::Phantom { revision, change }

@@ -163,7 +163,7 @@ fn a_failed_write_that_was_applied_is_found() {
             let done = operations.iter_mut().find(|o| o.puts().is_some() && o.wrote_at().is_some());
             done.map(|operation| operation.outcome = Outcome::Failed).is_some()
         },
-        |violation| matches!(violation, Violation::FailedYetDone { .. }),
+        |violation| matches!(violation, Violation::FailedButApplied { .. }),
     );
     assert_eq!((tried, by_order), (SEEDS, SEEDS));
 }
