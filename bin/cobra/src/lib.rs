@@ -60,6 +60,6 @@ fn run<A: Copy>(
             error
         }
     };
-    let repeated = program.repeats_mistakes.then_some(error);
+    let repeated = program.repeats_usage_errors.then_some(error);
     Err(Failure { code: exit::ERROR, message: repeated })
 }

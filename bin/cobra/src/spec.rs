@@ -12,7 +12,7 @@ pub struct Program<A: 'static> {
     /// start with the command's description. Otherwise a help text is just the usage, with all flags.
     pub flags_hint: Option<&'static str>,
     /// Whether a usage error is printed again after the usage text.
-    pub repeats_mistakes: bool,
+    pub repeats_usage_errors: bool,
 }
 
 /// The definition of a command. `A` is the program's type for actions.

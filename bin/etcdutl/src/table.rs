@@ -32,7 +32,7 @@ pub enum Action {
 }
 
 pub static PROGRAM: Program<Action> =
-    Program { root: &ROOT, groups: &[], flags_hint: None, repeats_mistakes: true };
+    Program { root: &ROOT, groups: &[], flags_hint: None, repeats_usage_errors: true };
 
 static GLOBAL: [Flag; 2] = [
     Flag::new(

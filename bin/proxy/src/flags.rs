@@ -66,7 +66,7 @@ static PROGRAM: Program<Start> = Program {
     groups: &[],
     // An empty hint makes each help text start with the command's description.
     flags_hint: Some(""),
-    repeats_mistakes: false,
+    repeats_usage_errors: false,
 };
 
 /// Parses a command line that starts with the program's name.

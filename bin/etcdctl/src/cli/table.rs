@@ -34,7 +34,7 @@ pub static PROGRAM: Program<Action> = Program {
         group::UTILITY,
     ],
     flags_hint: Some(OPTIONS_HINT),
-    repeats_mistakes: false,
+    repeats_usage_errors: false,
 };
 
 /// Flags of every command; each has an environment variable.
