@@ -90,7 +90,7 @@ async fn dial(connector: &Connector, url: &str) -> Result<(), String> {
     let name = connector.name_of("")?;
     TlsConnector::from(connector.config()).connect(name, stream).await.map(drop).map_err(|error| {
         let reason = error.get_ref().and_then(|inner| inner.downcast_ref());
-        reason.map_or_else(|| notation::os_error(&error), tls::words)
+        reason.map_or_else(|| notation::os_error(&error), tls::error_text)
     })
 }
 

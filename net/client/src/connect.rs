@@ -185,7 +185,7 @@ pub(crate) fn tls_text(error: &(dyn Error + 'static)) -> Option<String> {
     causes(error).into_iter().find_map(|cause| {
         let inner = cause.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
         let error = inner.and_then(|inner| inner.downcast_ref()).or_else(|| cause.downcast_ref())?;
-        Some(tls::words(error))
+        Some(tls::error_text(error))
     })
 }
 

@@ -40,7 +40,7 @@ async fn get(client: &Client, endpoint: Endpoint) -> io::Result<String> {
     stream.write_all(request.as_bytes()).await?;
     stream.flush().await?;
     let mut response = String::new();
-    stream.take(RESPONSE_BYTES_MAX).read_to_string(&mut response).await.map_err(tls::reword)?;
+    stream.take(RESPONSE_BYTES_MAX).read_to_string(&mut response).await.map_err(tls::with_go_error_text)?;
     match response.split_once("\r\n\r\n") {
         Some((head, body)) if head.split(' ').nth(1) == Some("200") => Ok(body.to_owned()),
         _ => Err(io::Error::other(format!(

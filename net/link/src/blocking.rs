@@ -49,7 +49,7 @@ impl Blocking {
                 }
                 Err(HandshakeError::Eof) => return Err("EOF".into()),
                 Err(HandshakeError::Error(error)) => return Err(error),
-                Err(HandshakeError::Tls(error)) => return Err(tls::words(&error)),
+                Err(HandshakeError::Tls(error)) => return Err(tls::error_text(&error)),
             }
         }
     }

@@ -137,7 +137,7 @@ impl From<HandshakeError> for Failure {
 impl From<rustls::Error> for Failure {
     fn from(error: rustls::Error) -> Failure {
         let subject = Refused::of(&error).map(|refused| Box::new(refused.subject.clone()));
-        Failure { subject, ..tls::words(&error).into() }
+        Failure { subject, ..tls::error_text(&error).into() }
     }
 }
 

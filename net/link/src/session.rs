@@ -91,7 +91,7 @@ impl Session {
             {
                 return Err(error);
             }
-            processed.map_err(|error| io::Error::new(ErrorKind::InvalidData, tls::words(&error)))?;
+            processed.map_err(|error| io::Error::new(ErrorKind::InvalidData, tls::error_text(&error)))?;
         }
     }
 
@@ -164,7 +164,7 @@ impl From<rustls::Error> for HandshakeError {
 /// `host` is not a valid server name, or rustls rejects the configuration.
 pub(crate) fn new_client(connector: &tls::Connector, host: &str) -> Result<Box<Connection>, String> {
     let connection = ClientConnection::new(connector.config(), connector.name_of(host)?);
-    Ok(Box::new(connection.map_err(|error| tls::words(&error))?.into()))
+    Ok(Box::new(connection.map_err(|error| tls::error_text(&error))?.into()))
 }
 
 /// Advances a handshake until it completes or the socket would block.

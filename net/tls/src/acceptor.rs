@@ -65,7 +65,7 @@ impl Configs {
         let key = certificates::key_pair(pair, &provider)?;
         let builder = ServerConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&settings.versions.supported())
-            .map_err(|error| crate::words(&error))?;
+            .map_err(|error| crate::error_text(&error))?;
         let builder = if settings.authorities.is_some() || settings.client_cert_auth {
             builder.with_client_cert_verifier(Arc::new(ClientVerifier::load(settings)?))
         } else {

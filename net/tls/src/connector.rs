@@ -57,7 +57,7 @@ fn load(settings: &Settings, protocols: &[Vec<u8>]) -> Result<Arc<ClientConfig>,
     let verifier = ServerVerifier::load(settings)?;
     let builder = ClientConfig::builder_with_provider(provider.clone())
         .with_protocol_versions(&settings.versions.supported())
-        .map_err(|error| crate::words(&error))?
+        .map_err(|error| crate::error_text(&error))?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier));
     let mut config = match settings.client_certificate.as_ref().or(settings.certificate.as_ref()) {

@@ -4,7 +4,7 @@ use crate::x509::ChainError;
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, OtherError, PeerIncompatible};
 use std::{fmt::Display, io, net::Ipv4Addr};
 
-pub fn words(error: &Error) -> String {
+pub fn error_text(error: &Error) -> String {
     match error {
         Error::InvalidCertificate(error) => certificate(error),
         Error::AlertReceived(alert) => format!("remote error: tls: {}", alert_text(*alert)),
@@ -20,15 +20,15 @@ pub fn words(error: &Error) -> String {
     }
 }
 
-/// Replaces the text of an I/O error that wraps a TLS error by its [`words`].
-pub fn reword(error: io::Error) -> io::Error {
+/// Replaces the text of an I/O error that wraps a TLS error by its [`error_text`].
+pub fn with_go_error_text(error: io::Error) -> io::Error {
     match error.get_ref().and_then(|inner| inner.downcast_ref()) {
-        Some(inner) => io::Error::new(error.kind(), words(inner)),
+        Some(inner) => io::Error::new(error.kind(), error_text(inner)),
         None => error,
     }
 }
 
-/// Returns an error for which rustls sends the alert "bad certificate" and [`words`] returns `text`.
+/// Returns an error for which rustls sends the alert "bad certificate" and [`error_text`] returns `text`.
 ///
 /// rustls derives the alert from the variant, and this is the only variant with that alert that can hold a text.
 pub(crate) fn bad_certificate(text: String) -> Error {

@@ -348,7 +348,7 @@ mod tests {
         let (mut verifier, leaf) = trusted();
         verifier.revoked = certificates::revoked("missing.crl".as_ref());
         let error = refusal(&verifier, &leaf, VALID[0]).unwrap();
-        assert_eq!(crate::words(&error), "open missing.crl: no such file or directory");
+        assert_eq!(crate::error_text(&error), "open missing.crl: no such file or directory");
         assert_eq!(Refused::of(&error).unwrap().subject.hosts, ["a"]);
     }
 

@@ -102,7 +102,7 @@ async fn secure(
 ) -> io::Result<tokio_rustls::server::TlsStream<TcpStream>> {
     let start = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), stream).await?;
     let config = tls.config(&start.client_hello());
-    start.into_stream(config).await.map_err(tls::reword)
+    start.into_stream(config).await.map_err(tls::with_go_error_text)
 }
 
 async fn serve_connection<S, A, F>(stream: S, options: &ConnectionOptions, handler: A)

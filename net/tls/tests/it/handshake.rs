@@ -58,7 +58,7 @@ fn output(connection: &mut Connection) -> Vec<u8> {
 fn deliver(mut bytes: &[u8], connection: &mut Connection) -> Result<(), String> {
     while !bytes.is_empty() {
         connection.read_tls(&mut bytes).unwrap();
-        connection.process_new_packets().map_err(|error| tls::words(&error))?;
+        connection.process_new_packets().map_err(|error| tls::error_text(&error))?;
     }
     Ok(())
 }
