@@ -385,18 +385,18 @@ impl Worker {
             Side::Accept { acceptor, .. } if acceptor.checks_origin() => {
                 let leaf = connection.peer_certificates().and_then(|chain| chain.first());
                 let both = leaf.zip(remote);
-                both.map_or(Origin::Right, |(leaf, remote)| Origin::of(leaf, remote.ip()))
+                both.map_or(Origin::Match, |(leaf, remote)| Origin::of(leaf, remote.ip()))
             }
-            _ => Origin::Right,
+            _ => Origin::Match,
         };
         let stream = stream.secured(Session::new(*connection, more));
         let (subject, remote) = match (origin, remote) {
-            (Origin::Wrong(subject, error), _) => {
+            (Origin::Mismatch(subject, error), _) => {
                 let subject = Some(Box::new(subject));
                 return done.call(Err(Failure { error, ended: false, server_name, subject }));
             }
-            (Origin::Unknown(subject), Some(remote)) => (subject, remote),
-            (Origin::Right | Origin::Unknown(_), _) => return done.call(Ok(stream)),
+            (Origin::NeedsLookup(subject), Some(remote)) => (subject, remote),
+            (Origin::Match | Origin::NeedsLookup(_), _) => return done.call(Ok(stream)),
         };
         let lookups = self.lookups.clone();
         if lookups.fetch_add(1, Relaxed) >= LOOKUPS_MAX {

@@ -10,26 +10,26 @@ use std::net::IpAddr;
 /// The result of matching a certificate against a remote address without using DNS.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Origin {
-    Right,
+    Match,
     /// The certificate is malformed or lists only other addresses. The string is Go's error message.
-    Wrong(Subject, String),
+    Mismatch(Subject, String),
     /// No address matches, but the certificate lists DNS names; check those with [`Subject::resolves_to`].
-    Unknown(Subject),
+    NeedsLookup(Subject),
 }
 
 impl Origin {
     pub fn of(certificate: &CertificateDer, address: IpAddr) -> Origin {
         let certificate = match Certificate::parse(certificate) {
             Ok(certificate) => certificate,
-            Err(error) => return Origin::Wrong(Subject::default(), error),
+            Err(error) => return Origin::Mismatch(Subject::default(), error),
         };
         let subject = Subject::new(&certificate);
         match hostname::verify(&certificate, &address.to_canonical().to_string()) {
-            Ok(()) => Origin::Right,
-            Err(_) if !subject.hosts.is_empty() => Origin::Unknown(subject),
-            Err(error) if !subject.addresses.is_empty() => Origin::Wrong(subject, error),
+            Ok(()) => Origin::Match,
+            Err(_) if !subject.hosts.is_empty() => Origin::NeedsLookup(subject),
+            Err(error) if !subject.addresses.is_empty() => Origin::Mismatch(subject, error),
             // A certificate without hosts and addresses may come from anywhere.
-            Err(_) => Origin::Right,
+            Err(_) => Origin::Match,
         }
     }
 }

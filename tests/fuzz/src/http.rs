@@ -90,5 +90,5 @@ pub(crate) fn streams(input: &[u8]) {
 pub(crate) fn certificates(input: &[u8]) {
     let certificate = input.into();
     let origin = Origin::of(&certificate, Ipv4Addr::LOCALHOST.into());
-    assert!(Subject::of(&certificate).is_some() || matches!(origin, Origin::Wrong(..)));
+    assert!(Subject::of(&certificate).is_some() || matches!(origin, Origin::Mismatch(..)));
 }

@@ -45,9 +45,9 @@ fn judge(role: &str, settings: Settings, presented: Arc<SingleCertAndKey>) -> Re
         _ => handshake::accept(settings, presented)?,
     };
     match (role, Origin::of(&leaf, Ipv4Addr::LOCALHOST.into())) {
-        ("member", Origin::Wrong(_, error)) => Err(error),
+        ("member", Origin::Mismatch(_, error)) => Err(error),
         // Go's verdicts were recorded without name servers, so they show only that a lookup is needed.
-        ("member", Origin::Unknown(subject)) => Err(format!(
+        ("member", Origin::NeedsLookup(subject)) => Err(format!(
             "tls: \"127.0.0.1\" does not match any of DNSNames {}",
             notation::quote_list(&subject.hosts)
         )),
