@@ -37,7 +37,7 @@ impl TlsSetup {
         fs::write(path("bench.key"), key)?;
         let settings = Settings {
             certificate: Some(Pair { certificate: path("bench.pem"), key: path("bench.key") }),
-            authorities: Some(path("bench-ca.pem")),
+            ca_file: Some(path("bench-ca.pem")),
             ..Settings::default()
         };
         let flag = |name: &str, file: &str| format!("--{name}={}", path(file).display());

@@ -57,7 +57,7 @@ impl Discovery {
     /// Returns the endpoints that have a valid certificate for the domain, and an error for each of the others.
     async fn validate(&self, found: Vec<(String, Target)>) -> (Vec<(String, Target)>, Vec<String>) {
         let settings = Settings {
-            authorities: self.authorities.clone(),
+            ca_file: self.authorities.clone(),
             server_name: Some(self.domain.clone()),
             ..Settings::default()
         };

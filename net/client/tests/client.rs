@@ -311,7 +311,7 @@ async fn keeping_alive_ends_with_the_lease() {
 
 #[tokio::test]
 async fn certificates_that_cannot_be_used_are_named() {
-    let settings = Settings { authorities: Some("/none".into()), ..Settings::default() };
+    let settings = Settings { ca_file: Some("/none".into()), ..Settings::default() };
     assert_eq!(Tls::new(settings).unwrap_err(), "open /none: no such file or directory");
 }
 

@@ -26,7 +26,7 @@ impl Acceptor {
     /// A file is missing or cannot be used.
     pub fn new(settings: Settings) -> Result<Acceptor, String> {
         let pair = settings.certificate.iter().flat_map(|pair| [&pair.certificate, &pair.key]);
-        let others = settings.authorities.iter().chain(&settings.revoked);
+        let others = settings.ca_file.iter().chain(&settings.crl_file);
         let paths: Vec<PathBuf> = pair.chain(others).cloned().collect();
         let files = FileCache::load(paths, || Configs::load(&settings))?;
         Ok(Acceptor { settings, files })
@@ -66,7 +66,7 @@ impl Configs {
         let builder = ServerConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&settings.versions.supported())
             .map_err(|error| crate::error_text(&error))?;
-        let builder = if settings.authorities.is_some() || settings.client_cert_auth {
+        let builder = if settings.ca_file.is_some() || settings.client_cert_auth {
             builder.with_client_cert_verifier(Arc::new(ClientVerifier::load(settings)?))
         } else {
             builder.with_no_client_auth()

@@ -19,7 +19,7 @@ impl Connector {
         let protocols: Vec<Vec<u8>> = protocols.iter().map(|protocol| protocol.as_bytes().to_vec()).collect();
         let pair = settings.client_certificate.as_ref().or(settings.certificate.as_ref());
         let pair = pair.into_iter().flat_map(|pair| [&pair.certificate, &pair.key]);
-        let paths: Vec<PathBuf> = pair.chain(&settings.authorities).cloned().collect();
+        let paths: Vec<PathBuf> = pair.chain(&settings.ca_file).cloned().collect();
         let files = FileCache::load(paths, || load(&settings, &protocols))?;
         Ok(Connector { settings, protocols, files })
     }

@@ -70,9 +70,9 @@ impl ExpiryMonitor {
             sources.extend(
                 settings.certificate.iter().chain(&settings.client_certificate).cloned().map(Source::Pair),
             );
-            sources.extend(settings.authorities.clone().map(Source::Authorities));
-            if settings.authorities.is_some() || settings.client_cert_auth {
-                sources.extend(settings.revoked.clone().map(Source::Revocations));
+            sources.extend(settings.ca_file.clone().map(Source::Authorities));
+            if settings.ca_file.is_some() || settings.client_cert_auth {
+                sources.extend(settings.crl_file.clone().map(Source::Revocations));
             }
         }
         let key = |source: &Source| (source.path().to_owned(), matches!(source, Source::Revocations(_)));

@@ -35,7 +35,7 @@ pub fn self_signed(directory: &Path, hosts: &[String], years: u64) -> Result<Set
     if !(pair.certificate.exists() && pair.key.exists()) {
         generate(&directory, &pair, hosts, years)?;
     }
-    Ok(Settings { certificate: Some(pair), trust_anybody: true, ..Settings::default() })
+    Ok(Settings { certificate: Some(pair), insecure_skip_verify: true, ..Settings::default() })
 }
 
 fn generate(directory: &Path, pair: &Pair, hosts: &[String], years: u64) -> Result<(), String> {

@@ -24,11 +24,11 @@ pub struct Settings {
     /// Presented on outgoing connections.
     pub client_certificate: Option<Pair>,
     /// The PEM file of trusted CAs; `None` selects the system's roots.
-    pub authorities: Option<PathBuf>,
+    pub ca_file: Option<PathBuf>,
     /// Requires client certificates even if no CA file is set.
     pub client_cert_auth: bool,
     /// A list of revoked certificates in DER, or any number of lists in PEM.
-    pub revoked: Option<PathBuf>,
+    pub crl_file: Option<PathBuf>,
     /// The common names allowed in the other side's certificate. If `allowed_hosts` is empty too, all are allowed.
     pub allowed_names: Vec<String>,
     /// The other side's certificate is allowed if it is valid for one of these hosts.
@@ -36,7 +36,7 @@ pub struct Settings {
     /// Requires that a client certificate with DNS names or IP addresses matches the remote address.
     pub check_origin: bool,
     /// Accepts any well-formed server certificate, like Go's `InsecureSkipVerify`. `--auto-tls` needs this.
-    pub trust_anybody: bool,
+    pub insecure_skip_verify: bool,
     /// The name that server certificates are verified against, instead of the dialed host.
     pub server_name: Option<String>,
     pub versions: Versions,

@@ -133,7 +133,7 @@ struct Trust {
 impl Trust {
     fn load(settings: &Settings) -> Result<Trust, String> {
         Ok(Trust {
-            roots: certificates::authorities(settings.authorities.as_deref())?,
+            roots: certificates::authorities(settings.ca_file.as_deref())?,
             common_names: settings.allowed_names.clone(),
             hosts: settings.allowed_hosts.clone(),
         })
@@ -185,10 +185,10 @@ pub(crate) struct ClientVerifier {
 impl ClientVerifier {
     pub(crate) fn load(settings: &Settings) -> Result<ClientVerifier, String> {
         let trust = Trust::load(settings)?;
-        let announced = if settings.authorities.is_some() { &trust.roots[..] } else { &[] };
+        let announced = if settings.ca_file.is_some() { &trust.roots[..] } else { &[] };
         let hints = announced.iter().map(|root| root.subject.der.clone().into()).collect();
         let revoked =
-            settings.revoked.as_deref().map_or(Ok(RevocationList::default()), certificates::revoked);
+            settings.crl_file.as_deref().map_or(Ok(RevocationList::default()), certificates::revoked);
         Ok(ClientVerifier { trust, hints, revoked })
     }
 
@@ -252,7 +252,7 @@ pub(crate) struct ServerVerifier {
 
 impl ServerVerifier {
     pub(crate) fn load(settings: &Settings) -> Result<ServerVerifier, String> {
-        Ok(ServerVerifier { trust: (!settings.trust_anybody).then(|| Trust::load(settings)).transpose()? })
+        Ok(ServerVerifier { trust: (!settings.insecure_skip_verify).then(|| Trust::load(settings)).transpose()? })
     }
 }
 

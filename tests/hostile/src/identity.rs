@@ -44,7 +44,7 @@ impl Identity {
         let [authorities, certificate, key] = FILES.map(|name| directory.join(name));
         let settings = Settings {
             certificate: Some(Pair { certificate, key }),
-            authorities: Some(authorities),
+            ca_file: Some(authorities),
             cipher_suites: vec![SUITE.to_owned()],
             ..Settings::default()
         };
@@ -53,7 +53,7 @@ impl Identity {
 
     /// Server flags that require certificates from clients and peers.
     pub fn flags(&self) -> Vec<String> {
-        let Settings { certificate: Some(pair), authorities: Some(authorities), .. } = &self.settings else {
+        let Settings { certificate: Some(pair), ca_file: Some(authorities), .. } = &self.settings else {
             unreachable!("both are made")
         };
         let files = [("cert", &pair.certificate), ("key", &pair.key), ("trusted-ca", authorities)];
@@ -70,7 +70,7 @@ impl Identity {
 
 /// Returns a connector without a client certificate.
 pub fn anonymous(versions: Versions) -> Result<Arc<Connector>, String> {
-    new_connector(Settings { versions, trust_anybody: true, ..Settings::default() })
+    new_connector(Settings { versions, insecure_skip_verify: true, ..Settings::default() })
 }
 
 fn new_connector(settings: Settings) -> Result<Arc<Connector>, String> {

@@ -83,8 +83,8 @@ impl Service {
             response_bytes_max: bytes("discovery-max-recv-bytes"),
             tls: secure.then(|| Settings {
                 certificate: pair,
-                authorities,
-                trust_anybody,
+                ca_file: authorities,
+                insecure_skip_verify: trust_anybody,
                 server_name: server_name.map(str::to_owned),
                 ..Settings::default()
             }),

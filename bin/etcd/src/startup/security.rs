@@ -152,8 +152,8 @@ fn info(settings: &Settings) -> String {
         path(own.map(|pair| &pair.key)),
         path(client.map(|pair| &pair.certificate)),
         path(client.map(|pair| &pair.key)),
-        path(settings.authorities.as_ref()),
+        path(settings.ca_file.as_ref()),
         settings.client_cert_auth,
-        path(settings.revoked.as_ref()),
+        path(settings.crl_file.as_ref()),
     )
 }

@@ -62,7 +62,7 @@ impl Files {
         let pair = !(certificate.is_empty() && key.is_empty());
         tls::Settings {
             certificate: pair.then(|| Pair { certificate: certificate.into(), key: key.into() }),
-            authorities: file(authorities),
+            ca_file: file(authorities),
             ..tls::Settings::default()
         }
     }
@@ -139,7 +139,7 @@ impl Settings {
             tls13_only: self.tls_min_version == TLS13,
         };
         log::info!("tls-info" = describe(&settings); "gRPC proxy server TLS");
-        settings.revoked = file(&self.client_crl_file);
+        settings.crl_file = file(&self.client_crl_file);
         Ok(Some(settings))
     }
 
@@ -174,7 +174,7 @@ impl Settings {
     /// The certificate has a Common Name, which members would take as the user of every proxied call.
     pub fn members_tls(&self) -> Result<tls::Settings, Failure> {
         let settings =
-            tls::Settings { trust_anybody: self.insecure_skip_tls_verify, ..self.members.settings() };
+            tls::Settings { insecure_skip_verify: self.insecure_skip_tls_verify, ..self.members.settings() };
         if let Some(Pair { certificate, .. }) = &settings.certificate {
             let name = common_name(certificate);
             if !name.is_empty() {
@@ -199,7 +199,7 @@ pub fn describe(settings: &tls::Settings) -> String {
         "cert = {}, key = {}, client-cert=, client-key=, trusted-ca = {}, client-cert-auth = false, crl-file = {}",
         path(pair.map(|pair| &pair.certificate)),
         path(pair.map(|pair| &pair.key)),
-        path(settings.authorities.as_ref()),
-        path(settings.revoked.as_ref()),
+        path(settings.ca_file.as_ref()),
+        path(settings.crl_file.as_ref()),
     )
 }

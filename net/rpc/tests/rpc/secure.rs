@@ -39,7 +39,7 @@ fn start() -> (Echo, SocketAddr) {
 }
 
 async fn connect(address: SocketAddr, protocols: &[&str]) -> TlsStream<TcpStream> {
-    let settings = Settings { trust_anybody: true, ..Settings::default() };
+    let settings = Settings { insecure_skip_verify: true, ..Settings::default() };
     let connector = TlsConnector::from(Connector::new(settings, protocols).unwrap().config());
     let stream = TcpStream::connect(address).await.unwrap();
     connector.connect(tls::server_name("127.0.0.1").unwrap(), stream).await.unwrap()
@@ -134,7 +134,7 @@ async fn one_address_for_both_schemes() {
     // A client that offers `http/1.1` or no ALPN gets HTTP/1.1. One that offers only unknown protocols is rejected.
     assert_eq!(exchange(connect(address, &["http/1.1"]).await).await, plain);
     assert_eq!(exchange(connect(address, &[]).await).await, plain);
-    let settings = Settings { trust_anybody: true, ..Settings::default() };
+    let settings = Settings { insecure_skip_verify: true, ..Settings::default() };
     let strange = TlsConnector::from(Connector::new(settings, &["strange"]).unwrap().config());
     let stream = TcpStream::connect(address).await.unwrap();
     assert!(strange.connect(tls::server_name("127.0.0.1").unwrap(), stream).await.is_err());

@@ -53,8 +53,8 @@ impl Case {
         let list = |name| self.fields.get(name).map(|value| value.to_string()).into_iter().collect();
         Settings {
             certificate: Some(Pair { certificate: write("cert").unwrap(), key: write("key").unwrap() }),
-            authorities: write("ca"),
-            revoked: write("crl"),
+            ca_file: write("ca"),
+            crl_file: write("crl"),
             allowed_names: list("allowed-cn"),
             allowed_hosts: list("allowed-host"),
             server_name: self.fields.get("host").map(|host| host.to_string()),

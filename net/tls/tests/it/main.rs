@@ -40,7 +40,7 @@ fn presented(case: &Case, spare: &Case) -> Arc<SingleCertAndKey> {
 
 fn judge(role: &str, settings: Settings, presented: Arc<SingleCertAndKey>) -> Result<String, String> {
     let leaf = match role {
-        "pair" => return Acceptor::new(Settings { authorities: None, ..settings }).map(|_| "ok".into()),
+        "pair" => return Acceptor::new(Settings { ca_file: None, ..settings }).map(|_| "ok".into()),
         "server" => return handshake::connect(settings, presented).map(|()| "ok".into()),
         _ => handshake::accept(settings, presented)?,
     };

@@ -30,7 +30,7 @@ pub fn prepare(config: &mut Config) -> Result<(), String> {
             let found = records::initial_members(config, domain, suffix)
                 .map_err(|error| format!("error setting up initial cluster: {error}"))?;
             let settings = &mut config.security.members.settings;
-            if found.contains("https://") && settings.authorities.is_none() {
+            if found.contains("https://") && settings.ca_file.is_none() {
                 settings.server_name = Some(domain.clone());
             }
             config.cluster.initial = found;

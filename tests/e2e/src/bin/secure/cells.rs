@@ -123,7 +123,7 @@ fn between_members(
         let pair = (!name.is_empty()).then(|| Pair { certificate: path("pem"), key: path("key") });
         Client::Get(Box::new(Settings {
             certificate: pair,
-            authorities: Some(files.dir.join("ca.pem")),
+            ca_file: Some(files.dir.join("ca.pem")),
             ..Settings::default()
         }))
     };

@@ -45,7 +45,7 @@ pub fn run(options: &Options, files: &Files) -> Result<(), String> {
     }
     let pair = Pair { certificate: files.dir.join("turn.pem"), key: files.dir.join("turn.key") };
     let authorities = Some(files.dir.join("turn-ca.pem"));
-    let settings = Settings { certificate: Some(pair), authorities, ..Settings::default() };
+    let settings = Settings { certificate: Some(pair), ca_file: authorities, ..Settings::default() };
     let connector = Connector::new(settings, &[])?;
     let (requests, stop) = (AtomicUsize::new(0), AtomicBool::new(false));
     thread::scope(|scope| {
