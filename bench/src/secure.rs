@@ -2,7 +2,7 @@
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, ExtendedKeyUsagePurpose, IsCa, KeyPair};
 use std::{fs, io, path::Path, sync::Arc};
-use tls::{Connector, Pair, Settings};
+use tls::{Connector, KeyPairFiles, Settings};
 
 /// The server's TLS flags and the matching client connector.
 #[derive(Clone, Debug)]
@@ -36,7 +36,7 @@ impl TlsSetup {
         fs::write(path("bench.pem"), certificate)?;
         fs::write(path("bench.key"), key)?;
         let settings = Settings {
-            certificate: Some(Pair { certificate: path("bench.pem"), key: path("bench.key") }),
+            certificate: Some(KeyPairFiles { certificate: path("bench.pem"), key: path("bench.key") }),
             ca_file: Some(path("bench-ca.pem")),
             ..Settings::default()
         };

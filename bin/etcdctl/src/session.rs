@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use client::{Call, Client, Config, Login, Tls};
-use tls::{Pair, Settings};
+use tls::{KeyPairFiles, Settings};
 
 use crate::cli::Invocation;
 use crate::discovery;
@@ -187,7 +187,7 @@ pub fn load_tls(flags: &Flags, prefix: &str, trust_anybody: bool) -> Result<Opti
         return Ok(None);
     }
     let pair = (certificate.is_some() || key.is_some())
-        .then(|| Pair { certificate: certificate.unwrap_or_default(), key: key.unwrap_or_default() });
+        .then(|| KeyPairFiles { certificate: certificate.unwrap_or_default(), key: key.unwrap_or_default() });
     let settings =
         Settings { certificate: pair, ca_file: authorities, insecure_skip_verify: trust_anybody, server_name, ..Settings::default() };
     Tls::new(settings).map(Some).map_err(exit::with(exit::BAD_ARGS))

@@ -1,7 +1,7 @@
 //! Loads key pairs, CA certificates and revocation lists from files. Every error names the file and the cause.
 
 use crate::{
-    Pair, keys, pem_blocks,
+    KeyPairFiles, keys, pem_blocks,
     x509::{
         Certificate,
         der::Reader,
@@ -14,7 +14,7 @@ use std::{fs, mem::discriminant, path::Path};
 
 const NO_PEM: &str = "tls: failed to find any PEM data in certificate input";
 
-pub(crate) fn key_pair(pair: &Pair, provider: &CryptoProvider) -> Result<CertifiedKey, String> {
+pub(crate) fn key_pair(pair: &KeyPairFiles, provider: &CryptoProvider) -> Result<CertifiedKey, String> {
     let (certificate_file, key_file) = (pair.certificate.display(), pair.key.display());
     if pair.certificate.as_os_str().is_empty() || pair.key.as_os_str().is_empty() {
         return Err(format!(

@@ -4,7 +4,7 @@
 //! its previous version, so a renewal with the wrong key does not end the warnings.
 
 use crate::{
-    Pair, Settings, certificates,
+    KeyPairFiles, Settings, certificates,
     files::{Stamp, stamps},
     x509::{Certificate, Timestamp},
 };
@@ -51,7 +51,7 @@ struct WatchedFile {
 
 #[derive(Debug)]
 enum Source {
-    Pair(Pair),
+    Pair(KeyPairFiles),
     Authorities(PathBuf),
     Revocations(PathBuf),
 }
@@ -118,7 +118,7 @@ fn days_until(date: Timestamp, unix_seconds: i64) -> i64 {
 impl Source {
     fn path(&self) -> &Path {
         match self {
-            Source::Pair(Pair { certificate: path, .. })
+            Source::Pair(KeyPairFiles { certificate: path, .. })
             | Source::Authorities(path)
             | Source::Revocations(path) => path,
         }

@@ -26,6 +26,6 @@ pub use expiry::{ExpiryMonitor, Warning};
 pub use keys::{private_key_der, public_key_bytes};
 pub use origin::Origin;
 pub use self_signed::self_signed;
-pub use settings::{Pair, Settings, Versions, check_cipher_suites};
+pub use settings::{KeyPairFiles, Settings, Versions, check_cipher_suites};
 pub use subject::Subject;
 pub use verify::Refused;

@@ -1,6 +1,6 @@
 //! Generates the self-signed certificates of `--auto-tls`. They provide encryption, but no authentication.
 
-use crate::{Pair, Settings};
+use crate::{KeyPairFiles, Settings};
 use aws_lc_rs::{
     encoding::{AsDer, EcPrivateKeyRfc5915Der},
     signature::{ECDSA_P521_SHA512_ASN1_SIGNING, EcdsaKeyPair},
@@ -31,14 +31,14 @@ pub fn self_signed(directory: &Path, hosts: &[String], years: u64) -> Result<Set
         return Err("selfSignedCertValidity is invalid,it should be greater than 0".into());
     }
     let directory = std::path::absolute(directory).map_err(|error| notation::os_error(&error))?;
-    let pair = Pair { certificate: directory.join(CERTIFICATE), key: directory.join(KEY) };
+    let pair = KeyPairFiles { certificate: directory.join(CERTIFICATE), key: directory.join(KEY) };
     if !(pair.certificate.exists() && pair.key.exists()) {
         generate(&directory, &pair, hosts, years)?;
     }
     Ok(Settings { certificate: Some(pair), insecure_skip_verify: true, ..Settings::default() })
 }
 
-fn generate(directory: &Path, pair: &Pair, hosts: &[String], years: u64) -> Result<(), String> {
+fn generate(directory: &Path, pair: &KeyPairFiles, hosts: &[String], years: u64) -> Result<(), String> {
     let created = DirBuilder::new().recursive(true).mode(0o700).create(directory);
     created.map_err(|error| format!("mkdir {}: {}", directory.display(), notation::os_error(&error)))?;
     let now = OffsetDateTime::now_utc();

@@ -11,7 +11,7 @@ use std::{path::PathBuf, sync::Arc};
 
 /// The paths of a certificate chain and its private key, both in PEM.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Pair {
+pub struct KeyPairFiles {
     pub certificate: PathBuf,
     pub key: PathBuf,
 }
@@ -20,9 +20,9 @@ pub struct Pair {
 #[derive(Clone, Debug, Default)]
 pub struct Settings {
     /// Presented on incoming connections, and on outgoing ones unless `client_certificate` is set.
-    pub certificate: Option<Pair>,
+    pub certificate: Option<KeyPairFiles>,
     /// Presented on outgoing connections.
-    pub client_certificate: Option<Pair>,
+    pub client_certificate: Option<KeyPairFiles>,
     /// The PEM file of trusted CAs; `None` selects the system's roots.
     pub ca_file: Option<PathBuf>,
     /// Requires client certificates even if no CA file is set.

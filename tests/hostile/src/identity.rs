@@ -2,7 +2,7 @@
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, ExtendedKeyUsagePurpose, IsCa, KeyPair};
 use std::{fs, io, path::Path, sync::Arc};
-use tls::{Connector, Pair, Settings, Versions};
+use tls::{Connector, KeyPairFiles, Settings, Versions};
 
 /// The TLS versions that members support: 1.2 and 1.3.
 pub const VERSIONS: [Versions; 2] =
@@ -43,7 +43,7 @@ impl Identity {
     pub fn load(directory: &Path) -> Identity {
         let [authorities, certificate, key] = FILES.map(|name| directory.join(name));
         let settings = Settings {
-            certificate: Some(Pair { certificate, key }),
+            certificate: Some(KeyPairFiles { certificate, key }),
             ca_file: Some(authorities),
             cipher_suites: vec![SUITE.to_owned()],
             ..Settings::default()

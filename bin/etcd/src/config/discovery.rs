@@ -2,7 +2,7 @@
 
 use super::flags::Flags;
 use std::{path::PathBuf, time::Duration};
-use tls::{Pair, Settings};
+use tls::{KeyPairFiles, Settings};
 
 #[derive(Clone, Debug)]
 pub enum Discovery {
@@ -59,7 +59,7 @@ impl Service {
         let file = |flag: &str| Some(flags.text(flag)).filter(|text| !text.is_empty()).map(PathBuf::from);
         let (certificate, key) = (file("discovery-cert"), file("discovery-key"));
         let pair = (certificate.is_some() || key.is_some())
-            .then(|| Pair { certificate: certificate.unwrap_or_default(), key: key.unwrap_or_default() });
+            .then(|| KeyPairFiles { certificate: certificate.unwrap_or_default(), key: key.unwrap_or_default() });
         let authorities = file("discovery-cacert");
         let trust_anybody = flags.bool("discovery-insecure-skip-tls-verify");
         let server_name = Some(flags.text("discovery-server-name")).filter(|text| !text.is_empty());

@@ -2,7 +2,7 @@
 
 use super::{Invalid, flags::Flags};
 use std::path::PathBuf;
-use tls::{Pair, Settings, Versions};
+use tls::{KeyPairFiles, Settings, Versions};
 
 #[derive(Clone, Debug)]
 pub struct Security {
@@ -78,15 +78,15 @@ pub(super) fn path(flags: &Flags, flag: &str) -> Option<PathBuf> {
 }
 
 /// The key pair for dialing. etcd uses it only if a server key pair is also set.
-fn client_pair(flags: &Flags, server: [&str; 2], client: [&str; 2]) -> Option<Pair> {
+fn client_pair(flags: &Flags, server: [&str; 2], client: [&str; 2]) -> Option<KeyPairFiles> {
     pair(flags, server[0], server[1]).and_then(|_| pair(flags, client[0], client[1]))
 }
 
 /// Also returns an incomplete pair, so that loading it reports the missing file.
-fn pair(flags: &Flags, certificate: &str, key: &str) -> Option<Pair> {
+fn pair(flags: &Flags, certificate: &str, key: &str) -> Option<KeyPairFiles> {
     let (certificate, key) = (path(flags, certificate), path(flags, key));
     let given = certificate.is_some() || key.is_some();
-    given.then(|| Pair { certificate: certificate.unwrap_or_default(), key: key.unwrap_or_default() })
+    given.then(|| KeyPairFiles { certificate: certificate.unwrap_or_default(), key: key.unwrap_or_default() })
 }
 
 /// The checks that etcd makes before it starts.

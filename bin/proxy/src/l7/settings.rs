@@ -8,7 +8,7 @@ use std::{
     path::{Path, PathBuf},
     time::Duration,
 };
-use tls::{Pair, Subject, Versions};
+use tls::{KeyPairFiles, Subject, Versions};
 
 /// The values of the command-line flags, which have the same meaning as in etcd.
 #[derive(Clone, Debug)]
@@ -61,7 +61,7 @@ impl Files {
         let Files { authorities, certificate, key } = self;
         let pair = !(certificate.is_empty() && key.is_empty());
         tls::Settings {
-            certificate: pair.then(|| Pair { certificate: certificate.into(), key: key.into() }),
+            certificate: pair.then(|| KeyPairFiles { certificate: certificate.into(), key: key.into() }),
             ca_file: file(authorities),
             ..tls::Settings::default()
         }
@@ -175,7 +175,7 @@ impl Settings {
     pub fn members_tls(&self) -> Result<tls::Settings, Failure> {
         let settings =
             tls::Settings { insecure_skip_verify: self.insecure_skip_tls_verify, ..self.members.settings() };
-        if let Some(Pair { certificate, .. }) = &settings.certificate {
+        if let Some(KeyPairFiles { certificate, .. }) = &settings.certificate {
             let name = common_name(certificate);
             if !name.is_empty() {
                 let file = certificate.display();

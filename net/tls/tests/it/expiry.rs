@@ -5,7 +5,7 @@ use std::{
     fs,
     path::{Path, PathBuf},
 };
-use tls::{ExpiryMonitor, Pair, Settings, Warning};
+use tls::{ExpiryMonitor, KeyPairFiles, Settings, Warning};
 
 const DAY: i64 = 86_400;
 const START_OF_2020: i64 = 1_577_836_800;
@@ -26,7 +26,7 @@ fn certificate(year: i32) -> [String; 2] {
 #[test]
 fn each_threshold_warns_once_until_the_pair_is_renewed() {
     let directory = directory("expiry");
-    let pair = Pair { certificate: directory.join("cert"), key: directory.join("key") };
+    let pair = KeyPairFiles { certificate: directory.join("cert"), key: directory.join("key") };
     let ([leaf, key], [issuer, _]) = (certificate(2030), certificate(2020));
     fs::write(&pair.certificate, leaf + &issuer).unwrap();
     fs::write(&pair.key, key).unwrap();

@@ -2,7 +2,7 @@
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use std::{collections::BTreeMap, fs, path::Path};
-use tls::{Pair, Settings};
+use tls::{KeyPairFiles, Settings};
 
 pub struct Case {
     pub fields: BTreeMap<&'static str, &'static str>,
@@ -52,7 +52,7 @@ impl Case {
         };
         let list = |name| self.fields.get(name).map(|value| value.to_string()).into_iter().collect();
         Settings {
-            certificate: Some(Pair { certificate: write("cert").unwrap(), key: write("key").unwrap() }),
+            certificate: Some(KeyPairFiles { certificate: write("cert").unwrap(), key: write("key").unwrap() }),
             ca_file: write("ca"),
             crl_file: write("crl"),
             allowed_names: list("allowed-cn"),

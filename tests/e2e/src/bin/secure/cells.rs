@@ -2,7 +2,7 @@
 
 use crate::certificates::Files;
 use std::slice::from_ref;
-use tls::{Pair, Settings};
+use tls::{KeyPairFiles, Settings};
 
 /// Known differences from Go, as a prefix of the case's name and a reason.
 pub const DIFFERENCES: &[(&str, &str)] = &[];
@@ -120,7 +120,7 @@ fn between_members(
 ) -> Vec<Cell> {
     let get = |name: &str| {
         let path = |extension| files.dir.join(format!("{name}.{extension}"));
-        let pair = (!name.is_empty()).then(|| Pair { certificate: path("pem"), key: path("key") });
+        let pair = (!name.is_empty()).then(|| KeyPairFiles { certificate: path("pem"), key: path("key") });
         Client::Get(Box::new(Settings {
             certificate: pair,
             ca_file: Some(files.dir.join("ca.pem")),

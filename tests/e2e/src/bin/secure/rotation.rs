@@ -7,7 +7,7 @@ use std::{
     thread,
     time::{Duration, Instant},
 };
-use tls::{Connector, Pair, Settings};
+use tls::{Connector, KeyPairFiles, Settings};
 
 const ROUNDS: usize = 100;
 const CLIENTS: usize = 3;
@@ -43,7 +43,7 @@ pub fn run(options: &Options, files: &Files) -> Result<(), String> {
         }
         thread::sleep(Duration::from_millis(20));
     }
-    let pair = Pair { certificate: files.dir.join("turn.pem"), key: files.dir.join("turn.key") };
+    let pair = KeyPairFiles { certificate: files.dir.join("turn.pem"), key: files.dir.join("turn.key") };
     let authorities = Some(files.dir.join("turn-ca.pem"));
     let settings = Settings { certificate: Some(pair), ca_file: authorities, ..Settings::default() };
     let connector = Connector::new(settings, &[])?;
