@@ -131,7 +131,7 @@ impl Client {
     }
 
     fn call_encoded(&self, path: &'static str, retryable: bool, call: Call, request: Raw) -> Boxed<'_, Raw> {
-        if self.inner.config.passes_on {
+        if self.inner.config.disable_retries {
             return self.attempt(path, call, request);
         }
         Box::pin(async move {

@@ -32,7 +32,7 @@ pub struct Config {
     /// Also pings connections without open calls.
     pub keepalive_idle: bool,
     /// Disables retries of unary calls that were sent. A proxy sets this, because its clients retry themselves.
-    pub passes_on: bool,
+    pub disable_retries: bool,
     /// Maximum request size in bytes; 0 means 2 MiB.
     pub max_send_bytes: usize,
     /// Maximum response size in bytes; 0 means 2^31 - 1.
@@ -78,7 +78,7 @@ impl Default for Config {
             keepalive_time: Duration::from_secs(2),
             keepalive_timeout: Duration::from_secs(6),
             keepalive_idle: false,
-            passes_on: false,
+            disable_retries: false,
             max_send_bytes: 0,
             max_recv_bytes: 0,
             login: Login::Anonymous,

@@ -159,7 +159,7 @@ impl Settings {
             keepalive_time: self.dial_keepalive_time.to_std(),
             keepalive_timeout: self.dial_keepalive_timeout.to_std(),
             keepalive_idle: self.permit_without_stream,
-            passes_on: true,
+            disable_retries: true,
             max_send_bytes: bytes(self.max_send_bytes),
             max_recv_bytes: bytes(self.max_recv_bytes),
             tls,
