@@ -37,7 +37,7 @@ const NO_LEADER: &str = "etcdserver: no leader";
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Notification {
     pub header: pb::ResponseHeader,
-    /// True for the notification that the watch was created; see [`Watcher::telling_created`].
+    /// True for the notification that the watch was created; see [`Watcher::with_created_notify`].
     pub created: bool,
     pub events: Vec<Event>,
     /// If not zero, the watch ended because its next revision was compacted, and this is the oldest watchable revision.
@@ -134,7 +134,7 @@ impl Watcher {
 
     /// Enables a notification when each watch is first created.
     #[must_use]
-    pub fn telling_created(self) -> Watcher {
+    pub fn with_created_notify(self) -> Watcher {
         Watcher { notify_created: true, ..self }
     }
 

@@ -59,7 +59,7 @@ impl Web {
     async fn own_health(&self) -> Result<(), String> {
         let client = self.own.as_ref().ok_or("no connection to proxy")?;
         get(client).await?;
-        let mut watcher = Watcher::without_leader(client).telling_created();
+        let mut watcher = Watcher::without_leader(client).with_created_notify();
         let created = async {
             let request = WatchCreateRequest { key: "a".into(), ..WatchCreateRequest::default() };
             watcher.create(request).await.is_err() || watcher.next().await.is_some()

@@ -102,7 +102,7 @@ async fn watchers_of_the_same_keys_share_a_watch() {
     let (member, proxy) = proxy(&["--namespace=ns/"]).await;
     let client = client(proxy, "").await;
     let watch = async |start_revision| {
-        let mut watcher = Watcher::without_leader(&client).telling_created();
+        let mut watcher = Watcher::without_leader(&client).with_created_notify();
         let request =
             pb::WatchCreateRequest { key: "k".into(), start_revision, ..pb::WatchCreateRequest::default() };
         watcher.create(request).await.unwrap();
@@ -141,7 +141,7 @@ async fn a_call_ends_at_its_deadline() {
 #[tokio::test]
 async fn a_watch_resumes_without_repeating_events() {
     let (member, proxy) = proxy(&["--namespace=ns/"]).await;
-    let mut watcher = Watcher::without_leader(&client(proxy, "").await).telling_created();
+    let mut watcher = Watcher::without_leader(&client(proxy, "").await).with_created_notify();
     let request =
         pb::WatchCreateRequest { key: "k".into(), start_revision: 7, ..pb::WatchCreateRequest::default() };
     watcher.create(request.clone()).await.unwrap();

@@ -105,7 +105,7 @@ impl Broadcasts {
         number: u64,
         start_revision: i64,
     ) {
-        let mut watch = watch::Watcher::without_leader(&client).telling_created();
+        let mut watch = watch::Watcher::without_leader(&client).with_created_notify();
         let (mut key, mut range_end) = range.clone();
         self.namespace.add_prefix(&mut key, &mut range_end);
         let request = WatchCreateRequest {
