@@ -7,7 +7,7 @@ use cobra::complain;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use client::{Call, Client, Config, Login, Tls};
+use client::{CallOptions, Client, Config, Login, Tls};
 use tls::{KeyPairFiles, Settings};
 
 use crate::cli::Invocation;
@@ -89,8 +89,8 @@ impl Session {
 
     /// Returns call options with a deadline `--command-timeout` from now.
     #[must_use]
-    pub fn call(&self) -> Call {
-        Call::within(self.command_timeout)
+    pub fn call(&self) -> CallOptions {
+        CallOptions::with_timeout(self.command_timeout)
     }
 }
 

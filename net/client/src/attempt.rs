@@ -6,7 +6,7 @@ use std::sync::Arc;
 use tonic::{Code, Status};
 
 use crate::balancer::{Balancer, Picked};
-use crate::call::Call;
+use crate::call::CallOptions;
 use crate::error::Error;
 
 /// One attempt of a call on one connection.
@@ -14,7 +14,7 @@ use crate::error::Error;
 pub(crate) struct Attempt {
     pub(crate) balancer: Arc<Balancer>,
     pub(crate) picked: Picked,
-    pub(crate) call: Call,
+    pub(crate) call: CallOptions,
 }
 
 impl Attempt {

@@ -12,18 +12,18 @@ const DEADLINE_SLACK: Duration = Duration::from_millis(50);
 
 /// The deadline and leader requirement of a call.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Call {
+pub struct CallOptions {
     /// The time at which the call fails with [`Error::DeadlineExceeded`]; `None` means no deadline.
     pub deadline: Option<Instant>,
     /// Makes the server fail the call if it has no leader.
     pub require_leader: bool,
 }
 
-impl Call {
+impl CallOptions {
     /// Returns options with a deadline `timeout` from now.
     #[must_use]
-    pub fn within(timeout: Duration) -> Call {
-        Call { deadline: Instant::now().checked_add(timeout), require_leader: false }
+    pub fn with_timeout(timeout: Duration) -> CallOptions {
+        CallOptions { deadline: Instant::now().checked_add(timeout), require_leader: false }
     }
 
     /// Awaits the future, or fails at the deadline.

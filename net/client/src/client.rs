@@ -9,7 +9,7 @@
 //! - any call that a learner refused, if there are other endpoints;
 //! - any call whose token has expired, after logging in again.
 //!
-//! The deadline of the [`Call`] covers all attempts, including the wait for a connection.
+//! The deadline of the [`CallOptions`] covers all attempts, including the wait for a connection.
 
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
@@ -31,7 +31,7 @@ use tonic_prost::ProstCodec;
 
 use crate::attempt::Attempt;
 use crate::balancer::{Balancer, lock};
-use crate::call::Call;
+use crate::call::CallOptions;
 use crate::config::{Config, Login, Tls};
 use crate::endpoint::{Endpoint, Security};
 use crate::error::Error;
@@ -84,7 +84,7 @@ impl Client {
         };
         let balancer = Arc::new(Balancer::new(&config));
         let call =
-            if config.dial_timeout.is_zero() { Call::default() } else { Call::within(config.dial_timeout) };
+            if config.dial_timeout.is_zero() { CallOptions::default() } else { CallOptions::with_timeout(config.dial_timeout) };
         let inner = Arc::new(Inner { config, balancer, token: Mutex::new(None) });
         let client = Client { inner, token: None };
         client.log_in(call).await?;
@@ -120,7 +120,7 @@ impl Client {
     pub async fn call<Req, Resp>(
         &self,
         method: &Unary<Req, Resp>,
-        call: Call,
+        call: CallOptions,
         request: Req,
     ) -> Result<Resp, Error>
     where
@@ -130,7 +130,7 @@ impl Client {
         decode(self.call_encoded(method.path, method.retryable, call, Raw::of(&request)).await?)
     }
 
-    fn call_encoded(&self, path: &'static str, retryable: bool, call: Call, request: Raw) -> Boxed<'_, Raw> {
+    fn call_encoded(&self, path: &'static str, retryable: bool, call: CallOptions, request: Raw) -> Boxed<'_, Raw> {
         if self.inner.config.disable_retries {
             return self.attempt(path, call, request);
         }
@@ -159,7 +159,7 @@ impl Client {
     pub async fn duplex<Req, Resp>(
         &self,
         method: &Bidirectional<Req, Resp>,
-        call: Call,
+        call: CallOptions,
         first: Req,
     ) -> Result<(Sender<Req>, Receiver<Resp>), Error>
     where
@@ -180,7 +180,7 @@ impl Client {
     pub(crate) async fn open<Req, Resp>(
         &self,
         method: &ServerStreaming<Req, Resp>,
-        call: Call,
+        call: CallOptions,
         request: Req,
     ) -> Result<Receiver<Resp>, Error>
     where
@@ -196,7 +196,7 @@ impl Client {
     }
 
     /// Sleeps if the number of attempts made so far is a multiple of the quorum size.
-    pub(crate) async fn pause_before(&self, attempt: u32, call: Call) -> Result<(), Error> {
+    pub(crate) async fn pause_before(&self, attempt: u32, call: CallOptions) -> Result<(), Error> {
         let quorum = self.endpoints().len() / 2 + 1;
         if (attempt as usize).is_multiple_of(quorum) {
             call.bound(tokio::time::sleep(RETRY_PAUSE)).await?;
@@ -204,7 +204,7 @@ impl Client {
         Ok(())
     }
 
-    fn attempt(&self, at: &'static str, call: Call, request: Raw) -> Boxed<'_, Raw> {
+    fn attempt(&self, at: &'static str, call: CallOptions, request: Raw) -> Boxed<'_, Raw> {
         Box::pin(async move {
             self.check_size(&request)?;
             let unary = |mut grpc: Grpc<Channel>, request| async move {
@@ -222,7 +222,7 @@ impl Client {
     /// Starts a call on one connection after the other, until one of them takes the message.
     async fn send<Req, T, F>(
         &self,
-        call: Call,
+        call: CallOptions,
         mut message: Req,
         start: impl Fn(Grpc<Channel>, Unsent<Req>) -> F,
     ) -> Result<(Attempt, T), Error>
@@ -243,7 +243,7 @@ impl Client {
     }
 
     /// Returns a connection that is ready for a request, skipping those that turn out to be broken.
-    async fn ready(&self, call: Call) -> Result<(Attempt, Grpc<Channel>), Error> {
+    async fn ready(&self, call: CallOptions) -> Result<(Attempt, Grpc<Channel>), Error> {
         loop {
             let picked = call.bound(self.inner.balancer.pick()).await?;
             let mut grpc = Grpc::new(picked.channel.clone())
@@ -259,7 +259,7 @@ impl Client {
         }
     }
 
-    fn request<T>(&self, call: Call, message: T) -> Request<T> {
+    fn request<T>(&self, call: CallOptions, message: T) -> Request<T> {
         let mut request = Request::new(message);
         if let Some(deadline) = call.deadline {
             request.set_timeout(deadline.saturating_duration_since(Instant::now()));
@@ -286,7 +286,7 @@ impl Client {
         Ok(())
     }
 
-    async fn should_retry(&self, retryable: bool, call: Call, error: &Error) -> Result<bool, Error> {
+    async fn should_retry(&self, retryable: bool, call: CallOptions, error: &Error) -> Result<bool, Error> {
         if self.should_log_in_again(error) {
             self.log_in(call).await?;
             return Ok(true);
@@ -309,7 +309,7 @@ impl Client {
     }
 
     /// Obtains the token of the configured login.
-    pub(crate) async fn log_in(&self, call: Call) -> Result<(), Error> {
+    pub(crate) async fn log_in(&self, call: CallOptions) -> Result<(), Error> {
         let token = match &self.inner.config.login {
             Login::Anonymous => return Ok(()),
             Login::Token(token) => token.clone(),

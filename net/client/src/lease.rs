@@ -8,7 +8,7 @@ use proto::etcdserverpb as pb;
 use tokio::time::Instant;
 use tonic::Code;
 
-use crate::call::Call;
+use crate::call::CallOptions;
 use crate::client::Client;
 use crate::error::Error;
 use crate::method;
@@ -27,7 +27,7 @@ pub const LEASE_NOT_FOUND: &str = "etcdserver: requested lease not found";
 /// [`LEASE_NOT_FOUND`] if the lease does not exist, or the error that ended the call.
 pub async fn keep_alive_once(
     client: &Client,
-    call: Call,
+    call: CallOptions,
     id: i64,
 ) -> Result<pb::LeaseKeepAliveResponse, Error> {
     loop {
@@ -44,7 +44,7 @@ pub async fn keep_alive_once(
     }
 }
 
-async fn renew(client: &Client, call: Call, id: i64) -> Result<pb::LeaseKeepAliveResponse, Error> {
+async fn renew(client: &Client, call: CallOptions, id: i64) -> Result<pb::LeaseKeepAliveResponse, Error> {
     let request = pb::LeaseKeepAliveRequest { id };
     let (_sender, mut receiver) = client.duplex(&method::LEASE_KEEP_ALIVE, call, request).await?;
     receiver.next().await?.ok_or(Error::UnexpectedEof)
@@ -104,7 +104,7 @@ impl KeepAlive {
                 stream
             }
             None => {
-                let opened = self.client.duplex(&method::LEASE_KEEP_ALIVE, Call::default(), request).await;
+                let opened = self.client.duplex(&method::LEASE_KEEP_ALIVE, CallOptions::default(), request).await;
                 self.stream.insert(opened.ok()?)
             }
         };

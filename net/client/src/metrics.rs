@@ -4,7 +4,7 @@ use std::io;
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use crate::call::Call;
+use crate::call::CallOptions;
 use crate::client::Client;
 use crate::connect::{Protocol, open};
 use crate::endpoint::{Address, Endpoint, Security};
@@ -18,7 +18,7 @@ const RESPONSE_BYTES_MAX: u64 = 32 << 20;
 ///
 /// # Errors
 /// The endpoint cannot be reached in time, or serves no metrics.
-pub async fn fetch(client: &Client, endpoint: &str, call: Call) -> Result<String, Error> {
+pub async fn fetch(client: &Client, endpoint: &str, call: CallOptions) -> Result<String, Error> {
     let fetched = call.bound(get(client, Endpoint::parse(endpoint))).await?;
     fetched.map_err(|error| Error::Plain(format!("metrics of {endpoint}: {}", notation::os_error(&error))))
 }

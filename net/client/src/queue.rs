@@ -11,7 +11,7 @@ use proto::etcdserverpb::response_op::Response;
 use proto::mvccpb::KeyValue;
 use proto::mvccpb::event::EventType;
 
-use crate::call::Call;
+use crate::call::CallOptions;
 use crate::client::Client;
 use crate::error::Error;
 use crate::method;
@@ -58,7 +58,7 @@ impl Ticket {
             success: vec![operation(Request::RequestPut(put))],
             failure: vec![operation(Request::RequestRange(get))],
         };
-        let response = client.call(&method::TXN, Call::default(), request).await?;
+        let response = client.call(&method::TXN, CallOptions::default(), request).await?;
         let revision = match response.responses.first().and_then(|part| part.response.as_ref()) {
             // The lease already has a key in this queue, and keeps that position.
             Some(Response::ResponseRange(range)) => range.kvs.first().map_or(0, |kv| kv.create_revision),
@@ -75,7 +75,7 @@ impl Ticket {
     pub async fn wait_for_head(&self) -> Result<Option<Head>, Error> {
         let waited = self.wait_for_older_keys().await?;
         let request = pb::RangeRequest { key: self.key.clone().into(), ..pb::RangeRequest::default() };
-        let response = self.client.call(&method::RANGE, Call::default(), request).await?;
+        let response = self.client.call(&method::RANGE, CallOptions::default(), request).await?;
         let queued = response.kvs.first().is_some_and(|kv| kv.create_revision == self.revision);
         let revision = if waited { response.header.unwrap_or_default().revision } else { self.revision };
         Ok(queued.then_some(Head { revision, response }))
@@ -93,7 +93,7 @@ impl Ticket {
             if request.max_create_revision == 0 {
                 return Ok(waited);
             }
-            let response = self.client.call(&method::RANGE, Call::default(), request).await?;
+            let response = self.client.call(&method::RANGE, CallOptions::default(), request).await?;
             let Some(older) = response.kvs.into_iter().next() else { return Ok(waited) };
             waited = true;
             self.wait_for_deletion(&older, response.header.unwrap_or_default().revision).await?;
@@ -131,7 +131,7 @@ impl Ticket {
             success: vec![operation(Request::RequestDeleteRange(delete))],
             failure: vec![],
         };
-        self.client.call(&method::TXN, Call::default(), request).await.map(drop)
+        self.client.call(&method::TXN, CallOptions::default(), request).await.map(drop)
     }
 }
 
@@ -183,7 +183,7 @@ impl Observer {
 
     async fn find_head(&mut self) -> Result<(), Error> {
         let request = first_by_creation(&self.prefix, SortOrder::Ascend);
-        let response = self.client.call(&method::RANGE, Call::default(), request).await?;
+        let response = self.client.call(&method::RANGE, CallOptions::default(), request).await?;
         let header = response.header.unwrap_or_default();
         let (header, kv) = match response.kvs.into_iter().next() {
             Some(kv) => (header, kv),

@@ -4,7 +4,7 @@
 
 use prost::Message;
 
-use crate::call::Call;
+use crate::call::CallOptions;
 use crate::client::{Client, MAX_ATTEMPTS};
 use crate::error::Error;
 use crate::method::ServerStreaming;
@@ -14,7 +14,7 @@ use crate::stream::Receiver;
 pub struct ServerStream<Req: 'static, Resp: 'static> {
     client: Client,
     method: &'static ServerStreaming<Req, Resp>,
-    call: Call,
+    call: CallOptions,
     request: Req,
     receiver: Receiver<Resp>,
     /// True once a response has arrived, after which reopening would duplicate or lose responses.
@@ -34,7 +34,7 @@ where
     pub async fn open(
         client: &Client,
         method: &'static ServerStreaming<Req, Resp>,
-        call: Call,
+        call: CallOptions,
         request: Req,
     ) -> Result<Self, Error> {
         client.log_in(call).await?;

@@ -16,7 +16,7 @@ use proto::etcdserverpb as pb;
 use proto::mvccpb::Event;
 use tonic::Code;
 
-use crate::call::Call;
+use crate::call::CallOptions;
 use crate::client::Client;
 use crate::error::Error;
 use crate::method;
@@ -62,7 +62,7 @@ pub struct Watcher {
     /// Notifications that `next` has not returned yet.
     ready: VecDeque<(WatchNumber, Notification)>,
     backoff: Duration,
-    call: Call,
+    call: CallOptions,
     notify_created: bool,
 }
 
@@ -109,16 +109,16 @@ impl Watcher {
     /// Creates a watcher whose watches fail when the server has no leader.
     #[must_use]
     pub fn new(client: &Client) -> Watcher {
-        Watcher::with_call(client, Call { deadline: None, require_leader: true })
+        Watcher::with_call(client, CallOptions { deadline: None, require_leader: true })
     }
 
     /// Creates a watcher whose watches stay open while the server has no leader.
     #[must_use]
     pub fn without_leader(client: &Client) -> Watcher {
-        Watcher::with_call(client, Call::default())
+        Watcher::with_call(client, CallOptions::default())
     }
 
-    fn with_call(client: &Client, call: Call) -> Watcher {
+    fn with_call(client: &Client, call: CallOptions) -> Watcher {
         Watcher {
             client: client.clone(),
             watches: Vec::new(),

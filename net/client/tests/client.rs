@@ -8,7 +8,7 @@ use std::time::Duration;
 use client::lease::KeepAlive;
 use client::queue::Ticket;
 use client::watch::Watcher;
-use client::{Call, Client, Code, Config, Error, Login, ServerStream, Tls, method};
+use client::{CallOptions, Client, Code, Config, Error, Login, ServerStream, Tls, method};
 use fake::{FakeServer, Reply};
 use proto::etcdserverpb as pb;
 use proto::mvccpb::{Event, KeyValue};
@@ -34,8 +34,8 @@ fn put() -> pb::PutRequest {
     pb::PutRequest { key: b"k"[..].into(), ..pb::PutRequest::default() }
 }
 
-fn with_timeout() -> Call {
-    Call::within(Duration::from_secs(30))
+fn with_timeout() -> CallOptions {
+    CallOptions::with_timeout(Duration::from_secs(30))
 }
 
 #[tokio::test]
@@ -81,7 +81,7 @@ async fn an_endpoint_that_is_down_is_skipped() {
 #[tokio::test]
 async fn without_any_server_the_deadline_ends_the_call() {
     let client = Client::connect(config(&[DEAD])).await.unwrap();
-    let error = client.call(&method::RANGE, Call::within(Duration::from_millis(20)), range()).await;
+    let error = client.call(&method::RANGE, CallOptions::with_timeout(Duration::from_millis(20)), range()).await;
     assert_eq!(error.unwrap_err().to_string(), "context deadline exceeded");
 }
 

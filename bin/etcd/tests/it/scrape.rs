@@ -67,7 +67,7 @@ impl Scrape {
 pub async fn work(port: u16) {
     let config = Config { endpoints: vec![url(port)], ..Config::default() };
     let client = Client::connect(config).await.expect("a client");
-    let call = || client::Call::within(Duration::from_secs(60));
+    let call = || client::CallOptions::with_timeout(Duration::from_secs(60));
     let put = |key: String, lease| PutRequest {
         key: key.into(),
         value: "value".into(),
@@ -95,7 +95,7 @@ async fn lock(port: u16) {
     let config = Config { endpoints: vec![url(port)], ..Config::default() };
     let client = Client::connect(config).await.expect("a client");
     let request = LockRequest { name: "lock".into(), lease: 5 };
-    client.call(&method::LOCK, client::Call::within(Duration::from_secs(60)), request).await.expect("lock");
+    client.call(&method::LOCK, client::CallOptions::with_timeout(Duration::from_secs(60)), request).await.expect("lock");
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! `alarm list` and `alarm disarm`.
 
-use client::{Call, Client, Error, method};
+use client::{CallOptions, Client, Error, method};
 use proto::etcdserverpb as pb;
 use proto::etcdserverpb::alarm_request::AlarmAction;
 
@@ -28,7 +28,7 @@ pub async fn disarm(run: &mut Invocation) -> Outcome {
 }
 
 /// Disarms each active alarm with its own call. The result lists the disarmed alarms and has no header.
-async fn disarm_all(client: &Client, call: Call) -> Result<pb::AlarmResponse, Error> {
+async fn disarm_all(client: &Client, call: CallOptions) -> Result<pb::AlarmResponse, Error> {
     let listed = client.call(&method::ALARM, call, request(AlarmAction::Get, None)).await?;
     let mut disarmed = pb::AlarmResponse::default();
     for alarm in listed.alarms {
@@ -44,6 +44,6 @@ fn request(action: AlarmAction, alarm: Option<pb::AlarmMember>) -> pb::AlarmRequ
 }
 
 /// Lists the active alarms.
-pub async fn active(client: &Client, call: Call) -> Result<Vec<pb::AlarmMember>, Error> {
+pub async fn active(client: &Client, call: CallOptions) -> Result<Vec<pb::AlarmMember>, Error> {
     Ok(client.call(&method::ALARM, call, request(AlarmAction::Get, None)).await?.alarms)
 }

@@ -1,6 +1,6 @@
 //! `auth enable`, `auth disable`, `auth status`.
 
-use client::{Call, Client, Error, method};
+use client::{CallOptions, Client, Error, method};
 use proto::etcdserverpb as pb;
 
 use super::bad_args;
@@ -33,7 +33,7 @@ pub async fn enable(run: &mut Invocation) -> Outcome {
 }
 
 /// Enables authentication. If the root user lacks the root role, creates and grants the role and tries again.
-async fn enable_with_root_role(client: &Client, call: Call) -> Result<(), Error> {
+async fn enable_with_root_role(client: &Client, call: CallOptions) -> Result<(), Error> {
     match client.call(&method::AUTH_ENABLE, call, pb::AuthEnableRequest {}).await {
         Err(error) if error.is(ROOT_ROLE_MISSING) => {}
         other => return other.map(drop),

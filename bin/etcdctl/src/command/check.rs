@@ -5,7 +5,7 @@
 mod load;
 mod stats;
 
-use client::{Call, Client, method, metrics};
+use client::{CallOptions, Client, method, metrics};
 use notation::quote;
 use proto::etcdserverpb as pb;
 use std::time::Duration;
@@ -127,12 +127,12 @@ impl Check {
     async fn delete_keys(&self) -> Result<i64, client::Error> {
         let (key, end) = range_of(self.prefix.as_bytes(), true, false);
         let request = pb::DeleteRangeRequest { key: key.into(), range_end: end.into(), prev_kv: false };
-        let deleted = self.client.call(&method::DELETE_RANGE, Call::within(CLEANUP_TIMEOUT), request).await?;
+        let deleted = self.client.call(&method::DELETE_RANGE, CallOptions::with_timeout(CLEANUP_TIMEOUT), request).await?;
         Ok(deleted.header.unwrap_or_default().revision)
     }
 
     async fn reclaim_space(&self, run: &Invocation, revision: i64) -> Outcome {
-        let call = || Call::within(CLEANUP_TIMEOUT);
+        let call = || CallOptions::with_timeout(CLEANUP_TIMEOUT);
         if run.flags.bool("auto-compact") {
             write_line(&format!("Compacting with revision {revision}"))?;
             let request = pb::CompactionRequest { revision, physical: true };

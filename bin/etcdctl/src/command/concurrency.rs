@@ -2,7 +2,7 @@
 
 use client::lease::KeepAlive;
 use client::queue::{Head, Ticket};
-use client::{Call, Client, Error, method};
+use client::{CallOptions, Client, Error, method};
 use cobra::exit::{self, Failure};
 use proto::etcdserverpb as pb;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -22,7 +22,7 @@ impl SessionLease {
     /// The LeaseGrant call fails.
     pub async fn grant(client: &Client, ttl: i64) -> Result<SessionLease, Error> {
         let request = pb::LeaseGrantRequest { ttl, id: 0 };
-        let id = client.call(&method::LEASE_GRANT, Call::default(), request).await?.id;
+        let id = client.call(&method::LEASE_GRANT, CallOptions::default(), request).await?.id;
         let mut renewals = KeepAlive::new(client, id);
         let renewal_task = tokio::spawn(async move { while renewals.next().await.is_some() {} });
         Ok(SessionLease { id, renewal_task })

@@ -4,7 +4,7 @@
 use cobra::complain;
 use std::time::{Duration, Instant};
 
-use client::{Call, Client, Config, method};
+use client::{CallOptions, Client, Config, method};
 use notation::GoDuration;
 use proto::etcdserverpb as pb;
 use proto::etcdserverpb::AlarmType;
@@ -46,7 +46,7 @@ pub async fn health(run: &mut Invocation) -> Outcome {
     if failed { Err(Failure::new(exit::ERROR, "unhealthy cluster")) } else { Ok(()) }
 }
 
-async fn check(config: Config, call: Call, endpoint: String) -> Health {
+async fn check(config: Config, call: CallOptions, endpoint: String) -> Health {
     let client = match Client::connect(config).await {
         Ok(client) => client,
         Err(error) => {

@@ -1,6 +1,6 @@
 //! `get`.
 
-use client::{Call, Client, Error, ServerStream, method};
+use client::{CallOptions, Client, Error, ServerStream, method};
 use proto::etcdserverpb as pb;
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 
@@ -38,7 +38,7 @@ pub async fn run(run: &mut Invocation) -> Outcome {
 /// Calls RangeStream and merges its chunks into one response.
 async fn streamed(
     client: &Client,
-    call: Call,
+    call: CallOptions,
     request: pb::RangeRequest,
 ) -> Result<pb::RangeResponse, Error> {
     let mut stream = ServerStream::open(client, &method::RANGE_STREAM, call, request).await?;

@@ -1,7 +1,7 @@
 //! `lease` and its sub-commands. Only grant and revoke are bounded by the command timeout.
 
 use client::lease::{KeepAlive, keep_alive_once};
-use client::{Call, method};
+use client::{CallOptions, method};
 use notation::parse_int;
 use proto::etcdserverpb as pb;
 
@@ -48,7 +48,7 @@ pub async fn time_to_live(run: &mut Invocation) -> Outcome {
     let client = session.client().await?;
     let request = pb::LeaseTimeToLiveRequest { id: lease_id(&id)?, keys };
     let response = client
-        .call(&method::LEASE_TIME_TO_LIVE, Call::default(), request)
+        .call(&method::LEASE_TIME_TO_LIVE, CallOptions::default(), request)
         .await
         .map_err(exit::with(exit::BAD_CONNECTION))?;
     session.printer.show(&TimeToLive { response, keys })
@@ -58,7 +58,7 @@ pub async fn list(run: &mut Invocation) -> Outcome {
     let session = Session::open(run)?;
     let client = session.client().await?;
     let response = client
-        .call(&method::LEASE_LEASES, Call::default(), pb::LeaseLeasesRequest {})
+        .call(&method::LEASE_LEASES, CallOptions::default(), pb::LeaseLeasesRequest {})
         .await
         .map_err(exit::with(exit::BAD_CONNECTION))?;
     session.printer.show(&Leases(response))
@@ -73,7 +73,7 @@ pub async fn keep_alive(run: &mut Invocation) -> Outcome {
     let client = session.client().await?;
     if run.flags.bool("once") {
         let response =
-            keep_alive_once(&client, Call::default(), id).await.map_err(exit::with(exit::BAD_CONNECTION))?;
+            keep_alive_once(&client, CallOptions::default(), id).await.map_err(exit::with(exit::BAD_CONNECTION))?;
         return session.printer.show(&KeptAlive(response));
     }
     let mut renewals = KeepAlive::new(&client, id);

@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use client::watch::{Notification, Watcher};
-use client::{Call, Client, Config, Error, Login, method, prefix_range_end};
+use client::{CallOptions, Client, Config, Error, Login, method, prefix_range_end};
 use proto::etcdserverpb as pb;
 use proto::etcdserverpb::request_op::Request;
 use proto::mvccpb::event::EventType;
@@ -132,7 +132,7 @@ impl Mirror {
         let (mut key, end) = self.range();
         // Only the revision in the response matters, but the user must have permission to read the key.
         let probe = pb::RangeRequest { key: key.clone().into(), ..pb::RangeRequest::default() };
-        let response = self.from.call(&method::RANGE, Call::default(), probe).await?;
+        let response = self.from.call(&method::RANGE, CallOptions::default(), probe).await?;
         let revision = response.header.unwrap_or_default().revision;
         loop {
             let request = pb::RangeRequest {
@@ -142,7 +142,7 @@ impl Mirror {
                 revision,
                 ..pb::RangeRequest::default()
             };
-            let page = self.from.call(&method::RANGE, Call::default(), request).await?;
+            let page = self.from.call(&method::RANGE, CallOptions::default(), request).await?;
             let last = page.kvs.last().map(|kv| kv.key.clone());
             for kv in page.kvs {
                 let request = pb::PutRequest {
@@ -150,7 +150,7 @@ impl Mirror {
                     value: kv.value,
                     ..pb::PutRequest::default()
                 };
-                self.to.call(&method::PUT, Call::default(), request).await?;
+                self.to.call(&method::PUT, CallOptions::default(), request).await?;
                 self.copied.set(self.copied.get() + 1);
             }
             match last {
@@ -189,7 +189,7 @@ impl Mirror {
         let success =
             operations.into_iter().map(|request| pb::RequestOp { request: Some(request) }).collect();
         let request = pb::TxnRequest { success, ..pb::TxnRequest::default() };
-        self.to.call(&method::TXN, Call::default(), request).await.map(drop)
+        self.to.call(&method::TXN, CallOptions::default(), request).await.map(drop)
     }
 
     fn range(&self) -> (Vec<u8>, Vec<u8>) {

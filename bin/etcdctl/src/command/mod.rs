@@ -28,7 +28,7 @@ mod txn;
 mod user;
 pub mod watch;
 
-use client::Call;
+use client::CallOptions;
 use notation::{NumberError, parse_int, parse_uint};
 use proto::etcdserverpb as pb;
 
@@ -191,7 +191,7 @@ where
 {
     let session = Session::open(run)?;
     let client = session.client().await?;
-    let call = if with_timeout { session.call() } else { Call::default() };
+    let call = if with_timeout { session.call() } else { CallOptions::default() };
     let response = client.call(method, call, request).await.map_err(exit::with(exit::ERROR))?;
     Ok((session, response))
 }

@@ -1,6 +1,6 @@
 //! Warns before a membership change that would lose the quorum. The warning does not prevent the change.
 
-use client::{Call, Client, Config, method};
+use client::{CallOptions, Client, Config, method};
 use cobra::complain;
 use proto::etcdserverpb as pb;
 use std::time::Duration;
@@ -23,7 +23,7 @@ pub enum Change {
 pub async fn warn(session: &Session, client: &Client, change: Change) {
     let request = pb::MemberListRequest { linearizable: false };
     // Ignore the error: the change request that follows reports any problem.
-    let Ok(list) = client.call(&method::MEMBER_LIST, Call::within(PROBE_TIMEOUT), request).await else {
+    let Ok(list) = client.call(&method::MEMBER_LIST, CallOptions::with_timeout(PROBE_TIMEOUT), request).await else {
         return;
     };
     let voters: Vec<pb::Member> = list.members.into_iter().filter(|member| !member.is_learner).collect();
@@ -53,7 +53,7 @@ pub fn status_of(
     async move {
         let client = Client::connect(config).await.ok()?;
         let status =
-            client.call(&method::STATUS, Call::within(PROBE_TIMEOUT), pb::StatusRequest {}).await.ok()?;
+            client.call(&method::STATUS, CallOptions::with_timeout(PROBE_TIMEOUT), pb::StatusRequest {}).await.ok()?;
         (status.header?.member_id == id).then_some(status)
     }
 }

@@ -7,7 +7,7 @@
 mod liveness;
 mod plan;
 
-use client::{Call, Client, method};
+use client::{CallOptions, Client, method};
 use proto::etcdserverpb as pb;
 use sha2::{Digest, Sha256};
 use std::time::{Duration, Instant};
@@ -164,7 +164,7 @@ impl Replacement {
         let theirs = status_of(&self.session, member).await?;
         let ours = self
             .client
-            .call(&method::STATUS, Call::within(POLL_INTERVAL * 4), pb::StatusRequest {})
+            .call(&method::STATUS, CallOptions::with_timeout(POLL_INTERVAL * 4), pb::StatusRequest {})
             .await
             .ok()?;
         Some(ours.raft_index.saturating_sub(theirs.raft_applied_index))

@@ -10,7 +10,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use client::{Call, Client, ServerStream, method};
+use client::{CallOptions, Client, ServerStream, method};
 use notation::{GoDuration, os_error, si_size};
 use proto::etcdserverpb as pb;
 
@@ -35,7 +35,7 @@ pub async fn save(run: &mut Invocation) -> Outcome {
     let path = text(path);
     let session = Session::open(run)?;
     // A snapshot can take long, so only an explicit `--command-timeout` applies.
-    let call = if run.flags.changed("command-timeout") { session.call() } else { Call::default() };
+    let call = if run.flags.changed("command-timeout") { session.call() } else { CallOptions::default() };
     let version = fetch(&session, call, &path)
         .await
         .map_err(|failure| Failure { code: exit::INTERRUPTED, ..failure })?;
@@ -57,7 +57,7 @@ impl Drop for PartialFile {
 }
 
 /// Saves the snapshot, and returns the server's version, which is empty if the server sent none.
-async fn fetch(session: &Session, call: Call, path: &str) -> Result<String, Failure> {
+async fn fetch(session: &Session, call: CallOptions, path: &str) -> Result<String, Failure> {
     let [endpoint] = session.config.endpoints.as_slice() else {
         let text = session.config.endpoints.join(" ");
         return fail(format!("snapshot must be requested to one selected node, not multiple [{text}]"));
@@ -79,7 +79,7 @@ async fn fetch(session: &Session, call: Call, path: &str) -> Result<String, Fail
 
 async fn receive(
     client: &Client,
-    call: Call,
+    call: CallOptions,
     mut file: File,
     endpoint: &str,
     start: Instant,

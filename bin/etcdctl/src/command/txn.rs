@@ -3,7 +3,7 @@
 use cobra::complain;
 use std::io::BufRead as _;
 
-use client::{Call, method};
+use client::{CallOptions, method};
 use notation::{parse_int, quote};
 use proto::etcdserverpb as pb;
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
@@ -37,7 +37,7 @@ pub async fn run(run: &mut Invocation) -> Outcome {
     let failure = requests().await?;
     let request = pb::TxnRequest { compare, success, failure };
     let response =
-        client.call(&method::TXN, Call::default(), request).await.map_err(exit::with(exit::ERROR))?;
+        client.call(&method::TXN, CallOptions::default(), request).await.map_err(exit::with(exit::ERROR))?;
     session.printer.show(&response)
 }
 

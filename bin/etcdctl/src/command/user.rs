@@ -2,7 +2,7 @@
 
 use std::io::BufRead;
 
-use client::{Call, method};
+use client::{CallOptions, method};
 use proto::authpb::UserAddOptions;
 use proto::etcdserverpb as pb;
 
@@ -51,7 +51,7 @@ pub async fn get(run: &mut Invocation) -> Outcome {
     let user = one_argument(run, "user get command requires user name as its argument")?;
     let session = Session::open(run)?;
     let client = session.client().await?;
-    let call = Call::default();
+    let call = CallOptions::default();
     let request = pb::AuthUserGetRequest { name: user.clone() };
     let response = client.call(&method::USER_GET, call, request).await.map_err(exit::with(exit::ERROR))?;
     if !run.flags.bool("detail") {

@@ -26,7 +26,7 @@ use crate::{
     random::random_below,
     serve::{self, ConnectionOptions},
 };
-use client::{Call, Client, Config, Tls, method};
+use client::{CallOptions, Client, Config, Tls, method};
 use cluster::{Cluster, Registry};
 use kv::Kv;
 use lease::Leases;
@@ -120,7 +120,7 @@ async fn newest_revision(upstream: &Upstream) -> i64 {
     log::info!("waiting for linearized read from cluster to recover ordering");
     loop {
         let request = RangeRequest { key: "_".into(), keys_only: true, ..RangeRequest::default() };
-        match upstream.client().call(&method::RANGE, Call::default(), request).await {
+        match upstream.client().call(&method::RANGE, CallOptions::default(), request).await {
             Ok(response) => return response.header.map_or(0, |header| header.revision),
             Err(error) => log::warn!(error:% = error; "ordering recovery failed, retrying in 1s"),
         }

@@ -8,7 +8,7 @@ use crate::{
         http::{TEXT, error, respond},
     },
 };
-use client::{Call, Client, method, watch::Watcher};
+use client::{CallOptions, Client, method, watch::Watcher};
 use http::{Method, StatusCode, header::ALLOW};
 use proto::etcdserverpb::{RangeRequest, WatchCreateRequest};
 use serde_json::Value;
@@ -40,7 +40,7 @@ impl Web {
             "/metrics" => match client::metrics::fetch(
                 &self.upstream.client(),
                 &self.member,
-                Call::within(METRICS_TIMEOUT),
+                CallOptions::with_timeout(METRICS_TIMEOUT),
             )
             .await
             {
@@ -71,7 +71,7 @@ impl Web {
 /// Checks that a read gets a response. `permission denied` counts as healthy.
 async fn get(client: &Client) -> Result<(), String> {
     let request = RangeRequest { key: "a".into(), ..RangeRequest::default() };
-    match client.call(&method::RANGE, Call::within(GET_TIMEOUT), request).await {
+    match client.call(&method::RANGE, CallOptions::with_timeout(GET_TIMEOUT), request).await {
         Err(error) if !error.is(PERMISSION_DENIED) => Err(format!("GET ERROR:{error}")),
         _ => Ok(()),
     }

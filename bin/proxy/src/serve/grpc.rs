@@ -2,7 +2,7 @@
 
 use super::{Request, Response};
 use crate::metrics;
-use client::{Call, Error, Raw};
+use client::{CallOptions, Error, Raw};
 use prost::Message;
 use std::{pin::Pin, sync::Arc, time::Duration};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
@@ -30,14 +30,14 @@ const DEADLINE_GRACE: Duration = Duration::from_millis(100);
 #[derive(Clone, Debug)]
 pub struct Caller {
     pub token: Option<AsciiMetadataValue>,
-    pub call: Call,
+    pub call: CallOptions,
 }
 
 impl Caller {
     fn of(metadata: &MetadataMap) -> Caller {
         let text = |name| metadata.get(name)?.to_str().ok();
         let timeout = text("grpc-timeout").and_then(timeout);
-        let call = timeout.map_or_else(Call::default, |timeout| Call::within(timeout + DEADLINE_GRACE));
+        let call = timeout.map_or_else(CallOptions::default, |timeout| CallOptions::with_timeout(timeout + DEADLINE_GRACE));
         Caller { token: metadata.get("token").cloned(), call }
     }
 }

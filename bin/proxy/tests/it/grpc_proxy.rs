@@ -73,7 +73,7 @@ async fn serializable_reads_are_cached_until_the_key_is_written() {
     let client = client(proxy, "").await;
     let read = async |serializable| {
         let response =
-            client.call(&method::RANGE, client::Call::default(), range(serializable)).await.unwrap();
+            client.call(&method::RANGE, client::CallOptions::default(), range(serializable)).await.unwrap();
         assert_eq!(response.kvs[0].key, "k");
     };
     read(false).await;
@@ -81,7 +81,7 @@ async fn serializable_reads_are_cached_until_the_key_is_written() {
     read(true).await;
     assert_eq!(member.calls(), [RANGE]);
     let put = pb::PutRequest { key: "k".into(), ..pb::PutRequest::default() };
-    let response = client.call(&method::PUT, client::Call::default(), put).await.unwrap();
+    let response = client.call(&method::PUT, client::CallOptions::default(), put).await.unwrap();
     assert_eq!(response.prev_kv.unwrap().key, "k");
     read(true).await;
     assert_eq!(member.calls(), [RANGE, "/etcdserverpb.KV/Put", RANGE]);
@@ -91,7 +91,7 @@ async fn serializable_reads_are_cached_until_the_key_is_written() {
 async fn cached_responses_are_not_shared_between_tokens() {
     let (_member, proxy) = proxy(&["--namespace=ns/"]).await;
     let read = async |token| {
-        client(proxy, token).await.call(&method::RANGE, client::Call::default(), range(true)).await
+        client(proxy, token).await.call(&method::RANGE, client::CallOptions::default(), range(true)).await
     };
     assert!(read("friend").await.is_ok());
     assert_eq!(read("stranger").await.unwrap_err().to_string(), "etcdserver: permission denied");
@@ -120,7 +120,7 @@ async fn watchers_of_the_same_keys_share_a_watch() {
 async fn other_calls_are_forwarded_with_their_status() {
     let (member, proxy) = proxy(&["--advertise-client-url=http://here:1"]).await;
     let client = client(proxy, "").await;
-    let call = client::Call::default();
+    let call = client::CallOptions::default();
     assert_eq!(client.call(&method::HASH, call, pb::HashRequest {}).await.unwrap().hash, 5);
     let error = client.call(&method::AUTH_STATUS, call, pb::AuthStatusRequest {}).await.unwrap_err();
     assert_eq!(error.to_string(), "rpc error: code = NotFound desc = no /etcdserverpb.Auth/AuthStatus");
@@ -133,7 +133,7 @@ async fn other_calls_are_forwarded_with_their_status() {
 #[tokio::test]
 async fn a_call_ends_at_its_deadline() {
     let (_member, proxy) = proxy(&[]).await;
-    let call = client::Call::within(Duration::from_millis(100));
+    let call = client::CallOptions::with_timeout(Duration::from_millis(100));
     let response = client(proxy, "").await.call(&method::STATUS, call, pb::StatusRequest {}).await;
     assert_eq!(response.unwrap_err(), client::Error::DeadlineExceeded);
 }
@@ -198,7 +198,7 @@ async fn a_compressed_request_has_a_compressed_response() {
 #[tokio::test]
 async fn a_stream_limit_of_zero_means_no_limit() {
     let (_member, proxy) = proxy(&["--max-concurrent-streams=0"]).await;
-    let call = client::Call::within(Duration::from_secs(30));
+    let call = client::CallOptions::with_timeout(Duration::from_secs(30));
     client(proxy, "").await.call(&method::RANGE, call, range(false)).await.unwrap();
 }
 
@@ -222,7 +222,7 @@ async fn a_range_is_not_deleted_while_another_proxy_owns_one_of_its_keys() {
     let start = move || start("grpc-proxy", &[&endpoints, "--experimental-leasing-prefix=owners/"]);
     let client = client(tokio::task::spawn_blocking(start).await.unwrap(), "").await;
     let delete = pb::DeleteRangeRequest { key: "a".into(), range_end: "z".into(), prev_kv: false };
-    client.call(&method::DELETE_RANGE, client::Call::default(), delete).await.unwrap_err();
+    client.call(&method::DELETE_RANGE, client::CallOptions::default(), delete).await.unwrap_err();
     let transactions = member.calls().iter().filter(|path| path.ends_with("/Txn")).count();
     assert_eq!(transactions, 1, "only the request to give up the key is sent");
 }

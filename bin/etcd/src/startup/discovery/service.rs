@@ -3,7 +3,7 @@
 //! Failed requests are retried indefinitely. The first members to register, up to that size, form the cluster.
 
 use crate::config::Service;
-use client::{Call, Client, Error, Login, Tls, method, prefix_range_end, watch::Watcher};
+use client::{CallOptions, Client, Error, Login, Tls, method, prefix_range_end, watch::Watcher};
 use initial_cluster::InitialMembers;
 use proto::{
     etcdserverpb::{PutRequest, RangeRequest, RangeResponse, WatchCreateRequest},
@@ -119,7 +119,7 @@ impl Registry<'_> {
             range_end: range_end.into(),
             ..RangeRequest::default()
         };
-        self.client.call(&method::RANGE, Call::within(self.service.request_timeout), request).await
+        self.client.call(&method::RANGE, CallOptions::with_timeout(self.service.request_timeout), request).await
     }
 
     async fn register(&self, member_entry: &str) -> Result<(), Error> {
@@ -128,7 +128,7 @@ impl Registry<'_> {
             value: member_entry.as_bytes().to_vec().into(),
             ..PutRequest::default()
         };
-        self.client.call(&method::PUT, Call::within(self.service.request_timeout), request).await?;
+        self.client.call(&method::PUT, CallOptions::with_timeout(self.service.request_timeout), request).await?;
         log::info!(memberKey = self.own, memberInfo = member_entry; "register member itself successfully");
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! Generates load: puts random keys over many connections, with a progress bar on standard error.
 
 use bytes::Bytes;
-use client::{Call, Client, method};
+use client::{CallOptions, Client, method};
 use proto::etcdserverpb::PutRequest;
 use std::hash::{BuildHasher, RandomState};
 use std::io::{self, IsTerminal, Write};
@@ -85,7 +85,7 @@ impl Run {
             key.resize(self.prefix.len() + key_bytes, 0);
             let request = PutRequest { key: key.into(), value: value.clone(), ..Default::default() };
             let sent = Instant::now();
-            let result = client.call(&method::PUT, Call::within(PUT_TIMEOUT), request).await;
+            let result = client.call(&method::PUT, CallOptions::with_timeout(PUT_TIMEOUT), request).await;
             let unreachable = result == Err(client::Error::DeadlineExceeded);
             stats.record(result.map(|_| sent.elapsed()).map_err(|error| error.to_string()));
             if unreachable {

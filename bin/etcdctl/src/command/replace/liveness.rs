@@ -3,7 +3,7 @@
 //! A missing response at its client URL proves nothing, because that URL may be unreachable from this host. The check
 //! then uses the other members' metrics, which list their connected peers.
 
-use client::{Call, Client, metrics};
+use client::{CallOptions, Client, metrics};
 use proto::etcdserverpb as pb;
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
@@ -34,7 +34,7 @@ pub async fn is_running(
         for endpoint in endpoints.clone() {
             let client = client.clone();
             scrapes
-                .spawn(async move { metrics::fetch(&client, &endpoint, Call::within(SCRAPE_TIMEOUT)).await });
+                .spawn(async move { metrics::fetch(&client, &endpoint, CallOptions::with_timeout(SCRAPE_TIMEOUT)).await });
         }
         let pages = scrapes.join_all().await.into_iter().flatten();
         let connected = pages.filter_map(|page| is_connected(&page, member.id, members)).max();

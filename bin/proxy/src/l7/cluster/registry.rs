@@ -4,7 +4,7 @@
 use super::{host_name, member};
 use crate::l7::{store::Store, upstream::Upstream};
 use bytes::Bytes;
-use client::{Call, Error, lease::KeepAlive, method, prefix_range_end, watch::Watcher};
+use client::{CallOptions, Error, lease::KeepAlive, method, prefix_range_end, watch::Watcher};
 use proto::{
     etcdserverpb::{LeaseGrantRequest, Member, PutRequest, RangeRequest, WatchCreateRequest},
     mvccpb::{KeyValue, event::EventType},
@@ -56,11 +56,11 @@ impl Registry {
     async fn open_session(&self, url: &str, ttl: i64) -> Result<KeepAlive, Error> {
         let client = self.upstream().client();
         let grant = LeaseGrantRequest { ttl, id: 0 };
-        let lease = client.call(&method::LEASE_GRANT, Call::default(), grant).await?.id;
+        let lease = client.call(&method::LEASE_GRANT, CallOptions::default(), grant).await?.id;
         let (mut key, mut end) = (Bytes::from(format!("{}/{url}", self.prefix)), Bytes::new());
         self.store.namespace.add_prefix(&mut key, &mut end);
         let put = PutRequest { key, value: describe(url).into(), lease, ..PutRequest::default() };
-        client.call(&method::PUT, Call::default(), put).await?;
+        client.call(&method::PUT, CallOptions::default(), put).await?;
         Ok(KeepAlive::new(&client, lease))
     }
 
@@ -81,7 +81,7 @@ impl Registry {
         let mut range_end = Bytes::from(prefix_range_end(&key));
         self.store.namespace.add_prefix(&mut key, &mut range_end);
         let all = RangeRequest { key: key.clone(), range_end: range_end.clone(), ..RangeRequest::default() };
-        let found = client.call(&method::RANGE, Call::default(), all).await?;
+        let found = client.call(&method::RANGE, CallOptions::default(), all).await?;
         let known = found.kvs.iter().filter_map(entry).take(PROXIES_MAX).collect();
         *self.known() = known;
         let start_revision = found.header.map_or(0, |header| header.revision) + 1;

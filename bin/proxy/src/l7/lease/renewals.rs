@@ -4,7 +4,7 @@
 //! the cluster rejects are not retried.
 
 use crate::l7::upstream::Upstream;
-use client::{Call, Error, Receiver, Sender, method};
+use client::{CallOptions, Error, Receiver, Sender, method};
 use proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
 use std::{collections::HashMap, sync::Arc, time::Duration};
 use tokio::sync::{mpsc, oneshot};
@@ -80,7 +80,7 @@ impl Worker {
         let mut requests = self.pending.keys().map(|id| LeaseKeepAliveRequest { id: *id });
         let first = requests.next()?;
         let client = self.upstream.client().with_token(self.token.clone());
-        match client.duplex(&method::LEASE_KEEP_ALIVE, Call::default(), first).await {
+        match client.duplex(&method::LEASE_KEEP_ALIVE, CallOptions::default(), first).await {
             Ok(stream) => {
                 for request in requests {
                     stream.0.send(request).await;

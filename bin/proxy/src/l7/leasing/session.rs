@@ -3,7 +3,7 @@
 use super::{Leasing, REVOKE, compare, op};
 use crate::l7::keys::Keys;
 use bytes::Bytes;
-use client::{Call, Error, lease::KeepAlive, method, watch::Watcher};
+use client::{CallOptions, Error, lease::KeepAlive, method, watch::Watcher};
 use proto::{
     etcdserverpb::{
         DeleteRangeRequest, LeaseGrantRequest, LeaseRevokeRequest, TxnRequest, WatchCreateRequest,
@@ -36,7 +36,7 @@ pub async fn maintain(leasing: Arc<Leasing>) {
 async fn run(leasing: &Leasing) -> Result<(), Error> {
     let client = leasing.store.upstream.client();
     let grant = LeaseGrantRequest { ttl: TTL, id: 0 };
-    let granted = client.call(&method::LEASE_GRANT, Call::within(CALL_TIMEOUT), grant).await?;
+    let granted = client.call(&method::LEASE_GRANT, CallOptions::with_timeout(CALL_TIMEOUT), grant).await?;
     let (lease, revision) = (granted.id, granted.header.map_or(0, |header| header.revision));
     let mut keep_alive = KeepAlive::new(&client, lease);
     let mut watcher = Watcher::without_leader(&client);
@@ -63,7 +63,7 @@ async fn run(leasing: &Leasing) -> Result<(), Error> {
     leasing.session.send_replace(None);
     leasing.owned.clear();
     let revoke = LeaseRevokeRequest { id: lease };
-    let _expires = client.call(&method::LEASE_REVOKE, Call::within(CALL_TIMEOUT), revoke).await;
+    let _expires = client.call(&method::LEASE_REVOKE, CallOptions::with_timeout(CALL_TIMEOUT), revoke).await;
     ended
 }
 
@@ -94,7 +94,7 @@ async fn handle_revocations(leasing: &Leasing, lease: i64, events: Vec<Event>) -
             success: vec![op(Request::RequestDeleteRange(delete))],
             failure: vec![],
         };
-        client.call(&method::TXN, Call::within(CALL_TIMEOUT), request).await?;
+        client.call(&method::TXN, CallOptions::with_timeout(CALL_TIMEOUT), request).await?;
     }
     Ok(())
 }
