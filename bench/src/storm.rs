@@ -4,7 +4,7 @@
 use crate::cluster::Cluster;
 use crate::driver::{self, Driver, Measurement, Meter, Next};
 use crate::process::Target;
-use link::{HandshakeCallback, Handshake, Handshakes, Side, Stream};
+use link::{Handshake, HandshakeCallback, Handshakes, Side, Stream};
 use mio::net::TcpStream;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};

@@ -5,7 +5,7 @@
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use client::{Call, Client, Config, Login, metrics, probe};
+use client::{CallOptions, Client, Config, Login, metrics, probe};
 use cobra::complain;
 use cobra::exit::Failure;
 use tokio::task::JoinSet;
@@ -46,7 +46,7 @@ pub async fn report(failure: Failure) -> Failure {
 
 async fn hint(client: Client, endpoint: &str) -> Option<String> {
     let diagnosis = async {
-        match metrics::fetch(&client, endpoint, Call::default()).await {
+        match metrics::fetch(&client, endpoint, CallOptions::default()).await {
             Ok(page) => no_leader(&page).map(|text| format!("{text}; see docs/recovery.md")),
             Err(_) => probe::lacks_tls(&client, endpoint).await.then(|| {
                 "this port speaks TLS; use https:// with --cacert, and --cert and --key if the member requires them; \

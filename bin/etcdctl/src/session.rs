@@ -188,8 +188,13 @@ pub fn load_tls(flags: &Flags, prefix: &str, trust_anybody: bool) -> Result<Opti
     }
     let pair = (certificate.is_some() || key.is_some())
         .then(|| KeyPairFiles { certificate: certificate.unwrap_or_default(), key: key.unwrap_or_default() });
-    let settings =
-        Settings { certificate: pair, ca_file: authorities, insecure_skip_verify: trust_anybody, server_name, ..Settings::default() };
+    let settings = Settings {
+        certificate: pair,
+        ca_file: authorities,
+        insecure_skip_verify: trust_anybody,
+        server_name,
+        ..Settings::default()
+    };
     Tls::new(settings).map(Some).map_err(exit::with(exit::BAD_ARGS))
 }
 

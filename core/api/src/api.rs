@@ -43,7 +43,12 @@ impl Api {
     }
 
     /// Handles the outcome of a request from [`call::Outbox::requests`].
-    pub fn peer_response(&mut self, ticket: u64, result: Result<ReceivedResponse, RequestError>, cx: &mut Context<'_>) {
+    pub fn peer_response(
+        &mut self,
+        ticket: u64,
+        result: Result<ReceivedResponse, RequestError>,
+        cx: &mut Context<'_>,
+    ) {
         self.services.on_leader_response(ticket, result.ok(), &mut self.shared.env(cx));
     }
 

@@ -11,7 +11,7 @@ use crate::{
 use bytes::Bytes;
 use call::{
     Status,
-    peer::{ReceivedResponse, Member, Request},
+    peer::{Member, ReceivedResponse, Request},
 };
 use prost::Message;
 use proto::{etcdserverpb as pb, leasepb};
@@ -48,7 +48,11 @@ pub fn send_due(env: &mut Env<'_>) -> Vec<Wait> {
 }
 
 /// Ends the wait if the leader's response is definite, and schedules another attempt otherwise.
-pub fn complete(ticket: Ticket, answer: Option<ReceivedResponse>, env: &mut Env<'_>) -> Option<(Wait, LeaderResponse)> {
+pub fn complete(
+    ticket: Ticket,
+    answer: Option<ReceivedResponse>,
+    env: &mut Env<'_>,
+) -> Option<(Wait, LeaderResponse)> {
     let wait = env.waits.get(ticket)?;
     let Some(response) = answer.and_then(|answer| parse(&wait.next, &answer)) else {
         env.waits.schedule_forward(ticket, env.now_ms + RETRY_MS);

@@ -6,7 +6,7 @@ use proto::{
     etcdserverpb::{RangeRequest, RangeResponse},
     raftpb,
 };
-use state::{KvResponse, KvReply, Op, Reject, Reply};
+use state::{KvReply, KvResponse, Op, Reject, Reply};
 use std::{mem, net::SocketAddr};
 
 /// Slow calls that are kept until the server takes them. Further ones are only counted, so that they cannot flood the log.

@@ -63,7 +63,9 @@ impl ResponsePart {
     /// Bytes that this part occupies in the batch's buffer.
     fn len(&self) -> usize {
         match self {
-            ResponsePart::Reply { len } | ResponsePart::Chunk { len, .. } | ResponsePart::Message { len } => *len,
+            ResponsePart::Reply { len } | ResponsePart::Chunk { len, .. } | ResponsePart::Message { len } => {
+                *len
+            }
             _ => 0,
         }
     }

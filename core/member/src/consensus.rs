@@ -9,7 +9,7 @@
 //! its successor.
 
 use crate::{
-    raft::{Node, Persist, ReadIndex, Refused, Role, RaftStatus},
+    raft::{Node, Persist, RaftStatus, ReadIndex, Refused, Role},
     request_id::RequestIds,
 };
 use bytes::Bytes;

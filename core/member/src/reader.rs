@@ -10,7 +10,7 @@ use mvcc::{
     watch::{CatchUp, REVISIONS_PER_PASS_MAX},
 };
 use sha2::{Digest, Sha256};
-use state::{Bounds, ColdRows, Fetched, ChunkedResponse, RangeFetch};
+use state::{Bounds, ChunkedResponse, ColdRows, Fetched, RangeFetch};
 
 /// Bytes of one chunk of a database image, as etcd sends them.
 pub const IMAGE_CHUNK_BYTES: usize = 32 * 1024;

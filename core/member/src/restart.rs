@@ -14,7 +14,7 @@ pub use received::{check_received, install};
 use crate::raft::NodeLog;
 use backend::{Committer, ReadTx, meta};
 use disk::Disk;
-use mvcc::{SpawnThread, Indexer};
+use mvcc::{Indexer, SpawnThread};
 use proto::{Message, etcdserverpb, raftpb, walpb};
 use state::State;
 use std::{

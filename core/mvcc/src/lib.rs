@@ -31,7 +31,7 @@ pub use store::{
     Mvcc,
     compact::{CompactionRead, CompactionStep},
     hash::{COMPACTION_HASHES_MAX, CompactionHash, HashJob, HashKv, HashWork},
-    restore::{SpawnThread, Indexer, Restored},
+    restore::{Indexer, Restored, SpawnThread},
     scan::{Collect, Hits, Scan},
     write::{Change, Operations, Write},
 };

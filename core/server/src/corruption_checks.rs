@@ -3,7 +3,7 @@
 use crate::peer_requests::PeerRequests;
 use member::{
     Member, Outputs,
-    corruption::{Query, Corruption, Kind, NOBODY, PeerHashes, Step},
+    corruption::{Corruption, Kind, NOBODY, PeerHashes, Query, Step},
     reader::ReadJob,
 };
 use mvcc::{HashJob, HashKv};

@@ -4,7 +4,7 @@
 //! one on the same topic.
 
 use bytes::Bytes;
-use call::peer::{ReceivedResponse, HashKvResponse, Request, RequestError, Versions};
+use call::peer::{HashKvResponse, ReceivedResponse, Request, RequestError, Versions};
 use member::{Member, corruption::PeerHashes};
 use mvcc::HashKv;
 use notation::hex;
@@ -109,7 +109,11 @@ impl PeerRequests {
     }
 
     /// Records the end of the request with this token.
-    pub fn complete(&mut self, token: u64, result: Result<ReceivedResponse, RequestError>) -> Option<Completed> {
+    pub fn complete(
+        &mut self,
+        token: u64,
+        result: Result<ReceivedResponse, RequestError>,
+    ) -> Option<Completed> {
         let (topic, peer) = match self.pending.remove(&token)? {
             Purpose::Api { token } => return Some(Completed::Api { token, result }),
             Purpose::Survey { topic, peer } => (topic, peer),

@@ -33,8 +33,8 @@ pub use alarm::Alarms;
 pub use auth::Auth;
 pub use error::{Error, Failure};
 pub use kv::{
-    Bounds, ColdRows, Fetched, KvResponse, KvReply, ChunkedResponse, RangeStart, RangeFetch, RangeStep, RangeTask,
-    Stop, DeferredRanges,
+    Bounds, ChunkedResponse, ColdRows, DeferredRanges, Fetched, KvReply, KvResponse, RangeFetch, RangeStart,
+    RangeStep, RangeTask, Stop,
 };
 pub use lease::{Deadlines, Leases};
 pub use machine::{Options, State, is_legacy};

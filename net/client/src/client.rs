@@ -83,8 +83,11 @@ impl Client {
             (Security::Required | Security::IfConfigured, tls) => tls,
         };
         let balancer = Arc::new(Balancer::new(&config));
-        let call =
-            if config.dial_timeout.is_zero() { CallOptions::default() } else { CallOptions::with_timeout(config.dial_timeout) };
+        let call = if config.dial_timeout.is_zero() {
+            CallOptions::default()
+        } else {
+            CallOptions::with_timeout(config.dial_timeout)
+        };
         let inner = Arc::new(Inner { config, balancer, token: Mutex::new(None) });
         let client = Client { inner, token: None };
         client.log_in(call).await?;
@@ -130,7 +133,13 @@ impl Client {
         decode(self.call_encoded(method.path, method.retryable, call, Raw::of(&request)).await?)
     }
 
-    fn call_encoded(&self, path: &'static str, retryable: bool, call: CallOptions, request: Raw) -> Boxed<'_, Raw> {
+    fn call_encoded(
+        &self,
+        path: &'static str,
+        retryable: bool,
+        call: CallOptions,
+        request: Raw,
+    ) -> Boxed<'_, Raw> {
         if self.inner.config.disable_retries {
             return self.attempt(path, call, request);
         }

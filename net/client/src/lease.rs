@@ -104,7 +104,8 @@ impl KeepAlive {
                 stream
             }
             None => {
-                let opened = self.client.duplex(&method::LEASE_KEEP_ALIVE, CallOptions::default(), request).await;
+                let opened =
+                    self.client.duplex(&method::LEASE_KEEP_ALIVE, CallOptions::default(), request).await;
                 self.stream.insert(opened.ok()?)
             }
         };

@@ -81,7 +81,8 @@ async fn an_endpoint_that_is_down_is_skipped() {
 #[tokio::test]
 async fn without_any_server_the_deadline_ends_the_call() {
     let client = Client::connect(config(&[DEAD])).await.unwrap();
-    let error = client.call(&method::RANGE, CallOptions::with_timeout(Duration::from_millis(20)), range()).await;
+    let error =
+        client.call(&method::RANGE, CallOptions::with_timeout(Duration::from_millis(20)), range()).await;
     assert_eq!(error.unwrap_err().to_string(), "context deadline exceeded");
 }
 

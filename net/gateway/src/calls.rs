@@ -12,7 +12,7 @@ use crate::{
     socket::{self, Received, Socket},
 };
 use bytes::Bytes;
-use call::{Batch, Budget, CallId, Charge, Event, HttpRequest, Metadata, Method, Status, ResponsePart, code};
+use call::{Batch, Budget, CallId, Charge, Event, HttpRequest, Metadata, Method, ResponsePart, Status, code};
 use rpc::Counts;
 use rustc_hash::FxHashMap;
 use std::{collections::VecDeque, sync::Arc, time::Instant};
@@ -351,7 +351,9 @@ impl Gateway {
 
     fn translate(&mut self, id: CallId, part: ResponsePart, message: &[u8]) {
         let Some(call) = self.calls.get_mut(&id) else { return };
-        if let (ResponsePart::Reply { .. } | ResponsePart::Message { .. }, Some((method, _))) = (&part, call.announced) {
+        if let (ResponsePart::Reply { .. } | ResponsePart::Message { .. }, Some((method, _))) =
+            (&part, call.announced)
+        {
             self.counts.sent(method, message.len());
         }
         match part {

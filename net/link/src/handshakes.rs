@@ -9,8 +9,9 @@
 //! cannot lock others out.
 
 use crate::{
-    Mailbox, Stream, lower_thread_priority,
+    Mailbox, Stream,
     listener::remote_text,
+    lower_thread_priority,
     session::{self, HandshakeError, Progress, Session, log_alert_error},
 };
 use mio::{Events, Poll, Token, Waker};

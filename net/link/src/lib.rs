@@ -14,7 +14,7 @@ mod session;
 mod stream;
 
 pub use blocking::Blocking;
-pub use handshakes::{HandshakeCallback, Failure, Handshake, Handshakes, Side};
+pub use handshakes::{Failure, Handshake, HandshakeCallback, Handshakes, Side};
 pub use listener::{Address, Listener, bind_port, remote_text};
 pub use mailbox::Mailbox;
 pub use priority::lower_thread_priority;

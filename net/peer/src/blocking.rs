@@ -1,6 +1,6 @@
 //! A blocking HTTP client for bootstrap requests and snapshot threads. Every socket operation has a deadline.
 
-use crate::{ReceivedResponse, Dialer, endpoint::Endpoint};
+use crate::{Dialer, ReceivedResponse, endpoint::Endpoint};
 use bytes::BytesMut;
 use link::{Address, Blocking, http1::response_head};
 use std::{

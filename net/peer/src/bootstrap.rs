@@ -2,7 +2,7 @@
 //! key-value hashes. Each request has its own timeout, as in etcd.
 
 use crate::{
-    ReceivedResponse, Dialer,
+    Dialer, ReceivedResponse,
     blocking::{connect, error_text, read_response},
     endpoint::Endpoint,
 };

@@ -7,7 +7,7 @@ use crate::{
     listener::{Accepted, Security},
     service::Service,
 };
-use link::{HandshakeCallback, Failure, Handshake, Handshakes, Mailbox, Side, Stream};
+use link::{Failure, Handshake, HandshakeCallback, Handshakes, Mailbox, Side, Stream};
 use mio::Waker;
 use std::{
     io,

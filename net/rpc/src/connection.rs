@@ -2,7 +2,7 @@
 
 use crate::{
     CallId, Event, Limits, Origin,
-    grpc::{PlainHttp, Context, Session},
+    grpc::{Context, PlainHttp, Session},
     http1::{Exchange, Progress},
     http2::{Input, Keepalive, PREFACE},
     listener::{Accepted, Protocols},
@@ -260,7 +260,11 @@ impl Connection {
 
     fn origin(&self, limits: &Limits) -> Origin {
         let named = self.stream.common_name().filter(|_| limits.certificates_name_clients);
-        Origin { listener_tag: self.listener_tag, secure: self.stream.is_secure(), common_name: named.map(Arc::from) }
+        Origin {
+            listener_tag: self.listener_tag,
+            secure: self.stream.is_secure(),
+            common_name: named.map(Arc::from),
+        }
     }
 
     /// Discards further input, and closes the connection once its output is written.

@@ -6,7 +6,8 @@
 use crate::{HttpRequest, HttpResponse, sent_bytes::SentBytes};
 use bytes::{Bytes, BytesMut};
 use link::http1::{
-    Body, ParseError, Framing, ResponseMode, RequestHead, status_response, put_response, put_response_head, request_head,
+    Body, Framing, ParseError, RequestHead, ResponseMode, put_response, put_response_head, request_head,
+    status_response,
 };
 
 /// The result of parsing the buffered input.
@@ -243,7 +244,10 @@ impl Exchange {
         if !manner.is_http10 && !manner.head_only {
             out.extend_from_slice(b"0\r\n\r\n");
         }
-        self.state =
-            if manner.close || manner.is_http10 || self.has_open_body() { State::Closed } else { State::Idle };
+        self.state = if manner.close || manner.is_http10 || self.has_open_body() {
+            State::Closed
+        } else {
+            State::Idle
+        };
     }
 }

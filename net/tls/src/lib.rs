@@ -21,7 +21,7 @@ mod x509;
 
 pub use acceptor::Acceptor;
 pub use connector::{Connector, server_name};
-pub use error_text::{with_go_error_text, error_text};
+pub use error_text::{error_text, with_go_error_text};
 pub use expiry::{ExpiryMonitor, Warning};
 pub use keys::{private_key_der, public_key_bytes};
 pub use origin::Origin;

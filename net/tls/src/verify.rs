@@ -252,7 +252,9 @@ pub(crate) struct ServerVerifier {
 
 impl ServerVerifier {
     pub(crate) fn load(settings: &Settings) -> Result<ServerVerifier, String> {
-        Ok(ServerVerifier { trust: (!settings.insecure_skip_verify).then(|| Trust::load(settings)).transpose()? })
+        Ok(ServerVerifier {
+            trust: (!settings.insecure_skip_verify).then(|| Trust::load(settings)).transpose()?,
+        })
     }
 }
 

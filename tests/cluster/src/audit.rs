@@ -5,7 +5,9 @@ use crate::cluster::{Cluster, POLL, WAIT_MAX, hash};
 use crate::load::watchers::{Event, Watcher, history};
 use crate::load::{Clock, Recorded, lease_of_key};
 use history::watch::Received;
-use history::{Change, Hashes, Keys, Operation, Timestamp, Revisions, Violation, lease, linear, order, watch};
+use history::{
+    Change, Hashes, Keys, Operation, Revisions, Timestamp, Violation, lease, linear, order, watch,
+};
 use std::collections::BTreeMap;
 use tokio::time::Instant;
 
@@ -138,7 +140,8 @@ impl Audit {
                 .map(|event| Received::Event { revision: event.revision, change: event.change })
                 .collect();
             let name = format!("of member {}", watcher.member);
-            let watched = watch::WatchHistory { name, keys: Keys::all(), start: first, received, through: last };
+            let watched =
+                watch::WatchHistory { name, keys: Keys::all(), start: first, received, through: last };
             watch::check(&watched, &self.revisions).map_err(|violation| violation.to_string())?;
         }
         Ok(())

@@ -14,7 +14,13 @@ impl Hashes {
     ///
     /// # Errors
     /// Another member reported a different hash.
-    pub fn record(&mut self, member: &str, revision: i64, compacted: i64, hash: u64) -> Result<(), Violation> {
+    pub fn record(
+        &mut self,
+        member: &str,
+        revision: i64,
+        compacted: i64,
+        hash: u64,
+    ) -> Result<(), Violation> {
         let known = self.known.entry((revision, compacted)).or_insert_with(|| (member.to_owned(), hash));
         if known.1 == hash {
             return Ok(());

@@ -23,7 +23,7 @@ mod violation;
 pub mod watch;
 
 pub use hashes::Hashes;
-pub use operation::{Response, Call, Keys, Kv, Operation, Outcome, Timestamp, Observed};
+pub use operation::{Call, Keys, Kv, Observed, Operation, Outcome, Response, Timestamp};
 pub use recorder::{OperationId, Recorder};
 pub use revisions::{Change, Revisions};
 pub use violation::Violation;

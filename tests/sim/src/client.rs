@@ -7,7 +7,7 @@ use crate::{
     schedule::{MS, Micros, SECOND},
 };
 use bytes::Bytes;
-use history::{Response, Call, Keys, OperationId, Outcome, Observed};
+use history::{Call, Keys, Observed, OperationId, Outcome, Response};
 use seeded::Rng;
 use std::collections::BTreeMap;
 

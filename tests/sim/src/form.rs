@@ -4,7 +4,7 @@
 
 use crate::rpc::{Request, Response};
 use bytes::Bytes;
-use history::{Response, Call, Keys, Kv, Outcome, Observed};
+use history::{Call, Keys, Kv, Observed, Outcome, Response};
 use proto::{
     etcdserverpb::{self as pb, compare, request_op::Request as Op, response_op::Response as Done},
     mvccpb,

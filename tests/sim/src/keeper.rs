@@ -130,7 +130,8 @@ impl Keeper {
                     assert_eq!(granted.ttl as u64, self.ttl_s, "a TTL above the minimum is granted as asked");
                     self.held = true;
                     let renewals = vec![self.renewal(called, scene)];
-                    let watched = lease::LeaseHistory { id: self.lease, renewals, ..lease::LeaseHistory::default() };
+                    let watched =
+                        lease::LeaseHistory { id: self.lease, renewals, ..lease::LeaseHistory::default() };
                     scene.evidence.leases.insert(self.lease, watched);
                     return if scene.draw.percent(50) { self.lock(scene) } else { self.attach(scene) };
                 }

@@ -134,7 +134,8 @@ impl Operator {
                 let Some(hash) = response.message::<pb::HashKvResponse>() else { return };
                 let (revision, compacted) = (hash.hash_revision, hash.compact_revision);
                 let evidence = &mut scene.evidence;
-                let noted = evidence.hashes.record(&format!("m{slot}"), revision, compacted, hash.hash.into());
+                let noted =
+                    evidence.hashes.record(&format!("m{slot}"), revision, compacted, hash.hash.into());
                 evidence.check(noted);
             }
             (PendingCall::Backup { revision: least, incarnation }, Response::Done(messages)) => {

@@ -23,7 +23,7 @@ pub(crate) fn check(tree: &Tree) -> Vec<String> {
         if !SOURCES.iter().any(|source| path.starts_with(source)) || !path.contains("/src/") {
             continue;
         }
-        let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or(text);
+        let code = text.split("mod tests {").next().unwrap_or(text);
         started.extend(BEFORE_NAME.iter().flat_map(|before| code.split(before).skip(1)).map(stem));
         if code.contains("thread::spawn(") {
             findings.push(format!("{path}: a thread without a name"));

@@ -58,8 +58,10 @@ impl Service {
     fn new(flags: &Flags) -> Service {
         let file = |flag: &str| Some(flags.text(flag)).filter(|text| !text.is_empty()).map(PathBuf::from);
         let (certificate, key) = (file("discovery-cert"), file("discovery-key"));
-        let pair = (certificate.is_some() || key.is_some())
-            .then(|| KeyPairFiles { certificate: certificate.unwrap_or_default(), key: key.unwrap_or_default() });
+        let pair = (certificate.is_some() || key.is_some()).then(|| KeyPairFiles {
+            certificate: certificate.unwrap_or_default(),
+            key: key.unwrap_or_default(),
+        });
         let authorities = file("discovery-cacert");
         let trust_anybody = flags.bool("discovery-insecure-skip-tls-verify");
         let server_name = Some(flags.text("discovery-server-name")).filter(|text| !text.is_empty());

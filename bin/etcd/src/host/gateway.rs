@@ -78,7 +78,9 @@ impl Gateway {
         outbox: &mut Outbox,
     ) -> Option<Event> {
         match event {
-            Event::Http { id, origin, mut request, open } if web::port(origin.listener_tag) == Port::Client => {
+            Event::Http { id, origin, mut request, open }
+                if web::port(origin.listener_tag) == Port::Client =>
+            {
                 match for_gateway(&origin, &mut request, rules, auth_enabled) {
                     GatewayRoute::NotGateway => return Some(Event::Http { id, origin, request, open }),
                     GatewayRoute::Respond(response) => outbox.http(id, response),

@@ -23,7 +23,7 @@ pub struct Readers {
 
 impl Readers {
     pub fn start(to_main: &ResultSender) -> io::Result<Readers> {
-        let (entry, few) = (start("reader-entry", to_main)?, start("reader-few", to_main)?);
+        let (entry, few) = (start_thread("reader-entry", to_main)?, start_thread("reader-few", to_main)?);
         let (many, queue) = mpsc::channel();
         // A thread holds the lock only while it waits for the next job.
         let queue = Arc::new(Mutex::new(queue));
@@ -50,7 +50,7 @@ impl Readers {
 }
 
 /// Starts a reader thread with its own queue.
-fn start(name: &str, to_main: &ResultSender) -> io::Result<mpsc::Sender<ReadJob>> {
+fn start_thread(name: &str, to_main: &ResultSender) -> io::Result<mpsc::Sender<ReadJob>> {
     let (jobs, queue) = mpsc::channel();
     let to_main = to_main.clone();
     thread::Builder::new().name(name.into()).spawn(move || work(&to_main, || queue.recv().ok()))?;

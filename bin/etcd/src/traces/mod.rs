@@ -17,7 +17,7 @@ use crate::{
     host::stages::ResultSender,
     web::http::{Deferred, Headers},
 };
-use call::{Budget, CallId, Charge, Event, HttpRequest, Metadata, Outbox, Status, ResponsePart, code};
+use call::{Budget, CallId, Charge, Event, HttpRequest, Metadata, Outbox, ResponsePart, Status, code};
 use context::{Context, Sampler};
 use rustc_hash::FxHashSet;
 use std::{
@@ -182,7 +182,9 @@ impl Tracer {
                     ResponsePart::Chunk { len, remaining: 0 } => {
                         EventKind::Responded { bytes: *len, response: Vec::new() }
                     }
-                    ResponsePart::Message { len } | ResponsePart::Chunk { len, .. } if self.pending.len() < PENDING_MAX => {
+                    ResponsePart::Message { len } | ResponsePart::Chunk { len, .. }
+                        if self.pending.len() < PENDING_MAX =>
+                    {
                         EventKind::Sent(*len)
                     }
                     ResponsePart::Reply { len } => {

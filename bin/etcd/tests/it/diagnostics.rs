@@ -52,7 +52,10 @@ fn profiles_name_who_uses_time_and_memory() {
         for n in 0..10 {
             let (key, value) = (format!("k{n}").into(), vec![7; 1 << 20].into());
             let put = PutRequest { key, value, ..PutRequest::default() };
-            client.call(&method::PUT, client::CallOptions::with_timeout(Duration::from_secs(60)), put).await.expect("put");
+            client
+                .call(&method::PUT, client::CallOptions::with_timeout(Duration::from_secs(60)), put)
+                .await
+                .expect("put");
         }
     });
     assert!(profile(ports[0], "/debug/pprof/heap").contains("src/server.rs"));

@@ -95,7 +95,10 @@ async fn lock(port: u16) {
     let config = Config { endpoints: vec![url(port)], ..Config::default() };
     let client = Client::connect(config).await.expect("a client");
     let request = LockRequest { name: "lock".into(), lease: 5 };
-    client.call(&method::LOCK, client::CallOptions::with_timeout(Duration::from_secs(60)), request).await.expect("lock");
+    client
+        .call(&method::LOCK, client::CallOptions::with_timeout(Duration::from_secs(60)), request)
+        .await
+        .expect("lock");
 }
 
 #[test]

@@ -127,7 +127,10 @@ impl Check {
     async fn delete_keys(&self) -> Result<i64, client::Error> {
         let (key, end) = range_of(self.prefix.as_bytes(), true, false);
         let request = pb::DeleteRangeRequest { key: key.into(), range_end: end.into(), prev_kv: false };
-        let deleted = self.client.call(&method::DELETE_RANGE, CallOptions::with_timeout(CLEANUP_TIMEOUT), request).await?;
+        let deleted = self
+            .client
+            .call(&method::DELETE_RANGE, CallOptions::with_timeout(CLEANUP_TIMEOUT), request)
+            .await?;
         Ok(deleted.header.unwrap_or_default().revision)
     }
 

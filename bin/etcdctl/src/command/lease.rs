@@ -72,8 +72,9 @@ pub async fn keep_alive(run: &mut Invocation) -> Outcome {
     let session = Session::open(run)?;
     let client = session.client().await?;
     if run.flags.bool("once") {
-        let response =
-            keep_alive_once(&client, CallOptions::default(), id).await.map_err(exit::with(exit::BAD_CONNECTION))?;
+        let response = keep_alive_once(&client, CallOptions::default(), id)
+            .await
+            .map_err(exit::with(exit::BAD_CONNECTION))?;
         return session.printer.show(&KeptAlive(response));
     }
     let mut renewals = KeepAlive::new(&client, id);

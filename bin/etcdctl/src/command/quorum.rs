@@ -23,7 +23,8 @@ pub enum Change {
 pub async fn warn(session: &Session, client: &Client, change: Change) {
     let request = pb::MemberListRequest { linearizable: false };
     // Ignore the error: the change request that follows reports any problem.
-    let Ok(list) = client.call(&method::MEMBER_LIST, CallOptions::with_timeout(PROBE_TIMEOUT), request).await else {
+    let Ok(list) = client.call(&method::MEMBER_LIST, CallOptions::with_timeout(PROBE_TIMEOUT), request).await
+    else {
         return;
     };
     let voters: Vec<pb::Member> = list.members.into_iter().filter(|member| !member.is_learner).collect();
@@ -52,8 +53,10 @@ pub fn status_of(
         Config { endpoints, dial_timeout: PROBE_TIMEOUT, logger: logging::SILENT, ..session.config.clone() };
     async move {
         let client = Client::connect(config).await.ok()?;
-        let status =
-            client.call(&method::STATUS, CallOptions::with_timeout(PROBE_TIMEOUT), pb::StatusRequest {}).await.ok()?;
+        let status = client
+            .call(&method::STATUS, CallOptions::with_timeout(PROBE_TIMEOUT), pb::StatusRequest {})
+            .await
+            .ok()?;
         (status.header?.member_id == id).then_some(status)
     }
 }

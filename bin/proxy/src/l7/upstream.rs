@@ -69,7 +69,10 @@ impl Upstream {
     async fn sync(&self) -> Result<(), Error> {
         let request = MemberListRequest { linearizable: true };
         let client = self.client();
-        let members = client.call(&method::MEMBER_LIST, CallOptions::with_timeout(SYNC_TIMEOUT), request).await?.members;
+        let members = client
+            .call(&method::MEMBER_LIST, CallOptions::with_timeout(SYNC_TIMEOUT), request)
+            .await?
+            .members;
         let voters = members.into_iter().filter(|member| !member.name.is_empty() && !member.is_learner);
         let endpoints: Vec<String> = voters.flat_map(|member| member.client_ur_ls).collect();
         if endpoints.is_empty() || endpoints == client.endpoints() {

@@ -37,7 +37,8 @@ impl Caller {
     fn of(metadata: &MetadataMap) -> Caller {
         let text = |name| metadata.get(name)?.to_str().ok();
         let timeout = text("grpc-timeout").and_then(timeout);
-        let call = timeout.map_or_else(CallOptions::default, |timeout| CallOptions::with_timeout(timeout + DEADLINE_GRACE));
+        let call = timeout
+            .map_or_else(CallOptions::default, |timeout| CallOptions::with_timeout(timeout + DEADLINE_GRACE));
         Caller { token: metadata.get("token").cloned(), call }
     }
 }

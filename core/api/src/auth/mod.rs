@@ -28,7 +28,7 @@ use call::{CallId, Event, Status};
 use member::proposal::Payload;
 use proto::etcdserverpb as pb;
 use state::{
-    auth::{Response, Refusal, Request},
+    auth::{Refusal, Request, Response},
     version::V3_4,
 };
 use std::mem;

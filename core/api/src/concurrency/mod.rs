@@ -23,7 +23,7 @@ use crate::{
     watch::Watches,
 };
 use bytes::{BufMut, Bytes};
-use call::{CallId, Metadata, Status, ResponsePart};
+use call::{CallId, Metadata, ResponsePart, Status};
 use proto::etcdserverpb as pb;
 use rustc_hash::FxHashMap;
 

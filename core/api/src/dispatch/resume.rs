@@ -165,7 +165,12 @@ impl Services {
     }
 
     /// `answer` is `None` if the forwarded request failed in the transport.
-    pub fn on_leader_response(&mut self, ticket: Ticket, answer: Option<ReceivedResponse>, env: &mut Env<'_>) {
+    pub fn on_leader_response(
+        &mut self,
+        ticket: Ticket,
+        answer: Option<ReceivedResponse>,
+        env: &mut Env<'_>,
+    ) {
         let Some((Wait { requester, next, .. }, response)) = forward::complete(ticket, answer, env) else {
             return;
         };

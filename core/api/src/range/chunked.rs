@@ -7,7 +7,7 @@ use crate::{continuation::FetchStep, env::Env, headers, status};
 use call::{CallId, Charge};
 use member::reader::ReadJob;
 use rustc_hash::FxHashMap;
-use state::{KvReply, ChunkedResponse};
+use state::{ChunkedResponse, KvReply};
 use std::collections::VecDeque;
 
 /// Chunks requested from the reader threads per turn.

@@ -24,7 +24,7 @@ use prost::encoding::{WireType, encode_key, encode_varint};
 use proto::etcdserverpb as pb;
 use rustc_hash::FxHashMap;
 use state::{
-    Bounds, Failure, Fetched, KvResponse, KvReply, RangeStart, RangeFetch, RangeStep, RangeTask,
+    Bounds, Failure, Fetched, KvReply, KvResponse, RangeFetch, RangeStart, RangeStep, RangeTask,
     auth::Refusal,
     kv::{Invalid, RangeStream, StreamStep, check},
 };

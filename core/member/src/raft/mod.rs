@@ -14,4 +14,4 @@ mod slog_bridge;
 
 pub use convert::Refused;
 pub use guard::check_snapshot;
-pub use node::{Node, NodeConfig, NodeLog, Output, PeerProgress, Persist, ReadIndex, Role, RaftStatus};
+pub use node::{Node, NodeConfig, NodeLog, Output, PeerProgress, Persist, RaftStatus, ReadIndex, Role};

@@ -4,7 +4,7 @@ use super::{Error, Layout, consistent_index, open_backend};
 use crate::{outputs::InstallJob, raft};
 use backend::{Bucket, Committer, meta};
 use disk::Disk;
-use mvcc::{SpawnThread, Indexer};
+use mvcc::{Indexer, SpawnThread};
 use proto::raftpb;
 use state::State;
 use std::{path::Path, sync::Arc};

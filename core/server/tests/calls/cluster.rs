@@ -136,7 +136,8 @@ impl Cluster {
             }
             Output::Response(RequestId(id), response) => {
                 let (to, token) = self.peer_requests[id as usize];
-                let answer = ReceivedResponse { status: response.status, headers: Vec::new(), body: response.body };
+                let answer =
+                    ReceivedResponse { status: response.status, headers: Vec::new(), body: response.body };
                 (to, PeerEvent::Response { token, result: Ok(answer) })
             }
             _ => return,

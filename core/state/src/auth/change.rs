@@ -3,7 +3,7 @@
 //! Every change except enabling authentication increments the auth revision. A rejected request changes nothing.
 
 use super::{
-    Account, Response, Auth, Caller, ENABLED_KEY, Event, ROOT, Refusal, Request, has_no_password, has_role,
+    Account, Auth, Caller, ENABLED_KEY, Event, ROOT, Refusal, Request, Response, has_no_password, has_role,
     ranges,
 };
 use crate::version::{V3_4, Version};

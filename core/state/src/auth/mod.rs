@@ -15,7 +15,7 @@ pub(crate) mod request;
 
 pub use check::Access;
 pub use refusal::Refusal;
-pub use request::{Response, Caller, Request};
+pub use request::{Caller, Request, Response};
 
 use self::ranges::Ranges;
 use crate::{Error, rows};

@@ -45,11 +45,24 @@ impl ChunkedResponse {
     fn unmeasured(view: View, skeleton: Vec<Bytes>, sections: Vec<Section>) -> ChunkedResponse {
         let skeleton_left = skeleton.iter().map(Bytes::len).sum();
         let (skeleton, sections) = (skeleton.into(), sections.into());
-        ChunkedResponse { view, skeleton, skeleton_left, sections, encoded_rows: 0, remaining: 0, disable_chunking: false }
+        ChunkedResponse {
+            view,
+            skeleton,
+            skeleton_left,
+            sections,
+            encoded_rows: 0,
+            remaining: 0,
+            disable_chunking: false,
+        }
     }
 
     /// `len` is the total encoded size of the skeleton and the rows.
-    pub(super) fn new(view: View, skeleton: Vec<Bytes>, sections: Vec<Section>, len: usize) -> ChunkedResponse {
+    pub(super) fn new(
+        view: View,
+        skeleton: Vec<Bytes>,
+        sections: Vec<Section>,
+        len: usize,
+    ) -> ChunkedResponse {
         ChunkedResponse { remaining: len, ..ChunkedResponse::unmeasured(view, skeleton, sections) }
     }
 

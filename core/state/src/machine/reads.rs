@@ -3,7 +3,7 @@
 use super::State;
 use crate::{
     Failure,
-    kv::{CachedRow, RangeStart, RangeStep, RangeStream, RangeTask, StreamStep, DeferredRanges},
+    kv::{CachedRow, DeferredRanges, RangeStart, RangeStep, RangeStream, RangeTask, StreamStep},
 };
 use proto::etcdserverpb::{RangeRequest, TxnRequest};
 

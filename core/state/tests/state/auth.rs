@@ -11,7 +11,7 @@ use proto::{
 };
 use state::{
     Effect, Options, Reject, Reply, State,
-    auth::{Response, Event, Refusal, Request},
+    auth::{Event, Refusal, Request, Response},
 };
 
 const HASH: &str = "JDJhJDA0JA==";

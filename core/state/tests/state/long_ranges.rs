@@ -9,7 +9,8 @@ use proto::{
     mvccpb::KeyValue,
 };
 use state::{
-    Bounds, Failure, Fetched, KvResponse, KvReply, ChunkedResponse, Options, RangeStart, RangeStep, Reject, Reply,
+    Bounds, ChunkedResponse, Failure, Fetched, KvReply, KvResponse, Options, RangeStart, RangeStep, Reject,
+    Reply,
     kv::{INLINE_ROWS_MAX, KEYS_PER_TURN_MAX, StreamStep},
 };
 

@@ -4,7 +4,7 @@ use backend::{Batch, Committer};
 use bytes::Bytes;
 use proto::{Message, etcdserverpb as pb, raftpb};
 use state::{
-    Applied, Bounds, Context, Error, Failure, Fetched, KvResponse, KvReply, Options, RangeStart, RangeFetch,
+    Applied, Bounds, Context, Error, Failure, Fetched, KvReply, KvResponse, Options, RangeFetch, RangeStart,
     RangeStep, State,
 };
 use std::{collections::VecDeque, path::Path, sync::Arc};

@@ -1,7 +1,7 @@
 //! Tests of the gateway with a scripted network and API.
 
 use bytes::Bytes;
-use call::{CallId, Event, HttpRequest, HttpResponse, Method, Origin, Outbox, Status, ResponsePart};
+use call::{CallId, Event, HttpRequest, HttpResponse, Method, Origin, Outbox, ResponsePart, Status};
 use gateway::{Gateway, Limits};
 use proto::{
     Message,

@@ -3,7 +3,7 @@
 //! Ambiguous framing, which two parsers could read differently, is rejected: conflicting `Content-Length` headers, or a
 //! length together with chunked encoding.
 
-use super::{Body, ParseError, Framing, find};
+use super::{Body, Framing, ParseError, find};
 use bytes::{Buf, Bytes, BytesMut};
 use call::{HttpRequest, HttpResponse, http::plain};
 use std::fmt::Write;
@@ -92,7 +92,11 @@ pub fn request_head(input: &mut BytesMut) -> Result<Option<RequestHead>, ParseEr
         path: path.to_owned(),
         query: query.to_owned(),
         framing: if fields.chunked { Framing::Chunked } else { Framing::Length(fields.length.unwrap_or(0)) },
-        response_mode: ResponseMode { head_only: method == "HEAD", close: fields.close || old && !fields.keep_alive, is_http10: old },
+        response_mode: ResponseMode {
+            head_only: method == "HEAD",
+            close: fields.close || old && !fields.keep_alive,
+            is_http10: old,
+        },
         expects_continue: fields.expects_continue,
         headers: fields.headers,
     };
@@ -346,7 +350,10 @@ mod tests {
             (Framing::Chunked, false, true)
         );
         let manner = |text| request(text).unwrap().unwrap().response_mode;
-        assert_eq!(manner("HEAD / HTTP/1.0\r\n\r\n"), ResponseMode { head_only: true, close: true, is_http10: true });
+        assert_eq!(
+            manner("HEAD / HTTP/1.0\r\n\r\n"),
+            ResponseMode { head_only: true, close: true, is_http10: true }
+        );
         let kept = manner("GET / HTTP/1.0\r\nConnection: Keep-Alive\r\n\r\n");
         assert_eq!(kept, ResponseMode { head_only: false, close: false, is_http10: true });
     }
@@ -355,7 +362,10 @@ mod tests {
     fn hostile_requests_are_refused() {
         for (text, expected) in [
             ("GET /\r\n\r\n", ParseError::Malformed),
-            ("GET / HTTP/1.1\r\nTransfer-Encoding: chunked\r\nContent-Length: 1\r\n\r\n", ParseError::Malformed),
+            (
+                "GET / HTTP/1.1\r\nTransfer-Encoding: chunked\r\nContent-Length: 1\r\n\r\n",
+                ParseError::Malformed,
+            ),
             ("GET / HTTP/1.1\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\n", ParseError::Malformed),
             ("GET / HTTP/1.1\r\nContent-Length: +1\r\n\r\n", ParseError::Malformed),
             ("GET / HTTP/1.1\r\nContent-Length: 99999999999999999999\r\n\r\n", ParseError::Malformed),

@@ -5,8 +5,8 @@ mod head;
 
 pub use body::{Body, Framing};
 pub use head::{
-    ResponseMode, RequestHead, ResponseHead, status_response, put_request, put_response, put_response_head, reason,
-    request_head, response_head,
+    RequestHead, ResponseHead, ResponseMode, put_request, put_response, put_response_head, reason,
+    request_head, response_head, status_response,
 };
 
 use std::fmt;

@@ -8,7 +8,8 @@ use super::{
     role::{CloseReason, Role, Serving},
 };
 use crate::{
-    ReceivedResponse, Config, EventSink, endpoint::Endpoint, identity::Identity, mailbox::Mailbox, totals::Counts,
+    Config, EventSink, ReceivedResponse, endpoint::Endpoint, identity::Identity, mailbox::Mailbox,
+    totals::Counts,
 };
 use mio::{Events, Poll};
 use std::{

@@ -8,7 +8,7 @@ use super::{
     role::{Attempt, CloseReason, Dialling, Role},
 };
 use crate::{blocking, endpoint::Endpoint, mailbox::Command};
-use link::{Address, HandshakeCallback, Handshake, Handshakes, Side, Stream};
+use link::{Address, Handshake, HandshakeCallback, Handshakes, Side, Stream};
 use std::{
     collections::{HashMap, VecDeque},
     io,

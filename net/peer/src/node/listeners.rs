@@ -2,7 +2,7 @@
 
 use super::{WAKER, context::Context, role::CloseReason, server};
 use crate::{Listener, mailbox::Command};
-use link::{HandshakeCallback, Failure, Handshake, Handshakes, Side, Stream};
+use link::{Failure, Handshake, HandshakeCallback, Handshakes, Side, Stream};
 use mio::{Registry, Token};
 use std::{io, net::SocketAddr, sync::Arc};
 

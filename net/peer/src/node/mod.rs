@@ -31,7 +31,7 @@ mod snapshot;
 mod writer;
 
 use crate::{
-    ReceivedResponse, Config, DatabaseCheck, EventSink, Listener,
+    Config, DatabaseCheck, EventSink, Listener, ReceivedResponse,
     identity::hex,
     mailbox::{Command, Inbox, Mailbox},
     totals::Counts,

@@ -4,7 +4,7 @@ use super::{
     context::{Context, Task},
     outgoing::{Exchange, ExchangeError, Post, Purpose},
 };
-use crate::{ReceivedResponse, Event, endpoint::Endpoint, post_error::PostError};
+use crate::{Event, ReceivedResponse, endpoint::Endpoint, post_error::PostError};
 use bytes::BytesMut;
 use link::http1::{Framing, put_request};
 use proto::{

@@ -4,7 +4,7 @@ use super::{
     context::{Context, Task},
     outgoing::{Exchange, ExchangeError, Probe, Purpose},
 };
-use crate::{ReceivedResponse, Event, endpoint::Endpoint, identity::hex};
+use crate::{Event, ReceivedResponse, endpoint::Endpoint, identity::hex};
 use bytes::BytesMut;
 use jiff::Timestamp;
 use link::http1::{Framing, put_request};

@@ -4,7 +4,7 @@ use super::{
     context::{Context, Task},
     outgoing::{Exchange, ExchangeError, PendingRequest, Purpose},
 };
-use crate::{ReceivedResponse, Event, REQUESTS_MAX, Request, RequestError, endpoint::Endpoint};
+use crate::{Event, REQUESTS_MAX, ReceivedResponse, Request, RequestError, endpoint::Endpoint};
 use bytes::BytesMut;
 use link::http1::{Framing, put_request};
 use std::fmt::Write;

@@ -8,7 +8,7 @@ use crate::{
 use bytes::BytesMut;
 use link::{
     Address,
-    http1::{Body, ResponseMode, RequestHead, ResponseHead},
+    http1::{Body, RequestHead, ResponseHead, ResponseMode},
 };
 use std::{
     collections::VecDeque,

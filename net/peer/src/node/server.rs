@@ -26,7 +26,8 @@ use call::{
 use link::{
     Stream,
     http1::{
-        Body, ParseError, Framing, ResponseMode, RequestHead, status_response, put_response, put_response_head, request_head,
+        Body, Framing, ParseError, RequestHead, ResponseMode, put_response, put_response_head, request_head,
+        status_response,
     },
     remote_text,
 };
@@ -81,7 +82,12 @@ impl Server {
                     },
                     Ok(None) => break serving,
                     Err(error) => {
-                        break queue_response(cx, key, &status_response(error.status()), ResponseMode::default().with_close());
+                        break queue_response(
+                            cx,
+                            key,
+                            &status_response(error.status()),
+                            ResponseMode::default().with_close(),
+                        );
                     }
                 },
                 Serving::Body { head, mut body, mut bytes, bytes_max } => {
@@ -284,7 +290,12 @@ fn cluster_header(cx: &Context) -> Vec<(&'static str, String)> {
 
 fn on_stream_request(cx: &mut Context, key: usize, head: &RequestHead) -> ControlFlow<Handover, Serving> {
     if head.method != "GET" {
-        return Continue(queue_response(cx, key, &method_not_allowed("GET"), head.response_mode.with_close()));
+        return Continue(queue_response(
+            cx,
+            key,
+            &method_not_allowed("GET"),
+            head.response_mode.with_close(),
+        ));
     }
     let mut headers = vec![("X-Server-Version", cx.identity.version.clone())];
     if let Some(response) = reject_incompatible(cx, head, headers.clone()) {
@@ -297,9 +308,12 @@ fn on_stream_request(cx: &mut Context, key: usize, head: &RequestHead) -> Contro
             put_response_head(output, 200, &headers, ResponseMode::default(), Framing::Chunked);
             Break(Handover::Stream { peer, kind })
         }
-        Err((status, text)) => {
-            Continue(queue_response(cx, key, &with_headers(text_error(status, text), headers), head.response_mode))
-        }
+        Err((status, text)) => Continue(queue_response(
+            cx,
+            key,
+            &with_headers(text_error(status, text), headers),
+            head.response_mode,
+        )),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::{CHUNK_BYTES, size_text, socket::CancellableSocket};
 use crate::{
-    ReceivedResponse, Dialer, Image, blocking,
+    Dialer, Image, ReceivedResponse, blocking,
     endpoint::Endpoint,
     identity::{Identity, hex},
     post_error::PostError,

@@ -2,7 +2,7 @@
 
 use crate::member::Member;
 use bytes::Bytes;
-use peer::{ReceivedResponse, Event, HttpResponse, Request, RequestError};
+use peer::{Event, HttpResponse, ReceivedResponse, Request, RequestError};
 use std::{net::TcpListener, time::Duration};
 
 pub fn request(token: u64, urls: Vec<String>, path: &str) -> Request {

@@ -107,7 +107,8 @@ fn heartbeats_flow_during_a_large_transfer() {
     assert_eq!(file.len() as u64, BYTES);
     assert!(file.iter().enumerate().all(|(offset, got)| *got == byte(offset as u64)));
     assert_eq!(fs::read_dir(&follower.directory).unwrap().count(), 1, "nothing else is left");
-    follower.wait("its own end", |event| matches!(event, Event::SnapshotAccepted { from: 1, .. }).then_some(()));
+    follower
+        .wait("its own end", |event| matches!(event, Event::SnapshotAccepted { from: 1, .. }).then_some(()));
     let (ours, theirs) = (&leader.transport.totals().peers[&2], &follower.transport.totals().peers[&1]);
     assert_eq!((ours.snapshots_sent, ours.snapshots_sending, ours.snapshot_send_failures), (1, Some(0), 0));
     assert_eq!((theirs.snapshots_received, theirs.snapshots_receiving), (1, Some(0)));

@@ -3,7 +3,7 @@
 use crate::{
     CallId, Event,
     fuzz::{Service, run},
-    grpc::Beside::{Never, ByContentType},
+    grpc::PlainHttp::{ByContentType, Never},
 };
 use bytes::Bytes;
 use proptest::prelude::*;

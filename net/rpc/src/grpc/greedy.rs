@@ -1,6 +1,6 @@
 //! Tests of the limits on the memory that a client can make a session use.
 
-use super::{PlainHttp, Context, Methods, Session};
+use super::{Context, Methods, PlainHttp, Session};
 use crate::{Limits, Method, counts::Counts, http2::Input};
 use bytes::{BufMut, BytesMut};
 use call::Budget;

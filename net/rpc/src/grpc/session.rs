@@ -10,7 +10,7 @@ use super::{
     message::{self, Encoding, Partial},
     methods::Methods,
     status,
-    web::{PlainHttp, Exchange},
+    web::{Exchange, PlainHttp},
 };
 use crate::{
     CallId, Event, Limits, Metadata, Origin, Status,
@@ -263,7 +263,8 @@ impl Session {
     }
 
     fn exceeds_partial_limit(&self, budget: &Budget) -> bool {
-        self.partial_bytes > PARTIAL_BYTES_MAX || self.partial_bytes > PARTIAL_BYTES_MIN && budget.remaining() == 0
+        self.partial_bytes > PARTIAL_BYTES_MAX
+            || self.partial_bytes > PARTIAL_BYTES_MIN && budget.remaining() == 0
     }
 
     /// Bytes of incomplete requests and queued responses.

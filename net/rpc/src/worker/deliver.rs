@@ -22,9 +22,13 @@ impl ConnectionWorker {
             ResponsePart::Chunk { remaining, .. } => {
                 self.stream(id, |session, out| session.chunk(id.stream, message, remaining, out));
             }
-            ResponsePart::Message { .. } => self.stream(id, |session, out| session.send(id.stream, message, out)),
+            ResponsePart::Message { .. } => {
+                self.stream(id, |session, out| session.send(id.stream, message, out))
+            }
             ResponsePart::Finish => self.with_session(id, |session, out| session.finish(id.stream, out)),
-            ResponsePart::Fail(status) => self.with_session(id, |session, out| session.fail(id.stream, &status, out)),
+            ResponsePart::Fail(status) => {
+                self.with_session(id, |session, out| session.fail(id.stream, &status, out))
+            }
             ResponsePart::HttpOpen(response) if id.stream > 0 => {
                 self.stream(id, |session, out| session.open(id.stream, &response, out));
             }
@@ -43,9 +47,15 @@ impl ConnectionWorker {
                     self.enqueue(slot);
                 }
             }
-            ResponsePart::Http(response) => self.with_exchange(id, |exchange, out| exchange.reply(&response, out)),
-            ResponsePart::HttpOpen(response) => self.with_exchange(id, |exchange, out| exchange.open(&response, out)),
-            ResponsePart::HttpPart(bytes) => self.with_exchange(id, |exchange, out| exchange.send(&bytes, out)),
+            ResponsePart::Http(response) => {
+                self.with_exchange(id, |exchange, out| exchange.reply(&response, out))
+            }
+            ResponsePart::HttpOpen(response) => {
+                self.with_exchange(id, |exchange, out| exchange.open(&response, out))
+            }
+            ResponsePart::HttpPart(bytes) => {
+                self.with_exchange(id, |exchange, out| exchange.send(&bytes, out))
+            }
             ResponsePart::HttpFinish => self.with_exchange(id, |exchange, out| exchange.finish(out)),
         }
     }

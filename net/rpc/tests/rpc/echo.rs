@@ -8,7 +8,9 @@
 //! - `Never` does not respond.
 
 use bytes::{BufMut, Bytes};
-use call::{Budget, CallId, Event, HttpRequest, HttpResponse, Metadata, Method, Outbox, Status, ResponsePart};
+use call::{
+    Budget, CallId, Event, HttpRequest, HttpResponse, Metadata, Method, Outbox, ResponsePart, Status,
+};
 use rpc::{Address, Limits, ListenOptions, Server};
 use std::{
     collections::HashMap,
@@ -282,10 +284,14 @@ impl Service {
             body: body.into(),
         };
         match request.path.as_str() {
-            "/endless" => self.outbox.push(id, ResponsePart::HttpOpen(Box::new(response("it begins".into())))),
+            "/endless" => {
+                self.outbox.push(id, ResponsePart::HttpOpen(Box::new(response("it begins".into()))))
+            }
             "/upgrade" => self.outbox.push(id, ResponsePart::HttpUpgrade(Box::new(response(String::new())))),
             "/stream" => self.outbox.push(id, ResponsePart::HttpOpen(Box::new(response("go on,".into())))),
-            "/flood" => self.outbox.push(id, ResponsePart::HttpOpen(Box::new(response("~".repeat(32 << 20))))),
+            "/flood" => {
+                self.outbox.push(id, ResponsePart::HttpOpen(Box::new(response("~".repeat(32 << 20)))))
+            }
             "/large" => self.outbox.http(id, response("~".repeat(32 << 20))),
             "/parts" => {
                 self.outbox.push(id, ResponsePart::HttpOpen(Box::new(response("one,".into()))));

@@ -244,7 +244,10 @@ fn respond_to_next(server: &mut Server) -> Option<u8> {
 fn a_listener_may_accept_before_the_others_and_is_told_apart() {
     let mut server = Server::new(methods(), limits()).unwrap();
     let patient = listen(&mut server, ListenOptions::default());
-    let early = listen(&mut server, ListenOptions { accept_early: true, listener_tag: 7, ..ListenOptions::default() });
+    let early = listen(
+        &mut server,
+        ListenOptions { accept_early: true, listener_tag: 7, ..ListenOptions::default() },
+    );
     let get = b"GET /a HTTP/1.1\r\nHost: x\r\n\r\n";
     let [mut first, mut second] = [patient, early].map(|address| {
         let mut stream = TcpStream::connect(address).unwrap();

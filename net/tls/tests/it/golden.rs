@@ -52,7 +52,10 @@ impl Case {
         };
         let list = |name| self.fields.get(name).map(|value| value.to_string()).into_iter().collect();
         Settings {
-            certificate: Some(KeyPairFiles { certificate: write("cert").unwrap(), key: write("key").unwrap() }),
+            certificate: Some(KeyPairFiles {
+                certificate: write("cert").unwrap(),
+                key: write("key").unwrap(),
+            }),
             ca_file: write("ca"),
             crl_file: write("crl"),
             allowed_names: list("allowed-cn"),

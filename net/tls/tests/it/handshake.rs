@@ -13,7 +13,8 @@ pub fn accept(
     presented: Arc<SingleCertAndKey>,
 ) -> Result<CertificateDer<'static>, String> {
     let acceptor = Acceptor::new(settings)?;
-    let trusting = Connector::new(Settings { insecure_skip_verify: true, ..Settings::default() }, &[]).unwrap();
+    let trusting =
+        Connector::new(Settings { insecure_skip_verify: true, ..Settings::default() }, &[]).unwrap();
     let mut config = ClientConfig::clone(&trusting.config());
     config.client_auth_cert_resolver = presented;
     let mut client = ClientConnection::new(config.into(), tls::server_name("a").unwrap()).unwrap().into();

@@ -3,7 +3,7 @@
 use super::{CALL_TIMEOUT, Clients, PAUSE_UNCONNECTED, Recorded, error_outcome};
 use crate::api::{Api, CallError};
 use client::method;
-use history::{Response, Call, Operation, Outcome, Timestamp, Observed, lease};
+use history::{Call, Observed, Operation, Outcome, Response, Timestamp, lease};
 use proto::etcdserverpb as pb;
 use seeded::XorshiftStar;
 use std::sync::Arc;

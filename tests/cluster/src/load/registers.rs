@@ -3,7 +3,7 @@
 use super::{CALL_TIMEOUT, Clients, PAUSE, PAUSE_UNCONNECTED, Recorded, error_outcome};
 use crate::api::{Api, CallError};
 use client::method;
-use history::{Response, Call, Keys, Kv, Operation, Outcome, Observed};
+use history::{Call, Keys, Kv, Observed, Operation, Outcome, Response};
 use prost::bytes::Bytes;
 use proto::etcdserverpb as pb;
 use proto::mvccpb::KeyValue;

@@ -1,6 +1,6 @@
 //! One key as a register, and what an operation does to it.
 
-use crate::operation::{Call, Kv, Operation, Outcome, Timestamp, Observed};
+use crate::operation::{Call, Kv, Observed, Operation, Outcome, Timestamp};
 use bytes::Bytes;
 
 /// The state of one key, and a lower bound on the store's revision.

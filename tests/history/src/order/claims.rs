@@ -126,7 +126,9 @@ impl<'a> Unclaimed<'a> {
         }
         let failed = |o: &&Operation| o.outcome == Outcome::Failed && o.puts() == Some(put);
         Err(match self.operations.iter().find(failed) {
-            Some(operation) => Violation::FailedButApplied { operation: Box::new(operation.clone()), revision },
+            Some(operation) => {
+                Violation::FailedButApplied { operation: Box::new(operation.clone()), revision }
+            }
             None => {
                 let change = Change::put(put.0.clone(), put.1.clone(), 0).to_string();
                 Violation::Phantom { revision, change }

@@ -2,7 +2,7 @@
 
 use crate::{
     model::Model,
-    operation::{Response, Call, Kv, Operation, Observed},
+    operation::{Call, Kv, Observed, Operation, Response},
     revisions::Revisions,
     violation::Violation,
 };

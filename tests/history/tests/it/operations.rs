@@ -2,7 +2,7 @@
 
 use crate::reference;
 use history::{
-    Response, Call, Change, Keys, Kv, Operation, Outcome, Revisions, Observed, Violation,
+    Call, Change, Keys, Kv, Observed, Operation, Outcome, Response, Revisions, Violation,
     linear::{self, Verdict},
     order,
 };

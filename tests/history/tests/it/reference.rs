@@ -4,7 +4,7 @@
 //! lost.
 
 use bytes::Bytes;
-use history::{Response, Call, Change, Keys, Kv, Operation, Outcome, Recorder, Revisions, Observed};
+use history::{Call, Change, Keys, Kv, Observed, Operation, Outcome, Recorder, Response, Revisions};
 use seeded::Rng;
 use std::collections::BTreeMap;
 

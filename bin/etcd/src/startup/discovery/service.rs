@@ -119,7 +119,9 @@ impl Registry<'_> {
             range_end: range_end.into(),
             ..RangeRequest::default()
         };
-        self.client.call(&method::RANGE, CallOptions::with_timeout(self.service.request_timeout), request).await
+        self.client
+            .call(&method::RANGE, CallOptions::with_timeout(self.service.request_timeout), request)
+            .await
     }
 
     async fn register(&self, member_entry: &str) -> Result<(), Error> {
@@ -128,7 +130,9 @@ impl Registry<'_> {
             value: member_entry.as_bytes().to_vec().into(),
             ..PutRequest::default()
         };
-        self.client.call(&method::PUT, CallOptions::with_timeout(self.service.request_timeout), request).await?;
+        self.client
+            .call(&method::PUT, CallOptions::with_timeout(self.service.request_timeout), request)
+            .await?;
         log::info!(memberKey = self.own, memberInfo = member_entry; "register member itself successfully");
         Ok(())
     }

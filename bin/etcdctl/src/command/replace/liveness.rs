@@ -33,8 +33,9 @@ pub async fn is_running(
         let mut scrapes = JoinSet::new();
         for endpoint in endpoints.clone() {
             let client = client.clone();
-            scrapes
-                .spawn(async move { metrics::fetch(&client, &endpoint, CallOptions::with_timeout(SCRAPE_TIMEOUT)).await });
+            scrapes.spawn(async move {
+                metrics::fetch(&client, &endpoint, CallOptions::with_timeout(SCRAPE_TIMEOUT)).await
+            });
         }
         let pages = scrapes.join_all().await.into_iter().flatten();
         let connected = pages.filter_map(|page| is_connected(&page, member.id, members)).max();
