@@ -5,7 +5,6 @@ use std::{fs, io};
 
 /// Clock ticks per second in `/proc` (Linux's `USER_HZ`).
 pub const TICKS_PER_SECOND: f64 = 100.0;
-const PAGE_BYTES: f64 = 4096.0;
 /// The value reported for an unlimited resource.
 const UNLIMITED: f64 = u64::MAX as f64;
 
@@ -32,6 +31,7 @@ impl Process {
         let text = |path: &str| fs::read_to_string(path).unwrap_or_default();
         let mut process = Process::parse(
             &text("/proc/self/stat"),
+            &text("/proc/self/status"),
             &text("/proc/self/limits"),
             &text("/proc/stat"),
             &text("/proc/self/net/netstat"),
@@ -40,20 +40,22 @@ impl Process {
         process
     }
 
-    fn parse(stat: &str, limits: &str, system: &str, network: &str) -> Process {
+    fn parse(stat: &str, status: &str, limits: &str, system: &str, network: &str) -> Process {
         // The command name may contain spaces and parentheses, so the fields start after the last `)`.
         let after_name = stat.rsplit_once(')').map_or("", |(_, rest)| rest);
         let fields: Vec<&str> = after_name.split_whitespace().collect();
         // proc(5) counts fields from 1, with process ID and name as the first two.
         let field = |number: usize| fields.get(number - 3)?.parse::<f64>().ok();
         let boot = system.lines().find_map(|line| line.strip_prefix("btime ")?.trim().parse::<f64>().ok());
+        // `stat` counts pages, whose size depends on the kernel.
+        let resident = status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.strip_suffix("kB"));
         Process {
             cpu_seconds: field(14).zip(field(15)).map(|(user, system)| (user + system) / TICKS_PER_SECOND),
             open_fds: None,
             max_fds: soft_limit(limits, "Max open files"),
             virtual_bytes: field(23),
             virtual_bytes_max: soft_limit(limits, "Max address space"),
-            resident_bytes: field(24).map(|pages| pages * PAGE_BYTES),
+            resident_bytes: resident.and_then(|kib| kib.trim().parse::<f64>().ok()).map(|kib| kib * 1024.0),
             start_time: field(22).zip(boot).map(|(ticks, boot)| boot + ticks / TICKS_PER_SECOND),
             received_bytes: ip_extension(network, "InOctets"),
             sent_bytes: ip_extension(network, "OutOctets"),
@@ -134,7 +136,13 @@ mod tests {
                       Max address space         unlimited            unlimited            bytes     \n";
         let network =
             "TcpExt: A\nTcpExt: 1\nIpExt: InNoRoutes InOctets OutOctets\nIpExt: 0 2266751336 1865716506\n";
-        let process = Process::parse(stat, limits, "cpu 1 2\nbtime 1795550000\n", network);
+        let process = Process::parse(
+            stat,
+            "VmHWM:\t 9 kB\nVmRSS:\t  484096 kB\n",
+            limits,
+            "cpu 1 2\nbtime 1795550000\n",
+            network,
+        );
         assert_eq!(
             process,
             Process {
@@ -143,7 +151,7 @@ mod tests {
                 max_fds: Some(20000.0),
                 virtual_bytes: Some(1_258_291_200.0),
                 virtual_bytes_max: Some(UNLIMITED),
-                resident_bytes: Some(7564.0 * 4096.0),
+                resident_bytes: Some(7564.0 * 65536.0),
                 start_time: Some(1_795_550_123.45),
                 received_bytes: Some(2_266_751_336.0),
                 sent_bytes: Some(1_865_716_506.0),
@@ -158,7 +166,7 @@ mod tests {
 
     #[test]
     fn what_cannot_be_read_is_left_out() {
-        assert_eq!(Process::parse("", "", "", ""), Process::default());
+        assert_eq!(Process::parse("", "", "", "", ""), Process::default());
         assert!(Process::default().texts().is_empty());
     }
 

@@ -127,7 +127,7 @@ fn with_member_status<R>(
                 .into_iter()
                 .map(|p| Progress { id: p.id, matched: p.matched, next: p.next, state: p.state })
                 .collect(),
-            lead_transferee: 0,
+            lead_transferee: member.consensus().node().transferee().unwrap_or(0),
         },
         arguments,
     })

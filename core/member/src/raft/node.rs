@@ -256,6 +256,11 @@ impl Node {
         Ok(())
     }
 
+    /// Returns the voter to which this leader is transferring its leadership.
+    pub fn transferee(&self) -> Option<u64> {
+        self.raw.raft.lead_transferee
+    }
+
     /// Lets a learner take the commit index from a vote request.
     ///
     /// A learner may hold its own promotion without knowing that it is committed. If it also has the longest log, it
