@@ -1,6 +1,6 @@
 //! Explains a timeout: after etcd's error line, each endpoint is probed and a line that begins with `Hint:` says what is wrong.
 //!
-//! A member without a leader cannot log anybody in, so its state is read from its metrics. The exit code does not change.
+//! A member without a leader cannot authenticate a user, so its state is read from its metrics. The exit code does not change.
 
 use std::sync::OnceLock;
 use std::time::Duration;

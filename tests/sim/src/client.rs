@@ -2,7 +2,7 @@
 
 use crate::{
     form::{self, RequestForm},
-    rpc::{CallId, Response},
+    rpc::{CallId, CallResult},
     scene::Scene,
     schedule::{MS, Micros, SECOND},
 };
@@ -127,7 +127,7 @@ impl Client {
         }
     }
 
-    pub fn answered(&mut self, call: CallId, response: &Response, scene: &mut Scene<'_>) {
+    pub fn answered(&mut self, call: CallId, response: &CallResult, scene: &mut Scene<'_>) {
         if let Some(operation) = self.filling.remove(&call) {
             let outcome = scene.evidence.outcome(operation, RequestForm::Plain, response);
             return scene.evidence.recorder.end(operation, outcome, scene.now);

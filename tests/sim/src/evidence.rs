@@ -4,7 +4,7 @@
 
 use crate::{
     form::{self, RequestForm},
-    rpc::Response,
+    rpc::CallResult,
     schedule::Micros,
 };
 use history::{Change, Hashes, OperationId, Outcome, Recorder, Revisions, Violation, lease, lock};
@@ -45,7 +45,7 @@ impl Evidence {
     }
 
     /// Converts a response to the operation's outcome. An inconsistent response is a violation.
-    pub fn outcome(&mut self, operation: OperationId, form: RequestForm, response: &Response) -> Outcome {
+    pub fn outcome(&mut self, operation: OperationId, form: RequestForm, response: &CallResult) -> Outcome {
         let outcome = form::outcome(&self.recorder.get(operation).call, form, response);
         outcome.unwrap_or_else(|contradiction| {
             self.report_violation(contradiction);

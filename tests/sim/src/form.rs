@@ -2,7 +2,7 @@
 //!
 //! Responses are checked here only for internal consistency: a transaction's reads must match its writes.
 
-use crate::rpc::{Request, Response};
+use crate::rpc::{CallResult, Request};
 use bytes::Bytes;
 use history::{Call, Keys, Kv, Observed, Outcome, Response};
 use proto::{
@@ -102,18 +102,18 @@ fn swap(key: Bytes, expected: i64, value: Bytes) -> Request {
 }
 
 /// Converts a response to an outcome for the history. Returns an error if the response is inconsistent.
-pub fn outcome(call: &Call, form: RequestForm, response: &Response) -> Result<Outcome, String> {
+pub fn outcome(call: &Call, form: RequestForm, response: &CallResult) -> Result<Outcome, String> {
     match response {
-        Response::Lost => return Ok(Outcome::Unknown),
-        Response::NotDone(_) => return Ok(Outcome::Failed),
-        Response::Done(_) => {}
+        CallResult::Lost => return Ok(Outcome::Unknown),
+        CallResult::NotDone(_) => return Ok(Outcome::Failed),
+        CallResult::Done(_) => {}
     }
     let in_txn = form == RequestForm::Txn || matches!(call, Call::Swap { .. });
     let answer = if in_txn { of_txn(call, response) } else { of_method(call, form, response) };
     answer.map(Outcome::Succeeded).ok_or_else(|| format!("no answer to {call} ({form:?}): {response:?}"))
 }
 
-fn of_method(call: &Call, form: RequestForm, response: &Response) -> Option<Response> {
+fn of_method(call: &Call, form: RequestForm, response: &CallResult) -> Option<Response> {
     let (header, seen) = match call {
         Call::Put { .. } => (response.message::<pb::PutResponse>()?.header, Observed::Put),
         Call::Delete { .. } => {
@@ -132,13 +132,13 @@ fn of_method(call: &Call, form: RequestForm, response: &Response) -> Option<Resp
     Some(Response { revision: header?.revision, observed: seen })
 }
 
-fn parts(response: &Response) -> Option<(bool, i64, Vec<Done>)> {
+fn parts(response: &CallResult) -> Option<(bool, i64, Vec<Done>)> {
     let txn: pb::TxnResponse = response.message()?;
     let parts = txn.responses.into_iter().map(|op| op.response).collect::<Option<_>>()?;
     Some((txn.succeeded, txn.header?.revision, parts))
 }
 
-fn of_txn(call: &Call, response: &Response) -> Option<Response> {
+fn of_txn(call: &Call, response: &CallResult) -> Option<Response> {
     let (succeeded, revision, parts) = parts(response)?;
     let seen = match (call, &parts[..]) {
         (Call::Put { value, .. }, [Done::ResponsePut(_), Done::ResponseRange(now)]) => {

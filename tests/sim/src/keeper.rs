@@ -5,7 +5,7 @@
 use crate::{
     evidence::LEASE_KEY,
     form::{self, RequestForm},
-    rpc::{CallId, Request, Response},
+    rpc::{CallId, CallResult, Request},
     scene::Scene,
     schedule::{MS, Micros, SECOND},
 };
@@ -120,7 +120,7 @@ impl Keeper {
         self.current = Some((call, pending, scene.now));
     }
 
-    pub fn answered(&mut self, call: CallId, response: &Response, scene: &mut Scene<'_>) {
+    pub fn answered(&mut self, call: CallId, response: &CallResult, scene: &mut Scene<'_>) {
         let Some((_, pending, called)) = self.current.take_if(|(current, ..)| *current == call) else {
             return;
         };

@@ -3,7 +3,7 @@
 
 use crate::{
     backup,
-    rpc::{CallId, Request, Response},
+    rpc::{CallId, CallResult, Request},
     scene::{MachineView, Scene},
     schedule::{MS, Micros, SECOND},
 };
@@ -126,10 +126,10 @@ impl Operator {
         }
     }
 
-    pub fn answered(&mut self, call: CallId, response: &Response, scene: &mut Scene<'_>) {
+    pub fn answered(&mut self, call: CallId, response: &CallResult, scene: &mut Scene<'_>) {
         let Some((pending, slot)) = self.pending.remove(&call) else { return };
         match (pending, response) {
-            (PendingCall::Change, _) => self.unsure |= matches!(response, Response::Lost),
+            (PendingCall::Change, _) => self.unsure |= matches!(response, CallResult::Lost),
             (PendingCall::Hash, _) => {
                 let Some(hash) = response.message::<pb::HashKvResponse>() else { return };
                 let (revision, compacted) = (hash.hash_revision, hash.compact_revision);
@@ -138,7 +138,7 @@ impl Operator {
                     evidence.hashes.record(&format!("m{slot}"), revision, compacted, hash.hash.into());
                 evidence.check(noted);
             }
-            (PendingCall::Backup { revision: least, incarnation }, Response::Done(messages)) => {
+            (PendingCall::Backup { revision: least, incarnation }, CallResult::Done(messages)) => {
                 match backup::read(messages) {
                     Ok((revision, changes))
                         if revision >= least || incarnation != scene.slots[slot].incarnation =>

@@ -88,7 +88,7 @@ pub enum Frame {
 
 /// How a call ended.
 #[derive(Clone, Debug)]
-pub enum Response {
+pub enum CallResult {
     /// The call succeeded with these messages. A unary call has one.
     Done(Vec<Bytes>),
     /// The call was refused with this error and had no effect.
@@ -97,32 +97,32 @@ pub enum Response {
     Lost,
 }
 
-impl Response {
-    pub fn of_status(status: Status) -> Response {
+impl CallResult {
+    pub fn of_status(status: Status) -> CallResult {
         let unsure = ["timed out", "deadline exceeded", "no leader"];
         if unsure.iter().any(|text| status.message.contains(text)) {
-            Response::Lost
+            CallResult::Lost
         } else {
-            Response::NotDone(status.message)
+            CallResult::NotDone(status.message)
         }
     }
 
     /// Decodes a successful response. The messages of a stream are merged by protobuf's rules.
     pub fn message<M: Message + Default>(&self) -> Option<M> {
-        let Response::Done(messages) = self else { return None };
+        let CallResult::Done(messages) = self else { return None };
         Some(M::decode(&messages.concat()[..]).expect("a member sends what the method says"))
     }
 }
 
-impl fmt::Display for Response {
+impl fmt::Display for CallResult {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Response::Done(messages) => {
+            CallResult::Done(messages) => {
                 let bytes: usize = messages.iter().map(Bytes::len).sum();
                 write!(f, "{} messages, {bytes} bytes", messages.len())
             }
-            Response::NotDone(why) => write!(f, "not done: {why}"),
-            Response::Lost => write!(f, "lost"),
+            CallResult::NotDone(why) => write!(f, "not done: {why}"),
+            CallResult::Lost => write!(f, "lost"),
         }
     }
 }

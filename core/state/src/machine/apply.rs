@@ -250,7 +250,7 @@ impl State {
     fn change_auth(&mut self, index: u64, caller: &Caller, request: auth::Request) -> Outcome {
         match self.auth.apply(&mut self.store.buffer, (index, self.members.version()), caller, request) {
             Ok((answer, event)) => {
-                let reply = Reply::Auth { revision: self.store.mvcc.revision(), answer };
+                let reply = Reply::Auth { revision: self.store.mvcc.revision(), response: answer };
                 Outcome { effect: event.map(Effect::Auth), ..Outcome::reply(reply) }
             }
             Err(refusal) => Outcome::refused(refusal.into()),

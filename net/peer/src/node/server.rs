@@ -156,7 +156,7 @@ impl Server {
             return respond_to_snapshot(&responder, rejection(rejected));
         }
         let id = self.add_pending(Responder::SnapshotThread(responder));
-        cx.outbox.push(Event::SnapshotReceived { message: Box::new(message), answer: RequestId(id) });
+        cx.outbox.push(Event::SnapshotReceived { message: Box::new(message), request_id: RequestId(id) });
     }
 
     fn add_pending(&mut self, responder: Responder) -> u64 {

@@ -2,7 +2,7 @@
 
 use super::{Event, World};
 use crate::{
-    rpc::{CallId, Response},
+    rpc::{CallId, CallResult},
     scene::{Act, Actor, MachineView, Scene},
 };
 use bytes::Bytes;
@@ -67,7 +67,7 @@ impl World {
     }
 
     /// A call has ended.
-    pub(super) fn answered(&mut self, actor: Actor, call: CallId, response: &Response) {
+    pub(super) fn answered(&mut self, actor: Actor, call: CallId, response: &CallResult) {
         self.with_scene(actor, |world, scene| match actor {
             Actor::Client(n) => world.clients[n].answered(call, response, scene),
             Actor::Keeper(n) => world.keepers[n].answered(call, response, scene),

@@ -5,7 +5,7 @@
 use super::{Event, World};
 use crate::{
     boot::BACKLOG_BYTES_MAX,
-    rpc::{CallId, Frame, Request, Response, call_id},
+    rpc::{CallId, CallResult, Frame, Request, call_id},
     scene::Actor,
     schedule::{MS, Micros},
 };
@@ -236,7 +236,7 @@ impl World {
             }
             Frame::Finish => self.end(call, None),
             Frame::Fail(status) => self.retry_or_end(call, status),
-            Frame::Broken => self.end(call, Some(Response::Lost)),
+            Frame::Broken => self.end(call, Some(CallResult::Lost)),
         }
     }
 
@@ -249,7 +249,7 @@ impl World {
                 && attempt.request.is_retried_after(&status)
         };
         let Some(attempt) = open.attempt.take_if(retries) else {
-            return self.end(call, Some(Response::of_status(status)));
+            return self.end(call, Some(CallResult::of_status(status)));
         };
         let (actor, slot) = (open.actor, (open.slot + 1) % self.machines.len());
         self.calls.remove(&call);
@@ -263,9 +263,9 @@ impl World {
     }
 
     /// Ends a call with `response`, or successfully with the received messages if that is `None`.
-    fn end(&mut self, call: CallId, response: Option<Response>) {
+    fn end(&mut self, call: CallId, response: Option<CallResult>) {
         let Some(OpenCall { actor, messages, attempt, .. }) = self.calls.remove(&call) else { return };
-        let response = response.unwrap_or(Response::Done(messages));
+        let response = response.unwrap_or(CallResult::Done(messages));
         self.trace
             .step(self.now, &[30, call.connection], || format!("call {} -> {response}", call.connection));
         self.answered(actor, attempt.map_or(call, |attempt| attempt.first), &response);
@@ -275,7 +275,7 @@ impl World {
     pub(super) fn give_up(&mut self, call: CallId) {
         if self.calls.contains_key(&call) {
             self.send_to_member(call, call::Event::Closed { id: call });
-            self.end(call, Some(Response::Lost));
+            self.end(call, Some(CallResult::Lost));
         }
     }
 
