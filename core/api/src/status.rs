@@ -4,15 +4,7 @@ use call::Status;
 use member::proposal::Refused;
 use state::{Reject, auth::Refusal, kv::Invalid};
 
-pub const CANCELED: u8 = 1;
-pub const UNKNOWN: u8 = 2;
-pub const INVALID_ARGUMENT: u8 = 3;
-pub const DEADLINE_EXCEEDED: u8 = 4;
-pub const NOT_FOUND: u8 = 5;
-pub const RESOURCE_EXHAUSTED: u8 = 8;
-pub const FAILED_PRECONDITION: u8 = 9;
-pub const INTERNAL: u8 = 13;
-pub const UNAVAILABLE: u8 = 14;
+pub use call::code::*;
 
 pub fn new(code: u8, message: &str) -> Status {
     Status { code, message: message.to_owned() }
@@ -20,12 +12,12 @@ pub fn new(code: u8, message: &str) -> Status {
 
 /// True for the codes after which clientv3 repeats even a write.
 pub fn invites_retry(status: &Status) -> bool {
-    matches!(status.code, CANCELED | DEADLINE_EXCEEDED)
+    matches!(status.code, CANCELLED | DEADLINE_EXCEEDED)
 }
 
 pub fn of_reject(reject: &Reject) -> Status {
     let (code, message) = state::status(reject);
-    new(code as u8, message)
+    new(code, message)
 }
 
 pub fn of_auth(refusal: Refusal) -> Status {
@@ -97,7 +89,7 @@ pub fn deadline_exceeded() -> Status {
 }
 
 pub fn canceled() -> Status {
-    new(CANCELED, "context canceled")
+    new(CANCELLED, "context canceled")
 }
 
 pub fn no_space() -> Status {

@@ -45,12 +45,12 @@ pub struct Watches {
     by_call: FxHashMap<CallId, StreamId>,
     streams: FxHashMap<StreamId, Stream>,
     next_stream: StreamId,
-    jitter: u64,
+    jitter: seeded::Xorshift,
 }
 
 impl Watches {
     pub fn new(seed: u64) -> Watches {
-        Watches { jitter: seed | 1, ..Watches::default() }
+        Watches { jitter: seeded::Xorshift::new(seed), ..Watches::default() }
     }
 
     pub fn contains(&self, id: CallId) -> bool {
@@ -60,11 +60,8 @@ impl Watches {
     pub fn open(&mut self, id: CallId, credentials: Credentials, requires_leader: bool, env: &mut Env<'_>) {
         self.next_stream += 1;
         // Lengthen the period by up to a tenth, so that streams opened together do not notify together.
-        self.jitter ^= self.jitter << 13;
-        self.jitter ^= self.jitter >> 7;
-        self.jitter ^= self.jitter << 17;
         let interval_ms = env.config.progress_interval_ms;
-        let period_ms = interval_ms + self.jitter % (interval_ms / 10).max(1);
+        let period_ms = interval_ms + self.jitter.below((interval_ms / 10).max(1));
         let stream = Stream {
             call: id,
             credentials,

@@ -100,11 +100,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     let number = |at: usize, default| args.get(at).map_or(Ok(default), |text| text.parse::<usize>());
     let (keys, puts, gets) = (number(2, 100_000)?, number(3, 500_000)?, number(4, 2_000_000)?);
     let mut bench = Bench::open(Path::new(args.get(1).ok_or("serial PATH [KEYS PUTS GETS]")?))?;
-    let mut seed = 1_u64;
-    let mut any = |below: usize| {
-        seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-        key((seed >> 33) as usize % below)
-    };
+    let mut rng = seeded::Rng::new(1);
+    let mut any = |below: usize| key(rng.below(below as u64) as usize);
     for (name, path, calls) in
         [("put", "/etcdserverpb.KV/Put", puts), ("get", "/etcdserverpb.KV/Range", gets)]
     {

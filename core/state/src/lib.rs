@@ -41,7 +41,7 @@ pub use machine::{Options, State, is_legacy};
 pub use member::Membership;
 pub use op::Op;
 pub use space::{lease_grant_cost, put_cost, txn_cost};
-pub use status::{Code, status};
+pub use status::status;
 pub use version::Version;
 
 /// Stack size for a thread that validates or applies requests. Transactions may be nested [`proto::txn::DEPTH_MAX`]

@@ -40,7 +40,7 @@ const LAYERS: [Layer; 37] = [
     layer(
         "api",
         "core/api",
-        &["member", "state", "mvcc", "backend", "bolt", "wal", "disk", "proto", "notation", "call"],
+        &["seeded", "member", "state", "mvcc", "backend", "bolt", "wal", "disk", "proto", "notation", "call"],
     ),
     layer(
         "server",

@@ -319,7 +319,7 @@ mod tests {
         let step =
             campaign.on_response(encode(&pb::TxnResponse { responses: vec![own], ..Default::default() }));
         assert!(matches!(step, Step::Request(Subrequest::Txn(_))), "{step:?}");
-        let cause = Status { code: 2, message: "no space".to_owned() };
+        let cause = Status { code: call::code::UNKNOWN, message: "no space".to_owned() };
         let step = campaign.on_error(cause.clone());
         let Step::Request(Subrequest::Txn(resign)) = step else { panic!("{step:?}") };
         assert!(matches!(resign.success[0].request, Some(Request::RequestDeleteRange(_))));
@@ -352,6 +352,9 @@ mod tests {
             (2, Some(lookup)),
             "who leads now is asked anew"
         );
-        assert_eq!(observe.on_error(Status { code: 2, message: String::new() }), Step::Finish);
+        assert_eq!(
+            observe.on_error(Status { code: call::code::UNKNOWN, message: String::new() }),
+            Step::Finish
+        );
     }
 }

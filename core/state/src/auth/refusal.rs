@@ -1,7 +1,5 @@
 //! Auth errors, with etcd's codes and messages (`contract/errors.tsv`).
 
-use crate::Code;
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Refusal {
     RootUserNotExist,
@@ -30,39 +28,41 @@ pub enum Refusal {
 }
 
 impl Refusal {
-    pub fn status(self) -> (Code, &'static str) {
-        use Code::{FailedPrecondition, InvalidArgument, PermissionDenied, Unauthenticated, Unknown};
+    pub fn status(self) -> (u8, &'static str) {
+        use call::code::{
+            FAILED_PRECONDITION, INVALID_ARGUMENT, PERMISSION_DENIED, UNAUTHENTICATED, UNKNOWN,
+        };
         match self {
-            Refusal::RootUserNotExist => (FailedPrecondition, "etcdserver: root user does not exist"),
+            Refusal::RootUserNotExist => (FAILED_PRECONDITION, "etcdserver: root user does not exist"),
             Refusal::RootRoleNotExist => {
-                (FailedPrecondition, "etcdserver: root user does not have root role")
+                (FAILED_PRECONDITION, "etcdserver: root user does not have root role")
             }
-            Refusal::UserExists => (FailedPrecondition, "etcdserver: user name already exists"),
-            Refusal::UserEmpty => (InvalidArgument, "etcdserver: user name is empty"),
-            Refusal::UserNotFound => (FailedPrecondition, "etcdserver: user name not found"),
-            Refusal::RoleExists => (FailedPrecondition, "etcdserver: role name already exists"),
-            Refusal::RoleNotFound => (FailedPrecondition, "etcdserver: role name not found"),
-            Refusal::RoleEmpty => (InvalidArgument, "etcdserver: role name is empty"),
+            Refusal::UserExists => (FAILED_PRECONDITION, "etcdserver: user name already exists"),
+            Refusal::UserEmpty => (INVALID_ARGUMENT, "etcdserver: user name is empty"),
+            Refusal::UserNotFound => (FAILED_PRECONDITION, "etcdserver: user name not found"),
+            Refusal::RoleExists => (FAILED_PRECONDITION, "etcdserver: role name already exists"),
+            Refusal::RoleNotFound => (FAILED_PRECONDITION, "etcdserver: role name not found"),
+            Refusal::RoleEmpty => (INVALID_ARGUMENT, "etcdserver: role name is empty"),
             Refusal::Failed => {
-                (InvalidArgument, "etcdserver: authentication failed, invalid user ID or password")
+                (INVALID_ARGUMENT, "etcdserver: authentication failed, invalid user ID or password")
             }
             Refusal::NoPassword => {
-                (Unknown, "auth: authentication failed, password was given for no password user")
+                (UNKNOWN, "auth: authentication failed, password was given for no password user")
             }
-            Refusal::PermissionNotGiven => (InvalidArgument, "etcdserver: permission not given"),
-            Refusal::Denied => (PermissionDenied, "etcdserver: permission denied"),
-            Refusal::RoleNotGranted => (FailedPrecondition, "etcdserver: role is not granted to the user"),
+            Refusal::PermissionNotGiven => (INVALID_ARGUMENT, "etcdserver: permission not given"),
+            Refusal::Denied => (PERMISSION_DENIED, "etcdserver: permission denied"),
+            Refusal::RoleNotGranted => (FAILED_PRECONDITION, "etcdserver: role is not granted to the user"),
             Refusal::PermissionNotGranted => {
-                (FailedPrecondition, "etcdserver: permission is not granted to the role")
+                (FAILED_PRECONDITION, "etcdserver: permission is not granted to the role")
             }
-            Refusal::NotEnabled => (FailedPrecondition, "etcdserver: authentication is not enabled"),
-            Refusal::OldRevision => (InvalidArgument, "etcdserver: revision of auth store is old"),
-            Refusal::InvalidManagement => (InvalidArgument, "etcdserver: invalid auth management"),
+            Refusal::NotEnabled => (FAILED_PRECONDITION, "etcdserver: authentication is not enabled"),
+            Refusal::OldRevision => (INVALID_ARGUMENT, "etcdserver: revision of auth store is old"),
+            Refusal::InvalidManagement => (INVALID_ARGUMENT, "etcdserver: invalid auth management"),
             Refusal::TooLarge => (
-                InvalidArgument,
+                INVALID_ARGUMENT,
                 "etcdserver: user or role is too large (at most 32768 bytes of name, 64 MiB with grants)",
             ),
-            Refusal::InvalidToken => (Unauthenticated, "etcdserver: invalid auth token"),
+            Refusal::InvalidToken => (UNAUTHENTICATED, "etcdserver: invalid auth token"),
         }
     }
 }

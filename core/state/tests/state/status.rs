@@ -51,7 +51,7 @@ fn rejections() {
         (Reject::Auth(Refusal::OldRevision), "AuthOldRevision"),
     ] {
         let (code, text) = state::status(&reject);
-        assert_eq!(Some(&(code as u8, text)), contract.get(format!("ErrGRPC{row}").as_str()), "{reject:?}");
+        assert_eq!(Some(&(code, text)), contract.get(format!("ErrGRPC{row}").as_str()), "{reject:?}");
     }
 }
 
