@@ -87,7 +87,8 @@ impl Api {
     pub fn tick(&mut self, cx: &mut Context<'_>) {
         self.services.tick(&mut self.shared.env(cx));
         let waits = &self.shared.waits;
-        cx.member.forget(|token| token != SERVER_TOKEN && !waits.contains(token), |id| !waits.contains(id));
+        cx.member
+            .forget(|token| token != SERVER_TOKEN && !waits.contains(token), |id| !waits.needs_proposal(id));
     }
 
     /// Fails expired calls without running the other timers.

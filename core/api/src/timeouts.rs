@@ -40,7 +40,7 @@ impl Timeouts {
             return Vec::new();
         }
         let unproposed: FxHashSet<u64> = env.member.consensus().unproposed().collect();
-        env.member.forget(|_| false, |id| !env.waits.contains(id));
+        env.member.forget(|_| false, |id| !env.waits.needs_proposal(id));
         let with_status = |Expired { ticket, wait, by_client }| {
             self.expired_reads += u64::from(wait.reason == WaitFor::Read);
             let status = match wait.reason {

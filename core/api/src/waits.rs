@@ -126,6 +126,8 @@ pub struct Waits {
     readable: VecDeque<Ticket>,
     /// Requests to send to the leader, each with the time of its next attempt.
     forwards: Vec<(u64, Ticket)>,
+    /// Proposals without a wait of their own, each with the ticket of the wait that depends on it.
+    prerequisites: FxHashMap<u64, Ticket>,
     proposals: ProposalCounts,
 }
 
@@ -169,6 +171,17 @@ impl Waits {
 
     pub fn get(&self, ticket: Ticket) -> Option<&Wait> {
         self.calls.get(&ticket)
+    }
+
+    /// Keeps the proposal `request_id` in the member's queue for as long as the wait `ticket` exists.
+    pub fn add_prerequisite(&mut self, request_id: u64, ticket: Ticket) {
+        self.prerequisites.retain(|_, ticket| self.calls.contains_key(ticket));
+        self.prerequisites.insert(request_id, ticket);
+    }
+
+    /// Returns false for a queued proposal that can be discarded, because its call has ended.
+    pub fn needs_proposal(&self, request_id: u64) -> bool {
+        self.contains(self.prerequisites.get(&request_id).copied().unwrap_or(request_id))
     }
 
     pub fn contains(&self, ticket: Ticket) -> bool {

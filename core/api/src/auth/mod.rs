@@ -93,7 +93,8 @@ impl Auth {
             Route::RoleGrantPermission => {
                 let request = call.decode()?;
                 let caller = env.caller(&call.credentials).map_err(status::of_auth)?;
-                return propose_grant(call.id, Box::new(Grant { request, caller }), call.deadline, env);
+                return propose_grant(call.id, Box::new(Grant { request, caller }), call.deadline, env)
+                    .map(drop);
             }
             Route::AuthEnable => Request::Enable,
             Route::AuthDisable => Request::Disable,
@@ -284,11 +285,16 @@ fn refuse_login(login: &Login, refusal: Refusal) -> Status {
     status::of_auth(refusal)
 }
 
-fn propose_grant(id: CallId, grant: Box<Grant>, deadline: Deadline, env: &mut Env<'_>) -> Result<(), Status> {
+fn propose_grant(
+    id: CallId,
+    grant: Box<Grant>,
+    deadline: Deadline,
+    env: &mut Env<'_>,
+) -> Result<Ticket, Status> {
     let request = Request::RoleGrantPermission(grant.request.clone());
     let request_id = env.propose_as(&grant.caller, Payload::Auth(&request))?;
     env.wait_for_proposal(request_id, id, AuthStep::VerifyGrant(grant), deadline);
-    Ok(())
+    Ok(request_id)
 }
 
 /// Responds to an applied grant, unless it has left a wider permission for its range in place. In that case the range is revoked
@@ -302,6 +308,7 @@ fn verify_grant(id: CallId, grant: Box<Grant>, revision: i64, env: &mut Env<'_>)
     let revoke = pb::AuthRoleRevokePermissionRequest { role, key: granted.key, range_end: granted.range_end };
     let revoke_id = env.propose_as(&grant.caller, Payload::Auth(&Request::RoleRevokePermission(revoke)))?;
     propose_grant(id, grant, env.server_deadline(), env)
+        .map(|ticket| env.waits.add_prerequisite(revoke_id, ticket))
         .inspect_err(|_| env.member.forget(|_| false, |queued| queued == revoke_id))
 }
 

@@ -53,6 +53,8 @@ pub struct Cluster {
     pub follower_is_cut_off: bool,
     /// The data of the entry that was replicated last.
     pub last_entry: Vec<u8>,
+    /// The time that passes before each turn.
+    pub turn_ms: u64,
     calls: u32,
     /// The sender and token of each HTTP request between members, by request ID.
     peer_requests: Vec<(usize, u64)>,
@@ -107,6 +109,7 @@ impl Cluster {
     pub fn run(&mut self) {
         for index in (0..TURNS).flat_map(|_| 0..NAMES.len()) {
             let Process { server, driver, exit: exit @ None } = &mut self.processes[index] else { continue };
+            driver.now_ms += self.turn_ms;
             *exit = server.turn(driver).unwrap();
             driver.responses.drain(|id, word, body| {
                 self.responses.entry(id).or_insert(match word {

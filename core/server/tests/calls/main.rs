@@ -88,3 +88,22 @@ fn an_explicitly_empty_range_end_does_not_enter_the_log() {
         assert_eq!(entry[2..][..usize::from(entry[1])], canonical, "{method}");
     }
 }
+
+/// Each tick discards the queued proposals for which no call waits. The revoke that narrows a grant must survive that.
+#[test]
+fn a_grant_is_narrowed_when_every_turn_has_a_tick() {
+    let mut cluster = cluster_with_users();
+    cluster.turn_ms = 100;
+    let range = |kind: Type| Permission { perm_type: kind as i32, key: "own".into(), range_end: "p".into() };
+    for kind in [Type::Readwrite, Type::Read] {
+        let grant = pb::AuthRoleGrantPermissionRequest { name: "alice".into(), perm: Some(range(kind)) };
+        cluster.write("RoleGrantPermission", &grant);
+    }
+    let call = cluster.send(
+        LEADER,
+        "root",
+        "RoleGet",
+        pb::AuthRoleGetRequest { role: "alice".into() }.encode_to_vec(),
+    );
+    assert_eq!(cluster.response::<pb::AuthRoleGetResponse>(call).unwrap().perm[1..], [range(Type::Read)]);
+}
