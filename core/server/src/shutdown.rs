@@ -9,23 +9,25 @@ use std::time::Duration;
 pub struct Shutdown {
     /// When the current step started.
     since_ms: u64,
+    began_ms: u64,
     transferee: Option<u64>,
 }
 
 impl Shutdown {
     pub fn begin(now_ms: u64) -> Shutdown {
-        Shutdown { since_ms: now_ms, transferee: None }
+        Shutdown { since_ms: now_ms, began_ms: now_ms, transferee: None }
     }
 
     /// Returns true when the shutdown is complete. `drained` is true if no call is open.
     pub fn advance(&mut self, drained: bool, member: &mut Member, peers: &Connected, now_ms: u64) -> bool {
+        // Peers can forward new requests during the transfer, so this applies to both steps.
+        if !drained && now_ms - self.began_ms < member.settings().request_timeout_ms {
+            return false;
+        }
         let elapsed_ms = now_ms - self.since_ms;
         let timed_out = elapsed_ms >= member.settings().request_timeout_ms;
         let Some(transferee) = self.transferee else {
-            if !drained && !timed_out {
-                return false;
-            }
-            *self = Shutdown { since_ms: now_ms, transferee: start_transfer(member, peers) };
+            (self.since_ms, self.transferee) = (now_ms, start_transfer(member, peers));
             return self.transferee.is_none();
         };
         let local = hex(member.settings().member_id);
