@@ -235,7 +235,8 @@ fn check_features(flags: &Flags) -> Result<(), Invalid> {
 fn check_intervals(flags: &Flags) -> Result<(), Invalid> {
     for flag in ["compact-hash-check-time", "corrupt-check-time", "downgrade-check-time"] {
         let given = flags.duration(flag);
-        if given.0 != 0 && given < INTERVAL_MIN {
+        let is_used = flag != "compact-hash-check-time" || flags.gates().is_on("CompactHashCheck");
+        if is_used && given.0 != 0 && given < INTERVAL_MIN {
             return refuse(format!("--{flag} must be at least {INTERVAL_MIN} (set to {given})"));
         }
     }

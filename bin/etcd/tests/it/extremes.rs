@@ -25,7 +25,10 @@ fn a_member_refuses_intervals_that_leave_no_pause() {
         ("compact-hash-check-time", "5ns", "1ms"),
         ("auto-compaction-retention", "5ns", "10ms"),
     ] {
-        let line = format!("{} --{flag}={value}", flags("a", free_ports(), ""));
+        let line = format!(
+            "{} --feature-gates=CompactHashCheck=true --{flag}={value}",
+            flags("a", free_ports(), "")
+        );
         check_refused("intervals", &line, &format!("--{flag} must be at least {least} (set to {value})"));
     }
 }
