@@ -88,8 +88,12 @@ impl ExpiryMonitor {
         for file in &mut self.files {
             let stamps = file.source.stamps();
             if file.stamps != stamps {
-                file.stamps = stamps;
-                file.content = file.source.read().or(file.content.take());
+                let content = file.source.read();
+                // A file that could not be read is tried again at the next check.
+                if !matches!(content, None | Some(Content::List { next_update: Err(_) })) {
+                    file.stamps = stamps;
+                }
+                file.content = content.or(file.content.take());
             }
             let warning = file.content.as_ref().and_then(|content| content.warning(unix_seconds));
             if warning != file.warned {
