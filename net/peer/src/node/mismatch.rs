@@ -68,7 +68,9 @@ fn advise(cx: &Context, side: WrongSide, remote: &str, cluster_id: u64) {
         WrongSide::Local => {
             format!("if the others have the keys that you need: stop this member, move {data_dir}")
         }
-        WrongSide::Remote => format!("stop {remote}, move its data directory"),
+        WrongSide::Remote => format!(
+            "if its URL is right and you do not need its keys: stop {remote}, move its data directory"
+        ),
         WrongSide::Unknown => format!(
             "keep whichever has the keys that you need, this member ({data_dir}) or {remote}; \
                  stop the other, move its data directory"
