@@ -1,6 +1,8 @@
-//! Explains a timeout: after etcd's error line, each endpoint is probed and a line that begins with `Hint:` says what is wrong.
+//! Explains a timeout. After the error is printed, each endpoint is probed, and a line that begins with `Hint:` says
+//! what is wrong with it. Hints do not change the exit code.
 //!
-//! A member without a leader cannot authenticate a user, so its state is read from its metrics. The exit code does not change.
+//! The probes read a member's metrics instead of calling its API, because a member without a leader cannot authenticate
+//! a user.
 
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -12,6 +14,7 @@ use tokio::task::JoinSet;
 
 /// The longest time by which the probes delay the exit.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+/// The endpoints are probed if an error message contains one of these texts.
 const SYMPTOMS: [&str; 4] = [
     "context deadline exceeded",
     "code = DeadlineExceeded",
@@ -19,7 +22,8 @@ const SYMPTOMS: [&str; 4] = [
     "etcdserver: no leader",
 ];
 
-/// How the command connects. Reading the flags again would repeat warnings, DNS discovery and the password prompt.
+/// The command's client configuration, saved for the probes. Building it from the flags again would repeat warnings,
+/// DNS discovery and the password prompt.
 static CONFIG: OnceLock<Config> = OnceLock::new();
 
 pub fn remember(config: &Config) {
@@ -30,7 +34,8 @@ pub fn may_explain(failure: &Failure) -> bool {
     failure.message.as_ref().is_some_and(|message| SYMPTOMS.iter().any(|symptom| message.contains(symptom)))
 }
 
-/// Prints the failure and then the hints. Returns a failure that has only the exit code left.
+/// Prints the failure and then the hints, and returns the failure without its message. If no client can be created for
+/// the probes, prints nothing and returns the failure unchanged.
 pub async fn report(failure: Failure) -> Failure {
     let Some(config) = CONFIG.get() else { return failure };
     let Ok(client) = Client::connect(config.clone()).await else { return failure };
@@ -61,7 +66,8 @@ async fn hint(client: Client, endpoint: &str) -> Option<String> {
     Some(format!("{endpoint}: {text}"))
 }
 
-/// Returns what a member's metrics say about a missing leader. Go etcd gives no reason, and a proxy is not a member.
+/// Returns a hint if the metrics in `page` come from a member without a leader; a proxy's metrics give `None`. The hint
+/// includes the reason that a Quorate member reports. Go etcd reports no reason, and gets a general text.
 fn no_leader(page: &str) -> Option<String> {
     let after = |prefix: &str| page.lines().find_map(|line| line.strip_prefix(prefix));
     after("etcd_server_id{").and(after("etcd_server_has_leader 0"))?;

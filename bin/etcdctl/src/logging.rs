@@ -7,7 +7,7 @@ use std::io::Write as _;
 use jiff::Zoned;
 use zap::{Level, Line, json, timestamp};
 
-/// The logger name of a client that, in Go, shares its command's logger.
+/// The logger name for client log lines in commands where Go's etcdctl passes its own logger to the client.
 pub const CLIENT: &str = "client";
 /// The logger name of a client whose lines are discarded.
 pub const SILENT: &str = "silent";
@@ -19,7 +19,7 @@ pub fn line(level: Level, logger: Option<&str>, caller: &str, message: &str, fie
     write(&Line { level, logger, caller, message, fields: &fields, stack: None });
 }
 
-/// Ignores write errors, because there is nowhere left to report them.
+/// Writes a line to standard error. Ignores write errors, because there is nowhere left to report them.
 fn write(line: &Line<'_>) {
     let mut out = Vec::new();
     json::encode(line, &timestamp(&Zoned::now()), &mut out);

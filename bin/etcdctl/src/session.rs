@@ -19,8 +19,9 @@ use cobra::flag::Flags;
 use cobra::format::Format;
 use zap::Level;
 
-/// Environment variables that only `watch` accepts.
+/// The environment variable that supplies the key for `watch`. No other command accepts it.
 pub const WATCH_KEY: &str = "ETCDCTL_WATCH_KEY";
+/// The environment variable that supplies the range end for `watch`. No other command accepts it.
 pub const WATCH_END: &str = "ETCDCTL_WATCH_RANGE_END";
 
 /// The client configuration and output settings of a command.

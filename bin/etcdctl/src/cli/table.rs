@@ -20,7 +20,7 @@ mod group {
     pub const UTILITY: &str = "Utility commands";
 }
 
-/// The last line of every help page.
+/// The last line of every help text.
 pub const OPTIONS_HINT: &str =
     "Use \"etcdctl options\" for a list of global command-line options (applies to all commands).\n";
 

@@ -22,13 +22,13 @@ const PERF_DURATION: Duration = Duration::from_secs(60);
 /// Timeout for each cleanup call.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A value of `--load`.
+/// The parameters that one value of `--load` selects.
 struct Size {
     names: [&'static str; 2],
     clients: usize,
-    /// For `check perf`.
+    /// The rate at which `check perf` writes.
     puts_per_second: u32,
-    /// For `check datascale`.
+    /// The number of key-value pairs that `check datascale` writes.
     pairs: u32,
 }
 
@@ -85,7 +85,8 @@ struct Check {
 }
 
 impl Check {
-    /// `mark` quotes the command suggested in an error, because only one of Go's two checks quotes it.
+    /// Connects, and fails if the prefix already has keys. That error suggests a command and puts the quotation mark
+    /// `mark` around it: Go quotes the command in `check perf`, but not in `check datascale`.
     async fn begin(run: &mut Invocation, mark: &str) -> Result<Check, Failure> {
         let (load, prefix) = (run.flags.string("load"), run.flags.string("prefix").to_owned());
         let size = SIZES.iter().find(|size| size.names.contains(&load));

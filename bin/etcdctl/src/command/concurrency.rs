@@ -64,8 +64,8 @@ impl Signals {
     }
 }
 
-/// Waits until the ticket is first in its queue, and leaves the queue on a signal or an error. `expired` is the error
-/// message for a ticket that lost its place.
+/// Waits until `ticket`, a place in the queue of a lock or election, is first. Leaves the queue on a signal or an
+/// error. `expired` is the error message for a ticket whose key was deleted while it waited.
 pub async fn acquire(ticket: &Ticket, signals: &mut Signals, expired: &str) -> Result<Head, Failure> {
     let reason = tokio::select! {
         head = ticket.wait_for_head() => match head {
@@ -75,7 +75,7 @@ pub async fn acquire(ticket: &Ticket, signals: &mut Signals, expired: &str) -> R
         },
         () = signals.next() => "context canceled".to_owned(),
     };
-    // Only the first error is reported. If the key stays, it expires with its lease.
+    // Ignore a failure to leave, so that the original error is reported. A key left behind expires with its lease.
     let _also_failed = ticket.leave().await;
     Err(Failure::new(exit::ERROR, reason))
 }

@@ -120,7 +120,7 @@ fn sort(flags: &Flags) -> Result<(SortOrder, SortTarget), Failure> {
             return Err(Failure::new(exit::BAD_FEATURE, text));
         }
     };
-    // Keys are in ascending order anyway, and requesting a sort would make the server fetch them all.
+    // Request no sort for ascending keys: they are in that order anyway, and a sort makes the server fetch them all.
     let natural = order == SortOrder::Ascend && target == SortTarget::Key;
     Ok((if natural { SortOrder::None } else { order }, target))
 }

@@ -99,7 +99,7 @@ impl Mirror {
     /// Mirrors until an error occurs, and returns its message.
     async fn copy(&self) -> String {
         match self.try_copy().await {
-            // Go prints its nil error if the watch ends without one.
+            // If the watch ends without an error, Go's etcdctl prints its nil error value.
             Ok(()) => "<nil>".to_owned(),
             Err(error) => error.to_string(),
         }
@@ -130,7 +130,7 @@ impl Mirror {
     /// Copies all keys at the current revision, and returns that revision.
     async fn copy_keys(&self) -> Result<i64, Error> {
         let (mut key, end) = self.range();
-        // Only the revision in the response matters, but the user must have permission to read the key.
+        // This read only fetches the current revision. It uses a mirrored key, which the user has permission to read.
         let probe = pb::RangeRequest { key: key.clone().into(), ..pb::RangeRequest::default() };
         let response = self.from.call(&method::RANGE, CallOptions::default(), probe).await?;
         let revision = response.header.unwrap_or_default().revision;

@@ -47,7 +47,8 @@ pub fn run(run: Invocation, argv: &[Arg]) -> Outcome {
         .enable_all()
         .build()
         .map_err(exit::with(exit::ERROR))?;
-    // These commands print an error for each endpoint, and then fail without a cause.
+    // These commands print an error for each endpoint. Their final failure may not name the cause, so the endpoints are
+    // probed for hints whatever its message is.
     let per_endpoint = matches!(
         run.path.command().action,
         Some(Action::EndpointHealth | Action::EndpointStatus | Action::EndpointHashKv | Action::Defrag)
@@ -60,7 +61,7 @@ pub fn run(run: Invocation, argv: &[Arg]) -> Outcome {
             outcome => outcome,
         }
     });
-    // A name lookup that hangs must not delay the exit.
+    // Do not wait for blocking tasks: a name lookup that hangs must not delay the exit.
     runtime.shutdown_background();
     outcome
 }

@@ -1,8 +1,8 @@
 //! `member replace`: removes a member, adds its successor as a learner, and promotes it once it has caught up.
 //!
 //! Nothing is changed until [`plan`] has accepted the whole replacement. While it is in progress, the cluster holds a
-//! marker: a lease without keys whose ID is derived from the arguments. The marker tells a repeated command, on any
-//! host, that a missing member was removed by an interrupted run and is not a typing error.
+//! marker: a lease without keys whose ID is derived from the arguments. If the command is run again, on any host, and
+//! does not find the old member, the marker shows that an interrupted run removed it and that its name is not mistyped.
 
 mod liveness;
 mod plan;
@@ -87,6 +87,7 @@ impl Replacement {
         Ok(())
     }
 
+    /// Returns the ID of the marker lease: a hash of the old member's name or ID and the successor's peer URLs.
     fn marker(&self) -> i64 {
         let digest =
             Sha256::digest(format!("member replace {} {}", self.options.target, self.options.urls.join(",")));
@@ -151,7 +152,8 @@ impl Replacement {
             if !member.client_ur_ls.is_empty() {
                 match self.lag(member).await {
                     Some(entries) if entries > LAG_ENTRIES_MAX => {}
-                    // A successor that is unreachable from here has still joined; the promotion checks its progress.
+                    // Stop waiting also if the lag is unknown: the successor has joined, and the cluster checks its
+                    // progress at the promotion.
                     Some(_) | None => return Ok(()),
                 }
             }

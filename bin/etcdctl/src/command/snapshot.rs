@@ -1,8 +1,8 @@
 //! `snapshot save`.
 //!
 //! The snapshot is written to `<file>.part`, synced and then renamed, so that an incomplete file never has the final
-//! name. Its length must show the checksum that the server appends; the checksum's value is not verified here. The
-//! temporary file is removed on any error.
+//! name. The server appends a checksum to the database. This command checks from the length that the checksum is
+//! present, but does not verify its value. The temporary file is removed on any error.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::Write as _;
@@ -21,11 +21,13 @@ use crate::session::Session;
 use cobra::exit::{self, Failure, Outcome, write_line};
 use zap::Level;
 
-/// A database is a whole number of sectors, so the remainder of the snapshot's length is the checksum.
+/// A database's size is a multiple of this, so any bytes of a snapshot beyond such a multiple are the checksum.
 const SECTOR_BYTES: u64 = 512;
+/// The size of the SHA-256 checksum at the end of a snapshot.
 const CHECKSUM_BYTES: u64 = 32;
 /// Only the owner may read a backup.
 const FILE_MODE: u32 = 0o600;
+/// The `caller` field of this module's log lines.
 const CALLER: &str = "command/snapshot.rs";
 
 pub async fn save(run: &mut Invocation) -> Outcome {

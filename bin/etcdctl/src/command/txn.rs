@@ -1,4 +1,4 @@
-//! `txn`: a transaction in three parts, read line by line from standard input.
+//! `txn`: reads a transaction from standard input, in three parts: comparisons, success requests and failure requests.
 
 use cobra::complain;
 use std::io::BufRead as _;

@@ -23,6 +23,7 @@ impl Fields {
         fields
     }
 
+    /// Begins without the header's lines.
     #[must_use]
     pub fn bare(style: Style) -> Fields {
         Fields { out: String::new(), style }

@@ -1,4 +1,5 @@
-//! Writes JSON as Go's `encoding/json` does: on one line and in field order. The `some` methods implement `omitempty`.
+//! Writes JSON as Go's `encoding/json` does: on one line and in field order. The methods whose names begin with `some`
+//! skip empty values, like Go's `omitempty`.
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use proto::etcdserverpb::ResponseHeader;

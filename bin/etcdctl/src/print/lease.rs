@@ -109,7 +109,7 @@ impl Printable for Revoked {
 #[derive(Debug)]
 pub struct TimeToLive {
     pub response: pb::LeaseTimeToLiveResponse,
-    /// True with `--keys`.
+    /// Whether the simple format lists the attached keys (`--keys`).
     pub keys: bool,
 }
 

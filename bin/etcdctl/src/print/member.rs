@@ -8,6 +8,7 @@ use super::json::Object;
 use super::{NoProtobuf, Printable, Style};
 use cobra::table::Table;
 
+/// Writes the fields of a cluster member into a JSON object.
 fn member_members(member: &pb::Member, object: &mut Object, style: Style) {
     if style.hex {
         object.text("ID", &format!("{:x}", member.id));

@@ -29,9 +29,9 @@ use cobra::table::Table;
 /// Options within a format.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Style {
-    /// `--hex`.
+    /// Prints keys, values and IDs in hexadecimal (`--hex`).
     pub hex: bool,
-    /// `--print-value-only`.
+    /// Omits the keys in the simple format (`--print-value-only`).
     pub value_only: bool,
 }
 
@@ -40,7 +40,7 @@ pub struct Style {
 pub enum NoProtobuf {
     /// Reported with the usual error for an unsupported format.
     Unsupported,
-    /// Go fails to marshal the type of this name, because it is not a protobuf message.
+    /// Go's etcdctl fails to marshal this response, because its Go type, named here, is not a protobuf message.
     NotAMessage(&'static str),
 }
 

@@ -25,7 +25,8 @@ pub struct Load {
     /// The key length, excluding the prefix.
     pub key_bytes: usize,
     pub value_bytes: usize,
-    /// The puts are due at even intervals over this time, and none begins after it. `None`: as fast as possible.
+    /// If set, the puts are sent at even intervals over this duration, and the writers stop when it is over. With
+    /// `None`, the puts are sent as fast as possible.
     pub spread_over: Option<Duration>,
 }
 
@@ -39,7 +40,8 @@ struct Run {
 }
 
 impl Load {
-    /// `None` if a signal has interrupted the load. No put is in flight on return.
+    /// Runs the load with one writer per client, and returns its statistics, or `None` if a signal interrupted it. No
+    /// put is in flight on return.
     pub async fn run(self, clients: Vec<Client>, prefix: &str) -> io::Result<Option<Stats>> {
         let mut signals = Signals::catch()?;
         let (next_put, interrupted) = Default::default();

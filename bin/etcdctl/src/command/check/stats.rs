@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The share of the requested rate that must be exceeded.
+/// To pass, the measured throughput must exceed this fraction of the requested rate.
 const THROUGHPUT_MIN: f64 = 0.9;
+/// To pass, no put may take longer than this many seconds.
 const SLOWEST_SECONDS_MAX: f64 = 0.5;
+/// To pass, the standard deviation of the latencies may not exceed this many seconds.
 const DEVIATION_SECONDS_MAX: f64 = 0.1;
 
 #[derive(Default)]
@@ -13,6 +15,7 @@ pub struct Stats {
     pub elapsed: Duration,
     /// Seconds that each successful put took.
     latencies: Vec<f64>,
+    /// The number of failed puts for each error message.
     errors: BTreeMap<String, u64>,
 }
 
@@ -37,7 +40,7 @@ impl Stats {
         (!lines.is_empty()).then(|| format!("FAIL: too many errors{lines}"))
     }
 
-    /// The lines to print, and whether the cluster has passed at this rate.
+    /// Returns the report to print, and whether the cluster passed. `puts_per_second` is the rate that was requested.
     pub fn verdict(&self, puts_per_second: u32) -> (String, bool) {
         let (latencies, count) = (|| self.latencies.iter().copied(), self.latencies.len() as f64);
         let mean = latencies().sum::<f64>() / count.max(1.0);

@@ -1,7 +1,7 @@
 //! Determines whether a member is running.
 //!
-//! A missing response at its client URL proves nothing, because that URL may be unreachable from this host. The check
-//! then uses the other members' metrics, which list their connected peers.
+//! A member that does not respond at its client URL may still be running, because that URL may be unreachable from this
+//! host. In that case the check reads the other members' metrics, which list their connected peers.
 
 use client::{CallOptions, Client, metrics};
 use proto::etcdserverpb as pb;
@@ -16,7 +16,7 @@ const STALE_MAX: Duration = Duration::from_secs(8);
 const SCRAPE_TIMEOUT: Duration = Duration::from_secs(2);
 const SCRAPE_INTERVAL: Duration = Duration::from_millis(500);
 
-/// `None` if neither the member nor the metrics of another one can be reached.
+/// Returns whether `member` is running, or `None` if it does not respond and no other member has usable metrics.
 pub async fn is_running(
     session: &Session,
     client: &Client,

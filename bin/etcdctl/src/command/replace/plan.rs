@@ -27,7 +27,7 @@ pub enum Step {
     Promote,
 }
 
-/// The old member and its successor, each if it is in the member list.
+/// Plans the replacement of `old` by `successor`. Either is `None` if it is not in the member list.
 pub struct Planner<'a> {
     pub old: Option<&'a Member>,
     pub successor: Option<&'a Member>,
@@ -92,7 +92,8 @@ impl<'a> Planner<'a> {
         names.map(String::as_str).find(|name| !name.is_empty()).unwrap_or(&self.options.target)
     }
 
-    /// `running` tells whether the old member runs, if that is known.
+    /// Returns the remaining steps in order, or the reason for refusing the replacement. `running` tells whether the
+    /// old member is running, and is `None` if that is unknown.
     pub fn steps(&self, running: Option<bool>) -> Result<Vec<Step>, String> {
         let mut steps = match self.successor {
             None => vec![Step::Add, Step::CatchUp, Step::Promote],
@@ -120,7 +121,8 @@ impl<'a> Planner<'a> {
                     old.peer_ur_ls.join(",")
                 ));
             }
-            // `--initial-cluster` reads two members of one name as one member with two URLs.
+            // The names must differ: `--initial-cluster` reads two members of the same name as one member with two
+            // URLs.
             true if self.successor.is_none() && old.name == self.name() => {
                 return Err(format!(
                     "member {target} is running; stop it first, or give its successor another --name"
@@ -152,7 +154,8 @@ impl<'a> Planner<'a> {
 mod tests {
     use super::*;
 
-    /// Members are written `name@url`, learners with a `?`; IDs start at 1. `line` is `old-member url [options]`.
+    /// Returns the planned steps, or the refusal, as text. Each of `members` is written `name@url`, with a trailing `?`
+    /// for a learner; their IDs count from 1. `line` is `old-member url [options]`.
     fn plan(members: &str, line: &str, running: Option<bool>) -> String {
         let member = |(id, text): (u64, &str)| {
             let (name, url) = text.trim_end_matches('?').split_once('@').unwrap();
@@ -194,7 +197,7 @@ mod tests {
             (three, "x D", None, "no member has"),
             ("a@A b@B b@C", "b D", down, "several members"),
             ("a@A b@B c@C @L?", "b D", down, "member 4 is a learner"),
-            // Interrupted after each step.
+            // The remaining cases resume a replacement that was interrupted at each of its steps.
             (three, "b B resumed", down, "[Remove(2), Add, CatchUp, Promote]"),
             ("a@A c@C", "b B resumed", None, "[Add, CatchUp, Promote]"),
             ("a@A c@C b@B?", "b B resumed", None, "[CatchUp, Promote]"),
