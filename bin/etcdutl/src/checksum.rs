@@ -5,10 +5,11 @@ use std::io;
 use disk::File;
 use sha2::{Digest, Sha256};
 
+/// The size of the checksum.
 pub const BYTES: u64 = 32;
-/// A database is a whole number of sectors, so the remainder of a file's length shows whether it has a checksum.
+/// A database's size is a multiple of this, so any bytes of a file beyond such a multiple are the checksum.
 const SECTOR_BYTES: u64 = 512;
-/// Bytes read at once.
+/// The number of bytes read from the file at a time.
 const CHUNK_BYTES: usize = 1 << 20;
 
 pub struct Mismatch {
@@ -16,7 +17,8 @@ pub struct Mismatch {
     pub computed: [u8; BYTES as usize],
 }
 
-/// The bytes that follow the database in a file of this length: [`BYTES`] or 0, unless the file is damaged.
+/// Returns how many bytes follow the database in a file of `file_bytes`: [`BYTES`] with a checksum, and 0 without. Any
+/// other number means that the file is damaged.
 pub fn trailer_bytes(file_bytes: u64) -> u64 {
     file_bytes % SECTOR_BYTES
 }
@@ -41,7 +43,8 @@ pub fn read(
     Ok(())
 }
 
-/// Like [`read`], and compares the bytes with the checksum at `end`.
+/// Like [`read`], but also hashes the bytes and compares the hash with the checksum stored at offset `end`. Returns
+/// `None` if they match.
 pub fn verify(
     file: &dyn File,
     end: u64,

@@ -14,7 +14,8 @@ use crate::files;
 use crate::table::Invocation;
 use crate::text::Schema;
 
-/// Opens the first argument: a database file if it ends with `db`, otherwise a data directory.
+/// Opens the database that the first argument names, and returns its path and a read transaction. The argument is taken
+/// as a database file if it ends with `db`, and otherwise as a data directory.
 fn open(run: &Invocation) -> Result<(PathBuf, ReadTx), Failure> {
     let given = files::argument(&run.args[0]);
     let path = if run.args[0].ends_with(b"db") { given } else { files::backend(&given) };

@@ -116,7 +116,7 @@ fn commit(backend: &mut Committer, version: Version) -> Outcome {
 mod tests {
     use super::*;
 
-    /// The texts are those of etcdutl 3.7.1.
+    /// The expected error messages are those of Go's etcdutl 3.7.1.
     #[test]
     fn targets() {
         assert_eq!(target("3.6"), Ok(Version::new(3, 6)));

@@ -10,7 +10,9 @@ use std::fmt::{self, Display};
 pub struct Item {
     /// The column heading in the table format.
     pub heading: &'static str,
+    /// The label in the fields format.
     pub field: &'static str,
+    /// The key in the JSON format.
     pub json: &'static str,
     /// The value in the table and simple formats.
     pub cell: String,

@@ -48,7 +48,7 @@ pub fn run(run: &Invocation) -> Outcome {
     show(format, &summary(&root).map_err(unreadable)?)
 }
 
-/// Returns what is wrong with the checksum, if the file has one or a part of one.
+/// Returns what is wrong with the checksum at the end of the file, or `None` if it is correct or entirely absent.
 fn check_trailer(path: &Path) -> io::Result<Option<String>> {
     let file = RealDisk.open(path, OpenMode::Read)?;
     let len = file.len()?;
@@ -64,7 +64,8 @@ fn damaged(reason: &str) -> String {
     format!("DAMAGED: {reason}. Use another backup, or save a new one; see docs/recovery.md")
 }
 
-/// An I/O error, such as a missing permission, says nothing about the file's content.
+/// Converts an error into a failure that reports the file as damaged. An I/O error, such as a missing permission, is
+/// passed on without that verdict, because it says nothing about the file's content.
 fn unreadable(error: bolt::Error) -> Failure {
     match error {
         bolt::Error::Io(error) => Failure::new(exit::ERROR, error),

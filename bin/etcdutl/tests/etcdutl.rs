@@ -5,8 +5,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Written by etcd 3.7.1.
+/// A database written by Go etcd 3.7.1.
 const DATABASE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../core/state/golden/etcd-3.7.1.db");
+/// A WAL directory written by Go etcd 3.7.1.
 const LOG: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../core/wal/golden/live-3.7.1/wal");
 
 /// Creates an empty directory for one test.

@@ -22,7 +22,8 @@ use crate::table::Invocation;
 use crate::{files, verify};
 use records::Log;
 
-/// Ancestors of a renamed directory that are synced. For `member`: the data directory and the two above it.
+/// The number of ancestor directories that are synced after a rename, because the restore may have created them. For
+/// `member`, they are the data directory and the two above it.
 const DIRECTORIES_SYNCED: usize = 3;
 /// The suffix of a directory while it is being written.
 const TEMPORARY_SUFFIX: &str = ".restoring";
@@ -36,7 +37,8 @@ struct Restore {
     data_dir: PathBuf,
     wal_dir: PathBuf,
     cluster: NewCluster,
-    /// Added to the latest revision, after which all earlier revisions count as compacted. 0 disables both.
+    /// The amount added to the latest revision (`--bump-revision`). All earlier revisions then count as compacted. With
+    /// 0, the revision is neither raised nor marked as compacted.
     bump: i64,
     /// The WAL segment size: [`wal::SEGMENT_BYTES`], less in tests.
     segment_bytes: u64,
@@ -174,7 +176,8 @@ fn with_suffix(dir: &Path) -> PathBuf {
 fn publish(disk: &dyn Disk, temporary: &Path, dir: &Path) -> Result<(), String> {
     let text = |error| format!("{}: {error}", dir.display());
     disk.rename(temporary, dir).map_err(text)?;
-    // The ancestors may be new too. The empty ancestor of a relative path is the working directory.
+    // Sync several ancestors, because they may be new too. A relative path's last ancestor is the empty path, which
+    // stands for the working directory.
     let mut above = dir.ancestors().skip(1).take(DIRECTORIES_SYNCED);
     above
         .try_for_each(|dir| disk.sync_dir(if dir.as_os_str().is_empty() { Path::new(".") } else { dir }))
@@ -182,7 +185,7 @@ fn publish(disk: &dyn Disk, temporary: &Path, dir: &Path) -> Result<(), String> 
         .inspect_err(|_| remove(disk, dir))
 }
 
-/// Cleans up after an error. Its own errors are ignored, so that the original one is reported.
+/// Removes a directory after an error. A failure to remove it is ignored, so that the original error is reported.
 fn remove(disk: &dyn Disk, dir: &Path) {
     let _missing = disk.remove_dir_all(dir);
 }

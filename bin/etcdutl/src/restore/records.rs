@@ -64,7 +64,7 @@ fn bump_revision(root: &ReadTx, buffer: &mut Buffer, by: i64) -> Result<(), Stri
     Ok(())
 }
 
-/// Returns 0 if the key bucket is empty.
+/// Returns the revision of the last row in the key bucket, or 0 if the bucket is empty.
 fn latest_revision(root: &ReadTx) -> backend::Result<i64> {
     let mut rows = root.cursor(Bucket::Key.name())?;
     rows.seek_last()?;
@@ -82,7 +82,8 @@ pub struct Log<'a> {
 }
 
 impl Log<'_> {
-    /// Writes the WAL of member `id`: one committed entry that adds each member, then a snapshot at the last entry.
+    /// Writes the WAL of member `id`: for each of `members` a committed entry that adds it, then a snapshot at the last
+    /// entry.
     pub fn write(&self, disk: &Arc<dyn Disk>, members: &[Member], id: u64) -> wal::Result<()> {
         let ids = ids(members);
         let last = members.len() as u64;

@@ -171,7 +171,7 @@ fn a_wrong_checksum_is_reported() {
 
 #[test]
 fn only_an_etcd_database_is_restored() {
-    // The case 0 is a valid bolt file without etcd's buckets.
+    // The snapshot file consists of `zeros` zero bytes, except that 0 selects a valid bolt file without etcd's buckets.
     for zeros in [0, 100, 4096, 16 << 10, (16 << 10) + 32, 1 << 20] {
         let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
         match zeros {
