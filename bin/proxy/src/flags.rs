@@ -1,6 +1,6 @@
 //! Defines the flags of both proxies and parses them into settings.
 //!
-//! A flag for an unimplemented feature is rejected, unless its value matches the actual behaviour.
+//! A flag for an unimplemented feature is rejected, unless its value asks for what the proxy does anyway.
 
 use crate::{
     discovery::Discovery,
@@ -110,7 +110,7 @@ fn usage_error(path: &Path<Start>, error: &str) -> Failure {
 const MIN_PING_TIME: GoDuration = GoDuration(5_000_000_000);
 /// Shorter intervals between pings to a client are raised to this, as in grpc-go.
 const PING_INTERVAL_MIN: GoDuration = GoDuration::from_secs(1);
-/// How long a ping may stay unanswered if the flag is not positive, as in grpc-go.
+/// How long a ping may stay unanswered if `--grpc-keepalive-timeout` is not positive, as in grpc-go.
 const PING_TIMEOUT_DEFAULT: GoDuration = GoDuration::from_secs(20);
 /// The shortest pause of a periodic task: one millisecond, the resolution of the timers.
 const INTERVAL_MIN: GoDuration = GoDuration(1_000_000);
@@ -230,7 +230,8 @@ fn gateway(flags: &Flags) -> Result<l4::Settings, Failure> {
     })
 }
 
-/// Refuses an interval with which a periodic task would never pause. Zero selects the flag's default behaviour.
+/// Refuses an interval below [`INTERVAL_MIN`], with which a periodic task would never pause. Zero is accepted, because
+/// each flag gives it a special meaning.
 fn check_interval(flag: &str, given: GoDuration) -> Result<GoDuration, Failure> {
     if given.0 != 0 && given < INTERVAL_MIN {
         return Err(Failure::error(format!("--{flag} must be at least {INTERVAL_MIN} (set to {given})")));

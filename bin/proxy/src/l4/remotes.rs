@@ -1,7 +1,7 @@
 //! Selects a member for each connection, and tracks which members are reachable.
 //!
-//! Only the reachable members with the lowest SRV priority are candidates. Weighted members are picked at random in
-//! proportion to their weights; unweighted members are picked round-robin.
+//! Only the reachable members with the lowest SRV priority number are candidates. Members with an SRV weight are picked
+//! at random in proportion to their weights; members with weight 0 are picked round-robin.
 
 use crate::random::random_below;
 use client::srv::Target;
@@ -68,6 +68,7 @@ impl Remote {
 pub struct Remotes {
     all: Vec<Remote>,
     retry_delay: GoDuration,
+    /// The number of round-robin picks so far, which selects the next member of weight 0.
     turns: AtomicUsize,
 }
 
@@ -80,7 +81,8 @@ impl Remotes {
         self.all.iter().map(|remote| remote.address.as_str()).collect()
     }
 
-    /// Picks members until one accepts a connection, and marks the others as inactive.
+    /// Picks members until one accepts a connection, and marks each that fails as inactive. Returns `None` if no active
+    /// member is left.
     pub async fn connect(&self) -> Option<TcpStream> {
         while let Some(remote) = self.pick(random_below) {
             match remote.connect().await {

@@ -23,8 +23,10 @@ pub struct Settings {
     pub permit_without_stream: bool,
     pub max_send_bytes: i64,
     pub max_recv_bytes: i64,
+    /// The TLS files for connections to members.
     pub members: Files,
     pub insecure_skip_tls_verify: bool,
+    /// The TLS files for connections from clients.
     pub clients: Files,
     pub client_crl_file: String,
     pub auto_tls: bool,

@@ -16,8 +16,8 @@ use std::sync::{
 };
 use tonic::Code;
 
-/// Attempts per endpoint at an ordered read. Calls rotate over the members, so after this many rounds it is unlikely
-/// that any member has reached the required revision.
+/// With ordering, a read that returns too old a revision is repeated, up to this many attempts per endpoint. Calls
+/// rotate over the members, so after this many rounds it is unlikely that any member has reached the required revision.
 const ROUNDS_MAX: usize = 5;
 const KEY_MISSING: &str = "etcdserver: key is not provided";
 const NO_HIGHER_REVISION: &str =
@@ -27,7 +27,7 @@ const NO_HIGHER_REVISION: &str =
 pub struct Store {
     pub upstream: Arc<Upstream>,
     pub namespace: Namespace,
-    /// The highest revision read so far, if reads are ordered.
+    /// The highest revision read so far; `None` without `--experimental-serializable-ordering`.
     pub newest: Option<AtomicI64>,
 }
 

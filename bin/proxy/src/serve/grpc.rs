@@ -18,9 +18,10 @@ use tower::service_fn;
 
 /// The maximum request size, which is grpc-go's default.
 const REQUEST_BYTES_MAX: usize = 4 << 20;
-/// Limits on the number and total size of a stream's queued responses. A response above the size limit waits until the
-/// queue is empty.
+/// Limit on the number of a stream's queued responses.
 const RESPONSES_MAX: usize = 1024;
+/// Limit on the total size of a stream's queued responses, in bytes. A single larger response waits until the queue is
+/// empty.
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
 /// Added to a client's timeout, so that the client reaches its deadline first and reports its own error.
@@ -58,7 +59,7 @@ fn timeout(text: &str) -> Option<Duration> {
     }
 }
 
-/// As in Go, responses are compressed only if the request was.
+/// Returns the codec that frames the messages of this call. As in Go, responses are compressed only if the request was.
 fn framing<Req, Resp>(request: &Request) -> Grpc<ProstCodec<Resp, Req>>
 where
     Req: Message + Default + 'static,
@@ -88,7 +89,8 @@ where
 
 type EncodedResponse<'a> = Pin<Box<dyn Future<Output = Result<Raw, Status>> + Send + 'a>>;
 
-/// This function is not generic, so that tonic's server code is compiled once for all unary methods.
+/// Serves a unary call with undecoded messages. This function is not generic, so that tonic's server code is compiled
+/// once for all unary methods.
 async fn unary_encoded<'a>(
     request: Request,
     handler: &(dyn Fn(Caller, Raw) -> EncodedResponse<'a> + Sync),
@@ -176,6 +178,7 @@ type Queued<T> = (Result<T, Status>, Option<OwnedSemaphorePermit>);
 #[derive(Debug)]
 pub struct Outbox<T> {
     queue: mpsc::Sender<Queued<T>>,
+    /// The free space in the queue, as one permit per byte.
     capacity: Arc<Semaphore>,
     call: Arc<metrics::Call>,
 }
@@ -217,7 +220,7 @@ fn translate_size_error(response: Response) -> Response {
 pub fn upstream_status(error: &Error) -> Status {
     match error {
         Error::Etcd { code, message } | Error::Status { code, message } => Status::new(*code, message),
-        // A member may have proposed the request, and clientv3 would repeat it after `DEADLINE_EXCEEDED`.
+        // Avoid `DEADLINE_EXCEEDED`, after which clientv3 would repeat a request that a member may have proposed.
         Error::DeadlineExceeded => Status::unavailable("etcdserver: request timed out"),
         other => Status::unknown(other.to_string()),
     }

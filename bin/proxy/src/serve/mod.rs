@@ -30,10 +30,13 @@ pub type Response = ::http::Response<Body>;
 
 /// The delay after a failed accept, which usually means that file descriptors are exhausted.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// How long a client may take for its TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long an HTTP/1.1 client may take to send the headers of a request.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(300);
-/// The HTTP/2 receive windows, in bytes.
+/// The HTTP/2 receive window of each stream, in bytes.
 const STREAM_WINDOW: u32 = 1 << 20;
+/// The HTTP/2 receive window of a whole connection, in bytes.
 const CONNECTION_WINDOW: u32 = 4 << 20;
 
 /// The settings for accepted connections.
@@ -46,7 +49,7 @@ pub struct ConnectionOptions {
     pub ping_timeout: Duration,
 }
 
-/// Binds `host:port` as Go does: no host means every address, and of a name's addresses the IPv4 one is preferred.
+/// Binds `host:port` as Go does. An empty host means every address. If a name has several addresses, IPv4 is preferred.
 pub fn listen(address: &str) -> Result<TcpListener, Failure> {
     let bind = || {
         let (host, port) =
@@ -96,6 +99,7 @@ where
     }
 }
 
+/// Performs the server's side of the TLS handshake.
 async fn secure(
     stream: TcpStream,
     tls: &tls::Acceptor,

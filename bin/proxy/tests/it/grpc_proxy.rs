@@ -19,7 +19,7 @@ use tonic::Status;
 const RANGE: &str = "/etcdserverpb.KV/Range";
 const WATCH: &str = "/etcdserverpb.Watch/Watch";
 
-/// A member with one key, `ns/k`, which changed at revision 7.
+/// Responds like a member that has one key, `ns/k`, which changed at revision 7.
 fn respond(call: &Call) -> Reply {
     assert_eq!((call.api_version, call.require_leader), (client::API_VERSION, false));
     let header = Some(pb::ResponseHeader { revision: 7, ..pb::ResponseHeader::default() });

@@ -25,6 +25,7 @@ const PROXIES_MAX: usize = 10_000;
 pub struct Registry {
     store: Arc<Store>,
     prefix: String,
+    /// The registered proxies, by the key of their registration.
     known: Mutex<BTreeMap<Bytes, Member>>,
 }
 
@@ -114,13 +115,14 @@ impl Registry {
     }
 }
 
+/// Returns the JSON value that registers this proxy at `url`.
 fn describe(url: &str) -> String {
     let metadata = json!({ "name": host_name() }).to_string();
     // Formatted directly to keep the field order of Go's struct.
     format!("{{\"Op\":0,\"Addr\":{},\"Metadata\":{}}}", Value::from(url), Value::from(metadata))
 }
 
-/// Parses a registration. Returns `None` if the value is not one.
+/// Parses a proxy's registration into its key and a member. Returns `None` if the value has another format.
 fn entry(kv: &KeyValue) -> Option<(Bytes, Member)> {
     let value: Value = serde_json::from_slice(&kv.value).ok()?;
     let metadata: Value = serde_json::from_str(value["Metadata"].as_str()?).ok()?;

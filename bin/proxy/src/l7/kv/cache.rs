@@ -2,7 +2,8 @@
 //! user cannot read another's responses.
 //!
 //! A write through this proxy invalidates overlapping entries, and prevents caching of overlapping reads that were in
-//! flight. Writes that bypass the proxy invalidate nothing. Reads at a fixed revision stay valid until it is compacted.
+//! flight. Writes that bypass the proxy invalidate nothing. A response for a fixed revision stays valid until that
+//! revision is compacted.
 
 use crate::l7::keys::Keys;
 use bytes::Bytes;
@@ -13,10 +14,13 @@ use std::{
 
 /// Limit on the number of cached responses, as in etcd's proxy.
 const ENTRIES_MAX: usize = 2048;
+/// Limit on the total size of the cached responses, in bytes.
 const BYTES_MAX: usize = 256 << 20;
-/// The number of recent invalidations kept for checking reads in flight. A read that spans more is not cached.
+/// The number of recently invalidated ranges that are remembered, to check whether a write overlapped a read in flight.
+/// If more invalidations than this happen during a read, its response is not cached.
 const CHANGES_MAX: usize = 1024;
-/// Longer requests are not cached, and longer ranges not remembered. This keeps the memory for keys near 100 MiB at most.
+/// Limit in bytes on a cache key, and on the two bounds of an invalidated range together. A request with a longer cache
+/// key is not cached, and a longer range is not remembered. Keys thus take about 100 MiB of memory at most.
 const KEY_BYTES_MAX: usize = 16 << 10;
 
 /// Identifies a cacheable range request.
@@ -46,12 +50,17 @@ pub struct Cache(Mutex<Inner>);
 #[derive(Debug, Default)]
 struct Inner {
     entries: HashMap<Vec<u8>, Entry>,
-    /// Cache keys, least recently used first.
+    /// The cache keys by the number of their last use, so that the least recently used comes first.
     uses: BTreeMap<u64, Vec<u8>>,
+    /// The number of insertions and hits so far, which numbers each use.
     uses_total: u64,
+    /// The total size of the cached responses.
     bytes: usize,
+    /// The highest revision that was compacted through this proxy.
     compacted: i64,
+    /// The most recently invalidated ranges, oldest first.
     changes: VecDeque<Keys>,
+    /// The number of invalidations so far.
     changes_total: u64,
 }
 
@@ -60,6 +69,7 @@ struct Entry {
     cached: Bytes,
     keys: Keys,
     revision: i64,
+    /// The number of this entry's last use, which is its key in `Inner::uses`.
     used: u64,
 }
 
@@ -106,7 +116,8 @@ impl Cache {
         stale.iter().for_each(|id| inner.remove(id));
         inner.changes_total += 1;
         if keys.key.len() + keys.end.len() > KEY_BYTES_MAX {
-            // Without a record of the changes, no read that is in flight is cached.
+            // The range is too long to remember. Forget all others too: `changed_since` then reports a change for every
+            // read now in flight.
             return inner.changes.clear();
         }
         inner.changes.push_back(keys.detached());

@@ -24,7 +24,7 @@ pub struct Leases {
 }
 
 impl Leases {
-    /// Needs a tokio runtime.
+    /// Starts the task that renews leases, and must therefore be called within a tokio runtime.
     pub fn new(upstream: Arc<Upstream>, namespace: Namespace) -> Leases {
         let renewals = Renewals::new(Arc::clone(&upstream), None);
         Leases { upstream, namespace, renewals }

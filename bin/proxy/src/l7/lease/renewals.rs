@@ -24,7 +24,7 @@ pub struct Renewals {
 }
 
 impl Renewals {
-    /// Needs a tokio runtime.
+    /// Starts the worker task, and must therefore be called within a tokio runtime.
     pub fn new(upstream: Arc<Upstream>, token: Option<AsciiMetadataValue>) -> Renewals {
         let (queue, incoming) = mpsc::channel(QUEUED_MAX);
         tokio::spawn(Worker { upstream, token, incoming, pending: HashMap::new() }.run());
@@ -51,7 +51,7 @@ struct Worker {
 }
 
 impl Worker {
-    /// Runs until the last [`Renewals`] is dropped.
+    /// Runs until the [`Renewals`] is dropped and no caller waits for a renewal.
     async fn run(mut self) {
         while self.wait_for_request().await {
             if let Some(stream) = self.open().await {

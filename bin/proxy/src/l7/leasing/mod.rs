@@ -1,8 +1,9 @@
 //! `--experimental-leasing-prefix`: the proxy takes ownership of keys and serves linearizable reads of them locally.
 //!
-//! A proxy claims a key by creating an ownership key under the prefix, attached to its session's lease. To write the
-//! key, another proxy puts [`REVOKE`] into the ownership key and waits until the owner, which watches the prefix,
-//! deletes it. Each write is a transaction that checks that no new owner has appeared.
+//! A proxy claims a key by creating an *ownership key*: the prefix followed by the key, attached to the proxy's session
+//! lease. To write the claimed key, another proxy puts [`REVOKE`] into the ownership key and waits until the owner,
+//! which watches the prefix, deletes the ownership key. Each write is a transaction that checks that no new owner has
+//! appeared.
 //!
 //! The protocol is that of etcd's `leasing` package, so Go's proxies can share the prefix. Writes that bypass the
 //! proxies are not noticed.
@@ -36,12 +37,12 @@ pub struct Leasing {
     store: Arc<Store>,
     prefix: Namespace,
     owned: Owned,
-    /// The lease of the session, while there is one.
+    /// The ID of the lease that holds this proxy's ownership keys; `None` between sessions.
     session: watch::Sender<Option<i64>>,
 }
 
 impl Leasing {
-    /// Needs a tokio runtime.
+    /// Starts the task that maintains the session, and must therefore be called within a tokio runtime.
     pub fn start(store: Arc<Store>, prefix: Namespace) -> Arc<Leasing> {
         let leasing = Leasing { store, prefix, owned: Owned::default(), session: watch::channel(None).0 };
         let leasing = Arc::new(leasing);
@@ -233,7 +234,8 @@ impl Leasing {
                 return Ok(());
             }
         }
-        // The owner may still answer reads from its cache, so the write must not go ahead.
+        // The watch ended before the owner released the key. The owner may still answer reads from its cache, so the
+        // write must not go ahead.
         Err(Error::Status {
             code: client::Code::Unavailable,
             message: "lost watcher waiting for delete".into(),
@@ -245,6 +247,7 @@ impl Leasing {
         self.owners(&Keys::one(key)).key
     }
 
+    /// Returns the range of the ownership keys for `keys`.
     fn owners(&self, keys: &Keys) -> Keys {
         let mut keys = keys.clone();
         self.prefix.add_prefix(&mut keys.key, &mut keys.end);

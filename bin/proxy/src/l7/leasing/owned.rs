@@ -17,6 +17,7 @@ use tonic::metadata::AsciiMetadataValue;
 
 /// Limit on the number of owned keys. At this limit or [`BYTES_MAX`], reads of other keys are forwarded.
 const KEYS_MAX: usize = 100_000;
+/// Limit on the total size of the cached keys and values, in bytes.
 const BYTES_MAX: usize = 256 << 20;
 /// How long the proxy waits before it claims a released key again.
 const PAUSE: Duration = Duration::from_secs(2);
@@ -26,12 +27,16 @@ pub struct Owned(Mutex<Inner>);
 
 #[derive(Debug, Default)]
 struct Inner {
-    /// The create revision of the ownership key of each owned key.
+    /// For each owned key, the create revision of its ownership key, which records the claim in the cluster.
     revisions: HashMap<Bytes, i64>,
     values: HashMap<Bytes, Value>,
+    /// The total size of the cached keys and values.
     bytes: usize,
+    /// The key ranges of each write in flight, by the write's number.
     writes: HashMap<u64, Vec<Keys>>,
+    /// When each recently released key was released.
     released: HashMap<Bytes, Instant>,
+    /// The last number assigned to a read or write, to identify it while it is in flight.
     numbers: u64,
 }
 

@@ -1,4 +1,5 @@
-//! The leasing session: a lease for the ownership keys, and a watch for revocations. It ends when either ends.
+//! The leasing session: a lease that holds this proxy's ownership keys, and a watch for other proxies' requests to
+//! release them. The session ends when the lease is lost or the watch ends.
 
 use super::{Leasing, REVOKE, compare, op};
 use crate::l7::keys::Keys;

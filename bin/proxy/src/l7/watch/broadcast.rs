@@ -1,8 +1,9 @@
 //! A broadcast is one upstream watch that feeds several client watchers of the same key range.
 //!
-//! A new watcher joins a broadcast that has not passed its start revision. A small broadcast that has caught up with
-//! another is merged into it; watchers skip events that they have already sent. Each key range has its own lock, held
-//! during delivery, so a slow client delays only watchers of the same range, and only until its send times out.
+//! A new watcher joins a broadcast that has not passed the watcher's start revision. When a broadcast with few watchers
+//! catches up with another broadcast, its watchers move there, and skip events that they have already sent. Each key
+//! range has its own lock, held during delivery. A slow client therefore delays only watchers of the same range, and
+//! only until the send to it times out.
 
 use super::{Range, watcher::Watcher};
 use crate::{
@@ -32,6 +33,7 @@ pub struct Broadcasts {
     upstream: Arc<Upstream>,
     namespace: Namespace,
     ranges: Mutex<HashMap<Range, Arc<tokio::sync::Mutex<Group>>>>,
+    /// The number that will identify the next broadcast.
     next: AtomicU64,
 }
 
@@ -41,7 +43,7 @@ struct Group {
     broadcasts: Vec<Broadcast>,
     /// Watchers whose upstream watch has ended. They stay here until their clients cancel them.
     ended: Vec<Watcher>,
-    /// The group became empty and was removed from the map, so it must not be joined.
+    /// True once the group has become empty and was removed from `Broadcasts::ranges`. No watcher may join it then.
     removed: bool,
     /// This group's current contribution to [`metrics::WATCHERS_COALESCING`].
     coalescing: i64,
@@ -153,7 +155,7 @@ impl Broadcasts {
 }
 
 impl Group {
-    /// Adds the watcher to an existing broadcast. Returns it if none is suitable.
+    /// Adds the watcher to an existing broadcast. Gives the watcher back if no broadcast is suitable.
     async fn join(&mut self, watcher: Watcher) -> Option<Watcher> {
         let first = watcher.next_revision;
         let fits = |broadcast: &&mut Broadcast| {
@@ -198,7 +200,8 @@ impl Group {
     async fn deliver(&mut self, number: u64, notification: &Notification) -> bool {
         let Some(at) = self.position(number) else { return false };
         let broadcast = &mut self.broadcasts[at];
-        // With an explicit start revision, events older than the `created` response's revision may still follow.
+        // Do not advance on the `created` response of a watch with an explicit start revision: events older than that
+        // response's revision may still follow.
         if broadcast.started || broadcast.next_revision == 0 {
             broadcast.next_revision = notification.header.revision + 1;
         }
@@ -214,7 +217,8 @@ impl Group {
         self.broadcasts.iter().position(|broadcast| broadcast.number == number)
     }
 
-    /// Moves the watchers to another broadcast that is not ahead of theirs. Returns whether it did.
+    /// Moves the watchers of the broadcast at index `at`, if they are few, to a broadcast that is not ahead of it.
+    /// Returns whether they were moved.
     fn merge(&mut self, at: usize) -> bool {
         let Broadcast { number, next_revision, ref watchers, .. } = self.broadcasts[at];
         if watchers.len() >= UNMERGED_WATCHERS_MIN {

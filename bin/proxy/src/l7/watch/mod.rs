@@ -83,7 +83,9 @@ impl Watches {
 /// The watchers of one stream. Dropping this removes them from their broadcasts.
 struct Registrations {
     broadcasts: Arc<Broadcasts>,
+    /// The ID of the client's stream.
     stream: usize,
+    /// The watched range for each watch ID.
     ranges: HashMap<i64, Range>,
 }
 

@@ -1,4 +1,5 @@
-//! A client's watcher, which filters the notifications of a broadcast. A client that stops reading loses its stream.
+//! A client's watcher, which filters the notifications of a shared upstream watch. If a client stops reading, its
+//! stream is closed.
 
 use crate::serve::grpc::Outbox;
 use client::watch::Notification;
