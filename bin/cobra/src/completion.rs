@@ -1,7 +1,8 @@
 //! Shell completion: the scripts, and the hidden `__complete` command that they call.
 //!
-//! The scripts only pass the words typed so far and display the output. It has one candidate per line, optionally
-//! followed by a tab and a description. The last line is `:4` (no files), `:0` (files) or `:16` (directories).
+//! The scripts only pass the words typed so far to `__complete`, and display its output. The output has one candidate
+//! per line, optionally followed by a tab and a description. Its last line tells the shell what else to offer: nothing
+//! (`:4`), file names (`:0`) or directories (`:16`).
 
 use crate::exit::{Outcome, write_out};
 use crate::flag::{Flag, Values};
@@ -20,7 +21,7 @@ pub const fn command<A: Copy>(action: A) -> Command<A> {
     }
 }
 
-/// The shells completion scripts exist for.
+/// The shells for which a completion script exists.
 const SHELLS: [&str; 4] = ["bash", "zsh", "fish", "powershell"];
 
 const COMPLETE: &[u8] = b"__complete";
@@ -44,7 +45,8 @@ pub fn script<A>(program: &Program<A>, shell: &Arg) -> Outcome {
     write_out(script.replace("PROGRAM", program.root.name()).as_bytes())
 }
 
-/// Returns `None` unless this is a completion request, and otherwise whether to include descriptions.
+/// Returns `None` unless `args` are a completion request. For a request, returns whether the shell wants a description
+/// with each candidate.
 pub(crate) fn requested(args: &[Arg]) -> Option<bool> {
     match args.first().map(Vec::as_slice) {
         Some(COMPLETE) => Some(true),
@@ -157,7 +159,7 @@ fn flag_names<A>(path: &Path<A>, rest: &[Arg], prefix: &str, global: bool) -> Ve
     names
 }
 
-/// In the order of [`SHELLS`]; `PROGRAM` stands for the program's name.
+/// The completion scripts, in the order of [`SHELLS`]. `PROGRAM` is a placeholder for the program's name.
 const SCRIPTS: [&str; 4] = [
     r#"# bash completion for PROGRAM
 __PROGRAM_complete() {

@@ -1,16 +1,21 @@
-//! Exit codes, and writing to standard output and standard error.
+//! The exit codes of etcd's command-line tools, and writing to standard output and standard error.
 
 use std::{
     fmt::{Arguments, Display},
     io::{ErrorKind, Write as _},
 };
 
-/// Exit codes of etcd's command-line tools.
+/// The exit code of a failure that has no more specific code.
 pub const ERROR: i32 = 1;
+/// The client cannot connect or log in.
 pub const BAD_CONNECTION: i32 = 2;
+/// The input is invalid, such as a line of a transaction.
 pub const INVALID_INPUT: i32 = 3;
+/// A flag has an unsupported value, such as an unknown output format.
 pub const BAD_FEATURE: i32 = 4;
+/// A long-running command, such as a watch or a snapshot download, was cut short.
 pub const INTERRUPTED: i32 = 5;
+/// The command's arguments are missing, invalid or in conflict.
 pub const BAD_ARGS: i32 = 128;
 /// The status that a shell reports for a process killed by SIGPIPE.
 pub const BROKEN_PIPE: i32 = 141;
@@ -51,7 +56,7 @@ pub fn complain(line: Arguments<'_>) {
     }
 }
 
-/// Turns any error into a failure with this code.
+/// Returns a function for `map_err` that turns any error into a failure with this exit code.
 pub fn with<E: Display>(code: i32) -> impl FnOnce(E) -> Failure {
     move |error| Failure::new(code, error)
 }

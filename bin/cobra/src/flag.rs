@@ -136,6 +136,7 @@ pub struct Flags {
 struct Entry {
     flag: &'static Flag,
     value: Value,
+    /// True once the flag has been set, even if to its default value.
     changed: bool,
 }
 
@@ -162,7 +163,7 @@ impl Flags {
         self.entries.values().map(|entry| entry.flag).find(|flag| flag.short == Some(short))
     }
 
-    /// Names of required flags that were not set, in order.
+    /// Returns the names of the required flags that were not set, in alphabetical order.
     pub(crate) fn missing(&self) -> Vec<&'static str> {
         let missing = self.entries.values().filter(|entry| entry.flag.required && !entry.changed);
         missing.map(|entry| entry.flag.name).collect()

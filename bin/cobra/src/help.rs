@@ -55,7 +55,8 @@ fn usage_with<A>(program: &Program<A>, path: &Path<A>, flags: impl Iterator<Item
         out.push_str(&format!("\n\nExamples:\n{}", command.example));
     }
     push_children(&mut out, program, path);
-    // Index of the first command in the path whose flags are shown. With a hint, the root's flags are hidden.
+    // `shown` is the index of the first command in the path whose flags are listed. A program with a `flags_hint` omits
+    // the flags of the root, which is at index 0.
     let shown = usize::from(program.flags_hint.is_some());
     if path.commands.len() > shown {
         out.push_str(&format!("\n\nFlags:\n{}", flag_usages(flags, command.name())));
@@ -105,7 +106,7 @@ fn push_children<A>(out: &mut String, program: &Program<A>, path: &Path<A>) {
     }
 }
 
-/// One line per flag, sorted by name, without a final newline.
+/// Formats one help line per flag, sorted by name, without a final newline.
 pub fn flag_usages(flags: impl IntoIterator<Item = &'static Flag>, command: &str) -> String {
     let mut flags: Vec<&'static Flag> = flags.into_iter().collect();
     flags.sort_by_key(|flag| flag.name);
@@ -131,6 +132,7 @@ fn head(flag: &Flag) -> String {
     out
 }
 
+/// Formats a flag's description, followed by its default unless that is the type's zero value.
 fn tail(flag: &Flag, command: &str) -> String {
     let usage = if flag.name == "help" { format!("help for {command}") } else { flag.usage.to_owned() };
     if flag.default_is_zero() {

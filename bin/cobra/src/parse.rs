@@ -7,10 +7,10 @@ use crate::flag::{Flag, Flags};
 /// Arguments are bytes: keys and values need not be UTF-8.
 pub type Arg = Vec<u8>;
 
-/// Sets the flags the arguments name and returns the positional ones.
+/// Stores the flags that `args` contain in `flags`, and returns the positional arguments.
 ///
 /// # Errors
-/// pflag's text for an unknown flag, a missing or a bad value.
+/// A flag is unknown, or its value is missing or invalid. The message is pflag's.
 pub fn parse(flags: &mut Flags, args: &[Arg]) -> Result<Vec<Arg>, String> {
     let mut positional = Vec::new();
     let mut rest = args;
@@ -30,6 +30,7 @@ pub fn parse(flags: &mut Flags, args: &[Arg]) -> Result<Vec<Arg>, String> {
     Ok(positional)
 }
 
+/// Parses `arg`, a flag that begins with `--`. Returns the arguments that remain after the flag and its value.
 fn long<'a>(flags: &mut Flags, arg: &Arg, rest: &'a [Arg]) -> Result<&'a [Arg], String> {
     let text = String::from_utf8_lossy(&arg[2..]);
     if text.starts_with(['-', '=']) {
@@ -50,6 +51,8 @@ fn long<'a>(flags: &mut Flags, arg: &Arg, rest: &'a [Arg]) -> Result<&'a [Arg], 
     Ok(rest)
 }
 
+/// Parses `arg`, a group of one-letter flags such as `-iw`. Returns the arguments that remain after the group and its
+/// value.
 fn short<'a>(flags: &mut Flags, arg: &Arg, mut rest: &'a [Arg]) -> Result<&'a [Arg], String> {
     let text = String::from_utf8_lossy(&arg[1..]).into_owned();
     let mut letters = text.as_str();

@@ -6,7 +6,7 @@ use crate::flag::{Flag, Flags};
 use crate::parse::{Arg, parse};
 use crate::spec::{Command, Positional};
 
-/// `--help` of every command.
+/// The `--help` flag, which every command has.
 pub static HELP: Flag = Flag::bool("help", "help for this command").short('h');
 
 /// A command and its ancestors, root first.
@@ -54,7 +54,7 @@ impl<A> Path<A> {
         command.flags.iter().chain(command.persistent).chain([&HELP])
     }
 
-    /// Persistent flags of the commands above, the nearest first.
+    /// Returns the persistent flags of the command's ancestors, starting with its parent.
     pub fn inherited_flags(&self) -> impl Iterator<Item = &'static Flag> + use<'_, A> {
         let above = &self.commands[..self.commands.len() - 1];
         above.iter().rev().flat_map(|command| command.persistent)
@@ -123,7 +123,8 @@ fn search_flags<A>(path: &Path<A>) -> Flags {
     Flags::new(command.flags.iter().chain(command.persistent).chain(help).chain(path.inherited_flags()))
 }
 
-/// Position of the first argument that is neither a flag nor, as far as the known flags tell, a flag's value.
+/// Returns the position of the first argument that is neither a flag nor a flag's value. An unknown flag is assumed to
+/// take a value. The search stops at `--`.
 fn first_word(args: &[Arg], flags: &Flags) -> Option<usize> {
     let mut at = 0;
     while at < args.len() {

@@ -6,10 +6,11 @@ use crate::flag::Flag;
 #[derive(Debug)]
 pub struct Program<A: 'static> {
     pub root: &'static Command<A>,
-    /// Headings under which the root's help lists the commands, in this order. Without any there is one list.
+    /// Headings under which the root's help lists the commands, in this order. If empty, the commands form a single
+    /// list.
     pub groups: &'static [&'static str],
-    /// A last line for every help text that tells how to list the root's flags. If set, help texts omit those flags and
-    /// start with the command's description. Otherwise a help text is just the usage, with all flags.
+    /// The last line of every help text, which tells the user how to list the root's flags. If set, help texts omit
+    /// those flags and start with the command's description. Otherwise a help text is just the usage, with all flags.
     pub flags_hint: Option<&'static str>,
     /// Whether a usage error is printed again after the usage text.
     pub repeats_usage_errors: bool,
@@ -18,17 +19,18 @@ pub struct Program<A: 'static> {
 /// The definition of a command. `A` is the program's type for actions.
 #[derive(Debug)]
 pub struct Command<A: 'static> {
-    /// Usage after the parent's path; its first word is the name.
+    /// The usage line without the names of the parent commands. Its first word is this command's name.
     pub usage: &'static str,
+    /// The one-line description that appears in the parent's list of commands.
     pub short: &'static str,
     /// Printed above the usage instead of `short`, unless empty.
     pub long: &'static str,
     pub example: &'static str,
-    /// The heading of the root's help under which it is listed; one of [`Program::groups`].
+    /// The heading under which the root's help lists this command; one of [`Program::groups`].
     pub group: &'static str,
     /// Flags of this command alone.
     pub flags: &'static [Flag],
-    /// Flags of this command and all below it.
+    /// Flags of this command that all its subcommands inherit.
     pub persistent: &'static [Flag],
     pub children: &'static [Command<A>],
     /// The action to run. A command without one prints its help.

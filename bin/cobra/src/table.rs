@@ -2,7 +2,7 @@
 
 use unicode_width::UnicodeWidthStr as _;
 
-/// Headings and rows of equal length.
+/// A table of text. Every row must have one cell per heading.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Table {
     pub headings: Vec<&'static str>,
@@ -41,7 +41,7 @@ impl Table {
     }
 }
 
-/// One line; `left` tells how much of a cell's padding goes before it.
+/// Draws one row. `left` takes a cell's total padding and returns how many of those spaces go before the text.
 fn line(cells: &[String], widths: &[usize], left: impl Fn(usize) -> usize) -> String {
     let cells: Vec<String> = cells
         .iter()
