@@ -18,7 +18,8 @@ pub(crate) struct Attempt {
 }
 
 impl Attempt {
-    /// Converts a status to an error. A status with a source comes from the transport and means a lost connection.
+    /// Converts a status to an error. A status that has an underlying error (`source`) comes from the transport, not
+    /// from the server, and is reported to the balancer as a lost connection.
     pub(crate) fn error(&self, status: &Status) -> Error {
         let ended = matches!(status.code(), Code::DeadlineExceeded | Code::Cancelled);
         if ended && self.call.deadline_reached() {

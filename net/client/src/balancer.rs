@@ -6,7 +6,8 @@
 //! then reconnects, first immediately and after that with exponential backoff. The mutex guards the table that tasks
 //! and callers share, and is never held across an await.
 //!
-//! Invariant: `generation` grows by one with every published channel, so a report about an older one is ignored.
+//! Invariant: an endpoint's `generation` grows by one with every channel published for it, so that a late report about
+//! an earlier, broken channel can be ignored.
 
 use std::error::Error;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -20,9 +21,11 @@ use crate::config::Config;
 use crate::connect::{connect, tls_text};
 use crate::endpoint::Endpoint;
 
-/// gRPC's connection backoff: initial delay, multiplier and maximum delay.
+/// The delay after the first failed attempt to connect, as in gRPC's connection backoff.
 const BACKOFF_FIRST: Duration = Duration::from_secs(1);
+/// The factor by which the delay grows after each further failure, as in gRPC.
 const BACKOFF_FACTOR: f64 = 1.6;
+/// The longest delay between attempts to connect, as in gRPC.
 const BACKOFF_MAX: Duration = Duration::from_secs(120);
 
 /// A connected endpoint as [`Balancer::pick`] returns it.
@@ -46,7 +49,7 @@ struct Shared {
     table: Mutex<Table>,
     /// Notified when a channel is published.
     changed: Notify,
-    /// One per slot; notified when its channel is reported broken.
+    /// One per endpoint; notified when that endpoint's channel is reported broken.
     broken: Vec<Notify>,
 }
 
@@ -58,6 +61,7 @@ struct Table {
     last_error: Option<String>,
 }
 
+/// The connection state of one endpoint.
 #[derive(Debug, Default)]
 struct Slot {
     channel: Option<Channel>,
@@ -87,9 +91,10 @@ impl Balancer {
         }
     }
 
-    /// Reports that a call failed because its connection did.
+    /// Reports that a call failed because its connection broke, so that the endpoint's task reconnects.
     pub(crate) fn report_broken(&self, picked: &Picked, error: &(dyn Error + 'static)) {
-        // In TLS 1.3, a client learns that its certificate was refused only after its side of the handshake.
+        // Record a TLS error as a failure to connect: in TLS 1.3, a client learns that its certificate was refused only
+        // after it has finished its side of the handshake.
         if let Some(text) = tls_text(error) {
             self.shared.table().last_error = Some(format!("error reading server preface: {text}"));
         }

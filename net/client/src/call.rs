@@ -6,8 +6,8 @@ use tokio::time::Instant;
 
 use crate::error::Error;
 
-/// A `DeadlineExceeded` or `Cancelled` status this close to the deadline counts as its expiry, because the server's
-/// timer may fire before the client's.
+/// A `DeadlineExceeded` or `Cancelled` status that arrives at most this long before the deadline is treated as a
+/// timeout, because the server's timer may fire before the client's.
 const DEADLINE_SLACK: Duration = Duration::from_millis(50);
 
 /// The deadline and leader requirement of a call.

@@ -1,7 +1,8 @@
 //! Makes calls with failover, retries and authentication.
 //!
-//! A non-retryable request that was handed to a connection is sent again only if a member refused it. A request that no
-//! connection took always goes to the next endpoint.
+//! A request of a non-retryable method, such as a put, must not be applied twice. Once a connection has started to send
+//! it, it is sent again only if a member refused it. If a connection breaks before it starts to send a request of any
+//! method, the request goes to the next endpoint.
 //!
 //! A unary call makes up to [`MAX_ATTEMPTS`] attempts, each on the next connected endpoint, and sleeps for
 //! [`RETRY_PAUSE`] whenever it has tried a quorum of endpoints. It retries:
@@ -42,7 +43,7 @@ use crate::unsent::Unsent;
 
 /// The maximum number of attempts for one unary call.
 pub const MAX_ATTEMPTS: u32 = 100;
-/// Pause between rounds over a quorum of endpoints.
+/// The pause in a call's retries each time it has made as many attempts as there are endpoints in a quorum.
 const RETRY_PAUSE: Duration = Duration::from_millis(25);
 
 const NOT_SUPPORTED_FOR_LEARNER: &str = "etcdserver: rpc not supported for learner";
@@ -51,7 +52,8 @@ const INVALID_AUTH_TOKEN: &str = "etcdserver: invalid auth token";
 const AUTH_OLD_REVISION: &str = "etcdserver: revision of auth store is old";
 const AUTH_NOT_ENABLED: &str = "etcdserver: authentication is not enabled";
 
-/// A future that is compiled once, here. That of an `async fn` is compiled again in each crate that awaits it.
+/// A boxed future, whose code is compiled once, in this crate. The future of an `async fn` would be compiled again in
+/// each crate that awaits it.
 type Boxed<'a, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send + 'a>>;
 
 /// A client of one cluster; clones share its connections.
@@ -228,7 +230,8 @@ impl Client {
         })
     }
 
-    /// Starts a call on one connection after the other, until one of them takes the message.
+    /// Starts a call with `start`. If the connection breaks before it has begun to send `message`, tries the next
+    /// connection, up to [`MAX_ATTEMPTS`] attempts in all.
     async fn send<Req, T, F>(
         &self,
         call: CallOptions,

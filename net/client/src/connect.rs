@@ -21,8 +21,10 @@ use crate::http_proxy::HttpProxy;
 
 /// Bounds one attempt to connect, as gRPC's minimum connect timeout does.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
-/// Flow-control windows in bytes: large enough that ranges and snapshots do not stop for window updates.
+/// The HTTP/2 receive window of each stream, in bytes: large enough that ranges and snapshots do not stop for window
+/// updates.
 const STREAM_WINDOW: u32 = 4 << 20;
+/// The HTTP/2 receive window of a whole connection, in bytes: room for two full stream windows.
 const CONNECTION_WINDOW: u32 = 8 << 20;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -46,7 +48,8 @@ pub(crate) async fn connect(endpoint: &Endpoint, config: &Config) -> Result<Chan
         let first_read = first_read.lock().unwrap_or_else(PoisonError::into_inner).take();
         let stream = open(address.clone(), host.clone(), tls.clone(), Protocol::Http2);
         async move {
-            // Fail tonic's own reconnect: calls would wait for it even while other endpoints are connected.
+            // A second call of this connector is tonic reconnecting by itself. Make that fail, because calls would wait
+            // for it even while other endpoints are connected.
             let first_read = Some(first_read.ok_or(io::ErrorKind::NotConnected)?);
             Ok::<_, io::Error>(TokioIo::new(PrefaceReporter { stream: stream.await?, first_read }))
         }
@@ -103,7 +106,8 @@ impl AsyncRead for PrefaceReporter {
     }
 }
 
-/// A server of HTTP/2 begins with a SETTINGS frame. Any other answer fails the attempt, so that the next one waits for its backoff.
+/// Checks that the server's first bytes can be the start of an HTTP/2 SETTINGS frame. Anything else fails the attempt
+/// to connect, so that the balancer backs off before it tries again.
 fn check_preface(first_bytes: &[u8]) -> Result<(), String> {
     const SETTINGS: u8 = 4;
     match first_bytes {

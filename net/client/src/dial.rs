@@ -12,7 +12,8 @@ use tokio::task::JoinSet;
 /// Delay before the next address is tried concurrently, as in Go.
 const ATTEMPT_DELAY: Duration = Duration::from_millis(300);
 
-/// An empty host, `0.0.0.0` and `::` mean this machine. An IPv6 address may have a zone: `[fe80::1%eth0]:2379`.
+/// Connects to `host:port`. An empty host, `0.0.0.0` and `::` mean this machine. An IPv6 address may have a zone:
+/// `[fe80::1%eth0]:2379`.
 ///
 /// # Errors
 /// The lookup fails, or all attempts fail; the first failure is returned.

@@ -23,7 +23,7 @@ pub enum Address {
     Unix(String),
 }
 
-/// Whether connections to an endpoint use TLS. The first endpoint decides for all.
+/// Whether connections to an endpoint use TLS. A client applies its first endpoint's setting to all its endpoints.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Security {
     /// `https://`, `unixs:`: always.

@@ -1,7 +1,7 @@
 //! Errors with the messages of Go's clientv3, which tools match on.
 //!
-//! A status with one of etcd's own messages prints only that message; any other prints as gRPC does: `rpc error: code =
-//! … desc = …`. `contract/errors.tsv` marks the known messages in the column `go_client_known`.
+//! A status with one of etcd's own messages prints only that message. Any other status prints in gRPC's format,
+//! `rpc error: code = … desc = …`. `contract/errors.tsv` marks etcd's own messages in the column `go_client_known`.
 
 use std::collections::HashSet;
 use std::sync::LazyLock;
@@ -125,7 +125,7 @@ impl Error {
     }
 }
 
-/// Go's name of a status code; tonic differs in two of them.
+/// Returns Go's name for a status code. Only `OK` and `Canceled` differ from tonic's names.
 #[must_use]
 pub fn code_name(code: Code) -> String {
     match code {

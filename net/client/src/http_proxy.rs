@@ -24,7 +24,8 @@ pub(crate) struct HttpProxy {
 }
 
 impl HttpProxy {
-    /// Returns the proxy in `variable` or its lower-case form, unless `NO_PROXY` matches `target` (`host:port`).
+    /// Returns the proxy named by the environment variable `variable`, in upper or lower case. Returns `None` if
+    /// `target` (`host:port`) is local or matches `NO_PROXY`.
     pub(crate) fn from_environment(variable: &str, target: &str) -> Option<HttpProxy> {
         let read = |name: &str| {
             let values = [name, &name.to_lowercase()].map(std::env::var);
@@ -97,7 +98,7 @@ fn bypasses_proxy(target: &str, no_proxy: &str) -> bool {
     is_local || no_proxy.to_lowercase().split(',').map(str::trim).any(matches)
 }
 
-/// `None` for addresses of different families.
+/// Returns whether `ip` is in `network/prefix_bits`, or `None` if one address is IPv4 and the other IPv6.
 fn is_in_network(ip: IpAddr, network: IpAddr, prefix_bits: u32) -> Option<bool> {
     let common_bits = match (ip, network) {
         (IpAddr::V4(ip), IpAddr::V4(network)) => (ip.to_bits() ^ network.to_bits()).leading_zeros(),

@@ -16,7 +16,7 @@ use crate::stream::{Receiver, Sender};
 
 /// Pause before a lost stream is reopened.
 const RETRY_WAIT: Duration = Duration::from_millis(500);
-/// The first renewal may take the dial timeout plus this time.
+/// The lease counts as expired if its first renewal takes longer than the dial timeout plus this time.
 const FIRST_RENEWAL_SLACK: Duration = Duration::from_secs(1);
 
 pub const LEASE_NOT_FOUND: &str = "etcdserver: requested lease not found";

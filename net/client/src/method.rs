@@ -38,6 +38,7 @@ impl<Req, Resp> Unary<Req, Resp> {
         Unary { path, retryable: true, types: PhantomData }
     }
 
+    /// Defines a method that is not retryable.
     const fn once(path: &'static str) -> Self {
         Unary { path, retryable: false, types: PhantomData }
     }

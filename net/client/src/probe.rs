@@ -1,4 +1,5 @@
-//! Finds out whether an endpoint expects TLS. Go etcd closes a plain connection to such a port without a reason.
+//! Finds out whether an endpoint expects TLS. This needs a probe, because Go etcd closes a plaintext connection to a
+//! TLS port without saying why.
 
 use tokio_rustls::rustls;
 
@@ -7,8 +8,8 @@ use crate::config::Tls;
 use crate::connect::{Protocol, open};
 use crate::endpoint::Endpoint;
 
-/// Returns true if the client talks to `endpoint` without TLS, although it answers a TLS handshake. Nothing is sent after the
-/// handshake, so the server's certificate is not verified.
+/// Returns true if the client is configured without TLS, but `endpoint` answers a TLS handshake. The probe does not
+/// verify the server's certificate, which is safe because it sends nothing after the handshake.
 pub async fn lacks_tls(client: &Client, endpoint: &str) -> bool {
     if client.config().tls.is_some() {
         return false;
@@ -19,7 +20,7 @@ pub async fn lacks_tls(client: &Client, endpoint: &str) -> bool {
     let endpoint = Endpoint::parse(endpoint);
     match open(endpoint.address.clone(), endpoint.host().to_owned(), Some(tls), Protocol::Http2).await {
         Ok(_) => true,
-        // In TLS 1.2, a server that requires a client certificate fails the handshake itself.
+        // An alert also proves TLS: in TLS 1.2, a server that requires a client certificate fails the handshake.
         Err(error) => matches!(
             error.get_ref().and_then(|inner| inner.downcast_ref()),
             Some(rustls::Error::AlertReceived(_))

@@ -1,7 +1,7 @@
 //! The queue behind locks and elections: leased keys under one prefix, ordered by create revision.
 //!
-//! The oldest key is the head; the owners of the others wait until all older keys are deleted. A key is `<name>/<lease
-//! in hexadecimal>`, so a lease has at most one position. The caller must keep the lease alive.
+//! The oldest key is the head; the owners of the others wait until all older keys are deleted. Each key has the form
+//! `<name>/<lease in hexadecimal>`, so a lease has at most one position. The caller must keep the lease alive.
 
 use proto::etcdserverpb as pb;
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
@@ -22,7 +22,7 @@ use crate::watch::Watcher;
 #[derive(Debug, Clone)]
 pub struct Ticket {
     client: Client,
-    /// `<name>/`.
+    /// The prefix of all keys in the queue: `<name>/`.
     prefix: Vec<u8>,
     pub key: Vec<u8>,
     /// Create revision of the key.
@@ -89,7 +89,7 @@ impl Ticket {
                 max_create_revision: self.revision - 1,
                 ..first_by_creation(&self.prefix, SortOrder::Descend)
             };
-            // Nothing is older than revision 1.
+            // No key is older than revision 1, and the server would read a maximum of 0 as no limit.
             if request.max_create_revision == 0 {
                 return Ok(waited);
             }

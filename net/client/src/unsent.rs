@@ -1,6 +1,7 @@
 //! A request message that its sender can withdraw until a connection takes it.
 //!
-//! Only one of the two ever gets the message, so a withdrawn write can be sent elsewhere without happening twice.
+//! Either the sender or the connection gets the message, never both. A withdrawn write was therefore not sent, and can
+//! go to another member without being applied twice.
 
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
@@ -17,7 +18,7 @@ impl<M> Unsent<M> {
         Unsent(Arc::new(Mutex::new(Some(message))))
     }
 
-    /// The connection's handle, to be used as the request's body.
+    /// Returns a second handle to the message, which the connection reads as the request's body.
     pub(crate) fn share(&self) -> Unsent<M> {
         Unsent(Arc::clone(&self.0))
     }

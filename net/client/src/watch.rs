@@ -22,9 +22,11 @@ use crate::error::Error;
 use crate::method;
 use crate::stream::{Receiver, Sender};
 
-/// Backoff for reopening a lost stream: initial delay, multiplier and maximum delay.
+/// The initial value of the delay before a lost stream is reopened. Any response resets the delay to this.
 const BACKOFF_FIRST: Duration = Duration::from_millis(1);
+/// The factor by which the delay grows before each attempt to reopen the stream.
 const BACKOFF_FACTOR: f64 = 1.25;
+/// The longest delay before an attempt to reopen the stream.
 const BACKOFF_MAX: Duration = Duration::from_millis(100);
 /// The watch ID of responses that apply to every watch of the stream.
 const BROADCAST: i64 = -1;
@@ -49,7 +51,7 @@ pub struct Notification {
     pub close_error: Option<Error>,
 }
 
-/// Number of a watch of one [`Watcher`], counted from 0 in order of creation.
+/// Identifies a watch within its [`Watcher`]. Watches are numbered from 0 in order of creation.
 pub type WatchNumber = usize;
 
 /// One stream of watches.
@@ -67,6 +69,7 @@ pub struct Watcher {
 }
 
 struct Watch {
+    /// The request that creates or resumes the watch. Its start revision advances as notifications arrive.
     request: pb::WatchCreateRequest,
     created_once: bool,
 }
@@ -238,7 +241,7 @@ impl Watcher {
         let header = response.header.unwrap_or_default();
         let next = match response.events.last().and_then(|event| event.kv.as_ref()) {
             Some(kv) => kv.mod_revision + 1,
-            // A progress notification may lie below the start of a watch on a future revision.
+            // Never move backwards: a watch on a future revision can get progress notifications for earlier revisions.
             None => self.watches[number].request.start_revision.max(header.revision + 1),
         };
         self.watches[number].request.start_revision = next;

@@ -260,7 +260,7 @@ async fn progress_does_not_move_a_watch_below_its_start_revision() {
         let Some(pb::watch_request::RequestUnion::CreateRequest(create)) = wanted.request_union else {
             panic!("{wanted:?}")
         };
-        // The progress notification reveals the requested revision.
+        // Report progress 10 below the requested start revision, so that the test can tell what the client requested.
         let progress = watch_response(-1, create.start_revision - 10);
         Reply::messages(&[created(0, 4), progress], Some(Status::unavailable("etcdserver: server stopped")))
     })
@@ -316,8 +316,8 @@ async fn certificates_that_cannot_be_used_are_named() {
     assert_eq!(Tls::new(settings).unwrap_err(), "open /none: no such file or directory");
 }
 
-/// A queue with `older` keys before the ticket of revision 7. Afterwards the ticket's key has the create revision
-/// `own`.
+/// Starts a server that plays a queue in which a new ticket gets revision 7 and waits for `older` keys. When the ticket
+/// then reads its own key, that key has the create revision `own`, or is missing if `own` is `None`.
 async fn queue(older: u32, own: Option<i64>) -> FakeServer {
     let ranges = AtomicU32::new(0);
     FakeServer::start(move |request| match request.path {
