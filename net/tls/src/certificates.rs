@@ -24,7 +24,8 @@ pub(crate) fn key_pair(pair: &KeyPairFiles, provider: &CryptoProvider) -> Result
     let (leaf, chain) = load(&pair.certificate, parse_chain)?;
     let key = load(&pair.key, |file| keys::signing_key(file, provider))?;
     leaf.key.kind.check_supported().map_err(|cause| format!("{certificate_file}: tls: {cause}"))?;
-    // rustls would compare the keys too, but its parser refuses certificates that Go accepts.
+    // Check here that the private key matches the certificate. rustls could do that, but its parser refuses
+    // certificates that Go accepts.
     let cause = match key.public_key().and_then(|public| PublicKey::read(&mut Reader(&public)).ok()) {
         Some(public) if public == leaf.key => None,
         Some(public) if discriminant(&public.kind) == discriminant(&leaf.key.kind) => {
@@ -64,8 +65,8 @@ pub(crate) fn parse_chain(file: &[u8]) -> Result<(Certificate, Vec<CertificateDe
     })
 }
 
-/// Loads the roots of a CA file, or without one those of the system. As in etcd, every block of the file must be a
-/// certificate, whatever its label.
+/// Loads the root certificates of a CA file, or the system's roots if `path` is `None`. As in etcd, every PEM block of
+/// the file must be a certificate, whatever its label.
 pub(crate) fn authorities(path: Option<&Path>) -> Result<Vec<Certificate>, String> {
     let Some(path) = path else {
         let system = rustls_native_certs::load_native_certs().certs;
@@ -80,12 +81,13 @@ pub(crate) fn authorities(path: Option<&Path>) -> Result<Vec<Certificate>, Strin
                 roots.push(root);
             }
         }
-        // A file that is being rewritten is empty for a moment, and must not replace the roots in use.
+        // Refuse a file without certificates: a file that is being rewritten is empty for a moment, and must not
+        // replace the roots in use.
         if roots.is_empty() { Err(NO_PEM.into()) } else { Ok(roots) }
     })
 }
 
-/// Loads one list in DER, or merges all lists of a PEM file.
+/// Loads a revocation list file, which holds either one list in DER, or any number of lists in PEM that are merged.
 pub(crate) fn revoked(path: &Path) -> Result<RevocationList, String> {
     load(path, |file| match revocation::parse(file) {
         Err(_) if String::from_utf8_lossy(file).contains("-----BEGIN ") => parse_pem_lists(file),
@@ -96,7 +98,8 @@ pub(crate) fn revoked(path: &Path) -> Result<RevocationList, String> {
 fn parse_pem_lists(file: &[u8]) -> Result<RevocationList, String> {
     let blocks: Vec<_> =
         pem_blocks::parse(file).into_iter().filter(|block| block.label == "X509 CRL").collect();
-    // Skipping a damaged list would admit the certificates that it revokes. Each block has its label twice.
+    // The PEM parser skips damaged blocks, and a skipped list would admit the certificates that it revokes. Detect that
+    // by counting labels: each intact block has two, in its BEGIN and END lines.
     if String::from_utf8_lossy(file).matches(" X509 CRL-").count() != 2 * blocks.len() {
         return Err("a PEM block \"X509 CRL\" is damaged or incomplete".into());
     }

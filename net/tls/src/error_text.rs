@@ -30,7 +30,8 @@ pub fn with_go_error_text(error: io::Error) -> io::Error {
 
 /// Returns an error for which rustls sends the alert "bad certificate" and [`error_text`] returns `text`.
 ///
-/// rustls derives the alert from the variant, and this is the only variant with that alert that can hold a text.
+/// rustls derives the alert from the `CertificateError` variant. `NotValidForNameContext` is used whatever the cause,
+/// because it is the only variant with that alert that can hold a text.
 pub(crate) fn bad_certificate(text: String) -> Error {
     CertificateError::NotValidForNameContext { expected: Ipv4Addr::UNSPECIFIED.into(), presented: vec![text] }
         .into()

@@ -1,7 +1,8 @@
 //! Watches the dates in certificate files and revocation lists, and decides when to warn.
 //!
-//! A file expires with the first of its certificates. As for connections, an unusable certificate file does not replace
-//! its previous version, so a renewal with the wrong key does not end the warnings.
+//! A file's expiry date is the earliest among its certificates. If a changed certificate file is unusable, connections
+//! keep using its previous version, and so does this monitor. A renewal with the wrong key therefore does not end the
+//! warnings.
 
 use crate::{
     KeyPairFiles, Settings, certificates,
@@ -26,11 +27,11 @@ pub enum Warning {
         common_name: String,
         not_after: String,
     },
-    /// The list still applies, but newer revocations may be missing from it.
+    /// A revocation list is past its next update. It still applies, but newer revocations may be missing from it.
     ListOutOfDate {
         next_update: String,
     },
-    /// Every client certificate is refused until the list can be read.
+    /// A revocation list cannot be read. Every client certificate is refused until it can.
     ListUnusable {
         error: String,
     },
@@ -46,6 +47,7 @@ struct WatchedFile {
     source: Source,
     stamps: Vec<Stamp>,
     content: Option<Content>,
+    /// The warning that applied at the last check, kept so that it is not repeated.
     warned: Option<Warning>,
 }
 
@@ -63,7 +65,7 @@ enum Content {
 }
 
 impl ExpiryMonitor {
-    /// Watches each file once, however many settings name it.
+    /// Creates a monitor for the files that the settings name. A file that is named several times is watched once.
     pub fn new<'a>(all: impl IntoIterator<Item = &'a Settings>) -> ExpiryMonitor {
         let mut sources = Vec::new();
         for settings in all {
@@ -104,7 +106,8 @@ impl ExpiryMonitor {
         warnings
     }
 
-    /// Whole days left for each certificate file as the last check read it; negative once it has expired.
+    /// Returns the whole days until each certificate file expires, negative once it has expired. Uses the dates that
+    /// the last call of `check` read.
     pub fn days_left(&self, unix_seconds: i64) -> impl Iterator<Item = (&Path, i64)> {
         self.files.iter().filter_map(move |file| match file.content {
             Some(Content::Certificate { not_after, .. }) => {

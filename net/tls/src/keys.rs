@@ -1,4 +1,4 @@
-//! Finds keys in PEM files, for TLS and for signed tokens, and explains why one cannot be used.
+//! Finds keys in PEM files, for TLS and for signed tokens. If a key is unusable, the error explains why.
 //!
 //! As in Go, the content of a block decides its format, whatever its label says.
 
@@ -47,7 +47,7 @@ pub(crate) fn signing_key(file: &[u8], provider: &CryptoProvider) -> Result<Arc<
     })
 }
 
-/// Returns the DER of a file's first PEM block, which is to be a private key.
+/// Returns the DER of a file's first PEM block, which the caller expects to be a private key.
 ///
 /// # Errors
 /// There is no block, or it holds a certificate, an encrypted key, or an RSA key of an unsupported size.

@@ -28,7 +28,7 @@ impl Origin {
             Ok(()) => Origin::Match,
             Err(_) if !subject.hosts.is_empty() => Origin::NeedsLookup(subject),
             Err(error) if !subject.addresses.is_empty() => Origin::Mismatch(subject, error),
-            // A certificate without hosts and addresses may come from anywhere.
+            // A certificate that lists neither DNS names nor IP addresses is accepted from any address.
             Err(_) => Origin::Match,
         }
     }

@@ -16,7 +16,7 @@ pub struct KeyPairFiles {
     pub key: PathBuf,
 }
 
-/// etcd's `TLSInfo`.
+/// The TLS files and options for client or peer connections; the counterpart of etcd's `TLSInfo`.
 #[derive(Clone, Debug, Default)]
 pub struct Settings {
     /// Presented on incoming connections, and on outgoing ones unless `client_certificate` is set.
@@ -87,7 +87,7 @@ const SUITE_ALIASES: [(&str, &str); 2] = [
     ("TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305", "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256"),
 ];
 
-/// Returns the names of the suites that Go knows but rustls does not implement.
+/// Validates cipher suite names, and returns those among them that Go knows but rustls does not implement.
 ///
 /// # Errors
 /// A name is unknown to Go. The message is etcd's.

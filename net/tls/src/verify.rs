@@ -1,5 +1,6 @@
-//! The verifiers that rustls calls during a handshake: Go's rules for the chain, etcd's for allowed names and
-//! revocations, and the proof that the other side has the leaf's key. They never use the network.
+//! The verifiers that rustls calls during a handshake. They check the certificate chain by Go's rules, allowed names
+//! and revocations by etcd's rules, and the signature that proves that the other side has the leaf's private key. They
+//! never use the network.
 
 use crate::{
     Settings, Subject, certificates,
@@ -35,7 +36,8 @@ const SCHEMES: [(SignatureScheme, Algorithm); 10] = [
     (SignatureScheme::ECDSA_NISTP521_SHA512, Algorithm::Ecdsa(Hash::Sha512)),
 ];
 
-/// A client that is refused because a certificate of its chain is revoked, or the revocation list cannot be read.
+/// The error for a client that is refused because a certificate of its chain is revoked, or because the revocation list
+/// cannot be read.
 #[derive(Debug)]
 pub struct Refused {
     pub subject: Subject,
@@ -51,7 +53,7 @@ impl fmt::Display for Refused {
 impl std::error::Error for Refused {}
 
 impl Refused {
-    /// Returns `None` if the handshake failed for another reason.
+    /// Extracts the refusal from a handshake error. Returns `None` if the handshake failed for another reason.
     pub fn of(error: &Error) -> Option<&Refused> {
         let Error::Other(OtherError(error)) = error else { return None };
         error.downcast_ref()
@@ -111,7 +113,8 @@ impl Sender {
     }
 }
 
-/// TLS 1.3 has no PKCS #1 signatures, and one hash for each curve (RFC 8446, section 4.2.3).
+/// True if TLS 1.3 allows this handshake signature. It forbids PKCS #1 signatures, and allows only one hash for each
+/// curve (RFC 8446, section 4.2.3).
 fn is_allowed_in_tls13(key: KeyKind, algorithm: Algorithm) -> bool {
     matches!(
         (key, algorithm),
@@ -122,7 +125,8 @@ fn is_allowed_in_tls13(key: KeyKind, algorithm: Algorithm) -> bool {
     )
 }
 
-/// The trusted roots, and the names of which a leaf must have one, if any are configured.
+/// The trusted roots and the allowed names. Unless both lists of names are empty, a leaf must have one of
+/// `common_names` or be valid for one of `hosts`.
 #[derive(Debug)]
 struct Trust {
     roots: Vec<Certificate>,
@@ -157,7 +161,8 @@ impl Trust {
     }
 }
 
-/// Go's servers have alerts of their own for an unknown authority and for wrong dates.
+/// Converts an error in a client's chain so that rustls sends the alert that a Go server would: a specific alert for an
+/// unknown authority or wrong dates, and otherwise "bad certificate".
 fn with_alert_for_client(error: &ChainError, time: UnixTime) -> Error {
     let unix = |seconds: i64| UnixTime::since_unix_epoch(Duration::from_secs(seconds.unsigned_abs()));
     match *error {
@@ -176,9 +181,10 @@ fn with_alert_for_client(error: &ChainError, time: UnixTime) -> Error {
 #[derive(Debug)]
 pub(crate) struct ClientVerifier {
     trust: Trust,
-    /// The subjects of the CA file, by which a client selects its certificate. The system's roots are not announced.
+    /// The subjects of the CA file's certificates, which are sent to a client so that it can select its certificate.
+    /// Empty if the system's roots are used.
     hints: Vec<DistinguishedName>,
-    /// While the list cannot be read, every client is refused.
+    /// The revocation list, or the error from reading it. While it is an error, every client is refused.
     revoked: Result<RevocationList, String>,
 }
 
@@ -192,7 +198,8 @@ impl ClientVerifier {
         Ok(ClientVerifier { trust, hints, revoked })
     }
 
-    /// As in etcd, a listed serial number is revoked for every issuer.
+    /// Fails if any certificate that the client sent is revoked. As in etcd, only serial numbers are compared, not
+    /// issuers.
     fn check_revocation(&self, leaf: &Certificate, others: &[Certificate]) -> Result<(), String> {
         let revoked = self.revoked.as_ref()?;
         match std::iter::once(leaf).chain(others).find(|sent| revoked.serials.contains(&sent.serial)) {
@@ -303,7 +310,7 @@ mod tests {
     use rcgen::{CertificateParams, KeyPair, date_time_ymd};
     use rustls::AlertDescription;
 
-    /// 2020-01-01 and 2021-01-01.
+    /// The start and end of the test certificate's validity in Unix seconds: 2020-01-01 and 2021-01-01.
     const VALID: [u64; 2] = [1_577_836_800, 1_609_459_200];
 
     /// A verifier, and the self-signed certificate that it trusts.

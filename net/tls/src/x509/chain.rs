@@ -1,7 +1,8 @@
 //! Searches for a valid chain from a leaf to a trusted root.
 //!
-//! The search is depth first and ends at the first valid chain. It tries issuers in Go's order, so that the same chains
-//! are within the limit and the same error is reported.
+//! The search is depth first. It ends at the first valid chain, or gives up after [`CANDIDATES_MAX`] candidate issuers.
+//! It tries issuers in the order that Go does, so that it finds the chains that Go finds before giving up, and reports
+//! the error that Go reports.
 
 use super::{
     certificate::Certificate, der::hex, hostname, policies, signature::KeyKind, timestamp::Timestamp,
@@ -9,9 +10,11 @@ use super::{
 use notation::quote;
 use std::fmt;
 
-/// Issuers that are tried for one leaf, as in Go. This bounds the signature checks and the depth of the recursion.
+/// Limit on the candidate issuers tried while verifying one leaf, as in Go. This bounds the number of signature checks
+/// and the depth of the recursion.
 const CANDIDATES_MAX: usize = 100;
-/// Comparisons of a name with a name constraint for one leaf: a few milliseconds, and enough for 1,000 of each.
+/// Limit on how often a name is compared with a name constraint while verifying one leaf. This many comparisons take a
+/// few milliseconds, and are enough to check 1,000 names against 1,000 constraints.
 const COMPARISONS_MAX: usize = 1_000_000;
 
 const ANY_USAGE: &[i32] = &[2, 5, 29, 37, 0];
@@ -26,9 +29,9 @@ pub(crate) enum Purpose<'a> {
 
 #[derive(Debug)]
 pub(crate) enum ChainError {
-    /// No certificate has the issuer's name.
+    /// No root or intermediate has the subject that a certificate names as its issuer.
     UnknownAuthority,
-    /// A certificate has the issuer's name, but did not sign or may not sign.
+    /// A candidate issuer has the right subject, but its key does not verify the signature, or it may not sign.
     WrongAuthority {
         name: String,
         cause: String,
@@ -86,7 +89,8 @@ impl fmt::Display for ChainError {
     }
 }
 
-/// `intermediates` are untrusted, in any order, and may include unrelated certificates.
+/// Checks that `leaf` is valid for `purpose` and has a valid chain to one of `roots`. `intermediates` are untrusted, in
+/// any order, and may include unrelated certificates.
 pub(crate) fn verify(
     leaf: &Certificate,
     intermediates: &[Certificate],
@@ -111,11 +115,15 @@ pub(crate) fn verify(
 struct Search<'a> {
     intermediates: &'a [Certificate],
     roots: &'a [Certificate],
+    /// The object identifier of the extended key usage that the chain must allow.
     usage: &'static [i32],
     now: Timestamp,
+    /// The number of candidate issuers tried so far.
     candidates: usize,
+    /// The number of comparisons of a name with a name constraint so far.
     comparisons: usize,
-    /// The error of the first chain that reached a root; it explains more than that of a dead end.
+    /// Why the first chain that reached a root was rejected. If the search fails, this error is preferred, because it
+    /// explains more than the error of a path that reached no root.
     rejection: Option<ChainError>,
 }
 
@@ -157,7 +165,8 @@ impl<'a> Search<'a> {
         Err(error)
     }
 
-    /// `below` is the number of intermediates between the issuer and the leaf.
+    /// Checks that `issuer` is valid and may sign at this place in the chain. `below` is the number of intermediates
+    /// between the issuer and the leaf.
     fn check_issuer(&self, issuer: &Certificate, is_root: bool, below: usize) -> Result<(), ChainError> {
         check_alone(issuer, self.now)?;
         if !is_root && !issuer.extensions.is_ca {
@@ -222,7 +231,9 @@ fn check_signature(child: &Certificate, issuer: &Certificate) -> Result<(), Stri
     issuer.key.verify(child.algorithm, &child.signed, &child.signature)
 }
 
-/// Key identifiers only order the candidates: equal ones first, then missing ones, then different ones.
+/// Returns the certificates in `pool` whose subject is the issuer of `child`. Key identifiers exclude no candidate, but
+/// set the order: first those whose identifier is the one that `child` names, then those where either identifier is
+/// missing, then the rest.
 fn possible_issuers<'a>(pool: &'a [Certificate], child: &Certificate) -> Vec<&'a Certificate> {
     let mut issuers: Vec<_> = pool.iter().filter(|issuer| issuer.subject.der == child.issuer.der).collect();
     let wanted = &child.extensions.authority_key_id;
@@ -233,7 +244,8 @@ fn possible_issuers<'a>(pool: &'a [Certificate], child: &Certificate) -> Vec<&'a
     issuers
 }
 
-/// Detects loops of authorities that have signed each other.
+/// True if both certificates have the same key, subject and alternative names. The search uses this to avoid looping
+/// among authorities that have signed each other.
 fn is_same_entity(one: &Certificate, other: &Certificate) -> bool {
     one.key == other.key
         && one.subject.der == other.subject.der

@@ -17,6 +17,7 @@ pub(super) struct NameConstraints {
     excluded: Vec<Subtree>,
 }
 
+/// One constraint: a set of names that is permitted or excluded (`GeneralSubtree` in RFC 5280).
 #[derive(Debug)]
 enum Subtree {
     /// An address and a prefix length in bits.
@@ -131,7 +132,8 @@ impl Subtree {
         Ok(Subtree::Network(address, bits.leading_ones()))
     }
 
-    /// Returns `None` if the name is of another kind.
+    /// Returns whether `name` is in this subtree, or `None` if the subtree constrains a different kind of name.
+    /// `in_domain` compares a host with a domain.
     fn matches(&self, name: Name, in_domain: fn(&str, &str) -> bool) -> Option<bool> {
         Some(match (self, name) {
             (Subtree::Network(network, prefix), Name::Address(address)) => {
@@ -168,7 +170,8 @@ fn left_aligned(address: IpAddr) -> u128 {
     }
 }
 
-/// A domain contains its subdomains, and itself unless it begins with a dot. The empty domain contains everything.
+/// True if `host` is a subdomain of `domain`, or equals it. A domain with a leading dot matches only subdomains, and
+/// the empty domain matches every host.
 fn is_within(host: &str, domain: &str) -> bool {
     let split = host.len().checked_sub(domain.len()).and_then(|at| host.split_at_checked(at));
     split.is_some_and(|(front, back)| {
@@ -177,7 +180,7 @@ fn is_within(host: &str, domain: &str) -> bool {
     })
 }
 
-/// Like [`is_within`], but also true for a wildcard that could stand for the domain.
+/// Like [`is_within`], but also true if `host` is a wildcard that covers `domain`, as `*.a.org` covers `b.a.org`.
 fn overlaps(host: &str, domain: &str) -> bool {
     let siblings = || {
         let parents = host.split_once('.').zip(domain.split_once('.'));

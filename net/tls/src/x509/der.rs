@@ -1,6 +1,6 @@
 //! A strict reader of DER: tags of one byte, and lengths and integers in their shortest form.
 //!
-//! Every method returns `None` for malformed input, after which the position of the reader is unspecified.
+//! The reading methods return `None` for malformed input, after which the position of the reader is unspecified.
 
 pub(crate) const BOOLEAN: u8 = 0x01;
 pub(crate) const INTEGER: u8 = 0x02;
@@ -12,17 +12,17 @@ pub(crate) const SET: u8 = 0x31;
 /// The complete encoding of NULL.
 pub(crate) const NULL: &[u8] = &[5, 0];
 
-/// The tag `[number]` of a primitive value.
+/// Returns the context-specific tag, written `[number]` in ASN.1, for a primitive value.
 pub(crate) const fn primitive(number: u8) -> u8 {
     0x80 | number
 }
 
-/// The tag `[number]` of a value that contains others.
+/// Returns the context-specific tag, written `[number]` in ASN.1, for a value that contains other values.
 pub(crate) const fn constructed(number: u8) -> u8 {
     0xa0 | number
 }
 
-/// The bytes that have not been read yet.
+/// A cursor in DER input. It holds the bytes that have not been read yet.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Reader<'a>(pub &'a [u8]);
 
@@ -60,12 +60,12 @@ impl<'a> Reader<'a> {
         self.read(SEQUENCE)
     }
 
-    /// Reads an optional value; an absent one has no content.
+    /// Reads the next value if it has this tag. Otherwise consumes nothing and returns an empty reader.
     pub(crate) fn optional(&mut self, tag: u8) -> Option<Reader<'a>> {
         if self.next_is(tag) { self.read(tag) } else { Some(Reader::default()) }
     }
 
-    /// Reads a sequence, and returns its complete encoding beside its content.
+    /// Reads a sequence. Returns its complete encoding, including tag and length, and a reader of its content.
     pub(crate) fn encoded_sequence(&mut self) -> Option<(&'a [u8], Reader<'a>)> {
         let before = self.0;
         let content = self.sequence()?;
@@ -114,13 +114,14 @@ impl<'a> Reader<'a> {
         self.bits().and_then(|(bytes, unused)| (unused == 0).then_some(bytes))
     }
 
-    /// Reads an object identifier with arcs of any size, without decoding it.
+    /// Reads an object identifier without decoding it, so its arcs (the numbers between the dots) may have any size.
     pub(crate) fn encoded_oid(&mut self) -> Option<&'a [u8]> {
         let bytes = self.read(OID)?.0;
         (*bytes.last()? < 0x80 && arcs(bytes).all(|arc| arc[0] != 0x80)).then_some(bytes)
     }
 
-    /// Reads an object identifier whose arcs fit 31 bits, which is Go's limit everywhere but in policies.
+    /// Reads and decodes an object identifier. Each arc must fit in 31 bits, as Go requires except in certificate
+    /// policies.
     pub(crate) fn oid(&mut self) -> Option<Vec<i32>> {
         let append = |value: i32, byte: &u8| Some(value.checked_mul(128)? | i32::from(byte & 0x7f));
         let mut values = arcs(self.encoded_oid()?).map(|arc| arc.iter().try_fold(0, append));

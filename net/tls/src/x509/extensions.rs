@@ -75,7 +75,7 @@ impl Extensions {
         Ok(extensions)
     }
 
-    /// Returns whether the extension is understood.
+    /// Parses an extension into `self`, and returns whether the extension is understood.
     fn add(&mut self, extension: &Extension) -> Result<bool, String> {
         let (id, value) = (&extension.id[..], extension.value);
         let (name, parsed) = match id {
@@ -108,7 +108,8 @@ impl Extensions {
     fn read_key_usage(&mut self, mut value: Reader) -> Option<()> {
         let (bytes, _) = value.bits()?;
         let [first, second] = [0, 1].map(|index| bytes.get(index).copied().unwrap_or(0));
-        // Nine usages are defined.
+        // Only nine usage bits are defined: the first byte and the top bit of the second. If none of them is set,
+        // signing is allowed.
         self.forbids_signing = (first != 0 || second >= 0x80) && first & CERT_SIGN == 0;
         Some(())
     }
@@ -138,7 +139,8 @@ impl Extensions {
     }
 }
 
-/// A distribution point may lack a name, but may not have one relative to the issuer.
+/// Checks the syntax of the CRL distribution points. Each must have a full name or no name; a name relative to the
+/// issuer is refused.
 fn check_distribution_points(mut value: Reader) -> Option<()> {
     for mut point in value.sequence()?.list(Reader::sequence)? {
         if point.next_is(constructed(0)) {

@@ -1,11 +1,12 @@
 //! Checks that a certificate is valid for a host name or an address.
 //!
-//! A wildcard is the whole first label and stands for exactly one label, however short the rest is.
+//! A wildcard `*` must be the whole first label, and matches exactly one label. A single label after it is enough, as
+//! in `*.internal`.
 
 use super::certificate::Certificate;
 use std::net::IpAddr;
 
-/// From this many names on, an error counts them instead of listing them, as in Go.
+/// If a certificate has at least this many names, a mismatch error gives their number instead of a list, as in Go.
 const NAMES_COUNTED_MIN: usize = 100;
 
 pub(crate) fn verify(certificate: &Certificate, host: &str) -> Result<(), String> {

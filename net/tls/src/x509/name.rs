@@ -23,9 +23,9 @@ const ORGANIZATION: &[i32] = &[2, 5, 4, 10];
 #[derive(Debug, Default)]
 pub(crate) struct DistinguishedName {
     pub der: Vec<u8>,
-    /// The last common name; empty if there is none.
+    /// The common name, or the last one if there are several; empty if there is none.
     pub common_name: String,
-    /// The first organization.
+    /// The organization, or the first one if there are several.
     pub organization: Option<String>,
 }
 
@@ -69,7 +69,7 @@ fn decode(tag: u8, bytes: &[u8]) -> Result<String, String> {
     text.ok_or_else(|| format!("invalid {kind}"))
 }
 
-/// Drops a terminating NUL; refuses surrogates and noncharacters.
+/// Decodes a `BMPString`, which is big-endian UCS-2. Drops a terminating NUL; refuses surrogates and noncharacters.
 fn ucs2(bytes: &[u8]) -> Option<String> {
     let character = |pair: &[u8]| match u16::from_be_bytes(pair.try_into().ok()?) {
         0xfdd0..=0xfdef | 0xfffe.. => None,
@@ -84,10 +84,10 @@ pub(super) fn ascii(bytes: &[u8]) -> Option<String> {
 
 #[derive(Debug, Default)]
 pub(crate) struct AlternativeNames {
-    /// The value of the extension; empty if the certificate has none.
+    /// The encoded value of the extension; empty if the certificate lacks the extension.
     pub der: Vec<u8>,
     pub hosts: Vec<String>,
-    /// As encoded: an IPv4-mapped address is still IPv6.
+    /// The IP addresses as they are encoded: an IPv4-mapped IPv6 address is not converted to IPv4.
     pub addresses: Vec<IpAddr>,
     pub emails: Vec<String>,
     pub uris: Vec<UrlParts>,

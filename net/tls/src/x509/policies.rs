@@ -1,7 +1,8 @@
 //! Certificate policies (RFC 5280, section 6.1) for a verifier that accepts any policy.
 //!
-//! Such a verifier only asks whether the RFC's policy tree is empty at the end. That depends on the tree's lowest level
-//! alone, so one set replaces the tree, and mappings cannot make the work grow exponentially.
+//! The RFC builds a tree of valid policies, with one level per certificate. A verifier that accepts any policy only
+//! needs to know whether that tree is empty at the end, which depends on its lowest level alone. This module therefore
+//! keeps only that level, as a set, so that policy mappings cannot make the work grow exponentially.
 
 use super::der::{INTEGER, OID, Reader, primitive};
 use std::collections::BTreeSet;
@@ -9,15 +10,18 @@ use std::collections::BTreeSet;
 /// The encoded identifier 2.5.29.32.0.
 const ANY_POLICY: &[u8] = &[0x55, 0x1d, 0x20, 0];
 
-/// The policy extensions of one certificate. Each number counts the certificates that may follow before its rule
-/// applies.
+/// The policy extensions of one certificate.
 #[derive(Debug, Default)]
 pub(super) struct Policies {
+    /// The encoded identifiers of the policies that the certificate lists.
     asserted: BTreeSet<Vec<u8>>,
-    /// The issuer's policy, and the subject's equivalent.
+    /// Pairs of an issuer's policy and the subject's policy that is equivalent to it.
     mappings: Vec<(Vec<u8>, Vec<u8>)>,
+    /// How many more certificates may follow in the chain before a valid policy is required.
     require_explicit: Option<usize>,
+    /// How many more certificates may follow in the chain before policy mappings are forbidden.
     inhibit_mapping: Option<usize>,
+    /// How many more certificates may follow in the chain before [`ANY_POLICY`] stops matching other policies.
     inhibit_any: Option<usize>,
 }
 
@@ -51,7 +55,8 @@ impl Policies {
         Some(())
     }
 
-    /// Returns the policies that remain valid at this certificate.
+    /// Returns the policies that remain valid at this certificate, given those that its issuers allow (`expected`). If
+    /// `any_counts`, a certificate that lists [`ANY_POLICY`] keeps all of `expected`.
     fn narrow<'a>(&'a self, expected: BTreeSet<&'a [u8]>, any_counts: bool) -> BTreeSet<&'a [u8]> {
         let named = self.asserted.iter().map(Vec::as_slice).filter(|policy| *policy != ANY_POLICY);
         let mut valid: BTreeSet<_> = named.filter(|policy| covers(&expected, policy)).collect();
@@ -78,7 +83,8 @@ fn covers(policies: &BTreeSet<&[u8]>, policy: &[u8]) -> bool {
     policies.contains(policy) || policies.contains(ANY_POLICY)
 }
 
-/// `intermediates` are ordered from the root downwards, each with whether it is self-issued.
+/// True if a chain satisfies its policy constraints. `intermediates` are ordered from the root downwards; the `bool` is
+/// true for a self-issued certificate, whose subject equals its issuer.
 pub(super) fn are_valid<'a>(
     intermediates: impl Iterator<Item = (&'a Policies, bool)>,
     leaf: &'a Policies,

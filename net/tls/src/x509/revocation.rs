@@ -27,7 +27,7 @@ pub(crate) fn parse(der: &[u8]) -> Result<RevocationList, String> {
     let mut outer = Reader(der).sequence().ok_or(MALFORMED)?;
     let mut fields = outer.sequence().ok_or("x509: malformed tbs crl")?;
     match fields.i64(INTEGER) {
-        // Version 2.
+        // The value 1 encodes version 2.
         Some(1) => {}
         Some(other) => return Err(format!("x509: unsupported crl version: {other}")),
         None => return Err("x509: unsupported crl version".into()),

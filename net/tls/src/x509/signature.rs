@@ -26,7 +26,7 @@ pub(crate) enum Algorithm {
     RsaPss(Hash),
     Ecdsa(Hash),
     Ed25519,
-    /// An algorithm with a broken hash, by Go's name.
+    /// An algorithm whose hash is insecure (MD5 or SHA-1). The string is Go's name for the algorithm.
     Insecure(&'static str),
     Unknown,
 }
@@ -58,7 +58,8 @@ impl Algorithm {
     }
 }
 
-/// Accepts RSA-PSS with one hash for message and mask, and a salt of that hash's length.
+/// Returns the hash that RSA-PSS parameters name. Returns `None` unless the message and the mask use the same hash, and
+/// the salt is as long as that hash's output.
 fn pss_hash(parameters: &[u8]) -> Option<Hash> {
     let hash_id = |mut input: Reader| {
         input.algorithm().and_then(|(id, parameters)| matches!(parameters, [] | NULL).then_some(id))
@@ -129,7 +130,7 @@ impl KeyKind {
         Ok(kind)
     }
 
-    /// Explains why a key of this kind can neither sign nor verify.
+    /// Fails, with an explanation, if keys of this kind or size cannot be used to sign or verify.
     pub(crate) fn check_supported(self) -> Result<(), String> {
         match self {
             KeyKind::Rsa { bits } if !(RSA_BITS_MIN..=RSA_BITS_MAX).contains(&bits) => Err(format!(

@@ -28,7 +28,8 @@ impl Timestamp {
     }
 }
 
-/// Beyond DER, Go accepts an offset from UTC, and a `UTCTime` without seconds.
+/// Parses a `UTCTime` or `GeneralizedTime`. Like Go, accepts two forms that DER forbids: an offset from UTC, and a
+/// `UTCTime` without seconds.
 fn parse(tag: u8, text: &[u8]) -> Option<Timestamp> {
     let (digits, zone) = text.split_at(text.iter().position(|byte| !byte.is_ascii_digit())?);
     let mut fields = digit_pairs(digits)?;

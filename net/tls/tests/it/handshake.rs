@@ -1,4 +1,4 @@
-//! Handshakes in memory, between this crate and a side that presents whatever chain it is given.
+//! Runs TLS handshakes in memory. One side verifies with this crate; the other presents any chain that a test gives it.
 
 use rustls::{
     ClientConfig, ClientConnection, Connection, ServerConfig, ServerConnection, pki_types::CertificateDer,
@@ -7,7 +7,7 @@ use rustls::{
 use std::sync::Arc;
 use tls::{Acceptor, Connector, Settings};
 
-/// Returns the leaf of an accepted client.
+/// Runs a handshake in which this crate is the server. Returns the client's leaf certificate if it is accepted.
 pub fn accept(
     settings: Settings,
     presented: Arc<SingleCertAndKey>,
@@ -38,7 +38,7 @@ pub fn connect(settings: Settings, presented: Arc<SingleCertAndKey>) -> Result<(
     complete(&mut client.into(), &mut ServerConnection::new(config.into()).unwrap().into())
 }
 
-/// Two round trips complete a handshake of either version.
+/// Finishes the handshake. Two round trips are enough for both TLS 1.2 and TLS 1.3.
 fn complete(verifier: &mut Connection, presenter: &mut Connection) -> Result<(), String> {
     for _ in 0..2 {
         deliver(&output(verifier), presenter).unwrap();

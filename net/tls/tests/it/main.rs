@@ -13,7 +13,8 @@ use rustls::{
 use std::{collections::BTreeSet, fs, net::Ipv4Addr, path::Path, sync::Arc};
 use tls::{Acceptor, Origin, Settings, Subject, Versions};
 
-/// Cases that Go accepts, by a part of their name, with a part of our error. Each is in `docs/differences.md`.
+/// Cases that Go accepts and this crate refuses, as substrings of the case's name and of this crate's error. Each is
+/// listed in `docs/differences.md`.
 const STRICTER: [(&str, &str); 4] = [
     ("\"dns:a.test.\" for a.test.", "valid for a.test., not a.test"),
     ("rsa1024", "RSA key of 1024 bits is not supported"),
@@ -24,14 +25,15 @@ const STRICTER: [(&str, &str); 4] = [
 /// The case that only Go refuses. It is in `docs/differences.md`.
 const MORE_LENIENT: &str = "CRL: PEM";
 
-/// Cases that Go refuses too, but with another text.
+/// Cases that both Go and this crate refuse, but with different messages. The pairs have the form of [`STRICTER`].
 const REWORDED: [(&str, &str); 3] = [
     ("handshake signed by another key", "tls: invalid signature by the"),
     ("PEM: empty", "failed to find any PEM data"),
     ("PEM: byte order mark", "failed to find any PEM data"),
 ];
 
-/// A key that cannot be loaded is replaced by that of `spare`; its certificate is refused before the signature matters.
+/// Returns the chain and key that the other side presents in `case`. If rustls cannot load the case's key, the key of
+/// `spare` is used instead: the certificate of such a case is refused before the handshake signature matters.
 fn presented(case: &Case, spare: &Case) -> Arc<SingleCertAndKey> {
     let load = |case: &Case| any_supported_type(&PrivateKeyDer::Pkcs8(case.ders["key"][0].clone().into()));
     let chain = case.ders["cert"].iter().map(|der| der.clone().into()).collect();
@@ -58,7 +60,7 @@ fn judge(role: &str, settings: Settings, presented: Arc<SingleCertAndKey>) -> Re
     }
 }
 
-/// Normalizes an error as the recorder does.
+/// Removes the current time from an error and escapes NUL, as was done when Go's errors were recorded.
 fn normalize(error: &str) -> String {
     match error.split_once("current time ") {
         Some((before, after)) => format!("{before}{}", after.split_once(' ').unwrap().1),
