@@ -17,7 +17,9 @@ struct Client {
     stream: TcpStream,
     out: Vec<u8>,
     input: Vec<u8>,
+    /// The stream ID for the next call.
     next: u32,
+    /// True once the first call has inserted its header fields into the server's HPACK dynamic table.
     table_primed: bool,
     deadline: bool,
 }
@@ -106,7 +108,7 @@ impl Client {
     }
 }
 
-/// User and system time, in ticks.
+/// Returns the user and the system CPU time of the process `pid`, in clock ticks.
 fn cpu_ticks(pid: &str) -> [u64; 2] {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).expect("the server's pid");
     let fields: Vec<&str> = stat[stat.rfind(')').expect("a stat line") + 2..].split(' ').collect();

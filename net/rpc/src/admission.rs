@@ -17,7 +17,7 @@ use std::{
     },
 };
 
-/// Concurrent handshakes per thread; more are queued. Each may buffer 64 KiB from its client.
+/// Limit on concurrent handshakes per thread; more are queued. Each handshake may buffer 64 KiB from its client.
 const HANDSHAKES_MAX: usize = 4096;
 
 #[derive(Debug)]
@@ -26,7 +26,7 @@ pub(crate) struct Admission {
     handshakes: Option<Handshakes>,
     /// Connections that have completed their handshake.
     secured: Arc<Mailbox<Vec<Accepted>>>,
-    /// [`Admission::evict_oldest`] was called, and no handshake has ended since.
+    /// True if [`Admission::make_room`] has requested an eviction, and no handshake has ended since.
     eviction_requested: Arc<AtomicBool>,
     service: Arc<Service>,
 }
@@ -38,7 +38,7 @@ impl Admission {
         Admission { handshakes: None, secured, eviction_requested, service }
     }
 
-    /// Starts the handshake threads for the first TLS listener.
+    /// Starts the handshake threads if a listener's `security` needs them and they are not running yet.
     ///
     /// # Errors
     /// If a thread cannot be spawned.
@@ -91,7 +91,8 @@ impl Admission {
         }
     }
 
-    /// Returns true if the main loop may sleep: no connection is ready, and the next one will wake it.
+    /// Returns true if the main loop may sleep, because no connection waits for [`Admission::take`]. The next handshake
+    /// that ends then wakes the loop.
     pub(crate) fn sleep(&self) -> bool {
         self.handshakes.is_none() || self.secured.sleep(Vec::is_empty)
     }

@@ -17,17 +17,17 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Time allowed for sending enough bytes to detect the protocol, or for completing an HTTP/1.1 request.
+/// Time that a client has to send enough bytes for protocol detection, or to complete an HTTP/1.1 request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long the socket stays open after its write side is shut down, so that the client can read the last bytes.
 const LINGER_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time allowed for writing the remaining output of a closing connection.
 const FINAL_FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a client may leave its output unread while the budget is overdrawn.
+/// How long a client may leave its output unread while the memory budget is overdrawn.
 const OVERDRAWN_STALL_TIMEOUT: Duration = Duration::from_secs(1);
 /// Bytes of pipelined HTTP/1.1 requests to buffer while a response is pending.
 const PIPELINE_BYTES_MAX: usize = 64 << 10;
-/// A connection's charge to the memory budget is rounded down to a multiple of this.
+/// A connection's charge to the memory budget is rounded down to a multiple of this many bytes.
 const CHARGE_STEP_BYTES: usize = 64 << 10;
 /// The HTTP/1.1 body limit as a multiple of the gRPC message limit, to allow for JSON and base64.
 const HTTP_BODY_FACTOR: usize = 2;
@@ -77,13 +77,14 @@ pub(crate) struct Flags {
     pub(crate) hangup: bool,
     /// Input handling is paused until the output buffer has room.
     pub(crate) stalled: bool,
-    /// The connection is in the worker's `ready` list.
+    /// The connection is in the worker's `ready` list, where it waits to be read.
     pub(crate) queued: bool,
-    /// The connection is in the worker's `dirty` list.
+    /// The connection is in the worker's `dirty` list, where it waits to be flushed.
     pub(crate) dirty: bool,
     /// The last write returned `WouldBlock`.
     pub(crate) blocked: bool,
-    /// The socket failed or the protocol is not allowed. The worker closes the connection on its next visit.
+    /// The socket failed, or the client's protocol is not allowed. The worker closes the connection when it next takes
+    /// it from the `ready` list.
     pub(crate) dead: bool,
     /// The connection closes once its output is written.
     pub(crate) closing: bool,
@@ -127,12 +128,12 @@ impl Connection {
         }
     }
 
-    /// The output buffer is over its limit, so no input is handled until the client reads.
+    /// Whether the output buffer exceeds `output_bytes_max`. No input is then handled until the client reads.
     pub(crate) fn full(&self, limits: &Limits) -> bool {
         self.out.len() > limits.output_bytes_max
     }
 
-    /// Whether there is input to read or handle, and no limit prevents it.
+    /// Whether the worker should read this connection: input is waiting, and no full buffer blocks its handling.
     pub(crate) fn due(&self, limits: &Limits) -> bool {
         !self.full(limits) && (self.flags.stalled || self.flags.readable && !self.pipelined())
     }
@@ -183,9 +184,11 @@ impl Connection {
         }
     }
 
+    /// Detects HTTP/2 or HTTP/1.1 from the first bytes, and passes those bytes to the detected protocol.
     fn sniff(&mut self, cx: &mut Context) {
         let length = self.tail.len().min(PREFACE.len());
-        // A client that negotiates HTTP/2 with ALPN uses it for plain HTTP requests too.
+        // A client that negotiates HTTP/2 with ALPN uses it for plain HTTP requests too. With TLS, HTTP/2 is therefore
+        // allowed even on a listener that does not serve gRPC.
         let secure = self.stream.is_secure();
         let http2 = (self.protocols != Protocols::Http || secure) && self.tail[..length] == PREFACE[..length];
         if http2 && length < PREFACE.len() {
@@ -274,7 +277,8 @@ impl Connection {
         self.since = now;
     }
 
-    /// Handles EOF. A complete HTTP/1.1 request still gets its response, unless its handler cancels it.
+    /// Handles EOF. The connection stays open only if a complete HTTP/1.1 request waits for its response to start. The
+    /// request's handler is told of the EOF, and may still respond or cancel the request.
     pub(crate) fn end_of_input(&mut self, events: &mut Vec<Event>) -> Disposition {
         self.flags.readable = false;
         match &mut self.protocol {
@@ -291,7 +295,7 @@ impl Connection {
         }
     }
 
-    /// Nothing is left to do but to write the output.
+    /// Whether the protocol has ended, so that the connection can close once its output is written.
     pub(crate) fn finished(&self) -> bool {
         match &self.protocol {
             Protocol::Grpc(session) => session.drained(),
@@ -316,8 +320,9 @@ impl Connection {
         self.out.len() + if let Protocol::Grpc(session) = &self.protocol { session.queued() } else { 0 }
     }
 
-    /// If a full socket or a closed window blocks enough output to be worth evicting, returns when the client last made
-    /// progress and the size of that output.
+    /// Returns when the client last made progress in reading, and how many bytes of output wait for it. Returns `None`
+    /// if evicting the client is not worthwhile: the output is small, or is blocked neither by a full socket nor by
+    /// flow control.
     pub(crate) fn blocked_output(&self) -> Option<(Instant, usize)> {
         let (bytes, waits_for_peer) = (self.unsent_bytes(), self.flags.blocked || self.out.is_empty());
         (waits_for_peer && bytes >= CHARGE_STEP_BYTES).then(|| (self.stall.since(), bytes))

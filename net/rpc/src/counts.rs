@@ -13,9 +13,11 @@ pub const TIME_BOUNDS: [f64; 11] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MethodTotals {
     pub started: u64,
+    /// The number of request messages received.
     pub received: u64,
+    /// The number of response messages sent.
     pub sent: u64,
-    /// Size of the encoded messages, uncompressed and without framing.
+    /// Total size of the received messages, uncompressed and without framing. `sent_bytes` is counted the same way.
     pub received_bytes: u64,
     pub sent_bytes: u64,
     /// Finished calls by status code; codes above 16 count as Unknown (2).
@@ -34,11 +36,12 @@ struct MethodCounters {
     sent_bytes: AtomicU64,
     handled: [AtomicU64; code::COUNT],
     times: [AtomicU64; TIME_BOUNDS.len() + 1],
-    /// Nanoseconds.
+    /// The sum of all call durations, in nanoseconds.
     time: AtomicU64,
 }
 
-/// Each counter has a single writer, so a load and a store can replace an atomic read-modify-write.
+/// Adds one to a counter. Each counter has a single writer, so a load and a store can replace an atomic
+/// read-modify-write.
 fn count(total: &AtomicU64) {
     add(total, 1);
 }

@@ -100,7 +100,7 @@ pub fn run(chunks: &[&[u8]], service: Service, plain_http: PlainHttp) -> (String
     (log, out.to_vec())
 }
 
-/// Checks that a call is announced once, and closed only while it is open.
+/// Checks that each call is opened only once, and closed only while it is open.
 fn track(event: &Event, open: &mut HashSet<CallId>) {
     match event {
         Event::Call { id, .. } | Event::Open { id, .. } | Event::Http { id, .. } => {

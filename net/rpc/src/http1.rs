@@ -1,7 +1,7 @@
 //! The server side of HTTP/1.1, without I/O. It handles one request at a time; pipelined requests wait.
 //!
-//! Request bodies are buffered whole, up to a limit. On a streaming path, a body that is chunked or comes with
-//! `Connection: close` is passed on as it arrives. A connection can be upgraded to a raw tunnel, for WebSocket.
+//! Request bodies are buffered whole, up to a limit. On one of the `streaming_paths`, a body that is chunked or comes
+//! with `Connection: close` is passed on as it arrives. A connection can be upgraded to a raw tunnel, for WebSocket.
 
 use crate::{HttpRequest, HttpResponse, sent_bytes::SentBytes};
 use bytes::{Bytes, BytesMut};
@@ -71,7 +71,8 @@ impl Exchange {
         matches!(self.state, State::Streaming(_) | State::Tunnel)
     }
 
-    /// `waiting` bytes are still unwritten. Returns the bytes for an [`crate::Event::Sent`], if one is due.
+    /// Returns the byte count to report in a [`crate::Event::Sent`], if a report is due. `waiting` is the number of
+    /// output bytes that are not written yet.
     pub(crate) fn report_sent(&mut self, waiting: usize) -> Option<usize> {
         self.sent_bytes.report(waiting)
     }
@@ -177,7 +178,8 @@ impl Exchange {
         }
         result.map_err(|_| 400u16)?;
         if !body.is_done() {
-            // Any other body is merely slow to arrive, and its client expects to reuse the connection.
+            // Only a body that may never end is passed on as it arrives. Any other body is merely slow to arrive, and
+            // its client expects to reuse the connection.
             let may_be_endless = head.framing == Framing::Chunked || head.response_mode.close;
             if !may_be_endless || !self.streaming_paths.contains(&head.path.as_str()) {
                 self.state = State::Body { head, body, bytes };

@@ -33,11 +33,12 @@ use std::time::Duration;
 /// The server's limits and timeouts. Sizes are in bytes.
 #[derive(Clone, Debug)]
 pub struct Limits {
-    /// Largest request message (`--max-request-bytes` + 512 KiB); larger: ResourceExhausted.
+    /// The largest request message (`--max-request-bytes` + 512 KiB). A larger message fails with ResourceExhausted.
     pub message_bytes_max: usize,
-    /// `--max-concurrent-streams`; `u32::MAX` = not advertised.
+    /// Limit on concurrent streams per connection (`--max-concurrent-streams`). With `u32::MAX`, no limit is
+    /// advertised.
     pub streams_max: u32,
-    /// Output buffered for one connection before reading from it pauses.
+    /// Reading from a connection pauses while its output buffer is larger than this.
     pub output_bytes_max: usize,
     pub keepalive_interval: Duration,
     pub keepalive_timeout: Duration,
@@ -51,7 +52,7 @@ pub struct Limits {
     pub worker_threads: usize,
     /// Unread output and incomplete requests are charged to this budget.
     pub budget: Budget,
-    /// Concurrent connections; more wait in the listen backlog. etcd uses the file descriptor limit minus 150.
+    /// Limit on concurrent connections; more wait in the listen backlog. etcd uses the file descriptor limit minus 150.
     pub connections_max: usize,
     /// Whether calls carry the common name of the client certificate (`--client-cert-auth`).
     pub certificates_name_clients: bool,

@@ -9,12 +9,12 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Pause after an accept failed.
+/// How long accepting pauses after it has failed for lack of file descriptors or memory.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// The minimum interval between warnings about failed accepts.
 const WARN_INTERVAL: Duration = Duration::from_secs(10);
-/// Broken connections that one call of [`Listener::accept`] skips.
+/// Limit on the broken connections that one call of [`Listener::accept`] skips before it returns.
 const ACCEPT_ERRORS_MAX: usize = 16;
 
 /// Linux's error numbers for running out of file descriptors or memory.

@@ -24,8 +24,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The main loop's backlog, in events and in bytes read, above which workers stop reading.
+/// Workers stop reading while more events than this wait for the main loop.
 const QUEUED_EVENTS_MAX: usize = 16 << 10;
+/// Workers stop reading while the events that wait for the main loop stem from more than this many bytes of input.
 const QUEUED_BYTES_MAX: usize = 64 << 20;
 /// Empty batches kept for reuse.
 const SPARE_BATCHES: usize = 8;
@@ -44,7 +45,7 @@ struct EventQueue {
 }
 
 impl EventQueue {
-    /// Pops the next batch, unless `taken` events already fill a turn.
+    /// Pops the next batch, unless the main loop has already `taken` [`EVENTS_PER_TURN`] events or more in this turn.
     fn next(&mut self, taken: usize) -> Option<Vec<Event>> {
         if taken >= EVENTS_PER_TURN {
             return None;
@@ -167,7 +168,7 @@ impl WorkerPool {
         failed.map_or(Ok(()), Err)
     }
 
-    /// Assigns the connection to a worker in round-robin order. Returns it if the pool is empty.
+    /// Assigns the connection to a worker in round-robin order. Returns the connection if the pool has no threads.
     pub(crate) fn assign(&mut self, accepted: Accepted) -> Option<Accepted> {
         let Some(handle) = self.handles.get(self.next) else { return Some(accepted) };
         self.next = (self.next + 1) % self.handles.len();

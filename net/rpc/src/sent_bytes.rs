@@ -6,12 +6,13 @@ use call::SENT_REPORT_BYTES;
 pub(crate) struct SentBytes(usize);
 
 impl SentBytes {
+    /// Records bytes that were added to the response. They may still be queued.
     pub(crate) fn sent(&mut self, bytes: usize) {
         self.0 += bytes;
     }
 
-    /// `waiting` bytes are still queued. Returns the bytes sent since the last report, once they reach
-    /// [`SENT_REPORT_BYTES`].
+    /// Returns the bytes sent since the last report, once they reach [`SENT_REPORT_BYTES`]. `waiting` is the number of
+    /// bytes that are still queued, which do not count as sent.
     pub(crate) fn report(&mut self, waiting: usize) -> Option<usize> {
         let report = self.0.saturating_sub(waiting);
         (report >= SENT_REPORT_BYTES).then(|| {

@@ -20,7 +20,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Connections accepted from one listener in one turn.
+/// Limit on connections accepted from one listener in one turn.
 const ACCEPTS_PER_TURN: usize = 128;
 
 const WAKER: Token = Token(usize::MAX);
@@ -30,7 +30,7 @@ const WAKER: Token = Token(usize::MAX);
 pub struct Server {
     worker: ConnectionWorker,
     pool: WorkerPool,
-    /// The counters of external workers.
+    /// The counters of the workers that [`Server::add_external_worker`] has registered.
     counts: Vec<Arc<Counts>>,
     admission: Admission,
     service: Arc<Service>,
@@ -100,7 +100,7 @@ impl Server {
         Ok(())
     }
 
-    /// Wakes `poll` from another thread.
+    /// Returns a waker with which another thread can interrupt [`Server::poll`].
     pub fn waker(&self) -> io::Result<Arc<Waker>> {
         Ok(self.waker.clone())
     }

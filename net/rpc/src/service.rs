@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 pub(crate) struct Service {
     pub(crate) methods: Methods,
     pub(crate) limits: Limits,
-    /// Open connections, including those still in their TLS handshake.
+    /// The number of open connections, including those still in their TLS handshake.
     open: AtomicUsize,
 }
 
@@ -18,6 +18,7 @@ impl Service {
         Service { methods: Methods::new(methods), limits, open: AtomicUsize::new(0) }
     }
 
+    /// Returns the number of open connections.
     pub(crate) fn open(&self) -> usize {
         self.open.load(Relaxed)
     }

@@ -21,6 +21,7 @@ impl StallDetector {
         self.written += bytes as u64;
     }
 
+    /// Returns when the client was last seen to make enough progress, or to have no pending output.
     pub(crate) fn since(&self) -> Instant {
         self.since
     }

@@ -1,9 +1,9 @@
 //! The connection worker: a set of client connections and the poll that watches them, driven by one thread.
 //!
 //! It blocks only in [`ConnectionWorker::poll`], and reads each connection at most once per turn, so that none starves.
-//! Sockets are edge-triggered: a connection stays in the ready list until a short read. A connection with a full output
-//! buffer leaves the list until its client reads. When the memory budget runs out, the worker evicts clients that do
-//! not read.
+//! Sockets are edge-triggered: a connection stays in the ready list until a read returns less than it asked for. A
+//! connection with a full output buffer leaves the list until its client reads. When the memory budget runs out, the
+//! worker evicts clients that do not read.
 
 mod deliver;
 #[cfg(test)]
@@ -27,27 +27,34 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Readiness events taken from the kernel in one turn.
+/// Limit on readiness events taken from the kernel in one turn.
 const READINESS_PER_TURN: usize = 1024;
-/// Bytes read from one connection in one turn.
+/// Limit on bytes read from one connection in one turn.
 const READ_BYTES_MAX: usize = 32 << 10;
-/// A turn stops reading once it has this many events or bytes; the last read may overshoot. This is about a millisecond
-/// of work for the main loop.
+/// A turn stops reading once it has produced this many events; the last read may overshoot. That many events are about
+/// a millisecond of work for the main loop.
 pub(crate) const EVENTS_PER_TURN: usize = 128;
+/// A turn also stops reading once it has read this many bytes from all connections together.
 const BYTES_PER_TURN: usize = 16 << 20;
-/// Limits of one flush over all connections: rounds of writing long responses, and bytes after which outputs above
-/// `SHORT_OUTPUT_BYTES` wait for the next flush. A flush must write more than a turn produces, or responses pile up.
+/// Write rounds in one flush. They are divided among the connections that have output, with at least one round each. A
+/// round writes a connection's output buffer, and refills it from the queues of long responses.
 const WRITES_PER_FLUSH: usize = 16;
+/// Once a flush has written this many bytes in total, connections with long output wait for the next flush. This must
+/// be more than a turn produces, or responses pile up.
 const BYTES_PER_FLUSH: usize = 1 << 20;
+/// Output of up to this many bytes counts as short: it is written even after a flush has reached [`BYTES_PER_FLUSH`].
 const SHORT_OUTPUT_BYTES: usize = 16 << 10;
-/// The number and maximum capacity of the empty output buffers kept for reuse.
+/// Limit on the empty output buffers that are kept for reuse.
 const SPARE_BUFFERS: usize = 256;
+/// An empty output buffer with a larger capacity, in bytes, is freed instead of kept for reuse.
 const SPARE_BUFFER_BYTES_MAX: usize = 64 << 10;
-/// Bounds on the interval between checks of the connections' timeouts.
+/// The longest interval between two sweeps. A sweep checks the timeouts of all connections.
 const SWEEP_MAX: Duration = Duration::from_secs(1);
+/// The shortest interval between two sweeps, even with very short keepalive settings.
 const SWEEP_MIN: Duration = Duration::from_millis(20);
 
-/// Low bits of [`CallId::connection`] that hold the slot. The generation and the worker number lie above them.
+/// The number of low bits of [`CallId::connection`] that hold the connection's slot, its index in `connections`. The
+/// bits above hold the worker's `generation` and then its `number`.
 const SLOT_BITS: u32 = 24;
 const GENERATION_MASK: u64 = u32::MAX as u64;
 
@@ -84,7 +91,9 @@ pub(crate) struct ConnectionWorker {
     /// Incremented for each new connection, so that a reused slot gets a new ID.
     generation: u64,
     scratch: Box<[u8]>,
+    /// The slots of the connections that wait to be read.
     ready: VecDeque<usize>,
+    /// The slots of the connections that wait to be flushed.
     dirty: Vec<usize>,
     spare: Vec<BytesMut>,
     /// Events not yet passed to the main loop.
@@ -264,7 +273,7 @@ impl ConnectionWorker {
         self.schedule(slot);
     }
 
-    /// Updates the connection's charge, and queues it for reading or writing as needed.
+    /// Updates the connection's charge to the memory budget, and queues it for reading or writing as needed.
     fn schedule(&mut self, slot: usize) {
         let connection = &mut self.connections[slot];
         connection.update_charge();
@@ -304,7 +313,8 @@ impl ConnectionWorker {
         }
     }
 
-    /// Frees the budget's excess by closing the connections that have not read for longest.
+    /// Closes connections whose clients do not read their output, while memory use is far above the budget (see
+    /// [`call::Budget::excess`]). The client that has made no progress for the longest time is closed first.
     fn evict(&mut self) {
         if self.service.limits.budget.excess() == 0 {
             return;
@@ -315,7 +325,8 @@ impl ConnectionWorker {
             .filter_map(|(slot, connection)| Some((connection.blocked_output()?, slot)));
         let mut blocked_output: Vec<_> = blocked_output.collect();
         blocked_output.sort_unstable();
-        // Tolerate the largest output as excess, because a single response may be larger than the budget.
+        // An excess up to the size of the largest blocked output is tolerated, because a single response may be larger
+        // than the whole budget.
         let largest = blocked_output.iter().map(|((_, bytes), _)| *bytes).max().unwrap_or(0);
         for (_, slot) in blocked_output {
             if self.service.limits.budget.excess() <= largest {
@@ -352,7 +363,8 @@ impl ConnectionWorker {
         self.connections.iter().map(|(_, connection)| connection.calls()).sum()
     }
 
-    /// Writes every connection's output buffer; call once per turn.
+    /// Writes the pending output of the connections in `dirty`; call once per turn. After [`BYTES_PER_FLUSH`] bytes,
+    /// connections with long output are left for the next flush.
     pub(crate) fn flush(&mut self) {
         if self.dirty.is_empty() {
             return;
@@ -370,13 +382,13 @@ impl ConnectionWorker {
             }
             waits
         });
-        // Connections that were skipped go before those that wrote and still have output.
+        // In the next flush, the connections that were skipped go before those that were written and still have output.
         dirty.append(&mut self.dirty);
         self.dirty = dirty;
     }
 
-    /// Writes a connection's output until it is empty, the socket is full, or its share of the flush is used. Returns
-    /// the bytes written.
+    /// Writes a connection's output until it is empty, the socket is full, or it has used `writes` rounds or
+    /// [`BYTES_PER_FLUSH`] bytes. Returns the bytes written.
     fn write(&mut self, slot: usize, writes: usize, now: Instant) -> usize {
         let connection = &mut self.connections[slot];
         let mut written = 0;

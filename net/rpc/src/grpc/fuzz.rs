@@ -16,7 +16,8 @@ fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     out
 }
 
-/// A header block that may use or fill the dynamic table. Some are valid only after others.
+/// Builds a header block that may use or fill the dynamic table. Some blocks are valid only after an earlier block has
+/// inserted the entry that they refer to.
 fn block(choice: u8, value: u8) -> Vec<u8> {
     let literal = |first: &[u8], name: &[u8], value: &[u8]| {
         let mut out = first.to_vec();

@@ -39,7 +39,8 @@ fn limits(budget: Budget) -> Limits {
     }
 }
 
-/// The long, unknown path is sent once and then referenced by index, but every rejection repeats it.
+/// The client sends a long, unknown path once and then refers to it by its HPACK index. Every rejection repeats the
+/// path in full, so a little input causes a lot of output.
 #[test]
 fn rejections_respect_the_output_limit() {
     let limits = limits(Budget::new(usize::MAX));
@@ -76,7 +77,8 @@ fn rejections_respect_the_output_limit() {
     assert_eq!(rejected, CALLS as usize);
 }
 
-/// Each call sends only the first megabyte of its message, which is accepted while the budget has room.
+/// Each call sends only the first megabyte of its message, and the session buffers it only while the memory budget has
+/// room.
 #[test]
 fn an_exhausted_budget_limits_incomplete_messages() {
     let budget = Budget::new(1000);

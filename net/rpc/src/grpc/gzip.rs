@@ -12,7 +12,7 @@ pub(super) enum InflateError {
     Body(&'static str),
 }
 
-/// Decompresses at most `limit` bytes.
+/// Decompresses `text`. Fails if the result is larger than `limit` bytes.
 pub(super) fn inflate(text: &[u8], limit: usize) -> Result<Vec<u8>, InflateError> {
     let mut out = Vec::new();
     let mut decoder = MultiGzDecoder::new(text).take(limit as u64 + 1);

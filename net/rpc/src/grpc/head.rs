@@ -33,7 +33,8 @@ pub(super) struct CallHead {
     /// `None` if the default, [`status::RESPONSE_HEADERS`], applies.
     pub(super) response_headers: Option<Arc<ResponseHeaders>>,
     pub(super) headers: Headers,
-    /// The raw `grpc-timeout`. It differs between calls, so [`timeout_of`] parses it for each one.
+    /// The unparsed `grpc-timeout`. It differs between calls that share a cached head, so [`timeout_of`] parses it for
+    /// each call.
     pub(super) timeout: Option<Vec<u8>>,
 }
 
@@ -51,7 +52,9 @@ struct RawHead<'a> {
     content_type: &'a [u8],
     encoding: &'a [u8],
     timeout: Option<&'a [u8]>,
+    /// The number of `host` headers.
     hosts: usize,
+    /// The name, value and error offset of the last `-bin` header that is not valid base64.
     bad_binary: Option<(&'a [u8], &'a [u8], usize)>,
     headers: Vec<Header>,
 }

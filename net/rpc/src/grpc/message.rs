@@ -47,7 +47,8 @@ pub(super) fn next(
     decoded(flags, message, encoding, bytes_max).map(Some)
 }
 
-/// The slow path: collects the message in `partial`, and empties it once the message is complete.
+/// Appends bytes from `fresh` to a message that spans several frames. Once the message is complete, takes it out of
+/// `partial` and returns its flag byte and content.
 fn assemble(
     partial: &mut BytesMut,
     fresh: &mut Bytes,

@@ -26,10 +26,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Bytes of incomplete messages allowed per connection: normally, and when the memory budget is exhausted.
+/// Limit on the bytes of incomplete messages and HTTP bodies that one connection may buffer.
 const PARTIAL_BYTES_MAX: usize = 256 << 20;
+/// The lower limit that replaces [`PARTIAL_BYTES_MAX`] while the memory budget is exhausted.
 const PARTIAL_BYTES_MIN: usize = 1 << 20;
-/// Bytes that may wait for flow control before the connection's new calls are refused.
+/// While more response bytes than this wait in a connection's stream queues, its new calls are refused.
 const QUEUED_BYTES_MAX: usize = 1 << 30;
 
 /// The worker's state that a session borrows while it handles input.
@@ -56,13 +57,13 @@ struct Call {
     encoding: Encoding,
     /// The response headers have been sent.
     opened: bool,
-    /// `None` once the call is announced.
+    /// The request's metadata headers; `None` once the call is announced.
     headers: Option<Headers>,
     timeout: Option<Duration>,
     partial: Partial,
     response_headers: Option<Arc<ResponseHeaders>>,
     sent_bytes: SentBytes,
-    /// `None` unless calls are timed.
+    /// When the call began; `None` unless calls are timed.
     began: Option<Instant>,
 }
 
@@ -343,7 +344,8 @@ impl Session {
         }
     }
 
-    /// Sends one message of a streaming response. Returns the bytes for an [`Event::Sent`], if one is due.
+    /// Sends one message of a streaming response. Returns the byte count to report in an [`Event::Sent`], if a report
+    /// is due.
     pub(crate) fn send(&mut self, stream: u32, message: &[u8], out: &mut BytesMut) -> Option<usize> {
         let key = self.message(stream, message, out)?;
         let queued = self.http2.queued(key);
@@ -352,8 +354,8 @@ impl Session {
         call.sent_bytes.report(queued)
     }
 
-    /// Sends a chunk of a unary response, always uncompressed, with `remaining` bytes to follow. Returns the bytes for
-    /// an [`Event::Sent`], if one is due.
+    /// Sends a chunk of a unary response, always uncompressed, with `remaining` bytes to follow. Returns the byte count
+    /// to report in an [`Event::Sent`], if a report is due.
     pub(crate) fn chunk(
         &mut self,
         stream: u32,

@@ -9,10 +9,11 @@ pub(super) const RESPONSE_HEADERS: &[u8] = b"\x88\x0f\x10\x10application/grpc";
 pub(super) const OK: &[u8] = b"\x00\x0bgrpc-status\x010";
 
 const STATUS_200: u8 = 0x88;
-/// Literal without indexing, name from the static table: `:status`.
+/// The first byte of a `:status` field, encoded as a literal without indexing whose name is in the static table.
 const STATUS_NAME: u8 = 0x08;
 /// Like [`STATUS_NAME`], for `content-type`. Its index, 31, overflows the 4-bit prefix into a second byte.
 const CONTENT_TYPE_NAME: [u8; 2] = [0x0f, 31 - 15];
+/// The first byte of a literal without indexing whose name follows as a string.
 const NEW_NAME: u8 = 0;
 
 /// The headers of a gRPC response. `subtype` is the request's content type after `application/grpc+`.

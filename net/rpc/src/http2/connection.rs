@@ -22,20 +22,20 @@ use std::{
 const STREAMS_MAX: u32 = 1 << 18;
 /// How many locally reset streams are remembered, so that their frames still in flight are not errors.
 const RESETS_REMEMBERED: usize = 64;
-/// How long a draining connection waits for the peer to have seen the first GOAWAY.
+/// How long a graceful shutdown waits for the peer to acknowledge [`DRAIN_PING`] before it sends the second GOAWAY.
 const DRAIN_WAIT: Duration = Duration::from_secs(5);
-/// Payload of the PING that follows the first GOAWAY.
+/// Payload of the PING that follows the first GOAWAY. Its acknowledgement shows that the peer has seen that GOAWAY.
 const DRAIN_PING: [u8; 8] = *b"draining";
 const KEEPALIVE_PING: [u8; 8] = [0; 8];
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Settings {
-    /// `u32::MAX` means that no limit is advertised.
+    /// Limit on concurrent streams. With `u32::MAX`, no limit is advertised.
     pub(crate) streams_max: u32,
     pub(crate) timers: Timers,
-    /// Bytes waiting for the peer's windows above which new streams are refused.
+    /// New streams are refused while more payload bytes than this wait in the streams' queues.
     pub(crate) queued_bytes_max: usize,
-    /// Output size above which no frames are handled, since any frame may produce more output.
+    /// No frames are handled while the output has more bytes than this, since any frame may produce more output.
     pub(crate) output_bytes_max: usize,
 }
 
@@ -136,8 +136,8 @@ struct PeerSettings {
 struct Backlog {
     /// Streams whose own window is open, in round-robin order.
     ready: VecDeque<u32>,
-    /// Streams whose own window is exhausted, ordered by its difference from the initial size. When the peer raises
-    /// the initial size, the last ones open first.
+    /// Streams whose own window is exhausted, as (window size minus initial window size, stream ID). When the peer
+    /// raises the initial size, the streams at the end of this order are the first that can send again.
     blocked: BTreeSet<(i64, u32)>,
     /// Total size of all streams' queues.
     bytes: usize,

@@ -1,11 +1,11 @@
 //! Token buckets for frames that are cheap to send but cost the server work.
 //!
-//! Frames that carry a call are not counted, and each DATA frame sent earns tokens for the control frames that it
-//! causes, so a stream of any length stays within the limits.
+//! Frames that carry a request cost no token. Each DATA frame that the server sends adds tokens for the control frames
+//! with which the peer reacts to it. A well-behaved stream of any length therefore never runs out of tokens.
 
 use std::time::{Duration, Instant};
 
-/// Burst size for stream resets, sent by the peer or caused by its errors. Each finished call refunds one.
+/// Burst size for stream resets, sent by the peer or caused by its errors. Each finished call refunds one token.
 const RESETS_BURST: u64 = 10_000;
 /// Burst size for frames without request data: SETTINGS, PING, PRIORITY, WINDOW_UPDATE, empty DATA and unknown types.
 const CONTROL_BURST: u64 = 20_000;
@@ -28,6 +28,7 @@ impl FloodLimits {
     }
 }
 
+/// A token bucket. It is unrelated to the memory budget.
 #[derive(Debug)]
 pub(super) struct Budget {
     left: u64,
@@ -40,7 +41,7 @@ impl Budget {
         Budget { left: burst, burst, refilled: now }
     }
 
-    /// Returns one token, up to the burst size.
+    /// Puts one token back into the bucket, unless the bucket already holds its burst size.
     pub(super) fn refund(&mut self) {
         if self.left < self.burst {
             self.left += 1;

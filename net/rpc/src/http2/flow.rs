@@ -1,7 +1,7 @@
 //! Flow-control windows (RFC 9113, section 5.2).
 //!
-//! Receive windows have a fixed size. One is refilled when half of it is used, whether or not the bytes were consumed;
-//! message sizes are limited elsewhere.
+//! Receive windows have a fixed size. A window is refilled when more than half of it is used, whether or not the
+//! application has consumed the bytes; message sizes are limited elsewhere.
 
 /// A stream's receive window, in bytes: two messages of the default maximum size.
 pub(crate) const STREAM_WINDOW: u32 = 4 << 20;
@@ -20,7 +20,7 @@ impl Inbound {
         Inbound(size)
     }
 
-    /// Returns false if `bytes` exceed the window.
+    /// Subtracts received `bytes` from the window. Returns false, and subtracts nothing, if they exceed it.
     #[must_use]
     pub(crate) fn take(&mut self, bytes: usize) -> bool {
         let Some(left) = u32::try_from(bytes).ok().and_then(|bytes| self.0.checked_sub(bytes)) else {

@@ -7,6 +7,7 @@ use bytes::{BufMut, BytesMut};
 pub(crate) const HEADER_BYTES: usize = 9;
 /// The largest payload accepted. It is the default and the minimum of SETTINGS_MAX_FRAME_SIZE.
 pub(crate) const PAYLOAD_BYTES_MAX: usize = 16_384;
+/// The largest stream ID. It also serves as the mask and the maximum of other 31-bit fields.
 pub(crate) const STREAM_MAX: u32 = (1 << 31) - 1;
 pub(crate) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 

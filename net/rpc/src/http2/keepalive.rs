@@ -15,7 +15,8 @@ const IDLE_INTERVAL_MIN: Duration = Duration::from_secs(2 * 3600);
 pub(crate) struct Timers {
     pub(crate) interval: Duration,
     pub(crate) timeout: Duration,
-    /// `None`: only the budget for control frames limits the peer's pings.
+    /// The minimum interval between the peer's pings while a stream is open. With `None`, no strikes are counted, and
+    /// only the flood limit on control frames applies.
     pub(crate) peer_interval_min: Option<Duration>,
 }
 
@@ -34,7 +35,9 @@ pub(super) struct Pings {
     peer_last: Option<Instant>,
     strikes: u8,
     strikes_reset: bool,
+    /// When bytes last arrived from the peer.
     read: Instant,
+    /// When the server sent its keepalive ping; `None` if it has sent none since the last input.
     pinged: Option<Instant>,
 }
 

@@ -48,7 +48,7 @@ pub(super) fn is_value(text: &[u8]) -> bool {
     !text.iter().any(|byte| matches!(byte, 0 | b'\r' | b'\n'))
 }
 
-/// Token characters of RFC 9110, lower case.
+/// Whether the byte may occur in a field name: it is a token character of RFC 9110, and not an upper-case letter.
 fn is_name(byte: u8) -> bool {
     matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'!' | b'#' | b'$' | b'%' | b'&' | b'\'' | b'*' | b'+' | b'-' | b'.'
         | b'^' | b'_' | b'`' | b'|' | b'~')

@@ -12,7 +12,8 @@ pub(crate) struct Key(usize);
 #[derive(Debug)]
 pub(super) struct Stream<T> {
     pub(super) id: u32,
-    /// The application's state. `None` once it has finished the stream, though payload may still be queued.
+    /// The application's state. `None` once the application has finished the stream, though payload may still be
+    /// queued.
     pub(super) state: Option<T>,
     /// The peer has sent END_STREAM.
     pub(super) remote_closed: bool,
@@ -104,5 +105,5 @@ impl<T> Streams<T> {
     }
 }
 
-/// Slots kept for a connection without open streams.
+/// When its last stream ends, a table with capacity for more streams than this frees its memory.
 const SLOTS_KEPT: usize = 64;

@@ -99,7 +99,7 @@ fn window_updates_for_sent_data_are_not_a_flood() {
     assert!(unearned.is_some(), "unprompted updates are limited");
 }
 
-/// The queued message must be intact, and the output buffer must not keep a capacity of its size.
+/// The queued message must be intact, and the output buffer must not keep a capacity as large as the message.
 #[test]
 fn a_long_message_waits_in_one_buffer() {
     const LENGTH: usize = 1 << 20;

@@ -5,7 +5,7 @@ use crate::{HttpResponse, Protocols, fuzz};
 use call::{Budget, Charge, Outbox, ResponsePart};
 use mio::net::UnixStream;
 
-/// Far more than a socket buffer holds, so nearly all of a response stays in the worker.
+/// The size of each response. It is far more than a socket buffer holds, so nearly all of it stays in the worker.
 const RESPONSE_BYTES: usize = 8 << 20;
 
 struct Harness {
@@ -65,7 +65,7 @@ impl Harness {
         self.other_memory.set((1 << 30) - self.budget.excess() + excess);
     }
 
-    /// Runs one turn with this excess and returns the calls that it closed, in order.
+    /// Sets [`Budget::excess`] to `excess` bytes and runs one turn. Returns the calls that the turn closed, in order.
     fn poll_with_excess(&mut self, excess: usize) -> Vec<CallId> {
         self.set_excess(excess);
         self.worker.poll(Some(Duration::ZERO), true, |_| {}).unwrap();

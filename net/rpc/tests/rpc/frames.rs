@@ -428,7 +428,7 @@ fn windows_hold_replies_back() {
 fn streams_take_turns_at_the_connection_window() {
     let echo = without_ping_limit();
     let mut wire = Wire::handshake(echo.address, &[(4, 1 << 20)]);
-    // 65,535 bytes: the whole window.
+    // These five responses, with their 5-byte prefixes, use up the connection's whole window of 65,535 bytes.
     for (id, length) in [(1, 16_000), (3, 16_000), (5, 16_000), (7, 16_000), (9, 1510)] {
         wire.write(&[request(id, UNARY), body(id, &vec![0; length])].concat());
     }

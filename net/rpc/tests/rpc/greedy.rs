@@ -190,7 +190,7 @@ fn rejections_resume_as_the_client_reads() {
     requester.join().unwrap();
 }
 
-/// Long responses share the writes, however fast one client reads.
+/// The server divides its writes among all long responses, even if one client reads very fast.
 #[test]
 fn a_fast_reader_does_not_starve_others() {
     const LENGTH: usize = 32 << 20;

@@ -149,7 +149,7 @@ fn expect_100_continue() {
     assert_eq!(exchange(stream, b"ab"), ok("PUT /a  2", true));
 }
 
-/// An incomplete body is charged, and rejected once the budget is exhausted.
+/// An incomplete body is charged to the memory budget, and its request is rejected once the budget is exhausted.
 #[test]
 fn an_incomplete_body_is_charged_to_the_budget() {
     let budget = Budget::new(4 << 20);
@@ -295,7 +295,7 @@ fn sent_bytes_of_a_streaming_response_are_reported() {
         let length = stream.read(&mut buffer).unwrap();
         rest -= buffer[..length].iter().filter(|byte| **byte == b'~').count();
     }
-    // A remainder below the threshold is not reported.
+    // A remainder below `SENT_REPORT_BYTES` is not reported.
     echo.wait("all bytes are sent", |seen| seen.sent_bytes > (32 << 20) - call::SENT_REPORT_BYTES);
 }
 
@@ -310,8 +310,8 @@ fn a_connection_can_be_upgraded() {
     stream.read_exact(&mut vec![0; head.len()]).unwrap();
     drop(stream);
     echo.wait("the exchange gone", |seen| seen.closed.len() == 1 && seen.connections == 0);
-    // A client that disconnects before the response is reported as closed or as the end of its body. Either way, its
-    // connection must not leak.
+    // If a client disconnects before the response, the server emits either `Event::Closed` or the end of the request
+    // body. Either way, the connection must not leak.
     let mut hasty = connect(&echo);
     hasty.write_all(b"GET /upgrade HTTP/1.1\r\nHost: x\r\n\r\n").unwrap();
     drop(hasty);

@@ -36,7 +36,7 @@ pub fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     out
 }
 
-/// Literals without indexing, not Huffman coded.
+/// Encodes the fields as a header block of literals without indexing or Huffman coding.
 pub fn block(fields: &[(&str, &str)]) -> Vec<u8> {
     let mut out = Vec::new();
     for (name, value) in fields {
@@ -84,7 +84,7 @@ pub fn message(text: &[u8]) -> Vec<u8> {
     out
 }
 
-/// A message and the end of the stream.
+/// Builds a DATA frame that carries one message and ends the stream.
 pub fn body(stream: u32, text: &[u8]) -> Vec<u8> {
     frame(DATA, END_STREAM, stream, &message(text))
 }
@@ -138,7 +138,7 @@ impl Wire {
         }
     }
 
-    /// The next frame as text; `None` at the end.
+    /// The next frame as text; `None` once the server has closed the connection.
     pub fn frame(&mut self) -> Option<String> {
         loop {
             if let Some(frame) = self.take() {
@@ -168,7 +168,8 @@ impl Wire {
                 Some(frame) => frames.push(frame),
             }
         }
-        // After this turn the worker has the responses, and writes them before the second acknowledgement.
+        // After this turn the connection worker has the responses. It writes them before it acknowledges the second of
+        // the two SETTINGS frames below.
         echo.turn();
         for _ in 0..2 {
             self.write(&settings(&[]));
@@ -244,7 +245,7 @@ fn print(frame: &[u8]) -> String {
     }
 }
 
-/// Short messages as text, long payloads by length.
+/// Renders a DATA payload: as text if it is one short message, otherwise as its length.
 fn data(payload: &[u8]) -> String {
     match payload {
         [0, 0, 0, 0, length, text @ ..] if text.len() == usize::from(*length) => {

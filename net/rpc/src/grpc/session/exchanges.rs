@@ -85,7 +85,8 @@ impl Session {
         self.part(stream, &response.body, out)
     }
 
-    /// Sends a chunk of a streaming response. Returns the bytes for an [`Event::Sent`], if one is due.
+    /// Sends a chunk of a streaming response. Returns the byte count to report in an [`Event::Sent`], if a report is
+    /// due.
     pub(crate) fn part(&mut self, stream: u32, part: &[u8], out: &mut BytesMut) -> Option<usize> {
         let key = self.http2.find(stream)?;
         match self.http2.state(key)? {

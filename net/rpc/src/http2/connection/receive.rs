@@ -11,12 +11,13 @@ use crate::http2::{
 use bytes::{Buf, Bytes, BytesMut};
 use std::time::Instant;
 
-/// The largest encoded header block, over all its frames.
+/// Limit on the encoded size of a header block, in bytes, summed over all its frames.
 const BLOCK_BYTES_MAX: usize = 256 << 10;
 /// CONTINUATION frames allowed per block.
 const CONTINUATIONS_MAX: usize = 64;
 
-/// Closed streams are purged from the ready queue when its length exceeds twice the open streams plus this.
+/// The IDs of closed streams are purged from `backlog.ready` once it holds more than twice the number of open streams
+/// plus this many entries.
 const WAITING_SLACK: usize = 64;
 
 type Outcome<T> = Result<Option<Event<T>>, Fatal>;
@@ -48,7 +49,7 @@ impl<T> Connection<T> {
             kind::PRIORITY => self.priority(header, payload, now, out),
             kind::GOAWAY if header.stream != 0 => Err(Fatal::new(Code::Protocol, "GOAWAY on a stream")),
             kind::GOAWAY if header.length < 8 => Err(Fatal::new(Code::FrameSize, "short GOAWAY")),
-            // No action is needed: the peer opens no more streams, and closes after the last one.
+            // No action is needed: the peer opens no more streams, and closes the connection after its last stream.
             kind::GOAWAY => Ok(None),
             _ => Ok(None),
         }

@@ -10,12 +10,13 @@ use crate::http2::{
 };
 use bytes::{Buf, BytesMut};
 
-/// Limits on one call of [`Connection::pump`].
+/// Limit on the DATA frames that one call of [`Connection::pump`] produces.
 const FRAMES_PER_PUMP: usize = 1024;
+/// One call of [`Connection::pump`] stops once it has added more than this many bytes to the output.
 const BYTES_PER_PUMP: usize = 256 << 10;
 
-/// Payload up to this size is copied to its queue, because an output buffer of this size can be reused. Larger payload
-/// takes the buffer with it.
+/// Payload that must wait is copied from the output buffer to its stream's queue if it has at most this many bytes,
+/// because an output buffer of that size can be reused. For larger payload, the buffer itself may become the queue.
 const MOVED_BYTES_MIN: usize = 64 << 10;
 
 impl<T> Connection<T> {
@@ -90,9 +91,9 @@ impl<T> Connection<T> {
         self.streams.get(key).queued()
     }
 
-    /// Moves queued payload to `out`, within the windows and the output limit. If it sends nothing, nothing can be
-    /// sent. After each frame of an unfinished stream, `on_sent` gets the stream's ID, its state and the bytes still
-    /// queued.
+    /// Moves queued payload to `out`, within the windows and the output limit. One call may leave sendable payload
+    /// queued, but it sends at least one frame if any can be sent. After each frame of an unfinished stream, `on_sent`
+    /// gets the stream's ID, its state and the bytes still queued.
     pub(crate) fn pump(&mut self, out: &mut BytesMut, mut on_sent: impl FnMut(u32, &mut T, usize)) {
         let (mut frames, end) = (0, self.output_bytes_max.min(out.len() + BYTES_PER_PUMP));
         while frames < FRAMES_PER_PUMP && out.len() <= end && self.outbound.room(WINDOW_DEFAULT) > 0 {
@@ -150,13 +151,13 @@ impl<T> Connection<T> {
         true
     }
 
-    /// Payload that one frame of the stream may carry now.
+    /// The number of payload bytes that the stream's next DATA frame may carry.
     fn room(&self, key: Key) -> usize {
         let stream = self.streams.get(key).outbound.room(self.peer.initial_window);
         self.peer.frame_bytes_max.min(self.outbound.room(WINDOW_DEFAULT)).min(stream)
     }
 
-    /// Accounts for a DATA frame.
+    /// Updates the send windows, the flood limits and the ping limit for a sent DATA frame of `length` bytes.
     fn sent(&mut self, key: Key, length: usize) {
         self.streams.get_mut(key).outbound.take(length);
         self.outbound.take(length);
@@ -178,7 +179,8 @@ impl<T> Connection<T> {
         }
     }
 
-    /// Call this before changing the stream's window, which is its key in the blocked set, or removing the stream.
+    /// Removes the stream from the blocked set. Call this before removing the stream, and before changing its window,
+    /// because the set is keyed by the window.
     pub(super) fn remove_from_blocked(&mut self, key: Key) {
         let stream = self.streams.get(key);
         if !stream.waiting && stream.queued() > 0 {

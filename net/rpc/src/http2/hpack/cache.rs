@@ -1,9 +1,10 @@
 //! A cache that recognizes repeated header blocks without decoding them. A client's calls mostly have the same fields,
 //! except for the timeout.
 //!
-//! A block's key must not depend on table indices, which shift: grpc-go inserts every timeout, in the middle of a
-//! block. The key holds the stable [`Id`] of each indexed field, the bytes of each literal, and a placeholder for the
-//! [`VOLATILE`] field. A block that inserts any other field, or resizes the table, has no key.
+//! Blocks are compared by a cache key. The key must not depend on indices into the dynamic table, because they shift
+//! with every insertion, and grpc-go inserts each call's timeout, in the middle of a block. The key holds the stable
+//! [`Id`] of each indexed field, the bytes of each literal, and a placeholder for the [`VOLATILE`] field. A block that
+//! inserts any other field, or resizes the table, has no key.
 
 use super::{
     literal::{Literal, Text, integer},
@@ -12,9 +13,9 @@ use super::{
 
 /// Blocks cached per connection.
 pub(crate) const CACHED_BLOCKS: usize = 8;
-/// The longest key that is cached.
+/// A block whose key has more bytes than this is not cached.
 const KEY_BYTES_MAX: usize = 1024;
-/// The longest [`VOLATILE`] value in a cacheable block. Valid timeouts are shorter.
+/// The longest [`VOLATILE`] value in a cacheable block, in encoded bytes. Valid timeouts are shorter.
 const VOLATILE_BYTES_MAX: usize = 32;
 /// The field that differs from call to call.
 pub(crate) const VOLATILE: &[u8] = b"grpc-timeout";
@@ -29,7 +30,7 @@ const VOLATILE_HERE: u8 = 4;
 #[derive(Debug)]
 pub(super) struct BlockCache {
     keys: [Vec<u8>; CACHED_BLOCKS],
-    /// Slot that the next key takes.
+    /// The slot in which the next new key is stored. Slots are overwritten in round-robin order.
     pub(super) next: usize,
     /// Key of the block scanned last.
     key: Vec<u8>,
@@ -51,15 +52,17 @@ pub(super) struct Scan<'a> {
     pub(super) volatile: Option<Literal<'a>>,
 }
 
-/// Resolves indices during a scan, allowing for the block's own insertion without changing the table.
+/// Resolves table indices during a scan. A scan does not change the table, so if the block inserts a timeout, the
+/// indices after it must be corrected here.
 struct Indices<'a> {
     tables: &'a Tables,
-    /// After the block's insertion, the number of older entries that are certain to remain.
+    /// The number of older entries that are certain to survive the block's insertion; `None` until the block inserts.
     left: Option<usize>,
 }
 
 impl Indices<'_> {
-    /// Maps an index to the one its entry had before the block. `None` for the block's own entry or an evicted one.
+    /// Returns the index that an entry had before the block's insertion. Returns `None` for the inserted entry, and for
+    /// an entry that the insertion may have evicted.
     fn before(&self, index: usize) -> Option<usize> {
         match self.left {
             Some(left) if index > STATIC_ENTRIES => {
@@ -77,8 +80,8 @@ impl Indices<'_> {
         Some(self.tables.get(self.before(index)?)?.0 == VOLATILE)
     }
 
-    /// Records the insertion of the volatile field. Huffman codes have at least five bits, so decoding less than
-    /// doubles the value's size.
+    /// Records the insertion of the volatile field without decoding its value. Twice the encoded size is an upper bound
+    /// on the decoded size, because Huffman codes have at least five bits.
     fn inserted(&mut self, value: &Text) {
         let size_max = ENTRY_OVERHEAD + VOLATILE.len() + 2 * value.text.len();
         self.left = Some(self.tables.left_after(size_max));
@@ -179,7 +182,7 @@ impl BlockCache {
     }
 }
 
-/// Returns `None` if the name's index cannot be resolved.
+/// Whether the literal is the [`VOLATILE`] field. Returns `None` if the index of its name cannot be resolved.
 fn is_volatile(literal: &Literal, indices: &Indices) -> Option<bool> {
     match literal.name_index {
         0 if literal.name.huffman => Some(literal.name.text == VOLATILE_CODED),

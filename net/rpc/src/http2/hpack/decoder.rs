@@ -11,7 +11,8 @@ use super::{
 
 /// The largest header list, counted as for SETTINGS_MAX_HEADER_LIST_SIZE: name, value and 32 bytes per field.
 pub(crate) const LIST_BYTES_MAX: usize = 256 << 10;
-/// The largest header list that is cached. It is small because every connection caches several.
+/// The size of the largest header list that is cached, in bytes. It is small because every connection caches several
+/// lists.
 const CACHED_LIST_BYTES_MAX: usize = 4 << 10;
 /// Table size updates allowed per block. A correct encoder needs at most two.
 pub(super) const SIZE_UPDATES_MAX: usize = 2;
@@ -23,7 +24,8 @@ pub(crate) enum Block {
     Cached(usize),
     /// Decoded into [`Decoder::fields`]. [`Decoder::remember`] caches it in this slot.
     Cacheable(usize),
-    /// Decoded into [`Decoder::fields`], but not cacheable: it changed the dynamic table or is too long.
+    /// Decoded into [`Decoder::fields`], but not cacheable: for example, it is too long, or it inserted a field other
+    /// than the timeout into the dynamic table.
     Uncacheable,
     /// The list exceeds [`LIST_BYTES_MAX`] and was dropped. The dynamic table is still up to date.
     TooLarge,
@@ -74,7 +76,7 @@ pub(crate) struct Decoder {
     /// Scratch buffers for the current literal.
     name: Vec<u8>,
     value: Vec<u8>,
-    /// `value` holds the [`VOLATILE`] field of a cached block.
+    /// True if the latest cache hit had a literal [`VOLATILE`] field, whose decoded value is then in `value`.
     volatile: bool,
 }
 
@@ -266,8 +268,8 @@ mod tests {
         assert_eq!(step(&mut decoder, "40 01 61 01 62"), (Block::Uncacheable, None));
         assert_eq!(step(&mut decoder, &format!("be 40 {name} 02 31 6e")).0, Block::Cacheable(0));
         assert_eq!(list(&decoder), "a=b;grpc-timeout=1n;");
-        // Twice an indexed name with insertion, then a Huffman-coded value without insertion, then a Huffman-coded
-        // name.
+        // The timeout is encoded in different ways: twice with an indexed name and insertion, then with a Huffman-coded
+        // value and no insertion, then with a Huffman-coded name.
         assert_eq!(step(&mut decoder, "bf 7e 02 32 6e"), (Block::Cached(0), Some("2n".into())));
         assert_eq!(step(&mut decoder, "c0 7e 02 33 6e"), (Block::Cached(0), Some("3n".into())));
         assert_eq!(step(&mut decoder, "c1 0f 2f 82 65 5f"), (Block::Cached(0), Some("3%".into())));

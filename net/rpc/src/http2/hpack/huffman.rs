@@ -273,7 +273,8 @@ const ACCEPT: Step = 1 << 18;
 
 static STEPS: [[Step; 16]; STATES] = steps();
 
-/// Children of every inner node: below 256 an inner node, from 256 a leaf (symbol + 256), `u16::MAX` none.
+/// Builds the code tree as the two children of every inner node. A child below 256 is the index of an inner node,
+/// `u16::MAX` is a missing child, and any other value is a leaf: its symbol plus 256.
 const fn tree() -> [[u16; 2]; STATES] {
     let mut nodes = [[u16::MAX; 2]; STATES];
     let mut used = 1;
@@ -297,7 +298,7 @@ const fn tree() -> [[u16; 2]; STATES] {
     nodes
 }
 
-/// Whether padding may end at each node: the root and the nodes reached by one to seven ones.
+/// Whether padding may end at each node: the root and the nodes reached by up to seven 1 bits.
 const fn accepting(nodes: &[[u16; 2]; STATES]) -> [bool; STATES] {
     let mut accept = [false; STATES];
     let mut node = 0;
@@ -407,7 +408,7 @@ mod tests {
 
     #[test]
     fn bad_padding_is_refused() {
-        // Zero padding, eight ones of padding, the end-of-string symbol.
+        // The inputs are: padding with zeros, padding longer than seven bits, and the end-of-string symbol.
         for text in [&[0b0001_1000][..], &[0b0001_1111, 0xff], &[0xff, 0xff, 0xff, 0xfc]] {
             assert!(!decode(text, &mut Vec::new()), "{text:x?}");
         }

@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 pub(super) const ENTRY_OVERHEAD: usize = 32;
 /// The dynamic table's maximum size: the default of SETTINGS_HEADER_TABLE_SIZE.
 pub(super) const TABLE_BYTES_MAX: usize = 4096;
-/// Indices up to this one are static.
+/// The number of entries in the static table, which have the indices 1 to 61.
 pub(super) const STATIC_ENTRIES: usize = 61;
 
 #[derive(Debug)]
@@ -31,7 +31,7 @@ pub(super) struct Id(pub(super) u64);
 
 #[derive(Debug)]
 pub(super) struct Tables {
-    /// Newest first.
+    /// The dynamic table, newest entry first.
     entries: VecDeque<Entry>,
     size: usize,
     limit: usize,
@@ -54,7 +54,8 @@ impl Tables {
         (age < self.entries.len()).then(|| Id(STATIC_ENTRIES as u64 + self.inserted - age as u64))
     }
 
-    /// Increases with every change. While it is unchanged, every index refers to the same entry.
+    /// Returns a number that increases with every change of the dynamic table. While the number stays the same, every
+    /// index keeps referring to the same entry.
     pub(super) fn generation(&self) -> u64 {
         self.inserted + self.resized
     }
