@@ -1,6 +1,7 @@
 //! Received raft messages that the main loop has not taken yet, bounded for each sender.
 //!
-//! As in etcd, proposals have a separate limit. They may wait for a leader and must not displace other messages.
+//! As in etcd, proposals have a separate limit. They may have to wait until there is a leader, and must not meanwhile
+//! displace other messages.
 
 use proto::raftpb::{Message, MessageType};
 use std::sync::{

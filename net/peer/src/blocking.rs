@@ -27,7 +27,7 @@ pub(crate) fn connect(endpoint: &Endpoint, dialer: &Dialer, timeout: Duration) -
     };
     let mut last_error = format!("dial tcp: lookup {}: no such host", endpoint.host);
     for (untried, address) in (1..=addresses.len() as u32).rev().zip(addresses) {
-        // Share the remaining time, so that an unresponsive address does not use it all.
+        // Divide the remaining time among the untried addresses, so that an unresponsive address does not use it all.
         let left = deadline.saturating_duration_since(Instant::now()) / untried;
         if left.is_zero() {
             return Err(dial_error(&address, &io::ErrorKind::TimedOut.into()));

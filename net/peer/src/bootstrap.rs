@@ -21,7 +21,7 @@ const RESPONSE_BYTES_MAX: usize = 16 << 20;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cluster {
     pub id: u64,
-    /// In response order. Never empty.
+    /// The members in the order of the response. Never empty.
     pub members: Vec<Member>,
 }
 
@@ -108,7 +108,8 @@ pub fn downgrade_enabled(url: &str, dialer: &Dialer, timeout: Duration) -> Resul
 /// Fetches the key-value hash at `revision` from the member at a peer URL.
 ///
 /// # Errors
-/// The request failed, or the member has no hash at that revision; the error is then its response body.
+/// The request failed, or the member has no hash at that revision; in the latter case, the error is the member's
+/// response body.
 pub fn hash_kv(
     url: &str,
     dialer: &Dialer,

@@ -68,7 +68,7 @@ impl Picker {
         &self.endpoints[self.picked]
     }
 
-    /// Switches to the next URL if `endpoint` is still the current one.
+    /// Records that `endpoint` has failed: switches to the next URL if `endpoint` is still the current URL.
     pub(crate) fn unreachable(&mut self, endpoint: &Endpoint) {
         if self.pick() == endpoint {
             self.picked = (self.picked + 1) % self.endpoints.len();

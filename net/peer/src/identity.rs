@@ -9,7 +9,7 @@ use crate::{
 use link::http1::find;
 use std::fmt;
 
-/// The oldest cluster version every release since 3.0 can join.
+/// The oldest cluster version that this member can join. It is the same for every etcd release since 3.0.
 pub(crate) const CLUSTER_VERSION_MIN: &str = "3.0.0";
 /// The version that etcd assumes when a version header is missing.
 const VERSION_WITHOUT_HEADER: &str = "2.0.0";

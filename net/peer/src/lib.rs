@@ -8,7 +8,7 @@
 //! and reads from them. While no stream is open, each message is sent as a POST request (the pipeline). All message
 //! queues are bounded. A full queue drops messages, and raft retransmits them.
 //!
-//! The peer port reveals the cluster ID to any client, so knowing it proves nothing. Therefore:
+//! The peer port reveals the cluster ID to any client, so a sender that knows the ID need not be a member. Therefore:
 //! - raft requests must name a known member as their sender (`node/server.rs`, `node/inbound.rs`);
 //! - new members are learned from known members, never from the unknown sender (`node/member_lookup.rs`);
 //! - non-members and each member have separate connection limits (`node/slots.rs`);
@@ -58,7 +58,7 @@ pub struct Config {
     pub server_version: String,
     /// Our advertised peer URLs.
     pub peer_urls: Vec<String>,
-    /// etcd uses 1 s plus the election timeout.
+    /// Time limit for connecting to another member. etcd uses 1 s plus the election timeout.
     pub dial_timeout: Duration,
     /// The directory in which received databases are saved as `<index>.snap.db`.
     pub snap_dir: PathBuf,
@@ -68,8 +68,9 @@ pub struct Config {
     /// Limit on open connections from non-members. At the limit, the connection with the oldest request is evicted.
     pub non_member_connections_max: usize,
     pub dialer: Dialer,
-    /// With `write_timeout`, etcd's I/O deadlines: a connection that makes no progress for this long is closed.
+    /// etcd's read deadline: a connection is closed if expected input does not arrive for this long.
     pub read_timeout: Duration,
+    /// etcd's write deadline: a connection is closed if writing its output makes no progress for this long.
     pub write_timeout: Duration,
 }
 
@@ -83,7 +84,7 @@ pub struct Listener {
 /// Receives the events of one iteration of the peer thread, in order. It must not block, or heartbeats are delayed.
 pub type EventSink = Box<dyn FnMut(Vec<Event>) + Send>;
 
-/// Makes the names in a directory durable. A received snapshot is refused if this fails.
+/// Syncs a directory, so that the names of its files survive a crash. A received snapshot is refused if this fails.
 pub type DirectorySync = fn(&Path) -> std::io::Result<()>;
 
 /// Checks that a received file is the database that the snapshot message describes. It runs on the receiving thread,
@@ -96,16 +97,18 @@ pub enum Event {
     /// Messages for the local member that one member sent or forwarded. They include no raft-local types and no
     /// `MsgSnap`.
     Messages(Batch),
-    /// Messages to this member were dropped. Reported at most once per iteration of the peer thread.
+    /// Messages to the member with this ID were dropped. Reported at most once per member and iteration of the peer
+    /// thread.
     Unreachable(u64),
     /// The result of [`Transport::send_snapshot`]. Reported exactly once for each call.
     SnapshotSent { to: u64, delivered: bool, took: Duration },
-    /// A received database is durable as `<index>.snap.db`. The caller must step the message, then send 204 or an error
-    /// with [`Transport::respond`].
+    /// A received database is durable as `<index>.snap.db`. The caller must pass the message to raft, then send 204 or
+    /// an error with [`Transport::respond`].
     SnapshotReceived { message: Box<Message>, request_id: RequestId },
     /// A received snapshot was acknowledged with 204. `took` is measured from the start of its request.
     SnapshotAccepted { from: u64, took: Duration },
-    /// A periodic sample of the smoothed round-trip time from one of a peer's two probers; zero until a probe succeeds.
+    /// A periodic report of the smoothed round-trip time to the member `id`; zero until a probe succeeds. As in etcd,
+    /// each peer has two probers, and each of them reports separately.
     RoundTrip { id: u64, smoothed: Duration },
     /// A peer reports that the local member was permanently removed from the cluster. Reported once.
     Removed,

@@ -66,6 +66,7 @@ pub(crate) struct Inbox {
     pub(crate) commands: Vec<Command>,
     /// The recipients of dropped messages.
     pub(crate) dropped: BTreeSet<u64>,
+    /// The number of raft messages in `commands`.
     messages: usize,
 }
 

@@ -44,8 +44,9 @@ impl PostError {
         let text = String::from_utf8_lossy(&response.body);
         match response.status {
             204 => Ok(()),
-            // etcd treats every 403 as its own removal. But 403 is also the response to a message for a member that
-            // previously had this URL, which would stop a healthy sender that is merely behind. So check the body too.
+            // A Go member takes every 403 to mean that it was removed. But a sender with an outdated member list also
+            // gets 403, if another member now has the recipient's URL. Check the body too, so that such a healthy
+            // sender does not stop.
             403 if text.contains("removed member") => Err(PostError::Removed),
             412 => Err(precondition_error(&text, response, to, identity)),
             status => Err(PostError::Failed(format!(

@@ -8,8 +8,8 @@ use std::{
 
 /// A lasting refusal is logged again after this time, so that the end of a long log still shows it.
 const INTERVAL: Duration = Duration::from_secs(300);
-/// Limit on the members for which one message is logged per interval. Any client of the peer port can invent member
-/// IDs.
+/// Limit on the members for which one message is logged per interval. It is needed because any client of the peer port
+/// can invent member IDs.
 const MEMBERS_MAX: usize = 32;
 
 /// When each message was last logged for each remote member.

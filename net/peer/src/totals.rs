@@ -25,7 +25,8 @@ pub struct Totals {
     pub snapshot_receive_failures_unknown: u64,
 }
 
-/// The totals for one member. A field is `None` until its first use if etcd exports no series until then.
+/// The totals for one member. The `Option` fields are `None` until their first update, because etcd does not export
+/// those metrics before then.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PeerTotals {
     /// `None` until the member is reached for the first time.

@@ -59,7 +59,8 @@ impl Transport {
         self.mailbox.post(Command::AddPeer(id, urls));
     }
 
-    /// Adds a member that the local state does not list yet. It is reached through the pipeline only, without streams.
+    /// Adds a member that the local state does not list yet. It is reached only through POST requests (the pipeline),
+    /// without streams.
     pub fn add_remote(&self, id: u64, urls: Vec<String>) {
         self.mailbox.post(Command::AddRemote(id, urls));
     }

@@ -1,6 +1,7 @@
 //! A socket with its buffers and its role.
 //!
-//! Readiness is edge-triggered, so a socket must be read until a short read and written until `WouldBlock`.
+//! Readiness is edge-triggered, so a socket must be read until a read returns less than it asked for, and written until
+//! `WouldBlock`.
 
 use super::{role::Role, slots::Slot};
 use bytes::{Buf, BytesMut};
@@ -28,7 +29,7 @@ pub(super) struct Connection {
     /// True once a read has returned EOF.
     pub(super) eof: bool,
     pub(super) role: Role,
-    /// Set for accepted connections other than streams.
+    /// The connection's place under the limits on accepted connections. `None` for dialled connections and for streams.
     pub(super) slot: Option<Slot>,
     /// The connection times out at this instant, unless progress extends it.
     pub(super) deadline: Option<Instant>,

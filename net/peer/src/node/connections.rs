@@ -1,4 +1,5 @@
-//! The table of open connections. It keeps their poll registrations and their slots consistent with the table.
+//! The table of open connections. It also keeps each connection's poll registration up to date, and its slot: the place
+//! that an accepted connection occupies under the connection limits (see `slots.rs`).
 
 use super::{
     connection::{Connection, ReadResult},
@@ -83,7 +84,7 @@ impl Connections {
         Some(connection)
     }
 
-    /// Closes a connection without notifying its component. An outgoing stream gets its final chunk first.
+    /// Closes a connection without notifying the component that uses it. An outgoing stream gets its final chunk first.
     pub(super) fn discard(&mut self, key: usize) {
         let Some(mut connection) = self.remove(key) else { return };
         if matches!(connection.role, Role::Writing { .. }) {
@@ -123,7 +124,8 @@ impl Connections {
         (!matches!(connection.role, Role::Dialling(_))).then(|| connection.fill(&mut self.scratch))
     }
 
-    /// Moves a connection to the newest slot of `pool`. Returns the evicted connection, which the caller must close.
+    /// Makes a connection the newest in `pool`, which is a member's ID or the pool of non-members. If the pool was
+    /// full, returns the key of its oldest connection, which the caller must close.
     pub(super) fn assign_slot(&mut self, key: usize, pool: u64) -> Option<usize> {
         self.release_slot(key);
         let (slot, evicted) = self.slots.acquire(pool, key);

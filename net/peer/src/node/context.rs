@@ -32,7 +32,7 @@ pub(super) enum Task {
     Exchange(Exchange),
     /// Delivers the result of a request to the component that sent it.
     ExchangeDone(Exchange, Result<ReceivedResponse, ExchangeError>),
-    /// Notifies the component that used a connection.
+    /// Tells the component that used a connection that the connection was closed.
     Closed { key: usize, role: Role, reason: CloseReason },
     /// Fetches the member list, because an unknown sender has the local cluster ID.
     LookUpMembers,
@@ -84,7 +84,8 @@ impl Context {
     }
 
     pub(super) fn queue(&mut self, task: Task) {
-        // One read can hold thousands of messages from an unknown sender. One lookup covers them all.
+        // Consecutive lookups are merged: one read can hold thousands of messages from an unknown sender, and one
+        // lookup covers them all.
         if !matches!((&task, self.tasks.back()), (Task::LookUpMembers, Some(Task::LookUpMembers))) {
             self.tasks.push_back(task);
         }

@@ -23,7 +23,8 @@ const HANDSHAKES_MAX: usize = 1024;
 pub(super) struct Dials {
     /// Attempts that wait for a DNS lookup, keyed by host name.
     lookups: HashMap<String, Vec<Attempt>>,
-    /// Separate from the listeners' handshake thread, so that non-members cannot delay outgoing connections.
+    /// The thread for outgoing handshakes. It is separate from the listeners' handshake thread, so that non-members
+    /// cannot delay outgoing connections.
     handshakes: Handshakes,
     handshaking: HashMap<u64, Dialling>,
     last_handshake_id: u64,

@@ -102,7 +102,7 @@ pub(super) fn send(cx: &mut Context, exchange: Exchange, key: usize, reused: boo
 
 /// Retries or fails an exchange whose connection closed before the response was complete.
 pub(super) fn on_closed(cx: &mut Context, requesting: Requesting, reason: &CloseReason) {
-    // The server may have closed the idle connection just as it was reused.
+    // Retry on a new connection if the server may have closed the idle connection just as it was reused.
     let stale = requesting.reused
         && matches!(requesting.state, ResponseState::Head)
         && *reason != CloseReason::TimedOut;

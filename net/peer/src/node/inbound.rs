@@ -21,7 +21,8 @@ pub(super) enum Rejected {
     Full,
 }
 
-/// Adds a valid message to `batch`, or returns the reason for dropping it. The caller need not log or count that.
+/// Adds a valid message to `batch`, or returns the reason for dropping it. Any logging and counting of a dropped
+/// message is done here.
 pub(super) fn admit(cx: &mut Context, message: Message, batch: &mut Batch) -> Option<Rejected> {
     if let Err(rejected) = check_members(cx, &message).and_then(|()| check_type(&message)) {
         return Some(rejected);
@@ -65,7 +66,8 @@ pub(super) fn check_members(cx: &mut Context, message: &Message) -> Result<(), R
         );
         return Err(Rejected::Mismatch);
     }
-    // A request that this member forwarded to a former leader may be forwarded back to it.
+    // The local member is a valid sender of these types: a request that it forwarded to a former leader may be
+    // forwarded back to it.
     let forwarded = matches!(message.r#type(), MessageType::MsgProp | MessageType::MsgReadIndex);
     if cx.peers.contains(message.from()) || forwarded && message.from() == local {
         return Ok(());

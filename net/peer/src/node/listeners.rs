@@ -34,7 +34,8 @@ impl Listeners {
         Ok(Listeners { listeners, handshakes, handshakes_in_flight: 0, handshakes_max, needs_retry: false })
     }
 
-    /// Returns `None` for the token of a connection. `token` must not be the waker's.
+    /// Returns the index of the listener with this token, or `None` for a connection's token. `token` must not be the
+    /// waker's.
     pub(super) fn index_of(&self, token: Token) -> Option<usize> {
         let index = WAKER.0 - 1 - token.0;
         (index < self.listeners.len()).then_some(index)

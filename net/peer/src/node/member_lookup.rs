@@ -1,7 +1,7 @@
 //! Fetches the member list from a known member when an unknown sender presents the local cluster ID.
 //!
-//! The sender's own claims, such as its URLs, are never trusted. A member whose addition is not applied locally yet is
-//! thus accepted, and a sender that was never added is not.
+//! The sender's own claims, such as its URLs, are never trusted. With the fetched list, the transport accepts a new
+//! member even before the local member has applied its addition, and still rejects a sender that was never added.
 
 use super::{
     context::{Context, Task},

@@ -1,13 +1,15 @@
 //! Tells the operator what to do about a cluster ID mismatch.
 //!
 //! Both sides see the same rejections, but only one has the wrong data. A member is told to move its data aside only if
-//! a majority of its configured members responds with one other cluster ID; an incoming request proves nothing.
+//! a majority of its configured members responds with the same foreign cluster ID. Incoming requests do not count,
+//! because anyone can send them.
 
 use super::context::Context;
 use crate::identity::hex;
 use std::time::Duration;
 
-/// Time for the remaining peers to respond, so that the first rejection alone does not decide which side is wrong.
+/// How long advice is delayed after a peer's first rejection. The other peers can respond in this time, so that one
+/// rejection alone does not decide which side is wrong.
 const SETTLE_TIME: Duration = Duration::from_secs(2);
 const CAUSES: &str = "a wrong --initial-cluster, --initial-cluster-token or --initial-cluster-state at the first start, \
                       or a data directory from before a restore";
@@ -20,7 +22,8 @@ enum WrongSide {
 }
 
 impl WrongSide {
-    /// Among all `peers`, `agreeing` have the local cluster ID and `disagreeing` share one other ID.
+    /// Decides by majority which side has the wrong data. The local member has `peers` peers: `agreeing` of them have
+    /// the local cluster ID, and `disagreeing` of them share one foreign ID.
     fn find(peers: usize, agreeing: usize, disagreeing: usize) -> WrongSide {
         let is_majority = |members: usize| members * 2 > peers + 1;
         if is_majority(agreeing + 1) {

@@ -237,7 +237,7 @@ impl Node {
         self.cx.peers.remove(&mut self.cx.outbox, id);
     }
 
-    /// Queues a message on a suitable open stream, or else on the pipeline.
+    /// Queues a message on a suitable open stream, or else on the pipeline, which sends it as a POST request.
     fn send(&mut self, message: Message) {
         let (to, from, kind) = (message.to(), message.from(), message.r#type());
         if to == 0 {
@@ -301,7 +301,7 @@ impl Node {
             Role::Reading(reading) if read.bytes > 0 => self.readers.on_input(cx, key, reading),
             Role::Requesting(requesting) => return self.client.on_input(cx, key, requesting, read),
             role @ Role::Writing { .. } => {
-                // The reader of a stream has nothing to send after its request.
+                // Discard the input: the member that reads a stream has nothing to send after its request.
                 connection.input.clear();
                 connection.role = role;
                 true
@@ -339,11 +339,12 @@ impl Node {
         cx.connections.contains(key)
     }
 
-    /// Checks all timers together whenever the earliest is due. A cluster has few enough that a scan is cheap.
+    /// Checks all timers together whenever the earliest is due. A cluster has so few timers that a scan is cheap.
     fn run_timers(&mut self) {
         self.listeners.schedule_retry();
         for key in self.cx.expired_connections() {
-            // Closing an earlier connection may have reused this one for another request.
+            // Check the deadline again: the tasks that ran for an earlier key may have reused this connection for
+            // another request.
             self.cx.close_if_expired(key);
             self.run_tasks();
         }

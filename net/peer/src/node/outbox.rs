@@ -67,7 +67,8 @@ impl Outbox {
         self.counts.peer(to, |totals| totals.sent_failures += count);
     }
 
-    /// Reports one undelivered message. For a `MsgSnap`, raft also needs the result of the snapshot.
+    /// Reports one undelivered message. For a `MsgSnap`, also reports the snapshot as failed, because raft waits for
+    /// that result.
     pub(super) fn message_dropped(&mut self, to: u64, kind: MessageType) {
         self.send_failed(to, 1);
         if kind == MessageType::MsgSnap {

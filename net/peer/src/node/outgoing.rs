@@ -22,7 +22,7 @@ pub(super) struct Exchange {
     pub(super) request: Bytes,
     pub(super) response_bytes_max: usize,
     pub(super) deadline: Instant,
-    /// If false, the server may stay silent until `deadline`.
+    /// Whether the transport's read timeout applies. If false, the server may stay silent until `deadline`.
     pub(super) uses_read_timeout: bool,
 }
 
@@ -46,7 +46,7 @@ pub(super) enum Purpose {
     MemberLookup,
 }
 
-/// A message in flight.
+/// A raft message in flight as a POST request.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Post {
     pub(super) peer: u64,

@@ -1,6 +1,7 @@
 //! The other members: their URLs, whether they are active, and which were removed.
 //!
-//! As in etcd, a remote is a member that the local state does not list yet. It has a pipeline but no streams or probes.
+//! A member is *listed* if the local state has it in its member list. As in etcd, a known member that is not listed yet
+//! is a *remote*. A remote gets its messages as POST requests (the pipeline), and has no streams or probes.
 
 use super::outbox::Outbox;
 use crate::{
@@ -31,7 +32,7 @@ struct Peer {
     backlog: Arc<Backlog>,
 }
 
-/// The ID of another cluster with which a peer responds.
+/// The foreign cluster ID with which a peer responds, and when the mismatch began.
 #[derive(Clone, Copy)]
 struct Mismatch {
     cluster_id: u64,
@@ -191,7 +192,8 @@ impl Peers {
         Some(since)
     }
 
-    /// Counts listed members: (all, active in the local cluster, responding with `other_cluster_id`).
+    /// Returns three counts: all listed members, those that are active in the local cluster, and those that respond
+    /// with `other_cluster_id`.
     pub(super) fn count_by_cluster(&self, other_cluster_id: u64) -> (usize, usize, usize) {
         let listed = || self.known.values().filter(|peer| !peer.is_remote);
         let local = listed().filter(|peer| peer.active && peer.mismatch.is_none());

@@ -1,4 +1,5 @@
-//! Sends each message as its own POST request, to remotes and to members without an open stream.
+//! The pipeline: sends each raft message as its own POST request. It serves members without an open stream, including
+//! those that the local state does not list yet.
 
 use super::{
     context::{Context, Task},
@@ -22,7 +23,7 @@ const QUEUED_MAX: usize = 64;
 const IN_FLIGHT_MAX: usize = 4;
 /// Time limit for one request, even if it makes steady progress.
 const POST_TIMEOUT: Duration = Duration::from_secs(60);
-/// Limit on a response body, which normally is at most one line of text.
+/// Limit on a response body in bytes. The body normally is at most one line of text.
 const RESPONSE_BYTES_MAX: usize = 64 << 10;
 
 #[derive(Default)]

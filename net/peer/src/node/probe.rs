@@ -19,7 +19,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// Time between status reports for a healthy member.
 const REPORT_INTERVAL: Duration = Duration::from_secs(30);
 const REPORT_INTERVAL_UNHEALTHY: Duration = Duration::from_secs(5);
-/// A warning is logged if a member's clock is further behind than this.
+/// A warning is logged if a member's clock is behind the local clock by more than this.
 const DRIFT_MAX: Duration = Duration::from_secs(1);
 const RESPONSE_BYTES_MAX: usize = 4096;
 /// Weight of a new sample in the moving average of round-trip times.
@@ -37,7 +37,9 @@ struct Prober {
     report_at: Instant,
     in_flight: bool,
     healthy: bool,
+    /// The moving average of the round-trip times.
     smoothed: Duration,
+    /// How far the member's clock is behind the local clock; negative if it is ahead.
     drift_nanos: i128,
     error: String,
 }

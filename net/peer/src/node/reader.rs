@@ -1,4 +1,5 @@
-//! Incoming streams: dials both streams of each listed member, decodes their messages, and redials after a failure.
+//! Incoming streams: dials both streams (`msgapp` and `message`) of each member that the local state lists, decodes
+//! their messages, and redials after a failure.
 
 use super::{
     context::{Context, Task},
@@ -25,7 +26,7 @@ use std::{
 const REDIAL_INTERVAL: Duration = Duration::from_millis(100);
 /// The body of a 412 response is read up to this many bytes.
 const REFUSAL_BYTES_MAX: usize = 64 << 10;
-/// The bytes that etcd's metrics count for one received link heartbeat.
+/// The bytes that etcd's metrics count for one received link heartbeat, the frame that keeps an idle stream alive.
 const HEARTBEAT_BYTES: u64 = 2;
 const UNSUPPORTED: &str = "unsupported stream type";
 
@@ -35,7 +36,7 @@ pub(super) struct Readers {
 }
 
 struct DialSchedule {
-    /// `None` while the stream is being opened or is open.
+    /// When to dial next; `None` while the stream is being opened or is open.
     next: Option<Instant>,
     last: Instant,
 }

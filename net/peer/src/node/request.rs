@@ -25,7 +25,8 @@ impl Requests {
         self.try_next_url(cx, pending, ExchangeError::Error("no valid urls given".into()));
     }
 
-    /// Fails the request with `last_error` if no URL is left.
+    /// Sends the request to its next valid URL. Fails the request if no URL or no time is left, or if `last_error` says
+    /// that the response was too large.
     fn try_next_url(&mut self, cx: &mut Context, mut pending: PendingRequest, mut last_error: ExchangeError) {
         while let Some(url) = pending.request.urls.get(pending.urls_tried)
             && last_error != ExchangeError::TooLarge

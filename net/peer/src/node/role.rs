@@ -88,7 +88,7 @@ pub(super) enum Serving {
     Body { head: RequestHead, body: Body, bytes: BytesMut, bytes_max: usize },
     /// Waits for the main loop's response.
     Waiting { id: u64, manner: ResponseMode },
-    /// Flushes the final response, then lingers: discards input until EOF, so that no reset destroys the response.
+    /// Flushes the final response, then lingers: discards input until EOF, so that no TCP reset destroys the response.
     Closing { lingering: bool },
 }
 

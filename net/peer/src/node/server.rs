@@ -165,7 +165,8 @@ impl Server {
         self.last_id
     }
 
-    /// Queues the main loop's response. If it returns a connection and its state, the caller must pass them to `serve`.
+    /// Queues the main loop's response. If this method returns a connection's key and state, the caller must pass them
+    /// to `serve`.
     pub(super) fn respond(
         &mut self,
         cx: &mut Context,
@@ -203,7 +204,8 @@ pub(super) fn add_connection(cx: &mut Context, socket: Stream, remote: Option<So
     }
 }
 
-/// Moves a connection to the newest slot of `pool`, and closes the pool's oldest connection if it is full.
+/// Makes a connection the newest in `pool`, which is a member's ID or [`NON_MEMBERS`]. If the pool was full, closes its
+/// oldest connection.
 fn assign_slot(cx: &mut Context, key: usize, pool: u64) {
     if let Some(oldest) = cx.connections.assign_slot(key, pool) {
         let remote = remote_text(cx.connections[oldest].remote);
@@ -430,8 +432,9 @@ fn reject_body(cx: &mut Context, key: usize, head: &RequestHead, error: ParseErr
     queue_response(cx, key, &response, head.response_mode.with_close())
 }
 
-/// Returns the new timeout for the client, or `None` to keep the current deadline. A head has a fixed deadline, and
-/// so has any body but a raft message, so that a client cannot hold a connection by trickling bytes.
+/// Returns the new timeout for the client, or `None` to keep the current deadline. Further input does not extend the
+/// deadline of a request head or body, so that a client cannot hold a connection by trickling bytes. The exception is
+/// the body of a raft message, which may be large.
 fn next_timeout(serving: &mut Serving, has_input: bool, read_timeout: Duration) -> Option<Duration> {
     match serving {
         Serving::Head { begun: true } | Serving::Closing { lingering: true } => None,

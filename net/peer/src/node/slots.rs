@@ -26,7 +26,7 @@ pub(super) struct Slots {
 }
 
 impl Slots {
-    /// The argument limits the connections that have not identified themselves as a member.
+    /// `non_members_max` limits the connections that have not identified themselves as coming from a member.
     pub(super) fn new(non_members_max: usize) -> Slots {
         Slots { non_members_max, assigned: BTreeMap::new(), last_sequence: 0 }
     }

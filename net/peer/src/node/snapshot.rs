@@ -112,7 +112,8 @@ impl Snapshots {
         head: &RequestHead,
         sender: u64,
     ) -> Result<(), HttpResponse> {
-        // A member sends one snapshot at a time, so it has abandoned any earlier transfer.
+        // Cancel any earlier transfer from this sender. A member sends one snapshot at a time, so it has abandoned that
+        // transfer.
         self.cancel_if(|thread| !thread.sends && thread.peer == sender);
         if self.threads.values().filter(|thread| !thread.sends).count() >= RECEIVED_MAX {
             log::warn!("remote-snapshot-sender-id":% = hex(sender); "refused a snapshot; too many are coming in");

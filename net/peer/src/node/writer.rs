@@ -1,4 +1,5 @@
-//! Outgoing streams: writes messages and link heartbeats to the streams that other members have requested.
+//! Outgoing streams: writes messages to the streams that other members have requested, and keeps those streams alive
+//! with link heartbeats.
 //!
 //! Queued messages are batched into one HTTP chunk and one write, and entries are copied only once. While the socket
 //! would block, messages wait in the stream's bounded queue.
@@ -22,7 +23,7 @@ use std::{
 const QUEUED_MAX: usize = 4096;
 /// Time between link heartbeats: a third of the default read timeout.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(5000 / 3);
-/// No further message is added to a chunk of this many bytes.
+/// Once a chunk has this many bytes, no further message is added to it.
 const CHUNK_BYTES: usize = 1 << 20;
 /// Limit on chunks written to one stream per iteration, so that a busy stream does not starve other connections.
 const CHUNKS_PER_ITERATION: usize = 16;
@@ -45,7 +46,8 @@ pub(super) struct Writer {
 }
 
 impl Writers {
-    /// Returns the best open stream for a message, or `None` if it must use the pipeline.
+    /// Returns the best open stream for a message, or `None` if the message must be sent as a POST request (the
+    /// pipeline).
     pub(super) fn select(&mut self, to: u64, kind: MessageType) -> Option<&mut Writer> {
         let [append, message] = self.by_peer.get_mut(&to)?;
         match kind {
@@ -55,12 +57,14 @@ impl Writers {
         }
     }
 
-    /// Takes over a connection whose response head is queued. It replaces an existing stream of the same kind.
+    /// Takes over a connection whose response head is queued. The new stream replaces an existing stream of the same
+    /// kind.
     pub(super) fn attach(&mut self, cx: &mut Context, key: usize, id: u64, kind: StreamKind) {
         let connection = &mut cx.connections[key];
         connection.role = Role::Writing { peer: id, kind };
         connection.deadline = Some(cx.now + cx.config.write_timeout);
-        // A stream is never evicted; only a newer stream replaces it.
+        // A stream does not count against the connection limits, so it is never evicted. Only a newer stream replaces
+        // it.
         cx.connections.release_slot(key);
         if let Some(older) = self.insert(key, id, kind, cx.now) {
             cx.connections.discard(older.key);
@@ -80,7 +84,7 @@ impl Writers {
         cx.wake_at(cx.now + HEARTBEAT_INTERVAL);
     }
 
-    /// Returns the replaced stream.
+    /// Adds an open stream. Returns the stream that it replaces, if any.
     fn insert(&mut self, key: usize, peer: u64, kind: StreamKind, now: Instant) -> Option<Writer> {
         let heartbeat_at = now + HEARTBEAT_INTERVAL;
         let writer = Writer { peer, key, encoder: Encoder::new(kind), queue: VecDeque::new(), heartbeat_at };
@@ -106,7 +110,8 @@ impl Writers {
             if writer.heartbeat_at <= cx.now {
                 writer.heartbeat_at = cx.now + HEARTBEAT_INTERVAL;
                 let output = &mut cx.connections[writer.key].output;
-                // Pending output makes a heartbeat unnecessary: it either arrives or causes a timeout.
+                // Pending output makes a heartbeat unnecessary: that output either reaches the peer or causes a write
+                // timeout.
                 if output.is_empty() {
                     put_chunk(output, |out| writer.encoder.heartbeat(out));
                     writer.flush(cx);

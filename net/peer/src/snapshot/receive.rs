@@ -35,11 +35,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Maximum size of the message that precedes the image, in bytes. The image itself is unlimited.
+/// Maximum size of the message that precedes the database image, in bytes. The image itself is unlimited.
 const MESSAGE_BYTES_MAX: u64 = 64 << 20;
 /// etcd's read and write deadlines on accepted connections.
 const IO_TIMEOUT: Duration = Duration::from_secs(5);
-/// Time limit for the main loop to step the message.
+/// Time limit for the main loop to pass the message to raft and respond.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(300);
 /// The number of names to try for the temporary file.
 const NAMES_MAX: u32 = 10_000;
@@ -137,7 +137,8 @@ impl Receiver {
         took
     }
 
-    /// Counts the result. As in etcd, `from` is 0 if the message could not be read.
+    /// Counts the snapshot as received or failed in the metrics of the member `from`. As in etcd, `from` is 0 if the
+    /// message could not be read.
     fn count(&self, from: u64, accepted: bool) {
         self.counts.peer(from, |totals| {
             let total =

@@ -20,7 +20,7 @@ use std::{
 /// Time limit for one blocked write; the receiver may be flushing to a slow disk. etcd uses this limit for the whole
 /// request.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(300);
-/// Time limit for the response head. The receiver first saves the image and steps the message.
+/// Time limit for the response head. The receiver first saves the image and passes the message to raft.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(300);
 /// Time limit for each read of the response body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(5);

@@ -1,10 +1,9 @@
 //! `msgappv2` framing. Both ends track the term and index after the last append, so a consecutive append can omit them.
 //!
-//! ```text
-//! 00                                                            link heartbeat
-//! 01 | u64 n | n × ( u64 length | raftpb.Entry ) | u64 commit   consecutive append: term and index are implied
-//! 02 | u64 length | raftpb.Message                              any append; sets the tracked term and index
-//! ```
+//! A frame starts with a type byte:
+//! - `00` is a link heartbeat, which only keeps the connection alive.
+//! - `01 | u64 n | n × ( u64 length | raftpb.Entry ) | u64 commit` is a consecutive append; term and index are implied.
+//! - `02 | u64 length | raftpb.Message` is any append; it sets the tracked term and index.
 //!
 //! Integers are big-endian. A frame is at most [`FRAME_BYTES_MAX`] long.
 

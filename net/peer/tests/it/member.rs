@@ -15,7 +15,7 @@ use std::{
 };
 use tls::{Acceptor, Connector, Settings};
 
-/// Long enough for any machine; reached only when a test fails.
+/// The time limit of every wait. It is long enough for any machine, and is reached only when a test fails.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
 pub const CLUSTER: u64 = 0xc0ffee;
 pub const NON_MEMBERS_MAX: usize = 100;

@@ -48,7 +48,8 @@ fn slow_requests_are_evicted() {
     drop((slow, silent));
 }
 
-/// The URLs that a non-member advertises are ignored. If contacted, it could claim that the local member was removed.
+/// The URLs that a non-member advertises are ignored. If it were contacted, the non-member could claim that the local
+/// member was removed.
 #[test]
 fn a_non_member_is_rejected_and_never_contacted() {
     let member = Member::start(1);

@@ -206,7 +206,8 @@ fn a_snapshot_is_refused_until_its_directory_is_synced() {
     leader.add_peer(&follower);
     follower.add_peer(&leader);
     leader.wait_active(2);
-    // The second attempt finds the file of the first, whose name is not durable yet.
+    // The second attempt finds the file that the first attempt left. It must fail too, because the directory is still
+    // not synced.
     for _attempt in 0..2 {
         leader.transport.send_snapshot(snapshot(1, 2), image(1000));
         assert!(!sent(&leader));

@@ -218,7 +218,8 @@ fn messages_not_taken_are_dropped() {
     for batch in batches {
         waiting += batch.take().len();
     }
-    // The peer thread counts a drop before it delivers the events of the same iteration.
+    // Wait for the remaining batches: the peer thread counts a drop before it delivers the events of the same
+    // iteration.
     while waiting < BACKLOG_MAX {
         assert!(Instant::now() < end, "only {waiting} waited");
         if let Ok(Event::Messages(batch)) = second.events.recv_timeout(Duration::from_millis(10)) {
