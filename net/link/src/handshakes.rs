@@ -4,9 +4,9 @@
 //! The caller submits a connection and gets it back through a callback, as a [`Stream`] that encrypts transparently.
 //! One port can serve both `http` and `https`: the first byte tells them apart.
 //!
-//! A handshake ends when it succeeds, fails or exceeds [`TIMEOUT`]. While other connections wait for capacity, in the
-//! inbox or in a listener's backlog, the oldest handshake is evicted after a grace period. Slow clients therefore
-//! cannot lock others out.
+//! A handshake ends when it succeeds, fails or exceeds [`TIMEOUT`]. While other connections wait for capacity, in a
+//! thread's queue or in a listener's backlog, the oldest handshake is evicted after a grace period. Slow clients
+//! therefore cannot lock others out.
 
 use crate::{
     Mailbox, Stream,
@@ -37,8 +37,8 @@ const LOOKUPS_MAX: usize = 64;
 const EVENTS_PER_POLL: usize = 256;
 /// Limit on handshakes started between two polls, so that new connections do not starve handshakes in flight.
 const STARTS_PER_POLL: usize = 32;
-/// Approximate CPU time of one handshake. The grace period is this time multiplied by the limit on handshakes in
-/// flight: long enough for the thread to complete them all.
+/// Approximate CPU time of one handshake. The grace period before an eviction is this time multiplied by the limit on
+/// handshakes in flight, so that the thread can complete them all. The period is at most [`TIMEOUT`].
 const HANDSHAKE_COST: Duration = Duration::from_micros(500);
 /// The content type of a TLS handshake record, which is the first byte that a TLS client sends.
 const HANDSHAKE_RECORD: u8 = 0x16;
@@ -56,7 +56,8 @@ pub struct Handshake {
 
 type Callback = Box<dyn FnOnce(Result<Stream, Failure>) + Send>;
 
-/// Receives the result of a handshake exactly once, on another thread. If dropped before that, it reports a failure.
+/// Receives the result of a handshake exactly once, on another thread. If the callback is dropped without a result, it
+/// is called with a failure.
 pub struct HandshakeCallback(Option<Callback>);
 
 impl HandshakeCallback {
@@ -242,6 +243,7 @@ struct Worker {
     /// True from a listener's eviction request until a handshake is evicted.
     eviction_requested: bool,
     last_token: usize,
+    /// The number of DNS lookups of certificate host names in flight.
     lookups: Arc<AtomicUsize>,
 }
 

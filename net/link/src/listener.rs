@@ -101,7 +101,8 @@ impl Listener {
         match &self.socket {
             Listening::Tcp(socket) => {
                 let (stream, mut remote) = socket.accept()?;
-                // A dual-stack socket reports an IPv4 client as `::ffff:a.b.c.d`, which matches no certificate.
+                // Convert to the plain IPv4 address: a dual-stack socket reports an IPv4 client as `::ffff:a.b.c.d`,
+                // which matches no certificate.
                 remote.set_ip(remote.ip().to_canonical());
                 if let Err(error) = configure(&stream) {
                     log::debug!(error:% = error; "failed to set options of a connection");

@@ -48,7 +48,8 @@ impl<T: Default> Mailbox<T> {
         access(&mut self.lock().content)
     }
 
-    /// Called by the receiver before it polls. Returns true if it may block; the next `put` then wakes it.
+    /// Called by the receiver before it polls. Returns true if the content is empty, so that the receiver may block.
+    /// The next `put` then wakes the receiver.
     pub fn sleep(&self, is_empty: impl FnOnce(&T) -> bool) -> bool {
         let mut state = self.lock();
         state.asleep = is_empty(&state.content);

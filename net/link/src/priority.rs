@@ -1,7 +1,8 @@
 //! Lowers the priority of threads that work for new or unauthenticated clients, so that they take little CPU time from
 //! established clients.
 
-/// The nice value, out of 19. Under CPU contention, such a thread gets about a third of a normal thread's time.
+/// The nice value of a lowered thread; 0 is normal and 19 is the lowest priority. Under CPU contention, such a thread
+/// gets about a third of a normal thread's time.
 const NICENESS: i32 = 5;
 
 /// Lowers the scheduling priority of the calling thread permanently.

@@ -6,15 +6,15 @@ use std::{
     io::{self, ErrorKind, Read, Write},
 };
 
-/// Bytes of TLS record overhead after which a read returns, so that other connections are served. A sender may put
-/// every byte in a record of its own.
+/// `read_all` returns early once it has read this many more bytes from the socket than it has plaintext, so that other
+/// connections are served. The overhead can be large, because a sender may put every byte in a TLS record of its own.
 const OVERHEAD_BYTES_MAX: usize = 16 << 10;
 
 pub struct Session {
     connection: Connection,
     /// The number of bytes from the caller's last write that are encrypted but not yet fully flushed to the socket.
     unflushed: usize,
-    /// True if decrypted data or EOF is pending and the caller has not read it.
+    /// True if input or EOF may be pending that no readiness event will announce.
     more: bool,
     /// Bytes read from the socket during the current `read_all`.
     socket_bytes_read: usize,
@@ -36,12 +36,12 @@ impl Session {
         self.connection.alpn_protocol()
     }
 
-    /// True if input is pending that no readiness event will announce.
+    /// True if input may be pending that no readiness event will announce.
     pub(crate) fn has_more(&self) -> bool {
         self.more
     }
 
-    /// Reads until the buffer is full, the socket is drained, or the record overhead exceeds its limit.
+    /// Reads until the buffer is full, the socket is drained, or the record overhead exceeds [`OVERHEAD_BYTES_MAX`].
     pub(crate) fn read_all(
         &mut self,
         socket: &mut (impl Read + Write),
@@ -83,8 +83,8 @@ impl Session {
             }
             self.socket_bytes_read += self.connection.read_tls(socket)?;
             let processed = self.connection.process_new_packets();
-            // TLS has its own message to send, such as a key update or an alert. If the socket would block, the next
-            // write sends it.
+            // TLS may have its own message to send, such as a key update or an alert. If the socket would block, the
+            // next write sends it.
             if self.connection.wants_write()
                 && let Err(error) = self.connection.write_tls(socket)
                 && error.kind() != ErrorKind::WouldBlock
@@ -113,7 +113,7 @@ impl Session {
         Ok(())
     }
 
-    /// Sends close_notify.
+    /// Tells the remote side that no more data follows, with the TLS alert `close_notify`.
     pub(crate) fn send_close_notify(&mut self, socket: &mut impl Write) -> io::Result<()> {
         self.connection.send_close_notify();
         self.flush(socket)

@@ -79,7 +79,7 @@ impl Stream {
         self.session.is_some()
     }
 
-    /// True if the TLS layer has pending input that no readiness event will announce.
+    /// True if the TLS layer may have pending input that no readiness event will announce.
     pub fn has_more(&self) -> bool {
         self.session.as_ref().is_some_and(|session| session.has_more())
     }

@@ -17,7 +17,7 @@ const TRAILERS_MAX: usize = 64;
 pub enum Framing {
     Length(u64),
     Chunked,
-    /// Responses only.
+    /// The body ends when the connection closes. Only responses can be delimited this way.
     UntilClose,
 }
 
