@@ -24,9 +24,10 @@ const VALUE_FACTOR: usize = 2;
 pub struct Limits {
     /// Largest request message, as for clients that speak gRPC.
     pub message_bytes_max: usize,
-    /// Concurrent calls; more are queued. In etcd, all gateway calls share the streams of one HTTP/2 connection.
+    /// Limit on concurrent calls; more are queued. etcd has such a limit because all its gateway calls share the
+    /// streams of one HTTP/2 connection.
     pub calls_max: usize,
-    /// Whether calls are timed.
+    /// Whether the durations of calls are recorded for the metrics.
     pub timed: bool,
     /// Incomplete requests and the gateway's output are charged to this budget.
     pub budget: Budget,
@@ -73,7 +74,7 @@ struct Call {
     body_open: bool,
     /// The call has left the queue and counts against [`Limits::calls_max`].
     admitted: bool,
-    /// `None` once the call is announced.
+    /// The request's metadata; `None` once the call is announced, that is, passed to the API in its first event.
     metadata: Option<Metadata>,
     /// Set when the call is announced to the API: its method and, if calls are timed, its start time.
     announced: Option<(usize, Option<Instant>)>,
@@ -89,15 +90,16 @@ struct Call {
 
 #[derive(Debug)]
 pub struct Gateway {
-    /// See [`CallId::worker`].
+    /// The gateway's worker number, which is part of the ID of each of its calls. See [`CallId::worker`].
     worker: u64,
     calls_created: u64,
     routes: Routes,
     limits: Limits,
     counts: Arc<Counts>,
     calls: FxHashMap<CallId, Call>,
-    /// Calls queued because `admitted` has reached [`Limits::calls_max`].
+    /// Calls that [`Gateway::take`] has not admitted yet. They stay here while `admitted` is at [`Limits::calls_max`].
     waiting: VecDeque<CallId>,
+    /// The number of unfinished calls that have left `waiting`.
     admitted: usize,
     /// Maps the ID of each HTTP exchange to the ID of its call.
     clients: FxHashMap<CallId, CallId>,
@@ -340,6 +342,7 @@ impl Gateway {
         }
     }
 
+    /// Reports to the API that `bytes` of JSON were sent, converted in proportion to bytes of protobuf.
     fn on_sent(&mut self, client: CallId, bytes: usize) {
         let Some(id) = self.clients.get(&client) else { return };
         let Some(Call { sent: (text, messages), .. }) = self.calls.get_mut(id) else { return };
@@ -413,8 +416,8 @@ impl Gateway {
     fn fail(&mut self, id: CallId, status: &Status) {
         let Some(call) = self.calls.get(&id) else { return };
         let (client, opened) = (call.client, call.opened);
-        // The gateway is the gRPC client here, and reports its own deadline as Go's does: with 504, not the 503 that
-        // invites HTTP clients to try again.
+        // After the call's deadline, Unavailable becomes DeadlineExceeded, as in Go, where the gateway is a gRPC client
+        // with its own deadline. The HTTP status is then 504, not the 503 that invites HTTP clients to try again.
         let expired =
             status.code == code::UNAVAILABLE && call.deadline.is_some_and(|at| at <= Instant::now());
         let status = if expired { &headers::deadline_exceeded() } else { status };
@@ -491,7 +494,7 @@ fn next(input: &mut Input, route: &Route, bytes_max: usize) -> Message {
 }
 
 /// Returns the effective HTTP method, and whether the body counts as consumed. A form POST can override its method with
-/// a header, which consumes the body.
+/// the header `X-HTTP-Method-Override`. Its body then counts as consumed, and is not parsed as JSON.
 fn method(request: &HttpRequest) -> (String, bool) {
     let form =
         header(request, "content-type").is_some_and(|kind| kind == "application/x-www-form-urlencoded");

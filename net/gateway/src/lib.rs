@@ -1,8 +1,8 @@
 //! The JSON gateway: translates HTTP requests under `/v3/` into API calls, and their responses back into JSON.
 //!
 //! To the API, the gateway is one more worker: it produces the same events as a connection worker and receives the same
-//! responses, one batch per turn. It does no I/O. The shell runs it on the thread `gateway`, and the main loop relays
-//! its input and output from and to the worker that owns the client's connection.
+//! responses, one batch per turn. It does no I/O. `bin/etcd` runs it on the thread `gateway`. The main loop relays
+//! requests and responses between that thread and the worker that owns the client's connection.
 //!
 //! Long responses are translated chunk by chunk, and buffers are charged to the memory budget. The gateway forwards
 //! [`call::Event::Sent`], so a client that does not read delays only its own stream, unless the budget is overdrawn.

@@ -21,7 +21,7 @@ pub(crate) fn opening(line: Vec<u8>) -> HttpResponse {
     response(200, headers, line)
 }
 
-/// One message of a stream.
+/// Renders one message of a streaming response as a line of JSON.
 pub(crate) fn line(message: &MessageDescriptor, bytes: &[u8]) -> Vec<u8> {
     let mut line = Vec::with_capacity(bytes.len() / 2 * 3 + 16);
     line.extend_from_slice(b"{\"result\":");

@@ -63,7 +63,7 @@ const ROUTES: [(&str, &str); 51] = [
     ("election/resign", "v3electionpb.Election/Resign"),
 ];
 
-/// A path's method.
+/// The gRPC method that a path maps to, with its message types.
 #[derive(Debug)]
 pub(crate) struct Route {
     /// The index in the API's method table, or the error if the method is not served.

@@ -1,7 +1,7 @@
 //! The messages, enums and methods of etcd's API, as far as the JSON translation needs to know them.
 //!
-//! They are read once from the descriptors in `proto`. A general reflection library would do the same, but takes longer to compile
-//! than the whole gateway; a test compares this module with one.
+//! They are read once from the descriptors in `proto`. A general reflection library would do the same, but takes longer
+//! to compile than the whole gateway; a test compares this module with such a library.
 
 use prost::Message;
 use std::sync::LazyLock;

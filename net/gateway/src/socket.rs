@@ -88,8 +88,8 @@ pub(crate) fn accept(request: &HttpRequest) -> Result<HttpResponse, HttpResponse
     Ok(HttpResponse { status: 101, headers, body: Bytes::new() })
 }
 
-/// Builds the request whose body the messages form. Browsers cannot set WebSocket headers, so the auth token comes from
-/// a cookie or the subprotocol.
+/// Builds the POST request that an upgrade request stands for; the WebSocket's messages will form its body. Browsers
+/// cannot set WebSocket headers, so the auth token comes from a cookie or the subprotocol.
 pub(crate) fn inner_request(request: &HttpRequest) -> HttpRequest {
     let kept = |name: &str| name.eq_ignore_ascii_case("origin") || name.eq_ignore_ascii_case("referer");
     let mut headers: Vec<_> = request.headers.iter().filter(|(name, _)| kept(name)).cloned().collect();
@@ -145,7 +145,8 @@ impl Socket {
             }
         }
         if !received.texts.is_empty() {
-            // At most the start of the next message is still buffered.
+            // A message has completed, so restart the count. At most the start of the next message is still buffered,
+            // and goes uncounted.
             self.partial_bytes = 0;
         }
         received.closed |= !self.charge.set(self.partial_bytes);

@@ -196,7 +196,7 @@ fn shown(raw: &[u8]) -> String {
     String::from_utf8_lossy(raw).into_owned()
 }
 
-/// Adds `number`, which must be below 128, to the set. Returns true if it was already there.
+/// Adds `number`, which must be below 128, to the bit set `seen`. Returns true if it was already there.
 fn is_repeated(seen: &mut u128, number: u32) -> bool {
     let bit = 1 << number;
     let before = *seen & bit != 0;

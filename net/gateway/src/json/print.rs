@@ -33,7 +33,7 @@ struct Open {
     message: MessageDescriptor,
     /// Bytes of the message still to be read.
     left: usize,
-    /// The last field that was printed, and whether it is a list.
+    /// The number of the last field that was printed, and whether it is a list.
     last: Option<(u32, bool)>,
 }
 

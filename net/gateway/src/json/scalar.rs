@@ -11,7 +11,7 @@ use notation::quote;
 /// Decimal digits of `u64::MAX`.
 const DIGITS_MAX: usize = 20;
 
-/// Go ignores the unused bits of the last base64 symbol.
+/// Returns a base64 configuration that, like Go, ignores the unused bits of the last symbol.
 const fn lenient(padding: DecodePaddingMode) -> GeneralPurposeConfig {
     GeneralPurposeConfig::new().with_decode_allow_trailing_bits(true).with_decode_padding_mode(padding)
 }

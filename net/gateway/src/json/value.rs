@@ -45,8 +45,9 @@ enum Number {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Container {
     Array,
-    /// An object whose key is being scanned; `Member` is one whose value is.
+    /// An object in which a key is being scanned.
     Key,
+    /// An object in which a value is being scanned.
     Member,
 }
 
@@ -77,7 +78,7 @@ impl Scanner {
         Ok(None)
     }
 
-    /// Handles the end of the input. Returns true if it completes a value, which must be a number.
+    /// Handles the end of the input. Returns true if it completes a value, which happens only for a number.
     pub(crate) fn end(&mut self) -> bool {
         self.step(b' ').is_ok_and(|_| self.at_end())
     }

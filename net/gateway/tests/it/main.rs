@@ -248,7 +248,7 @@ fn a_long_response_is_chunked() {
     for fails in [false, true] {
         let client = harness.request("POST", "kv/range", "", false);
         let Event::Call { id, .. } = harness.event() else { panic!("a call") };
-        // The first row and a part of the second one.
+        // The first chunk holds the first key-value pair and a part of the second.
         harness.outbox.chunk(id, bytes.len() - 6, |out| out.extend_from_slice(&bytes[..6]));
         assert_eq!(harness.responses(), [r#"open 200 {"kvs":[{"key":"YQ=="}"#]);
         harness.gateway.event(Event::Sent { id: client, bytes: usize::MAX });
