@@ -10,9 +10,11 @@ use std::{
 };
 
 const PORT: u16 = 53;
-// The defaults of resolv.conf(5): the number of name servers used, the timeout for each, and the attempts for each.
+/// Limit on the name servers that are used, as in resolv.conf(5).
 const SERVERS_MAX: usize = 3;
+/// How long to wait for one name server: the default of resolv.conf(5).
 const TIMEOUT: Duration = Duration::from_secs(5);
+/// How often each name server is tried: the default of resolv.conf(5).
 const ATTEMPTS: usize = 2;
 /// The receive buffer in bytes. Servers should truncate at 512, but some send more.
 const DATAGRAM_BYTES_MAX: usize = 4096;

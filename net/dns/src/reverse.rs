@@ -9,7 +9,7 @@ use std::{
     net::{IpAddr, Ipv4Addr, SocketAddr},
 };
 
-/// Returns no names if the lookup fails.
+/// Returns all host names of `address`, or an empty list if the lookup fails.
 pub fn names_of(address: IpAddr) -> Vec<String> {
     let hosts = fs::read("/etc/hosts").unwrap_or_default();
     let listed = names_in_hosts(&String::from_utf8_lossy(&hosts), address);
