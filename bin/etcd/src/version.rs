@@ -2,7 +2,7 @@
 
 /// The etcd release whose behaviour, protocols and file formats this program implements.
 pub const ETCD: &str = "3.7.4";
-/// The cluster version of that release.
+/// The cluster version of the release [`ETCD`].
 pub const CLUSTER: &str = "3.7.0";
 /// The lowest supported cluster version.
 pub const MIN_CLUSTER: &str = "3.0.0";

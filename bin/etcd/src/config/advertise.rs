@@ -9,11 +9,12 @@ const DEFAULT_NAME: &str = "default";
 const DEFAULT_PEER_URL: &str = "http://localhost:2380";
 const DEFAULT_CLIENT_URL: &str = "http://localhost:2379";
 const DEFAULT_CLUSTER: &str = "default=http://localhost:2380";
-/// Addresses reserved for documentation, which only the default route matches.
+/// The IPv4 destination used to find the default route. It is reserved for documentation, so no other route matches it.
 const FAR_V4: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);
+/// The IPv6 counterpart of [`FAR_V4`].
 const FAR_V6: Ipv6Addr = Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1);
 
-/// The address this machine uses on its default route, IPv4 if it has one. Sends nothing.
+/// Returns this machine's source address on its default route, preferring IPv4. No packet is sent.
 pub fn detect_default_host() -> Result<String, String> {
     let far: [(SocketAddr, SocketAddr); 2] = [
         ((Ipv4Addr::UNSPECIFIED, 0).into(), (FAR_V4, 9).into()),
@@ -62,8 +63,8 @@ impl Config {
 }
 
 impl Config {
-    /// With the gate `SetMemberLocalAddr`, peers are dialed from the first advertised IP address that is neither
-    /// loopback nor unspecified.
+    /// If the feature gate `SetMemberLocalAddr` is on, chooses the source address for connections to peers: the first
+    /// advertised IP address that is neither loopback nor unspecified.
     pub fn choose_local_address(&mut self) {
         if !self.flags.gates().is_on("SetMemberLocalAddr") {
             return;

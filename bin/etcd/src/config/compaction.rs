@@ -4,7 +4,8 @@ use super::Compaction;
 use notation::{GoDuration, parse_duration};
 use std::time::Duration;
 
-/// The shortest periodic retention, 10 ms: the revision is sampled ten times per retention, on a clock of milliseconds.
+/// The shortest retention in periodic mode, 10 ms. The compactor samples the revision ten times per retention period,
+/// and its clock counts whole milliseconds.
 const RETENTION_MIN: GoDuration = GoDuration(10_000_000);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,8 +33,8 @@ impl Compaction {
         Compaction { mode, retention: retention.to_string(), batch_limit, sleep_interval }
     }
 
-    /// Parses the retention. An integer means hours or revisions. Anything else is a duration, whose nanoseconds are
-    /// the count in revision mode. An error aborts startup.
+    /// Parses the retention. An integer means hours in periodic mode and revisions in revision mode. Any other text is
+    /// parsed as a duration; in revision mode, each of its nanoseconds counts as one revision. An error aborts startup.
     pub fn auto(&self) -> Result<AutoCompaction, String> {
         let retention = self.retention_duration()?;
         Ok(match (retention.0, self.mode) {
@@ -51,7 +52,7 @@ impl Compaction {
         })
     }
 
-    /// The retention as etcd holds it: a duration, in both modes.
+    /// Returns the retention as etcd stores it: as a duration, even in revision mode (one nanosecond per revision).
     pub fn retention_duration(&self) -> Result<GoDuration, String> {
         let text = if self.retention.is_empty() { "0" } else { &self.retention };
         match (text.parse::<i64>(), self.mode) {

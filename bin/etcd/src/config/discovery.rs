@@ -31,8 +31,9 @@ pub struct Service {
     pub password: String,
     /// An alternative to user and password.
     pub auth_token: String,
-    /// Maximum message size; 0 uses the client's default.
+    /// Maximum size of a request to the service; 0 uses the client library's default.
     pub request_bytes_max: usize,
+    /// Maximum size of a response from the service; 0 uses the client library's default.
     pub response_bytes_max: usize,
     /// `None` means plaintext, unless an endpoint's scheme requires TLS.
     pub tls: Option<Settings>,

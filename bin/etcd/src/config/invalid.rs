@@ -13,7 +13,7 @@ pub enum Invalid {
     /// An invalid URL list in the configuration file: plain text on stderr and no log line, exit code 1.
     #[error("unexpected error setting up {0}")]
     FileUrls(String),
-    /// etcd panics: plain text on stderr, exit code 2.
+    /// A setting on which etcd panics. Reported as plain text on stderr, exit code 2.
     #[error("{0}")]
     Panic(String),
 }

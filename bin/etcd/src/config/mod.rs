@@ -1,7 +1,8 @@
 //! The validated configuration, built once from flags, the environment or a file. Start reading at [`configure`].
 //!
-//! A [`Config`] has passed etcd's validation, and zeros that mean a default are resolved. Checks that etcd makes later
-//! in startup ([`Cluster::initial_members`], [`Compaction::auto`]) are methods, so that they fail at the same point.
+//! A [`Config`] has passed etcd's validation. Where a flag's value 0 selects a default, the field holds that default,
+//! unless its comment says otherwise. Checks that etcd makes later in startup ([`Cluster::initial_members`],
+//! [`Compaction::auto`]) are separate methods, so that startup fails at the same step as in etcd.
 
 mod advertise;
 mod build;
@@ -94,7 +95,7 @@ impl Member {
     }
 }
 
-/// The URLs to listen on, sorted and deduplicated.
+/// The URLs to listen on. Each list is sorted; only a list from a configuration file can contain duplicates.
 #[derive(Clone, Debug)]
 pub struct Listen {
     pub peer_urls: Vec<Url>,
@@ -103,11 +104,12 @@ pub struct Listen {
     pub client_http_urls: Vec<Url>,
     pub metrics_urls: Vec<Url>,
     pub reuse_port: bool,
-    /// Only logged: like Go's standard library, `link` sets `SO_REUSEADDR` on every TCP listener.
+    /// `--socket-reuse-address`. The value is only logged, because the `link` crate sets `SO_REUSEADDR` on every TCP
+    /// listener anyway, like Go's standard library.
     pub reuse_address: bool,
 }
 
-/// The URLs to advertise, sorted and deduplicated.
+/// The URLs to advertise. Each list is sorted; only a list from a configuration file can contain duplicates.
 #[derive(Clone, Debug)]
 pub struct Advertise {
     pub peer_urls: Vec<Url>,
@@ -133,7 +135,7 @@ impl ClusterState {
 
 #[derive(Clone, Debug)]
 pub struct Cluster {
-    /// `name=URL,…`. It is parsed only if the member has no WAL.
+    /// The text of `--initial-cluster` (`name=URL,…`). It must be valid only if the member has no WAL.
     pub initial: String,
     /// How the initial members are found if `initial` does not list them.
     pub discovery: Discovery,
@@ -159,22 +161,23 @@ impl Cluster {
 /// The intervals of the leader's corruption checks.
 #[derive(Clone, Debug)]
 pub struct Corruption {
-    /// Zero disables the check.
+    /// Time between two comparisons of the members' data hashes. Zero disables the check.
     pub periodic: Duration,
-    /// `None`: hashes of compactions are not compared.
+    /// Time between two comparisons of the members' compaction hashes. `None` disables the check.
     pub compaction: Option<Duration>,
 }
 
 #[derive(Clone, Debug)]
 pub struct Timing {
-    /// One raft tick.
+    /// The heartbeat interval, which is also the length of one raft tick.
     pub heartbeat: Duration,
     /// Election timeout in ticks, at least 5.
     pub election_ticks: u32,
     pub initial_election_tick_advance: bool,
     pub pre_vote: bool,
-    /// A peer connection is closed after this long without progress.
+    /// A peer connection is closed when reading makes no progress for this long.
     pub peer_read_timeout: Duration,
+    /// A peer connection is closed when writing makes no progress for this long.
     pub peer_write_timeout: Duration,
 }
 
@@ -198,11 +201,11 @@ pub struct Limits {
     pub concurrent_streams_max: u32,
     /// Memory for pending requests and responses; 0 derives it from the available memory.
     pub client_memory_bytes: u64,
-    /// Threads for client connections; 0 derives them from the number of cores.
+    /// The number of threads for client connections. With 0, it is derived from the number of cores.
     pub front_threads: u64,
 }
 
-/// Settings for logins. As in etcd, the options and the cost are checked when the token provider starts.
+/// Settings for logins. As in etcd, `token_options` and `bcrypt_cost` are checked only when the token provider starts.
 #[derive(Clone, Debug)]
 pub struct Auth {
     /// The token type and its options, such as `jwt,sign-method=RS256`.
@@ -237,23 +240,23 @@ pub struct Keepalive {
 pub struct Storage {
     /// Applied entries between two snapshots on disk.
     pub snapshot_count: u64,
-    /// Entries kept in memory behind the applied one.
+    /// The number of applied entries kept in memory, so that a slow follower can catch up without a snapshot.
     pub catchup_entries: u64,
-    /// Files kept; 0 for all.
+    /// The number of snapshot files to keep; 0 keeps all.
     pub snapshots_max: u64,
-    /// Files kept; 0 for all.
+    /// The number of WAL segment files to keep; 0 keeps all.
     pub wals_max: u64,
-    /// Bytes from which writes are refused; `None` for no quota.
+    /// The database size beyond which writes are refused; `None` for no quota.
     pub quota_bytes: Option<u64>,
     /// The quota in status responses and the log; negative for no quota.
     pub quota_reported: i64,
     pub no_fsync: bool,
-    /// The longest time that changes stay uncommitted.
+    /// The longest time that applied changes wait before they are committed to the database file.
     pub batch_interval: Duration,
     pub batch_changes_max: usize,
     /// `--memory-mlock`: cache the whole database and prevent swapping.
     pub locked: bool,
-    /// Free space from which the database is defragmented at startup.
+    /// The database is defragmented at startup if it has at least this much free space; `None` for never.
     pub defragment_from_bytes: Option<u64>,
 }
 
@@ -269,9 +272,9 @@ pub struct Compaction {
 #[derive(Clone, Debug)]
 pub struct Observe {
     pub progress_notify_interval: Duration,
-    /// An apply or a read that takes longer is logged.
+    /// An apply or a read that takes longer than this is logged.
     pub slow_apply: Duration,
-    /// A unary request that takes longer is logged.
+    /// A unary request that takes longer than this is logged.
     pub slow_request: Duration,
     /// `--metrics=extensive`.
     pub extensive_metrics: bool,
@@ -280,15 +283,15 @@ pub struct Observe {
 /// Access rules and optional endpoints for plain HTTP.
 #[derive(Clone, Debug, Default)]
 pub struct Http {
-    /// Origins, `*` for all, empty for all.
+    /// The origins that CORS allows. An empty set or `*` allows every origin.
     pub cors: BTreeSet<String>,
-    /// Host names, `*` for all, empty for all.
+    /// The `Host` names accepted in requests without TLS. An empty set or `*` accepts every name.
     pub host_whitelist: BTreeSet<String>,
     /// True if the JSON gateway is enabled.
     pub gateway: bool,
     /// `--enable-pprof`.
     pub pprof_enabled: bool,
-    /// Profiles are served, because of that flag or the debug log level.
+    /// True if `/debug/pprof/` is served: with `--enable-pprof`, or at the log level `debug`.
     pub profiles: bool,
     /// True if `/debug/requests` is served.
     pub requests: bool,
@@ -300,7 +303,7 @@ pub struct Tracing {
     /// `host:port` of the collector.
     pub address: String,
     pub service_name: String,
-    /// May be empty.
+    /// The `service.instance.id` attribute of exported spans. If empty, the attribute is omitted.
     pub instance_id: String,
     pub samples_per_million: u32,
 }
@@ -311,7 +314,7 @@ impl Config {
         validate::validate(flags, logging)
     }
 
-    /// Logs the warnings of [`Config::new`] again, as etcd does at startup.
+    /// Logs the warnings about a shared HTTP and gRPC port and about the default name a second time, as etcd does.
     pub fn repeat_warnings(&self) {
         validate::warn(&self.flags);
     }

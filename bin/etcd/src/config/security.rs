@@ -9,6 +9,7 @@ pub struct Security {
     pub clients: TlsConfig,
     /// True if metrics listeners check a client's address against its certificate.
     pub verify_metrics_client_san: bool,
+    /// The settings for connections between peers.
     pub members: TlsConfig,
     /// The validity of self-signed certificates, in years.
     pub validity: u64,
@@ -82,14 +83,15 @@ fn client_pair(flags: &Flags, server: [&str; 2], client: [&str; 2]) -> Option<Ke
     pair(flags, server[0], server[1]).and_then(|_| pair(flags, client[0], client[1]))
 }
 
-/// Also returns an incomplete pair, so that loading it reports the missing file.
+/// Returns the files named by two flags, or `None` if neither is set. If only one is set, the other path is empty, so
+/// that loading the pair reports the missing file.
 fn pair(flags: &Flags, certificate: &str, key: &str) -> Option<KeyPairFiles> {
     let (certificate, key) = (path(flags, certificate), path(flags, key));
     let given = certificate.is_some() || key.is_some();
     given.then(|| KeyPairFiles { certificate: certificate.unwrap_or_default(), key: key.unwrap_or_default() })
 }
 
-/// The checks that etcd makes before it starts.
+/// Checks the TLS version flags, and their combination with `--cipher-suites`, as etcd does before it starts.
 pub(super) fn check(flags: &Flags) -> Result<(), Invalid> {
     let refuse = |text: String| Err(Invalid::Flag(text));
     let (min, max) = (flags.text("tls-min-version"), flags.text("tls-max-version"));

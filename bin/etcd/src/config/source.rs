@@ -27,7 +27,8 @@ const DEPRECATED: [(&str, &str); 2] = [
     ),
 ];
 
-/// Builds the configuration from the command line and environment. The outer error is already logged.
+/// Builds the configuration from the configuration file if one is named, and otherwise from the command-line flags
+/// (`given`) and the environment. The outer error is already logged; the caller must report the inner one.
 pub fn configure(
     given: Flags,
     variables: &environment::Variables,
@@ -42,7 +43,8 @@ pub fn configure(
     }
 }
 
-/// The file overrides the command line, except for the two raft timeouts, which have no key in the file.
+/// Builds the configuration from a file. The command-line flags (`given`) are ignored, except for the two raft
+/// timeouts, which have no key in the file.
 fn from_file(path: &str, given: &Flags) -> Result<Config, Invalid> {
     let mut flags = file::parse(&read(path).map_err(Invalid::Flag)?)?;
     for name in RAFT_TIMEOUTS {
@@ -59,7 +61,7 @@ fn from_file(path: &str, given: &Flags) -> Result<Config, Invalid> {
             );
             warn_deprecated(&config.flags);
         }
-        // The logging settings of an invalid file are discarded too.
+        // The invalid file's logging settings may be installed already. Restore the defaults.
         Err(_) => logging::install(&logging::Settings::default()).unwrap_or_default(),
     }
     config

@@ -7,7 +7,8 @@ use notation::GoDuration;
 
 const MESSAGE: &str = "starting an etcd server";
 
-/// Logs the line. `initialized` is true for a member that has a log. Fails on an invalid initial cluster or retention.
+/// Logs the configuration. `initialized` is true if the member has a WAL. Fails if `--initial-cluster` or
+/// `--auto-compaction-retention` is invalid.
 pub fn log_summary(config: &Config, initialized: bool) -> Result<(), String> {
     let initial = if initialized { None } else { Some(config.cluster.initial_members()?) };
     let fields = fields(config, initial.as_ref())?;
@@ -25,8 +26,8 @@ pub fn log_summary(config: &Config, initialized: bool) -> Result<(), String> {
     Ok(())
 }
 
-/// Builds the fields in order, as a list because there are too many for the macro. `initial` is `None` for a member
-/// that has a WAL.
+/// Builds the log fields in order. They are collected in a list because there are too many for `log::info!`. `initial`
+/// is `None` for a member that has a WAL.
 fn fields(config: &Config, initial: Option<&InitialMembers>) -> Result<Fields, String> {
     let mut fields = Fields::default();
     process_fields(&mut fields);
@@ -150,7 +151,7 @@ impl Fields {
     fn text(&mut self, key: &'static str, text: impl ToString) {
         self.push(key, Field::Text(text.to_string()));
     }
-    /// The value of a flag, numbers and booleans bare.
+    /// Adds the value of `flag` under `key`. Numbers and booleans are logged without quotes.
     fn flag(&mut self, config: &Config, key: &'static str, flag: &str) {
         use crate::config::flags::Value;
         self.push(
@@ -190,7 +191,7 @@ impl log::kv::Source for Fields {
 mod tests {
     use super::*;
 
-    /// The line of etcd 3.7.4 for the same flags, without the process-specific fields.
+    /// The fields that etcd 3.7.4 logs for the flags of the test below, without those that describe the process.
     const ORACLE: &str = r#""member-initialized":false,"name":"default","data-dir":"x","wal-dir":"","wal-dir-dedicated":"","member-dir":"x/member","force-new-cluster":false,"heartbeat-interval":"100ms","election-timeout":"1s","initial-election-tick-advance":true,"snapshot-count":10000,"max-wals":5,"max-snapshots":5,"snapshot-catchup-entries":5000,"initial-advertise-peer-urls":["http://127.0.0.1:21201"],"listen-peer-urls":["http://127.0.0.1:21201"],"advertise-client-urls":["http://127.0.0.1:21200"],"listen-client-urls":["http://127.0.0.1:21200"],"listen-metrics-urls":[],"local-address":"","cors":["*"],"host-whitelist":["*"],"initial-cluster":"default=http://127.0.0.1:21201","initial-cluster-state":"new","initial-cluster-token":"etcd-cluster","quota-backend-bytes":2147483648,"max-request-bytes":1572864,"max-concurrent-streams":4294967295,"pre-vote":true,"feature-gates":"","initial-corrupt-check":false,"corrupt-check-time-interval":"0s","compact-check-time-interval":"1m0s","auto-compaction-mode":"periodic","auto-compaction-retention":"0s","auto-compaction-interval":"0s","discovery-token":"","discovery-endpoints":"","discovery-dial-timeout":"2s","discovery-request-timeout":"5s","discovery-keepalive-time":"2s","discovery-keepalive-timeout":"6s","discovery-insecure-transport":true,"discovery-insecure-skip-tls-verify":false,"discovery-cert":"","discovery-key":"","discovery-cacert":"","discovery-user":"","downgrade-check-interval":"5s","max-learners":1,"v2-deprecation":"write-only"}"#;
 
     #[test]

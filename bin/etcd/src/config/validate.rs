@@ -92,7 +92,7 @@ fn logging_settings(flags: &Flags) -> Result<Settings, Invalid> {
     Ok(Settings { level, format, outputs: outputs.to_vec(), rotation })
 }
 
-/// Rejects rotation with several files, or with a standard stream as the only output.
+/// Parses the log rotation settings. Fails if `outputs` has several files, or a standard stream as its only entry.
 fn rotation(flags: &Flags, outputs: &[String]) -> Result<Rotation, Invalid> {
     let is_stream = |output: &&String| [LOG_DEFAULT, "stderr", "stdout"].contains(&output.as_str());
     let files = outputs.len() - outputs.iter().filter(is_stream).count();
@@ -125,7 +125,7 @@ fn check_urls(flags: &Flags) -> Result<(), Invalid> {
     })
 }
 
-/// A listener's host is an address or `localhost`.
+/// Checks that the host of each TCP listen URL is an IP address or `localhost`.
 fn check_bind(urls: &[Url]) -> Result<(), Invalid> {
     let named = |url: &&Url| {
         !url.scheme().is_unix() && url.host() != "localhost" && url.host().parse::<IpAddr>().is_err()
@@ -231,7 +231,8 @@ fn check_features(flags: &Flags) -> Result<(), Invalid> {
     Ok(())
 }
 
-/// Refuses intervals with which a periodic check would never pause. Zero switches a check off.
+/// Refuses intervals below [`INTERVAL_MIN`], with which a periodic check would run without pause. Zero is accepted
+/// here, because it disables a check.
 fn check_intervals(flags: &Flags) -> Result<(), Invalid> {
     for flag in ["compact-hash-check-time", "corrupt-check-time", "downgrade-check-time"] {
         let given = flags.duration(flag);

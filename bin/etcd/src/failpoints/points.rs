@@ -55,6 +55,7 @@ const POINTS: [&str; 35] = [
 ];
 
 static ARMED: Mutex<BTreeMap<&'static str, Terms>> = Mutex::new(BTreeMap::new());
+/// The number of armed failpoints, readable without locking [`ARMED`].
 static COUNT: AtomicUsize = AtomicUsize::new(0);
 /// A `panic` term takes this lock before it ends the process.
 static ALIVE: Mutex<()> = Mutex::new(());

@@ -6,7 +6,8 @@ use std::{
     time::Duration,
 };
 
-/// A chain of terms. The first term whose limits allow it fires.
+/// A chain of terms, separated by `->`. A term is an action with optional limits: a count (`3*`) or a probability
+/// (`50%`). Each evaluation fires the first term that its limits allow.
 #[derive(Debug)]
 pub struct Terms {
     pub text: String,
@@ -43,7 +44,7 @@ impl Terms {
         Some(Terms { text: text.to_owned(), count: 0, chain })
     }
 
-    /// Returns the action of the first term that fires, and consumes its limits.
+    /// Returns the action of the first term that fires, and decrements that term's count limit, if it has one.
     pub fn next(&mut self) -> Action {
         for term in &mut self.chain {
             if term.limits.iter_mut().all(Limit::allows) {

@@ -6,7 +6,8 @@ use jiff::Timestamp;
 use member::restart;
 use tls::{ExpiryMonitor, Warning};
 
-/// Logs why there is no leader, and shows the same text as a metric, where `etcdctl` finds it.
+/// Logs why there is no leader, and publishes the reason as a metric label, which `etcdctl` reads for its hints. Clears
+/// the metric when there is a leader again.
 pub fn leader(notice: &LeaderNotice, metrics: &Metrics) {
     metrics.no_leader.clear();
     let LeaderNotice::Missing(report) = notice else { return };
@@ -40,7 +41,8 @@ fn no_leader_reason(report: &NoLeader) -> String {
     format!("{answering} of {voters} voters {answer}{silent}, {needed} {are} needed")
 }
 
-/// Updates the days that certificates have left, and logs the warnings that are due. Reads files.
+/// Updates the metric of days until each certificate expires, and logs the warnings that are due. Blocks while it reads
+/// the certificate files.
 pub fn certificates(monitor: &mut ExpiryMonitor, unix_seconds: i64, metrics: &Metrics) {
     const RENEW: &str = "write a renewed certificate over the file, which needs no restart; \
                          with automatic TLS, delete the file and its key and restart";

@@ -2,7 +2,7 @@
 
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-/// Monotonic milliseconds since startup, and the wall clock for identifiers.
+/// Provides monotonic time since startup and wall-clock time, both in milliseconds.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
     start: Instant,

@@ -4,13 +4,17 @@
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
-/// Descriptors that clients cannot use, as in etcd. They are for the WAL, the database, peers, listeners and threads.
+/// The minimum number of descriptors withheld from clients; the value is etcd's. They are for the WAL, the database,
+/// peers, listeners and threads.
 const RESERVED: u64 = 150;
 /// The part of [`RESERVED`] that the server itself needs.
 const INTERNAL: u64 = 75;
-/// Upper bound on connections from non-members to the peer port. As many again may be in their TLS handshake.
+/// Upper bound on the limit for connections from non-members to the peer port. Each allowed connection counts as two
+/// descriptors, because an equal number of connections may still be in their TLS handshake.
 const NON_MEMBERS_MAX: u64 = 1024;
+/// Lower bound on the limit for connections from non-members.
 const NON_MEMBERS_MIN: u64 = 16;
+/// Within those bounds, one non-member connection is allowed for every this many descriptors of the process's limit.
 const DESCRIPTORS_PER_NON_MEMBER: u64 = 32;
 
 /// Raises the soft limit to the hard one, as Go does for every program.

@@ -2,7 +2,7 @@
 
 use std::{fmt::Display, path::Path, sync::OnceLock};
 
-/// An I/O error names its file, but an error about damaged content does not.
+/// The data directory, which [`die`] logs because an error about damaged content does not name its file.
 static DATA_DIR: OnceLock<String> = OnceLock::new();
 
 pub fn set_data_dir(path: &Path) {

@@ -1,4 +1,5 @@
-//! Runs the JSON gateway on its own thread, and tracks its HTTP exchanges for the main loop.
+//! Runs the JSON gateway on its own thread, and tracks its HTTP exchanges (a request and its response) for the main
+//! loop.
 //!
 //! The main loop handles no JSON. It passes HTTP requests to the thread, and receives call events and HTTP responses
 //! once per turn. Data queued in either direction is charged to the client memory budget.
@@ -20,7 +21,7 @@ use call::{
 use rustc_hash::FxHashMap;
 use std::{io, mem, sync::mpsc, thread};
 
-/// A job for the gateway thread, with the charge for its memory.
+/// A job for the gateway thread. The `Charge` counts the job's data against the client memory budget until it is done.
 enum Job {
     Event(Event, Charge),
     Responses(Batch, Charge),
@@ -48,7 +49,7 @@ pub fn limits(server_limits: &::rpc::Limits) -> Limits {
 
 #[derive(Debug)]
 pub struct Gateway {
-    /// The gateway's index among the connection workers.
+    /// The gateway's index among the connection workers. It selects the gateway's batch in the outbox.
     worker: usize,
     jobs: mpsc::Sender<Job>,
     budget: Budget,
@@ -69,7 +70,7 @@ impl Gateway {
         Ok(Gateway { worker, jobs, budget, exchanges: FxHashMap::default() })
     }
 
-    /// Consumes an event that belongs to the gateway, and returns any other.
+    /// Handles `event` and returns `None` if it belongs to the gateway. Returns any other event to the caller.
     pub fn event(
         &mut self,
         event: Event,
@@ -127,7 +128,7 @@ impl Gateway {
     }
 
     fn send(&self, job: Job) {
-        // The thread ends only with the server.
+        // The result is ignored: the gateway thread receives jobs until the server stops.
         let _ = self.jobs.send(job);
     }
 

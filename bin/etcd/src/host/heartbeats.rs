@@ -13,7 +13,7 @@ pub struct Heartbeats {
     term: u64,
     /// When each member was last sent a heartbeat of this term.
     sent: BTreeMap<u64, Instant>,
-    /// Heartbeats that followed the previous one by more than two intervals.
+    /// The number of heartbeats that were sent more than two intervals after the previous one to the same member.
     pub late: u64,
 }
 

@@ -23,7 +23,7 @@ pub struct Init {
     socket: Option<String>,
     /// True while `READY=1` still has to be sent.
     ready_pending: bool,
-    /// `None` if the watchdog is disabled.
+    /// Time between two watchdog notifications; `None` if the watchdog is disabled.
     watchdog_interval_ms: Option<u64>,
     watchdog_due_ms: u64,
 }

@@ -26,7 +26,7 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-/// The error texts match etcd's.
+/// The error for an unusable `--auth-token` option. This text and the next three match etcd's.
 const INVALID_OPTIONS: &str = "auth: invalid auth options";
 const MISSING_KEY: &str = "auth: missing key data";
 const KEY_MISMATCH: &str = "auth: public and private keys don't match";
@@ -148,7 +148,7 @@ struct Header {
     typ: String,
 }
 
-/// The fields are in the order in which Go writes them.
+/// The claims of a token that this member signs. The fields are in the order in which Go writes them.
 #[derive(Serialize)]
 struct Claims<'a> {
     exp: u64,
@@ -267,7 +267,7 @@ impl KeyFile {
         Ok(KeyFile { path: path.to_owned(), bytes })
     }
 
-    /// Adds the file's name to the error of `parse`.
+    /// Calls `parse` on the file's content, and prefixes any error with the file's path.
     fn parse<T>(&self, parse: impl FnOnce(&[u8]) -> Result<T, String>) -> Result<T, String> {
         parse(&self.bytes).map_err(|cause| format!("{}: invalid key: {cause}", self.path))
     }

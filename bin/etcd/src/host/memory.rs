@@ -16,6 +16,7 @@ use std::{
 
 /// The default budget is the available memory divided by this. The page cache, index and log need the rest.
 const SHARE: usize = 16;
+/// Upper bound on the default budget, in bytes.
 const BYTES_MAX: usize = 512 << 20;
 /// The memory assumed if neither `/proc/meminfo` nor a control group gives a limit.
 const UNKNOWN_BYTES: usize = 4 << 30;
@@ -32,8 +33,9 @@ pub fn for_clients(given: u64) -> usize {
     (least.unwrap_or(UNKNOWN_BYTES) / SHARE).min(BYTES_MAX)
 }
 
-/// The files that may limit the process's memory: those of its control group and of every group above it, for versions
-/// 1 and 2. In a container only the topmost may exist, which is then the container's own.
+/// Given the text of `/proc/self/cgroup`, returns the files that may hold a memory limit: those of the process's
+/// control group and of all its ancestors, for cgroup v1 and v2. In a container, possibly only the root group's files
+/// exist; they then hold the container's own limit.
 fn limit_files(groups: &str) -> Vec<PathBuf> {
     let mut files = Vec::new();
     for line in groups.lines() {
@@ -52,15 +54,16 @@ fn limit_files(groups: &str) -> Vec<PathBuf> {
     files
 }
 
-/// Locks all current and future pages in memory, each from its first use. On failure, logs the error and returns the
-/// exit code.
+/// With `--memory-mlock`, locks all current and future pages in memory, each when it is first touched. On failure, logs
+/// the error and returns the exit code.
 pub fn lock(config: &Config) -> Result<(), ExitCode> {
     if !config.storage.locked {
         return Ok(());
     }
     let onfault = MlockAllFlags::from_bits_retain(libc::MCL_ONFAULT);
     let all = MlockAllFlags::MCL_CURRENT | MlockAllFlags::MCL_FUTURE | onfault;
-    // Under a finite limit `mlockall` could succeed, but the first allocation beyond it would end the process.
+    // Refuse a finite `RLIMIT_MEMLOCK`: `mlockall` could succeed, but the first allocation beyond that limit would end
+    // the process.
     let locked = match is_unlimited() {
         true => mlockall(all).map_err(|error| error.desc().to_lowercase()),
         false => Err("cannot allocate memory: RLIMIT_MEMLOCK limits what may be locked".to_string()),
@@ -80,6 +83,7 @@ fn is_unlimited() -> bool {
         || getrlimit(Resource::RLIMIT_MEMLOCK).is_ok_and(|(soft, _)| soft == RLIM_INFINITY)
 }
 
+/// Returns the machine's total memory in bytes, given the text of `/proc/meminfo`.
 fn machine(meminfo: &str) -> Option<usize> {
     let line = meminfo.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
     Some(line.trim().strip_suffix("kB")?.trim().parse::<usize>().ok()? << 10)

@@ -1,4 +1,6 @@
-//! Writes the member's notices as etcd's log lines.
+//! Writes etcd's log lines for startup, shutdown and the events ([`Notice`]) that a member reports.
+//!
+//! A parameter named `root` is a read transaction on the database, used to log the database's size.
 
 use crate::{
     config::Config,
@@ -264,7 +266,7 @@ pub fn defragmenting(config: &Config, root: &ReadTx) {
     defragment_started(config, root);
 }
 
-/// `requested` is true if a client requested the defragmentation.
+/// Logs the outcome of a defragmentation. `requested` is true if a client asked for it.
 pub fn defragmented(outcome: &Result<ReadTx, String>, took: Duration, requested: bool) {
     match outcome {
         Ok(root) if !requested => return defragment_finished(root, took),

@@ -12,7 +12,8 @@ use notation::hex;
 use proto::etcdserverpb::AlarmType;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// The gRPC codes that end a stream whose client has sent a message that is too large, or cannot be decoded.
+/// The gRPC codes that end a stream when a client's message is too large (8, `ResourceExhausted`) or cannot be decoded
+/// (13, `Internal`).
 const UNREADABLE_MESSAGE_CODES: [usize; 2] = [8, 13];
 
 /// Sets every gauge that mirrors state.
@@ -82,14 +83,15 @@ pub fn logged(metrics: &Metrics, took: &LogTiming) {
     }
 }
 
-/// Records the timing of a backend commit.
+/// Records the timing of a backend commit. `open_roots` is the number of database versions that readers hold, including
+/// the new one.
 pub fn committed(metrics: &Metrics, took: &CommitTiming, open_roots: usize) {
     let [rebalance, spill, write] = took.until_phase;
     metrics.backend_commit.observe_time(took.whole);
     metrics.backend_rebalance.observe_time(spill - rebalance);
     metrics.backend_spill.observe_time(write - spill);
     metrics.backend_write.observe_time(took.whole - write);
-    // The state still holds the previous root, and exchanges it for the new one now.
+    // Do not count the previous version: the state machine still holds it, but is about to switch to the new one.
     metrics.db_open_reads.set((open_roots as i64 - 1).max(1));
 }
 
@@ -115,7 +117,7 @@ pub fn read(metrics: &Metrics, done: &ReadDone, took: Duration) {
     }
 }
 
-/// Counts a notice. `applying` is the duration of the apply phase that produced it.
+/// Updates the metrics that `notice` affects. `applying` is the duration of the apply phase that produced the notice.
 pub fn notice(metrics: &Metrics, notice: &Notice, applying: Duration) {
     match notice {
         Notice::RaftStatusChanged { before, now } if now.leader != 0 && now.leader != before.leader => {
@@ -155,7 +157,8 @@ pub fn peers(metrics: &Metrics, member: &Member, totals: &peer::Totals, late_hea
     }
 }
 
-/// A series is created only when it is first used.
+/// Updates the metrics of the peer `id`; `own` is the local member's ID. A series is created only once there is
+/// something to report.
 fn one_peer(metrics: &Metrics, own: &str, id: &str, figures: &peer::PeerTotals) {
     if let Some(active) = figures.active {
         metrics.active_peers.with([own, id]).set(i64::from(active));
@@ -207,7 +210,8 @@ fn totals(metrics: &Metrics, member: &Member) {
     raise(&metrics.lease_renewed, totals.leases_renewed);
 }
 
-/// Copies the member's duration histograms, in which a turn's time is divided among its operations.
+/// Copies the member's duration histograms. The member does not time single operations: each one counts with a share of
+/// the time of the main loop iteration that handled it.
 fn times(metrics: &Metrics, times: &member::times::Times) {
     let text = |good| if good { "true" } else { "false" };
     for (op, good, took) in times.applies() {
@@ -231,7 +235,7 @@ fn raise_times<const FIRST: u64, const BUCKETS: usize>(to: &Histogram, times: &T
     to.raise(&times.counts, times.sum_us as f64 / 1e6);
 }
 
-/// The RPC server counts its calls by method index.
+/// Copies the RPC server's call totals into the gRPC metrics. The server identifies a method by its index in [`table`].
 fn rpcs(metrics: &Metrics, server: &Server) {
     let (mut sent, mut received) = (0, 0);
     for (index, method) in table().iter().enumerate() {

@@ -27,6 +27,7 @@ pub struct Peers {
     inbox: mpsc::Receiver<Vec<Event>>,
     /// Events that [`Peers::messages`] has set aside.
     deferred: Vec<Event>,
+    /// The local member's ID.
     own: u64,
     /// The peers and their URLs, as the transport knows them.
     known: BTreeMap<u64, Vec<String>>,
@@ -42,7 +43,8 @@ pub fn listen(config: &Config, acceptor: Option<&Arc<tls::Acceptor>>) -> Result<
     startup::peer_listeners(&config.listen)?.iter().map(bind).collect()
 }
 
-/// The other members' URLs from `--initial-cluster`, for a member that stopped before it learned the membership.
+/// Returns the other members' URLs from `--initial-cluster`. The transport fetches the member list from them while it
+/// knows no other member, as after a restart of a member that had not yet learned the membership.
 fn introducers(config: &Config) -> Vec<String> {
     let members = config.cluster.initial_members();
     members.map(|members| members.urls_without(&config.member.name)).unwrap_or_default()
@@ -58,7 +60,8 @@ fn database_check(config: &Config, member: &Member) -> peer::DatabaseCheck {
 }
 
 impl Peers {
-    /// Starts the transport with the members that are known. `remotes` are members of a cluster that is joined.
+    /// Starts the transport with the members in `member`'s state. When this member is joining a running cluster,
+    /// `remotes` lists that cluster's other members.
     pub fn start(
         config: &Config,
         member: &Member,
@@ -111,7 +114,8 @@ impl Peers {
     /// Returns the events for the server, oldest first, and records the transport's timings.
     pub fn events(&mut self, metrics: &Metrics) -> Vec<PeerEvent> {
         let events = std::mem::take(&mut self.deferred).into_iter().chain(self.inbox.try_iter().flatten());
-        // Collected first: translating a batch makes room for more, so the channel might never run empty.
+        // Drain the channel before translating. Translating a batch of messages removes it from the transport's
+        // backlog, which lets the transport send more, so a combined loop might never end.
         let events: Vec<Event> = events.collect();
         events.into_iter().filter_map(|event| self.translate(event, metrics)).collect()
     }
@@ -213,7 +217,9 @@ impl Peers {
 /// A database image as a stream of bytes, for the transport's snapshot thread.
 struct SnapshotBody {
     image: bolt::Image,
+    /// The chunk last read from `image`.
     rest: Vec<u8>,
+    /// The offset of the first unread byte in `rest`.
     at: usize,
 }
 

@@ -13,7 +13,7 @@ use std::{
 
 /// Limit on concurrent profiles.
 const IN_FLIGHT_MAX: usize = 4;
-/// Resolving symbols needs a deep stack in an unoptimized build.
+/// Stack size of a profiling thread. Resolving symbols needs a deep stack in an unoptimized build.
 const STACK_BYTES: usize = 8 << 20;
 
 #[derive(Debug)]
@@ -27,7 +27,8 @@ impl Profiler {
         Profiler { to_main, in_flight: Arc::default() }
     }
 
-    /// The response, with `headers` added, reaches the main loop as [`Done::HttpResponse`].
+    /// Starts collecting a profile. The response, with `headers` added, reaches the main loop as
+    /// [`Done::HttpResponse`].
     pub fn begin(&self, call: CallId, wanted: ProfileKind, headers: Vec<(&'static str, String)>) {
         let to_main = self.to_main.clone();
         let respond = move |response: HttpResponse| {

@@ -9,15 +9,18 @@ use std::{
     time::Instant,
 };
 
-/// Threads for large reads. There are two, so that a backup does not delay a hash.
+/// The number of threads for large reads. There are two, so that a running backup does not delay a hash job.
 const MANY_THREADS: usize = 2;
 
-/// Sends jobs to the reader threads. The producers bound the queues: there is at most one history scan, and one job per
-/// call in flight.
+/// Sends jobs to the reader threads. The queues need no limit of their own, because the server submits at most one
+/// history scan at a time, and one job per call in flight.
 #[derive(Debug)]
 pub struct Readers {
+    /// The queue for reads that the next log entry needs before it can be applied.
     entry: mpsc::Sender<ReadJob>,
+    /// The queue for client reads of a few values.
     few: mpsc::Sender<ReadJob>,
+    /// The queue for client reads of many values, and for background work.
     many: mpsc::Sender<ReadJob>,
 }
 
@@ -44,7 +47,7 @@ impl Readers {
             Waiter::Few => &self.few,
             Waiter::Many => &self.many,
         };
-        // The threads end only when these senders are dropped.
+        // The result is ignored: the threads receive jobs until these senders are dropped.
         let _ = queue.send(job);
     }
 }

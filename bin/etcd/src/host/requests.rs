@@ -19,7 +19,8 @@ use state::{
 };
 use std::fmt::{Arguments, Display, Write};
 
-/// Formats the request in a raft entry, with its caller. Returns an empty string if there is none.
+/// Formats the request in a raft entry, with the user who sent it. Returns an empty string if the entry holds no
+/// decodable request.
 pub fn entry(entry: &raftpb::Entry) -> String {
     let Some(Ok(request)) = entry.data.as_ref().map(command::read) else { return String::new() };
     let command::Request { id, caller: Caller { name, revision }, command } = request;
@@ -84,8 +85,8 @@ pub fn range(request: &pb::RangeRequest) -> String {
     out
 }
 
-/// Returns `request count` and `request size` for the `request stats` line. A transaction counts its success
-/// operations. Both are -1 for commands other than put, delete and transaction.
+/// Returns the fields `request count` and `request size` of the `request stats` log line. The count of a transaction is
+/// the number of its success operations. Both fields are -1 for commands other than put, delete and transaction.
 pub fn size(command: &Command<'_>) -> (i64, i64) {
     match command {
         Command::Put(r) => (1, put_bytes(r) as i64),
@@ -137,7 +138,7 @@ fn add_range(r: &pb::RangeRequest, out: &mut String) {
         .number("max_create_revision", r.max_create_revision);
 }
 
-/// The text ends with a space, as in etcd.
+/// Appends the fields of a put, followed by a space, as in etcd.
 fn add_put(r: Put<'_>, out: &mut String) {
     Fields::of(out)
         .text("key", r.key)
@@ -265,6 +266,7 @@ impl Fields<'_> {
         if value { self.add(name, value) } else { self }
     }
 
+    /// Appends an enum field as `word`, the name of its value, unless its `number` is 0.
     fn word(self, name: &str, number: i32, word: &str) -> Self {
         if number == 0 { self } else { self.add(name, word) }
     }

@@ -63,9 +63,9 @@ impl Scraper {
         Ok(Scraper { requested })
     }
 
-    /// The response, with `headers` added, reaches the main loop as [`Done::HttpResponse`].
+    /// Queues a scrape. The response, with `headers` added, reaches the main loop as [`Done::HttpResponse`].
     pub fn scrape(&self, call: CallId, headers: Headers) {
-        // The thread ends only when this sender is dropped.
+        // The result is ignored: the thread receives requests until this sender is dropped.
         let _ = self.requested.send((call, headers));
     }
 }

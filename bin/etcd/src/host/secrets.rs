@@ -1,6 +1,7 @@
-//! Threads that hash and verify passwords and sign tokens. bcrypt takes tens of milliseconds by design.
+//! Threads that hash and verify passwords and sign tokens. This work stays off the main loop because bcrypt takes tens
+//! of milliseconds by design.
 //!
-//! The API bounds the queue by counting the jobs in flight.
+//! The queue needs no limit of its own, because the API limits the number of jobs in flight.
 
 use super::{
     jwt::Keys,
@@ -16,7 +17,7 @@ use std::{
     thread,
 };
 
-/// More threads would take CPU time from clients that are already authenticated.
+/// Limit on the number of these threads. More would take CPU time from clients that are already authenticated.
 const THREADS_MAX: usize = 4;
 const LETTERS: &[u8; 52] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
 
@@ -32,7 +33,8 @@ const CACHED_MAX: usize = 10_000;
 /// its bcrypt hash under a per-process key. A changed password has a new hash, so old entries do not match.
 #[derive(Default)]
 struct PasswordCache {
-    /// Created on first use, because the first random number takes 70 ms. `None` if the generator fails.
+    /// The HMAC key, or `None` if the random generator fails. It is created on first use, because generating the
+    /// process's first random number takes 70 ms.
     key: OnceLock<Option<hmac::Key>>,
     digests: Mutex<HashSet<[u8; SHA256_OUTPUT_LEN]>>,
 }
@@ -51,7 +53,7 @@ impl PasswordCache {
         text.sign().as_ref().try_into().ok()
     }
 
-    /// Verifies with bcrypt, unless the pair is cached.
+    /// True if `password` matches `hash`. Runs bcrypt only if this combination is not cached.
     fn verify(&self, password: &str, hash: &str) -> bool {
         let digest = self.digest(password, hash);
         let is_known = |digest| self.digests.lock().is_ok_and(|digests| digests.contains(digest));
@@ -98,7 +100,7 @@ impl Secrets {
     }
 
     pub fn submit(&self, job: SecretJob) {
-        // The threads end only when this sender is dropped.
+        // The result is ignored: the threads receive jobs until this sender is dropped.
         let _ = self.jobs.send(job);
     }
 }

@@ -1,5 +1,5 @@
-//! Handles SIGTERM and SIGINT. They end the process at once before it serves clients, and start a graceful shutdown
-//! afterwards.
+//! Handles SIGTERM and SIGINT. Until the member serves clients, these signals end the process at once. After that, they
+//! start a graceful shutdown.
 //!
 //! The handlers only set a flag and wake the main loop; a second signal has no effect. After the shutdown the signal is
 //! raised again with its default action, so that the exit status shows it.
@@ -22,12 +22,14 @@ use std::{
 
 const STOPPING: [i32; 2] = [SIGTERM, SIGINT];
 
-/// The default action does not end PID 1, as in a container. Go's runtime exits with this code instead.
+/// The exit code when a stop signal arrives before serving and the process is PID 1, as in a container. A signal's
+/// default action does not end PID 1, so the process exits explicitly, with the code that Go's runtime uses.
 const EXIT_BEFORE_SERVING: i32 = 2;
 
 /// The state of the stop signals.
 #[derive(Debug)]
 pub struct Signals {
+    /// The number of the first stop signal received, or 0.
     received: Arc<AtomicI32>,
     /// True while the process is PID 1 and does not serve clients yet.
     exit_at_once: Arc<AtomicBool>,
@@ -68,7 +70,8 @@ impl Signals {
         }
     }
 
-    /// Ends the process with the recorded signal. For PID 1 it returns, and the process exits with 0.
+    /// Ends the process with the recorded signal. Returns instead if there was no signal or the process is PID 1; the
+    /// exit code is then 0.
     pub fn raise_again(self) {
         if let (Some(signal), true) = (self.received(), process::id() != 1) {
             let _ = low_level::emulate_default_handler(signal);

@@ -1,6 +1,7 @@
-//! Times the phases of a turn, and logs slow requests with a breakdown of their time.
+//! Times the phases of a turn (one iteration of the main loop), and logs slow requests with a breakdown of their time.
 //!
-//! The clock is read a few times per turn, not per request. The requests handled between two readings share that time.
+//! The clock is read a few times per turn, not per request. The time between two readings is divided among the requests
+//! handled between them.
 
 use super::{clock::Clock, requests};
 use crate::{
@@ -23,8 +24,11 @@ use std::{
 /// Times the phases of a turn.
 #[derive(Debug)]
 pub struct TurnTimer {
+    /// When the current phase began.
     mark: Instant,
+    /// The time that this turn has spent receiving calls and responding to them.
     serving: Duration,
+    /// The number of calls handled during `serving`.
     calls: usize,
     /// The duration of the last apply phase.
     pub applying: Duration,
@@ -35,7 +39,8 @@ pub struct TurnTimer {
 }
 
 impl TurnTimer {
-    /// `rounds` records the CPU time of each turn, at the cost of a system call.
+    /// If the histogram `rounds` is given, the CPU time of each turn is recorded in it. That costs a system call per
+    /// turn.
     pub fn new(rounds: Option<Arc<Histogram>>) -> TurnTimer {
         TurnTimer {
             mark: Instant::now(),

@@ -1,9 +1,9 @@
-//! Threads for blocking disk work: `wal` writes the log, `wal-prepare` preallocates segments and purges old files, and
-//! `commit` writes the database.
+//! Threads for blocking disk work, called stages: `wal` writes the log, `wal-prepare` preallocates segments and purges
+//! old files, and `commit` writes the database.
 //!
-//! `wal` alone owns the open segment, and `commit` the write transaction. Each thread has a job channel. All results
-//! return through one channel and wake the main loop once per batch. A fault ends the process at once, because no
-//! response may follow a failed write.
+//! Only `wal` accesses the open segment, and only `commit` the write transaction. Each thread has a job channel. All
+//! results return through one channel and wake the main loop once per batch. A disk fault ends the process at once,
+//! because no response may follow a failed write.
 
 mod commit;
 
@@ -40,10 +40,10 @@ pub enum Done {
     Committed {
         root: ReadTx,
         took: CommitTiming,
-        /// Versions of the database that readers hold, the new one included.
+        /// The number of database versions that readers hold, including the new one, which `root` reads.
         open_roots: usize,
     },
-    /// On error the database is unchanged.
+    /// A defragmentation has ended. `root` is a read transaction on the new file. On error the database is unchanged.
     Defragmented {
         root: Result<ReadTx, String>,
         took: Duration,
@@ -68,15 +68,17 @@ pub enum Done {
 /// The timing of one batch of the log writer.
 #[derive(Clone, Copy, Debug)]
 pub struct LogTiming {
+    /// The number of WAL records in this batch.
     pub records: u64,
-    /// Total bytes written since startup.
+    /// Total bytes written to the WAL since startup, not only by this batch.
     pub bytes: u64,
+    /// The time to write the batch, without the WAL sync.
     pub write: Duration,
-    /// `None` if the batch needed no sync.
+    /// The duration of the WAL sync; `None` if the batch needed no sync.
     pub sync: Option<Duration>,
     /// True if a snapshot file was written and synced, which then accounts for most of `write`.
     pub saved: bool,
-    /// The part of `write` in which that file was encoded.
+    /// The part of `write` spent encoding the snapshot file.
     pub encode: Duration,
 }
 
@@ -148,7 +150,8 @@ impl Stages {
         let (commit, commit_queue) = mpsc::channel();
         let (file_jobs, file_queue) = mpsc::channel();
         let (prepared, layout, file_sender) = (log.clone(), backend.layout.clone(), to_main.clone());
-        // This thread is not joined: it may be writing 64 MB of zeroes that are no longer needed.
+        // `stop` does not join `wal-prepare`. It still waits for a running preallocation (64 MB of zeroes), because it
+        // joins `wal`, which waits for that segment in `close_log`.
         thread::Builder::new()
             .name("wal-prepare".into())
             .spawn(move || run_file_jobs(&*disk, &layout, &file_queue, &prepared, &file_sender))?;
@@ -176,7 +179,7 @@ impl Stages {
         let _ = self.commit.send(commit::Work::Batch(batch));
     }
 
-    /// `requested` is true if a client requested the defragmentation.
+    /// Queues a defragmentation. `requested` is true if a client asked for it.
     pub fn defragment(&self, requested: bool) {
         let _ = self.commit.send(commit::Work::Defragment { requested });
     }
@@ -225,7 +228,8 @@ fn run_file_jobs(
     }
 }
 
-/// Group commit: all jobs queued during one sync share the next. A single job is written without delay.
+/// The loop of the thread `wal`. It uses group commit: the jobs that arrive during one sync are written together and
+/// share the next sync. The thread never delays a job to wait for more.
 fn write_log(
     mut writer: LogWriter,
     queue: &mpsc::Receiver<LogWork>,
@@ -282,7 +286,8 @@ fn handle(writer: &mut LogWriter, jobs: Vec<LogJob>) -> wal::Result<(Vec<LogDone
     ))
 }
 
-/// Waits for a segment that is being preallocated, so that closing can remove it.
+/// Closes the WAL. If a segment is being preallocated, waits for that first, so that closing can remove the unused
+/// file.
 fn close_log(mut writer: LogWriter, queue: &mpsc::Receiver<LogWork>, preparing: bool) {
     let outcome = |work| if let LogWork::Segment { ready } = work { Some(ready) } else { None };
     if preparing && let Some(ready) = queue.iter().find_map(outcome) {

@@ -21,7 +21,7 @@ const SOCKET: &str = "/run/systemd/journal/socket";
 
 #[derive(Debug)]
 pub struct Journal {
-    /// Unconnected, so that logging continues after the journal restarts.
+    /// The socket is not connected; each datagram is addressed by path, so logging continues after a journal restart.
     socket: UnixDatagram,
     /// The program's name.
     identifier: String,

@@ -58,8 +58,8 @@ pub enum Format {
 pub struct Settings {
     pub level: Level,
     pub format: Format,
-    /// `default`, `stderr`, `stdout` or file paths, or [`JOURNAL`] alone. One `/dev/null` among them discards every
-    /// line.
+    /// Any of `default`, `stderr`, `stdout` and file paths; or [`JOURNAL`] as the only output. If the list contains
+    /// `/dev/null`, nothing is logged to any output.
     pub outputs: Vec<String>,
     /// `None` if rotation is disabled.
     pub rotation: Option<Rotation>,
@@ -88,7 +88,7 @@ pub fn install(settings: &Settings) -> Result<(), SinkError> {
     };
     let logger = LOGGER.get_or_init(|| Logger { core: RwLock::new(None) });
     *logger.core.write().expect(LOCK_HELD) = Some(Arc::new(core));
-    // This fails after the first call, when the same logger is already registered.
+    // Registration fails on every call but the first. That is harmless: this same logger is then already registered.
     let _ = log::set_logger(logger);
     log::set_max_level(settings.level.filter());
     Ok(())
@@ -124,7 +124,7 @@ struct Core {
     level: AtomicU8,
     format: Format,
     outputs: Outputs,
-    /// `None` for the journal, which gets every line and no stack traces.
+    /// Drops frequently repeated lines. `None` if the output is the journal, which gets every line but no stack traces.
     sampler: Option<Sampler>,
 }
 

@@ -106,7 +106,7 @@ impl Sink {
     }
 }
 
-/// A relative path, or the path of a `file:` URL; other schemes have no sink.
+/// Returns the path of a `file:` URL, or `name` itself if it has no scheme. Any other scheme is an error.
 fn file_of_url(name: &str) -> Result<&str, String> {
     let scheme_end = name.find(':').filter(|end| {
         let scheme = &name[..*end];

@@ -1,7 +1,8 @@
 //! A log file that is rotated when it is full.
 //!
-//! Backups are named `NAME-2006-01-02T15-04-05.000.EXT`, as in etcd, so that etcd's backups are cleaned up too. A
-//! background thread compresses (`.gz`) and removes them. A line is never split between files.
+//! Rotated files, called backups, are named `NAME-2006-01-02T15-04-05.000.EXT`, as in etcd, so that those left by Go
+//! etcd are cleaned up too. A background thread compresses (`.gz`) and removes backups. A line is never split between
+//! files.
 
 use super::rotation::Rotation;
 use flate2::{Compression, write::GzEncoder};
@@ -26,7 +27,7 @@ const TIME: &str = "%Y-%m-%dT%H-%M-%S";
 pub struct RotatedFile {
     path: PathBuf,
     rotation: Rotation,
-    /// The file and its size. The first write opens it.
+    /// The open file and its size in bytes. `None` until the first write.
     current: Option<(File, u64)>,
     /// Requests a cleanup. Pending requests are merged.
     clean: SyncSender<()>,
@@ -128,7 +129,7 @@ impl Backups {
         self.directory.join(format!("{before}{}.{:03}{behind}", time.strftime(TIME), time.millisecond()))
     }
 
-    /// Parses the time in a backup's name. Local times are also read as UTC.
+    /// Parses the time in a backup's name. The time is read as UTC even if it was written as local time.
     fn time_in(&self, name: &str) -> Option<Timestamp> {
         let (before, behind) = &self.affixes;
         let name = name.strip_suffix(COMPRESSED).unwrap_or(name);
@@ -138,8 +139,8 @@ impl Backups {
         time.timestamp().checked_add(Duration::from_millis(milliseconds.unsigned_abs())).ok()
     }
 
-    /// Removes backups beyond the age and count limits, and compresses the rest. Failures are not logged, since this is
-    /// the log; the next cleanup retries.
+    /// Removes backups beyond the age and count limits, and compresses the rest if `rules` say so. Failures are not
+    /// logged, because this code is part of the logger; the next cleanup retries.
     fn clean_up(&self, rules: &Rotation, now: Timestamp) {
         let names = fs::read_dir(&self.directory).into_iter().flatten().flatten();
         let names = names.map(|entry| entry.file_name().to_string_lossy().into_owned());
@@ -148,7 +149,7 @@ impl Backups {
         files.sort_unstable();
         let (mut kept, mut last) = (0, None);
         for (time, name) in files.into_iter().rev() {
-            // A process killed during compression leaves both forms of a backup. They count as one.
+            // A process killed during compression leaves a backup both plain and compressed. Count the two files once.
             kept += usize::from(last != Some(time));
             last = Some(time);
             let path = self.directory.join(&name);

@@ -13,7 +13,7 @@ const DAY: SignedDuration = SignedDuration::from_hours(24);
 pub struct Rotation {
     /// Maximum size of a log file.
     pub bytes_max: u64,
-    /// Older backups are removed.
+    /// Backups older than this are removed; `None` for no age limit.
     pub age_max: Option<SignedDuration>,
     /// The number of backups to keep.
     pub files_max: Option<usize>,

@@ -9,7 +9,7 @@ use std::{
 
 /// Lines of one message let through at the start of each second.
 const FIRST: u64 = 100;
-/// After the first lines, one in this many passes.
+/// After the first [`FIRST`] lines of a second, one line in this many is let through.
 const THEREAFTER: u64 = 100;
 const COUNTERS_PER_LEVEL: usize = 4096;
 const TICK_NANOS: u64 = 1_000_000_000;
@@ -22,7 +22,7 @@ pub struct Sampler {
 
 #[derive(Debug, Default)]
 struct Counter {
-    /// End of the running second, nanoseconds since the epoch.
+    /// When the current one-second interval ends, in nanoseconds since the Unix epoch.
     reset_at: AtomicU64,
     count: AtomicU64,
 }

@@ -11,11 +11,11 @@ use std::{
 /// A family that can be rendered in Prometheus' text format.
 pub trait Render {
     fn name(&self) -> &'static str;
-    /// Appends help, kind and samples; nothing if there is no sample.
+    /// Appends the `# HELP` and `# TYPE` lines and the samples. Appends nothing if there is no sample.
     fn render(&self, out: &mut String);
 }
 
-/// The name of a family and its text.
+/// Returns a family's name and its rendered text.
 pub fn text(family: &dyn Render) -> (&'static str, String) {
     let mut out = String::new();
     family.render(&mut out);
@@ -37,7 +37,7 @@ pub fn label_text<V: AsRef<str>>(names: &[&str], values: &[V]) -> String {
     names.iter().zip(values).map(pair).collect::<Vec<_>>().join(",")
 }
 
-/// A family of one value.
+/// A family without labels, which has a single value.
 #[derive(Debug)]
 pub struct One<T> {
     name: &'static str,
@@ -74,11 +74,12 @@ impl<T: Value> Render for One<T> {
     }
 }
 
-/// A family with one value per label set. Frequent callers should keep the `Arc` to avoid the lookup.
+/// A family with one value per label set. Frequent callers should keep the `Arc` that [`Labelled::with`] returns, to
+/// avoid repeating the lookup.
 pub struct Labelled<T: Value, const N: usize> {
     name: &'static str,
     help: &'static str,
-    /// In alphabetical order.
+    /// The label names, in alphabetical order.
     labels: [&'static str; N],
     shape: T::Shape,
     /// Locked for lookups, insertions and rendering. Updating a value takes no lock.

@@ -2,7 +2,7 @@
 //!
 //! Each family is defined once, in [`Metrics`]. Callers do the measuring. Values are atomics, so any thread can update
 //! them without a lock. Families are rendered in name order. A labelled family shows only the label sets that were
-//! used; the others are shown from startup.
+//! used; a family without labels is shown from startup.
 
 mod family;
 mod grpc;
@@ -23,7 +23,8 @@ use value::exponential;
 /// The content type of [`Metrics::render`].
 pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8; escaping=underscores";
 
-/// One definition per family: field, type, name, labels, bounds and help.
+/// Generates [`Metrics`], its constructor and its list of families from one `field: type = constructor` line per
+/// family.
 macro_rules! families {
     ($($field:ident: $type:ty = $family:expr,)*) => {
         #[derive(Debug)]
@@ -185,7 +186,7 @@ impl Metrics {
         metrics
     }
 
-    /// All families. `extensive` adds a histogram for every method.
+    /// Creates a member's metrics. `extensive` adds a duration histogram for every gRPC method.
     pub fn new(member_id: u64, gates: &Gates, extensive: bool) -> Metrics {
         let metrics = Metrics::of_process(extensive);
         metrics.id.with([&format!("{member_id:x}")]).set(1);
@@ -227,7 +228,8 @@ impl Metrics {
     }
 }
 
-/// The families that Go's proxy shows beside its own: those of the process, and those of a member at zero.
+/// Renders the families that Go's gRPC proxy exposes in addition to the proxy metrics: the process statistics, and a
+/// member's families with zero values.
 pub fn render_for_proxy() -> String {
     static METRICS: LazyLock<Metrics> = LazyLock::new(|| Metrics::of_process(false));
     METRICS.render_only(&Process::read(), |name| {

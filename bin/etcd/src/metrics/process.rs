@@ -26,7 +26,7 @@ pub struct Process {
 }
 
 impl Process {
-    /// Reads the running process.
+    /// Reads the statistics of the current process.
     pub fn read() -> Process {
         let text = |path: &str| fs::read_to_string(path).unwrap_or_default();
         let mut process = Process::parse(
@@ -47,7 +47,7 @@ impl Process {
         // proc(5) counts fields from 1, with process ID and name as the first two.
         let field = |number: usize| fields.get(number - 3)?.parse::<f64>().ok();
         let boot = system.lines().find_map(|line| line.strip_prefix("btime ")?.trim().parse::<f64>().ok());
-        // `stat` counts pages, whose size depends on the kernel.
+        // Take the resident size from `status`, in KiB. `stat` gives it in pages, whose size depends on the kernel.
         let resident = status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.strip_suffix("kB"));
         Process {
             cpu_seconds: field(14).zip(field(15)).map(|(user, system)| (user + system) / TICKS_PER_SECOND),
@@ -116,7 +116,8 @@ fn soft_limit(limits: &str, name: &str) -> Option<f64> {
     }
 }
 
-/// Reads a value from the two `IpExt` lines, which hold the names and the values.
+/// Reads the counter `name` from the text of `/proc/self/net/netstat`. The first `IpExt` line there lists the names,
+/// and the second the values.
 fn ip_extension(network: &str, name: &str) -> Option<f64> {
     let mut lines = network.lines().filter_map(|line| line.strip_prefix("IpExt: "));
     let (names, values) = (lines.next()?, lines.next()?);

@@ -1,5 +1,5 @@
-//! The whole scrape against etcd's. `families.txt` holds the `# TYPE` lines of a fresh one-member etcd 3.7.4
-//! with `--metrics=extensive` that has answered ranges and health checks:
+//! Compares a whole scrape with etcd's. `families.txt` holds the `# TYPE` lines of a fresh one-member etcd 3.7.4 with
+//! `--metrics=extensive` that has answered ranges and health checks:
 //! `curl -s 127.0.0.1:2379/metrics | grep '^# TYPE' | cut -c8-`.
 
 use super::*;

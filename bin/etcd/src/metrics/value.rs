@@ -72,14 +72,14 @@ impl Value for Gauge {
     }
 }
 
-/// Counts observations by size.
+/// Counts observed values in buckets.
 #[derive(Debug)]
 pub struct Histogram {
     /// Upper bounds, inclusive, ascending.
     bounds: Arc<[f64]>,
     /// Non-cumulative counts. The last bucket is `+Inf`.
     counts: Box<[AtomicU64]>,
-    /// Bits of an `f64`.
+    /// The sum of all observed values, stored as the bits of an `f64`.
     sum: AtomicU64,
 }
 
@@ -132,13 +132,13 @@ impl Value for Histogram {
     }
 }
 
-/// `count` bounds from `start` on, each `factor` times the one before.
+/// Returns `count` bucket bounds. The first is `start`, and each further bound is `factor` times the previous one.
 pub fn exponential(start: f64, factor: f64, count: usize) -> Arc<[f64]> {
     let next = |bound: &f64| Some(bound * factor);
     std::iter::successors(Some(start), next).take(count).collect()
 }
 
-/// One line: name, labels in braces, value.
+/// Appends one sample line: `name{labels} value`.
 pub fn sample(out: &mut String, name: &str, labels: &str, value: f64) {
     let value = float_text(value);
     let written = match labels {

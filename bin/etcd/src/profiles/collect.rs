@@ -11,7 +11,7 @@ use call::{
 use rpprof::ProfilerGuardBuilder;
 use std::{collections::HashMap, ptr, thread, time::Duration};
 
-/// The sampling rate that Go uses.
+/// Samples per second of CPU time, as in Go.
 const HERTZ: i32 = 100;
 const SAMPLE_NS: f64 = 1e9 / HERTZ as f64;
 
@@ -65,7 +65,8 @@ fn memory() -> Result<Vec<u8>, String> {
     profile.finish().map_err(|e| e.to_string())
 }
 
-/// Moves return addresses back into their call instructions. The first `exact` addresses are left unchanged.
+/// Subtracts 1 from each return address, so that it points into the call instruction and resolves to the call's line.
+/// The first `exact` addresses are not return addresses and are left unchanged.
 fn calls(addresses: impl Iterator<Item = usize>, exact: usize) -> impl Iterator<Item = usize> {
     addresses.enumerate().map(move |(at, address)| address - usize::from(at >= exact))
 }

@@ -20,7 +20,7 @@ pub use collect::make;
 pub const PREFIX: &str = "/debug/pprof/";
 
 const SECONDS_DEFAULT: u64 = 30;
-/// Longer durations are clamped to this.
+/// The longest duration of a CPU profile, in seconds. A longer requested duration is reduced to this.
 const SECONDS_MAX: u64 = 3600;
 
 const NO_GOROUTINES: &str = "this server has threads, not goroutines: see goroutine?debug=1";

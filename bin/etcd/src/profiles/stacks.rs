@@ -31,7 +31,8 @@ struct Profile {
     period: i64,
 }
 
-/// As in all these messages, strings are indexes into [`Profile::strings`].
+/// The name and unit of a measured value. Here and in the messages below, a string is stored as its index in
+/// [`Profile::strings`].
 #[derive(Clone, PartialEq, Message)]
 struct ValueType {
     #[prost(int64, tag = "1")]
@@ -101,7 +102,7 @@ impl Stacks {
         stacks
     }
 
-    /// Records for how long samples were taken, and the weight of each.
+    /// Records how long the sampling ran, and the `period` between two samples in the profile's unit.
     pub fn sampled(&mut self, duration: Duration, period: f64) {
         (self.profile.duration_ns, self.profile.period) = (duration.as_nanos() as i64, period as i64);
     }

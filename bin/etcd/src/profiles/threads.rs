@@ -26,12 +26,12 @@ struct Thread {
 }
 
 impl Thread {
-    /// The thread name may contain spaces and parentheses.
+    /// Parses a thread's `stat` file. The thread name in it may contain spaces and parentheses.
     fn parse(stat: &str) -> Option<Thread> {
         let (id, rest) = stat.split_once(" (")?;
         let (name, rest) = rest.rsplit_once(") ")?;
         let fields: Vec<&str> = rest.split(' ').collect();
-        // proc(5) counts from 1; the state is the third.
+        // proc(5) numbers the fields from 1, and `fields` starts at number 3, the state.
         let ticks = |number: usize| fields.get(number - 3)?.parse::<f64>().ok();
         Some(Thread {
             id: id.parse().ok()?,

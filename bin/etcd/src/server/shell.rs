@@ -39,7 +39,8 @@ use std::{
     time::Duration,
 };
 
-/// Client events are prefetched this many places ahead, because another core may have written them.
+/// While a client event is handled, the event this many positions ahead is prefetched into the CPU cache, because
+/// another core may have written it.
 const PREFETCH_DISTANCE: usize = 4;
 
 pub struct Shell {
@@ -52,7 +53,8 @@ pub struct Shell {
     pub timer: TurnTimer,
     pub init: Init,
     pub signals: Signals,
-    /// Set from a forced start until its outcome is logged.
+    /// The members that `--force-new-cluster` removed at this start. `None` if the flag did not act, and once they have
+    /// been logged.
     pub dropped_members: Option<DroppedMembers>,
 }
 
@@ -84,7 +86,8 @@ pub struct Workers {
     pub scraper: Scraper,
     pub profiler: Profiler,
     pub results: mpsc::Receiver<Done>,
-    /// Results that arrived while a long entry was applied. They are older than those in the channel.
+    /// Results that were set aside while a long entry (one that touches many keys) was applied. They are older than
+    /// those in `results`.
     pub deferred: VecDeque<Done>,
 }
 

@@ -12,7 +12,7 @@ use peer::Dialer;
 #[derive(Debug)]
 pub struct Start {
     pub beginning: restart::Bootstrap,
-    /// The other members of the cluster it joins.
+    /// The other members of the running cluster that this member joins. Empty for a new cluster.
     pub remotes: Vec<Remote>,
 }
 

@@ -11,7 +11,7 @@ use std::{
 
 /// Mode of directories that hold data.
 const DIR_MODE: u32 = 0o700;
-/// Mode of files that hold data, and of the probe.
+/// Permissions of the [`PROBE`] file, the same as for data files.
 const FILE_MODE: u32 = 0o600;
 /// The file that is created and removed to test whether a directory is writable.
 const PROBE: &str = ".touch";
@@ -20,7 +20,7 @@ const PROBE: &str = ".touch";
 pub enum DirType {
     /// The directory holds no member data.
     Empty,
-    /// A member's data.
+    /// The directory holds a member's data.
     Member,
 }
 
@@ -74,7 +74,7 @@ pub fn is_initialized(member: &Member) -> bool {
     list(&member.wal_dir()).is_ok_and(|names| names.iter().any(|name| name.ends_with(".wal")))
 }
 
-/// The names in a directory, sorted; none if it does not exist.
+/// Returns the sorted names in a directory, or an empty list if the directory does not exist.
 fn list(dir: &Path) -> io::Result<Vec<String>> {
     let entries = match fs::read_dir(dir) {
         Ok(entries) => entries,

@@ -1,9 +1,11 @@
 //! Makes `--force-new-cluster` act only once, and reports what it did.
 //!
-//! A flag that is left in a unit file would drop, at the next restart, every member added since. So a start with the
-//! flag leaves a marker file, the flag is ignored while the marker exists, and a start without the flag deletes it. The
-//! marker is durable before any member can be added; after a crash before that, forcing again changes nothing. It lies
-//! directly in `member/`, which Go etcd never lists.
+//! If the flag were left in a systemd unit, the next restart would drop every member added in the meantime. To prevent
+//! that, a start with the flag creates a marker file, and the flag is ignored while the marker exists. A start without
+//! the flag deletes the marker.
+//!
+//! The marker is durable before any member can be added. If the process crashes earlier, the flag acts again, but has
+//! no members to drop. The marker is directly in `member/`, a directory that Go etcd never lists.
 
 use crate::{config::Config, startup::data_dir::is_initialized};
 use disk::{Disk, OpenMode};
@@ -19,7 +21,8 @@ fn marker(config: &Config) -> PathBuf {
     config.member.member_dir().join("force-new-cluster-used")
 }
 
-/// Called before the data is opened. Clears the flag if it has acted already, or arms it again if it is not set.
+/// If the marker exists, turns the flag off in `config`. If the flag is not set or the member has no WAL, deletes the
+/// marker instead, so that the flag can act again. Call this before the data directory is opened.
 pub fn check_marker(config: &mut Config, disk: &dyn Disk) -> io::Result<()> {
     let marker = marker(config);
     if !disk.exists(&marker)? {
@@ -38,7 +41,7 @@ pub fn check_marker(config: &mut Config, disk: &dyn Disk) -> io::Result<()> {
     Ok(())
 }
 
-/// Called after the data is opened.
+/// Durably creates the marker if the flag is in effect. Call this after the data directory is opened.
 pub fn write_marker(config: &Config, disk: &dyn Disk) -> io::Result<()> {
     if !config.cluster.force_new {
         return Ok(());
@@ -47,7 +50,7 @@ pub fn write_marker(config: &Config, disk: &dyn Disk) -> io::Result<()> {
     disk.sync_dir(&config.member.member_dir())
 }
 
-/// The members that the flag has dropped at this start: their names, or the IDs of those that have none.
+/// The names of the members that the flag has dropped at this start. A member without a name is listed by its ID.
 #[derive(Debug)]
 pub struct DroppedMembers(Vec<String>);
 
@@ -76,7 +79,8 @@ impl DroppedMembers {
         Some(DroppedMembers(dropped))
     }
 
-    /// Called when the log is replayed and no client has been served, since only then is `revision` the recovered one.
+    /// Logs the dropped members and the recovered `revision`. Call this after the WAL is replayed and before any client
+    /// is served, because only then is the current revision the recovered one.
     pub fn log(&self, revision: i64) {
         let (outcome, action) = match self.0.as_slice() {
             [] => ("there were no other members".to_owned(), "remove the flag"),

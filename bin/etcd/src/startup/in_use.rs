@@ -1,5 +1,5 @@
-//! Waits indefinitely for another process, such as a predecessor, to close the database, because no data may be touched
-//! before then. The lock is only tested here; opening the database takes it.
+//! Waits indefinitely until no other process, such as a previous etcd that is still stopping, has the database open. No
+//! data may be touched before then. This module only tests the file lock; opening the database acquires it.
 
 use nix::{
     errno::Errno,
@@ -34,7 +34,7 @@ pub fn wait_for_database(path: &Path) {
     }
 }
 
-/// Reopens the path each time, because the other process may replace the file.
+/// True if another process has locked the file. Reopens the path each time, because that process may replace the file.
 fn is_locked(path: &Path) -> bool {
     let Ok(file) = File::open(path) else { return false };
     matches!(Flock::lock(file, FlockArg::LockExclusiveNonblock), Err((_, Errno::EWOULDBLOCK)))

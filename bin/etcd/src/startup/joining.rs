@@ -16,7 +16,7 @@ use std::{collections::BTreeSet, net::SocketAddr, time::Duration};
 /// Timeout for fetching the member list from each peer.
 const MEMBERS_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A member of the cluster that is joined.
+/// Another member of the running cluster that this member joins.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Remote {
     pub id: u64,
@@ -86,7 +86,7 @@ fn advise_on_members(config: &Config, cluster: &Cluster) {
 }
 
 /// Formats the members as `--initial-cluster`; `own` is the local member's ID and name. The flag needs distinct names,
-/// so a member that has none yet, or shares it, is named by its ID.
+/// so a member whose name is empty or already taken is listed under its ID.
 fn initial_cluster(cluster: &Cluster, own: Option<(u64, &str)>) -> String {
     let mut taken = BTreeSet::from(["", own.map_or("", |(_, name)| name)]);
     let mut pairs = Vec::new();

@@ -54,7 +54,7 @@ pub fn peer_listeners(listen: &Listen) -> Result<Vec<Listener>, String> {
     listen.peer_urls.iter().map(|url| listener(url, url.socket(), Protocols::Http)).collect()
 }
 
-/// URLs with the same address share one listener.
+/// Returns the listeners for the client URLs. URLs with the same address share one listener.
 pub fn client_listeners(listen: &Listen) -> Result<Vec<Listener>, String> {
     let (both, http) = (&listen.client_urls, &listen.client_http_urls);
     let protocols = if http.is_empty() { Protocols::Both } else { Protocols::Grpc };
@@ -93,7 +93,7 @@ fn listener(url: &Url, socket: &str, protocols: Protocols) -> Result<Listener, S
     Ok(Listener { address, plain: !secure, secure, protocols })
 }
 
-/// `localhost` is the IPv4 loopback; an empty port is any free one.
+/// Returns the socket address of a URL. `localhost` means 127.0.0.1, and an empty port lets the system choose the port.
 fn address(url: &Url) -> Result<SocketAddr, String> {
     let invalid = |reason: &str| format!("listen tcp: address {}: {reason}", url.authority());
     let ip = match url.host() {

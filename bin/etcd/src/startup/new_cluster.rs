@@ -1,5 +1,5 @@
 //! Checks before bootstrapping a new cluster: this member is listed with its advertised URLs, no two members share a
-//! URL, and no reachable member has seen this one run before.
+//! URL, and the other members, if reachable, do not report that this member has run before.
 
 use super::{discovery, lost};
 use crate::config::Config;

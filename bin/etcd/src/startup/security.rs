@@ -23,7 +23,7 @@ pub struct Clients {
     pub scrapes: Option<Arc<Acceptor>>,
 }
 
-/// Fails with etcd's error text if a certificate is missing or a file is unusable.
+/// Sets up TLS for peers. Fails with etcd's error text if a certificate is missing or a file is unusable.
 pub fn for_peers(config: &Config) -> Result<Members, String> {
     let urls = &config.listen.peer_urls;
     let settings = effective_settings(config, &config.security.members, "peer", urls.iter())?;
@@ -58,7 +58,7 @@ pub fn for_peers(config: &Config) -> Result<Members, String> {
     Ok(Members { acceptor: acceptor.map(Arc::new), dialer })
 }
 
-/// Fails with etcd's error text if a certificate is missing or a file is unusable.
+/// Sets up TLS for clients. Fails with etcd's error text if a certificate is missing or a file is unusable.
 pub fn for_clients(config: &Config) -> Result<Clients, String> {
     let urls = || config.listen.client_urls.iter().chain(&config.listen.client_http_urls);
     let settings = effective_settings(config, &config.security.clients, "client", urls())?;
@@ -102,13 +102,14 @@ pub fn for_clients(config: &Config) -> Result<Clients, String> {
     })
 }
 
-/// Watches the certificate files that connections use.
+/// Creates the monitor that checks the certificate files in use for expiry.
 pub fn expiry_monitor(members: &Members, clients: &Clients) -> ExpiryMonitor {
     let acceptors = clients.acceptor.iter().chain(&clients.scrapes).map(|acceptor| acceptor.settings());
     ExpiryMonitor::new(acceptors.chain([members.dialer.connector.settings()]))
 }
 
-/// Returns the configured settings, or with automatic TLS, a self-signed certificate for the URLs' hosts.
+/// Returns the configured settings. With automatic TLS and no configured certificate, returns settings with a
+/// self-signed certificate for the hosts of `urls` instead. `name` is `peer` or `client`.
 fn effective_settings<'a>(
     config: &Config,
     side: &TlsConfig,
@@ -130,7 +131,8 @@ fn effective_settings<'a>(
     let directory = config.member.data_dir.join("fixtures").join(name);
     let made = tls::self_signed(&directory, &hosts, config.security.validity)
         .map_err(|error| format!("failed to get {name} self-signed certs: {error}"))?;
-    // As in etcd, automatic TLS discards the rules for verifying other certificates.
+    // As in etcd, automatic TLS keeps only the versions and cipher suites. The settings for verifying the other side's
+    // certificate are discarded.
     let Settings { versions, cipher_suites, .. } = side.settings.clone();
     Ok(Settings { versions, cipher_suites, ..made })
 }

@@ -18,29 +18,30 @@ use member::{
 use peer::Dialer;
 use std::{sync::Arc, time::Duration};
 
-/// The interval between checkpoints of long leases' remaining time, with the gate `LeaseCheckpoint`.
+/// With the feature gate `LeaseCheckpoint`, how often the remaining TTL of long-lived leases is checkpointed.
 const LEASE_CHECKPOINT_MS: u64 = 5 * 60 * 1000;
 
-/// The in-memory log is trimmed after this many entries, or after the catch-up count if that is lower.
+/// The in-memory log is trimmed once per this many entries, or per `--snapshot-catchup-entries` if that is lower.
 const LOG_TRIM_ENTRIES: u64 = 1000;
 
-/// How long a member must have been connected to count when the configuration changes: etcd's `HealthInterval`.
+/// How long a peer must have been connected to count as healthy in a membership change: etcd's `HealthInterval`.
 const HEALTHY_AFTER_MS: u64 = 5000;
 
 /// When client memory is low, a client that has read nothing for this long is disconnected.
 const CLIENT_STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The threshold for a long entry: visiting this many keys takes over a millisecond.
+/// An entry that visits this many keys is a long entry, which is applied off the main loop. Visiting them takes over a
+/// millisecond.
 const ENTRY_KEYS_MAX: usize = 5000;
 
-/// Limit on the unsent bytes of a watch, chunked response or backup. Socket buffers hold as much again. Beyond that,
-/// watchers catch up from history.
+/// Limit on the unsent bytes of one watch stream, chunked response or backup. The socket buffers can hold a similar
+/// amount in addition. Beyond the limit the stream is paused, and its watchers later catch up from history.
 const BACKLOG_BYTES_MAX: usize = 512 << 10;
 
-/// More connection workers would be idle, because the main loop saturates first.
+/// Limit on the threads that serve client connections. More would be idle, because the main loop saturates first.
 const WORKER_THREADS_MAX: usize = 8;
 
-/// Output buffered for one connection before reading from it pauses.
+/// When this many bytes of output are buffered for a connection, the server pauses reading from that connection.
 const OUTPUT_BYTES_MAX: usize = 1 << 20;
 
 /// Time between two purges of old log segments and snapshot files. The value is etcd's.
@@ -193,7 +194,7 @@ fn member_settings(config: &Config, member_id: u64, cluster_id: u64, log_bytes_m
     }
 }
 
-/// `unix_origin_ms` is the wall-clock time at which the main loop's clock was 0.
+/// Builds the API's settings. `unix_origin_ms` is the wall-clock time at which the main loop's clock was 0.
 pub fn api_config(config: &Config, tokens: Kind, unix_origin_ms: u64) -> api::Config {
     api::Config {
         tokens,
@@ -214,7 +215,7 @@ pub fn api_config(config: &Config, tokens: Kind, unix_origin_ms: u64) -> api::Co
     }
 }
 
-/// Spawns the thread that builds the index while the database is read.
+/// Runs `work` on a new thread. At startup, that thread builds the key index while the caller reads the database.
 fn beside(work: Box<dyn FnOnce() + Send>) {
     let thread = std::thread::Builder::new().name("index".into()).spawn(work);
     thread.unwrap_or_else(|error| crate::host::fault::die(&error));

@@ -64,7 +64,8 @@ impl Collector {
     }
 }
 
-/// Runs until the sender is dropped. It may block between batches, because it has its runtime to itself.
+/// Exports batches until their sender is dropped. Blocking on the channel is harmless here, because this thread has its
+/// own async runtime.
 async fn export(channel: Channel, resource: Resource, batches: &Receiver<Vec<ScopeSpans>>) {
     let mut collector = Grpc::new(channel);
     while let Ok(scope_spans) = batches.recv() {

@@ -21,6 +21,7 @@ pub struct Context {
 struct Parent {
     trace_id: [u8; 16],
     span_id: [u8; 8],
+    /// The header's `sampled` flag.
     exported: bool,
 }
 
@@ -37,7 +38,7 @@ impl Sampler {
         Sampler { below: below as u64, ids: Ids::new() }
     }
 
-    /// `None` if the call is not exported.
+    /// Decides whether to sample a call with these headers. Returns its trace context, or `None` if it is not sampled.
     pub fn sample(&mut self, headers: &[(Bytes, Bytes)]) -> Option<Context> {
         let header = |wanted: &[u8]| headers.iter().find(|(name, _)| name == wanted).map(|(_, value)| value);
         if let Some(parent) = header(b"traceparent").and_then(|value| Parent::parse(value)) {

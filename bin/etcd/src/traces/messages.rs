@@ -80,7 +80,8 @@ pub struct Span {
     pub events: Vec<Event>,
     #[prost(message, optional, tag = "15")]
     pub status: Option<Status>,
-    /// The low byte holds the trace flags. The next two bits say whether the parent is remote.
+    /// The low byte holds the trace flags. Bit 8 is set if it is known whether the parent is remote, and bit 9 if it is
+    /// remote.
     #[prost(fixed32, tag = "16")]
     pub flags: u32,
 }

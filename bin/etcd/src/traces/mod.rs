@@ -1,8 +1,8 @@
 //! Traces calls for `/debug/requests` and for export to an OTLP collector.
 //!
 //! The main loop neither blocks nor decodes messages for tracing: once per turn, the [`Tracer`] passes its events to a
-//! thread that does the work. Calls beyond the limits are not traced. If both uses are disabled, there is no tracer and
-//! no thread.
+//! thread that does the work. While too many calls are traced or too many events are pending, new calls are not traced.
+//! If both the page and the export are disabled, there is no tracer and no thread.
 
 mod collector;
 mod context;
@@ -30,11 +30,12 @@ use std::{
 
 /// Limit on calls traced at the same time.
 const TRACED_MAX: usize = 16_384;
-/// Limit on pending events. Beyond it, only the ends of calls are recorded.
+/// Limit on events not yet passed to the tracing thread. Beyond it, only the ends of calls are recorded.
 const PENDING_MAX: usize = 4096;
-/// Capacity of the channel to the thread, in turns.
+/// Capacity of the channel to the tracing thread, in batches. A batch holds the events of a turn of the main loop.
 const TURNS_MAX: usize = 64;
-/// Responses up to this size are copied into the event.
+/// Unary responses of up to this many bytes are copied into their trace event, so that a span can show the ID of a
+/// granted lease.
 const SHORT_RESPONSE_BYTES: usize = 64;
 
 /// An event of one call.
@@ -52,7 +53,8 @@ enum EventKind {
     Received(Message),
     /// A message of a streaming response, with its size in bytes.
     Sent(usize),
-    /// A unary response. `response` is empty unless the response is short.
+    /// A unary response of `bytes` bytes. `response` is a copy of it, or empty if it is chunked or longer than
+    /// [`SHORT_RESPONSE_BYTES`].
     Responded {
         bytes: usize,
         response: Vec<u8>,

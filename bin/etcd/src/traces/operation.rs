@@ -20,7 +20,8 @@ pub struct Operation {
     pub ends_with_call: bool,
 }
 
-/// Returns `None` if the request has no child span or cannot be decoded.
+/// Describes the operation that a request to the method `path` starts. Returns `None` if the request has no child span
+/// or cannot be decoded.
 pub fn of(path: &str, body: &[u8]) -> Option<Operation> {
     let read = |name, attributes| Operation { name, attributes, proposes: false, ends_with_call: false };
     let write = |name, attributes| Operation { proposes: true, ..read(name, attributes) };

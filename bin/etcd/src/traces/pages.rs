@@ -1,7 +1,7 @@
-//! Renders `/debug/events` and `/debug/requests`, which lists active and recent calls by service and duration.
+//! Renders the pages `/debug/events` and `/debug/requests`. The latter lists each service's active calls, and its
+//! recent calls in buckets by duration.
 //!
-//! Each bucket keeps [`KEPT`] calls, and each call [`EVENTS_MAX`] events. Requests are formatted as in the log, without
-//! values, passwords or tokens.
+//! Requests are formatted as in the log, without values, passwords or tokens.
 
 use super::{EventKind, Message};
 use crate::{host::requests, logging::time_text, web::http::Deferred};
@@ -19,10 +19,13 @@ use std::{
 const BUCKETS_MS: [u64; 8] = [0, 50, 100, 200, 500, 1000, 10_000, 100_000];
 /// The index of the bucket for failed calls.
 const FAILED: usize = BUCKETS_MS.len();
+/// The number of most recent calls that each bucket keeps.
 const KEPT: usize = 10;
+/// Limit on the events kept per call.
 const EVENTS_MAX: usize = 10;
-/// Larger requests are shown only by their size.
+/// A request of more than this many bytes is not decoded; only its size is shown.
 const READ_BYTES_MAX: usize = 64 << 10;
+/// An event's text is truncated to this many characters.
 const TEXT_CHARS_MAX: usize = 200;
 
 #[derive(Debug)]

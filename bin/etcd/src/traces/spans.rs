@@ -25,9 +25,11 @@ const PENDING_MAX: usize = 2048;
 /// Limit on the open child spans of one call.
 const CHILDREN_MAX: usize = 256;
 
-/// Span flags: sampled; remoteness of the parent is known; the parent is remote (etcd sets this on every call).
+/// Span flag: the trace is sampled.
 const EXPORTED: u32 = 0x001;
+/// Span flag: it is known whether the parent span is remote.
 const PARENT_KNOWN: u32 = 0x100;
+/// Span flag: the parent span is remote. etcd sets this on the span of every call.
 const PARENT_REMOTE: u32 = 0x200;
 
 /// The codes for which OpenTelemetry marks a server's span as failed.
@@ -40,10 +42,12 @@ const SERVER_FAULTS: [u8; 6] = [
     code::DATA_LOSS,
 ];
 
+/// A sampled call that has not ended yet.
 #[derive(Debug)]
 struct Open {
     path: &'static str,
     span: Span,
+    /// The call's unfinished child spans, oldest first.
     within: VecDeque<ChildSpan>,
 }
 
@@ -57,10 +61,12 @@ struct ChildSpan {
 #[derive(Debug)]
 pub struct Spans {
     ids: Ids,
-    /// The attributes `server.address` and `server.port`, or none.
+    /// The attributes `server.address` and `server.port`. Empty unless there is exactly one client URL.
     server: Vec<KeyValue>,
     open: FxHashMap<CallId, Open>,
+    /// Finished call spans that wait for export.
     calls: Vec<Span>,
+    /// Finished child spans that wait for export.
     operations: Vec<Span>,
     /// Spans dropped since the last [`Spans::take`].
     dropped: usize,
@@ -197,6 +203,7 @@ impl Spans {
         self.operations.push(span);
     }
 
+    /// True if one more finished span can be queued. Otherwise counts that span as dropped.
     fn has_room(&mut self) -> bool {
         let room = self.pending() < PENDING_MAX;
         self.dropped += usize::from(!room);

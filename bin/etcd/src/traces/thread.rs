@@ -15,8 +15,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// A batch is exported when this many spans are pending, or after [`BATCH_TIME`].
+/// A batch is exported as soon as this many spans are pending.
 const BATCH_SPANS: usize = 512;
+/// A smaller batch is exported once this much time has passed since the previous batch.
 const BATCH_TIME: Duration = Duration::from_secs(5);
 
 /// Starts the thread with a queue of `turns_max` batches. Dropping the sender ends the thread and the export.
@@ -69,8 +70,9 @@ fn listen(
 struct Export {
     spans: Spans,
     collector: Collector,
-    /// When the last batch was built. It stays in `batch` until the collector accepts it.
+    /// When the last batch was built.
     batched: Instant,
+    /// A batch that the collector's queue had no room for yet.
     batch: Option<Vec<ScopeSpans>>,
 }
 

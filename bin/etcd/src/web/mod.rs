@@ -19,10 +19,10 @@ use member::{Member, raft::Role};
 use proto::etcdserverpb::AlarmType;
 use std::{collections::HashMap, sync::Arc};
 
-/// Client listeners have tag 0.
+/// The tag that marks requests from a metrics listener. Client listeners have tag 0.
 const METRICS_LISTENER_TAG: u8 = 1;
 
-/// Maps a listener tag to its port.
+/// Returns the port that the listener tag `door` stands for.
 pub fn port(door: u8) -> Port {
     if door == METRICS_LISTENER_TAG { Port::Metrics } else { Port::Client }
 }
@@ -51,6 +51,7 @@ pub fn listen_for_metrics(
 /// Tracks the health checks that wait for a read.
 #[derive(Debug, Default)]
 pub struct Web {
+    /// The health checks whose reads have not completed.
     plans: HashMap<CallId, HealthCheck>,
     arguments: Vec<String>,
 }

@@ -24,7 +24,8 @@ fn a_json_stream_answers_while_its_body_is_open_and_ends_with_an_error_line() {
     assert!(lines.any(|line| line == last));
 }
 
-/// The lock has written its key, so the API must not invite a retry. The gateway reports its own deadline.
+/// The second lock call has already written its key when it times out, so its error must not make clients retry. The
+/// gateway reports that its own deadline has passed, with status 504.
 #[test]
 fn a_lock_that_runs_out_of_time_is_a_gateway_timeout() {
     let node = Node::start("deadline", free_ports(), "");

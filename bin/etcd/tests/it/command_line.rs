@@ -295,7 +295,7 @@ fn start_and_stop_log_lines_match_etcd() {
     }
 }
 
-/// If locking is not permitted, startup fails, as in etcd.
+/// If the process is not permitted to lock memory, startup fails, as in etcd.
 #[test]
 fn memory_is_locked_or_startup_fails() {
     let mut call = Invocation::new("mlock", &format!("{} --memory-mlock", flags("a", free_ports(), "")));

@@ -39,7 +39,8 @@ fn idle_connections_leave_descriptors_for_the_data() {
     member.until("serving client traffic insecurely; this is strongly discouraged!");
     let connect = || TcpStream::connect(("127.0.0.1", client)).expect("the kernel takes the connection");
     let mut idle: Vec<TcpStream> = (0..600).map(|_| connect()).collect();
-    // The first connections are served. After 20 requests the member has accepted all that it will.
+    // The first connection is within the limit, so it is served. The 20 requests give the member time to accept as many
+    // connections as its limit allows.
     for _ in 0..20 {
         assert!(health(&mut idle[0]).starts_with("HTTP/1.1 200 OK"));
     }

@@ -13,7 +13,8 @@ use std::{
     time::Duration,
 };
 
-/// Limit on attempts. On a busy machine the member may get no CPU time during a one-second profile.
+/// Limit on the CPU profiles that a test takes. One may not be enough: on a busy machine, the member may get no CPU
+/// time during a one-second profile.
 const PROFILES_MAX: usize = 10;
 
 pub fn runtime() -> tokio::runtime::Runtime {
@@ -45,7 +46,7 @@ fn profiles_name_who_uses_time_and_memory() {
         cpu.join().expect("a profile").contains("src/server.rs")
     };
     assert!((0..PROFILES_MAX).any(|_| names_the_loop()));
-    // Each of these values is sampled with a probability of 6/7.
+    // Give the heap profile something to show: the allocator samples each 1 MiB value with a probability of 6/7.
     runtime().block_on(async {
         let config = Config { endpoints: vec![url(ports[0])], ..Config::default() };
         let client = Client::connect(config).await.expect("a client");

@@ -75,7 +75,7 @@ fn a_signal_before_serving_ends_the_process_at_once() {
     let mut call = Invocation::new("unserved", &flags("a", free_ports(), &others));
     let mut member = call.start();
     member.until("now serving peer/client/metrics");
-    // SIGINT may be ignored, because shells ignore it for background jobs.
+    // Use SIGTERM: the process may have inherited an ignored SIGINT, as a shell's background jobs do.
     member.signal("-TERM");
     let (messages, status) = member.end();
     assert!(!messages.contains(&"received signal; shutting down".to_string()));

@@ -1,6 +1,6 @@
-//! Checks that some event changes every metric in `contract/metrics.tsv`.
+//! Checks that each metric family in `contract/metrics.tsv` changes when a suitable event happens.
 //!
-//! Families are selected by substrings of their names.
+//! A `parts` argument selects families: it is a whitespace-separated list of substrings of their names.
 
 use crate::{
     free_ports,
@@ -16,9 +16,10 @@ use std::{
 
 const CONTRACT: &str = include_str!("../../../../contract/metrics.tsv");
 
-/// Go's runtime and the v2 store do not exist here, and the proxy's families move in the proxy.
+/// Prefixes of families that are not checked: there is no Go runtime or v2 store, and the proxy's families change only
+/// in a proxy.
 const CONSTANT: [&str; 3] = ["go_", "etcd_debugging_store_", "etcd_grpc_proxy_"];
-/// These are 1 for a few milliseconds, which no scrape is sure to hit.
+/// Gauges that are not checked, because they are 1 for only a few milliseconds, which a scrape may miss.
 const MOMENTARY: [&str; 2] = ["etcd_disk_defrag_inflight", "etcd_server_snapshot_apply_in_progress_total"];
 
 const FLAGS: &str = " --metrics=extensive --snapshot-count=10 --snapshot-catchup-entries=1 --warning-apply-duration=1ns \
@@ -36,10 +37,11 @@ fn scrape(node: &Node) -> Scrape {
     page.split("# TYPE ").skip(1).filter_map(family).collect()
 }
 
-/// The families that no event has moved yet.
+/// The families that the test has not yet seen change.
 struct Unmoved(BTreeSet<&'static str>);
 
 impl Unmoved {
+    /// Waits until `moved` is true for each family selected by `parts`, and removes those families from the set.
     #[track_caller]
     fn expect(&mut self, node: &Node, parts: &str, moved: impl Fn(&str, &String) -> bool) {
         let mut waiting = self.0.clone();
@@ -58,6 +60,7 @@ impl Unmoved {
         self.expect(node, parts, |_, series| series.lines().any(|line| !line.ends_with(" 0")));
     }
 
+    /// Runs `event`, and expects it to change the families selected by `parts`.
     #[track_caller]
     fn by<T>(&mut self, node: &Node, parts: &str, event: impl FnOnce() -> T) -> T {
         let before = scrape(node);
@@ -148,7 +151,7 @@ fn learner(left: &mut Unmoved, a: &Node) -> Node {
     let joined = "active_peers peer_sent_bytes peer_received_bytes round_trip send_success send_total backend_snapshot";
     let b = left.by(a, joined, || Node::start("metrics-b", ports, &others));
     left.since_start(&b, "is_learner receive_success receive_total snap_db");
-    // The series exists from the first snapshot on.
+    // The gauge is back at 0 by now. Check only that its series exists, which takes a received snapshot.
     left.expect(&b, "receive_inflights", |_, series| !series.is_empty());
     left.by(a, "heartbeat_send", || {
         a.member.signal("-STOP");
@@ -159,7 +162,7 @@ fn learner(left: &mut Unmoved, a: &Node) -> Node {
     b
 }
 
-/// Posts in the name of the member that was `added` and does not listen yet.
+/// Causes transport failures by posting to `a`'s peer port as the `added` member, which is not running yet.
 fn transport_failures(left: &mut Unmoved, a: &Node, added: &serde_json::Value) {
     let number = |path: &str| -> Option<u64> { added.pointer(path)?.as_str()?.parse().ok() };
     let [cluster, to, term, from] =

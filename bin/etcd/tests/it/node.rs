@@ -1,4 +1,4 @@
-//! A member that is driven by JSON, and whose log goes to a file, so that a long test need not read it.
+//! A member that tests call through the JSON gateway. It logs to a file, so that a long test need not drain a pipe.
 
 use crate::{Invocation, Member, flags};
 use serde_json::Value;
@@ -25,8 +25,8 @@ pub fn eventually<T>(mut attempt: impl FnMut() -> Result<T, String>) -> T {
     attempt().expect("it comes true in the end")
 }
 
-/// Sends a request whose response ends with the connection. `head` is method and path, perhaps followed by header
-/// lines.
+/// Sends an HTTP/1.0 request, so the server closes the connection after the response. `head` is the method and path,
+/// optionally followed by header lines.
 pub fn send(port: u16, head: &str, body: &(impl AsRef<[u8]> + ?Sized)) -> TcpStream {
     let body = body.as_ref();
     let mut socket = TcpStream::connect(("127.0.0.1", port)).expect("it listens");
@@ -49,7 +49,7 @@ pub struct Node {
 }
 
 impl Node {
-    /// `others` are further initial members (`,b=URL`), then further flags.
+    /// Starts a member. `others` is appended to `--initial-cluster`: more members (`,b=URL`), then any more flags.
     pub fn start(name: &str, ports: [u16; 2], others: &str) -> Node {
         let mut call = Invocation::new(name, &(flags(name, ports, others) + " --log-outputs=log"));
         let node = Node { member: call.start(), call, ports };

@@ -20,7 +20,7 @@ fn stop(node: &mut Node) {
     node.member.process.wait().unwrap();
 }
 
-/// The `.wal` or `.snap` files, which lie in a directory of the same name.
+/// Lists the files `member/wal/*.wal` or `member/snap/*.snap`; `kind` is `wal` or `snap`.
 fn files(node: &Node, kind: &str) -> Vec<PathBuf> {
     let entries = fs::read_dir(node.call.dir.join("d/member").join(kind)).unwrap();
     entries

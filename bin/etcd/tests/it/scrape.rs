@@ -63,7 +63,7 @@ impl Scrape {
     }
 }
 
-/// Puts, gets, deletions and leases, some of which are refused.
+/// Sends 11 puts (the last is refused), 5 gets, 2 deletions and a lease grant.
 pub async fn work(port: u16) {
     let config = Config { endpoints: vec![url(port)], ..Config::default() };
     let client = Client::connect(config).await.expect("a client");
@@ -162,7 +162,7 @@ fn alerts_and_dashboards_find_what_they_use_and_it_moves() {
     // A lock's internal KV requests are counted like client requests.
     assert!(scrape.value(&format!("etcd_server_request_duration_seconds_count{{{ok},type=\"Txn\"}}")) > 0.0);
 
-    // Peers are probed every few seconds.
+    // Wait for the round-trip metric, which appears after the first probe of a peer. Probes run every few seconds.
     while !scrape.types.contains_key("etcd_network_peer_round_trip_time_seconds") {
         thread::sleep(Duration::from_millis(200));
         scrape = Scrape::take(ports[0]);

@@ -5,10 +5,10 @@ use notation::quote;
 use std::collections::BTreeSet;
 
 const PREFIX: &str = "ETCD_";
-/// Clashes with `--version`, so etcd warns of it and drops it.
+/// The variable that would set `--version`. etcd logs a warning and ignores it.
 const SPECIAL: &str = "ETCD_VERSION";
 
-/// The environment, in the system's order: names and values.
+/// The environment variables as (name, value) pairs, in the order in which the operating system lists them.
 pub type Variables = [(String, String)];
 
 /// A variable and its flag are both set, so the process must not start. The error is already logged.

@@ -34,7 +34,7 @@ const fn gate(name: &'static str, stage: Stage, default: bool) -> Gate {
 const ALL_ALPHA: &str = "AllAlpha";
 const ALL_BETA: &str = "AllBeta";
 
-/// Every gate of etcd 3.7.4, by name.
+/// Every feature gate of etcd 3.7.4, sorted by name.
 pub const GATES: [Gate; 11] = [
     gate(ALL_ALPHA, Stage::Alpha, false),
     gate(ALL_BETA, Stage::Beta, false),
@@ -59,7 +59,7 @@ pub struct Gates {
 }
 
 impl Gates {
-    /// Adds the settings of a comma list. On error nothing changes.
+    /// Applies a comma-separated list of `Name=bool` settings. On error nothing changes.
     pub fn set(&mut self, text: &str) -> Result<(), String> {
         let mut settings = BTreeMap::new();
         for item in text.split(',').filter(|item| !item.is_empty()) {

@@ -19,10 +19,11 @@ use notation::{GoDuration, Url};
 use std::collections::BTreeSet;
 use table::Row;
 
-/// A value for every flag, and which of them were given. Only `config` can look flags up by name.
+/// A value for every flag, and the set of flags that the user gave explicitly. Only the `config` module can look flags
+/// up by name.
 #[derive(Clone, Debug)]
 pub struct Flags {
-    /// In the order of the table.
+    /// One value per flag, in the order of [`table::rows`].
     values: Vec<Value>,
     given: BTreeSet<&'static str>,
 }
@@ -35,7 +36,7 @@ impl Default for Flags {
 }
 
 impl Flags {
-    /// Sets a flag from its text; the error is the bare reason.
+    /// Sets a flag from its text. The error is only the reason, such as `parse error`; the caller adds the flag's name.
     fn set(&mut self, row: &'static Row, text: &str) -> Result<(), String> {
         let value = &mut self.values[Flags::index(row.name)];
         row.kind.set(value, text)?;
@@ -43,7 +44,7 @@ impl Flags {
         Ok(())
     }
 
-    /// Sets a flag whose value has the type of its row.
+    /// Sets a flag to an already parsed value, which must have the type `row.kind`.
     fn put(&mut self, row: &'static Row, value: Value) {
         self.values[Flags::index(row.name)] = value;
         self.given.insert(row.name);
@@ -67,12 +68,12 @@ impl Flags {
         }
     }
 
-    /// Whether the flag was given, by whichever source.
+    /// True if the flag was set on the command line, in the environment or in the configuration file.
     pub(super) fn is_given(&self, name: &str) -> bool {
         self.given.contains(name)
     }
 
-    /// The flags that were given, by name.
+    /// Returns the names of the flags that were given, sorted.
     pub(super) fn given(&self) -> impl Iterator<Item = &'static str> + '_ {
         self.given.iter().copied()
     }

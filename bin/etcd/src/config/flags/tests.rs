@@ -1,4 +1,5 @@
-//! Checks every row of the table against `contract/flags.tsv`, and sets it from every source.
+//! Checks the flag table against `contract/flags.tsv`, and sets each flag from the command line, the environment and a
+//! configuration file.
 
 use super::{
     file,
@@ -12,12 +13,12 @@ use std::collections::{BTreeMap, BTreeSet};
 struct Known<'a> {
     kind: &'a str,
     default: &'a str,
-    /// For two flags, an explanation follows the variable's name.
+    /// The flag's environment variable. In two rows, an explanation follows the variable's name.
     variable: &'a str,
     yaml: &'a str,
 }
 
-/// The first section of the table, by name.
+/// Reads the first section of `contract/flags.tsv`, keyed by flag name.
 fn contract() -> BTreeMap<&'static str, Known<'static>> {
     let text = include_str!("../../../../../contract/flags.tsv");
     let lines = text.lines().skip_while(|line| !line.starts_with("flag\t")).skip(1);

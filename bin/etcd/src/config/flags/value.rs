@@ -15,7 +15,7 @@ pub enum Kind {
     Uint,
     /// Like `Uint`, except for the type name in configuration file errors.
     Uint64,
-    /// Errors carry the full `strconv.ParseUint` text.
+    /// A 32-bit `Uint`. Its errors have the full text of Go's `strconv.ParseUint`, not just `parse error`.
     Uint32,
     Duration,
     Text,
@@ -55,7 +55,7 @@ impl Kind {
         matches!(self, Kind::Bool | Kind::Ignored)
     }
 
-    /// The value before any text was set.
+    /// Returns the type's zero value, such as `false`, 0 or an empty list.
     pub fn empty(self) -> Value {
         match self {
             Kind::Bool => Value::Bool(false),
@@ -72,7 +72,9 @@ impl Kind {
         }
     }
 
-    /// Reads `text` into `value`. On error (Go's bare reason) the value is unchanged.
+    /// Parses `text` and stores the result in `value`. The error is only the reason, in Go's wording (such as
+    /// `parse error`); the caller adds the flag's name. On error `value` is unchanged, except that a `ChoiceList` keeps
+    /// the choices that precede the invalid one.
     pub fn set(self, value: &mut Value, text: &str) -> Result<(), String> {
         let flag_error = |error: NumberError| error.flag_text().to_string();
         match (self, &mut *value) {

@@ -1,6 +1,7 @@
-//! The thread `commit`: commits batches, installs received databases, and defragments between those jobs.
+//! The thread `commit`: commits batches, installs databases received as snapshots, and defragments between those jobs.
 //!
-//! A batch waits for at most one chunk of a defragmentation.
+//! Defragmentation copies the database in chunks, so a batch waits for at most one chunk. The old file is then freed in
+//! steps.
 
 use super::{CommitTiming, Done, ResultSender};
 use crate::{failpoints::pass, host::fault};
@@ -19,7 +20,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The longest pause between two defragmentation chunks, and the pause between steps that shrink the replaced file.
+/// The longest pause between two defragmentation chunks. It is also the fixed pause between two steps of freeing the
+/// old database file.
 const PAUSE_MAX: Duration = Duration::from_millis(100);
 
 /// The committer, and the settings needed to reopen it on a received database.
@@ -34,7 +36,8 @@ pub struct Backend {
 #[derive(Debug)]
 pub(super) enum Work {
     Batch(Batch),
-    /// Unless a client has `requested` it, defragmentation runs only if the disk has ample free space.
+    /// Starts a defragmentation. Unless a client has `requested` it, it is abandoned if the disk has less than twice
+    /// the space that the copy needs.
     Defragment {
         requested: bool,
     },
@@ -44,7 +47,7 @@ pub(super) enum Work {
 
 pub(super) fn run(mut backend: Backend, queue: &Receiver<Work>, to_main: &ResultSender) {
     let mut defragmenting_since: Option<Instant> = None;
-    // When the next chunk is due, or the next step of shrinking the replaced file.
+    // When to copy the next defragmentation chunk, or to free the next part of the old database file.
     let mut due: Option<Instant> = None;
     loop {
         let work = match due {
@@ -108,8 +111,8 @@ fn install(backend: Backend, job: InstallJob, to_main: &ResultSender) -> Backend
     Backend { committer, disk, layout, options }
 }
 
-/// Copies one chunk and returns when the next is due, or `None` at the end. The pause is as long as the chunk took, up
-/// to [`PAUSE_MAX`], which leaves time for other work.
+/// Copies one chunk. Returns the time at which the next chunk is due, or `None` if the defragmentation has ended. To
+/// leave time for other work, the pause until then equals the time that this chunk took, up to [`PAUSE_MAX`].
 fn defragment_chunk(committer: &mut Committer, started: Instant, to_main: &ResultSender) -> Option<Instant> {
     let chunk_start = Instant::now();
     let end = committer.defragment_step().unwrap_or_else(|error| fault::die(&error));

@@ -1,6 +1,8 @@
-//! The failpoints of the main loop. They lie between the server's decisions and their execution.
+//! The failpoints of the main loop. They are evaluated after the server has decided on an action and before the shell
+//! executes it.
 //!
-//! Where Go etcd puts one goroutine to sleep, raft stalls here, and clients are still served from the applied state.
+//! In Go etcd, a `sleep` term pauses only one goroutine. To imitate that, a sleep at a raft or apply failpoint stalls
+//! only raft: the main loop keeps serving clients from the applied state.
 
 use super::Shell;
 use crate::{
@@ -12,7 +14,7 @@ use call::{Outbox, ResponsePart};
 use member::{Notice, log_writer::LogJob};
 use std::time::{Duration, Instant};
 
-/// A stall may last this much longer than the tester asked for.
+/// The longest wait for client events during a stall. A stall may exceed its `sleep` duration by this much.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 pub fn before_delivery(outbox: &mut Outbox) {
@@ -67,6 +69,7 @@ impl Shell {
         }
     }
 
+    /// Evaluates a failpoint. For the duration of a `sleep` term, serves only clients and does not run raft.
     pub(super) fn stall_at(&mut self, point: &'static str, server: &mut Server) {
         let duration = stall_duration(point);
         if duration.is_zero() {

@@ -15,7 +15,8 @@ impl Shell {
         entry: LongEntry<'_>,
         mut raft: RaftOnly<'_>,
     ) -> Result<LongEntryApplied, state::Error> {
-        // The lock lets this thread take the entry back if no other thread can be started.
+        // The entry is kept in a mutex, not moved to the new thread, so that this thread can apply it if spawning
+        // fails.
         let (entry, main_loop) = (Mutex::new(Some(entry)), thread::current());
         let apply = || {
             let entry = entry.lock().unwrap_or_else(|e| e.into_inner()).take();

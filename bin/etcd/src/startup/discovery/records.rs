@@ -40,7 +40,7 @@ pub(super) fn initial_members(config: &Config, domain: &str, suffix: &str) -> Re
     Ok(found.join(","))
 }
 
-/// The IPv4 address is preferred, as by Go's `ResolveTCPAddr`.
+/// Resolves `host:port`. An IPv4 address is preferred, as in Go's `ResolveTCPAddr`.
 fn resolve(address: &str) -> Result<SocketAddr, String> {
     let found = split_host_port(address)
         .and_then(|(host, port)| (host, port.parse::<u16>().ok()?).to_socket_addrs().ok());
@@ -48,7 +48,8 @@ fn resolve(address: &str) -> Result<SocketAddr, String> {
     chosen.ok_or_else(|| format!("lookup {address}: no such host"))
 }
 
-/// Converts the targets of one SRV service to `name=URL` entries.
+/// Converts the targets of one SRV service to `name=URL` entries. A target that resolves to the address of one of this
+/// member's peer URLs (`own`) gets `name`; the other targets are numbered.
 fn entries(
     targets: &[srv::Target],
     scheme: &str,

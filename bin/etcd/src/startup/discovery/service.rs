@@ -1,4 +1,5 @@
-//! The v3 discovery protocol: another etcd cluster stores the expected size and the registered members under a token.
+//! The v3 discovery protocol: another etcd cluster stores the new cluster's expected size and its registered members
+//! under a token.
 //!
 //! Failed requests are retried indefinitely. The first members to register, up to that size, form the cluster.
 
@@ -12,7 +13,7 @@ use proto::{
 use std::{collections::BTreeMap, time::Duration};
 
 const PREFIX: &str = "/_etcd/registry";
-/// The retry backoff doubles up to 2 to this power, in seconds.
+/// Limit on the exponent of the retry backoff: the pause doubles after each failure, up to 2^8 = 256 seconds.
 const PAUSE_EXPONENT_MAX: u32 = 8;
 
 /// Registers this member (`name=URL,…`), waits for the others, and returns all of them in the same format. Error texts

@@ -1,4 +1,4 @@
-//! Health: `/health`, and the checks of `/livez` and `/readyz`, together and one by one.
+//! The health endpoints: `/health`, `/livez`, `/readyz`, and the paths of single checks, such as `/readyz/non_learner`.
 
 use super::{Handled, MemberStatus};
 use crate::metrics::Metrics;
@@ -119,7 +119,7 @@ pub fn health(request: &HttpRequest, facts: &MemberStatus<'_>, metrics: &Metrics
     Handled::HealthCheck(HealthCheck { kind: Kind::Health { serializable }, headers: Vec::new() })
 }
 
-/// `/livez`, `/readyz` and the paths below them; any other path is not found.
+/// Handles `/livez`, `/readyz` and the paths of their single checks. Any other path gets a 404 response.
 pub fn checks(request: &HttpRequest, facts: &MemberStatus<'_>, metrics: &Metrics) -> Handled {
     let path = request.path.as_str();
     let (root, sub) = match path.get(1..).and_then(|rest| rest.split_once('/')) {
@@ -211,7 +211,7 @@ struct Health<'a> {
     reason: &'a str,
 }
 
-/// The member is healthy if `reason` is `None`.
+/// Builds the response to `/health`. `reason` says why the member is unhealthy, or is `None` if it is healthy.
 fn health_response(reason: Option<String>, metrics: &Metrics) -> HttpResponse {
     let Some(reason) = reason else {
         metrics.health_success.increment();

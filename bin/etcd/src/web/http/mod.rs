@@ -60,7 +60,7 @@ pub enum Handled {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Deferred {
     Profile(ProfileKind),
-    /// [`scrape`].
+    /// `/metrics`, which [`scrape`] renders.
     Scrape,
     /// `/debug/requests`.
     Requests,
@@ -128,7 +128,7 @@ fn later(what: Deferred) -> Handled {
     Handled::Deferred(what, Headers::new())
 }
 
-/// Rejects every method but `GET`, including `HEAD`.
+/// Calls `respond` for a `GET` request. Any other method, even `HEAD`, gets a 405 response.
 fn get(request: &HttpRequest, respond: impl FnOnce() -> HttpResponse) -> HttpResponse {
     if request.method == "GET" { respond() } else { method_not_allowed("GET") }
 }

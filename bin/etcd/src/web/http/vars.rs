@@ -1,4 +1,4 @@
-//! `/debug/vars`: the command line, the limit of file descriptors, memory, and raft's own view of itself.
+//! Renders `/debug/vars`: the command line, the file descriptor limit, the resident memory and the raft status.
 
 use super::MemberStatus;
 use crate::metrics::Process;
@@ -8,7 +8,7 @@ use call::{
 };
 use serde_json::{Map, Value, json};
 
-/// Raft as `raft.status` shows it. IDs are shown in hexadecimal.
+/// The content of the variable `raft.status`. IDs are shown in hexadecimal.
 #[derive(Clone, Debug, Default)]
 pub struct RaftStatus {
     pub id: u64,
@@ -21,7 +21,7 @@ pub struct RaftStatus {
     pub applied: u64,
     /// Empty unless this member is the leader.
     pub progress: Vec<Progress>,
-    /// 0 if no leadership transfer is in progress.
+    /// The member to which leadership is being transferred, or 0 if no transfer is in progress.
     pub lead_transferee: u64,
 }
 

@@ -14,7 +14,8 @@ pub enum Verdict {
     Passed(Headers),
 }
 
-/// Applies the rules. TLS connections skip the whitelist, because the client checks the name against the certificate.
+/// Checks the `Host` header against the whitelist, and chooses the CORS headers. TLS connections skip the whitelist,
+/// because the client checks the host name against the server's certificate.
 pub fn check(origin: &Origin, request: &HttpRequest, rules: &Http) -> Verdict {
     let host = host_of(request);
     if !origin.secure && !is_host_allowed(rules, &host) {

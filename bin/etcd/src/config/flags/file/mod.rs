@@ -16,7 +16,7 @@ use crate::config::Invalid;
 use notation::{GoDuration, parse_urls};
 use serde_json::{Map, Number, Value as Json};
 
-/// A longer file is refused.
+/// Maximum size of a configuration file, in bytes. A longer file is refused.
 pub const BYTES_MAX: usize = 1 << 20;
 
 /// The nested sections and their Go types.
@@ -135,8 +135,8 @@ struct Reader {
 }
 
 impl Reader {
-    /// Reads a section's keys in order, so that the first error matches etcd's. `section` ends with a dot, except for
-    /// the root.
+    /// Reads a section's keys in order, so that the first error matches etcd's. `section` is the section's path
+    /// followed by a dot, or empty for the top level.
     fn keys(&mut self, keys: &Map<String, Json>, section: &str) -> Result<(), String> {
         for (key, json) in keys {
             let path = format!("{section}{}", key.to_ascii_lowercase());
@@ -171,8 +171,8 @@ impl Reader {
     }
 }
 
-/// Converts JSON to a flag value. Null keeps the current value, or empties a list. The error holds the type found and
-/// the Go type expected.
+/// Converts JSON to a flag value. Null gives an empty list for a list flag, and otherwise `None`, which keeps the
+/// flag's current value. The error holds the type found and the Go type expected.
 fn typed(kind: Kind, json: &Json) -> Result<Option<Value>, (String, &'static str)> {
     let go_type = match kind {
         Kind::Bool => "bool",

@@ -1,19 +1,21 @@
-//! Indents the lines that continue a quoted value, a `[list]` or a `{map}`.
+//! Indents the continuation lines of a YAML quoted string, `[list]` or `{map}` that spans several lines.
 //!
-//! Go's YAML reader ignores the indentation of such lines, tabs included; ours follows YAML 1.2, which demands one.
-//! Leading spaces mean nothing there, so adding some changes no value, and no line number in an error.
+//! Go's YAML parser accepts such lines with any indentation, even with tabs or none. Our parser follows YAML 1.2, which
+//! requires them to be indented with spaces. Leading spaces on these lines are not part of the value, so adding spaces
+//! changes neither the parsed values nor the line numbers in errors.
 
-/// Spaces added to a line at most. No key of a configuration is nested that deep.
+/// Maximum number of spaces added to one line. No key of a configuration file is indented that far.
 const INDENT_MAX: usize = 64;
 
 #[derive(Default)]
 struct Scanner {
+    /// The opening quote character, while the scanner is inside a quoted string.
     quote: Option<char>,
-    /// Open brackets and braces.
+    /// The number of brackets and braces that are not closed yet.
     depth: usize,
-    /// Within an unquoted value, where quotes are ordinary characters.
+    /// True inside an unquoted value, where quotes are ordinary characters.
     in_plain: bool,
-    /// The column at which the outermost open value began.
+    /// The column of the outermost quote, bracket or brace that is not closed yet.
     column: usize,
     /// The indentation of the line that began the current block scalar.
     block: Option<usize>,

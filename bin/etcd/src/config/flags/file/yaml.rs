@@ -1,7 +1,7 @@
 //! Converts YAML to JSON as etcd does: plain scalars have YAML 1.1 types (`yes` is true, `010` is 8), keys are strings,
 //! and the last of duplicate keys wins.
 //!
-//! Depth and size are bounded. The size includes expanded aliases.
+//! A document's nesting depth and size are limited. An alias counts with the full size of the value that it refers to.
 
 use notation::parse_int;
 use saphyr_parser::{Event, Parser, ScalarStyle, ScanError, StrInput, Tag};
@@ -14,7 +14,8 @@ const DEPTH_MAX: usize = 100;
 /// 1.5 per input byte.
 const WEIGHT_MAX: usize = 2 * super::BYTES_MAX;
 
-/// Converts the first document; empty input is null. Errors have etcd's format, with our parser's reason.
+/// Converts the first YAML document in `text`; empty input gives null. Errors have etcd's format, but our parser words
+/// the description of a syntax error.
 pub fn to_json(text: &str) -> Result<Value, String> {
     read(text).or_else(|_| read(&super::wrapped::indented(text)))
 }
@@ -142,7 +143,8 @@ fn key_text(key: Value) -> Result<String, String> {
     }
 }
 
-/// A scalar is a string unless it is plain and untagged, or has a core schema tag other than `str`.
+/// Converts a scalar. Its type is inferred from its text if it is plain and untagged, or if it has a core schema tag
+/// other than `str`. Every other scalar is a string.
 fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Result<Value, String> {
     let is_text = match tag {
         Some(tag) => !tag.is_yaml_core_schema() || tag.suffix == "str",
@@ -186,7 +188,8 @@ fn number(text: &str) -> Option<Value> {
     Some(if whole { Value::from(value as i64) } else { Value::from(value) })
 }
 
-/// Formats `yaml: line 2: REASON`, omitting the parser's context, and the line number for line 1.
+/// Formats an error as `yaml: line 2: REASON`. The parser's leading `while …,` clause is dropped. An error in the first
+/// line gets no line number.
 fn syntax_error(error: &ScanError) -> String {
     let reason = match error.info().split_once(", ") {
         Some((context, reason)) if context.starts_with("while ") => reason,
@@ -263,7 +266,7 @@ mod tests {
             bomb += &format!("a{level}: &a{level} [{}]\n", vec![format!("*a{before}"); 8].join(","));
         }
         assert_eq!(to_json(&bomb), Err("yaml: document contains excessive aliasing".to_string()));
-        // The densest documents of the maximum file size.
+        // Without aliases, even a file of the maximum size that is packed with tiny values is accepted.
         for part in ["[],", "a,", "- \n"] {
             let text = part.repeat(super::super::BYTES_MAX / part.len());
             let text = if part.starts_with('-') { text } else { format!("[{text}]") };

@@ -10,7 +10,7 @@ mod security;
 
 use super::value::{Kind, Value};
 
-/// Sections of the help, in its order.
+/// The sections of the `--help` output, in the order in which they are printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Group {
     Member,
@@ -98,7 +98,7 @@ impl Row {
         variable_of(self.name)
     }
 
-    /// Panics if the table's own default does not parse.
+    /// Parses the row's default. Panics if the default is invalid.
     pub fn default_value(&self) -> Value {
         let mut value = self.kind.empty();
         if !self.default.is_empty() {
