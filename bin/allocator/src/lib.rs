@@ -1,7 +1,7 @@
 //! The server's global allocator: mimalloc, with optional sampling of allocations for heap profiles.
 //!
-//! mimalloc has no heap profiler and no background thread, so this crate supplies both. It is the only crate with
-//! `unsafe` code, and does not access the memory that it allocates.
+//! mimalloc has no heap profiler and no background thread that returns free memory, so this crate supplies both. This
+//! is the only crate with `unsafe` code. It never reads or writes the blocks that it hands out.
 
 mod samples;
 
@@ -17,7 +17,7 @@ use std::{
 /// How often free pages are returned to the system. A shorter interval would cause page faults on a busy member.
 const RELEASE_INTERVAL: Duration = Duration::from_secs(3);
 
-/// To be declared `#[global_allocator]`.
+/// The allocator. A program selects it by declaring a static of this type with `#[global_allocator]`.
 #[derive(Debug)]
 pub struct Allocator;
 
@@ -26,7 +26,7 @@ pub struct Allocator;
 unsafe impl GlobalAlloc for Allocator {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        // SAFETY: the caller's contract is mimalloc's.
+        // SAFETY: mimalloc has the same `GlobalAlloc` requirements that our caller must meet.
         let block = unsafe { MiMalloc.alloc(layout) };
         samples::allocated(block.addr(), layout.size());
         block
@@ -34,7 +34,7 @@ unsafe impl GlobalAlloc for Allocator {
 
     #[inline]
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
-        // SAFETY: the caller's contract is mimalloc's.
+        // SAFETY: mimalloc has the same `GlobalAlloc` requirements that our caller must meet.
         let block = unsafe { MiMalloc.alloc_zeroed(layout) };
         samples::allocated(block.addr(), layout.size());
         block
@@ -44,14 +44,14 @@ unsafe impl GlobalAlloc for Allocator {
     unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
         // Remove the sample first: once the block is free, another thread may get its address.
         samples::freed(block.addr());
-        // SAFETY: the caller's contract is mimalloc's.
+        // SAFETY: mimalloc has the same `GlobalAlloc` requirements that our caller must meet.
         unsafe { MiMalloc.dealloc(block, layout) }
     }
 
     #[inline]
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
         samples::freed(block.addr());
-        // SAFETY: the caller's contract is mimalloc's.
+        // SAFETY: mimalloc has the same `GlobalAlloc` requirements that our caller must meet.
         let block = unsafe { MiMalloc.realloc(block, layout, size) };
         samples::allocated(block.addr(), size);
         block

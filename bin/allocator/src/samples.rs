@@ -1,7 +1,7 @@
-//! The sampled allocations that are still in use, with their call stacks.
+//! A table of the sampled allocations that are still in use, with their call stacks.
 //!
-//! This module's own allocations are not sampled, so a thread cannot deadlock on the table's lock. Until
-//! [`start_sampling`] is called, the overhead per allocation is one atomic load.
+//! Allocations that a thread makes while it holds the table's lock are not sampled, so the thread cannot deadlock on
+//! that lock. Until [`start_sampling`] is called, the overhead per allocation is one atomic load.
 
 use std::{
     cell::Cell,
@@ -16,9 +16,11 @@ use std::{
 const MEAN_DISTANCE_BYTES: f64 = 512.0 * 1024.0;
 /// Limit on the frames recorded per stack. Only nested transactions produce deeper stacks.
 const FRAMES_MAX: usize = 128;
-/// Bits of an address's hash. With 4 GB in use, one free in eight takes the lock.
+/// Width in bits of the address hash that indexes [`COUNTS`]. With 4 GB in use, about an eighth of the counts are
+/// nonzero, so one deallocation in eight takes the table's lock.
 const HASH_BITS: u32 = 16;
-/// An odd number that spreads its multiples evenly: 2^64 divided by the golden ratio.
+/// The multiplier for hashing addresses and generating random numbers: 2^64 divided by the golden ratio, an odd number
+/// whose multiples are evenly spread.
 const SPREAD: u64 = 0x9e37_79b9_7f4a_7c15;
 
 #[derive(Clone, Debug)]
@@ -95,7 +97,7 @@ fn remove(address: usize) {
     });
 }
 
-/// Returns `None` without calling `action` if this thread already holds the table.
+/// Calls `action` with the locked table. Returns `None` instead if this thread already holds the lock.
 fn with_table<R>(action: impl FnOnce(&mut BTreeMap<usize, Sample>) -> R) -> Option<R> {
     if HOLDS_TABLE.replace(true) {
         return None;
@@ -105,6 +107,7 @@ fn with_table<R>(action: impl FnOnce(&mut BTreeMap<usize, Sample>) -> R) -> Opti
     Some(result)
 }
 
+/// Returns the element of [`COUNTS`] to which `address` hashes.
 #[inline]
 fn count(address: usize) -> &'static AtomicU32 {
     &COUNTS[((address as u64).wrapping_mul(SPREAD) >> (64 - HASH_BITS)) as usize]
