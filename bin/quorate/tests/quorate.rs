@@ -39,7 +39,7 @@ fn command(name: &str, dir: &Path, line: &str) -> Command {
 }
 
 impl Member {
-    /// `more` continues `--initial-cluster`, and may add flags.
+    /// Starts a member. `more` is appended to `--initial-cluster`: more members (`,b=URL`), then any more flags.
     fn start(name: &str, scheme: &str, more: &str) -> Member {
         let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("hints-{name}-{}", std::process::id()));
         fs::create_dir_all(&dir).expect("a directory");
@@ -60,7 +60,7 @@ impl Member {
         (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
     }
 
-    /// Repeats a read until it fails with this hint, which must follow etcd's warning and error.
+    /// Repeats `etcdctl get` until it fails with this hint. The hint must follow the usual warning line and error line.
     fn expect_hint(&self, hint: &str) {
         let expected = format!("Error: context deadline exceeded\nHint: unix://localhost:1: {hint}");
         let read = || self.etcdctl("get key --command-timeout=500ms");
