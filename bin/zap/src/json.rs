@@ -25,7 +25,7 @@ pub fn encode(line: &Line<'_>, timestamp: &str, out: &mut Vec<u8>) {
     out.push(b'\n');
 }
 
-/// An object under construction.
+/// Writes a JSON object to a buffer, field by field.
 pub struct Object<'a> {
     out: &'a mut Vec<u8>,
     /// Whether to put a space after colons and commas, as the console format does.

@@ -87,7 +87,7 @@ impl fmt::Display for Level {
     }
 }
 
-/// A record, resolved to what the two formats print.
+/// The parts of a log record that the JSON and console formats print.
 pub struct Line<'a> {
     pub level: Level,
     pub logger: Option<&'a str>,
