@@ -11,9 +11,10 @@ use std::{
 
 /// Timeout for all lookups of one [`resolver`] together.
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The pause before a failed lookup is retried.
 const RESOLVE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Compares two sorted lists. The error says how they differ.
+/// Checks that two sorted lists of URLs refer to the same addresses. The error says how they differ.
 pub fn same_addresses(
     ours: &[Url],
     theirs: &[Url],
@@ -26,7 +27,7 @@ pub fn same_addresses(
     if ours.iter().zip(theirs).all(|(a, b)| is_same(a, b)) {
         return Ok(());
     }
-    // A host with both IPv4 and IPv6 addresses may match with either: prefer IPv4 first, then IPv6.
+    // A host may have both IPv4 and IPv6 addresses. Compare with IPv4 preferred, and if that fails, with IPv6.
     let has_choice = Cell::new(false);
     let of_family = |ipv6: bool| {
         same_when_resolved(ours, theirs, |url| {
