@@ -31,7 +31,7 @@ impl Alarms {
         self.active.range((alarm as i32, 0)..=(alarm as i32, u64::MAX)).next().is_some()
     }
 
-    /// Active alarms of one type, or all of them for `None` (0), ascending by type and member.
+    /// Active alarms of one type, or all of them for `AlarmType::None` (0), ascending by type and member.
     pub fn list(&self, alarm: i32) -> Vec<AlarmMember> {
         self.active
             .iter()

@@ -116,7 +116,7 @@ impl Command<'_> {
 /// Why an entry could not be decoded. The text becomes part of a fatal error.
 pub type Unreadable = String;
 
-/// Reads the data of a normal entry; it must not be empty (that is a leader's no-op).
+/// Decodes the data of a normal entry. The caller must skip entries with empty data, which are a leader's no-ops.
 pub fn read(data: &Bytes) -> Result<Request<'_>, Unreadable> {
     match read_internal(data) {
         Ok(request) => Ok(request),
@@ -179,7 +179,8 @@ fn read_internal(data: &Bytes) -> Result<Request<'_>, Unreadable> {
     }
 }
 
-/// The command in field `tag`, whose `body` is part of `data`; `None` for a field no release of etcd knows.
+/// Decodes the command in field `tag`. `body` is the field's content, a slice of `data`. Returns `None` for a field
+/// that no release of etcd defines.
 fn payload<'a>(tag: u32, body: &'a [u8], data: &'a Bytes) -> Result<Option<Command<'a>>, Unreadable> {
     if tag == 4 {
         return Ok(Some(Command::Put(Put::read(body)?)));
@@ -327,7 +328,7 @@ mod tests {
             (put.prev_kv, put.ignore_value, put.ignore_lease) = (field == 1, field == 2, field == 3);
             let mut bytes = put.encode_to_vec();
             assert_eq!(Put::read(&bytes).unwrap(), Put::from(&put));
-            // Field 9 is unknown, and the later key counts.
+            // Append the unknown field 9, which is skipped, and a second key, which replaces the first.
             bytes.extend_from_slice(b"\x4a\x01x\x0a\x02kk");
             assert_eq!(Put::read(&bytes).unwrap(), Put { key: b"kk", ..Put::from(&put) });
         }
@@ -387,9 +388,9 @@ mod tests {
             v2("PUT", "/0/members/xyz/attributes", "{}"),
             internal(|_| {}),
             Bytes::from_static(b"\xff\xff\xff"),
-            // Field 4 longer than the data.
+            // Field 4 declares more bytes than follow.
             Bytes::from_static(b"\x22\x05abc"),
-            // Field 2000 alone.
+            // Only the unknown field 2000.
             Bytes::from_static(b"\x82\x7d\x00"),
         ] {
             assert!(read(&data).is_err(), "{data:?}");

@@ -91,7 +91,7 @@ pub struct Context {
     pub member_id: u64,
     /// Bytes of the backend file as of the last commit.
     pub backend_bytes: u64,
-    /// `None`: no quota.
+    /// The limit on the backend file's size in bytes; `None` if there is no quota.
     pub quota_bytes: Option<u64>,
 }
 
@@ -139,7 +139,7 @@ pub struct Applied {
 /// Consequences for the rest of the member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// The quota was exceeded while applying: propose this alarm for this member.
+    /// The quota was exceeded while applying: propose the NOSPACE alarm for this member.
     RaiseNoSpace,
     /// The configuration change to pass to raft. Its node ID is 0 if it was rejected or is a no-op for raft.
     ConfChange(raftpb::ConfChange),

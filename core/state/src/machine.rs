@@ -52,7 +52,7 @@ impl State {
         self.store.buffer.seal()
     }
 
-    /// Records that the oldest sealed batch was committed, with `root` as the result.
+    /// Records that the oldest sealed batch was committed. `root` is a read transaction that sees the result.
     pub fn committed(&mut self, root: ReadTx) {
         self.store.buffer.committed(root);
     }
@@ -67,6 +67,7 @@ impl State {
         self.store.buffer.has_delete()
     }
 
+    /// A read transaction on the database file as of the last commit. It does not see buffered changes.
     pub fn root(&self) -> &ReadTx {
         self.store.buffer.root()
     }
@@ -80,7 +81,7 @@ impl State {
         self.store.buffer.view()
     }
 
-    /// Switches to the root of the defragmented file, which has the same contents as the current root.
+    /// Switches reads to `root`, a read transaction on the defragmented file. The contents are unchanged.
     pub fn defragmented(&mut self, root: ReadTx) {
         self.store.buffer.defragmented(root);
     }
@@ -162,7 +163,7 @@ impl State {
         self.store.mvcc.compaction_walked(&mut self.store.buffer, read)
     }
 
-    /// HashKV at `revision` (0: current), or the work that computes it.
+    /// Returns the HashKV result at `revision` (0 means the current one), or a job that computes it.
     pub fn hash_kv(&mut self, revision: i64) -> Result<mvcc::HashJob, Reject> {
         Ok(self.store.mvcc.hash_kv(&mut self.store.buffer, revision)?)
     }

@@ -12,7 +12,8 @@ const KEY_OVERHEAD_BYTES: u64 = 256;
 /// Estimated bytes of a lease.
 const LEASE_BYTES: u64 = 64;
 
-/// Free space from which a server defragments its database automatically. Less is not worth the copying.
+/// Bytes of free space above which a server may defragment its database automatically. Reclaiming less is not worth the
+/// copying.
 pub const FREE_BYTES_MIN: u64 = 16 << 20;
 /// The average rate at which automatic defragmentation may write: 5 MB a second.
 const DEFRAGMENT_BYTES_PER_MS: u64 = 5000;
@@ -48,8 +49,8 @@ impl Space {
         self.alarm_in_flight = false;
     }
 
-    /// True if the caller must defragment now: over a third of the file is free, and no compaction is about to free
-    /// more.
+    /// True if the caller must defragment now: more than a third of the file and more than `free_bytes_min` are free,
+    /// no compaction is about to free more, and enough time has passed since the last defragmentation.
     pub fn begin_defragmentation(&mut self, size: u64, used: u64, compacting: bool, now_ms: u64) -> bool {
         let worthwhile = size - used > self.free_bytes_min.max(size / 3);
         let due = worthwhile && !compacting && now_ms >= self.next_defragmentation_ms;

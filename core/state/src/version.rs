@@ -131,7 +131,8 @@ pub(crate) fn storage_supported(storage: Version) -> Result<(), String> {
     Ok(())
 }
 
-/// The release that first understood an entry, if that is later than 3.5 (nothing is downgraded below it).
+/// The oldest release that understands `entry`. Returns `None` if 3.5 does, because storage is never downgraded below
+/// 3.5.
 pub fn entry_version(entry: &raftpb::Entry) -> Option<Version> {
     if entry.r#type() != raftpb::EntryType::EntryNormal {
         return None;

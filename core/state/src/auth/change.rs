@@ -17,7 +17,8 @@ use proto::{
 };
 use sha1::{Digest, Sha1};
 
-/// bcrypt cost for a plaintext password that an old member put into the log. It must be the same on all members.
+/// bcrypt cost for a plaintext password that a member older than 3.5 put into the log. The cost must be the same on all
+/// members.
 const OLD_PASSWORD_COST: u32 = 10;
 
 type Done = Result<(Response, Option<Event>), Refusal>;
@@ -299,7 +300,8 @@ impl Auth {
         }
         let mut role = self.roles.get(&request.name).ok_or(Refusal::RoleNotFound)?.clone();
         let permissions = &mut role.key_permission;
-        // etcd considers only the first of several permissions with the same key.
+        // As in etcd, only the first permission with this key can be updated. If its range end differs, the grant is
+        // added as a new permission.
         let first = permissions.partition_point(|other| other.key < permission.key);
         match permissions.get_mut(first) {
             Some(same) if same.key == permission.key && same.range_end == permission.range_end => {

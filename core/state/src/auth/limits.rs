@@ -1,19 +1,22 @@
-//! Whether the database can store the user or role that a request creates or grows.
+//! Checks that the database can store the user or role that a request creates or enlarges.
 //!
-//! A row that the database refuses would stop every member, at every start. No other row needs this check: its key has
-//! a fixed length, and its value comes from one or two requests.
+//! A row that the database refuses would stop every member, again at every restart. Other rows need no such check:
+//! their keys have a fixed length, and their values come from one or two requests.
 
 use super::{Auth, Request};
 use proto::Message;
 
-/// Size up to which a record may grow by new requests. Every grant writes the whole record again.
+/// Maximum bytes to which a new proposal may grow the record of a user or role. Large records are costly, because every
+/// grant rewrites the whole record.
 const PROPOSED_RECORD_BYTES_MAX: usize = 64 << 20;
 
-/// Size beyond which a committed entry is refused: a leaf holds up to four large rows, and has less than 4 GiB.
+/// Maximum bytes to which a committed entry may grow a record; beyond that, the entry is rejected. A leaf of the
+/// database holds up to four large rows and must stay below 4 GiB.
 const STORED_RECORD_BYTES_MAX: usize = (1 << 30) - (1 << 20);
 
 impl Auth {
-    /// False for a request that must not enter the log. Requests in flight are not counted.
+    /// False if the request would make a name or record too large, and so must not enter the log. Growth from proposals
+    /// that are not applied yet is not counted.
     pub fn may_propose(&self, request: &Request) -> bool {
         self.fits(request, PROPOSED_RECORD_BYTES_MAX)
     }

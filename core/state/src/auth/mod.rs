@@ -31,7 +31,7 @@ const ENABLED_KEY: &[u8] = b"authEnabled";
 const REVISION_KEY: &[u8] = b"authRevision";
 /// Auth revision of a store in which nothing about auth ever changed.
 const FIRST_REVISION: u64 = 1;
-/// The user that must exist, and the role that allows everything.
+/// The name of the user that must exist while authentication is enabled, and of the role that allows everything.
 pub const ROOT: &str = "root";
 
 /// A change that the member's token store must follow.
@@ -48,8 +48,9 @@ pub enum Event {
 #[derive(Clone, Debug)]
 struct Account {
     row: User,
-    /// `reads` and `writes` are the union of the permissions of the user's roles.
+    /// The keys that the user may read through any of its roles.
     reads: Ranges,
+    /// The keys that the user may write through any of its roles.
     writes: Ranges,
 }
 
@@ -62,7 +63,7 @@ pub struct Auth {
 }
 
 impl Auth {
-    /// Loads the auth store, and writes the first revision if it is new.
+    /// Loads the auth store from the read transaction `root`. Writes the first auth revision if none is stored.
     pub(crate) fn restore(root: &ReadTx, buffer: &mut Buffer) -> Result<Auth, Error> {
         let enabled = root.get(Bucket::Auth.name(), ENABLED_KEY)?.is_some_and(|row| row[..] == [1]);
         let revision = match root.get(Bucket::Auth.name(), REVISION_KEY)? {
@@ -111,8 +112,8 @@ impl Auth {
         if has_no_password(row) { Err(Refusal::NoPassword) } else { Ok(row.password.clone()) }
     }
 
-    /// True if `role` holds `granted` beside another permission for the same range that allows more. Applying a grant
-    /// updates only the first permission with its key, as in Go, and otherwise adds a duplicate.
+    /// True if `role` has both `granted` and another permission for the same range that allows more. This can happen
+    /// because, as in Go, a grant updates only the first permission with the same key, and otherwise adds a duplicate.
     pub fn is_overridden(&self, role: &str, granted: &Permission) -> bool {
         let Some(Role { key_permission: held, .. }) = self.roles.get(role) else { return false };
         let differs = |other: &Permission| {

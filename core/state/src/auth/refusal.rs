@@ -12,7 +12,7 @@ pub enum Refusal {
     RoleEmpty,
     /// Wrong name or password.
     Failed,
-    /// A password for a user that has none.
+    /// A password was given for a user that has none, or the password in a request cannot be decoded or hashed.
     NoPassword,
     PermissionNotGiven,
     Denied,

@@ -18,7 +18,7 @@ pub enum Request {
     Enable,
     Disable,
     Status,
-    /// The password has been checked by the member that proposed it.
+    /// A login. The proposing member has already checked the password.
     Authenticate(pb::InternalAuthenticateRequest),
     UserAdd(pb::AuthUserAddRequest),
     UserDelete(pb::AuthUserDeleteRequest),

@@ -7,6 +7,7 @@ use prost::encoding::encode_varint;
 
 /// Minimum bytes of a chunk.
 const CHUNK_BYTES_MIN: usize = 512;
+/// Maximum bytes of a chunk. A longer write is split over several chunks.
 const CHUNK_BYTES_MAX: usize = 1 << 20;
 /// Bytes of the longest varint.
 const VARINT_BYTES_MAX: usize = 10;
@@ -31,7 +32,7 @@ impl Tag {
 
 #[derive(Debug, Default)]
 pub(super) struct Backward {
-    /// Full chunks, the message's last one first.
+    /// The completed chunks in the order of writing, so the end of the message comes first.
     full: Vec<Bytes>,
     chunk: Vec<u8>,
     /// Bytes at the front of `chunk` that are not written yet.
@@ -109,7 +110,7 @@ impl Backward {
 
     fn begin_chunk(&mut self, needed: usize) {
         self.end_chunk();
-        // Room for a tag and a length too, so that one row is one chunk.
+        // Leave room for a tag and a length too, so that a message with a single row fits in one chunk.
         let room =
             (needed + 2 * VARINT_BYTES_MAX).max(self.stored_len()).clamp(CHUNK_BYTES_MIN, CHUNK_BYTES_MAX);
         self.chunk = vec![0; room];

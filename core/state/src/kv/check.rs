@@ -47,7 +47,8 @@ pub fn delete_range(request: &DeleteRangeRequest) -> Result<(), Invalid> {
     if request.key.is_empty() { Err(Invalid::EmptyKey) } else { Ok(()) }
 }
 
-/// `ops_max` is `--max-txn-ops`. A nested transaction may use the part of it that its parents leave.
+/// Validates a transaction. `ops_max` is `--max-txn-ops`. For a nested transaction, that limit is reduced by the number
+/// of operations in each enclosing transaction.
 pub fn txn(request: &TxnRequest, ops_max: usize) -> Result<(), Invalid> {
     shape(request, ops_max)?;
     duplicates::check(&request.success)?;
@@ -55,13 +56,15 @@ pub fn txn(request: &TxnRequest, ops_max: usize) -> Result<(), Invalid> {
     ignore_flags(request)
 }
 
-/// Refuses a put with `ignore_value` or `ignore_lease` after an open-ended delete that covers its key. There is nothing
-/// left to keep, and Go etcd crashes on the entry. The rule about duplicates covers every other kind of delete.
+/// Refuses a put with `ignore_value` or `ignore_lease` after an open-ended delete that covers its key. The key then has
+/// no value or lease to keep, and Go etcd crashes on the entry. The duplicate-key check covers every other kind of
+/// delete.
 pub(crate) fn ignore_flags(request: &TxnRequest) -> Result<(), Invalid> {
     deleted_from(request, None).map(drop)
 }
 
-/// The lowest key from which everything may be deleted after `txn`, given that key `before` it.
+/// Returns the lowest start key of any open-ended delete that may have run by the end of `txn`. `before` is that key
+/// for the operations that precede `txn`. Fails as described at [`ignore_flags`].
 fn deleted_from<'a>(txn: &'a TxnRequest, before: Option<&'a [u8]>) -> Result<Option<&'a [u8]>, Invalid> {
     let lower = |a: Option<&'a [u8]>, b| a.into_iter().chain(b).min();
     let mut after = before;

@@ -1,7 +1,7 @@
 //! A large response is measured first, and then encoded one chunk at a time as the client reads it.
 //!
-//! Only one chunk of its rows is in memory. All rows come from one view, which keeps the response consistent and pins
-//! the pages of its root until the response is dropped.
+//! Only one chunk of its rows is in memory. All rows come from one view, which keeps the response consistent and keeps
+//! the view's database pages from being reused until the response is dropped.
 
 use super::{
     backward::Tag,
@@ -22,6 +22,7 @@ pub(super) const CHUNK_BYTES: usize = 256 << 10;
 pub struct ChunkedResponse {
     view: View,
     skeleton: VecDeque<Bytes>,
+    /// Total bytes in `skeleton`.
     skeleton_left: usize,
     sections: VecDeque<Section>,
     /// Number of rows of the first section that are already encoded.

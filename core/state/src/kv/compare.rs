@@ -11,7 +11,7 @@ use proto::etcdserverpb::{
 };
 use std::cmp::Ordering;
 
-/// True when all hold; an empty list holds.
+/// True if all compares hold, or if there are none.
 pub(super) fn all(write: &Write<'_>, compares: &[Compare]) -> Result<bool, Error> {
     for compare in compares {
         let keys = write.range(range(compare), 0, Collect::Keys(usize::MAX)).keys;
@@ -37,7 +37,7 @@ pub(super) fn absent_holds(compare: &Compare) -> bool {
     compare.target != CompareTarget::Value as i32 && result_holds(compare, number(compare, |_| 0))
 }
 
-/// True when it holds for every key.
+/// True if the compare holds for all of `keys`. `row` reads the row of a revision.
 pub(super) fn keys_hold(
     compare: &Compare,
     keys: &[KeyInfo],

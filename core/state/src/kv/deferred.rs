@@ -1,8 +1,8 @@
 //! Deferred ranges: long ranges in a write transaction are read after the apply, over several turns, and only by the
 //! member that responds.
 //!
-//! So no member's apply waits for one client's read. The result is unchanged, because each range reads the state as of
-//! its position in the transaction.
+//! This keeps one client's read from delaying the apply on every member. Deferring does not change the result, because
+//! each range reads the state as of its position in the transaction.
 
 use super::{
     KvStore,

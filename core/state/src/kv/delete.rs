@@ -1,4 +1,4 @@
-//! Deletes: a tombstone per key, in key order.
+//! Applies deletes. Each deleted key gets a tombstone, in key order.
 
 use super::{
     KvStore,

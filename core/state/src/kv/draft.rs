@@ -42,7 +42,7 @@ pub(super) enum Part {
 /// The KeyValues of a range.
 #[derive(Clone, Debug)]
 pub(super) enum Rows {
-    /// Keys without values. A row is read only where the lease is not filled in.
+    /// Keys without values. A key's row is read only to find its lease, if `KeyInfo::lease` is `None`.
     Keys(Vec<KeyInfo>),
     Stored(Vec<Revision>),
     /// Rows that must be decoded, to sort by value or to remove the values.

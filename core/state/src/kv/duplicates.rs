@@ -44,7 +44,8 @@ fn collect(ops: &[RequestOp]) -> Result<Writes<'_>, Invalid> {
             writes.put(key)?;
         }
         for key in &failure.puts {
-            // Both branches may put the same key, because only one runs. It was already checked against the deletes.
+            // Both branches may put the same key, because only one runs. Such a key was already checked against the
+            // deletes.
             if !success.puts.contains(key) {
                 writes.put(key)?;
             }
@@ -60,7 +61,7 @@ fn collect(ops: &[RequestOp]) -> Result<Writes<'_>, Invalid> {
     Ok(writes)
 }
 
-/// Disjoint half-open intervals of keys: begin to end.
+/// Disjoint half-open intervals of keys, as a map from each inclusive start to its exclusive end.
 #[derive(Default)]
 struct Intervals {
     by_begin: BTreeMap<Bytes, Bytes>,
@@ -69,13 +70,14 @@ struct Intervals {
 impl Intervals {
     fn add_request(&mut self, delete: &DeleteRangeRequest) {
         let end = if delete.range_end.is_empty() {
-            // The single key: up to its successor.
+            // A single key is the interval from that key to the next possible key.
             let mut successor = Vec::with_capacity(delete.key.len() + 1);
             successor.extend_from_slice(&delete.key);
             successor.push(0);
             successor.into()
         } else {
-            // An end of one zero byte makes an empty interval here, on purpose.
+            // An open-ended delete (its end is one zero byte) deliberately becomes an empty interval, because in etcd
+            // it conflicts with nothing.
             delete.range_end.clone()
         };
         self.add(delete.key.clone(), end);

@@ -29,14 +29,14 @@ pub enum Fetched {
         first: KvReply,
         rest: Box<ChunkedResponse>,
     },
-    /// The response has at least `bytes`, which exceeds the limit. It was not built.
+    /// The response was not built, because it would have at least `bytes` bytes and exceed the given [`Bounds`].
     TooLarge {
         bytes: usize,
     },
 }
 
 impl RangeFetch {
-    /// Reads the values.
+    /// Reads the values and encodes the response, or only its first chunk.
     pub fn run(self, bounds: Bounds) -> Result<Fetched, Error> {
         let RangeFetch { mut draft, view } = self;
         draft.select();

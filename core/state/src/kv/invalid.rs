@@ -13,9 +13,9 @@ pub enum Invalid {
     DuplicateKey,
     /// An operation of a transaction without content.
     EmptyOp,
-    /// RangeStream only.
+    /// A RangeStream request has a custom sort order.
     StreamSortOrder,
-    /// RangeStream only.
+    /// A RangeStream request has a revision filter.
     StreamFilter,
 }
 

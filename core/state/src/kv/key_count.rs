@@ -1,5 +1,5 @@
-//! Estimates how many keys an entry compares or deletes. Such work cannot be spread over turns, so the member applies a
-//! long entry on a separate thread.
+//! Estimates how many keys an entry compares or deletes. Such work cannot be spread over turns, so the member applies
+//! an entry with many keys (a *long entry*) on a separate thread.
 //!
 //! Ranges are counted in the index as it is before the entry, and both branches of a transaction count.
 
@@ -10,8 +10,8 @@ use mvcc::KeyRange;
 use proto::etcdserverpb::{TxnRequest, request_op::Request};
 
 impl KvStore {
-    /// Counts the keys in the ranges that a command compares or deletes, up to `max`, or the keys of the lease that it
-    /// revokes.
+    /// Counts the keys in the ranges that a command compares or deletes, stopping at `max`. Operations on a single key
+    /// are not counted. For a lease revocation, returns the number of attached keys.
     pub(crate) fn keys_visited(&self, command: &Command<'_>, max: usize) -> usize {
         match command {
             Command::DeleteRange(request) => self.keys(&request.key, &request.range_end, max),

@@ -44,7 +44,8 @@ use proto::{Message, mvccpb::KeyValue};
 /// The part of the state that KV requests read and write.
 #[derive(Debug)]
 pub(crate) struct KvStore {
-    /// Also receives the rows of members, alarms and users, so that one batch holds all changes of an entry.
+    /// The backend's write buffer. It also receives the rows of members, alarms and users, so that one batch holds all
+    /// changes of an entry.
     pub buffer: Buffer,
     pub mvcc: Mvcc,
     pub leases: Leases,

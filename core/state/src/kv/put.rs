@@ -1,4 +1,4 @@
-//! Puts: one row, one index entry, one lease attachment.
+//! Applies puts. A put writes a row, updates the key index, and attaches the key to its lease.
 
 use super::{
     KvStore, decode_row,

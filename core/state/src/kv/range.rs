@@ -21,7 +21,8 @@ use bytes::Bytes;
 use mvcc::{Revision, Scan};
 use proto::etcdserverpb::{RangeRequest, TxnRequest};
 
-/// Maximum number of keys and rows in a response that is encoded inline. Larger ones go to a reader thread.
+/// Maximum number of keys and rows in a response that is encoded inline, on the calling thread. Larger ones go to a
+/// reader thread.
 pub const INLINE_ROWS_MAX: usize = 1000;
 /// Maximum bytes of a response that is encoded inline.
 const INLINE_BYTES_MAX: usize = 512 << 10;
@@ -104,7 +105,8 @@ impl KvStore {
     }
 
     /// Scans up to `keys_max` more keys for `request`, and returns how many it walked. For a keys-only request, keys
-    /// that have not changed since get their lease from the lease table, which saves reading their rows.
+    /// that have not changed since the scan's revision get their lease from the lease table, which saves reading their
+    /// rows.
     pub(super) fn scan_for(&mut self, request: &RangeRequest, scan: &mut Scan, keys_max: usize) -> usize {
         let found_before = scan.hits.keys.len();
         let walked = self.mvcc.step_scan(scan, keys_max);

@@ -55,8 +55,9 @@ impl CachedRow<'_> {
     }
 }
 
-/// Tag bytes: field number and wire type (2: length-delimited, 0: varint).
+/// The tag byte of `header`. A tag combines the field number and the wire type (2: length-delimited, 0: varint).
 const HEADER_TAG: u8 = 1 << 3 | 2;
+/// The tag of the `kvs` field of a range response.
 pub(super) const KVS: Tag = Tag::bytes(2);
 const MORE_TAG: u8 = 3 << 3;
 const COUNT_TAG: u8 = 4 << 3;
@@ -96,7 +97,7 @@ impl KvReply {
         1 + encoded_len_varint(header_len as u64) + header_len + self.body_len()
     }
 
-    /// Bytes [`KvReply::encode_body`] appends: about the memory it holds.
+    /// The number of bytes that [`KvReply::encode_body`] appends, which is also roughly this reply's memory use.
     pub fn body_len(&self) -> usize {
         match &self.body {
             Body::Row(row) => row_len(row) + TAIL_OF_ONE,
@@ -143,7 +144,7 @@ pub(super) fn put_tail(more: bool, count: i64, out: &mut impl BufMut) {
 /// Why a response could not be encoded.
 #[derive(Debug)]
 pub(super) enum EncodeError {
-    /// The response has at least this many bytes, which exceeds the limit.
+    /// The response would have at least this many bytes, which exceeds the caller's size limit.
     TooLarge(usize),
     /// A row is not in memory.
     Cold,

@@ -20,7 +20,8 @@ use proto::etcdserverpb::RangeRequest;
 
 /// Number of keys in the first chunk.
 const FIRST_CHUNK_KEYS: usize = 10;
-/// Keys that a stream sorts. Bounds its memory, which is not charged to the clients' budget during the scan.
+/// Maximum number of keys that a stream sorts. This bounds the stream's memory, which is not charged to the clients'
+/// memory budget during the scan.
 const SORTED_KEYS_MAX: usize = 10_000;
 
 /// A RangeStream in progress. It pins its revision only after a step that returned [`StreamStep::Again`]. End an
@@ -30,10 +31,11 @@ pub struct RangeStream {
     request: RangeRequest,
     /// The store's revision when the stream began.
     header_revision: i64,
-    /// Number of keys in the next chunk, unless the limit is reached first.
+    /// Number of keys in the next chunk, unless the request's limit is reached first.
     chunk_keys: usize,
     /// `--max-request-bytes`. Chunks aim for between half and twice this size.
     target_bytes: usize,
+    /// Number of keys sent so far.
     sent: i64,
     phase: Phase,
 }
@@ -42,7 +44,7 @@ pub struct RangeStream {
 enum Phase {
     /// Collecting the keys of the next chunk; `None` until its scan starts.
     Chunk(Option<Scan>),
-    /// The limit is reached. The remaining keys are counted before the last chunk, held here, is sent.
+    /// The request's limit is reached. The remaining keys are counted before the last chunk, held here, is sent.
     Count(Scan, Vec<KeyInfo>),
     Done,
 }
@@ -111,7 +113,7 @@ impl KvStore {
         let mut scan = match scan {
             Some(scan) => scan,
             None => {
-                // One key beyond the chunk tells whether it is the last.
+                // Collect one extra key, to learn whether another chunk follows.
                 let collect = if request.count_only {
                     Collect::Nothing
                 } else {
@@ -120,7 +122,7 @@ impl KvStore {
                 Scan::new(stream.rest(), self.mvcc.pin(request.revision)?, collect)
             }
         };
-        // Walk a full turn's keys however few are wanted, because many of them may be deleted.
+        // Walk as many keys as a turn allows, even for a small chunk, because many keys in the index may be deleted.
         self.scan_for(request, &mut scan, KEYS_PER_TURN_MAX);
         if !scan.done && (request.count_only || scan.hits.keys.len() <= wanted) {
             stream.phase = Phase::Chunk(Some(scan));

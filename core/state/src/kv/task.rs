@@ -47,8 +47,8 @@ pub struct RangeTask {
 #[derive(Debug)]
 pub(super) struct PendingRange {
     pub request: RangeRequest,
-    /// Unless the request names a revision, read the state just before this change, or as of the task's start if
-    /// `None`.
+    /// For a deferred range, its position in the write transaction: the range sees the state just before this revision.
+    /// With `None`, it sees the state at the task's start. A revision in the request overrides both.
     pub before: Option<Revision>,
 }
 

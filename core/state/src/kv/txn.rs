@@ -41,7 +41,7 @@ impl KvStore {
         write.end();
         assert!(!changed || !matches!(done, Err(Failure::Reject(_))), "a refused transaction wrote");
         let draft = done?;
-        // The key budget is used up exactly when a range was deferred.
+        // `left`, the number of keys that ranges may still visit, is 0 if and only if a range was deferred.
         if left == 0 {
             return Ok(Reply::Deferred(Box::new(self.defer_ranges(draft))));
         }
@@ -111,7 +111,8 @@ impl Checks<'_, '_> {
     }
 }
 
-/// Unlike a plain range, a negative revision below the compacted one is refused.
+/// Checks that the revision of a range in a transaction is readable. A negative revision below `compacted` is refused
+/// here, although a range outside a transaction accepts it.
 pub(super) fn check_revision(request: &pb::RangeRequest, current: i64, compacted: i64) -> Result<(), Reject> {
     if request.revision == 0 {
         Ok(())

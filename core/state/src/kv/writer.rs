@@ -1,4 +1,4 @@
-//! Encodes drafts, back to front.
+//! Encodes a [`Draft`] as a protobuf response, writing from the last byte to the first.
 //!
 //! For a large response, stored rows are only measured here; they are read again when their chunk is encoded.
 
@@ -30,7 +30,7 @@ impl Bounds {
     }
 }
 
-/// Field numbers are those of `rpc.proto`.
+/// Encodes one response. The field numbers in its methods come from `rpc.proto`.
 pub(super) struct Writer<'a> {
     out: Backward,
     bounds: Bounds,

@@ -26,7 +26,7 @@ pub struct Timing {
 }
 
 impl Default for Timing {
-    /// Retries after the request timeout that etcd's default election timeout implies; no checkpoints.
+    /// No checkpoints, and a retry after 7 seconds: etcd's request timeout with the default election timeout.
     fn default() -> Self {
         Timing { retry_ms: 7000, checkpoint_ms: None }
     }
@@ -64,6 +64,7 @@ struct Deadline {
 #[derive(Clone, Debug, Default)]
 pub struct Deadlines {
     timing: Timing,
+    /// True while this member is the leader, and so tracks expiry.
     primary: bool,
     by_id: FxHashMap<i64, Deadline>,
     /// (`wake_ms`, lease ID).
@@ -233,8 +234,11 @@ impl Deadlines {
         }
     }
 
-    /// Delays deadlines so that about [`SPREAD_PER_S`] at most fall into one second. Beyond that number, the n-th lease
-    /// of a window is delayed by n / [`SPREAD_PER_S`] seconds minus its offset in the window.
+    /// Delays deadlines so that at most about [`SPREAD_PER_S`] leases expire per second.
+    ///
+    /// Deadlines are grouped into windows, each initially one second long. The first [`SPREAD_PER_S`] leases of a
+    /// window keep their deadlines. After those, the n-th lease expires no earlier than n / [`SPREAD_PER_S`] seconds
+    /// after the window's start.
     fn spread(&mut self, leases: &Leases, now_ms: u64, extend_ms: u64) {
         let order: Vec<(u64, i64)> = self.by_time.iter().copied().collect();
         let mut window_ms = order.first().map_or(0, |(at, _)| *at);

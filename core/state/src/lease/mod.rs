@@ -129,7 +129,8 @@ impl Leases {
         Ok(lease.keys)
     }
 
-    /// Records the remaining TTL (0 clears it), with `persist` also in the row. An unknown lease is ignored.
+    /// Records the remaining TTL in seconds; 0 clears it. With `persist`, also updates the lease's row in the database.
+    /// An unknown lease is ignored.
     pub(crate) fn checkpoint(&mut self, buffer: &mut Buffer, id: i64, remaining_ttl: i64, persist: bool) {
         let Some(lease) = self.by_id.get_mut(&id) else { return };
         lease.remaining_ttl = remaining_ttl;

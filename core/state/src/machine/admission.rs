@@ -54,7 +54,8 @@ impl State {
             Command::Txn(request) if check::ignore_flags(&request).is_err() => {
                 return Err("a transaction that keeps the value or lease of a key that it has deleted".into());
             }
-            // `command::read` does not fully decode all requests that have no effect.
+            // Decode the whole entry here, because `command::read` skips the content of some requests that have no
+            // effect.
             Command::Nothing if !is_v2(data) => {
                 pb::InternalRaftRequest::decode(data.clone()).map_err(|error| error.to_string())?;
             }

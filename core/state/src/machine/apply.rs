@@ -154,7 +154,8 @@ impl State {
             Command::DeleteRange(request) => auth.check_delete(caller, request),
             Command::Txn(request) => auth.check_txn(caller, leases, request),
             Command::LeaseRevoke(request) => auth.check_lease(caller, leases, request.id),
-            // Any check of these is up to the proposing member, except that `Auth::apply` checks auth requests.
+            // These commands are not checked here. `Auth::apply` checks auth requests, and the proposing member checks
+            // the others where they need a permission.
             Command::Compaction(_)
             | Command::LeaseGrant(_)
             | Command::LeaseCheckpoint(_)
@@ -328,7 +329,8 @@ impl State {
         } else {
             Ok(())
         };
-        // Node ID 0 makes raft ignore the change: it was rejected, or raft's initial configuration already includes it.
+        // Node ID 0 makes raft ignore the change. That is needed for a rejected change, and for a replayed one, which
+        // raft's initial configuration already includes.
         if result.is_err() || !(fresh || self.replay_members) {
             conf_change.node_id = Some(0);
         }

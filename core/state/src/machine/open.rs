@@ -51,7 +51,8 @@ pub fn is_legacy(root: &ReadTx) -> Result<bool, Error> {
 }
 
 impl State {
-    /// Restores the state. Its first batch may hold rows already: seal it before (or with) the first entry.
+    /// Restores the state from the read transaction `root`. Its first batch may hold rows already: seal it before (or
+    /// with) the first entry.
     pub fn open(root: ReadTx, options: Options) -> Result<State, Error> {
         let rows = Indexer::read(&root).map_err(Error::from_mvcc)?;
         State::open_with(root, rows, options)
@@ -107,8 +108,8 @@ fn read_storage_version(root: &ReadTx) -> Result<Option<Version>, Error> {
     Ok(Some(storage))
 }
 
-/// The members, and whether replayed entries still change them. The rows of releases up to 3.5 may be wrong (a
-/// promoted learner, a removed member), so there the v2 store and the log decide.
+/// The members, and whether replayed entries still change them. The rows of releases up to 3.5 may be wrong (a promoted
+/// learner, a removed member), so for those releases the members are rebuilt from the v2 store and the log.
 fn open_members(
     root: &ReadTx,
     buffer: &mut Buffer,

@@ -18,7 +18,7 @@ impl State {
         self.store.range(request)
     }
 
-    /// Begins a transaction that [`crate::kv::is_read_only`] on the current state, outside the log.
+    /// Starts a transaction on the current state, without a log entry. It must satisfy [`crate::kv::is_read_only`].
     pub fn txn_read(&mut self, request: TxnRequest) -> Result<RangeStart, Failure> {
         self.store.txn_read(request)
     }

@@ -22,23 +22,23 @@ pub enum Change {
     },
 }
 
-/// Context of a change that adds a member.
+/// The `context` field of a `ConfChange` that adds a member.
 pub fn add_context(member: &Member) -> Bytes {
     member.to_json()
 }
 
-/// Context of a change that makes a learner a voter.
+/// The `context` field of a `ConfChange` that promotes a learner to a voter.
 pub fn promote_context(id: u64) -> Bytes {
     Member { id, ..Member::default() }.to_json_with(",\"isPromote\":true").into()
 }
 
-/// Context of a change of peer URLs.
+/// The `context` field of a `ConfChange` that updates a member's peer URLs.
 pub fn update_context(id: u64, peer_urls: Vec<String>) -> Bytes {
     Member { id, peer_urls, ..Member::default() }.to_json()
 }
 
 impl Change {
-    /// `Err` for bytes no release of etcd writes.
+    /// Decodes a change. Fails for content that no release of etcd writes.
     pub fn read(change: &ConfChange) -> Result<Change, String> {
         let id = change.node_id();
         let kind = ConfChangeType::try_from(change.r#type.unwrap_or_default())

@@ -52,7 +52,7 @@ mod tests {
 
     #[test]
     fn started_quorums() {
-        // members, then: may add, may remove the first, may promote.
+        // Columns: the members; whether a voter may be added, the first member removed, and a learner promoted.
         for (members, add, remove, promote) in [
             ("S", true, false, true),
             ("u", false, false, false),

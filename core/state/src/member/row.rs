@@ -23,7 +23,7 @@ impl Member {
         self.to_json_with("").into()
     }
 
-    /// Like [`Member::to_json`], with more fields before the end.
+    /// Like [`Member::to_json`], but inserts `more` before the closing brace.
     pub(super) fn to_json_with(&self, more: &str) -> String {
         let mut out = String::new();
         write!(out, "{{\"id\":{},\"peerURLs\":", self.id).expect("writing to a string cannot fail");

@@ -16,6 +16,7 @@ use crate::Version;
 use bytes::Bytes;
 use serde_json::{Map, Value, json};
 
+/// Go's zero time. As an `ExpireTime`, it means that the node never expires.
 const NEVER: &str = "0001-01-01T00:00:00Z";
 
 impl Membership {

@@ -51,7 +51,7 @@ fn entries_that_cannot_be_applied_are_refused() {
         (EntryNormal, version("new")),
         (EntryNormal, request(|r| r.cluster_member_attr_set = Some(attributes))),
         (EntryNormal, request(|r| r.downgrade_info_set = Some(downgrade))),
-        // A user whose name is longer than the request.
+        // A request to add a user, whose name declares more bytes than follow.
         (EntryNormal, [request(|_| {}), b"\xe2\x44\x02\x0a\x05".to_vec()].concat()),
         (EntryConfChange, b"\xff".to_vec()),
         (EntryConfChange, change(0, 5, "")),

@@ -55,7 +55,8 @@ fn allow(role: &str, kind: Type, key: &'static str, range_end: &'static str) -> 
     Request::RoleGrantPermission(pb::AuthRoleGrantPermissionRequest { name: role.into(), perm: Some(perm) })
 }
 
-/// Root, and alice, who may read [a, c) and write [b, d); authentication is on as of revision 8.
+/// A state with authentication enabled, at auth revision 8. Its users are root and alice, who may read [a, c) and write
+/// [b, d).
 fn world() -> World {
     let mut world = World::new(Options::default());
     for request in [
@@ -323,7 +324,7 @@ fn a_deletion_is_checked_as_a_put_is() {
     }
 }
 
-/// A log may already hold such an entry.
+/// The name must be rejected at apply too, because an existing log may already contain such an entry.
 #[test]
 fn a_name_that_is_too_long_for_a_key_changes_nothing() {
     let mut world = World::new(Options::default());

@@ -44,7 +44,7 @@ fn rows(root: &backend::ReadTx, bucket: Bucket) -> Vec<String> {
 fn apply(world: &mut World, entries: &[raftpb::Entry]) {
     for entry in entries {
         world.state.apply(entry, &world.context).unwrap();
-        // As the member does when the cluster version is known.
+        // Migrate the storage schema once the cluster version is known, as a member does.
         if let Some(target) = world.state.storage_target()
             && target >= Version::new(3, 6)
         {

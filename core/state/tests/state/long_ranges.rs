@@ -17,7 +17,7 @@ use state::{
 /// Enough keys for more than two turns, and too many for an inline response.
 const KEYS: usize = 2 * KEYS_PER_TURN_MAX + 300;
 
-/// Keys `k00000` on, the first half committed.
+/// A state with `keys` keys, numbered from `k00000`. The first half is committed to the file.
 fn filled(keys: usize) -> World {
     let mut world = World::new(Options::default());
     for i in 0..keys {
@@ -39,7 +39,7 @@ fn compact(world: &mut World, revision: i64) {
     world.apply(pb::InternalRaftRequest { compaction, ..Default::default() }).unwrap();
 }
 
-/// Turns taken, whether a reader had to fetch, and the response.
+/// Runs a range. Returns the number of steps, whether it needed a reader thread, and the response.
 fn steps(world: &mut World, text: &str) -> (usize, bool, pb::RangeResponse) {
     let RangeStart::Task(mut task) = world.state.range(parse::range(text)).unwrap() else {
         panic!("{text:?} was answered at once")

@@ -67,7 +67,7 @@ fn any_op() -> impl Strategy<Value = Op> {
     ]
 }
 
-/// A compare, and the two branches.
+/// The key to compare, the success branch and the failure branch.
 type Txn = (String, Vec<Op>, Vec<Op>);
 
 fn any_txn() -> impl Strategy<Value = Txn> {

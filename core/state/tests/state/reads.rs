@@ -28,7 +28,7 @@ fn apply(world: &mut World, text: &str) -> Reply {
     world.apply(request(text)).unwrap().result.unwrap_or_else(|reject| panic!("{text}: {reject:?}"))
 }
 
-/// Keys `k0000` on, all committed, in a file whose pages are not kept in memory.
+/// A state with `keys` keys, numbered from `k0000`. All are committed, and the page cache is disabled.
 fn cold(keys: usize) -> World {
     let options = bolt::Options { cache_bytes: 0, ..bolt::Options::default() };
     let mut world = World::open(crate::world::committer(options), Options::default());
@@ -121,7 +121,7 @@ fn try_apply_stops_at_cold_rows() {
     }
 }
 
-/// Only ranges count towards a long entry, in both branches and at all nesting levels.
+/// Only compares and deletes of key ranges count towards a long entry, in both branches and at all nesting levels.
 #[test]
 fn try_apply_leaves_a_long_entry_unapplied() {
     let cases = [

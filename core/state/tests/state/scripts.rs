@@ -16,7 +16,7 @@ use proto::{
 use state::{Options, Version, kv::check, member};
 use std::fmt::Write;
 
-/// etcd's default.
+/// etcd's default for `--max-txn-ops`.
 const TXN_OPS_MAX: usize = 128;
 
 #[test]

@@ -1,4 +1,4 @@
-//! Codes and texts against the contract.
+//! Compares gRPC codes and error messages with `contract/errors.tsv`.
 
 use state::{Reject, auth::Refusal, kv::Invalid, member::DowngradeRefusal};
 use std::collections::HashMap;
