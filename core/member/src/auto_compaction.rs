@@ -18,14 +18,15 @@ const HOUR_MS: u64 = 3_600_000;
 /// Interval between checks of the revision policy.
 const REVISION_INTERVAL_MS: u64 = 5 * 60_000;
 
-/// Samples per interval of the periodic policy.
+/// How often the periodic policy samples the revision between two compactions.
 const SAMPLES_PER_INTERVAL: u64 = 10;
 
-/// Decides for one member; driven by [`AutoCompaction::poll`].
+/// One member's schedule of automatic compactions, driven by [`AutoCompaction::poll`].
 #[derive(Debug)]
 pub struct AutoCompaction {
     policy: Policy,
-    /// Revisions sampled every step, oldest first; the front is one retention old once the window is full.
+    /// Periodic samples of the revision, oldest first. Once the queue is full, the first sample is one retention period
+    /// old.
     samples: VecDeque<i64>,
     next_sample_ms: u64,
     last_success_ms: u64,
@@ -64,7 +65,7 @@ impl AutoCompaction {
                 let step = (interval / SAMPLES_PER_INTERVAL).max(1);
                 self.next_sample_ms = now_ms + step;
                 if self.samples.is_empty() {
-                    // The retention counts from the first sample, however long the start took.
+                    // The retention period starts at the first sample, so that a slow startup does not shorten it.
                     self.last_success_ms = now_ms;
                 }
                 self.samples.push_back(current_revision);

@@ -2,11 +2,11 @@
 //!
 //! Local and forwarded proposals wait while no leader is known, too many bytes are uncommitted, or the backend is
 //! behind. The caller's deadline ends the wait. Linearizable reads share ReadIndex rounds. One round is in flight at a
-//! time, and no context is used twice.
+//! time, and each request has a unique ID, which raft calls its context.
 //!
-//! A leader that has stalled may have been replaced, and entries that it appends in its old term would be overwritten.
-//! So it appends nothing until a read round confirms that it still leads. If it does not, the queued proposals go to
-//! its successor.
+//! A leader that has stalled (run no turn for a long time) may have been replaced, and entries that it appends in its
+//! old term would be overwritten. So it appends nothing until a read round confirms that it still leads. If it does
+//! not, the queued proposals go to its successor.
 
 use crate::{
     raft::{Node, Persist, RaftStatus, ReadIndex, Refused, Role},
@@ -15,10 +15,10 @@ use crate::{
 use bytes::Bytes;
 use proto::raftpb;
 
-/// Proposals that may wait for a leader; more are dropped, as raft would.
+/// Maximum number of queued proposals. Further ones are dropped, as raft drops proposals that it cannot accept.
 pub const PROPOSALS_QUEUED_MAX: usize = 20_000;
 
-/// Configuration changes that may wait for a leader; only one at a time can take effect.
+/// Maximum number of queued configuration changes. Only one at a time can take effect.
 pub const CHANGES_QUEUED_MAX: usize = 100;
 
 /// Maximum bytes of proposals in one message to the leader, so that it does not delay later messages. A larger proposal
@@ -83,7 +83,8 @@ pub struct Consensus {
     forwarded: Vec<(u64, raftpb::Message)>,
     /// Total size of `proposals` and `forwarded`.
     queued_bytes: u64,
-    /// Separate limit for queued proposals, a leader's uncommitted entries, and a follower's unapplied entries.
+    /// A limit in bytes that applies separately to each of: the queued proposals, a leader's uncommitted entries, and a
+    /// follower's unapplied entries.
     bytes_max: u64,
     /// The backend is behind: proposals wait until it has caught up.
     held: bool,
@@ -101,7 +102,7 @@ pub struct Consensus {
 }
 
 impl Consensus {
-    /// `contexts` identifies read rounds. Its IDs must be unique across members and restarts.
+    /// `contexts` generates the IDs of ReadIndex requests, which must be unique across members and restarts.
     pub fn new(node: Node, contexts: RequestIds) -> Self {
         let standing = node.status();
         Consensus {
@@ -293,7 +294,8 @@ impl Consensus {
     }
 
     fn submit(&mut self, turn: &mut Turn) {
-        // A turn reports the lost leadership first, so that the caller can withdraw what it decided as the leader.
+        // Submit nothing in the turn that reports the loss of leadership, so that the caller can first withdraw the
+        // proposals that it made as the leader.
         let just_deposed = self.status.role == Role::Leader && !self.is_leader();
         if just_deposed || !self.knows_leader() {
             return;

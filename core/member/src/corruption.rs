@@ -27,7 +27,8 @@ pub enum Query {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
     Next(Query),
-    /// The round is over; these members differ.
+    /// The round is over. `corrupt` lists the members that need an alarm. `checked` counts the peers (periodic round)
+    /// or the compactions (compaction round) that were compared.
     Over {
         corrupt: Vec<u64>,
         checked: usize,
@@ -65,12 +66,13 @@ pub struct Intervals {
 
 #[derive(Debug)]
 pub struct Corruption {
+    /// This member's ID.
     own: u64,
     intervals: Intervals,
     next_periodic_ms: u64,
     next_compaction_ms: u64,
     round: Option<Round>,
-    /// Compactions up to this revision agree everywhere.
+    /// The revision of the newest compaction whose hash matched on all members. Only later ones are checked.
     agreed_revision: i64,
 }
 
@@ -86,7 +88,8 @@ impl Corruption {
         }
     }
 
-    /// Starts a round if one is due and this member leads other members. `compactions` are the local hashes.
+    /// Starts a round if one is due and this member is the leader of a cluster with several members. `compactions` are
+    /// the hashes of this member's recent compactions.
     pub fn poll(&mut self, now_ms: u64, leads_others: bool, compactions: &[CompactionHash]) -> Option<Query> {
         let due = |interval: Option<u64>, next: &mut u64| {
             let due = interval.is_some() && now_ms >= *next;
@@ -166,7 +169,8 @@ impl Corruption {
         }
     }
 
-    /// Compares one compaction's hash with the peers'. If some are not comparable, tries the next older compaction.
+    /// Compares one compaction's hash with the peers'. If no hash differs, but a peer's is missing or covers other
+    /// revisions, tries the next older compaction.
     fn compare(&mut self, mut left: Vec<CompactionHash>, checked: usize, peers: &PeerHashes) -> Step {
         let over = |corrupt| Step::Over { corrupt, checked, kind: Kind::Compaction };
         let own = left.remove(0);
@@ -198,8 +202,9 @@ impl Corruption {
     }
 }
 
-/// Returns the first corrupt member of a periodic round: this member if its two hashes disagree, else a peer that is
-/// ahead of the linearizable read or has a different hash.
+/// Returns the first corrupt member of a periodic round: this member if its two hashes of the same revisions differ.
+/// Otherwise, a peer that has a different hash, or whose revisions are ahead of this member's even after a linearizable
+/// read.
 fn find_mismatch(own: u64, first: &HashKv, second: &HashKv, peers: &PeerHashes) -> Option<u64> {
     let same_moment =
         first.hash_revision == second.hash_revision && first.compact_revision == second.compact_revision;

@@ -13,7 +13,8 @@ use wal::Wal;
 #[derive(Debug)]
 pub enum LogJob {
     Persist(Persist),
-    /// Records a snapshot, up to whose index the backend is durable, and releases the segments before it.
+    /// Records a snapshot and releases the log segments before it. The backend must already be durable up to the
+    /// snapshot's index.
     Snapshot(raftpb::Snapshot),
 }
 
@@ -69,12 +70,12 @@ impl LogWriter {
         self.finish(pending)
     }
 
-    /// Totals since the start.
+    /// The records and bytes written since the log was opened.
     pub fn written(&self) -> wal::Written {
         self.wal.written()
     }
 
-    /// The first half of [`LogWriter::handle`].
+    /// The first half of [`LogWriter::handle`]: appends the jobs to the log. [`LogWriter::finish`] then syncs it.
     pub fn write(&mut self, jobs: Vec<LogJob>) -> wal::Result<Pending> {
         self.write_with(jobs, &mut wal::snap::encode)
     }

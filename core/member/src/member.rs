@@ -42,13 +42,16 @@ use mvcc::watch::Hub;
 use proto::raftpb;
 use state::{Applied, Context, Deadlines, Effect, Reject, State, Stop, Version, auth::Caller, space::Space};
 
-/// Entries committed and not yet applied beyond which proposals are refused.
+/// New proposals are refused when the apply backlog exceeds this many entries. The backlog consists of committed but
+/// unapplied entries, and of proposals that wait for the backend to catch up.
 const APPLY_GAP_MAX: u64 = 5000;
 
-/// The higher limit for prioritized lease revocations, which free resources.
+/// Replaces [`APPLY_GAP_MAX`] for lease revocations if `revokes_go_first` is set. It is higher because revocations free
+/// resources.
 const REVOKE_APPLY_GAP_MAX: u64 = 10_000;
 
-/// Entries, or key changes, applied in one turn: about half a millisecond of work.
+/// A turn stops applying after this many key changes, about half a millisecond of work. An entry without changes counts
+/// as one.
 const APPLIED_PER_TURN: usize = 128;
 
 /// A member's configuration. Times are in milliseconds and sizes in bytes.
@@ -61,16 +64,18 @@ pub struct Settings {
     pub name: String,
     pub client_urls: Vec<String>,
     pub election_ms: u64,
-    /// 5 s + 2 × election timeout.
+    /// How long a request may wait for its result: 5 s + 2 × election timeout.
     pub request_timeout_ms: u64,
+    /// A disk snapshot is taken when more than this many entries were applied since the last one.
     pub snapshot_entries: u64,
+    /// Number of applied entries that stay in memory, so that a lagging follower can catch up without a snapshot.
     pub catchup_entries: u64,
-    /// Entries after which the log in memory is trimmed to `catchup_entries`.
+    /// The in-memory log is trimmed to `catchup_entries` each time this many entries have been applied.
     pub trim_entries: u64,
-    /// Approximate limit for each of: the in-memory log, queued proposals, a leader's uncommitted entries, and a
-    /// follower's unapplied entries.
+    /// An approximate limit that applies separately to the in-memory log, the queued proposals, a leader's uncommitted
+    /// entries, and a follower's unapplied entries.
     pub log_bytes_max: u64,
-    /// `None`: no quota.
+    /// The limit on the backend file's size; `None` if there is no quota.
     pub quota_bytes: Option<u64>,
     pub request_bytes_max: usize,
     /// An entry that visits this many keys is a long entry. See [`Member::take_long_entry`].
@@ -120,7 +125,8 @@ impl Member {
         start_unix_ms: u64,
     ) -> Self {
         consensus.limit_bytes(settings.log_bytes_max);
-        // The followers' election timers began at the last heartbeat before the stall.
+        // Half an election timeout already counts as a stall, because the followers' election timers have been running
+        // since the last heartbeat before the stall.
         consensus.detect_stalls(settings.election_ms / 2);
         Member {
             proposer: Proposer::new(settings.member_id, start_unix_ms),
@@ -191,12 +197,12 @@ impl Member {
         self.queue.campaigns_once_applied = true;
     }
 
-    /// Handles a peer's message. Forwarded entries that could not be applied are refused.
+    /// Handles a peer's message. Refuses forwarded entries that would be fatal to apply.
     pub fn step(&mut self, message: &raftpb::Message) -> Result<(), crate::raft::Refused> {
         if message.r#type() == raftpb::MessageType::MsgProp
             && let Err(reason) = message.entries.iter().try_for_each(|entry| self.state.admits(entry))
         {
-            // The other proposals of the batch come from other clients.
+            // Still propose the valid entries of the message, because they come from other clients.
             let mut rest = message.clone();
             rest.entries.retain(|entry| self.state.admits(entry).is_ok());
             if !rest.entries.is_empty() {
@@ -230,7 +236,7 @@ impl Member {
         Ok(id)
     }
 
-    /// Queues a configuration change, which gets its ID here; the result comes with that ID.
+    /// Queues a configuration change and returns the request ID that its result will carry.
     pub fn propose_change(&mut self, mut change: raftpb::ConfChange) -> Result<u64, Refused> {
         let id = self.proposer.ids.draw();
         change.id = Some(id);
@@ -247,7 +253,7 @@ impl Member {
         self.consensus.node_mut().report_unreachable(peer);
     }
 
-    /// An ID for a request that needs one before it is proposed (a lease without an ID).
+    /// Returns a new unique ID for uses other than a proposal, such as a lease whose client chose no ID.
     pub fn next_id(&mut self) -> u64 {
         self.proposer.ids.draw()
     }
@@ -492,7 +498,8 @@ impl Member {
         }
     }
 
-    /// Once a new leader has applied its empty entry, its state includes all entries of earlier terms.
+    /// Starts a new leader's lease and version duties when it has applied the empty entry of its term. Only then does
+    /// its state include all entries of earlier terms.
     fn first_entry_of_term(&mut self, entry: &raftpb::Entry) {
         let standing = self.consensus.status();
         if standing.role == Role::Leader && standing.term == entry.term() {

@@ -42,6 +42,7 @@ pub struct Outputs {
 #[derive(Debug)]
 pub struct SnapshotJob {
     pub message: raftpb::Message,
+    /// A read transaction on the database to send.
     pub root: ReadTx,
 }
 
@@ -108,7 +109,7 @@ pub enum Notice {
 /// Counters since the process started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Totals {
-    /// Operations on states that snapshots have replaced.
+    /// Key-value operations counted by earlier states, which received snapshots have since replaced.
     pub(crate) operations: mvcc::Operations,
     pub leases_granted: u64,
     pub leases_revoked: u64,

@@ -35,10 +35,13 @@ pub enum Payload<'a> {
     Auth(&'a auth::Request),
 }
 
-/// Field numbers of `InternalRaftRequest`, and of its header.
+/// The field number of `header` in `InternalRaftRequest`.
 const HEADER: u32 = 100;
+/// The field number of the request ID in `RequestHeader`.
 const HEADER_ID: u32 = 1;
+/// The field number of the user name in `RequestHeader`.
 const HEADER_USER: u32 = 2;
+/// The field number of the auth revision in `RequestHeader`.
 const HEADER_AUTH_REVISION: u32 = 3;
 
 impl<'a> Payload<'a> {

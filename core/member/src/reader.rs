@@ -53,7 +53,8 @@ pub enum ReadJob {
 /// A response with at least this many rows counts as large.
 pub const LARGE_ROWS: usize = 64;
 
-/// The scheduling class of a job. Jobs of one class never queue behind those of another.
+/// The scheduling class of a job, named after what waits for its result. Jobs of one class never queue behind those of
+/// another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Waiter {
     /// The next entry, and with it all writes.
@@ -74,7 +75,7 @@ impl ReadJob {
     }
 }
 
-/// A pass over history; read with [`mvcc::history`].
+/// A read of past revisions for watchers that are catching up; see [`mvcc::history`].
 #[derive(Debug)]
 pub struct HistoryJob {
     pub view: View,

@@ -1,8 +1,9 @@
 //! Request IDs that are unique across members and restarts.
 //!
 //! The layout is etcd's: the low 16 bits of the member ID, 40 bits of the start time in Unix milliseconds, and an 8-bit
-//! counter that carries into the time. Unlike in etcd, the other 48 bits of the member ID are hashed into an offset to
-//! time and counter. That separates members with equal low bits that start together.
+//! counter that carries into the time. Unlike in etcd, the other 48 bits of the member ID are hashed into an offset
+//! that is added to the time and counter. This keeps the IDs of two members apart even if their low 16 bits are equal
+//! and they start at the same time.
 
 /// Hands out request IDs.
 #[derive(Debug)]
@@ -24,7 +25,7 @@ impl RequestIds {
         RequestIds { prefix: member_id << SUFFIX_BITS, suffix }
     }
 
-    /// The low 48 bits are never all zero: ID 0 marks an entry that no caller waits for.
+    /// Returns the next ID. Its low 48 bits are never all zero, because ID 0 marks an entry that no caller waits for.
     pub fn draw(&mut self) -> u64 {
         self.suffix = ((self.suffix + 1) & SUFFIX_MASK).max(1);
         self.prefix | self.suffix

@@ -144,12 +144,12 @@ pub struct Opened {
     pub wal: Wal,
     pub committer: Committer,
     pub state: State,
-    /// Torn bytes were cut off the log's end.
+    /// True if a partly written record was cut off the log's end.
     pub repaired: bool,
     /// Set if `--force-new-cluster` removed the other members.
     pub forced: Option<Forced>,
-    /// The index of the log's newest snapshot, if any, and that of the backend found on disk. If the backend's is
-    /// lower, it was replaced by the database received with the snapshot.
+    /// If the log has a snapshot: the newest snapshot's index, and the consistent index of the backend found on disk.
+    /// If the second is lower, the backend was replaced by the database received with the snapshot.
     pub snapshot: Option<(u64, u64)>,
 }
 
@@ -205,7 +205,7 @@ fn open_with(
         disk.remove_file(&layout.snap_dir.join(name))?;
     }
     let had_wal = Wal::exists(&**disk, &layout.wal_dir)?;
-    // A wrong flag must not leave a database behind.
+    // Evaluate the bootstrap flags before opening the backend, so that a wrong flag leaves no database behind.
     let beginning = if had_wal { None } else { Some(beginning()?) };
     let had_backend = disk.exists(&layout.backend())?;
     let (committer, rows) = open_backend(disk, layout, bolt.clone(), options.spawn_thread)?;
@@ -375,8 +375,8 @@ fn resume(
     if learners > state.options().learners_max {
         return Err(Error::TooManyLearners);
     }
-    // An applied entry is committed. The term shows that the log holds that very entry: Go etcd may apply before it
-    // logs.
+    // The last applied entry is committed, so the commit index can be raised to it. Compare the term too: Go etcd may
+    // apply an entry before logging it, so the log may hold a different entry at that index.
     let applied = (state.consistent_index(), state.consistent_term());
     let applied = replay.entries.iter().find(|entry| (entry.index(), entry.term()) == applied);
     let known = implied_commit(&replay.entries).max(applied.map_or(0, |entry| entry.index()));
@@ -402,11 +402,11 @@ fn resume(
     })
 }
 
-/// The index up to which `entries` must be committed, whatever commit index survived behind them.
+/// The index up to which `entries` must be committed, even if the commit index stored in the log is lower.
 ///
-/// A leader appends a membership change only after the previous one is committed. A member that forgot this could
-/// campaign among voters that are two changes old, whose majority need not overlap the current one (etcd-io/raft#558).
-/// The changes of term 1 prove nothing: every initial member writes them all at once.
+/// A leader appends a membership change only after the previous one is committed. With a lower commit index, a member
+/// could campaign in a configuration that is two changes old, whose majority need not overlap the current one
+/// (etcd-io/raft#558). The changes of term 1 prove nothing: every initial member writes them all at once.
 fn implied_commit(entries: &[raftpb::Entry]) -> u64 {
     let mut changes = entries.iter().rev().filter(|entry| entry.r#type() != raftpb::EntryType::EntryNormal);
     match (changes.next(), changes.next()) {
@@ -416,8 +416,8 @@ fn implied_commit(entries: &[raftpb::Entry]) -> u64 {
 }
 
 /// Refuses a truncated log. It must contain all committed entries. It must also contain all applied entries unless
-/// `others` can resend them (Go etcd may apply an entry just before logging it). Otherwise the member would lead but
-/// apply nothing until its log reached the old length.
+/// `others` is true, meaning that other voters can resend them (Go etcd may apply an entry just before logging it).
+/// Otherwise the member would lead but apply nothing until its log reached the old length.
 fn check_end(opened: &Opened, layout: &Layout, others: bool) -> Result<(), Error> {
     let last = opened.log.index + opened.log.entries.len() as u64;
     let (committed, applied) = (opened.log.hard_state.commit(), opened.state.consistent_index());

@@ -18,7 +18,7 @@ struct Logged {
 #[derive(Debug, Default)]
 pub struct Timeline {
     logged: VecDeque<Logged>,
-    /// Last index, and when it was known to be committed.
+    /// Pairs of a commit index and the time in milliseconds at which this member learned of it.
     committed: VecDeque<(u64, u64)>,
 }
 
@@ -36,6 +36,7 @@ pub struct Steps {
 }
 
 impl Timeline {
+    /// Records that `job`, whose entries end at `last_index`, was handed to the log writer.
     pub fn handed(&mut self, job: u64, last_index: u64, now_ms: u64) {
         let logged = Logged { job, last_index, handed_ms: now_ms, durable_ms: None };
         record(&mut self.logged, logged, |last| last.handed_ms == now_ms);
@@ -60,7 +61,8 @@ impl Timeline {
         let logged = find(&self.logged, |logged| logged.last_index >= index)?;
         let (_, committed_ms) = *find(&self.committed, |(last, _)| *last >= index)?;
         let handed = logged.handed_ms.clamp(since_ms, now_ms);
-        // Others may have made it durable before this member did.
+        // A quorum of other members may commit the entry before it is durable here. The sync step then ends at the
+        // commit.
         let durable = logged.durable_ms.unwrap_or(now_ms).min(committed_ms).clamp(handed, now_ms);
         let committed = committed_ms.clamp(durable, now_ms);
         Some(Steps {

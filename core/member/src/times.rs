@@ -34,9 +34,9 @@ impl<const FIRST: u64, const BUCKETS: usize> Histogram<FIRST, BUCKETS> {
     }
 }
 
-/// From 0.1 ms to 52 s.
+/// A histogram of processing times, with bucket bounds from 0.1 ms to 52 s.
 pub type Work = Histogram<100, 21>;
-/// From 1 ms to 8 s.
+/// A histogram of latencies, with bucket bounds from 1 ms to 8 s.
 pub type Wait = Histogram<1000, 15>;
 
 /// A table indexed by request kind, then by success.

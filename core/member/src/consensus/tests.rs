@@ -90,7 +90,7 @@ fn what_waits_and_what_is_not_committed_is_bounded_in_bytes() {
 
     let jobs = stage.turn(0).persist;
     assert_eq!(jobs.iter().map(|job| job.entries.len()).sum::<usize>(), 2);
-    // The disk is slow: these are not committed.
+    // Proposals 3 and 4 are not persisted yet, so they stay uncommitted and use up the byte limit.
     assert!(stage.propose(6, half()) && !stage.has_queued());
     assert!(stage.turn(0).persist.is_empty());
     assert_eq!(stage.unproposed().count(), 0, "there is a leader");

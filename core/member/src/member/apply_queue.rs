@@ -4,7 +4,7 @@ use crate::consensus::{ReadRound, Turn};
 use proto::raftpb;
 use std::collections::VecDeque;
 
-/// Reads released in one turn: about half a millisecond of work.
+/// Maximum number of linearizable reads that one turn releases. Serving them takes about half a millisecond.
 const READS_PER_TURN: usize = 256;
 
 /// Progress in loading the rows that the next entry needs.

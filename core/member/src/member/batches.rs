@@ -1,4 +1,5 @@
-//! Decides when to seal backend batches, and counts those that the committer has not finished.
+//! Decides when to seal a backend batch, that is, to close it and hand it to the committer. A sealed batch is *in
+//! flight* until the committer has finished it.
 //!
 //! Reads should not wait for a slow disk, so backpressure has three steps. First batches grow, then proposals wait, and
 //! only then does applying pause, which also delays linearizable reads.
@@ -7,7 +8,7 @@ use super::Member;
 use crate::outputs::Outputs;
 use backend::ReadTx;
 
-/// Sealed batches the committer may have queued; applying pauses at this many.
+/// Maximum number of batches in flight. Applying pauses when it is reached.
 const IN_FLIGHT_MAX: u64 = 10;
 
 /// Proposals pause at this many batches in flight. The rest, up to [`IN_FLIGHT_MAX`], is reserved for entries that are
@@ -51,7 +52,7 @@ impl Batches {
 }
 
 impl Member {
-    /// The committer has finished the oldest batch.
+    /// Records that the committer has finished the oldest batch. `root` is a read transaction that sees the result.
     pub fn committed(&mut self, root: ReadTx, out: &mut Outputs) {
         self.batches.committed += 1;
         self.state.committed(root);

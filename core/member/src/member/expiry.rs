@@ -24,7 +24,7 @@ const IN_FLIGHT_MAX: usize = 16;
 pub(super) struct Expiry {
     pub deadlines: Deadlines,
     next_ms: u64,
-    /// Expired leases whose revocation is not proposed yet. Holds the result of at most one deadline check.
+    /// Expired leases whose revocation is not proposed yet. It is refilled only when it is empty.
     to_revoke: VecDeque<i64>,
     in_flight: usize,
 }

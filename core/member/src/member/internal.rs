@@ -57,7 +57,7 @@ impl Member {
         if leads {
             self.expire_leases(out);
         }
-        // Followers sample revisions too: a new leader must know which revision is one retention old.
+        // Followers sample revisions too: a new leader must know which revision is one retention period old.
         if let Some(auto) = &mut self.compaction.auto
             && let Some(revision) = auto.poll(self.now_ms, self.state.revision(), leads)
         {
@@ -101,8 +101,8 @@ impl Member {
         }
     }
 
-    /// Forgets leader-only proposals after a loss of leadership, since they may be lost. Queued ones must not reach the
-    /// new leader, which may have renewed a lease that expired here.
+    /// Forgets the proposals that only a leader makes, because after a loss of leadership their results may never
+    /// arrive. Any that are still queued are withdrawn: the new leader may have renewed a lease that expired here.
     pub(super) fn forget_leader_proposals(&mut self) {
         let needs_leader = |(kind, _): &(InternalProposal, u64)| {
             matches!(

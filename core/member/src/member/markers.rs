@@ -11,8 +11,8 @@ use crate::{
 };
 use proto::raftpb;
 
-/// Factor by which the in-memory log may exceed its limit while a peer receives a snapshot. The peer needs the entries
-/// that follow the snapshot.
+/// Factor by which the in-memory log may exceed `log_bytes_max` while a peer receives a snapshot. The peer needs the
+/// entries that follow the snapshot.
 const BYTES_KEPT_FOR_PEERS: u64 = 4;
 
 /// A disk snapshot that waits until the backend is durable up to it.
@@ -30,7 +30,7 @@ pub(super) struct Markers {
     /// [`crate::raft::Node::log_bytes`] at that index.
     bytes: u64,
     pending: Option<Pending>,
-    /// The log may name a cluster version that an older release refuses: a marker must cover it.
+    /// True if a snapshot is needed now, because the log may name a cluster version that an older release refuses.
     forced: bool,
     /// The applied index when the in-memory log was last trimmed.
     trimmed_at: u64,
@@ -46,8 +46,8 @@ impl Markers {
         self.forced = true;
     }
 
-    /// Drops the pending marker when a snapshot is received. It is older than the received one. If it were logged
-    /// later, a restart would begin from it and miss entries.
+    /// Drops the pending local marker when a snapshot arrives from the leader. The local marker is older. If it were
+    /// logged after the received one, a restart would begin from it and miss entries.
     pub fn received(&mut self) {
         self.pending = None;
     }
@@ -71,7 +71,8 @@ impl Member {
         {
             self.trim_window();
         }
-        // Replayed entries may also contain the version, so wait until the replay has finished.
+        // A forced snapshot waits until the replay has finished, because replayed entries may also name the higher
+        // cluster version.
         let forced =
             self.markers.forced && index >= self.state.consistent_index() && index != self.markers.index;
         let due = index.saturating_sub(self.markers.index) > self.settings.snapshot_entries
@@ -98,7 +99,7 @@ impl Member {
         out.log.extend(ready.map(|pending| LogJob::Snapshot(pending.snapshot)));
     }
 
-    /// Raft's view of a snapshot of the state as applied now.
+    /// Builds the raft snapshot (metadata and v2 store) of the current state. `index` must be the applied index.
     pub(super) fn snapshot_at(&self, index: u64) -> raftpb::Snapshot {
         let term = self.consensus.node().term_of(index).expect("an applied entry is in the window");
         raftpb::Snapshot {

@@ -19,7 +19,8 @@ use std::collections::{BTreeSet, VecDeque};
 /// Maximum concurrent outgoing snapshots. Further ones are reported to raft as failed, and raft retries them.
 const SENDS_MAX: usize = 16;
 
-/// After a snapshot was delivered the log is kept for this long, so that its receiver can go on from there.
+/// After a snapshot was delivered, the in-memory log is kept for this long, so that the receiver can still get the
+/// entries that follow the snapshot.
 const LOG_KEPT_AFTER_SEND_MS: u64 = 30_000;
 
 /// A snapshot that was received.
@@ -81,7 +82,8 @@ impl Member {
         self.send_snapshots(out);
     }
 
-    /// Hands out the snapshots whose state is durable. Call after each commit, so that the root is the right one.
+    /// Outputs the snapshots whose state is now durable. Call it after each backend commit, so that the database sent
+    /// with a message contains no later batch.
     pub(super) fn send_snapshots(&mut self, out: &mut Outputs) {
         let committed = self.batches.committed();
         for (after_batch, message) in std::mem::take(&mut self.snapshots.waiting) {

@@ -25,10 +25,11 @@ const INTERVAL_MS: u64 = 4000;
 pub(super) struct Versions {
     next_ms: u64,
     next_downgrade_ms: u64,
-    /// The next decision may also be that a downgrade is over.
+    /// True if the next call of `decide_version` also checks whether a downgrade has finished.
     may_end_downgrade: bool,
     /// Peer versions from the last poll. A peer that did not respond has `None`.
     others: Option<BTreeMap<u64, Option<Version>>>,
+    /// True while a poll of the peers' versions is in flight.
     asking: bool,
     published: bool,
     publish_again_ms: u64,
@@ -66,7 +67,8 @@ impl Member {
         if standing.leader == 0 || !caught_up {
             return;
         }
-        // A new cluster's version is proposed just before the first attributes.
+        // Check the version before publishing, so that a new cluster's version is proposed just before the first
+        // attributes.
         if standing.role == Role::Leader && (self.downgrade_due() || due) {
             if self.is_alone() {
                 self.decide_version();
@@ -111,8 +113,8 @@ impl Member {
         out.ask_versions |= !std::mem::replace(&mut self.versions.asking, true);
     }
 
-    /// Whether names and the cluster version must be proposed as v2 requests, because a member below 3.5 may read
-    /// them; `None` while that is not known.
+    /// Whether member attributes and the cluster version must be proposed as v2 requests, because a member below 3.5
+    /// may read them; `None` while that is not known.
     fn speaks_v2(&self) -> Option<bool> {
         match self.state.members().version() {
             Some(cluster) if cluster >= V3_5 => Some(false),
@@ -157,8 +159,8 @@ impl Member {
 
     /// Proposes a new cluster version or the end of a downgrade, based on the versions of all members.
     fn decide_version(&mut self) {
-        // A second decision from the same applied version could undo the one in flight, whose result triggers a new
-        // poll.
+        // Decide nothing while a version proposal is in flight. A second decision would start from the old version and
+        // could undo the first. The proposal's result triggers a new poll anyway.
         if self.proposer.internal.values().any(|(own, _)| matches!(own, InternalProposal::ClusterVersion)) {
             return;
         }

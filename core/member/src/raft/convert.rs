@@ -1,9 +1,10 @@
-//! Translation between etcd's raft messages and the crate's.
+//! Translates between etcd's raft messages and those of the `raft` crate. Functions named `*_in` convert to the crate's
+//! types, and `*_out` to etcd's.
 //!
-//! A configuration change is the delicate part: type numbers differ (add-learner is 3 at etcd, 2 in the crate,
-//! where update-node does not exist), and the crate's leader parses the data of every such proposal. So inside the
-//! crate an entry of that type carries etcd's own bytes in `context` and a stand-in the crate understands in `data`;
-//! on the way out the bytes are swapped back. An update becomes "add node 0", which the crate treats as no change.
+//! Configuration changes need care. Their type numbers differ: add-learner is 3 in etcd and 2 in the crate, which has
+//! no update-node. The crate also parses every such proposal on the leader. So inside the crate, such an entry carries
+//! etcd's bytes in `context`, and an equivalent that the crate understands in `data`. [`entry_out`] restores etcd's
+//! bytes. An update becomes "add node 0", which the crate treats as no change.
 
 use proto::{Message as _, raftpb};
 use protobuf::Message as _;
@@ -67,8 +68,8 @@ pub fn entry_in(entry: &raftpb::Entry) -> Result<eraftpb::Entry, Refused> {
     Ok(out)
 }
 
-/// Converts an entry to etcd's type. The raft crate has turned a refused configuration change into an empty normal
-/// entry, and it stays one.
+/// Converts an entry to etcd's type. If the raft crate has refused a configuration change, it has replaced it with an
+/// empty normal entry, which is converted as such.
 pub fn entry_out(entry: eraftpb::Entry) -> raftpb::Entry {
     let (kind, data) = match entry.get_entry_type() {
         eraftpb::EntryType::EntryConfChange => (raftpb::EntryType::EntryConfChange, entry.context),

@@ -102,7 +102,7 @@ struct Harness {
     applied: u64,
     conf_state: raftpb::ConfState,
     removed: BTreeSet<u64>,
-    /// A snapshot whose marker is durable, and is not opened yet.
+    /// The index of a received snapshot that is not installed yet.
     received: Option<u64>,
 }
 

@@ -12,7 +12,7 @@ use raft::{
 };
 use std::collections::VecDeque;
 
-/// Bytes that an encoded entry has at most beyond its data and context.
+/// Upper bound on the bytes that encoding adds to an entry's data and context.
 const ENTRY_OVERHEAD_MAX: u64 = 64;
 
 #[derive(Debug)]
@@ -90,7 +90,7 @@ impl LogWindow {
         self.compacted_term = term;
     }
 
-    /// Sets what peers behind the window are sent.
+    /// Sets the snapshot for peers that need entries from before the window.
     pub fn set_snapshot(&mut self, snapshot: &raftpb::Snapshot) {
         self.snapshot = convert::snapshot_in(snapshot);
     }

@@ -21,7 +21,7 @@ const INFLIGHT_MESSAGES_MAX: usize = 512;
 #[derive(Clone, Debug)]
 pub struct NodeConfig {
     pub id: u64,
-    /// Election timeout in ticks; the real one is drawn from `[n, 2n)`.
+    /// Minimum election timeout in ticks. The actual timeout is random, and less than twice this value.
     pub election_ticks: usize,
     pub pre_vote: bool,
     /// Seed of the election timeout's jitter; members need different ones.
@@ -31,8 +31,9 @@ pub struct NodeConfig {
 /// The log as loaded from disk, starting after its snapshot.
 #[derive(Debug, Default)]
 pub struct NodeLog {
-    /// Index and term the entries follow.
+    /// The index of the snapshot that `entries` follow; 0 without a snapshot.
     pub index: u64,
+    /// The term of the entry at `index`.
     pub term: u64,
     pub hard_state: raftpb::HardState,
     pub conf_state: raftpb::ConfState,
@@ -53,9 +54,9 @@ pub enum Role {
 pub struct RaftStatus {
     pub role: Role,
     pub term: u64,
-    /// 0: unknown.
+    /// The leader's ID; 0 if no leader is known.
     pub leader: u64,
-    /// 0: none.
+    /// The member that this node voted for in this term; 0 if it has not voted.
     pub vote: u64,
     pub commit: u64,
 }
@@ -75,7 +76,7 @@ pub struct Persist {
     pub hard_state: Option<raftpb::HardState>,
     /// A snapshot received from the leader, to be recorded before the entries.
     pub snapshot: Option<raftpb::Snapshot>,
-    /// False: only the commit index moved, no need to wait for the disk.
+    /// Whether the job needs an fdatasync. False if, for example, only the commit index changed.
     pub sync: bool,
 }
 
@@ -101,20 +102,23 @@ pub struct PeerProgress {
 pub struct Node {
     raw: RawNode<LogWindow>,
     election_ticks: usize,
+    /// The random number generator for election timeouts.
     jitter: Xorshift,
-    /// Term and role the present election timeout was drawn for.
+    /// The term and role for which the current election timeout was chosen.
     jitter_for: Option<(u64, StateRole)>,
     /// Messages that wait for the disk, by the number of the job they wait for.
     held: VecDeque<(u64, Vec<raftpb::Message>)>,
-    /// Jobs handed out and not yet confirmed.
+    /// The numbers of the [`Persist`] jobs that are not durable yet.
     outstanding: VecDeque<u64>,
-    /// The latest term handed to the log, and the number of the job that records it.
+    /// The latest term that was handed to the log writer.
     logged_term: u64,
+    /// The number of the job that records `logged_term`.
     term_job: u64,
-    /// Ticks since the last confirmation, counted while jobs are outstanding.
+    /// Ticks for which jobs have been outstanding without any becoming durable. Detects a hanging disk.
     disk_ticks: usize,
     /// A hard state in which only the commit index changed. It is written with the next job.
     lazy_state: Option<raftpb::HardState>,
+    /// Messages from `held` whose job is now durable. The next poll returns them.
     released: Vec<raftpb::Message>,
 }
 
@@ -185,8 +189,9 @@ impl Node {
         silent.into_iter().for_each(|id| self.raw.report_unreachable(id));
     }
 
-    /// A leader whose disk hangs cannot complete writes, but its heartbeats prevent an election, so it hands over. (Go
-    /// etcd's leader stops sending heartbeats in that case.)
+    /// Transfers leadership to the active voter with the longest log. Called when the leader's disk hangs: it cannot
+    /// complete writes, but its heartbeats would prevent an election. (Go etcd's leader stops sending heartbeats in
+    /// that case.)
     fn transfer_to_best_follower(&mut self) {
         let raft = &self.raw.raft;
         if raft.state != StateRole::Leader || raft.lead_transferee.is_some() {
@@ -235,11 +240,13 @@ impl Node {
             eraftpb::MessageType::MsgReadIndex => self.mistakes_itself_for_sole_voter(),
             eraftpb::MessageType::MsgTimeoutNow => !self.may_campaign(),
             eraftpb::MessageType::MsgTransferLeader => {
-                // The crate can forward it to the present leader only without its term.
+                // Ignore a request from an earlier term. Clear the term of any other, because the raft crate can
+                // forward only messages without a term to the leader.
                 std::mem::take(&mut message.term) < self.raw.raft.term
             }
             eraftpb::MessageType::MsgSnapshot => self.contradicts(message.get_snapshot().get_metadata()),
-            // A node with an unpersisted log has not requested votes, and a non-voter must not win an election.
+            // Ignore votes if the log is not fully persisted, because the node cannot have requested them yet. Also
+            // ignore them on a non-voter, which must not win an election.
             eraftpb::MessageType::MsgRequestVoteResponse
             | eraftpb::MessageType::MsgRequestPreVoteResponse => {
                 !self.has_persisted_all() || !self.raw.raft.promotable()
@@ -289,14 +296,14 @@ impl Node {
         }
     }
 
-    /// Requests a read index. The result carries `context`. There is none if the leader cannot serve reads yet.
+    /// Requests a read index. The result carries `context`. No result arrives if the leader cannot serve reads yet.
     pub fn read_index(&mut self, context: u64) {
         if !self.mistakes_itself_for_sole_voter() {
             self.raw.read_index(context.to_be_bytes().to_vec());
         }
     }
 
-    /// Tells raft of a configuration change that was applied; every type-1 entry must be reported, in order.
+    /// Tells raft of a configuration change that was applied; every `EntryConfChange` entry must be reported, in order.
     /// A rejected one is reported with node ID 0.
     pub fn apply_conf_change(&mut self, change: &raftpb::ConfChange) -> raftpb::ConfState {
         let applied = self.raw.apply_conf_change(&convert::conf_change_in(change));
@@ -360,7 +367,8 @@ impl Node {
         raft.state == StateRole::Leader && raft.prs().get(raft.id).is_none()
     }
 
-    /// With one voter left, the raft crate confirms reads locally, even if that voter is another member.
+    /// True for a removed leader when only one voter is left. The raft crate would then confirm reads without asking
+    /// any peer, although that voter is another member.
     fn mistakes_itself_for_sole_voter(&self) -> bool {
         self.leads_as_removed() && self.raw.raft.prs().is_singleton()
     }
@@ -381,7 +389,8 @@ impl Node {
         Some(output)
     }
 
-    /// `job` is the one being prepared, which records the term if it is new.
+    /// True if the current term is on disk. `job` is the number of the job being prepared, which records the term if it
+    /// is new.
     fn is_term_durable(&mut self, job: u64) -> bool {
         if self.raw.raft.term != self.logged_term {
             (self.logged_term, self.term_job) = (self.raw.raft.term, job);
@@ -550,7 +559,8 @@ impl Node {
     }
 
     /// Replaces the raft crate's random election timeout with a seeded one, so that simulations are reproducible. Call
-    /// it after every operation that may change the term or role, because two changes could cancel out.
+    /// it after every operation that may change the term or role, because a role that changes and changes back between
+    /// two calls would go unnoticed.
     fn redraw_election_timeout(&mut self) {
         let now = Some((self.raw.raft.term, self.raw.raft.state));
         if now == self.jitter_for {

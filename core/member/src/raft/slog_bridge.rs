@@ -8,6 +8,7 @@ use std::{collections::BTreeMap, fmt::Write};
 
 /// Maps a substring of the raft crate's message to etcd's lines. `{name}` inserts a value of the record unchanged,
 /// `{name:x}` as an ID, `{name:m}` as a message type, `{name:p}` as peers, and `{name:c}` as a configuration.
+/// `{name:v}` inserts the word "rejection" if the value is false.
 const TRANSLATIONS: &[(&str, &[&str])] = &[
     (
         "newRaft",
@@ -204,7 +205,7 @@ fn numbers(text: &str) -> Vec<String> {
     text.split(|c: char| !c.is_ascii_digit()).filter(|digits| !digits.is_empty()).map(hex).collect()
 }
 
-/// `voters=(1 2) learners=(3)`.
+/// Converts the raft crate's `Debug` output of a configuration to etcd's format: `voters=(1 2) learners=(3)`.
 fn configuration(debug: &str) -> String {
     let (voters, learners) = debug.split_once("learners: ").unwrap_or((debug, ""));
     let learners = numbers(learners.split_once('}').map_or("", |(set, _)| set));

@@ -6,7 +6,7 @@ use crate::raft::NodeLog;
 use proto::{Message, raftpb};
 use std::collections::BTreeMap;
 
-/// Peer URL of a member that its own configuration does not list; etcd's default.
+/// The peer URL that the local member gets if its configuration does not list it. This is etcd's default.
 const DEFAULT_PEER_URL: &str = "http://localhost:2380";
 
 /// The changes that `--force-new-cluster` made to the log.
@@ -23,7 +23,7 @@ pub struct Forced {
 pub(super) fn drop_others(opened: &mut Opened) -> Result<(), Error> {
     let NodeLog { hard_state, entries, .. } = &mut opened.log;
     let before = hard_state.commit();
-    // A change of only the commit index is not synced, so later entries may already be applied.
+    // Keep all applied entries. The logged commit index may lag behind them, because it is not synced on its own.
     let mut commit = before.max(opened.state.consistent_index());
     let kept = entries.iter().take_while(|entry| entry.index() <= commit).count();
     let discarded = entries.len() - kept;

@@ -125,7 +125,7 @@ impl Cluster {
         self.worlds.iter().position(|world| world.member.consensus().is_leader()).unwrap()
     }
 
-    /// Puts through one of the members.
+    /// Puts a key through the member at index `place`, and waits for the result.
     fn put(&mut self, place: usize, key: &str) {
         let request = pb::PutRequest { key: key.to_owned().into(), ..Default::default() };
         let id = self.worlds[place].member.propose(Payload::Put(&request.encode_to_vec())).unwrap();
@@ -188,7 +188,8 @@ fn a_lagging_follower_catches_up_from_a_snapshot() {
     assert!(again.member.state().revision() > PUTS as i64);
 }
 
-/// Trimming the log forces another snapshot, but the memory limit takes priority.
+/// The leader keeps more log while a snapshot is in flight, because trimming would force another snapshot. It still
+/// trims at four times the byte limit.
 #[test]
 fn the_log_is_kept_for_a_snapshot_on_its_way_but_not_for_ever() {
     const BYTES_MAX: usize = 2000;
@@ -381,8 +382,8 @@ fn cancelled_requests_are_dropped() {
     assert_eq!(cluster.worlds[isolated].member.state().mvcc().keys_live(), 1);
 }
 
-/// The leader stalls for some heartbeats, while a follower's proposal waits in its socket. Returns whether it still
-/// leads.
+/// The leader stalls for some heartbeats, while a follower's proposal waits in its socket. Returns whether the stalled
+/// member is still the leader afterwards.
 fn put_during_stall(heartbeats: u64) -> bool {
     let mut cluster = Cluster::start(|_, _| {});
     let mut stalled = cluster.worlds.remove(cluster.leader());

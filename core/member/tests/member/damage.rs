@@ -21,7 +21,7 @@ enum Damage {
     Gone,
 }
 
-/// A member's disk with several segments, snapshots and a database, after a clean end.
+/// A member's disk with several segments, snapshots and a database, with all writes committed.
 static WHOLE: LazyLock<SimDisk> = LazyLock::new(|| {
     let disk = SimDisk::new();
     let mut world = World::start(Arc::new(disk.clone()), 0);
@@ -75,7 +75,8 @@ fn damages() -> impl Strategy<Value = Damage> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(500))]
 
-    /// The log's records and the snapshots have checksums, and the database holds all that was written.
+    /// Damage to the log is either reported or harmless, because its records have checksums and the database already
+    /// holds all writes.
     #[test]
     fn a_damaged_log_loses_nothing_silently(file: Index, at: Index, damage in damages()) {
         let disk = WHOLE.fork();

@@ -74,7 +74,7 @@ fn files_beyond_a_number_are_deleted() {
     assert_eq!(count(&world, "d/member/snap", ".snap"), 3);
 }
 
-/// Slow-request logs use this information.
+/// Slow-request logs look up a request's entry and latency breakdown in this way.
 #[test]
 fn a_request_is_known_by_its_entry_for_a_while() {
     let mut world = World::start(Arc::new(SimDisk::new()), 0);

@@ -44,7 +44,7 @@ const SEGMENT_BYTES: u64 = 16 << 10;
 /// Enough turns to apply the log and win an election without advancing the clock.
 const QUIET_TURNS: usize = 10;
 
-/// The history that members keep: a month, which only a test that wants a compaction reaches.
+/// The retention of automatic compaction: a month, so that only a test that advances the clock that far compacts.
 const RETENTION_MS: u64 = 30 * 24 * 3_600_000;
 
 /// A fatal error.
@@ -59,8 +59,9 @@ struct World {
     replies: Vec<(u64, Result<Reply, Reject>)>,
     deliveries: Vec<Delivery>,
     notices: Vec<Notice>,
-    /// Reads that may be served, and those that were cut off.
+    /// Tokens of the reads that may be served.
     readable: Vec<u64>,
+    /// Tokens of the reads that a leader change aborted.
     cut_off: Vec<u64>,
     /// Outgoing raft messages.
     messages: Vec<raftpb::Message>,
@@ -153,7 +154,8 @@ impl World {
             Ok(Bootstrap::NewCluster(NewCluster { token: "t".into(), name: names[place].into(), members }))
         };
         let opened = open(&disk, &layout, options, state::Options::default(), new)?;
-        // Seeds must differ even with their lowest bit set, because equal timeouts would split every vote.
+        // Use distinct odd seeds, because the generator sets the lowest bit. Equal seeds would give equal election
+        // timeouts, which split every vote.
         let seed = 2 * place as u64 + 1;
         let config = NodeConfig { id: opened.member_id, election_ticks: 10, pre_vote: true, seed };
         let index = opened.log.index;
@@ -339,7 +341,7 @@ fn an_entry_waits_for_the_rows_that_decide_it() {
     let no_cache = bolt::Options { cache_bytes: 0, ..bolt::Options::default() };
     let mut world = World::open_with(Arc::new(SimDisk::new()), 0, no_cache, |_| {}).unwrap();
     world.until(|w| w.notices.contains(&Notice::Published));
-    // More than the one page that an open database always has in memory.
+    // Fill several pages, because an open database always keeps one page in memory.
     let value = vec![0; 5000].into();
     let filler = pb::PutRequest { key: "filler".into(), value, ..Default::default() };
     for _ in 0..8 {

@@ -34,7 +34,7 @@ fn write(disk: &SimDisk, content: &[u8]) {
     disk.open(&segment(), OpenMode::Truncate).unwrap().write_at(content, 0).unwrap();
 }
 
-/// An older release that takes the data over must not meet the higher cluster version in the log: it would refuse.
+/// An older release refuses a log that names a higher cluster version, so a snapshot must cover that entry.
 #[test]
 fn a_lower_cluster_version_forces_a_snapshot() {
     let disk = SimDisk::new();

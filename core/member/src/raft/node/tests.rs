@@ -103,7 +103,8 @@ fn election_timeouts_come_from_the_seed() {
     assert_eq!(timeouts(), timeouts());
 }
 
-/// A campaign, after a timeout or a transfer, would scan unapplied entries that the snapshot has replaced.
+/// An earlier campaign, started by a timeout or a transfer, would scan unapplied entries that the snapshot has
+/// replaced.
 #[test]
 fn a_snapshot_is_applied_before_the_next_campaign() {
     let config = NodeConfig { id: 1, election_ticks: 10, pre_vote: true, seed: 3 };
@@ -158,7 +159,7 @@ fn a_leader_that_is_removed_may_still_persist() {
     assert!(!nodes[0].propose(vec![Bytes::from_static(b"y")]));
 }
 
-/// Otherwise its heartbeats would keep a leader in place that cannot complete writes.
+/// Without a transfer, its heartbeats would keep it the leader although it cannot complete writes.
 #[test]
 fn a_leader_whose_disk_hangs_transfers_leadership() {
     let mut nodes = [1, 2].map(|id| {
@@ -178,9 +179,9 @@ fn a_leader_whose_disk_hangs_transfers_leadership() {
         exchange_while(&mut nodes, |id| id != 1);
         ticks += 1;
     }
-    // The raft crate resets `recent_active` at each election timeout.
+    // The transfer may take one more tick, because the raft crate resets `recent_active` at each election timeout.
     assert!((10..=11).contains(&ticks), "{ticks}");
-    // Its vote for the other one waits for the disk, too.
+    // Let the old leader's disk recover: its vote for the new leader must be persisted before it is sent.
     nodes[0].persisted(u64::MAX);
     exchange(&mut nodes);
     assert_eq!(nodes.map(|node| node.status().leader), [2, 2]);
