@@ -14,7 +14,8 @@ use call::{
 };
 use member::reader::ReadDone;
 
-/// The token of reads, and the tag of reader jobs, that the server starts without the API. No ticket has this value.
+/// Identifies the linearizable reads and reader jobs that the server starts for itself. The API never uses this value
+/// for a waiting call.
 pub const SERVER_TOKEN: u64 = 1 << 63;
 
 /// The client API of one member, with all its open calls.
@@ -37,7 +38,8 @@ impl Api {
         self.services.on_event(event, env)
     }
 
-    /// Handles a request on the peer port, whose path must be normalized. The response goes to the outbox, now or later.
+    /// Handles a request on the peer port, whose path must be normalized. The response goes to the outbox, now or
+    /// later.
     pub fn peer_request(&mut self, id: RequestId, request: &HttpRequest, cx: &mut Context<'_>) {
         self.services.on_peer_request(id, request, &mut self.shared.env(cx));
     }
@@ -101,7 +103,7 @@ impl Api {
         self.services.on_no_leader(&mut self.shared.env(cx));
     }
 
-    /// Checks for an HTTP health endpoint that reads work. [`Api::take_probes`] returns the outcome.
+    /// Starts the test read of an HTTP health endpoint. [`Api::take_probes`] returns the outcome.
     pub fn probe(&mut self, call: CallId, serializable: bool, cx: &mut Context<'_>) {
         self.services.health.probe(call, serializable, &mut self.shared.env(cx));
     }
@@ -115,7 +117,7 @@ impl Api {
         self.services.ranges.take_fault()
     }
 
-    /// The owner of the peer transport keeps this up to date.
+    /// The record of which peers are connected. The owner of the peer transport keeps it up to date.
     pub fn connected_mut(&mut self) -> &mut Connected {
         &mut self.shared.connected
     }

@@ -1,7 +1,7 @@
 //! The backlog of each streaming response: bytes that were handed to the network and are not yet reported as sent.
 //!
-//! It only counts; senders check it before they produce more. The network reports in units of `call::TAKEN_BYTES`, so an idle
-//! stream can keep a backlog below that size.
+//! It only counts; senders check it before they produce more. The network reports in units of `call::TAKEN_BYTES`, so
+//! an idle stream can keep a backlog below that size.
 
 use call::CallId;
 use rustc_hash::FxHashMap;
@@ -37,7 +37,7 @@ impl Backlogs {
         }
     }
 
-    /// True below half of the limit, where a paused stream resumes.
+    /// True if the stream's backlog is below half of `bytes_max`, the level at which a paused stream resumes.
     pub fn has_room(&self, id: CallId) -> bool {
         self.get(id) < self.bytes_max / 2
     }

@@ -19,7 +19,7 @@ pub struct ClientCalls {
     pub streams: u64,
 }
 
-/// The first row is [`UNKNOWN`].
+/// The call counts of all versions. The first element is for [`UNKNOWN`].
 #[derive(Debug)]
 pub struct Clients(Vec<ClientCalls>);
 

@@ -9,7 +9,7 @@ pub struct Config {
     pub heartbeat_ms: u64,
     /// Reads that take longer are reported by [`crate::Api::take_slow`].
     pub slow_read_ms: u64,
-    /// Requests of any kind that take longer are reported too.
+    /// Requests of any kind that take longer are reported by [`crate::Api::take_slow`].
     pub slow_request_ms: u64,
     pub strict_reconfig_check: bool,
     /// A peer counts as healthy for a membership change once it has been connected for this long.

@@ -1,4 +1,5 @@
-//! Records since when each peer has been connected, on the member's clock. The owner of the transport reports the changes.
+//! Records since when each peer has been connected, on the member's clock. The owner of the transport reports the
+//! changes.
 
 use std::collections::BTreeMap;
 

@@ -48,7 +48,7 @@ pub enum LeaseStep {
     Renew {
         lease: i64,
     },
-    /// Check the permission to renew, once this follower has caught up.
+    /// Check the permission to renew, once a read index has brought this follower up to date.
     CheckRenewal,
     TimeToLive(pb::LeaseTimeToLiveRequest, Credentials),
 }

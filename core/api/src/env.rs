@@ -192,7 +192,8 @@ impl Env<'_> {
         self.wait(requester, WaitFor::Applied(index), next, Deadline::at(self.now_ms + APPLY_TIMEOUT_MS));
     }
 
-    /// Has [`crate::forward`] send the request to the leader.
+    /// Queues the request for [`crate::forward`], which sends it to the leader. The call waits for the leader's
+    /// response.
     pub fn forward(&mut self, requester: impl Into<Requester>, next: impl Into<Continuation>) {
         let ticket = self.wait(requester, WaitFor::Leader, next, self.server_deadline());
         self.waits.schedule_forward(ticket, self.now_ms);

@@ -1,6 +1,7 @@
 //! Forwards the requests that only the leader can answer, by HTTP on the peer port.
 //!
-//! A call has at most one request in flight. It is repeated until the leader gives a definite response or the call expires.
+//! A call has at most one request in flight. The request is repeated until the leader gives a definite response (a
+//! result or a final refusal) or the call expires.
 
 use crate::{
     continuation::{ClusterStep, Continuation, LeaseStep},
@@ -25,7 +26,8 @@ const LEADER_POLL_MS: u64 = 100;
 /// The largest response accepted. It is generous because a lease can have many keys.
 const RESPONSE_BYTES_MAX: usize = 100 << 20;
 
-/// Sends the requests that are due. Returns the waits that this member must serve itself because it has become the leader.
+/// Sends the requests that are due. Returns the waits that this member must serve itself because it has become the
+/// leader.
 pub fn send_due(env: &mut Env<'_>) -> Vec<Wait> {
     let mut local = Vec::new();
     for ticket in env.waits.take_due_forwards(env.now_ms) {

@@ -1,7 +1,7 @@
 //! The standard gRPC health service, and the read probes behind the HTTP health endpoints.
 //!
-//! As in etcd, the gRPC status does not reflect the state of the cluster. Only the empty service name is known, and it is
-//! SERVING except, if so configured, during a requested defragmentation.
+//! As in etcd, the gRPC status does not reflect the state of the cluster. Only the empty service name is known, and it
+//! is SERVING except, if so configured, during a requested defragmentation.
 
 use crate::{continuation::Continuation, env::Env, request::Call, status};
 use call::{CallId, Status};

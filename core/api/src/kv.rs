@@ -52,14 +52,16 @@ pub fn compact(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
     env.propose(&call, Payload::Compaction(&request))
 }
 
-/// Encodes a request without the redundant fields that its client sent. Go members read a `range_end` that is present but empty
-/// as "every key from here on", so such a field must not enter the log.
+/// Encodes a request without the redundant fields that its client sent. Go members read a `range_end` that is present
+/// but empty as "every key from here on", so such a field must not enter the log.
 fn reencode(request: &impl Message) -> Bytes {
     request.encode_to_vec().into()
 }
 
-/// A negative enum is the only value that a client can encode in fewer bytes than we do. It could hide a redundant field from a
-/// comparison of lengths.
+/// True if a compare at any nesting level has a negative enum value.
+///
+/// [`txn`] detects redundant fields by comparing the request's length with its re-encoded length. A negative enum is
+/// the only value that a client can encode in fewer bytes than prost does, so it could make up for such a field.
 fn has_negative_enum(txn: &pb::TxnRequest) -> bool {
     let is_nested_in = |op: &pb::RequestOp| matches!(&op.request, Some(pb::request_op::Request::RequestTxn(txn)) if has_negative_enum(txn));
     txn.compare.iter().any(|compare| compare.result < 0 || compare.target < 0)

@@ -1,11 +1,11 @@
 //! The client API as a deterministic machine: it takes calls and writes their responses to an outbox.
 //!
-//! It uses no socket, thread or clock, and changes the replicated state only by proposals. It also serves the HTTP requests of
-//! other members that are not part of raft.
+//! It uses no socket, thread or clock, and changes the replicated state only by proposals. It also serves the HTTP
+//! requests of other members that are not part of raft.
 //!
-//! [`Api`] is the entry point, and `dispatch` routes each input to a service. A service owns its state and gets everything shared
-//! as an `Env`. A call that cannot be answered at once enters the table in `waits` with a `Continuation`, which names the
-//! service and the step that resume it.
+//! [`Api`] is the entry point, and `dispatch` routes each input to a service. A service owns its state and gets
+//! everything shared as an `Env`. A call that cannot be answered at once enters the table in `waits` with a
+//! `Continuation`, which names the service and the step that resume it.
 
 mod api;
 mod config;

@@ -9,7 +9,8 @@ use proto::{
 use state::{KvReply, KvResponse, Op, Reject, Reply};
 use std::{mem, net::SocketAddr};
 
-/// Slow calls that are kept until the server takes them. Further ones are only counted, so that they cannot flood the log.
+/// Maximum number of slow calls that are kept until the server takes them. Further ones are only counted, so that they
+/// cannot flood the log.
 const SLOW_CALLS_MAX: usize = 10;
 
 /// The largest response that is decoded again to count its keys.

@@ -1,7 +1,8 @@
 //! Chooses the status with which an expired call ends.
 //!
-//! clientv3 repeats any call that ends with `DEADLINE_EXCEEDED` while its own deadline has not passed. Only reads, proposals
-//! that are withdrawn here, and lock or election calls that have not written may therefore end with that code.
+//! clientv3 repeats any call that ends with `DEADLINE_EXCEEDED` while its own deadline has not passed. Only reads,
+//! proposals that are withdrawn here, and lock or election calls that have not written may therefore end with that
+//! code.
 
 use crate::{
     connected::quorum,

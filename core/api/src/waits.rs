@@ -1,7 +1,7 @@
 //! The table of calls that cannot be answered yet.
 //!
-//! A call waits for one thing at a time, and each wait ends once. The wait of a canceled call stays until it completes or
-//! expires, and the network drops its response; only a wait without a server deadline is removed at once.
+//! A call waits for one thing at a time, and each wait ends once. The wait of a canceled call stays until it completes
+//! or expires, and the network drops its response; only a wait without a server deadline is removed at once.
 
 use crate::{continuation::Continuation, slow::CallTiming};
 use call::{CallId, peer::RequestId};
@@ -46,7 +46,7 @@ pub type Ticket = u64;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WaitFor {
     Proposal,
-    /// A ReadIndex round, and then room in the output of a turn.
+    /// A ReadIndex round, and then a turn that has not yet reached its limit of response bytes.
     Read,
     /// The applied index must reach this value.
     Applied(u64),
@@ -76,7 +76,8 @@ pub struct Wait {
 /// The times, on the member's clock, at which a wait expires.
 #[derive(Clone, Copy, Debug)]
 pub struct Deadline {
-    /// `u64::MAX` if the server sets no limit. Waits that share a [`timer_queue`] must be added in the order of this value.
+    /// `u64::MAX` if the server sets no limit. Waits that share a [`timer_queue`] must be added in the order of this
+    /// value.
     pub server_ms: u64,
     pub client_ms: Option<u64>,
 }
@@ -121,6 +122,7 @@ pub struct Waits {
     client_timers: BinaryHeap<Reverse<(u64, Ticket)>>,
     /// The waits for [`WaitFor::Applied`] with their indexes, oldest first.
     applied: VecDeque<(u64, Ticket)>,
+    /// The waits for [`WaitFor::Commit`] with their batch counts, oldest first.
     committed: VecDeque<(u64, Ticket)>,
     /// Reads that may run as soon as a turn has room for their responses.
     readable: VecDeque<Ticket>,
@@ -273,7 +275,8 @@ impl Waits {
     }
 }
 
-/// Each kind of wait has a constant timeout, so a FIFO queue per kind replaces a heap.
+/// Returns the index in `server_timers` for this kind of wait. The waits of one queue have the same timeout, so they
+/// expire in FIFO order and need no heap.
 fn timer_queue(reason: WaitFor) -> usize {
     match reason {
         WaitFor::Proposal => 0,
@@ -288,8 +291,8 @@ fn timer_queue(reason: WaitFor) -> usize {
     }
 }
 
-/// Removes the leading waits whose target is reached. Targets rarely decrease; a wait behind a higher one is merely
-/// delayed.
+/// Removes the waits at the front of `queue` whose target (an index or a batch count) is at most `reached`. Targets are
+/// almost always ascending. If not, a wait behind a higher target is merely delayed.
 fn take_reached(queue: &mut VecDeque<(u64, Ticket)>, reached: u64) -> Vec<Ticket> {
     let count = queue.iter().take_while(|(number, _)| *number <= reached).count();
     queue.drain(..count).map(|(_, ticket)| ticket).collect()

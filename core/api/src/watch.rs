@@ -45,6 +45,7 @@ pub struct Watches {
     by_call: FxHashMap<CallId, StreamId>,
     streams: FxHashMap<StreamId, Stream>,
     next_stream: StreamId,
+    /// The random number generator that varies the streams' progress periods.
     jitter: seeded::Xorshift,
 }
 
@@ -86,7 +87,8 @@ impl Watches {
 
     pub fn on_request(&mut self, id: CallId, body: Bytes, env: &mut Env<'_>) {
         self.apply_request(id, body, env);
-        // Refusals bypass the hub's queue, so it is flushed to keep the responses in the order of the requests.
+        // Send the hub's queued responses now. A refusal of the next request bypasses that queue and would overtake
+        // them.
         self.deliver(env);
     }
 
@@ -122,7 +124,8 @@ impl Watches {
             let reason = "etcdserver: mvcc: required revision has been compacted";
             return self.refuse(stream, revision, reason, env);
         }
-        // The keys are copied below: the request's are slices of a whole read buffer, and a watcher is long-lived.
+        // The keys are copied below. The request's keys are slices of a read buffer, which a long-lived watcher would
+        // keep in memory.
         let key = if request.key.is_empty() { &b"\0"[..] } else { &request.key };
         let credentials = self.streams.get(&stream).map(|stream| &stream.credentials);
         if let Some(Err(refusal)) =
@@ -186,7 +189,7 @@ impl Watches {
         }
     }
 
-    /// Blocks or unblocks an internal stream, which has no backlog of its own.
+    /// Blocks or unblocks the internal stream of a lock or election call, which has no backlog of its own.
     pub fn set_blocked(&mut self, id: CallId, is_blocked: bool, env: &mut Env<'_>) {
         if let Some(stream) = self.by_call.get(&id) {
             env.member.hub_mut().set_blocked(*stream, is_blocked);
@@ -292,7 +295,8 @@ fn field_len(event: &Event) -> usize {
     1 + encoded_len_varint(len as u64) + len
 }
 
-/// Sends the events of one delivery in fragments below `limit` bytes, and returns the bytes sent. An event is never split.
+/// Sends the events of one delivery in fragments below `limit` bytes, and returns the bytes sent. An event is never
+/// split.
 fn send_events(
     outbox: &mut Outbox,
     call: CallId,

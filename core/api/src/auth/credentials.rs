@@ -7,7 +7,7 @@ use call::Metadata;
 use state::auth::{Auth, Caller, Refusal};
 use std::sync::Arc;
 
-/// The proof is boxed to keep waiting calls small while authentication is off.
+/// A call's token or certificate name, if it has one. Boxed to keep waiting calls small while authentication is off.
 #[derive(Clone, Debug, Default)]
 pub struct Credentials(Option<Box<Proof>>);
 

@@ -5,11 +5,13 @@
 use call::{CallId, Event};
 use rustc_hash::FxHashMap;
 
-/// Events queued per call. Only a client that does not wait for responses sends more.
+/// Maximum number of events queued for one deferred call; the call fails if more arrive. Only a client that keeps
+/// sending without waiting for a response reaches this limit.
 const EVENTS_MAX: usize = 100;
 
 #[derive(Debug)]
 struct DeferredCall {
+    /// The log index of the login that the call waits for.
     index: u64,
     until_ms: u64,
     events: Vec<Event>,

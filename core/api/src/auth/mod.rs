@@ -33,7 +33,8 @@ use state::{
 };
 use std::mem;
 
-/// Password and token jobs in flight. Each can take a tenth of a second of CPU time, so further calls are refused.
+/// Maximum number of password and token jobs in flight. Calls beyond that are refused, because each job can take a
+/// tenth of a second of CPU time.
 const JOBS_MAX: usize = 1000;
 /// bcrypt ignores the bytes of a password beyond this length.
 const PASSWORD_BYTES_MAX: usize = 72;
@@ -42,7 +43,7 @@ const PASSWORD_BYTES_MAX: usize = 72;
 pub(crate) struct Auth {
     deferred: DeferredCalls,
     new_jobs: Vec<SecretJob>,
-    /// Includes `new_jobs`.
+    /// Number of jobs without a result yet, including those still in `new_jobs`.
     jobs_in_flight: usize,
 }
 
@@ -85,7 +86,7 @@ impl Auth {
     pub fn start(&mut self, route: Route, mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
         let mut request = match route {
             Route::Authenticate => {
-                // A lagging member must not accept an old password.
+                // Wait for a read index first, so that a lagging member does not accept an old password.
                 let login = Box::new(Login { request: call.decode()?, revision: 0 });
                 env.wait_for_read_index(call.id, AuthStep::Login(login), call.deadline);
                 return Ok(());
@@ -231,7 +232,8 @@ fn take_password_to_hash(request: &mut Request, env: &Env<'_>) -> Option<String>
         Request::UserChangePassword(change) if !change.password.is_empty() => &mut change.password,
         _ => return None,
     };
-    // etcd 3.4 ignores the hash in an entry and hashes the password field. Only for the empty password is that the same.
+    // etcd 3.4 ignores the hash in an entry and hashes the password field, so in a 3.4 cluster the password stays in
+    // the request. An empty password can still be hashed here, because removing it leaves the field unchanged.
     let is_hashed_at_apply = !password.is_empty() && env.member.state().members().version() == Some(V3_4);
     (!is_hashed_at_apply).then(|| mem::take(password))
 }
@@ -297,8 +299,8 @@ fn propose_grant(
     Ok(request_id)
 }
 
-/// Responds to an applied grant, unless it has left a wider permission for its range in place. In that case the range is revoked
-/// and granted again. Both proposals are queued in one turn, so they travel together.
+/// Responds to an applied grant, unless it has left a wider permission for its range in place. In that case the range
+/// is revoked and granted again. Both proposals are queued in one turn, so they travel together.
 fn verify_grant(id: CallId, grant: Box<Grant>, revision: i64, env: &mut Env<'_>) -> Result<(), Status> {
     let pb::AuthRoleGrantPermissionRequest { name: role, perm } = grant.request.clone();
     let Some(granted) = perm.filter(|granted| env.member.state().auth().is_overridden(&role, granted)) else {
@@ -315,7 +317,7 @@ fn verify_grant(id: CallId, grant: Box<Grant>, revision: i64, env: &mut Env<'_>)
 pub(crate) fn respond(id: CallId, revision: i64, answer: Response, env: &mut Env<'_>) {
     let header = headers::at(env.member, revision);
     match answer {
-        // All responses that consist of a header have the same encoding.
+        // `AuthEnableResponse` serves for every response that has only a header, because all encode identically.
         Response::Done => env.reply(id, &pb::AuthEnableResponse { header }),
         Response::Status(response) => env.reply(id, &pb::AuthStatusResponse { header, ..response }),
         Response::User(response) => env.reply(id, &pb::AuthUserGetResponse { header, ..response }),

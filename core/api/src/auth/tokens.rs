@@ -1,7 +1,8 @@
 //! Maps authentication tokens to users. Tokens are not persisted.
 //!
-//! A simple token is known to every member that has applied its login, and expires on each member that does not see it
-//! used. A signed token (JWT) contains its user, auth revision and expiry time; the driver supplies the cryptography.
+//! A simple token is known to every member that has applied its login, and each member expires it separately, when it
+//! has not been used there for its TTL. A signed token (JWT) contains its user, auth revision and expiry time; the
+//! driver supplies the cryptography.
 
 use rustc_hash::FxHashMap;
 use state::auth::{Caller, Event};
@@ -30,7 +31,7 @@ pub enum Kind {
 #[derive(Debug)]
 struct Login {
     user: String,
-    /// Each use of the token extends this.
+    /// When the token expires. Each use of the token postpones this.
     until_ms: u64,
 }
 
@@ -90,7 +91,7 @@ impl Tokens {
     }
 }
 
-/// A simple token ends with the index of the entry before its login.
+/// Returns the log index of a simple token's login. The token ends with the index of the entry before that login.
 fn login_index(token: &str) -> Option<u64> {
     let (_, index) = token.split_once('.')?;
     let digits = index.bytes().all(|b| b.is_ascii_digit());

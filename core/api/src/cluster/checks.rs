@@ -9,7 +9,8 @@ use state::{Reject, member as membership};
 /// The percentage of the leader's log that a learner needs in order to be promoted, as in etcd.
 const READY_PERCENT: u64 = 90;
 
-/// The new member counts as disconnected. A single-voter cluster may always grow.
+/// Checks that a quorum remains after adding a member. The new member counts as disconnected. A single-voter cluster
+/// may always grow.
 pub fn add(added: &membership::Member, env: &Env<'_>) -> Result<(), Status> {
     if !env.config.strict_reconfig_check {
         return Ok(());
@@ -35,7 +36,8 @@ pub fn add(added: &membership::Member, env: &Env<'_>) -> Result<(), Status> {
     Ok(())
 }
 
-/// A learner may always be removed. Removing a disconnected peer cannot cost the active quorum.
+/// Checks that a quorum remains after removing member `id`. A learner may always be removed. Removing a disconnected
+/// peer cannot cost the active quorum.
 pub fn remove(id: u64, env: &Env<'_>) -> Result<(), Status> {
     let members = env.member.state().members();
     // A cluster without voters can never start again, so that removal is checked even without the flag.
@@ -91,7 +93,7 @@ pub fn promote(id: u64, env: &Env<'_>) -> Result<(), Status> {
     Ok(())
 }
 
-/// Counts the members that have been connected for long enough, including the local one.
+/// Counts the members that have been connected for `healthy_after_ms`, including the local one.
 fn count_healthy(ids: &[u64], env: &Env<'_>) -> usize {
     let since_ms = env.now_ms.saturating_sub(env.config.healthy_after_ms);
     env.connected.connected_since(env.member.settings().member_id, ids, since_ms)

@@ -1,8 +1,8 @@
 //! The Cluster service: lists and changes the members.
 //!
-//! A change passes the [`checks`] before it is proposed, and the state machine validates it again when it is applied. Followers
-//! forward a promotion, because only the leader knows a learner's progress. As in etcd, the responses have no revision, and only
-//! the client's deadline limits a change.
+//! A change passes the [`checks`] before it is proposed, and the state machine validates it again when it is applied.
+//! Followers forward a promotion, because only the leader knows a learner's progress. As in etcd, the responses have no
+//! revision, and only the client's deadline limits a change.
 
 mod checks;
 

@@ -1,7 +1,8 @@
 //! The Lock and Election services. As in etcd, they are clients inside the server.
 //!
-//! Each call runs a [`Recipe`], which has one subrequest in flight at a time. Subrequests go to the ordinary handlers with the
-//! caller's credentials, so they get the usual checks, errors and headers. Their responses stay in the outbox for this module.
+//! Each call runs a [`Recipe`]: a state machine that makes KV, lease and watch requests (*subrequests*), one at a time.
+//! Subrequests go to the ordinary handlers with the caller's credentials, so they get the usual checks, errors and
+//! headers. This module takes their responses from the outbox, so they never reach the network.
 
 mod election;
 mod lock;
@@ -60,7 +61,7 @@ enum Phase {
     CleaningUp(Status),
 }
 
-/// Bounded by the number of open calls.
+/// The lock and election calls in progress. The tables are bounded by the number of open calls.
 #[derive(Debug, Default)]
 pub struct Concurrency {
     /// Keyed by `subcall.connection`.
@@ -99,7 +100,7 @@ impl Concurrency {
             call: call.id,
             subcall: CallId { connection, stream: 0 },
             ticket: env.wait(call.id, WaitFor::Recipe, Continuation::Recipe, call.deadline.client_only()),
-            // Authentication may be enabled while the call waits.
+            // Always keep the credentials, because authentication may be enabled while the call waits.
             credentials: Credentials::from_metadata(metadata),
             requires_leader: recipe.is_stream() && metadata::requires_leader(metadata),
             may_have_written: false,
@@ -259,7 +260,8 @@ impl Run {
     }
 }
 
-/// etcd's internal client converts the errors that it knows into plain Go errors, which lose their code.
+/// Changes the code of an `etcdserver:` error to Unknown. This mimics etcd, whose internal client converts the errors
+/// that it knows into plain Go errors, which lose their code.
 fn as_client_error(status: Status) -> Status {
     let is_known = status.message.starts_with("etcdserver: ");
     if is_known { Status { code: status::UNKNOWN, ..status } } else { status }

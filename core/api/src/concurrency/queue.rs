@@ -73,7 +73,8 @@ pub fn leave(key: &Bytes, revision: i64) -> Subrequest {
     if_created(key, revision, vec![Request::RequestDeleteRange(delete)], Vec::new())
 }
 
-/// True if a read of a waiter's key found the one created at `revision`. A key that was created again is further back in the queue.
+/// True if a read of a waiter's key found the one created at `revision`. A key that was created again is further back
+/// in the queue.
 pub fn has_kept_place(own: &pb::RangeResponse, revision: i64) -> bool {
     own.kvs.first().is_some_and(|kv| kv.create_revision == revision)
 }

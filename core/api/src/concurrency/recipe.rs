@@ -61,7 +61,8 @@ impl Step {
 }
 
 pub trait Recipe: Debug + Send {
-    /// The lease that the request names. For 0, a new lease is granted first; the default is for methods that use none.
+    /// The lease ID that the request names. If it is 0, a new lease is granted before [`Recipe::start`]. The default,
+    /// -1, is for methods that use no lease.
     fn lease(&self) -> i64 {
         -1
     }
@@ -78,8 +79,8 @@ pub trait Recipe: Debug + Send {
         Step::Fail(status)
     }
 
-    /// The request to make if the call is aborted. It is anonymous, as in etcd: with authentication it fails, and the key stays
-    /// until its lease ends.
+    /// The request to make if the call is aborted. It is anonymous, as in etcd: with authentication it fails, and the
+    /// key stays until its lease ends.
     fn cleanup(&self) -> Option<Subrequest> {
         None
     }

@@ -64,7 +64,7 @@ impl Services {
                     false => self.leases.on_keep_alive(id, body, env),
                 }
             }
-            // A watch stream continues after a half-close.
+            // Only a keep-alive stream reacts to a half-close. A watch stream continues.
             Event::HalfClose { id } => self.leases.on_half_close(id, env),
             Event::Sent { id, bytes } => {
                 env.backlogs.subtract(id, bytes);
@@ -97,7 +97,7 @@ impl Services {
         let credentials =
             if env.is_auth_enabled() { Credentials::from_metadata(metadata) } else { Credentials::default() };
         access::check_method(route, &credentials, env)?;
-        // The clock and the timeout are each rounded down by up to a millisecond, and the call must not end early.
+        // Add 2 ms so that the call cannot end early: the clock and the timeout are each rounded down by up to 1 ms.
         let client_ms = metadata.timeout.map(|t| (env.now_ms + 2).saturating_add(t.as_millis() as u64));
         let deadline = Deadline { client_ms, ..env.server_deadline() };
         self.route(route, Call { id, body, credentials, deadline }, metadata, env)

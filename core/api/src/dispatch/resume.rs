@@ -21,7 +21,8 @@ use state::{Reject, Reply};
 use std::mem;
 
 impl Services {
-    /// Resumes the calls that the member's turn has unblocked, then lets each service do a bounded amount of pending work.
+    /// Resumes the calls that the member's turn has unblocked, then lets each service do a bounded amount of pending
+    /// work.
     pub fn after_turn(&mut self, env: &mut Env<'_>) {
         for event in mem::take(&mut env.out.logins) {
             env.tokens.observe(event, env.now_ms);
@@ -191,7 +192,7 @@ impl Services {
 
     /// Serves a request that was to be forwarded, because this member has become the leader.
     fn serve_as_leader(&mut self, wait: Wait, env: &mut Env<'_>) {
-        // A keep-alive decides by itself whether it needs the committed entries.
+        // A renewal resumes at once, because its keep-alive stream waits for unapplied entries itself where needed.
         if env.is_all_applied() || matches!(wait.next, Continuation::Lease(LeaseStep::Renew { .. })) {
             self.resume(Wait { timing: env.timer.current, ..wait }, env);
         } else {

@@ -1,7 +1,7 @@
 //! One keep-alive stream. Its requests are answered strictly in order.
 //!
-//! The oldest request may have to wait for a read index, for entries to be applied, for a checkpoint to be cleared or for the
-//! leader's response. After a wait it is tried again from the start.
+//! The oldest request may have to wait for a read index, for entries to be applied, for a checkpoint to be cleared or
+//! for the leader's response. After a wait it is tried again from the start.
 
 use crate::{
     auth::{access, credentials::Credentials},
@@ -17,7 +17,7 @@ use proto::etcdserverpb as pb;
 use state::{auth::Access, lease::Renewal};
 use std::{collections::VecDeque, mem};
 
-/// Unanswered requests per stream. A client that sends more loses the stream.
+/// Maximum number of unanswered requests per stream. The stream fails if its client sends more.
 const QUEUED_MAX: usize = 1000;
 
 #[derive(Debug)]
@@ -35,7 +35,7 @@ pub struct Stream {
 #[derive(Debug, Default)]
 struct Progress {
     is_waiting: bool,
-    /// Taken before the renewal, so that its revision is not newer than the renewal.
+    /// The response's header. It is built before the renewal, so that it reports no revision from after the renewal.
     header: Option<pb::ResponseHeader>,
     has_waited_for_apply: bool,
     has_read_index: bool,
@@ -99,7 +99,8 @@ impl Stream {
         env.outbox.send_message(self.id, &pb::LeaseKeepAliveResponse { header, id: lease, ttl });
     }
 
-    /// Answers requests until one has to wait. `has_stalled` is true if this member may have been replaced as the leader unnoticed.
+    /// Answers requests until one has to wait. `has_stalled` is true if this member may have been replaced as the
+    /// leader unnoticed.
     pub fn serve(&mut self, has_stalled: bool, env: &mut Env<'_>) -> Result<StreamState, Status> {
         while !self.oldest.is_waiting {
             let Some(lease) = self.queue.front().copied() else {

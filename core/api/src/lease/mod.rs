@@ -20,7 +20,8 @@ use rustc_hash::FxHashMap;
 use state::{auth::Access, lease::Renewal};
 use std::mem;
 
-/// Heartbeat intervals without a tick after which a leader confirms its leadership before it renews a lease.
+/// A leader that has had no tick for more than this many heartbeat intervals may have been replaced. It then confirms
+/// its leadership before it renews a lease.
 const TICKS_MISSED_MAX: u64 = 3;
 
 /// The renewals in progress.
@@ -106,7 +107,8 @@ impl Leases {
             (Requester::Client(id), LeaseStep::Renew { .. }, WaitFor::Read) => {
                 self.fail_stream(id, &status::not_primary(), env)
             }
-            // A follower's keep-alive outlasts an election, as it does while it is forwarded.
+            // Retry after a leader change, so that an election does not end the stream. Forwarded renewals are retried
+            // too.
             (Requester::Client(id), LeaseStep::CheckRenewal, _) if *status == status::leader_changed() => {
                 self.advance(id, env, |stream, _| stream.retry());
             }
@@ -197,7 +199,8 @@ pub fn time_to_live(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
     Ok(())
 }
 
-/// Responds once all committed entries are applied. A peer needs no credentials: it checks the keys for its own client.
+/// Responds once all committed entries are applied. A request forwarded by a peer needs no credentials, because that
+/// peer checks its client's permission to read the keys.
 pub fn time_to_live_when_applied(
     requester: Requester,
     request: pb::LeaseTimeToLiveRequest,
@@ -227,7 +230,7 @@ fn read_time_to_live(
         })
     });
     match (requester, found) {
-        // A lease has no remaining time on a member that is not the leader.
+        // The lease exists but has no remaining time here, which means that this member is not the leader.
         (Requester::Client(id), None) if lease.is_some() => env.fail(id, &status::leader_changed()),
         (Requester::Peer(id), None) if lease.is_some() => {
             env.outbox.respond(id, peer::text(500, "not a primary lessor"))

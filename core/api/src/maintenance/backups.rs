@@ -26,7 +26,7 @@ impl Backups {
         self.paused.push(Backup { id, image: Box::new(ImageReader::new(state.root())), version });
     }
 
-    /// Requests more chunks for the clients that have room.
+    /// Starts a reader job for the next chunks of each backup whose client has read enough of the earlier ones.
     pub fn advance(&mut self, env: &mut Env<'_>) {
         let ready: Vec<_> = self.paused.extract_if(.., |backup| env.backlogs.has_room(backup.id)).collect();
         for Backup { id, image, version } in ready {

@@ -1,4 +1,5 @@
-//! The Downgrade method: validates, enables or cancels a downgrade by one minor version, each after a linearizable read.
+//! The Downgrade method: validates, enables or cancels a downgrade by one minor version, each after a linearizable
+//! read.
 
 use crate::{continuation::DowngradeStep, env::Env, headers, peer, request::Call, status, waits::Requester};
 use call::{CallId, Status, peer::RequestId};

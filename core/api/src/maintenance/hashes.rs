@@ -16,7 +16,8 @@ use mvcc::{HashJob, HashKv};
 use proto::etcdserverpb as pb;
 use std::collections::VecDeque;
 
-/// Queued requests from the peer port. Any host can send them, and they are not canceled when their sender disconnects.
+/// Maximum number of queued hash requests from the peer port. They need a limit because any host can send them, and
+/// they are not canceled when their sender disconnects.
 const PEERS_MAX: usize = 16;
 
 #[derive(Clone, Copy, Debug)]
@@ -45,7 +46,8 @@ impl Hashes {
         self.start_next(env);
     }
 
-    /// Peers, which check for corruption, go before clients. Returns false if too many of them are queued.
+    /// Queues a request. Requests from peers, which are corruption checks, go before those from clients. Returns false
+    /// for a peer's request if [`PEERS_MAX`] of them are already queued.
     fn enqueue(&mut self, requester: Requester, target: HashTarget, timing: CallTiming) -> bool {
         let mut position = self.queue.len();
         if let Requester::Peer(_) = requester {

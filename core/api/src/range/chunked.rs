@@ -1,7 +1,8 @@
 //! Large unary responses, encoded chunk by chunk as their clients read them.
 //!
-//! A response occupies a few megabytes however slow its client is. It is read from one view of the database, though, whose pages
-//! cannot be reused meanwhile. After [`VIEW_MS_MAX`] the rest is therefore loaded into memory, or the call fails if it does not fit.
+//! Even with a slow client, a response occupies only a few megabytes. It is read from one view of the database, though,
+//! whose pages cannot be reused meanwhile. After [`VIEW_MS_MAX`] the rest is therefore loaded into memory, or the call
+//! fails if the rest does not fit into the memory budget.
 
 use crate::{continuation::FetchStep, env::Env, headers, status};
 use call::{CallId, Charge};
@@ -28,7 +29,7 @@ struct Response {
     /// `None` while a reader thread encodes the next chunk.
     rest: Option<Box<ChunkedResponse>>,
     started_ms: u64,
-    /// The memory of the list of rows still to send.
+    /// The share of the memory budget that covers the list of rows still to send.
     charge: Charge,
 }
 

@@ -1,8 +1,8 @@
 //! Reads of the key space: Range, RangeStream, read-only transactions, and the values that writes return.
 //!
-//! A short read is answered at once. A long one scans the index in slices over several turns, a reader thread then fetches its
-//! values, and [`chunked`] sends a large response as fast as its client reads. A scan pins a revision, so every path that drops
-//! one must end it in the state.
+//! A short read is answered at once. A long one scans the index in slices over several turns, a reader thread then
+//! fetches its values, and [`chunked`] sends a large response as fast as its client reads. A scan pins a revision, so
+//! any code that drops an unfinished scan must call `State::end_range` or `State::end_stream`.
 
 mod chunked;
 
@@ -36,7 +36,8 @@ pub const READ_BYTES_PER_TURN: usize = 256 << 10;
 /// The largest message that Go's gRPC sends.
 const MESSAGE_BYTES_MAX: usize = i32::MAX as usize;
 
-/// Index slices scanned per turn by all unary calls together, and as many by all streams.
+/// Maximum number of scan steps per turn, each over one slice of the index. Unary calls share one such allowance, and
+/// streams share another.
 const SLICES_PER_TURN: usize = 4;
 
 /// A unary read that scans the index over several turns.
@@ -45,7 +46,7 @@ struct Scan {
     id: CallId,
     task: Box<RangeTask>,
     timing: CallTiming,
-    /// The memory of the keys found so far.
+    /// The share of the memory budget that covers the keys found so far.
     charge: Charge,
 }
 
@@ -65,10 +66,10 @@ pub struct Ranges {
     scans: Vec<Scan>,
     /// The round-robin position in `scans`.
     cursor: usize,
-    /// A stream is absent while a reader thread builds its next message.
+    /// The open RangeStream calls. A stream is taken out while a reader thread builds its next message.
     streams: FxHashMap<CallId, Box<RangeStream>>,
     queued_fetches: VecDeque<QueuedFetch>,
-    /// Only one large response is built at a time.
+    /// The large response that a reader thread is building. Only one is built at a time.
     running_fetch: Option<(Ticket, Charge)>,
     chunked: ChunkedResponses,
     fault: Option<state::Error>,
@@ -98,7 +99,8 @@ impl Ranges {
         Ok(())
     }
 
-    /// Runs a read as soon as its consistency and the output limit of the turn allow.
+    /// Runs a read now, or makes it wait. A linearizable read waits for a read index. A serializable one waits only if
+    /// the outbox already holds [`READ_BYTES_PER_TURN`].
     #[inline]
     pub fn schedule(
         &mut self,
@@ -250,7 +252,8 @@ impl Ranges {
         }
     }
 
-    /// Charges an unfinished scan for its growth. While the budget does not cover that, the largest scan is evicted.
+    /// Puts an unfinished scan back into the queue, and charges its growth to the memory budget. Until the budget
+    /// covers it, the largest scan is failed, which may be this one.
     fn requeue(&mut self, mut scan: Scan, env: &mut Env<'_>) {
         let bytes = scan.task.bytes();
         while !scan.charge.try_set(bytes) {
@@ -304,7 +307,7 @@ impl Ranges {
         self.streams.insert(id, stream);
     }
 
-    /// Has a reader thread read the values and build the response. A large response is queued first.
+    /// Starts a reader job that reads the values and builds the response. A large response is queued first.
     fn fetch(&mut self, id: CallId, step: FetchStep, fetch: Box<RangeFetch>, env: &mut Env<'_>) {
         if fetch.len() < LARGE_ROWS {
             start_fetch(id, step, fetch, env);
@@ -320,7 +323,7 @@ impl Ranges {
         if self.running_fetch.is_some() || self.queued_fetches.is_empty() {
             return;
         }
-        // Scans and queued fetches release their memory only by being fetched, so counting them could deadlock.
+        // Leave out the memory of scans and queued fetches. Only a fetch releases it, so waiting for it could deadlock.
         let charges = self
             .scans
             .iter()
@@ -398,7 +401,8 @@ impl Ranges {
         self.chunked.cancel(id);
     }
 
-    /// Fails all scans. Their pins have gone with the old state.
+    /// Fails all scans and streams after a snapshot has replaced the state. Their pinned revisions need no release,
+    /// because the pins belonged to the old state.
     pub fn on_state_replaced(&mut self, env: &mut Env<'_>) {
         for id in self.scans.drain(..).map(|scan| scan.id).chain(self.streams.drain().map(|(id, _)| id)) {
             env.fail(id, &status::leader_changed());
