@@ -21,11 +21,12 @@ use state::State;
 use std::{env, error::Error, path::Path, sync::Arc, time::Duration};
 
 const VALUE: [u8; 256] = [b'v'; 256];
-/// The number of calls that arrive in one turn, and in one read from a connection.
+/// The number of calls that arrive in one turn.
 const CALLS_PER_TURN: usize = 250;
+/// The number of calls that arrive in one read from a connection, and so share a buffer.
 const CALLS_PER_READ: usize = 10;
 
-/// The server uses the same allocator.
+/// The allocator of the `etcd` program, so that the measurements apply to it.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

@@ -1,4 +1,5 @@
-//! Runs the corruption checks: fetches the hashes that [`member::corruption`] asks for, logs its verdicts and raises the alarms.
+//! Runs the corruption checks: fetches the hashes that [`member::corruption`] asks for, logs its verdicts and raises
+//! the alarms.
 
 use crate::peer_requests::PeerRequests;
 use member::{

@@ -1,4 +1,5 @@
-//! A driver without threads, for tests, fuzzers and benchmarks. The caller queues inputs, sets the clock and decides when jobs run.
+//! A driver without threads, for tests, fuzzers and benchmarks. The caller queues inputs, sets the clock and decides
+//! when jobs run.
 //!
 //! The log is not written, so the server cannot be restarted.
 
@@ -39,7 +40,8 @@ impl InlineDriver {
         }
     }
 
-    /// Runs the queued log, commit, defragmentation and read jobs. Returns all other outputs, such as messages for peers.
+    /// Runs the queued log, commit, defragmentation and read jobs. Returns all other outputs, such as messages for
+    /// peers.
     pub fn run_jobs(&mut self) -> Result<Vec<Output>, Fault> {
         let mut others = Vec::new();
         for output in mem::take(&mut self.outputs) {

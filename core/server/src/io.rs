@@ -27,7 +27,8 @@ pub enum Output {
     Commit(Batch),
     /// Reported with [`JobResult::Installed`].
     Install(InstallJob),
-    /// Reported with [`JobResult::Defragmented`]. `requested` is true if a client waits for it; `root` is the database now.
+    /// Reported with [`JobResult::Defragmented`]. `requested` is true if a client waits for it; `root` is a read
+    /// transaction on the database before the defragmentation.
     Defragment { requested: bool, root: ReadTx },
     /// Reported with [`JobResult::Read`].
     Read(ReadJob),

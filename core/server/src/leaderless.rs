@@ -1,10 +1,11 @@
-//! Decides when to tell the operator that there is no leader, and finds out which voters are silent.
+//! Decides when to tell the operator that there is no leader, and finds out which voters are *silent*, that is, not
+//! connected to this member.
 
 use state::Membership;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Election timeouts without a leader before a report, if the cause may be a split vote or members that are still starting.
-/// A quorum that was lost is reported after one.
+/// Number of election timeouts without a leader before the first report. This allows for a split vote or for members
+/// that are still starting. The loss of a quorum is reported after a single timeout.
 const PATIENT_TIMEOUTS: u64 = 5;
 /// An unchanged report is repeated this often.
 const REPEAT_MS: u64 = 60_000;
@@ -12,7 +13,7 @@ const REPEAT_MS: u64 = 60_000;
 /// The voters as a member without a leader sees them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NoLeader {
-    /// 0 while a joining member has not received the membership.
+    /// The number of voters; 0 while a joining member has not received the membership.
     pub voters: usize,
     /// Sorted by name.
     pub silent: Vec<SilentVoter>,
@@ -20,14 +21,14 @@ pub struct NoLeader {
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SilentVoter {
-    /// The ID of a member that has no name yet.
+    /// The voter's name, or its ID in hex if it has not published a name yet.
     pub name: String,
     /// When the connection was lost; `None` if there was none since the local member started.
     pub since_unix_ms: Option<u64>,
 }
 
 impl NoLeader {
-    /// Includes the local member if it is a voter.
+    /// The number of connected voters, including the local member if it is a voter.
     pub fn answering(&self) -> usize {
         self.voters - self.silent.len()
     }

@@ -1,13 +1,14 @@
-//! A whole member as one deterministic machine: the client API, raft and the state, the timers, the corruption checks and the
-//! requests to other members.
+//! A whole member as one deterministic machine: the client API, raft and the state, the timers, the corruption checks
+//! and the requests to other members.
 //!
-//! A [`Driver`] connects a [`Server`] to the outside. `bin/etcd` drives it with threads and sockets, `tests/sim` with simulated
-//! ones, and [`inline`] runs every job on the caller's thread. A driver must:
+//! A [`Driver`] connects a [`Server`] to the outside. `bin/etcd` drives it with threads and sockets, `tests/sim` with
+//! simulated ones, and [`inline`] runs every job on the caller's thread. A driver must:
 //!
 //! 1. Call [`Server::turn`] when an input has arrived, and at the latest at [`Server::wake_ms`].
-//! 2. Hand over inputs when the turn asks for them, each kind in the order of arrival. The turn decides the order of the kinds.
-//! 3. Start each [`Output`] without blocking. Log jobs run in order. Commits, installs and defragmentations share a second ordered
-//!    queue. Other jobs may finish in any order, and raft messages may be lost.
+//! 2. Hand over inputs when the turn asks for them, each kind in the order of arrival. The turn decides the order of
+//!    the kinds.
+//! 3. Start each [`Output`] without blocking. Log jobs run in order. Commits, installs and defragmentations share a
+//!    second ordered queue. Other jobs may finish in any order, and raft messages may be lost.
 //! 4. Report the end of every job, snapshot transfer and peer request as its [`Output`] describes.
 //! 5. End the process at once if a turn returns a [`Fault`] or a job fails to read or write the disk.
 //! 6. When a turn returns an [`Exit`], let the queued log jobs and commits finish, then end the process.

@@ -1,7 +1,7 @@
 //! HTTP requests to other members, and the routing of their responses.
 //!
-//! A survey sends one request to every other member and is complete when each request has ended. A new survey replaces an unfinished
-//! one on the same topic.
+//! A survey sends one request to every other member and is complete when each request has ended. A new survey replaces
+//! an unfinished one on the same topic.
 
 use bytes::Bytes;
 use call::peer::{HashKvResponse, ReceivedResponse, Request, RequestError, Versions};
@@ -13,9 +13,9 @@ use state::Version;
 use std::{collections::BTreeMap, time::Duration};
 
 const VERSION_TIMEOUT: Duration = Duration::from_secs(1);
-/// A peer reads its whole database to compute a hash.
+/// The timeout of a hash request. It is long because the peer reads its whole database.
 const HASH_TIMEOUT: Duration = Duration::from_secs(30);
-/// Both kinds of response are JSON objects of about 100 bytes.
+/// Maximum bytes of a response to a survey. Versions and hashes are both JSON objects of about 100 bytes.
 const RESPONSE_BYTES_MAX: usize = 4096;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,7 +36,8 @@ impl Purpose {
     }
 }
 
-/// A complete survey, or the response to a request of the API. In a survey, `None` stands for a peer without a usable response.
+/// A complete survey, or the response to a request of the API. In a survey, `None` stands for a peer without a usable
+/// response.
 #[derive(Debug)]
 pub enum Completed {
     Versions(BTreeMap<u64, Option<Version>>),

@@ -77,7 +77,8 @@ impl Server {
 
     /// Takes the driver's inputs, does a bounded amount of work, and hands over the outputs.
     pub fn turn(&mut self, driver: &mut impl Driver) -> Result<Option<Exit>, Fault> {
-        // The clock is read after the messages are collected, so that raft notices a stall before it sees what arrived during it.
+        // The clock is read after the messages are collected, so that raft notices a stall before it sees what arrived
+        // during it.
         let peer_events = driver.peer_events();
         self.read_clock(driver);
 
@@ -88,7 +89,7 @@ impl Server {
         self.run_timers(driver);
 
         self.apply(driver)?;
-        // The disk and the peers start their work while the responses are encoded.
+        // Dispatch before answering, so that the disk and the peers work while the responses are encoded.
         self.dispatch(driver);
         self.answer(driver)?;
         self.dispatch(driver);
@@ -102,7 +103,8 @@ impl Server {
         Ok(exit)
     }
 
-    /// Serves clients from the applied state while raft and the jobs stand still. Failpoints call this from within a turn.
+    /// Serves clients from the applied state while raft and the jobs stand still. Failpoints call this from within a
+    /// turn.
     pub fn turn_for_clients_only(&mut self, driver: &mut impl Driver) -> Result<(), Fault> {
         self.now_ms = driver.now_ms();
         driver.client_events(self);
@@ -148,7 +150,7 @@ impl Server {
         &self.out
     }
 
-    /// The responses of this turn. A driver adds those to the HTTP requests that it serves itself.
+    /// The responses of this turn. A driver that serves HTTP requests itself adds its responses here.
     pub fn outbox(&mut self) -> &mut Outbox {
         &mut self.outbox
     }

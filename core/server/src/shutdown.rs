@@ -1,4 +1,5 @@
-//! A graceful shutdown: first the open calls finish, then a leader transfers its leadership. Each step may take one request timeout.
+//! A graceful shutdown: first the open calls finish, then a leader transfers its leadership. Each step may take one
+//! request timeout.
 
 use api::connected::Connected;
 use member::Member;

@@ -2,17 +2,18 @@
 
 use crate::config::Config;
 
-/// Missed ticks that are made up for after a stall. More would start needless elections.
+/// Maximum number of missed ticks that are run after a stall. More would start needless elections.
 const MISSED_TICKS_MAX: u64 = 1;
 
-/// As in etcd, the first election starts early if this many peers connect within this time after the start.
+/// As in etcd, the first election timeout is shortened (*advanced*) once this many peers are connected.
 const ADVANCE_PEERS_MIN: usize = 2;
+/// As in etcd, the first election is advanced only within this many milliseconds of the member's start.
 const ADVANCE_WINDOW_MS: u64 = 5000;
 
 /// Ticks that are left of the election timeout after the advance, so that an existing leader can still be heard.
 const TICKS_LEFT_AFTER_ADVANCE: usize = 2;
 
-/// Election timeouts without a leader after which the streams that require one end. The number is etcd's.
+/// Streams that require a leader end after this many election timeouts without one, as in etcd.
 const LEADERLESS_TIMEOUTS_MAX: u64 = 3;
 
 #[derive(Debug)]

@@ -37,7 +37,7 @@ pub trait Driver {
     /// Sends the outbox's responses to their clients and empties it.
     fn deliver(&mut self, outbox: &mut Outbox);
 
-    /// Applies an entry that touches many keys. A driver with threads applies it on another one and meanwhile calls
+    /// Applies an entry that touches many keys. A driver with threads applies it on another thread and meanwhile calls
     /// [`RaftOnly::turn`], so that heartbeats continue.
     fn apply_long_entry(
         &mut self,
@@ -68,7 +68,8 @@ impl<'a> RaftOnly<'a> {
         RaftOnly { raft, timers, out }
     }
 
-    /// Returns true for the messages that [`RaftOnly::turn`] takes. The driver keeps all other inputs for the server's next turn.
+    /// Returns true for the messages that [`RaftOnly::turn`] takes. The driver keeps all other inputs for the server's
+    /// next turn.
     pub fn accepts(kind: MessageType) -> bool {
         RaftHalf::takes(kind)
     }

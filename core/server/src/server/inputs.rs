@@ -14,9 +14,9 @@ use call::{
 };
 use member::{Member, reader::ReadDone};
 
-/// A turn takes job results until it has this many, or until they have added this many bytes of responses. Both limits keep a
-/// turn within a millisecond or two.
+/// Maximum number of job results that one turn handles, so that it stays within a millisecond or two.
 const RESULTS_PER_TURN_MAX: usize = 256;
+/// A turn handles no more job results once they have added this many bytes of responses, so that it stays short.
 const RESULT_BYTES_PER_TURN_MAX: usize = 512 << 10;
 
 /// Returns the body of `GET /version`, which clients and peers can request.
@@ -37,7 +37,8 @@ impl Server {
     }
 
     pub(super) fn take_job_results(&mut self, driver: &mut impl Driver) -> Result<(), Fault> {
-        // Responses that are already in the outbox do not count. Otherwise they could keep the log's results waiting forever.
+        // Count only the bytes that job results add. Otherwise client responses already in the outbox could use up the
+        // limit in every turn, and keep the log writer's results waiting.
         let bytes_max = self.outbox.bytes() + RESULT_BYTES_PER_TURN_MAX;
         self.has_more_results = false;
         for _ in 0..RESULTS_PER_TURN_MAX {

@@ -32,7 +32,8 @@ fn cluster_with_users() -> Cluster {
     cluster
 }
 
-/// Attaches `key` to the lease while the follower is cut off, sends it a request as `alice`, and lets it catch up.
+/// Attaches `key` to the lease while the follower is cut off, sends the follower a request as `alice`, and lets it
+/// catch up.
 fn call_lagging_follower<M: Message + Default>(
     key: &'static str,
     method: &str,
@@ -70,7 +71,7 @@ fn a_renewal_is_checked_against_the_current_keys() {
     assert_eq!(call("secret").unwrap_err(), DENIED);
 }
 
-/// Go members would read the empty field as "every key from here on".
+/// Go members would read a `range_end` that is present but empty as "every key from here on".
 #[test]
 fn an_explicitly_empty_range_end_does_not_enter_the_log() {
     let delete = pb::DeleteRangeRequest { key: "k".into(), ..Default::default() };
