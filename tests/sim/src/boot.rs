@@ -1,4 +1,5 @@
-//! The configuration of a simulated member. Its limits are small, so that little data reaches every code path.
+//! The configuration of a simulated member. Its limits are small, so that a small workload is enough to reach the code
+//! that handles them.
 
 use member::{
     corruption::Intervals,
@@ -7,13 +8,14 @@ use member::{
 use server::Config;
 use std::path::PathBuf;
 
-/// The client of a stream may lag by this many bytes: a few events.
+/// Limit on the bytes that a stream's client has not read yet. A few watch events reach it.
 pub const BACKLOG_BYTES_MAX: usize = 512;
 
 /// The settings that differ between seeds and machines.
 #[derive(Clone, Debug)]
 pub struct Boot {
     pub name: String,
+    /// Whether the member creates a new cluster or joins one, when it starts with an empty disk.
     pub beginning: Bootstrap,
     /// How much faster than simulated time the clock runs, in parts per million.
     pub fast_ppm: i64,
@@ -44,7 +46,7 @@ impl Boot {
                 healthy_after_ms: 500,
                 backlog_bytes_max: BACKLOG_BYTES_MAX,
                 progress_interval_ms: 700,
-                // With either value, a lease must live as long as promised.
+                // Members differ in this setting, because no lease may expire early with either value.
                 renews_before_apply: member_id.is_multiple_of(2),
                 ..defaults.api
             },

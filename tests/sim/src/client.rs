@@ -26,15 +26,19 @@ struct Current {
 #[derive(Debug)]
 pub struct Client {
     id: u64,
+    /// The index of the machine that this client calls.
     slot: usize,
+    /// The number of values generated so far, which makes each value unique.
     puts: u64,
+    /// The longest pause between two operations.
     think_max: Micros,
     current: Option<Current>,
-    /// The number of filler keys still to put. They are put concurrently and make ranges long.
+    /// The number of filler keys still to put. They are put all at once, and exist to make range responses long.
     fills: u64,
     fill_bytes: usize,
+    /// The puts of filler keys that are in flight.
     filling: BTreeMap<CallId, OperationId>,
-    /// Mod revisions last seen, for transactions.
+    /// The mod revision that this client last saw for each key. Its next compare-and-swap expects that revision.
     known: BTreeMap<Bytes, i64>,
     /// The revision of the last response.
     revision: i64,
@@ -82,7 +86,7 @@ impl Client {
         self.begin(call, form, scene);
     }
 
-    /// Reads all keys from this member, for the final check.
+    /// Reads all keys from the member on machine `slot`, for the final check.
     pub fn read_all(&mut self, slot: usize, scene: &mut Scene<'_>) {
         self.slot = slot;
         self.begin(
@@ -147,6 +151,7 @@ impl Client {
         scene.wake(think);
     }
 
+    /// Updates the known mod revisions from a successful response.
     fn learn(&mut self, revision: i64, seen: &Observed, operation: OperationId, scene: &Scene<'_>) {
         match seen {
             Observed::Found(kvs) => {

@@ -80,7 +80,7 @@ impl Evidence {
     }
 }
 
-/// A watch event as a change and its revision.
+/// Converts a watch event to its revision and the checkers' [`Change`].
 pub fn of_event(event: mvccpb::Event) -> (i64, Change) {
     let deleted = event.r#type() == mvccpb::event::EventType::Delete;
     let kv = event.kv.unwrap_or_default();
@@ -101,7 +101,7 @@ pub fn history(state: &mut State, from: i64) -> Result<Changes, mvcc::Error> {
     Ok(all)
 }
 
-/// A change of the store as a change and its revision.
+/// Converts a change from a member's store to its revision and the checkers' [`Change`].
 fn of_change(change: &mvcc::Change) -> (i64, Change) {
     let kv = mvccpb::KeyValue::decode(change.kv.clone()).expect("a KeyValue");
     let what =

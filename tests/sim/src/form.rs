@@ -1,4 +1,4 @@
-//! Builds the equivalent requests for a key-value operation, and interprets their responses.
+//! Builds the request for a key-value operation in one of several equivalent forms, and interprets the response.
 //!
 //! Responses are checked here only for internal consistency: a transaction's reads must match its writes.
 
@@ -11,10 +11,10 @@ use proto::{
 };
 use seeded::Rng;
 
-/// All forms have the same effect.
+/// The RPC through which an operation is sent. All forms have the same effect on the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RequestForm {
-    /// The operation's own RPC.
+    /// `Put`, `DeleteRange` or `Range`. A compare-and-swap is a transaction in every form.
     Plain,
     /// `RangeStream`.
     Stream,
@@ -23,6 +23,7 @@ pub enum RequestForm {
 }
 
 impl RequestForm {
+    /// Picks a random form that suits `call`.
     pub fn draw(call: &Call, draw: &mut Rng) -> RequestForm {
         match (call, draw.below(10)) {
             (Call::Get { .. }, 0..=1) => RequestForm::Stream,
@@ -113,6 +114,7 @@ pub fn outcome(call: &Call, form: RequestForm, response: &CallResult) -> Result<
     answer.map(Outcome::Succeeded).ok_or_else(|| format!("no answer to {call} ({form:?}): {response:?}"))
 }
 
+/// Interprets the response to a request that is not a transaction. Returns `None` if it is inconsistent.
 fn of_method(call: &Call, form: RequestForm, response: &CallResult) -> Option<Response> {
     let (header, seen) = match call {
         Call::Put { .. } => (response.message::<pb::PutResponse>()?.header, Observed::Put),
@@ -132,6 +134,7 @@ fn of_method(call: &Call, form: RequestForm, response: &CallResult) -> Option<Re
     Some(Response { revision: header?.revision, observed: seen })
 }
 
+/// Returns a transaction's `succeeded` flag, its revision and the responses of its operations.
 fn parts(response: &CallResult) -> Option<(bool, i64, Vec<Done>)> {
     let txn: pb::TxnResponse = response.message()?;
     let parts = txn.responses.into_iter().map(|op| op.response).collect::<Option<_>>()?;
@@ -162,7 +165,8 @@ fn of_txn(call: &Call, response: &CallResult) -> Option<Response> {
     Some(Response { revision, observed: seen })
 }
 
-/// Returns the results of an unlimited range, or `None` if they are incomplete.
+/// Returns the key-value pairs of a range that had no limit, or `None` if `more` or `count` shows that some are
+/// missing.
 fn whole(found: pb::RangeResponse) -> Option<Vec<Kv>> {
     let is_whole = !found.more && found.count as usize == found.kvs.len();
     is_whole.then(|| found.kvs.into_iter().map(kv).collect())

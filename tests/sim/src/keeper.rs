@@ -1,6 +1,8 @@
-//! A lease client. It grants a lease, attaches a key or takes a lock, renews for a while, and lets the lease end.
+//! A lease client, called a keeper. It grants a lease, attaches a key or takes a lock, renews the lease for a while,
+//! and then revokes it or lets it expire.
 //!
-//! It calls any member. Only the leader tracks lease deadlines, so this exercises forwarding.
+//! Each call goes to a random voter. Only the leader tracks lease deadlines, so this exercises forwarding to the
+//! leader.
 
 use crate::{
     evidence::LEASE_KEY,
@@ -42,17 +44,19 @@ enum PendingCall {
 #[derive(Debug)]
 pub struct Keeper {
     id: u64,
+    /// The number of grants attempted so far, from which the lease IDs are derived.
     granted: i64,
     lease: i64,
     ttl_s: u64,
-    /// Keep-alives still to be sent before the lease is left alone.
+    /// Keep-alives still to be sent before the lease is revoked or left to expire.
     renewals_left: u64,
     /// The call in flight and its start time.
     current: Option<(CallId, PendingCall, Micros)>,
     /// The machine that received the call.
     slot: usize,
+    /// True from a successful grant until the keeper gives the lease up or finds it missing.
     held: bool,
-    /// The key of the lock that it holds.
+    /// The keeper's lock key, while it holds the lock.
     locked: Option<Bytes>,
 }
 
@@ -170,13 +174,15 @@ impl Keeper {
         lease::Renewal { called, acknowledged: scene.now, ttl: self.ttl_s * SECOND }
     }
 
-    /// False if a deposed leader may have produced the response, which then guarantees nothing. Go etcd's leader also
-    /// renews leases until it steps down, and the network determines how late that is.
+    /// Whether the response to a call that started at `called` certainly came from the current leader. A response from
+    /// a deposed leader guarantees nothing. In Go etcd too, such a leader renews leases until it steps down, and the
+    /// network determines how late that is.
     fn is_promise(&self, called: Micros, scene: &Scene<'_>) -> bool {
         scene.slots[self.slot].leads_last || scene.led_since.is_some_and(|led| led < called)
     }
 
-    /// Records that the lease was reported missing, so that the checker can detect an early expiry.
+    /// If the current leader reported the lease missing, records the time, so that the checker can detect an early
+    /// expiry.
     fn note_end(&self, called: Micros, scene: &mut Scene<'_>) {
         if !self.held
             && self.is_promise(called, scene)
@@ -198,7 +204,8 @@ impl Keeper {
         }
     }
 
-    /// Each lease requests the lock once, so its key is put at most once. The response does not tell when.
+    /// Requests the lock, and records the put of the lock key. Each lease requests the lock once, so the key is put at
+    /// most once. The put's outcome stays unknown, because the response does not tell the revision of the put.
     fn lock(&mut self, scene: &mut Scene<'_>) {
         let key = format!("{LOCK}/{:x}", self.lease).into();
         let put = Call::Put { key, value: Bytes::new(), lease: self.lease };
@@ -219,7 +226,7 @@ impl Keeper {
     }
 }
 
-/// A keeper's first wait, so that not all begin at once.
+/// Returns a random delay before a keeper's first call, so that the keepers do not all start at once.
 pub fn first_wait(draw: &mut Rng) -> Micros {
     draw.between(500 * MS, 3 * SECOND)
 }

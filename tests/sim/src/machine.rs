@@ -1,4 +1,4 @@
-//! A machine: a disk that outlives processes, and the process that runs on it, if one does.
+//! A simulated machine: a disk that survives restarts, and at most one running member process.
 
 use crate::{
     boot::Boot,
@@ -25,14 +25,15 @@ pub struct Machine {
     pub boot: Boot,
     pub process: Option<Process>,
     pub member_id: u64,
-    /// The last revision of its store that has been recorded as evidence.
+    /// The last revision of the member's store that has been recorded for the history checkers.
     pub noted: i64,
     /// Incremented at each start and stop of a process.
     pub incarnation: u64,
-    /// Its member was removed from the cluster: it never starts again.
+    /// True once the member has exited after its removal from the cluster. The machine never starts again.
     pub removed: bool,
-    /// Since when the running process has known of its removal, and since when it has had no leader.
+    /// When the running process applied its own removal from the cluster.
     pub removed_since: Option<Micros>,
+    /// The time since which the running process has had no leader.
     pub leaderless_since: Option<Micros>,
     pub paused_until: Micros,
     /// The injected disk fault. While it is set, a process failure is not a violation.
@@ -60,7 +61,7 @@ impl Machine {
         }
     }
 
-    /// The disk as its process sees it.
+    /// Returns the disk for the process to use. With [`Bug::SkippedSync`], that disk ignores syncs of the log.
     pub fn seen_disk(&self) -> Arc<dyn Disk> {
         match self.plant.bug {
             Some(Bug::SkippedSync) => Arc::new(Unsynced(self.disk.clone())),

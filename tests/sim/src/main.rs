@@ -59,11 +59,12 @@ fn number(text: &str) -> Result<u64, String> {
 }
 
 thread_local! {
-    /// The current seed, for the panic hook. A release build aborts on panic.
+    /// The seed that this thread is running. The panic hook prints it, because a release build aborts on a panic before
+    /// the failed seed can be reported.
     static SEED: std::cell::Cell<u64> = const { std::cell::Cell::new(0) };
 }
 
-/// A seed's report; a panic inside is a violation too.
+/// Runs one seed and returns its report. A panic during the run is reported as a violation.
 fn run(seed: u64, arguments: &Arguments) -> Report {
     SEED.set(seed);
     let run = || sim::run(seed, arguments.bug, arguments.print);

@@ -21,7 +21,7 @@ impl LinkQuality {
         LinkQuality { delay_max: 2 * MS, lost_permille: 0, repeated_permille: 0, reordered_permille: 0 };
 }
 
-/// The sending and the receiving machine.
+/// One direction of a connection: the indexes of the sending and the receiving machine.
 pub type Link = (usize, usize);
 
 /// Extra delay on a link.
@@ -39,9 +39,9 @@ pub struct Network {
     link_quality: LinkQuality,
     cut: BTreeSet<Link>,
     slow: BTreeMap<Link, Slow>,
-    /// When the last message in order arrives.
+    /// For each link, the arrival time of the last message that was not reordered. The next such message arrives later.
     last: BTreeMap<Link, Micros>,
-    /// When the last message that a slow link has delayed arrives.
+    /// The time by which all messages that were sent over slow links have arrived, not counting duplicates.
     pub delayed_until: Micros,
 }
 
@@ -78,7 +78,8 @@ impl Network {
         self.cut.contains(&link)
     }
 
-    /// When the copies of a message sent now arrive; none if it is lost.
+    /// Returns the arrival times of a message that is sent at `now`: none if it is lost, and two if it is duplicated.
+    /// Only a `repeatable` message can be duplicated.
     pub fn send(&mut self, link: Link, now: Micros, repeatable: bool, draw: &mut Rng) -> Vec<Micros> {
         if self.cut.contains(&link) || draw.permille(self.link_quality.lost_permille) {
             return Vec::new();

@@ -19,8 +19,9 @@ const TIMEOUT: Micros = 3 * SECOND;
 enum PendingCall {
     /// A membership change.
     Change,
-    /// The backup must reach `revision` unless the process has restarted. A restarted member may not know yet that its
-    /// last entries are committed.
+    /// A backup download. `revision` and `incarnation` are the member's at the start of the call. The backup must
+    /// include `revision` unless the process has restarted since: a restarted member may not know yet that its last
+    /// entries are committed.
     Backup {
         revision: i64,
         incarnation: u64,
@@ -75,7 +76,7 @@ impl Operator {
             let request = pb::MemberPromoteRequest { id: learner.member_id };
             self.send(slot, PendingCall::Change, Request::MemberPromote(request), scene);
         } else if scene.slots.len() < MACHINES_MAX && scene.draw.percent(60) {
-            // Mostly a learner, as etcd advises. Its machine starts when the change is applied somewhere.
+            // Usually add a learner, as etcd advises. Its machine starts once any member has applied the addition.
             self.added += 1;
             let peer_ur_ls = vec![format!("http://j{}:2380", self.added)];
             let request = pb::MemberAddRequest { peer_ur_ls, is_learner: scene.draw.percent(80) };
@@ -85,8 +86,9 @@ impl Operator {
         }
     }
 
-    /// Removes a member if there are at least three voters. With two, a removed leader may stop before the other voter
-    /// learns of the commit, which then never has a quorum. That is inherent in raft, and operators must avoid it.
+    /// Removes a random member if there are at least three voters. With two, a removed leader may stop before the other
+    /// voter learns that the removal is committed, and that voter then never has a quorum. The problem is inherent in
+    /// raft, and operators must avoid it.
     fn remove(&mut self, slot: usize, scene: &mut Scene<'_>) {
         if scene.voters < 3 || self.unsure {
             return;

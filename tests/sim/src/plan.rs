@@ -34,13 +34,14 @@ pub enum FaultKind {
     /// A process is suspended.
     Pause,
     FullDisk,
-    /// The leader's log is not written for a while, though its process goes on.
+    /// The leader's next log write blocks for up to five seconds, while the rest of its process keeps running.
     HangingDisk,
     /// The rates of message loss, duplication and reordering change.
     LinkQuality,
     /// A process gets SIGTERM.
     Shutdown,
-    /// One machine is cut off until its streams that require a leader must have ended. No other fault starts meanwhile.
+    /// One machine is cut off for so long that its member must end the streams that require a leader. No other fault
+    /// starts meanwhile.
     LongIsolation,
 }
 
@@ -71,10 +72,11 @@ pub struct Plan {
     pub clients: u64,
     /// The number of keys that one client puts at the start, so that ranges are long.
     pub filled: u64,
-    /// The minimum size of their values.
+    /// The minimum size of the value of each `filled` key, in bytes.
     pub filled_bytes: usize,
     pub corruption_checks: Intervals,
     pub watchers: u64,
+    /// The number of lease clients.
     pub keepers: u64,
     /// Maximum time between two actions of a watcher, such as progress requests.
     pub watch_pause: Micros,
@@ -82,10 +84,11 @@ pub struct Plan {
     pub duration: Micros,
     pub faults: Vec<FaultKind>,
     pub pause_between_faults: Micros,
-    /// Members are killed right after they have given their vote.
+    /// If true, a member often loses power right after it has granted a vote.
     pub voters_die: bool,
     pub reconfigures: bool,
-    /// A member loses the commit index behind two membership changes (`world/torn_commit.rs`).
+    /// If true, the run starts with the script in `world/torn_commit.rs`: a torn write keeps two membership changes in
+    /// a member's log, but loses the commit index that follows them.
     pub tears_commit: bool,
     pub compacts: bool,
     pub link_quality: LinkQuality,
@@ -94,11 +97,12 @@ pub struct Plan {
     pub snapshot_entries: u64,
     pub catchup_entries: u64,
     pub trim_entries: u64,
-    /// For scale, an entry has on the order of a hundred bytes.
+    /// Limit on a member's in-memory log, in bytes. A typical entry here has about a hundred bytes.
     pub log_bytes_max: u64,
 }
 
 impl Plan {
+    /// Generates a random plan.
     pub fn draw(draw: &mut Rng) -> Plan {
         let initial_members = [3, 3, 3, 3, 5, 1][draw.below(6) as usize];
         // Some plans use few fault kinds, because many at once mask effects that take time to develop.
@@ -140,12 +144,13 @@ impl Plan {
         plan
     }
 
-    /// A range over all keys then takes three chunks.
+    /// Makes the values so large that the response to a range over all keys is sent in three chunks.
     fn use_large_values(&mut self) {
         (self.filled, self.filled_bytes, self.log_bytes_max) = (7, 90 << 10, 1 << 20);
     }
 
-    /// The script needs three members that nothing else disturbs, and their whole log in memory.
+    /// Enables the script in `world/torn_commit.rs`. It needs three members that nothing else disturbs and that keep
+    /// their whole log in memory.
     fn tear_commit(&mut self) {
         (self.tears_commit, self.initial_members, self.filled, self.duration) = (true, 3, 0, 15 * SECOND);
         (self.faults, self.link_quality) = (Vec::new(), LinkQuality::RELIABLE);

@@ -11,13 +11,13 @@ use server::Exit;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bug {
-    /// The log is said to be durable without an fdatasync.
+    /// Log writes are reported as durable without an `fdatasync`.
     SkippedSync,
-    /// A heartbeat response counts for the newest read round instead of its own.
+    /// A heartbeat response confirms the leader's newest ReadIndex request, instead of the one that it responds to.
     ReusedReadContext,
     /// The vote is not in the hard state that is logged.
     LostVote,
-    /// The consistent index is not in the batch whose changes it covers, so a restart applies entries again.
+    /// A backend commit omits the consistent index, so a restart applies entries again.
     AppliedTwice,
     /// A former leader keeps expiring leases by its old deadlines.
     StaleLeaseExpiry,
@@ -25,7 +25,8 @@ pub enum Bug {
     HastyProgress,
     /// A proposal that runs out of time is answered `DEADLINE_EXCEEDED`, which makes its client send it again.
     InvitedRetry,
-    /// A restarted member does not infer from the membership changes in its log what is committed.
+    /// A restarted member does not raise its commit index to cover the entries that the membership changes in its log
+    /// prove to be committed.
     ForgottenCommit,
     /// A corruption check compares the peers' newest hashes instead of those at the leader's revision.
     HashOfWrongRevision,
@@ -54,11 +55,12 @@ impl Bug {
     ];
 }
 
-/// The bug of one process, if any.
+/// Injects the planted bug, if there is one, into one machine's process. Each method is a hook at which the simulation
+/// passes a value to or from the server.
 #[derive(Debug, Default)]
 pub struct Plant {
     pub bug: Option<Bug>,
-    /// Context of the last heartbeat sent.
+    /// The last ReadIndex context that this member sent in a heartbeat.
     context: Option<bytes::Bytes>,
     /// Lease IDs and deadlines, saved while this member was the leader.
     deadlines: Vec<(i64, u64)>,
@@ -76,7 +78,7 @@ impl Plant {
         }
     }
 
-    /// Returns the frame that the client receives instead, if any.
+    /// Returns the frame to deliver to the client: `frame` itself, a faulty replacement, or `None` to drop it.
     pub fn frame(&self, frame: Frame) -> Option<Frame> {
         match (self.bug, frame) {
             (Some(Bug::InvitedRetry), Frame::Fail(status))

@@ -29,9 +29,13 @@ use std::{collections::VecDeque, sync::Arc};
 pub enum Due {
     /// A turn that was planned for this time. An earlier turn makes it obsolete.
     Turn(Micros),
+    /// The log writer finishes its jobs.
     Log,
+    /// The committer finishes its job.
     Commit,
+    /// The read job with this number finishes.
     Read(u64),
+    /// The preallocation of the next log segment finishes.
     Segment,
     Purge,
     Peer(PeerEvent),
@@ -62,7 +66,7 @@ pub enum Effect {
     PeerRequest(peer::Request),
     Respond(RequestId, HttpResponse),
     Notice(Notice),
-    /// Always the last effect of a process.
+    /// The server has exited. This is always the last effect of a process.
     Exit(Exit),
 }
 
@@ -70,6 +74,7 @@ pub enum Effect {
 #[derive(Debug)]
 pub struct Cx<'a> {
     pub now: Micros,
+    /// The seeded random number generator.
     pub draw: &'a mut Rng,
     pub plant: &'a mut Plant,
     pub effects: Vec<Effect>,
@@ -84,8 +89,9 @@ impl Cx<'_> {
 #[derive(Clone, Copy, Debug)]
 struct Clock {
     started: Micros,
+    /// How much faster than simulated time the clock runs, in parts per million.
     fast_ppm: i64,
-    /// The reading at the start.
+    /// The clock's reading at the simulated time `started`.
     origin_ms: u64,
 }
 
@@ -108,7 +114,8 @@ impl Clock {
 #[derive(Debug)]
 struct Host {
     clock: Clock,
-    /// The end of the last turn. A long entry moves it past the current simulated time.
+    /// When the last turn ends. This is in the simulated future if the turn spent time applying a long entry (a log
+    /// entry that touches many keys).
     busy_until: Micros,
     client_events: Vec<call::Event>,
     peer_events: Vec<PeerEvent>,
@@ -134,7 +141,8 @@ impl Process {
         cx.plant.opened(&mut opened);
         let clock = Clock { started: cx.now, fast_ppm: boot.fast_ppm, origin_ms: cx.now / MS + 1 };
         let config = boot.config(opened.member_id, opened.cluster_id, cx.draw.number());
-        // The real transport dials its peers at once, and they tell a removed member so.
+        // In production, a removed member that restarts dials its peers at once, and they respond that it was removed.
+        // The simulation has no dialling, so it queues that event here.
         let removed = opened.state.members().is_removed(opened.member_id).then_some(PeerEvent::Removed);
         let server = Server::new(config, opened.log, opened.state, clock.ms(cx.now))?;
         let writer = LogWriter::new(disk.clone(), opened.wal, layout.snap_dir.clone());
@@ -161,6 +169,7 @@ impl Process {
         matches!(due, Due::Turn(at) if self.next_turn != Some(*at))
     }
 
+    /// Handles a scheduled event whose time has come.
     pub fn due(&mut self, due: Due, cx: &mut Cx<'_>) -> Result<(), Fault> {
         let host = &mut self.host;
         match due {

@@ -17,7 +17,7 @@ pub fn call_id(number: u64) -> CallId {
 
 macro_rules! requests {
     ($($name:ident $message:path, $path:literal,)*) => {
-        /// A request by its method.
+        /// A client request. There is one variant for each gRPC method, which holds the method's request message.
         #[derive(Clone, Debug)]
         pub enum Request { $($name($message),)* }
 
@@ -57,7 +57,8 @@ requests! {
 }
 
 impl Request {
-    /// Whether clientv3 sends this request of the KV service again after `status`, while its caller still waits.
+    /// Whether Go's clientv3 retries this KV request after it fails with `status`, provided that the caller's deadline
+    /// has not passed.
     pub fn is_retried_after(&self, status: &Status) -> bool {
         let never_sent = status.message == "connection refused";
         match status.code {
@@ -93,7 +94,7 @@ pub enum CallResult {
     Done(Vec<Bytes>),
     /// The call was refused with this error and had no effect.
     NotDone(String),
-    /// The outcome is unknown, because the call timed out or the connection broke.
+    /// The outcome is unknown: the call timed out, the member had no leader, or the connection broke.
     Lost,
 }
 

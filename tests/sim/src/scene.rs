@@ -1,6 +1,7 @@
 //! The interface between the world and an actor (a client, a watcher, a lease keeper or the operator).
 //!
-//! An actor sees only which machines are up and the information that a real client could get.
+//! An actor reaches the members only through calls. It also gets a read-only summary of each machine, with which it
+//! chooses its calls and judges the responses.
 
 use crate::{
     evidence::Evidence,
@@ -23,7 +24,7 @@ pub struct MachineView {
     pub member_id: u64,
     pub up: bool,
     pub leads: bool,
-    /// It leads, and no other has led in a later term.
+    /// True if the member considers itself the leader, and no member has been the leader in a later term.
     pub leads_last: bool,
     pub learner: bool,
     /// The store's revision, or 0 while the machine is down.
@@ -32,6 +33,7 @@ pub struct MachineView {
     pub incarnation: u64,
 }
 
+/// An action that an actor asks the world to carry out. A `slot` is the index of a machine.
 #[derive(Debug)]
 pub enum Act {
     Wake(Micros),
@@ -63,11 +65,14 @@ pub enum Act {
     HangUp(CallId),
 }
 
+/// An actor's view of the world during one event, and the actions that it has requested.
 #[derive(Debug)]
 pub struct Scene<'a> {
     pub now: Micros,
+    /// The seeded random number generator.
     pub draw: &'a mut Rng,
     pub evidence: &'a mut Evidence,
+    /// All machines. A machine's index here is called its slot.
     pub slots: &'a [MachineView],
     /// The number of voters according to the leader, or 0 without a leader.
     pub voters: usize,
@@ -101,7 +106,7 @@ impl Scene<'_> {
         call
     }
 
-    /// A machine that is up and may take writes, if there is one.
+    /// Returns the index of a random machine that is up and not a learner, if there is one.
     pub fn any_up(&mut self) -> Option<usize> {
         let up: Vec<usize> =
             (0..self.slots.len()).filter(|s| self.slots[*s].up && !self.slots[*s].learner).collect();

@@ -11,6 +11,7 @@ pub const SECOND: Micros = 1_000_000;
 #[derive(Debug)]
 pub struct Schedule<E> {
     events: BTreeMap<(Micros, u64), E>,
+    /// The number of events scheduled so far, which is also the sequence number of the newest event.
     made: u64,
 }
 

@@ -1,4 +1,5 @@
-//! The stages that block in production, simulated as job queues with random durations.
+//! The log writer, the committer and the readers. In production these stages are threads that block on the disk; here
+//! they are job queues with random durations.
 //!
 //! As in production, the log writer takes all queued jobs and the committer takes one at a time. A job changes the disk
 //! either at its start or at its end, so a crash in between can leave either state.
@@ -58,7 +59,7 @@ impl LogStage {
         self.queue.push(job);
     }
 
-    /// Starts all queued jobs and returns their duration.
+    /// Starts all queued jobs and returns their duration. Returns `None` if the writer is busy or has no jobs.
     pub fn begin(&mut self, draw: &mut Rng) -> Result<Option<Micros>, Fault> {
         if self.running.is_some() || self.queue.is_empty() {
             return Ok(None);
@@ -144,7 +145,7 @@ impl CommitStage {
         CommitStage { disk, layout, bolt, committer: Some(committer), queue: VecDeque::new(), running: None }
     }
 
-    /// Deletes old files, like the purge thread in production.
+    /// Deletes old log segments and snapshot files.
     pub fn purge(&self) -> Result<(), Fault> {
         self.layout.purge(&*self.disk, 2, 2).map(drop).map_err(|e| format!("purge: {e}"))
     }
@@ -161,7 +162,7 @@ impl CommitStage {
         self.queue.push_back(Work::Defragment);
     }
 
-    /// Starts the next job and returns its duration.
+    /// Starts the next job and returns its duration. Returns `None` if the committer is busy or has no job.
     pub fn begin(&mut self, draw: &mut Rng) -> Result<Option<Micros>, Fault> {
         if self.running.is_some() {
             return Ok(None);

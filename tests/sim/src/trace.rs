@@ -26,7 +26,7 @@ impl Trace {
         Trace { hash: 0xcbf2_9ce4_8422_2325, steps: 0, print }
     }
 
-    /// Records a step. `numbers` distinguish it from other steps.
+    /// Records a step of the simulation. `now` and `numbers` are hashed; `text` is called only if the trace is printed.
     pub fn step(&mut self, now: Micros, numbers: &[u64], text: impl FnOnce() -> String) {
         self.steps += 1;
         for number in std::iter::once(&now).chain(numbers) {
@@ -37,7 +37,7 @@ impl Trace {
         }
     }
 
-    /// Adds a sentence to the story.
+    /// Prints a sentence of the [`Print::Story`], unless printing is off.
     pub fn tell(&self, now: Micros, sentence: std::fmt::Arguments<'_>) {
         if self.print != Print::Nothing {
             println!("{:>4}.{:03} s  {sentence}", now / 1_000_000, now / 1000 % 1000);

@@ -16,7 +16,7 @@ pub struct Transfer {
 }
 
 impl Transfer {
-    /// Reads the first half.
+    /// Starts a transfer by reading the first half of the database that the read transaction `root` sees.
     pub fn begin(message: raftpb::Message, root: &ReadTx) -> backend::Result<Transfer> {
         let mut transfer = Transfer { message, image: root.image(), bytes: Vec::new() };
         let half = transfer.image.remaining() / 2;

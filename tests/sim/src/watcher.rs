@@ -30,7 +30,7 @@ struct Stream {
 pub struct Watcher {
     pause_max: Micros,
     stream: Option<Stream>,
-    /// The first revision that it has not received.
+    /// The first revision that the watcher has not received. A reopened stream starts there.
     next: i64,
     pub watched: WatchHistory,
     /// Earlier watches that a compaction cancelled. Each is checked separately.
@@ -42,14 +42,14 @@ fn request(union: RequestUnion) -> Request {
 }
 
 impl Watcher {
-    /// A `start` of 0 watches from the next revision.
+    /// Creates a watcher of `keys` from revision `start`. If `start` is 0, it watches only new events.
     pub fn new(id: u64, keys: Keys, start: i64, pause_max: Micros) -> Watcher {
         let name = format!("w{id}");
         let watched = WatchHistory { name, keys, start, received: Vec::new(), through: 0 };
         Watcher { pause_max, stream: None, next: start, watched, past: Vec::new() }
     }
 
-    /// The watcher has received all events before this revision.
+    /// Returns the first revision that the watcher has not received.
     pub fn next(&self) -> i64 {
         self.next
     }
@@ -95,7 +95,7 @@ impl Watcher {
         self.stream = Some(Stream { call, reads: true });
     }
 
-    /// The stream has ended.
+    /// Forgets a stream that has ended. The watcher opens a new one when it next wakes.
     pub fn ended(&mut self, call: CallId) {
         self.stream.take_if(|stream| stream.call == call);
     }

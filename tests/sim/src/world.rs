@@ -40,6 +40,8 @@ use std::collections::BTreeMap;
 /// A run fails if it has not ended after this many events.
 const EVENTS_MAX: u64 = 3_000_000;
 
+/// A scheduled event. `slot`, `from` and `to` are indexes of machines. An `incarnation` identifies one run of a
+/// machine's process, so that a restart can be detected.
 #[derive(Debug)]
 enum Event {
     Due {
@@ -57,13 +59,13 @@ enum Event {
         to: usize,
         transfer: Box<Transfer>,
     },
-    /// From a client to a member.
+    /// An event of a client's call arrives at a member.
     Transmit {
         slot: usize,
         call: CallId,
         event: call::Event,
     },
-    /// From a member to a client.
+    /// A part of a member's response arrives at the client.
     Frame {
         call: CallId,
         frame: Frame,
@@ -100,6 +102,7 @@ enum Event {
 /// The only member that considers itself the leader.
 #[derive(Clone, Copy, Debug)]
 struct SoleLeader {
+    /// The index of the leader's machine.
     by: usize,
     term: u64,
     since: Micros,
@@ -109,6 +112,7 @@ struct SoleLeader {
 #[derive(Clone, Debug, Default)]
 pub struct Report {
     pub violation: Option<String>,
+    /// The hash of all steps, which is equal for two runs of one seed.
     pub trace: u64,
     pub steps: u64,
     pub operations: u64,
@@ -116,8 +120,11 @@ pub struct Report {
     /// Requests that a client library sent again.
     pub retries: u64,
     pub revisions: i64,
+    /// The number of elections won.
     pub leaders: u64,
+    /// The number of snapshots installed.
     pub installs: u64,
+    /// The number of times that any member applied a membership change.
     pub changes: u64,
     pub leases_ended: u64,
     /// Locks that a client acquired after waiting.
@@ -138,6 +145,7 @@ pub struct World {
     bug: Option<Bug>,
     now: Micros,
     schedule: Schedule<Event>,
+    /// The seeded random number generator.
     draw: Rng,
     trace: Trace,
     machines: Vec<Machine>,
@@ -252,7 +260,8 @@ impl World {
         }
     }
 
-    /// Runs until `done` succeeds. Exceeding `limit` is a violation.
+    /// Runs the simulation until `done` returns `Ok`. It is a violation if that takes longer than `limit`; `what` names
+    /// the awaited state in the message.
     fn until(&mut self, limit: Micros, what: &str, done: impl Fn(&World) -> Result<(), String>) {
         let end = self.now + limit;
         let mut next_look = self.now;

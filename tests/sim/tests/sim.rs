@@ -3,7 +3,7 @@
 use sim::{Print, Report, plan::FaultKind, plant::Bug, run};
 use std::{collections::BTreeSet, panic, thread};
 
-/// Seeds of every run of the tests; `tests/sim/run.sh` runs many more.
+/// The number of seeds that `cargo test` runs. `tests/sim/run.sh` runs many more.
 const SEEDS: u64 = 400;
 
 /// Runs a seed; a panic is a violation too.
@@ -14,6 +14,7 @@ fn report(seed: u64, bug: Option<Bug>) -> Report {
     })
 }
 
+/// Runs a seed without a planted bug, and panics if there is a violation.
 fn sound(seed: u64) -> Report {
     let report = report(seed, None);
     if let Some(violation) = &report.violation {
@@ -59,8 +60,8 @@ fn the_same_seed_is_the_same_run() {
     }
 }
 
-/// Returns the first violation that a planted bug causes within `seeds` seeds. Any kind counts, because the symptom is
-/// often indirect.
+/// Returns the first violation that a planted bug causes within `seeds` seeds. Any kind of violation counts, because
+/// the symptom is often indirect.
 fn finds(bug: Bug, seeds: u64) -> String {
     let violation = (0..seeds).find_map(|seed| report(seed, Some(bug)).violation.map(|text| (seed, text)));
     let Some((seed, text)) = violation else { panic!("{bug:?} was not found in {seeds} seeds") };

@@ -1,7 +1,8 @@
 //! The simulation's driver of a server.
 //!
-//! A turn is a single event of the simulation, so no input can arrive during it. To cover that case, the driver
-//! sometimes withholds inputs until a long entry runs, or until the next turn.
+//! A turn (one iteration of the server's main loop) is a single event of the simulation, so no input can arrive during
+//! it. To imitate such input, the driver sometimes withholds peer events and job results, and delivers them while a
+//! long entry is applied or in the next turn.
 
 use super::{Cx, Due, Effect, Host};
 use crate::{rpc::Frame, schedule::MS};
@@ -54,7 +55,8 @@ impl Driver for SimDriver<'_, '_> {
             Output::Snapshot(job) => cx.effects.push(Effect::SendSnapshot(job)),
             Output::Request(request) => cx.effects.push(Effect::PeerRequest(cx.plant.request(request))),
             Output::Response(id, response) => cx.effects.push(Effect::Respond(id, response)),
-            // A leader that lags in applying may not know the proposing member yet. That member proposes again.
+            // A leader that has not applied the addition of a member yet refuses that member's proposals. This is
+            // harmless, because the member proposes again.
             Output::MessageRefused(Refused::Proposal { .. }) => {}
             Output::MessageRefused(refused) => panic!("a correct peer's message was refused: {refused:?}"),
         }

@@ -10,7 +10,7 @@ use member::raft::Role;
 use proto::{Message, etcdserverpb::WatchResponse};
 
 impl World {
-    /// The machines as a client sees them.
+    /// Returns the summary of each machine that actors get.
     fn seen(&self) -> Vec<MachineView> {
         let seen = self.machines.iter().map(|machine| {
             let member = machine.process.as_ref().map(|process| process.member());
@@ -30,7 +30,7 @@ impl World {
         seen.collect()
     }
 
-    /// Lets an actor act.
+    /// Builds a [`Scene`], passes it to `act`, and then carries out the requested actions on behalf of `actor`.
     pub(super) fn with_scene(&mut self, actor: Actor, act: impl FnOnce(&mut World, &mut Scene<'_>)) {
         let slots = self.seen();
         let leader = self.leader().and_then(|slot| self.machines[slot].process.as_ref());
@@ -66,7 +66,7 @@ impl World {
         });
     }
 
-    /// A call has ended.
+    /// Passes the result of a finished call to the actor that made it.
     pub(super) fn answered(&mut self, actor: Actor, call: CallId, response: &CallResult) {
         self.with_scene(actor, |world, scene| match actor {
             Actor::Client(n) => world.clients[n].answered(call, response, scene),

@@ -16,7 +16,7 @@ use std::{collections::VecDeque, time::Duration};
 /// The member is notified each time a stream's client has read this many bytes.
 const TAKEN_BYTES: usize = BACKLOG_BYTES_MAX / 4;
 
-/// Attempts for one request, as in clientv3.
+/// Maximum number of attempts for one request, as in Go's clientv3.
 const ATTEMPTS_MAX: u32 = 100;
 
 #[derive(Debug)]
@@ -25,21 +25,22 @@ pub(super) struct OpenCall {
     slot: usize,
     /// True once the call has reached the process.
     reached: bool,
-    /// The arrival times of the latest event in each direction, which keep the events in order.
+    /// When the client's latest event arrives at the member. Later events arrive after it, to keep their order.
     last_at_member: Micros,
+    /// When the member's latest frame arrives at the client. Later frames arrive after it.
     last_at_client: Micros,
     /// The messages so far, for actors that take the response as a whole.
     messages: Vec<Bytes>,
     /// Frames that arrived while reading is paused. `None` while the client reads.
     unread: Option<VecDeque<Frame>>,
-    /// Bytes read that the member has not been told of.
+    /// Bytes that the client has read since the member was last notified.
     taken: usize,
-    /// Set for the clients of keys, which retry as clientv3 does.
+    /// The retry state. Only key-value clients have it; they retry as clientv3 does.
     attempt: Option<Attempt>,
     /// When a stream that requires a leader was opened. `None` for other calls, and once the member has ended the
     /// stream.
     requires_leader_since: Option<Micros>,
-    /// The bytes that the last chunk of a long response has announced.
+    /// For a response that comes in chunks, the number of bytes still to come according to the latest chunk.
     announced: Option<usize>,
 }
 
@@ -49,7 +50,7 @@ impl OpenCall {
     }
 }
 
-/// One of the calls by which a client library tries to get a request answered.
+/// The retry state of a request. Each attempt is a separate call.
 #[derive(Debug)]
 struct Attempt {
     /// The ID of the first attempt, which is the only one that the actor knows.
@@ -131,7 +132,7 @@ impl World {
         self.request(id, request);
     }
 
-    /// A further request on a stream.
+    /// Sends a request on an open stream.
     pub(super) fn request(&mut self, id: CallId, request: &Request) {
         self.trace
             .step(self.now, &[14, id.connection], || format!("call {} goes on: {request:?}", id.connection));
@@ -168,7 +169,7 @@ impl World {
         if matches!(frame, Frame::Fail(_))
             && let Some(since) = open.requires_leader_since.take()
         {
-            // A stream that ends sooner was refused at its start.
+            // Count only streams that were open for over two seconds. Shorter ones were refused when they were opened.
             self.report.streams_cut += u64::from(self.now - since > 2000 * MS);
         }
         let longest = if matches!(open.actor, Actor::Watcher(_)) { 20 * MS } else { 2 * MS };
@@ -240,7 +241,7 @@ impl World {
         }
     }
 
-    /// Sends a failed request to the next machine if clientv3 would.
+    /// Retries a failed request on the next machine if clientv3 would retry it, and otherwise ends the call.
     fn retry_or_end(&mut self, call: CallId, status: Status) {
         let Some(open) = self.calls.get_mut(&call) else { return };
         let retries = |attempt: &mut Attempt| {
@@ -279,7 +280,7 @@ impl World {
         }
     }
 
-    /// The client ends a stream.
+    /// Cancels a stream from the client's side.
     pub(super) fn hang_up(&mut self, call: CallId) {
         self.send_to_member(call, call::Event::Closed { id: call });
         self.calls.remove(&call);

@@ -6,10 +6,12 @@ use disk::sim::Crash;
 use history::{lease, linear, lock, order, watch};
 use mvcc::HashJob;
 
-/// Long enough for several elections, lease expiries and retries.
+/// Simulated time that each wait of the final checks may take. It allows for several elections, lease expiries and
+/// retries.
 const RECOVERY_TIMEOUT: u64 = 60 * SECOND;
 
-/// Step limit of the linearizability search, which does not use the members' revision history.
+/// Step limit of the linearizability search for each key. That search uses only the clients' operations, not the
+/// members' revision history.
 const SEARCH_STEPS_MAX: u64 = 100_000;
 
 impl World {
@@ -47,7 +49,8 @@ impl World {
         }
     }
 
-    /// The machines in the leader's membership. A removed member may not know of its removal yet.
+    /// Returns the machines in the leader's member list. The leader is asked because a removed member may not know of
+    /// its removal yet.
     fn members(&self) -> Vec<usize> {
         let leader = self.leader().and_then(|leader| self.machines[leader].process.as_ref());
         let members = leader.map(|process| process.member().state().members());
@@ -105,7 +108,7 @@ impl World {
         })
     }
 
-    /// A linearizable read of everything on each member.
+    /// Makes a linearizable read of all keys on each voter.
     fn read_everywhere(&mut self) {
         if self.evidence.violation().is_some() {
             return;

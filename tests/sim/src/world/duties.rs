@@ -4,8 +4,11 @@ use super::World;
 use crate::schedule::{Micros, SECOND};
 use proto::etcdserverpb::AlarmType;
 
-/// Each limit is the server's own, plus time for a long entry, a tick and clock drift.
+/// How long a member without a leader may keep a stream open that requires one: the server's three election timeouts,
+/// plus a margin for applying a long entry, for one tick and for clock drift.
 const LEADERLESS_STREAM_MAX: Micros = 4 * SECOND;
+/// How long a member may run after it has applied its own removal: the server's delay of one second, plus a margin for
+/// applying a long entry, for one tick and for clock drift.
 const RUNNING_AFTER_REMOVAL_MAX: Micros = 2 * SECOND;
 
 impl World {

@@ -11,7 +11,8 @@ use disk::sim::{Crash, Fault, FaultOn};
 use member::raft::Role;
 use std::io::ErrorKind;
 
-/// Long enough to lose the leader and then to pass three election timeouts without one.
+/// The duration of [`FaultKind::LongIsolation`]. The isolated member has time to notice that its leader is gone, and
+/// then to spend three election timeouts without a leader.
 const LONG_ISOLATION: u64 = 7 * SECOND;
 
 impl World {

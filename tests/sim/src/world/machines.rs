@@ -129,7 +129,7 @@ impl World {
         self.stop(slot, crash, Some(down));
     }
 
-    /// The server has ended by itself. A removed member is never started again.
+    /// Handles an orderly exit of the server, and restarts it later unless its member was removed.
     fn exited(&mut self, slot: usize, exit: Exit) {
         if exit == Exit::Removed {
             self.trace.tell(self.now, format_args!("m{slot} exits because it was removed from the cluster."));
@@ -189,7 +189,7 @@ impl World {
             return;
         };
         if process.member().state().members().is_removed(message.from()) {
-            // The server answers such a peer "410 Gone", and the peer then stops.
+            // In production, the receiver responds to a removed sender with "410 Gone", and the sender then stops.
             if let Some(slot) = self.slot_of(message.from()) {
                 self.peer_event(slot, PeerEvent::Removed);
             }
@@ -222,7 +222,7 @@ impl World {
     fn effects(&mut self, slot: usize, effects: Vec<Effect>) {
         let incarnation = self.machines[slot].incarnation;
         for effect in effects {
-            // A disk error while a snapshot is read ends the process.
+            // An earlier effect may have stopped the process: a disk error while reading a snapshot to send is fatal.
             if self.machines[slot].incarnation != incarnation {
                 return;
             }
@@ -374,7 +374,7 @@ impl World {
     }
 }
 
-/// A message in one line.
+/// Formats a raft message as one line for the trace.
 fn brief(message: &raftpb::Message) -> String {
     format!(
         "{:?} from {:x} term {} log {}@{} +{} commit {} reject {}",

@@ -66,7 +66,7 @@ impl World {
         self.peer_event(to, PeerEvent::Request { id, request });
     }
 
-    /// The member on `slot` responds.
+    /// Sends the response of the member on machine `slot` back to the member that made request `id`.
     pub(super) fn respond(&mut self, slot: usize, id: RequestId, response: HttpResponse) {
         let Some(send_peer_request) = self.peer_requests.get(&id) else { return };
         let arrivals = self.network.send((slot, send_peer_request.from), self.now, false, &mut self.draw);

@@ -1,9 +1,9 @@
 //! A scripted fault that random runs do not hit: a torn write keeps two membership changes, but not the commit index
 //! after them.
 //!
-//! While m0 is down, three voters become five. The entries that m0 missed are put into its log without a hard state,
-//! and m0 and m1 are cut off from the others. They are a majority of the old voters and a minority of the new ones. If
-//! they elect a leader, the usual checks detect a diverging history.
+//! While member m0 is down, the cluster grows from three voters to five. The entries that m0 missed are appended to its
+//! log without a new commit index, and m0 and m1 are cut off from the others. These two are a majority of the old
+//! voters but a minority of the new ones. If they elect a leader, the usual checks detect a diverging history.
 
 use super::World;
 use crate::{boot, schedule::SECOND};
@@ -45,11 +45,13 @@ impl World {
         self.until(time + SECOND, "later", |world| if world.now < end { Err(String::new()) } else { Ok(()) });
     }
 
+    /// Returns member m1, which runs throughout the script.
     fn survivor(&mut self) -> &mut Member {
         self.machines[1].process.as_mut().expect("nothing stops m1").server.member_mut()
     }
 
-    /// Bypasses the API, which adds no voter while a member is down. The new member's ID is `voters`.
+    /// Adds one voter, so that there are `voters` in total. That number is also the new member's ID. The change is
+    /// proposed directly, because the API refuses to add a voter while a member is down.
     fn add_voter(&mut self, voters: u64) {
         let change = raftpb::ConfChange {
             id: None,
