@@ -1,8 +1,7 @@
 //! Checks whether a correct cluster could have produced the responses that its clients received.
 //!
-//! The caller records operations with timestamps from one monotonic clock (nanoseconds or simulated milliseconds) and
-//! runs the checkers afterwards. Each checker returns `Ok` or a [`Violation`] that names a small set of conflicting
-//! operations.
+//! The caller records operations with timestamps from one monotonic clock, in any unit, and runs the checkers
+//! afterwards. Each checker returns `Ok` or a [`Violation`] that names a small set of conflicting operations.
 //!
 //! - [`Recorder`] records calls and their outcomes. A call without a response may take effect at any later time.
 //! - [`Revisions`] holds the changes of each revision, as reported by watchers of the whole key space.

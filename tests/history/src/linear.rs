@@ -1,8 +1,8 @@
 //! Checks linearizability from the clients' operations alone.
 //!
-//! Linearizability is a local property, so keys are checked one by one; a range operation counts for each key in its
-//! range. The search is Wing and Gong's algorithm with Lowe's memoization. The revisions in responses prune it, so only
-//! operations with an unknown outcome are expensive.
+//! A history is linearizable if the history of each key is, so keys are checked one by one. A range operation counts as
+//! an operation on each key in its range. The search is Wing and Gong's algorithm with Lowe's memoization. The
+//! revisions in responses rule out most orders, so only operations with an unknown outcome are expensive.
 
 mod search;
 mod shrink;

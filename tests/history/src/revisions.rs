@@ -36,7 +36,7 @@ struct Reported {
     changes: Vec<Change>,
 }
 
-/// Changes by revision, in the order the revision made them.
+/// The changes of each revision. Within a revision, they are in the order in which they were made.
 #[derive(Clone, Debug, Default)]
 pub struct Revisions {
     known: BTreeMap<i64, Reported>,

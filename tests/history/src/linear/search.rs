@@ -5,8 +5,11 @@ use crate::operation::Timestamp;
 use rustc_hash::FxHashSet;
 
 pub(super) enum SearchResult {
+    /// A valid order of the steps exists.
     Order,
+    /// No order of the steps is valid.
     None,
+    /// The search reached its limit of iterations.
     GaveUp,
 }
 

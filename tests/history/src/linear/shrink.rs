@@ -1,6 +1,7 @@
 //! Reduces a non-linearizable history to a smaller one for the report.
 //!
-//! A step is kept if removing it could introduce a violation, so the remaining steps show a real one.
+//! A step is one operation on the key. Removing a step can itself make a history non-linearizable, for example removing
+//! a put whose value is read later. Such steps are kept, so that the report shows a violation that really happened.
 
 use super::{
     search::{self, SearchResult},
@@ -38,8 +39,9 @@ pub(super) fn run(steps: Vec<Step>, steps_max: u64) -> Vec<Step> {
     steps
 }
 
-/// Drops the steps that ended before the put at index `at` began. This is sound if every acknowledged step that
-/// overlaps the put is also a put. Earlier puts whose value is read later are kept, to make the report readable.
+/// Returns the history without the steps that ended before the put at index `at` began. Earlier puts whose value is
+/// read later are kept, to make the report readable. Returns `None` unless step `at` is an acknowledged put and every
+/// acknowledged step that overlaps it is also a put; otherwise the removal could create a false violation.
 fn without_past(steps: &[Step], at: usize) -> Option<Vec<Step>> {
     let put = &steps[at];
     if !put.is_acknowledged() || !matches!(put.action, Action::Put(_)) {
@@ -58,7 +60,8 @@ fn without_past(steps: &[Step], at: usize) -> Option<Vec<Step>> {
     Some(past.chain(present.iter().copied()).cloned().collect())
 }
 
-/// Returns the shortest non-linearizable prefix. Steps in flight at the cut get an unknown outcome.
+/// Returns the history up to the earliest time at which it is not linearizable. Steps that are in flight at that time
+/// get an unknown outcome.
 fn prefix(steps: Vec<Step>, impossible: &impl Fn(&[Step]) -> bool) -> Vec<Step> {
     let cut = |at: u64| -> Vec<Step> {
         let started = steps.iter().filter(|step| step.called <= at).cloned();
@@ -82,7 +85,9 @@ fn prefix(steps: Vec<Step>, impossible: &impl Fn(&[Step]) -> bool) -> Vec<Step> 
     ends.get(first).map_or_else(|| steps.clone(), |end| cut(*end))
 }
 
-/// A read can always be dropped. A put can be dropped if no remaining step read its value or depends on it.
+/// Whether step `at` can be removed without creating a false violation. A read or a failed compare-and-swap always can.
+/// A put can if no other step reads or puts the same value, and the history has no step that may depend on the put: a
+/// compare-and-swap, or a delete that reports whether the key existed. Other writes are always kept.
 fn may_be_dropped(steps: &[Step], at: usize) -> bool {
     let value: &Bytes = match &steps[at].action {
         Action::Read(_) | Action::NotSwapped { .. } => return true,

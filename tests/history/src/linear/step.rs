@@ -1,4 +1,4 @@
-//! One key as a register, and what an operation does to it.
+//! Models one key as a register, and each operation on that key as a step that reads or changes the register.
 
 use crate::operation::{Call, Kv, Observed, Operation, Outcome, Timestamp};
 use bytes::Bytes;
@@ -16,6 +16,7 @@ pub(super) enum Action {
     Put(Bytes),
     /// Holds whether the key existed before the delete, if that is known.
     Delete(Option<bool>),
+    /// Holds the value and mod revision that were read, or `None` if the key was absent.
     Read(Option<(Bytes, i64)>),
     Swap {
         expected: i64,
@@ -32,7 +33,7 @@ pub(super) struct Step {
     /// Index of the operation that this step belongs to.
     pub(super) operation: usize,
     pub(super) called: Timestamp,
-    /// `Position::MAX` when the outcome is unknown.
+    /// When the response arrived, or `Timestamp::MAX` if the outcome is unknown.
     pub(super) ended: Timestamp,
     /// The revision in the response header; `None` when the outcome is unknown.
     pub(super) revision: Option<i64>,
@@ -61,7 +62,7 @@ impl Step {
         }
     }
 
-    /// The register after this step; `None` if it cannot take place now.
+    /// Returns the register after this step, or `None` if the step is impossible in the state `before`.
     pub(super) fn apply(&self, before: &Register) -> Option<Register> {
         let lowest = before.revision + i64::from(self.writes() && self.certainly_changes());
         let revision = match self.revision {

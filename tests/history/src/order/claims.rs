@@ -73,6 +73,7 @@ struct Unclaimed<'a> {
 }
 
 impl<'a> Unclaimed<'a> {
+    /// Collects the operations with an unknown outcome, and the puts that `claims` has already attributed.
     fn new(operations: &'a [Operation], claims: &Claims) -> Unclaimed<'a> {
         let mut unclaimed = Unclaimed {
             operations,

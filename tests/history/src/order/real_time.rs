@@ -11,7 +11,8 @@ struct Placed<'a> {
     writes: bool,
 }
 
-/// An operation that began after another ended must not have a lower revision. A write must have a higher one.
+/// Checks that an operation that began after another one ended has at least that one's revision, and a higher revision
+/// if it is a write. Serializable reads are exempt.
 pub(super) fn check(operations: &[Operation], claims: &Claims) -> Result<(), Violation> {
     let mut answered: Vec<Placed> = operations.iter().filter_map(place).collect();
     let unknown = claims.iter().map(|(revision, at)| (*revision, &operations[*at]));

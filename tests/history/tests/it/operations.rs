@@ -50,7 +50,8 @@ fn inject(
     (tried, by_order, by_search)
 }
 
-/// Replaces the result of the last suitable single-key read with an older one, and its revision too if `stale_header`.
+/// Makes the last suitable single-key read return the result of an older read. With `stale_header`, it also gets the
+/// older read's header revision. Returns false if no read is suitable.
 fn make_stale(operations: &mut [Operation], stale_header: bool) -> bool {
     let of_one = |o: &Operation| match &o.call {
         Call::Get { keys: Keys::One(key), .. } => Some(key.clone()),
