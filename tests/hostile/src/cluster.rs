@@ -111,7 +111,8 @@ impl Cluster {
         SocketAddr::from(([127, 0, 0, 1], self.setup.port + 2 * n as u16 + 1))
     }
 
-    /// The TLS peer address, which members use. Only attacks use the plain [`Cluster::peer`] address.
+    /// Returns the TLS peer address of member `n`, which the other members connect to. Only attacks use the plain
+    /// [`Cluster::peer`] address.
     pub fn secure_peer(&self, n: usize) -> SocketAddr {
         SocketAddr::from(([127, 0, 0, 1], self.setup.port + 10 + n as u16))
     }
@@ -125,7 +126,7 @@ impl Cluster {
         StatusResponse::decode(&response[..]).map_err(|e| e.to_string())
     }
 
-    /// Returns the leader's index and term.
+    /// Returns the number of the member that is the leader, and its raft term.
     pub fn leader(&self) -> Result<(usize, u64), String> {
         for n in 0..MEMBERS {
             let status = self.status(n)?;

@@ -113,6 +113,7 @@ pub fn preface(window_bytes: u32) -> Vec<u8> {
 pub struct Connection {
     pub socket: Blocking,
     next_stream: u32,
+    /// DATA bytes received since the last WINDOW_UPDATE.
     uncredited: u32,
 }
 
@@ -147,6 +148,7 @@ impl Connection {
         self.socket.write_all(bytes)
     }
 
+    /// Allocates the next stream ID.
     pub fn stream(&mut self) -> u32 {
         self.next_stream += 2;
         self.next_stream - 2
@@ -192,7 +194,8 @@ impl Connection {
         self.response(stream)
     }
 
-    /// Reads a stream to its end and returns its data without the first gRPC prefix.
+    /// Reads a stream to its end and returns its data without the five-byte prefix of the first gRPC message. Returns
+    /// `None` if the stream was reset or had no message.
     pub fn response(&mut self, stream: u32) -> io::Result<Option<Vec<u8>>> {
         let mut data = Vec::new();
         loop {

@@ -138,8 +138,8 @@ fn repeat(
     })
 }
 
-/// Retries for up to [`TIMEOUT`]. Non-members share a limited number of connections to the peer port, so the probe may
-/// be evicted.
+/// Calls `one` until it succeeds, for up to [`TIMEOUT`]. Retries are needed because non-members share a limited number
+/// of connections to the peer port, so the server may evict the probe's connection.
 fn retry(mut one: impl FnMut() -> io::Result<()>) -> io::Result<()> {
     let until = Instant::now() + TIMEOUT;
     loop {

@@ -29,8 +29,10 @@ pub struct RecordWriter {
     pub socket: TcpStream,
     key: LessSafeKey,
     iv: [u8; 12],
+    /// The sequence number of the next record.
     sequence: u64,
-    /// True for TLS 1.3, which encrypts the content type of a record.
+    /// True for TLS 1.3, false for TLS 1.2. TLS 1.3 puts a record's real content type inside the encrypted payload, and
+    /// labels every record as application data.
     is_tls13: bool,
 }
 

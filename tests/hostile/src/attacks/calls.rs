@@ -25,11 +25,14 @@ const OPS: usize = 128;
 const RANGES_PER_RESPONSE: usize = 12;
 /// Nesting depth of a transaction that must be accepted. It amounts to more than 100 nested protobuf messages.
 const DEPTH: usize = 60;
+/// Nesting depth of a transaction that the server may reject, but must survive.
 const DEPTH_EXTREME: usize = 5_000;
 const REFUSING_CONNECTIONS: usize = 10;
+/// The number of calls to an unknown method on each connection.
 const REFUSED_CALLS: usize = 10_000;
 const PATH_BYTES: usize = 8_000;
 const CALLERS: usize = 10;
+/// The number of Defragment calls that are started and abandoned.
 const ABANDONED: usize = 100;
 const HASHES: i64 = 1000;
 /// The longest that a normal range request for 10,000 keys may take.
@@ -43,7 +46,7 @@ fn txn(ops: impl Iterator<Item = Request>) -> Vec<u8> {
 /// Writes `keys` keys with values of `value_bytes` bytes, batched into transactions.
 pub fn fill(address: SocketAddr, prefix: &str, keys: usize, value_bytes: usize) -> Result<(), String> {
     let mut connection = Connection::open(address).map_err(context("connecting"))?;
-    // A request stays below 64 KB.
+    // Choose the number of puts per transaction so that a request stays below this client's limit of 64 KB.
     let step = (48_000 / (value_bytes + 50)).clamp(1, OPS);
     let value = vec![b'v'; value_bytes];
     for first in (0..keys).step_by(step) {
@@ -80,7 +83,7 @@ pub fn nested(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let put = PutRequest { key: "nested".into(), value: "v".into(), ..Default::default() };
     let nest = |levels| {
         (0..levels).fold(txn([Request::RequestPut(put.clone())].into_iter()), |inner, _| {
-            // TxnRequest.success, and in it RequestOp.request_txn.
+            // Wrap `inner` in the field `RequestOp.request_txn` (tag 0x22), and that in `TxnRequest.success` (0x12).
             let mut op = vec![0x22];
             put_length(inner.len(), &mut op);
             op.extend(inner);

@@ -24,7 +24,7 @@ use tls::{Connector, Versions};
 const CONNECTIONS: usize = 600;
 /// How long slow and stalled handshakes keep their connections open.
 const STALL_FOR: Duration = Duration::from_secs(4);
-/// How long a handshake that is going to stall waits for the server's flight.
+/// The read timeout of a client in [`stall`], while it waits for the server's handshake messages.
 const READ_TIMEOUT: Duration = Duration::from_millis(200);
 const HANDSHAKES: usize = 2000;
 const THREADS: usize = 20;
@@ -77,7 +77,7 @@ pub fn slow(cluster: &Cluster, leader: usize) -> Result<(), String> {
 enum Stop {
     InHello,
     AfterHello,
-    /// One byte before the end of the client's second flight.
+    /// One byte before the end of the client's second flight: the messages that it sends after the server's hello.
     InSecondFlight,
 }
 
@@ -120,7 +120,8 @@ fn stall(address: SocketAddr, connector: &Connector, stop: Stop) -> io::Result<T
     if stop == Stop::AfterHello {
         return Ok(socket);
     }
-    // In TLS 1.2 the client's second flight is ready before the handshake is complete; in TLS 1.3 it completes it.
+    // Read until the client's second flight is ready to send. In TLS 1.3, rustls reports the handshake as complete at
+    // that point. In TLS 1.2 it does not, so check for pending output instead.
     let old = |session: &ClientConnection| session.protocol_version() == Some(ProtocolVersion::TLSv1_2);
     while session.is_handshaking() && !(old(&session) && session.wants_write()) {
         if session.read_tls(&mut socket)? == 0 {
@@ -137,7 +138,7 @@ fn stall(address: SocketAddr, connector: &Connector, stop: Stop) -> io::Result<T
 pub fn noise(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let records: [Vec<u8>; 6] = [
         [&[0x16, 3, 1, 0x40, 0][..], &[0xff; 0x4000]].concat(),
-        // A hello of 16 MB, in records of 16 KiB.
+        // A ClientHello that declares a length of 16 MB, of which only eight records of 16 KiB are sent.
         [&[0x16, 3, 1, 0x40, 0, 1, 0xff, 0xff, 0xff][..], &[0; 0x3ffc]].concat().repeat(8),
         // An alert, application data and a ChangeCipherSpec before any handshake.
         vec![0x16, 3, 3, 0, 0, 0x15, 3, 3, 0, 2, 2, 40, 0x17, 3, 3, 0, 1, 0, 0x14, 3, 3, 0, 1, 1],

@@ -19,12 +19,13 @@ const RECORDS: usize = 10_000;
 const HELLO_REQUEST: [u8; 4] = [0; 4];
 /// The header of a Certificate message that declares a length of 16 MB.
 const HUGE_CERTIFICATE_HEADER: [u8; 4] = [11, 0xff, 0xff, 0xff];
+/// A `no_renegotiation` alert at the warning level.
 const NO_RENEGOTIATION: [u8; 2] = [1, 100];
 const RECORD_BYTES_MAX: usize = 1 << 14;
 const KEY_UPDATES: usize = 1000;
 
 const TINY_CONNECTIONS: usize = 16;
-/// Calls per connection. Each request nearly fills the initial flow-control window.
+/// Calls per connection in [`tiny`]. Each request nearly fills the initial flow-control window.
 const TINY_CALLS: usize = 3;
 const TINY_KEY_BYTES: usize = 60_000;
 

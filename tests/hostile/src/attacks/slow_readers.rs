@@ -14,6 +14,7 @@ use proto::{
 use std::{thread, time::Duration};
 
 const CONNECTIONS: usize = 20;
+/// The number of watchers that [`long_watchers`] creates.
 const LONG_WATCHERS: u32 = 40_000;
 const LONG_KEY_BYTES: usize = 60_000;
 /// Bytes of flow-control window that the snapshot reader grants at a time.
