@@ -78,7 +78,8 @@ impl Api {
         }
     }
 
-    /// Watches all keys from `start_revision` on. The caller must keep the sender alive.
+    /// Watches all keys from `start_revision` on. The caller must keep the returned sender, because dropping it closes
+    /// the client's side of the stream.
     pub async fn watch(
         &mut self,
         start_revision: i64,

@@ -26,7 +26,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(7);
 #[derive(Debug)]
 pub struct Cluster {
     pub network: Network,
-    /// Member number i is at i - 1.
+    /// Members are numbered from 1, so member `i` is at index `i - 1`.
     pub members: Vec<Member>,
     directory: PathBuf,
     disk_size: Option<u32>,
@@ -134,7 +134,7 @@ impl Cluster {
     pub async fn lose_host(&mut self, number: usize, via: usize, etcdctl: &Path) -> Result<(), Failure> {
         let member = self.member(number);
         member.kill()?;
-        // This discards any data that was moved aside earlier.
+        // Keep the data for `host_returns`. The wipe discards any data that an earlier host loss kept.
         member.swap_data()?;
         member.wipe()?;
         let mut command = Command::new(etcdctl);
@@ -162,10 +162,11 @@ impl Cluster {
         }
     }
 
-    /// Starts a lost host with its old data at its successor's address, and checks that it exits by itself.
+    /// Simulates the return of a host after [`Cluster::lose_host`]. Stops the replacement member, starts the old data
+    /// at the same address, checks that this process exits by itself, and restarts the replacement.
     ///
     /// # Errors
-    /// The old member keeps running, or its successor does not serve afterwards.
+    /// The old member keeps running, or its replacement does not serve afterwards.
     pub async fn host_returns(&mut self, number: usize) -> Result<(), Failure> {
         let member = self.member(number);
         member.stop().await?;
@@ -318,8 +319,9 @@ fn addition(number: usize, is_learner: bool) -> pb::MemberAddRequest {
     pb::MemberAddRequest { peer_ur_ls: vec![peer_url(number)], is_learner }
 }
 
-/// Retries a membership change at member `via` until it succeeds: the members must have been connected for a while, and
-/// a learner must have caught up. If a successful response is lost, all retries are rejected and this fails.
+/// Retries a membership change at member `via` until it succeeds. The cluster rejects a change until the members have
+/// been connected for a while, and a promotion until the learner has caught up. If the response to a successful attempt
+/// is lost, all retries are rejected and this function fails.
 async fn reconfigure<Req, Resp>(
     via: usize,
     method: &method::Unary<Req, Resp>,
@@ -341,7 +343,7 @@ where
     }
 }
 
-/// The current revision by a linearizable read.
+/// Returns the current revision, from a linearizable read at member `number`.
 pub async fn revision(number: usize) -> Result<i64, CallError> {
     let request = pb::RangeRequest { key: "none".into(), ..Default::default() };
     let response = Api::new(number, CALL_TIMEOUT).call(&method::RANGE, request).await?;

@@ -1,8 +1,8 @@
 //! Tests clusters of real member processes, each in its own network namespace. Members are observed only from outside,
 //! so they can be Go etcd, Quorate or a mix of both.
 //!
-//! Everything runs in a [`sandbox`], which the kernel cleans up however this program exits. Each of the [`plans`] is a
-//! subcommand that builds a [`cluster`], runs a scenario and reports the result. This needs root; see `run.sh`.
+//! Everything runs in a [`sandbox`], which the kernel cleans up even if this program crashes. Each of the [`plans`] is
+//! a subcommand that builds a [`cluster`], runs a scenario and reports the result. This needs root; see `run.sh`.
 
 mod api;
 mod arguments;

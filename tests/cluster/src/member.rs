@@ -23,7 +23,7 @@ exec \"$@\"";
 const DATA: &str = "data ";
 const DATA_WITHOUT_SPACE: &str = "data";
 const FILLER: &str = "filler";
-/// Holds the data of a replaced member.
+/// The name of the directory that keeps a replaced member's data.
 const OLD_DATA: &str = "old data";
 /// How long a server may take to exit.
 const END_WAIT: Duration = Duration::from_secs(20);
@@ -36,6 +36,7 @@ const TAIL_LINES: usize = 12;
 pub struct Launch {
     /// Members of `--initial-cluster`.
     pub initial: Vec<usize>,
+    /// True for `--initial-cluster-state=existing`, false for `new`.
     pub existing: bool,
     /// Additional server flags.
     pub flags: Vec<String>,
@@ -46,6 +47,7 @@ pub struct Member {
     pub number: usize,
     pub server: PathBuf,
     pub launch: Launch,
+    /// The member's directory, which its process sees as `/mnt`.
     root: PathBuf,
     /// Whether `root` is a tmpfs that must be unmounted.
     mounted: bool,
@@ -53,7 +55,8 @@ pub struct Member {
 }
 
 impl Member {
-    /// Creates a member with an empty directory under `directory`. With `size`, that is a tmpfs of `size` MiB.
+    /// Creates a member with an empty directory of its own under `directory`. If `size` is given, the new directory is
+    /// a tmpfs of that many MiB.
     ///
     /// # Errors
     /// The directory could not be created or mounted.

@@ -1,8 +1,8 @@
 //! Connects the members' network namespaces through a bridge, and injects network faults.
 //!
-//! Members are numbered from 1. Member i has address 10.77.0.i, namespace `mi` and bridge port `hi`. This program has
-//! 10.77.0.254. Partitions and packet loss affect only traffic between members; a slow or unplugged link affects this
-//! program too.
+//! Members are numbered from 1. Member 2, for example, has the address 10.77.0.2, the namespace `m2` and the bridge
+//! port `h2`. This program has 10.77.0.254. Partitions and packet loss affect only traffic between members; a slow or
+//! unplugged link affects this program too.
 
 use crate::Failure;
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,8 +10,9 @@ use std::fmt::Write as _;
 use std::io::Write as _;
 use std::process::{Command, Stdio};
 
-/// The rate of a slow link in each direction, and the longest time that a packet is queued.
+/// The bandwidth of a slow link in each direction, in the notation of `tc`.
 const SLOW_RATE: &str = "1mbit";
+/// The longest time that a packet is queued on a slow link.
 const SLOW_WAIT: &str = "300ms";
 
 pub const CLIENT_PORT: u16 = 2379;
@@ -137,6 +138,7 @@ pub fn run(line: &str) -> Result<(), Failure> {
     feed(line, "")
 }
 
+/// Like [`run`], and writes `input` to the command's standard input.
 fn feed(line: &str, input: &str) -> Result<(), Failure> {
     let error = |e: std::io::Error| format!("{line}: {e}");
     let mut words = line.split(' ');

@@ -25,8 +25,9 @@ impl Release {
         parse(&text).ok_or_else(|| format!("{named} --version says '{}'", text.trim()))
     }
 
-    /// Returns flags to snapshot every `count` entries and keep `catch_up` entries, in a cluster whose oldest release
-    /// is `lowest`. Release 3.4 has no flag for `catch_up`.
+    /// Returns the flags that make this release snapshot every `count` entries and keep `catch_up` entries for slow
+    /// followers. Release 3.4 has no flag for `catch_up`. Quorate is also told to announce `lowest`, the oldest release
+    /// in the cluster.
     pub fn flags(self, count: u32, catch_up: u32, lowest: Release) -> Vec<String> {
         let mut flags = vec![format!("--snapshot-count={count}")];
         match self.minor {

@@ -1,7 +1,8 @@
 //! Runs this program again inside new network, mount and PID namespaces.
 //!
-//! The inner program is PID 1. However it exits, the kernel kills all its descendants and removes their networks and
-//! mounts. `unshare --kill-child` kills it when the outer program dies.
+//! The new (inner) process is PID 1 of its namespace. When it exits, for any reason, the kernel kills all its
+//! descendants and removes their networks and mounts. If the original (outer) process dies, `setpriv --pdeathsig` and
+//! `unshare --kill-child` kill the inner one.
 
 use std::path::Path;
 use std::process::ExitCode;

@@ -9,8 +9,9 @@ use seeded::XorshiftStar;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// TTLs in seconds: one that outlasts any run, and one close to the server's minimum.
+/// The TTL of a lease that is renewed or revoked, in seconds. It outlasts any run.
 const TTL_KEPT: i64 = 100_000;
+/// The TTL of a lease that is left to expire, in seconds. It is close to the server's minimum.
 const TTL_ABANDONED: i64 = 2;
 /// The pause between two grants. It bounds how fast leases accumulate.
 const PAUSE: Duration = Duration::from_millis(60);
@@ -60,7 +61,8 @@ struct LeaseClient {
 }
 
 impl LeaseClient {
-    /// Grants one lease and carries out its fate. Stops at the first failed call; the recorded history stays valid.
+    /// Grants one lease, attaches a key, and then abandons, revokes or renews the lease according to `fate`. Stops at
+    /// the first failed call; the recorded history stays valid.
     async fn one(&mut self, id: i64, fate: Fate) -> Result<(), CallError> {
         let ttl = if fate == Fate::Abandoned { TTL_ABANDONED } else { TTL_KEPT };
         let called = self.clients.clock.now();

@@ -17,14 +17,15 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-/// The number of register clients per member.
+/// The number of key-value clients (see [`registers`]) per member.
 const CLIENTS: u64 = 4;
-/// A client's number divided by this gives its member's number.
+/// The number of client IDs reserved for each member. A client's ID divided by this is the number of its member.
 const CLIENTS_PER_MEMBER_MAX: u64 = 100;
 /// The timeout of a call, after which its outcome is unknown.
 pub const CALL_TIMEOUT: Duration = Duration::from_secs(2);
-/// The pause after each call. A failed call is followed by the longer one below.
+/// A key-value client's pause between two calls.
 const PAUSE: Duration = Duration::from_millis(3);
+/// The longer pause after a call that failed, for example because the member is down.
 const PAUSE_UNCONNECTED: Duration = Duration::from_millis(40);
 
 /// The clock for recorded operations, in nanoseconds since its start.
@@ -47,7 +48,7 @@ pub struct Load {
 /// Shared by all clients of one load.
 #[derive(Debug)]
 struct Clients {
-    /// Included in keys and lease IDs, so that different loads do not collide.
+    /// The number of this load. It is part of keys and lease IDs, so that different loads do not collide.
     round: u64,
     clock: Clock,
     stopped: AtomicBool,
@@ -112,6 +113,7 @@ impl Clients {
         self.stopped.load(Ordering::Relaxed)
     }
 
+    /// Counts one successful operation.
     fn count(&self) {
         self.succeeded.fetch_add(1, Ordering::Relaxed);
     }

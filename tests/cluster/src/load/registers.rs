@@ -52,6 +52,7 @@ pub async fn run(clients: Arc<Clients>, member: usize, client: u64, mut random: 
     Recorded { operations, ..Recorded::default() }
 }
 
+/// Picks a random operation on `key`. `expected` is the mod revision that the client last saw for it.
 fn draw(key: &str, value: String, expected: i64, random: &mut XorshiftStar) -> Call {
     let (name, value) = (key.to_owned().into(), value.into());
     let get = |keys, revision, serializable| Call::Get { keys, revision, serializable };
@@ -73,7 +74,7 @@ fn all_of_round(key: &str) -> Keys {
     Keys::Between(prefix.to_owned().into(), client::prefix_range_end(prefix.as_bytes()).into())
 }
 
-/// Returns the key's mod revision according to a response, or 0 if the key does not exist.
+/// Returns the key's mod revision according to a response: 0 if the key does not exist, and `None` for a range read.
 fn mod_revision(call: &Call, response: &Response) -> Option<i64> {
     match &response.observed {
         Observed::Put | Observed::Swapped => Some(response.revision),

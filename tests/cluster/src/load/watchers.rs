@@ -36,7 +36,7 @@ impl Watcher {
         Watcher { member, events, task: tokio::spawn(watch(member, clock, sender)) }
     }
 
-    /// Appends events to `from` until one has at least `revision`.
+    /// Appends received events to the vector `from`, until its last event is at `revision` or later.
     ///
     /// # Errors
     /// No event arrived within [`WAIT_MAX`], or the member canceled the watch.

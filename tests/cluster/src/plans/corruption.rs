@@ -11,8 +11,9 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(7);
-/// The original value, and a replacement of the same length.
+/// The value that is put on all members.
 const RIGHT: &[u8] = b"what-every-member-holds";
+/// The value that overwrites [`RIGHT`] in one member's file. Both have the same length, so no other byte moves.
 const WRONG: &[u8] = b"what-no-one-else-holds!";
 const AT_START: &str = "--feature-gates=InitialCorruptCheck=true";
 

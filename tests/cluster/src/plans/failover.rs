@@ -45,6 +45,7 @@ pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Fail
     Ok(text.join("; "))
 }
 
+/// Kills the leader and returns the time until a put succeeds. Restarts the killed member afterwards.
 async fn one(cluster: &mut Cluster) -> Result<Duration, Failure> {
     let leader = cluster.leader().await?;
     let survivors: Vec<usize> = cluster.numbers().into_iter().filter(|number| *number != leader).collect();

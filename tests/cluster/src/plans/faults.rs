@@ -18,20 +18,25 @@ use tokio::time::Instant;
 const MEMBERS: usize = 3;
 /// The cluster is recreated after this many rounds, because its whole history is kept in memory.
 const ROUNDS_PER_CLUSTER: u64 = 25;
-/// The verified revisions are compacted at this interval.
+/// The store is compacted up to the last verified revision once in this many rounds.
 const ROUNDS_PER_COMPACTION: u64 = 4;
-/// How long the load runs before a fault, and the range of a fault's duration.
+/// How long the load runs before a fault, in milliseconds.
 const BEFORE_MS: u64 = 700;
+/// The range of a fault's duration, in milliseconds.
 const DURING_MS: std::ops::Range<u64> = 1200..2600;
-/// One fault in this many lasts [`LONG_MS`] longer, because members close connections after 5 s of silence.
+/// One fault in this many lasts [`LONG_MS`] longer.
 const LONG_ONE_IN: usize = 5;
+/// The extra duration of a long fault, in milliseconds. It exceeds the 5 s of silence after which members close a
+/// connection.
 const LONG_MS: u64 = 6000;
-/// How long a member stays down so that it needs a snapshot, and the longest delay until it is killed again.
+/// How long a member stays down so that it needs a snapshot to catch up.
 const AWAY: Duration = Duration::from_millis(2000);
+/// The longest time from a member's restart until [`Fault::KillCatchingUp`] kills it again, in milliseconds.
 const CATCHING_UP_MS: usize = 400;
 /// The number of operations that must succeed after a fault has healed.
 const OPERATIONS_AFTER: u64 = 600;
-/// How long to wait for a member with a full disk to exit. It may not need more space for a while.
+/// How long to wait for a member with a full disk to exit. A member that needs no new space in that time keeps running,
+/// which is not a failure.
 const FULL_DISK_WAIT: Duration = Duration::from_secs(4);
 /// The size of each member's tmpfs in MiB, for log segments of 64 MiB and the database.
 const DISK_SIZE: u32 = 900;
@@ -172,7 +177,8 @@ pub fn with_flags(servers: Vec<PathBuf>) -> Result<Vec<(PathBuf, Vec<String>)>, 
     Ok(servers.into_iter().zip(flags).collect())
 }
 
-/// Returns the faults that `--fault` selects: one by name, the host losses for `hosts`, or by default all available.
+/// Returns the faults that `--fault` selects: the named one, or the three lost-host faults for `hosts`. The default is
+/// all faults, without the lost-host ones unless `--etcdctl` is given.
 fn selected_faults(arguments: &Arguments) -> Result<Vec<Fault>, Failure> {
     let possible = |fault: &Fault| arguments.text("etcdctl").is_some() || !BY_ETCDCTL.contains(fault);
     let name = match arguments.text("fault") {

@@ -26,7 +26,9 @@ const SAMPLE: Duration = Duration::from_millis(50);
 
 #[derive(Debug, Default)]
 struct Writers {
+    /// The number of the next write, shared by all writers.
     next: AtomicU64,
+    /// The total number of writes to make.
     last: AtomicU64,
     stopped: AtomicBool,
 }
@@ -60,8 +62,8 @@ impl Writers {
     }
 }
 
-/// Writes until the writers' limit is reached or, with `until`, until that member has reached that revision and
-/// [`AFTER`] has passed. Returns a summary of latency and memory.
+/// Writes to the `serving` members, and returns a summary of latency and memory. Stops after `writers.last` writes. If
+/// `until` names a member and a revision, stops once the member has reached the revision and [`AFTER`] has passed.
 async fn load(
     cluster: &mut Cluster,
     serving: &[usize],

@@ -20,15 +20,16 @@ use tokio::task::JoinSet;
 const GO: [&str; 4] = ["3.4", "3.5", "last-release", "."];
 const SNAPSHOT_COUNT: u32 = 500;
 const CATCH_UP_ENTRIES: u32 = 100;
-/// Writes after which a joining member needs a snapshot. 3.4 always keeps 5000 entries.
+/// The number of writes after which a joining member needs a snapshot.
 const WRITES: usize = 2000;
+/// Replaces [`WRITES`] when Go etcd 3.4 sends the snapshot, because that release always keeps 5000 log entries.
 const WRITES_3_4: usize = 7000;
 const WRITERS: usize = 32;
 /// The maximum number of attempts for a put.
 const PUT_TRIES_MAX: usize = 3;
 /// The log message of a member that has received a snapshot.
 const RECEIVED: &str = "received and saved database snapshot";
-/// The number of operations that must succeed before, during and after each member's switch.
+/// The number of operations that must succeed before, while and after a member switches to the other binary.
 const OPERATIONS: u64 = 300;
 
 /// The binaries and flags of one Go release and of Quorate.

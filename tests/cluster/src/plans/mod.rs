@@ -1,4 +1,5 @@
-//! The subcommands. Each runs inside the sandbox and returns a one-line summary.
+//! The plans: the test scenarios of this program, one for each subcommand. A plan runs inside the namespaces that
+//! [`crate::sandbox`] creates, and returns a one-line summary if it passes.
 
 mod corruption;
 mod failover;

@@ -1,6 +1,7 @@
 //! Upgrades a cluster under load member by member, and downgrades it again.
 //!
-//! Each switched member becomes the leader for a while, so each build leads the other. The audit verifies every step.
+//! After a member has switched binaries, it is made the leader for a while, so that each binary is tested as the leader
+//! of the other. An [`Audit`] verifies the clients' history after every switch.
 
 use super::faults::with_flags;
 use crate::Failure;
@@ -12,7 +13,7 @@ use seeded::XorshiftStar;
 use std::path::Path;
 
 const MEMBERS: usize = 3;
-/// The number of operations that must succeed between two actions.
+/// The number of operations that must succeed before a member stops, while it is down, and after it has become leader.
 const OPERATIONS: u64 = 1000;
 
 pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Failure> {

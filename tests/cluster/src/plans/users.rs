@@ -10,7 +10,8 @@ use std::time::Duration;
 const ROOT: &str = "root";
 const USER: &str = "alice";
 const ROLE: &str = "own-keys";
-/// Attempts with a new token, which other members accept only after they have applied the login.
+/// Maximum number of attempts for a put with a new token. A member accepts the token only after it has applied the
+/// login.
 const TRIES_MAX: usize = 100;
 const PAUSE: Duration = Duration::from_millis(100);
 
@@ -41,7 +42,7 @@ pub async fn shared(members: &[usize]) -> Result<(), Failure> {
     if log_in(last, USER, USER).await.is_ok() {
         return Err("the old password is still good".to_owned());
     }
-    // The password change has invalidated all tokens.
+    // Log in as root at the last member, and disable authentication there.
     let mut root = at(last).with_token(log_in(last, ROOT, ROOT).await?);
     root.call(&method::AUTH_DISABLE, pb::AuthDisableRequest {}).await?;
     Ok(())
