@@ -1,6 +1,7 @@
-//! The intended differences from Go etcd (`docs/differences.md`) that random requests run into.
+//! Compensates for the intended differences from Go etcd (`docs/differences.md`) that random requests run into.
 //!
-//! Each is removed on one side only, and only from the ranges that it concerns, so that other differences still show.
+//! Each adjustment applies to only one of the two compared servers, and only to the range requests that the difference
+//! affects, so that other differences still show.
 
 use crate::schema::Method;
 use bytes::Bytes;
@@ -13,9 +14,9 @@ const TARGET_VALUE: Value = Value::EnumNumber(4);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Allowance {
     None,
-    /// For Go: a range with a sort target and no order asks for the ascending order.
+    /// For Go etcd: a range request with a sort target but no sort order is changed to ask for ascending order.
     ExplicitOrder,
-    /// For our server: leases are removed from the keys-only ranges in which Go omits them.
+    /// For Quorate: lease IDs are removed from the responses to keys-only ranges, where Go etcd omits them.
     KeysWithoutLeases,
 }
 

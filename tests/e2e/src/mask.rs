@@ -118,8 +118,8 @@ fn mask_value(value: &mut Value, context: &MaskContext) {
     }
 }
 
-/// Sorts members by URL, since their IDs depend on the time. A list that is not sorted by ID, as it must be, is left
-/// unchanged.
+/// Sorts members by peer URL, because their IDs depend on when they were added. The server must return them sorted by
+/// ID; a list in any other order is left unchanged, so that the error is not hidden.
 fn sort_by_url(members: &mut [Value]) {
     let field = |member: &Value, name: &str| {
         member.as_message().and_then(|m| m.get_field_by_name(name)).map(std::borrow::Cow::into_owned)
@@ -130,10 +130,11 @@ fn sort_by_url(members: &mut [Value]) {
     }
 }
 
-/// A new leader extends every lease by the election timeout.
+/// Seconds by which a lease's remaining TTL may exceed the granted TTL, because a new leader extends every lease by the
+/// election timeout.
 const EXTENSION_SECONDS: i64 = 1;
 
-/// Masks a lease's remaining TTL as the granted TTL, if it is within the valid range.
+/// Replaces a lease's remaining TTL with its granted TTL, if the remaining TTL is plausible.
 fn mask_ttl(message: &mut DynamicMessage) {
     let number = |name: &str| message.get_field_by_name(name).and_then(|value| value.as_i64()).unwrap_or(0);
     let (left, granted) = (number("TTL"), number("grantedTTL"));
@@ -142,8 +143,8 @@ fn mask_ttl(message: &mut DynamicMessage) {
     }
 }
 
-/// Masks the server's URLs, long hexadecimal numbers, and the member ID and spacing of an alarm's text in Status. Go's
-/// protobuf library varies that spacing.
+/// Masks the server's URLs and long hexadecimal numbers. In the text of an alarm in a Status response, also masks the
+/// member ID and normalizes the spaces, which Go's protobuf library varies.
 pub fn mask_text(text: &str, context: &MaskContext) -> String {
     // Go's protobuf library picks a space or a no-break space here, depending on a hash of the binary.
     let mut text = text.replace("proto:\u{a0}", "proto: ");

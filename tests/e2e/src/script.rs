@@ -41,6 +41,7 @@ pub struct Step {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Script {
     pub flags: Vec<String>,
+    /// The `flags` lines and the comments before them, kept for `--rewrite`.
     pub head: Vec<String>,
     pub steps: Vec<Step>,
 }

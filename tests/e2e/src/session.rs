@@ -195,6 +195,7 @@ impl<'a> Session<'a> {
         }
     }
 
+    /// Parses a call of the script language, without sending it.
     fn call(&self, text: &str) -> Result<Call, Failure> {
         let (name, rest) = text.split_once(' ').unwrap_or((text, ""));
         let method = self.schema.method(name).ok_or_else(|| format!("no method {name}"))?.clone();
@@ -479,7 +480,7 @@ impl<'a> Session<'a> {
             whole.extend_from_slice(blob.as_bytes().ok_or("no blob")?);
         }
         std::fs::write(&file, whole).map_err(|e| e.to_string())?;
-        // The directory may not exist.
+        // The error is ignored because the directory may not exist.
         let _ = std::fs::remove_dir_all(&restored);
         let peer = self.server.peer_url();
         let done = std::process::Command::new(etcdutl)

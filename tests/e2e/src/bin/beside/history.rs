@@ -26,7 +26,7 @@ enum Kind {
     Alarm,
     /// Writes more keys than the server reads in one batch.
     Many,
-    /// Writes values that together exceed one watch response, or that exceed the request limit.
+    /// Writes values whose events do not fit into one watch response, or one value above the request size limit.
     Large,
     /// Deeply nested transactions.
     Deep,
@@ -78,8 +78,8 @@ const ALARM_STEPS: u64 = 12;
 /// Enough keys for ten transactions with the maximum number of puts.
 const MANY_KEYS: Range<u32> = 0..1280;
 const KEYS_PER_TXN: usize = 128;
-/// Weighted value sizes: three of the first fit into a request, the second exceeds the request limit, and the third
-/// exceeds the gRPC message limit.
+/// Pairs of a weight and a value size in bytes. Three values of 400 KB fit into one request, 1.6 MB exceeds the request
+/// limit, and 2.2 MB exceeds the gRPC message limit.
 const LARGE_BYTES: &[(u64, u32)] = &[(8, 400_000), (1, 1_600_000), (1, 2_200_000)];
 const DEPTH: Range<u64> = 5..25;
 /// The final steps of every history: read the whole state, then watch a lease expire.
@@ -191,7 +191,7 @@ impl<'a> History<'a> {
                 self.quiesce();
                 let (stream, id) = (self.stream(), self.generator.rng.below(6));
                 self.planned.push_back(format!("send {stream} cancel_request {{ watch_id: {id} }}"));
-                // A cancel may get no response. This invalid request always gets one, and so acts as a barrier.
+                // A cancel may get no response. The response to this invalid request shows that the cancel is done.
                 self.planned.push_back(format!("send {stream} create_request {{ start_revision: -1 }}"));
             }
             Kind::Progress => {
@@ -254,7 +254,8 @@ impl<'a> History<'a> {
         }
     }
 
-    /// Waits for the last compaction to finish by repeating it: the request is rejected, but only after that.
+    /// Plans a step that waits for the last compaction to finish. The step repeats the compaction with `physical` set,
+    /// and the server rejects it only once the original has finished.
     fn settle_compaction(&mut self) {
         let compacted = self.generator.compacted;
         if compacted > 0 {
@@ -293,8 +294,8 @@ impl<'a> History<'a> {
         }
     }
 
-    /// Puts three large values in one revision, whose events with previous values do not fit into one watch response. A
-    /// value above the request limit is put alone.
+    /// Plans a transaction that puts three large values. With their previous values, its events do not fit into one
+    /// watch response. If the chosen size exceeds the request limit, the transaction puts only one value.
     fn large(&mut self) {
         let bytes = *self.generator.rng.weighted(LARGE_BYTES);
         let put = |key| format!(" success {{ request_put {{ key: 'l/{key}' value: '$pad{{{bytes}}}' }} }}");
@@ -310,7 +311,7 @@ impl<'a> History<'a> {
             let at = usize::try_from(self.generator.rng.below(bytes.len() as u64)).expect("an index");
             bytes[at] = self.generator.rng.number().to_le_bytes()[0];
         }
-        // Go skips a field with the wrong wire type as unknown, whereas Quorate rejects the request.
+        // Do not send a field with the wrong wire type: Go skips it as unknown, whereas Quorate rejects the request.
         let decoded = DynamicMessage::decode(method.request.clone(), &bytes[..]);
         if decoded.is_err_and(|e| e.to_string().contains("invalid wire type:")) {
             return;
@@ -325,7 +326,8 @@ fn request(schema: &Schema, generator: &mut Generator, auto_leases: &mut u32, na
     let method = schema.method(name).expect("a method of the table");
     let mut message = generator.message(&method.request);
     match name {
-        // Go sorts each chunk and then continues after its last key, so it skips or repeats keys.
+        // Avoid a sort target without an order. Go then sorts each chunk and continues after the chunk's last key, so
+        // it skips or repeats keys.
         "KV/RangeStream" if !message.has_field_by_name("sort_order") => {
             message.clear_field_by_name("sort_target")
         }

@@ -9,8 +9,8 @@
 //! - `RangeStream` with a sort target but no order. Go skips or repeats keys.
 //! - A transaction that deletes an open range and then puts into it, keeping the value or lease. Go crashes.
 //! - Permissions for a range that ends before its key. In Go, the result depends on the shape of an internal tree.
-//! - The order of equal items when more than twelve are sorted, and of leases that expire together. Go's is
-//!   unspecified.
+//! - The order of equal items when more than twelve are sorted, and of leases that expire together. Go leaves both
+//!   orders unspecified.
 //! - How past events are batched for a new watcher, which depends on timing.
 //! - The storage version in a server's first seconds, since Go sets it asynchronously.
 //! - Leases in keys-only ranges, which Go omits, and implied sort orders. See [`e2e::allowance`].
@@ -73,6 +73,7 @@ struct Runner<'a> {
 #[derive(Default)]
 struct Outcome {
     steps: Vec<String>,
+    /// The number of steps that both servers rejected with the same etcd error.
     refused: usize,
     /// Each difference with the index of its step.
     differences: Vec<(usize, Difference)>,

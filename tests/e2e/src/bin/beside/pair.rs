@@ -8,17 +8,20 @@ use e2e::session::{Session, Setup};
 use e2e::transport::Failure;
 use std::time::{Duration, Instant};
 
-/// An extra step besides those of scripts: waits until both servers' watch streams agree and are quiet.
+/// The name of a step that this program adds to the script language. The step waits until both servers' watch streams
+/// agree and are quiet.
 pub const QUIESCE: &str = "rest";
 /// The first letter of every watch stream's name.
 pub const WATCH_STREAM: char = 'w';
 /// Streams are quiet after this long without an event. It exceeds both the interval at which Go syncs lagging watchers
 /// (100 ms) and that of progress notifications.
 const QUIET: Duration = Duration::from_millis(150);
-/// Go reports the first version until it updates its storage to the second, some seconds after it starts.
+/// The storage version that Go etcd reports in its first seconds, and the one that it reports later. The first is
+/// replaced by the second before responses are compared.
 const STORAGE_VERSIONS: [&str; 2] = ["\"3.5.0\"", "\"3.7.0\""];
 const POLL: Duration = Duration::from_millis(2);
-/// Server flags: the shortest progress interval, so that pauses include notifications, and no slow syncs or hashes.
+/// Flags for both servers. The shortest progress interval makes notifications arrive during a [`QUIESCE`] step.
+/// Skipping fsync and using cheap password hashes saves time.
 pub const FLAGS: [&str; 4] =
     ["--watch-progress-notify-interval=100ms", "--unsafe-no-fsync", "--log-level=error", "--bcrypt-cost=4"];
 

@@ -33,23 +33,25 @@ const SET_PERMILLE: &[(&str, u64)] = &[
     ("max_create_revision", 40),
 ];
 const DEFAULT_PERMILLE: u64 = 120;
-/// Keys are `a/0` to `f/9`. Directories are small because Go's sort is stable only for up to twelve items.
+/// The first letters of the usual keys, `a/0` to `f/9`. The keys that share a letter form a directory. A directory has
+/// only ten keys, because Go's sort is stable only for up to twelve items.
 const DIRECTORIES: &[u8] = b"abcdef";
 const ODD_KEYS: &[&[u8]] = &[b"\0", b"a", b"a/", b"c/5\0", b"\xff", b"\xff\xff", b"zz"];
 const VALUES: &[&[u8]] = &[b"", b"0", b"1", b"2", b"10", b"a longer value", b"\0\xff\x80", b"\xff"];
 const LIMITS: &[i64] = &[1, 1, 2, 3, 5, 10, 11, 20, 100, -1, i64::MAX, i64::MIN];
 /// TTLs above the server's maximum.
 const TTLS_REFUSED: &[i64] = &[9_000_000_001, i64::MAX];
-/// TTLs are distinct multiples of this, in seconds. Leases are listed by remaining time, so they must be far apart, and
-/// none may expire during a history.
+/// Every valid TTL is a different multiple of this many seconds. The step is large because leases are listed in order
+/// of remaining time, which must not depend on timing, and because no lease may expire during a history.
 const TTL_STEP: i64 = 10_000;
-/// A coprime multiplier and modulus, which permute the multiples.
+/// A multiplier and a modulus that choose the multiple of [`TTL_STEP`] for each new TTL. They are coprime, so the
+/// multiples come in a scrambled order without repeating.
 const TTL_STEPS: (i64, i64) = (7919, 10_007);
 const LEASES: i64 = 8;
 const ODD_LEASES: &[i64] = &[-3, i64::MAX, i64::MIN, 99];
 const WATCH_IDS: &[i64] = &[1, 2, 3, 10, -5, i64::MAX];
 const TEXTS: &[&str] = &["", "3.6", "3.7.0", "3.5", "x"];
-/// Weighted lengths of repeated fields, such as the operations of a transaction.
+/// Pairs of a weight and a length for repeated fields, such as the operations of a transaction.
 const OPERATIONS: &[(u64, u64)] = &[(200, 0), (350, 1), (250, 2), (120, 3), (60, 4), (20, 8)];
 /// Lengths around the limit of 128 operations.
 const MANY_OPERATIONS: &[usize] = &[127, 128, 129];

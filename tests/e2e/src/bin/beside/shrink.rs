@@ -5,7 +5,8 @@ use e2e::transport::Failure;
 use std::path::Path;
 use std::time::Duration;
 
-/// A shorter timeout than in a normal run. If it causes a false difference, replaying the result reveals that.
+/// How long the servers' watch streams may take to agree. It is shorter than in a normal run, and so can cause a false
+/// difference; `--replay` of the minimized history reveals that.
 const AGREE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Writes the minimized history next to `file`. Returns 1 if there is a difference, and otherwise 0.

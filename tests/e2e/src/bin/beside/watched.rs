@@ -1,8 +1,9 @@
 //! Records one server's watch responses in a form that does not depend on timing.
 //!
-//! Responses are ordered only per watcher, so each has its own log. A synced watcher gets one response per revision,
-//! which is compared in full. A watcher created since the last `rest` step may be reading past events in batches that
-//! depend on timing, so only its events are compared. Only the last periodic progress notification is compared.
+//! Responses are ordered only per watcher, so each watcher has its own log. A watcher counts as synced after a `rest`
+//! step, which waits until the streams are quiet. A synced watcher gets one response per revision, which is compared in
+//! full. A newer watcher may be reading past events in batches that depend on timing, so only its events are compared.
+//! Only the last periodic progress notification is compared.
 
 use e2e::transport::Item;
 use prost::Message;
@@ -10,7 +11,7 @@ use proto::{etcdserverpb as pb, mvccpb};
 use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The watch ID of responses for the whole stream: requested progress, and rejected watchers.
+/// The watch ID in responses that belong to no watcher: requested progress notifications and rejected create requests.
 const STREAM: i64 = -1;
 /// The number of lines shown for a difference.
 const LINES_SHOWN: usize = 5;

@@ -70,8 +70,8 @@ impl Model {
         self.acknowledged
     }
 
-    /// Checks the server's keys against the model, and resolves unacknowledged operations. Fails at the first
-    /// violation.
+    /// Checks the server's keys against the model, and fails at the first violation. Also records whether each
+    /// unacknowledged operation took effect, so that later checks require the same outcome.
     pub fn verify(&mut self, found: &BTreeMap<String, Stored>) -> Result<(), String> {
         let mut revisions = BTreeSet::new();
         for (key, stored) in found {

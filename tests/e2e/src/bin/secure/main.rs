@@ -22,7 +22,7 @@ use std::{
 
 /// How long a server may take to start serving.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
-/// The timeout of etcdctl. A rejected client waits for all of it.
+/// The timeout flag for etcdctl. When its connection is rejected, etcdctl fails only after the full timeout.
 const COMMAND_TIMEOUT: &str = "--command-timeout=5s";
 
 pub struct Options {

@@ -12,7 +12,8 @@ use tls::{Connector, KeyPairFiles, Settings};
 const ROUNDS: usize = 100;
 const CLIENTS: usize = 3;
 
-/// Waits for two more requests per client on average. It times out, because a failed client makes no more.
+/// Waits until the clients have completed two more requests each, on average. Gives up after five seconds, because a
+/// client stops at its first failure.
 fn settle(requests: &AtomicUsize) {
     let (seen, started) = (requests.load(Relaxed), Instant::now());
     while requests.load(Relaxed) < seen + 2 * CLIENTS && started.elapsed() < Duration::from_secs(5) {
