@@ -23,7 +23,8 @@ const PATHS: [&str; 10] = [
 const MESSAGE_BYTES_MAX: usize = 10_000;
 const CLIENT: CallId = CallId { connection: 1, stream: 1 };
 
-/// The first part holds header values, one per line; the other parts are the chunks of the body.
+/// Fuzzes one request. The first byte selects the route, and [`parts`] splits the rest. The first part holds header
+/// values, one per line; the other parts are the chunks of the body.
 pub(crate) fn json(input: &[u8]) {
     let (mode, input) = split_mode(input);
     let mut all = parts(input);

@@ -8,7 +8,8 @@ use rpc::fuzz::{PlainHttp, Service};
 use std::{fmt::Write, net::Ipv4Addr};
 use tls::{Origin, Subject};
 
-/// The input is the bytes of one client connection after the HTTP/2 preface.
+/// Fuzzes the HTTP/2 server. The first byte selects the mode and the chunk size; the rest is what a client sends after
+/// the connection preface.
 pub(crate) fn http2(input: &[u8]) {
     let (mode, input) = split_mode(input);
     let beside = [PlainHttp::Never, PlainHttp::ByContentType, PlainHttp::Always][mode % 3];
@@ -86,7 +87,7 @@ pub(crate) fn streams(input: &[u8]) {
     assert_eq!(peer::fuzz::stream(appends, [input]), peer::fuzz::stream(appends, input.chunks(1 + mode)));
 }
 
-/// The input is a certificate in DER, as received in a handshake.
+/// Fuzzes certificate parsing. The input is a certificate in DER, as received in a handshake.
 pub(crate) fn certificates(input: &[u8]) {
     let certificate = input.into();
     let origin = Origin::of(&certificate, Ipv4Addr::LOCALHOST.into());

@@ -1,5 +1,5 @@
-//! Fuzzes a complete server on the inline driver with arbitrary client requests and raft messages. A client request may
-//! be refused, but must not stop the member.
+//! Fuzzes a complete server with arbitrary client requests and raft messages. [`InlineDriver`] runs its jobs on the
+//! calling thread. A client request may be refused, but must not stop the member.
 
 use crate::{parts, split_mode};
 use backend::Committer;
@@ -15,10 +15,11 @@ use server::{Config, Fault, PeerEvent, Server, inline::InlineDriver};
 use state::State;
 use std::{path::Path, sync::Arc};
 
-/// Simulated time of one turn: a tenth of a heartbeat interval.
+/// Simulated milliseconds per turn (one iteration of the server's main loop): a tenth of a heartbeat interval.
 const TURN_MS: u64 = 10;
-/// Turns to run after each call or message. `LAST_TURNS` more follow the last call.
+/// The number of turns to run after each call or message.
 const TURNS: usize = 3;
+/// The number of extra turns to run after the last call.
 const LAST_TURNS: usize = 30;
 /// The HTTP routes of the peer port that do not carry raft messages.
 const PATHS: [&str; 6] = [
@@ -30,7 +31,8 @@ const PATHS: [&str; 6] = [
     "/downgrade/enabled",
 ];
 
-/// Each part is a request: one byte that selects a gRPC method or a peer route, then the body.
+/// Sends each of the input's [`parts`] as a request to a single member. A part's first byte selects a gRPC method or a
+/// peer route, and the rest is the body.
 pub(crate) fn calls(input: &[u8]) {
     let methods = api::table();
     let mut harness = Harness::new(vec![1]);
@@ -54,7 +56,7 @@ pub(crate) fn calls(input: &[u8]) {
     (0..LAST_TURNS).for_each(|_| harness.turn().expect("no client stops a member"));
 }
 
-/// Each part is a raft message to the first member of a three-member cluster.
+/// Delivers each of the input's [`parts`] as a raft message to the first member of a three-member cluster.
 pub(crate) fn messages(input: &[u8]) {
     let mut harness = Harness::new(vec![1, 2, 3]);
     for part in parts(input) {
