@@ -1,4 +1,4 @@
-//! Requests that the server refuses: gRPC code and etcd's message, as the client shows them.
+//! Checks the gRPC code and the error message that the client reports for requests that the server refuses.
 
 use crate::{revision, soon};
 use etcd_client::{Client, Error, GetOptions, LeaseGrantOptions, PutOptions, Txn, TxnOp};

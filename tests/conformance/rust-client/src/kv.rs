@@ -138,7 +138,7 @@ pub async fn transactions(client: &mut Client) {
     let nested = Txn::new().and_then([TxnOp::put("t/a", "newer", None), TxnOp::txn(inner)]);
     let answer = done(client.txn(nested)).await;
     match answer.op_responses().as_slice() {
-        // All compares are made before the first change.
+        // The inner compare fails, because all compares are evaluated before the outer put is applied.
         [TxnOpResponse::Put(_), TxnOpResponse::Txn(inner)] => assert!(!inner.succeeded()),
         other => panic!("{other:?}"),
     }

@@ -39,7 +39,7 @@ pub async fn keep_alive(client: &mut Client) {
         assert_eq!((answer.id(), answer.ttl()), (id, 600));
     }
     done(client.lease_revoke(id)).await;
-    // The server responds with a time to live of 0, which this client may return or turn into an error.
+    // For a revoked lease the server responds with a TTL of 0, which this client may return or turn into an error.
     done(keeper.keep_alive()).await;
     if let Ok(answer) = soon(answers.message()).await {
         assert_eq!(answer.expect("the stream goes on").ttl(), 0);

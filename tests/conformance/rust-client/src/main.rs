@@ -43,7 +43,7 @@ async fn main() {
     println!("rust-client: all as expected");
 }
 
-/// The outcome of a call or the next message of a stream, within [`WAIT_MAX`].
+/// Awaits a call or the next message of a stream. Panics if that takes longer than [`WAIT_MAX`].
 async fn soon<T>(call: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
     tokio::time::timeout(WAIT_MAX, call).await.expect("an answer in time")
 }

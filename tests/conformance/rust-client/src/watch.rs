@@ -1,4 +1,5 @@
-//! Watches: history, live changes, filters, two on one stream, cancel, and a start that is compacted.
+//! Tests watches: past and live events, filters, two watchers on one stream, cancelling, and a compacted start
+//! revision.
 
 use crate::{done, pair, revision};
 use etcd_client::{
