@@ -18,7 +18,7 @@ pub struct Cluster {
     leader: usize,
 }
 
-/// Counts of main loop turns: in total, and above two thresholds of CPU time.
+/// The number of iterations (turns) of Quorate's main loop: in total, and those that took over 2 ms and 5 ms of CPU.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Turns {
     pub all: u64,

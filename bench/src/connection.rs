@@ -17,7 +17,7 @@ const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 const FRAME_HEADER_BYTES: usize = 9;
 /// The receive window of each stream and of the connection: the maximum, so that it does not limit throughput.
 const WINDOW_BYTES: u32 = (1 << 31) - 1;
-/// The windows HTTP/2 starts with (RFC 9113, 6.9.2).
+/// The initial size of HTTP/2's flow-control windows, in bytes (RFC 9113, 6.9.2).
 const WINDOW_BYTES_DEFAULT: i64 = 65_535;
 /// Received bytes after which a WINDOW_UPDATE is sent.
 const CREDIT_BYTES: u32 = 16 << 20;
@@ -92,6 +92,7 @@ pub struct Connection {
     next_stream: u32,
     /// The connection's send window, in bytes.
     window: i64,
+    /// The send window that a new stream starts with, in bytes.
     window_initial: i64,
     uncredited: u32,
 }
@@ -146,7 +147,7 @@ impl Connection {
         self.socket.register(registry, token)
     }
 
-    /// Queues a unary call of the message `body`.
+    /// Queues a unary call with the request `body`. `path` is an index into the paths given to [`Connection::connect`].
     pub fn call(&mut self, path: usize, body: &[u8], tag: u32) {
         if self.pending.is_empty() && self.window >= message_bytes(body) {
             self.start(path, body, tag, None);
@@ -160,7 +161,7 @@ impl Connection {
         self.start(path, body, tag, Some(Vec::new()));
     }
 
-    /// Opens a streaming call; its messages are reported with `tag`. Returns the stream.
+    /// Opens a streaming call and returns its stream ID. [`Connection::read`] reports its messages with `tag`.
     pub fn open(&mut self, path: usize, tag: u32) -> u32 {
         let stream = self.headers_frame(path);
         let call =
@@ -225,6 +226,7 @@ impl Connection {
         Ok(())
     }
 
+    /// Queues a request until flow control allows it. Does not block.
     fn wait(&mut self, pending: Pending) {
         assert!(self.pending.len() < PENDING_MAX, "the server gives no window for {PENDING_MAX} calls");
         self.pending.push_back(pending);
@@ -388,6 +390,7 @@ fn messages(tag: u32, partial: &mut Vec<u8>, payload: &[u8], message: &mut dyn F
     }
 }
 
+/// Passes each complete gRPC message in `input` to `message`, and returns the number of bytes consumed.
 fn complete(tag: u32, input: &[u8], message: &mut dyn FnMut(u32, &[u8])) -> usize {
     let mut at = 0;
     while let Some(prefix) = input.get(at..at + 5) {

@@ -1,6 +1,6 @@
 //! The load generator's event loop, which polls all connections on one thread, and the unary loads built on it.
 //!
-//! The clock is read once per turn, so latencies are accurate to the length of a turn.
+//! The clock is read once per iteration of the loop (a turn), so latencies are accurate to the length of a turn.
 
 use crate::cluster::Cluster;
 use crate::connection::{Connection, Done};
@@ -19,7 +19,7 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a load runs before the measurement begins.
 const WARM_UP: Duration = Duration::from_millis(500);
 const EVENTS_PER_TURN: usize = 1024;
-/// Connections and clients that write keys before a measurement.
+/// The number of connections, and the number of calls in flight, with which [`fill`] writes keys.
 const FILL: (usize, usize) = (10, 1000);
 
 /// A set of connections that are polled together.
@@ -90,6 +90,7 @@ pub struct Measurement {
     /// CPU time of the leader's main loop, which cannot be spread over more cores.
     pub serial: Duration,
     pub all_cpu: Duration,
+    /// Bytes that the leader wrote to storage.
     pub written: u64,
     /// The leader's resource usage at the end of the measurement.
     pub usage: Usage,
@@ -103,6 +104,7 @@ pub struct Meter<'a> {
     server: &'a Cluster,
     begin: Instant,
     end: Instant,
+    /// The samples from the end of the warm-up: the time, the result of [`Cluster::usage`], and this process's usage.
     before: Option<(Instant, (Usage, Duration), Usage)>,
     operations: u64,
     failures: u64,
@@ -186,7 +188,8 @@ pub fn fill(server: &Cluster, mut numbers: Range<u64>, value_bytes: usize) -> io
     })
 }
 
-/// Appends the next request's message.
+/// A request generator. It appends the next request's message to the buffer, and returns the method and the minimum
+/// response size.
 pub type Next<'a> = &'a mut dyn FnMut(&mut Vec<u8>) -> Request;
 
 /// Runs a closed-loop load: each of `clients` keeps one call in flight until the measurement ends.
@@ -244,7 +247,7 @@ pub fn complete(driver: &mut Driver, clients: usize, count: u64, next: Next) -> 
 }
 
 /// Runs an open-loop load of `rate` calls per second, in one burst per millisecond. Latency is measured from each
-/// call's scheduled time. Calls are delayed while `clients` are already in flight.
+/// call's scheduled time. At most `clients` calls are in flight; further calls are delayed.
 pub fn open_loop(
     driver: &mut Driver,
     clients: usize,

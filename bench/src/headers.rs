@@ -3,12 +3,15 @@
 //! Like a real client, it inserts each header into the dynamic table once (RFC 7541, 6.2.1) and then refers to it by
 //! index, so later header blocks are seven bytes long. It sends literals if the server's table is too small.
 
-/// Static table entries used here: name indexes of RFC 7541, appendix A.
+/// The index of the name `:path` in HPACK's static table (RFC 7541, appendix A).
 const PATH: u8 = 4;
+/// The static table index of `:authority`.
 const AUTHORITY: u8 = 1;
+/// The static table index of `content-type`.
 const CONTENT_TYPE: u8 = 31;
+/// The static table index of `user-agent`.
 const USER_AGENT: u8 = 58;
-/// `:method: POST` and `:scheme: http`, whole entries.
+/// `:method: POST` and `:scheme: http`, each encoded as a reference to the static table.
 const POST_HTTP: [u8; 2] = [0x83, 0x86];
 /// First index of the dynamic table.
 const DYNAMIC: usize = 62;
@@ -21,9 +24,10 @@ pub struct Headers {
     authority: String,
     token: Option<String>,
     paths: &'static [&'static str],
-    /// Insertion number of each path, once inserted.
+    /// The insertion number of each path that is in the dynamic table: how many entries were inserted before it.
     path_positions: Vec<Option<usize>>,
-    /// Insertion number of the authority; content type, te, user agent and the token follow it.
+    /// The insertion number of `:authority`. `content-type`, `te`, `user-agent` and `token` are inserted right after
+    /// it.
     shared_position: Option<usize>,
     /// Entries inserted so far.
     inserted: usize,
@@ -33,7 +37,7 @@ pub struct Headers {
 }
 
 impl Headers {
-    /// `table_bytes`: the peer's SETTINGS_HEADER_TABLE_SIZE.
+    /// Creates an encoder. `table_bytes` is the server's SETTINGS_HEADER_TABLE_SIZE.
     pub fn new(
         authority: String,
         token: Option<String>,

@@ -12,7 +12,9 @@ use std::time::Duration;
 
 /// The number of watchers that match every put, and the number of unread streams that they share.
 const UNREAD_WATCHERS: (usize, usize) = (20_000, 100);
+/// The number of watchers that match no put, and the number of streams that they share.
 const IDLE_WATCHERS: (usize, usize) = (50_000, 100);
+/// The number of clients that read all keys at once.
 const LISTS: usize = 5;
 const LISTED_KEYS: u64 = 183_000;
 const LISTED_VALUE_BYTES: usize = 1000;
@@ -25,7 +27,7 @@ const SAMPLE: Duration = Duration::from_millis(10);
 const TURN: Duration = Duration::from_secs(1);
 const MIB: f64 = 1024.0 * 1024.0;
 
-/// `puts` measures puts of the first [`WRITE_KEYS`] keys.
+/// Runs the load. The callback `puts` must measure puts to the first [`WRITE_KEYS`] keys.
 pub fn run(server: &Cluster, puts: &dyn Fn() -> io::Result<Measurement>) -> io::Result<Figures> {
     let alone = puts()?;
     let watched = {

@@ -6,7 +6,8 @@ use std::time::Duration;
 /// Buckets for each power of two.
 const STEPS: u64 = 64;
 const STEP_BITS: u32 = STEPS.trailing_zeros();
-/// Powers of two covered, the first `STEP_BITS` of them by one linear block.
+/// The number of blocks of [`STEPS`] buckets. The first block has one bucket for each value below `STEPS`, and each
+/// further block covers one power of two.
 const BLOCKS: usize = 44;
 
 #[derive(Clone, Debug)]

@@ -4,9 +4,9 @@ use crate::request::VALUE_BYTES;
 use std::fmt;
 use std::str::FromStr;
 
-/// Keys that hold a value before a read load begins.
+/// The number of keys that are written before a read load begins.
 pub const READ_KEYS: u64 = 10_000;
-/// Keys the write loads spread over.
+/// The number of distinct keys that the write loads put.
 pub const WRITE_KEYS: u64 = 100_000;
 /// The default parameters of the `memory` load.
 const MEMORY: Kind = Kind::Memory { keys: 1_000_000, value_bytes: VALUE_BYTES as u32 };
@@ -21,7 +21,7 @@ pub enum Unary {
     SerializableGet,
     /// Linearizable range of 1000 keys.
     Range,
-    /// One compare, one put.
+    /// A transaction with one compare and one put.
     Txn,
 }
 
@@ -30,7 +30,7 @@ pub enum Kind {
     Unary(Unary),
     /// One lease and one keep-alive stream for each client.
     Lease,
-    /// Watchers of one key; an operation is an event delivered.
+    /// All clients watch one key. Each delivered event counts as one operation.
     Watch,
     /// Four gets per put, at a fixed `rate` of calls per second.
     Mixed {

@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
 use std::time::Duration;
 
-/// Puts per second, and also gets per second.
+/// The calls per second of each of the two concurrent loads, puts and gets.
 const RATE: u32 = 2000;
 const CONNECTIONS: usize = 10;
 /// Limit on the calls in flight: five seconds' worth at [`RATE`].

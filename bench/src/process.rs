@@ -16,7 +16,7 @@ use tls::Connector;
 
 /// Linux gives utime and stime to user space in units of 1/100 s (USER_HZ), whatever the kernel's own tick.
 const TICK: Duration = Duration::from_millis(10);
-/// Ports from here on may be taken by outgoing connections.
+/// The start of Linux's default range of ephemeral ports, which outgoing connections may occupy.
 const EPHEMERAL_PORT: u16 = 32_768;
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 /// The state LISTEN in /proc/net/tcp.

@@ -7,7 +7,7 @@ use std::fmt::Write;
 pub enum Better {
     Higher,
     Lower,
-    /// Shown, not compared.
+    /// The figure is printed without a ratio.
     Neither,
 }
 

@@ -46,10 +46,11 @@ pub const RANGE_KEYS: u64 = 1000;
 /// The TTL of the `lease` load's leases, in seconds. It is long enough that none expires during a run.
 const LEASE_TTL: i64 = 3600;
 
-/// The number of distinct keys.
+/// The number of distinct keys that [`key`] can generate.
 pub const KEYS_MAX: u64 = 100_000_000;
 
-/// Returns the key for `number`: a letter from `k` on and seven digits. Keys sort in numerical order.
+/// Returns the key for `number`: a letter from `k` to `t` for the tens of millions, then seven digits. Keys sort in
+/// numerical order.
 pub fn key(number: u64) -> [u8; 8] {
     assert!(number < KEYS_MAX, "ten letters are enough");
     let mut key = *b"k0000000";

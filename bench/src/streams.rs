@@ -1,5 +1,5 @@
-//! The streaming loads: lease keep-alive, one stream for each client, and watch fan-out, one stream for each
-//! connection with its share of the watchers.
+//! The streaming loads. In `lease`, each client has its own keep-alive stream. In `watch`, each connection has one
+//! stream, and the watchers are spread evenly over the streams.
 
 use crate::cluster::Cluster;
 use crate::driver::{self, Driver, Measurement, Meter, Request};
@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 /// responses per stream and sends the excess only every 100 ms, so a fair comparison needs this number times the
 /// watchers per connection to stay below 128.
 const PUTS_PER_ROUND: u64 = 5;
-/// The longest wait in one turn.
+/// The longest that one call of [`Driver::turn`] waits for network events.
 const TURN: Duration = Duration::from_secs(1);
 /// Calls in flight while the leases are granted.
 const GRANT_CLIENTS: usize = 100;
@@ -62,7 +62,8 @@ pub fn lease(
     }
 }
 
-/// All watchers watch one key. One more connection puts it, in rounds.
+/// Runs the `watch` load: all watchers watch one key, and a separate connection puts that key in rounds of
+/// [`PUTS_PER_ROUND`] puts.
 pub fn watch(
     server: &Cluster,
     connections: usize,
