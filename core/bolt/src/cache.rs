@@ -4,8 +4,9 @@
 //! CLOCK algorithm. A page that was read enters unreferenced, so that one long scan cannot evict pages in regular use;
 //! a page that was just written enters referenced.
 //!
-//! Invariant: an entry equals the committed page with that ID for every open root that can reach it. This holds because
-//! a page is overwritten only when no open root reaches it, and the write replaces the entry.
+//! Invariant: a cached page equals the page with that ID in the file, for every open root (a commit that is still being
+//! read) that can reach it. This holds because a page is overwritten only when no open root reaches it, and the commit
+//! that overwrites it also replaces the cached copy.
 
 use crate::page::Page;
 use rustc_hash::FxHashMap;
@@ -20,7 +21,7 @@ const ENTRY_BYTES: usize = 96;
 
 #[derive(Debug)]
 pub struct PageCache {
-    /// The length is a power of two. A lock is held only for a map operation and for eviction.
+    /// The number of shards is a power of two. A shard's lock is held only for a map operation and for eviction.
     shards: Vec<Mutex<Shard>>,
 }
 
@@ -30,6 +31,7 @@ struct Shard {
     index: FxHashMap<u64, u32>,
     slots: Vec<Slot>,
     vacant: Vec<u32>,
+    /// The CLOCK hand: the index in `slots` of the next candidate for eviction.
     hand: usize,
     bytes: usize,
     bytes_max: usize,

@@ -14,7 +14,7 @@ use crate::{
 /// Maximum number of problems that a check reports.
 pub const PROBLEMS_MAX: usize = 1000;
 
-/// One line per problem; an `Err` only if the file cannot be read.
+/// Returns one line per problem found. Fails only if the file cannot be read.
 pub fn check(root: &Root) -> Result<Vec<String>> {
     let mut check = Check { root, used: Used::new(root.meta.high_water), problems: Vec::new() };
     check.mark(0, 2);

@@ -35,7 +35,8 @@ pub struct Edit {
 struct Put<'a> {
     key: &'a [u8],
     item: Item,
-    /// With the append hint: the leaf size in bytes above which an appended key starts a new leaf.
+    /// Set if the caller expects ascending keys (the append hint): the leaf size in bytes above which a key that is
+    /// added at the end of a leaf starts a new leaf.
     append_at: Option<usize>,
 }
 
@@ -53,7 +54,7 @@ impl Edit {
         self.base.meta.page_size
     }
 
-    /// Bytes to which a page is filled when a node is split.
+    /// Bytes to which a page is filled when a node is split. `append` is the caller's hint that keys mostly ascend.
     pub fn fill(&self, append: bool) -> usize {
         if append { self.page_size() * 9 / 10 } else { self.page_size() / 2 }
     }
@@ -100,7 +101,7 @@ impl Edit {
         Ok(())
     }
 
-    /// Returns the right part of `node` if it was split.
+    /// Inserts into the subtree of `node`. If that splits `node`, returns its new right sibling.
     fn put_below(&mut self, node: &mut Node, put: &Put<'_>) -> Result<Option<Child>> {
         match self.open(node)? {
             Opened::Leaf(leaf) => self.put_in_leaf(leaf, put),
@@ -147,7 +148,7 @@ impl Edit {
         Ok(Some(Child { at, key_len, node: Node::Leaf(Box::new(right)) }))
     }
 
-    /// The first item whose key is not below `key`, and whether it equals it.
+    /// Returns the index of the first item whose key is `>= key`, and whether that key equals `key`.
     fn find_in_leaf(&self, leaf: &Leaf, key: &[u8]) -> (usize, bool) {
         // Fast path for appends.
         match leaf.items.last() {
@@ -190,7 +191,7 @@ impl Edit {
         }
     }
 
-    /// Removes a key; false if it is not there, and then nothing is changed.
+    /// Removes a key. Returns false, and changes nothing, if the key is absent.
     pub fn delete(&mut self, root: &mut Node, key: &[u8]) -> Result<bool> {
         match self.find(root, key)? {
             None => return Ok(false),

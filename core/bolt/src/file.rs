@@ -16,7 +16,7 @@ const WRITE_RUN_BYTES: usize = 1 << 20;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Keep {
     Yes,
-    /// For walks over the whole file.
+    /// The page is not cached. This suits walks over the whole file.
     No,
 }
 
@@ -32,7 +32,7 @@ pub fn corrupt(page: u64, reason: impl Into<String>) -> Error {
 }
 
 impl PagedFile {
-    /// Reads a branch or leaf page with its overflow, all below `high_water`.
+    /// Reads a branch or leaf page with its overflow pages. `high_water` is the first page ID beyond the database.
     pub fn page(&self, id: u64, high_water: u64, keep: Keep) -> Result<Page> {
         check_number(id, high_water)?;
         if let Some(page) = self.cache.get(id) {
@@ -69,7 +69,7 @@ impl PagedFile {
         Ok(())
     }
 
-    /// Fills `buf` from `skip` bytes into page `id`.
+    /// Fills `buf` from the file, starting `skip` bytes after the start of page `id`.
     pub fn read_exact(&self, buf: &mut [u8], id: u64, skip: usize) -> Result<()> {
         let read = self.file.read_at(buf, id * self.page_size as u64 + skip as u64)?;
         if read < buf.len() {
@@ -78,7 +78,7 @@ impl PagedFile {
         Ok(())
     }
 
-    /// Writes pages given in ascending order; adjacent ones together.
+    /// Writes pages, which must be sorted by ID. Adjacent pages are combined into large writes.
     pub fn write_pages(&self, pages: &[(u64, Page)]) -> Result<()> {
         let mut run = Vec::new();
         let mut run_start = 0;
@@ -103,7 +103,7 @@ impl PagedFile {
     }
 }
 
-/// Pages 0 and 1 are metas, so no tree refers to them.
+/// Fails unless a tree may refer to page `id`: it must be below `high_water`, and not one of the meta pages 0 and 1.
 pub fn check_number(id: u64, high_water: u64) -> Result<()> {
     if (2..high_water).contains(&id) {
         return Ok(());

@@ -1,10 +1,11 @@
-//! The freelist: pages that are free, and freed pages that are pending because an open root may still reach them.
+//! The freelist: pages that are free, and freed pages that are *blocked* because an open root may still reach them. A
+//! root is the tree as of one commit, and it is open while a reader or the store holds it.
 //!
 //! A page allocated by transaction A and freed by transaction T is visible to the roots of transactions A..T (excluding
-//! T). It is reusable once none of those is open, even if an older root is.
+//! T). The page is reusable once none of those roots is open, even if an older root is still open.
 //!
-//! Invariants: free extents neither overlap nor touch; a blocked page is in exactly one list, that of an open root that
-//! may reach it.
+//! Invariants: free extents (runs of consecutive pages) neither overlap nor touch; a blocked page is listed under
+//! exactly one of the open roots that may reach it.
 
 use rustc_hash::FxHashMap;
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,6 +25,7 @@ pub struct Extent {
 struct Blocked {
     extent: Extent,
     allocated_txid: u64,
+    /// ID of the transaction that freed the extent.
     freed: u64,
 }
 
@@ -35,16 +37,18 @@ pub struct FreePages {
     by_len: BTreeSet<(u64, u64)>,
     /// Freed extents, keyed by the transaction ID of an open root that may reach them.
     blocked: BTreeMap<u64, Vec<Blocked>>,
-    /// `free` counts the pages in `extents`, `waiting` those in `blocked`.
+    /// Number of pages in `extents`.
     free: u64,
+    /// Number of pages in `blocked`.
     waiting: u64,
     /// Maps the first page of an allocation to its transaction ID; kept only while an older root is open.
     allocated_by: FxHashMap<u64, u64>,
+    /// The highest transaction ID that was recorded in `allocated_by`.
     newest_allocation: u64,
 }
 
 impl FreePages {
-    /// Free pages, counting those that wait for a reader.
+    /// Number of free pages, including those that an open root still blocks.
     pub fn count(&self) -> u64 {
         self.free + self.waiting
     }
@@ -70,7 +74,8 @@ impl FreePages {
         self.add_extent(start, len);
     }
 
-    /// Allocates `pages` consecutive pages: the lowest free page for one, the shortest sufficient extent for several.
+    /// Allocates `pages` consecutive pages and returns the first ID. A single page is the lowest free page; several
+    /// pages come from the shortest extent that is long enough.
     pub fn allocate(&mut self, pages: u64) -> Option<u64> {
         let (start, len) = if pages == 1 {
             self.extents.first_key_value().map(|(start, len)| (*start, *len))?
@@ -95,10 +100,10 @@ impl FreePages {
         self.by_len.insert((len, start));
     }
 
-    /// Notes that transaction `txid` allocated the page or run at `start`. `open` are the transactions of open roots,
-    /// ascending.
+    /// Records that transaction `txid` allocated the pages that begin at `start`. `open` lists the transaction IDs of
+    /// the open roots, ascending.
     pub fn allocated(&mut self, start: u64, txid: u64, open: &[u64]) {
-        // Tracking pays only while a reader holds a root older than the last committed one.
+        // The record is useful only while a reader holds a root older than the last committed root.
         let matters = open.first().is_some_and(|oldest| oldest + 1 < txid);
         if matters && self.allocated_by.len() < TRACKED_ALLOCATIONS_MAX {
             self.allocated_by.insert(start, txid);

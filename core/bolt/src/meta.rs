@@ -14,12 +14,12 @@ const VERSION: u32 = 2;
 const SUMMED: usize = 56;
 /// Bytes used at the start of a meta page.
 pub const META_BYTES: usize = PAGE_HEADER + SUMMED + 8;
-/// Freelist page number of a file whose free pages are found by walking the tree.
+/// The value of [`Meta::freelist`] in a file that stores no freelist. Its free pages are found by walking the tree.
 pub const NO_FREELIST: u64 = u64::MAX;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Meta {
-    /// A power of two.
+    /// Bytes per page; a power of two.
     pub page_size: usize,
     pub root: u64,
     pub sequence: u64,
@@ -60,7 +60,7 @@ impl Meta {
         })
     }
 
-    /// A whole page numbered `id` with this meta.
+    /// Encodes this meta as a complete page with the ID `id`.
     pub fn encode(&self, id: u64) -> Vec<u8> {
         let mut out = Vec::with_capacity(self.page_size);
         Header { id, flags: META_FLAG, count: 0, overflow: 0 }.encode(&mut out);
@@ -81,7 +81,7 @@ impl Meta {
         self.high_water * self.page_size as u64
     }
 
-    /// The page to which this meta is committed.
+    /// The ID of the page to which this meta is written: commits alternate between pages 0 and 1.
     pub fn slot(&self) -> u64 {
         self.txid % 2
     }
@@ -98,9 +98,10 @@ fn fnv(bytes: &[u8]) -> u64 {
 mod tests {
     use super::*;
 
-    /// The summed bytes of a meta page that Go etcd 3.4.23 wrote, and their checksum.
+    /// The checksummed bytes of a meta page that Go etcd 3.4.23 wrote, in hex.
     const FROM_GO: &str = "edda0ced02000000001000000000000003000000000000000000000000000000\
                            ffffffffffffffff05000000000000000a00000000000000";
+    /// The checksum that Go stored for [`FROM_GO`].
     const FROM_GO_SUM: u64 = 0x0e2d_ce2d_8a16_e72f;
 
     #[test]

@@ -48,7 +48,7 @@ pub struct Header {
 }
 
 impl Header {
-    /// `bytes` has at least [`PAGE_HEADER`] bytes.
+    /// Decodes the header at the start of `bytes`, which must have at least [`PAGE_HEADER`] bytes.
     pub fn decode(bytes: &[u8]) -> Header {
         Header {
             id: u64_at(bytes, 0),
@@ -65,7 +65,7 @@ impl Header {
         out.extend_from_slice(&self.overflow.to_le_bytes());
     }
 
-    /// Pages this one spans.
+    /// Number of pages that this page spans in the file, including its overflow pages.
     pub fn pages(self) -> u64 {
         u64::from(self.overflow) + 1
     }
@@ -87,7 +87,7 @@ pub fn u64_at(bytes: &[u8], at: usize) -> u64 {
     u64::from_le_bytes(bytes[at..at + 8].try_into().expect("eight bytes"))
 }
 
-/// A branch or leaf page whose elements lie within it, in order of their keys.
+/// A branch or leaf page that is known to be valid: its elements lie within its bytes and are sorted by key.
 #[derive(Clone, Debug)]
 pub struct Page {
     bytes: Bytes,
@@ -171,7 +171,7 @@ impl Page {
         Ok(())
     }
 
-    /// Binary searches rely on the key order, so it is validated once here.
+    /// Checks that the keys strictly ascend, which the binary searches rely on.
     fn check_order(&self) -> Result<(), String> {
         match (1..self.count()).find(|index| self.key(index - 1) >= self.key(*index)) {
             Some(index) => Err(format!("key {index} is not above the one before")),
@@ -191,7 +191,7 @@ impl Page {
         usize::from(self.count)
     }
 
-    /// The leaf element at `index`; the page is a leaf.
+    /// The leaf element at `index`. The page must be a leaf.
     pub fn element(&self, index: usize) -> Element {
         debug_assert!(self.leaf && index < self.count());
         let at = PAGE_HEADER + index * ELEMENT;
@@ -213,13 +213,13 @@ impl Page {
         (start..start + u32_at(raw, 4) as usize, u64_at(raw, 8))
     }
 
-    /// The key of an element of either kind.
+    /// The key of the element at `index`, in a branch or a leaf.
     pub fn key(&self, index: usize) -> &[u8] {
         let range = if self.leaf { self.element(index).key() } else { self.child(index).0 };
         &self.bytes[range]
     }
 
-    /// The first index whose key is not below `key`, and whether it equals it.
+    /// Returns the index of the first element whose key is `>= key`, and whether that key equals `key`.
     pub fn lower_bound(&self, key: &[u8]) -> (usize, bool) {
         let (mut low, mut high) = (0, self.count());
         while low < high {
@@ -284,13 +284,13 @@ pub struct Encoder {
 }
 
 impl Encoder {
-    /// A page of `pages * page_size` bytes.
+    /// Starts a page of `count` elements that spans `pages * page_size` bytes.
     pub fn page(id: u64, leaf: bool, count: usize, pages: u64, page_size: usize) -> Encoder {
         let overflow = u32::try_from(pages - 1).expect("a page below PAGE_BYTES_MAX");
         Encoder::new(id, leaf, count, overflow, pages as usize * page_size)
     }
 
-    /// The page inside an inline bucket: exactly `size` bytes.
+    /// Starts the leaf page of an inline bucket, with `count` elements and exactly `size` bytes.
     pub fn inline(count: usize, size: usize) -> Encoder {
         Encoder::new(0, true, count, 0, size)
     }

@@ -1,4 +1,4 @@
-//! Reading: transactions, cursors and images of one committed root.
+//! Reads the file as of one commit: read transactions, cursors, and images (streamed copies of the whole database).
 //!
 //! Nothing here writes or waits for the writer. A read transaction is one shared pointer.
 
@@ -11,14 +11,15 @@ use crate::{
 use bytes::Bytes;
 use std::sync::Arc;
 
-/// A consistent view of the file as of one commit. Cheap to clone; clones share the pin on its pages.
+/// A consistent view of the file as of one commit. Cheap to clone. Its pages are not reused while any clone exists.
 #[derive(Clone, Debug)]
 pub struct ReadTx {
     pub(crate) root: Arc<Root>,
 }
 
 impl ReadTx {
-    /// The returned value keeps its whole page in memory; copy it if it is to live long.
+    /// Looks up a key in a bucket. The returned value keeps its whole page in memory, so copy a value that is kept for
+    /// long.
     pub fn get(&self, bucket: &[u8], key: &[u8]) -> Result<Option<Bytes>> {
         let found = match self.root.cached(bucket) {
             Some(bucket) => self.root.lookup(&bucket.page, key)?,
@@ -33,7 +34,8 @@ impl ReadTx {
         })
     }
 
-    /// Like [`ReadTx::get`], but `None` if a page would have to be read.
+    /// Like [`ReadTx::get`], without I/O. The outer `None` means that the bucket or a page is not cached; the inner
+    /// `None` means that the key is absent.
     pub fn get_in_memory(&self, bucket: &[u8], key: &[u8]) -> Option<Option<Bytes>> {
         let found = self.root.lookup_in_memory(&self.root.cached(bucket)?.page, key)?;
         Some(
@@ -43,7 +45,7 @@ impl ReadTx {
         )
     }
 
-    /// A cursor before the first key of one bucket; an empty one if the bucket does not exist.
+    /// A cursor before the first key of a bucket. If the bucket does not exist, the cursor yields no rows.
     pub fn cursor(&self, bucket: &[u8]) -> Result<Cursor> {
         let walk = match self.root.bucket(bucket)? {
             Some(Bucket { page, .. }) => {
@@ -82,8 +84,8 @@ impl ReadTx {
         self.root.meta.bytes()
     }
 
-    /// [`ReadTx::size`] minus free and pending pages. A reader from [`crate::Store::read`] does not count free pages,
-    /// and returns the full size.
+    /// Bytes of the pages that this commit uses: [`ReadTx::size`] minus all freed pages, including those that older
+    /// readers still see. [`crate::Store::read`] does not look for free pages, so its readers return the full size.
     pub fn size_in_use(&self) -> u64 {
         self.size() - self.root.free_pages.unwrap_or(0) * self.root.meta.page_size as u64
     }
@@ -186,7 +188,7 @@ impl Image {
         self.root.meta.bytes() - self.at
     }
 
-    /// Reads up to `max` bytes; returns none at the end.
+    /// Reads the next bytes of the image, at most `max`. Returns empty bytes at the end.
     pub fn read(&mut self, max: usize) -> Result<Bytes> {
         let want = self.remaining().min(max as u64) as usize;
         let metas = self.metas.len() as u64;

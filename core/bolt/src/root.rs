@@ -12,7 +12,8 @@ use crate::{
 use bytes::Bytes;
 use std::sync::Arc;
 
-/// Maximum depth of a tree. No file whose branches have at least two keys can reach it.
+/// Maximum depth of a tree; a deeper one is treated as corrupt. No file is large enough for a tree of this depth whose
+/// branches have at least two keys each.
 pub const DEPTH_MAX: usize = 64;
 /// Maximum number of buckets whose root page a [`Root`] caches, so that a lookup starts one level lower.
 const CACHED_BUCKETS_MAX: usize = 16;
@@ -22,7 +23,7 @@ const CACHED_BUCKETS_MAX: usize = 16;
 pub struct Bucket {
     pub name: Bytes,
     pub sequence: u64,
-    /// `None` for an inline bucket.
+    /// The ID of the root page; `None` for an inline bucket.
     pub id: Option<u64>,
     pub page: Page,
 }
@@ -33,7 +34,7 @@ pub struct Root {
     pub meta: Meta,
     /// Number of pages below the high-water mark that this root does not reach. `None` for a file opened read-only.
     pub free_pages: Option<u64>,
-    /// The first buckets of the file, in order.
+    /// The first [`CACHED_BUCKETS_MAX`] buckets in name order, or all of them if there are fewer.
     cached: Vec<Bucket>,
     /// Whether `cached` contains all buckets.
     all_cached: bool,
@@ -101,7 +102,7 @@ impl Root {
         Ok(Bucket { name, sequence: value.sequence, id, page })
     }
 
-    /// Finds `key` under `top`.
+    /// Finds `key` in the tree whose root page is `top`. Returns the leaf and the key's element in it.
     pub fn lookup(&self, top: &Page, key: &[u8]) -> Result<Option<(Page, Element)>> {
         if top.is_leaf() {
             return Ok(find_in_leaf(top, key).map(|element| (top.clone(), element)));
@@ -116,7 +117,7 @@ impl Root {
         Err(corrupt(self.meta.root, "the tree is too deep"))
     }
 
-    /// Like [`Root::lookup`], but `None` if a page would have to be read.
+    /// Like [`Root::lookup`], without I/O. The outer `None` means that a page is not cached.
     pub fn lookup_in_memory(&self, top: &Page, key: &[u8]) -> Option<Option<(Page, Element)>> {
         let mut page = top.clone();
         for _ in 0..DEPTH_MAX {
@@ -146,8 +147,8 @@ pub enum Seek<'a> {
     Key(&'a [u8]),
 }
 
-/// A path from a bucket's root page to a leaf element. It holds pages, not a root: the caller passes the same root
-/// each time.
+/// A position in a bucket: the path from its top page to a leaf element. A walk does not own the [`Root`] that it
+/// reads, so the caller must pass the same `Root` to every call.
 #[derive(Debug)]
 pub struct Walk {
     top: Page,
@@ -161,7 +162,7 @@ impl Walk {
         Walk { top, path: Vec::new() }
     }
 
-    /// Starts again at the top.
+    /// Moves to `target`, searching from the top page.
     pub fn descend(&mut self, root: &Root, target: Seek<'_>) -> Result<()> {
         self.path.clear();
         self.go_down(root, self.top.clone(), target)
@@ -219,7 +220,7 @@ impl Walk {
         Ok(self.path.last().map(|(page, index)| (page, page.element(*index))))
     }
 
-    /// Moves on to a leaf that has an element at its index; false at the end.
+    /// Advances past exhausted leaves until the position is at an element. Returns false at the end of the tree.
     fn reach_element(&mut self, root: &Root) -> Result<bool> {
         while let Some((page, index)) = self.path.last_mut() {
             if page.is_leaf() && *index < page.count() {

@@ -14,7 +14,7 @@ use bytes::{Bytes, BytesMut};
 
 /// Maximum bytes per read call, unless a single page is larger.
 const READ_BYTES_MAX: usize = 256 << 10;
-/// Maximum distance between successive pages of a run. The pages in the gap are read too.
+/// Maximum difference between successive page IDs of a run. The pages in such a gap are read too.
 const GAP_PAGES_MAX: u64 = 4;
 
 /// Splits page IDs into runs. A run ends where the next ID does not ascend or is too far away.
@@ -46,7 +46,7 @@ impl Run {
         (id - self.first) as usize * self.page_size
     }
 
-    /// The first page-size bytes of a page of the run.
+    /// The bytes of page `id`, without its overflow pages. The page must be in this run.
     pub fn head(&self, id: u64) -> &[u8] {
         &self.bytes[self.offset(id)..][..self.page_size]
     }

@@ -20,8 +20,9 @@ pub struct RowVisitor<'a> {
     pub row: &'a mut dyn FnMut(&[u8], &[u8]),
 }
 
-/// The free pages, and the extent of the synced freelist if the file has one. The freelist itself is not trusted: the
-/// walk costs little more, and a page it wrongly lists as free would be overwritten.
+/// Returns the free pages, and the pages that a stored freelist occupies if the file has one. The contents of that
+/// freelist are ignored: walking the trees costs little more than reading it, and a page that it wrongly lists as free
+/// would be overwritten.
 pub fn free_pages(
     file: &PagedFile,
     meta: &Meta,
@@ -73,15 +74,16 @@ struct Scan<'a> {
     used: Used,
     /// Pages of the next level.
     below: Vec<u64>,
-    /// The bucket that the level-order walk skips. `found` receives its root.
+    /// The name of the bucket that the level-by-level walk skips, because it is read in key order afterwards.
     skipped_bucket: Option<&'a [u8]>,
+    /// The root of `skipped_bucket`, once the walk has reached it.
     found: Option<BucketRoot>,
 }
 
 impl Scan<'_> {
     fn levels(&mut self) -> Result<()> {
         let mut reader = RunReader::default();
-        // The limit includes the levels of buckets, whose trees start at the leaves of other trees.
+        // A bucket's tree starts at a leaf of its parent's tree, so `DEPTH_MAX` limits their combined depth here.
         for _ in 0..DEPTH_MAX {
             let mut level = std::mem::take(&mut self.below);
             if level.is_empty() {
@@ -99,7 +101,7 @@ impl Scan<'_> {
         if self.below.is_empty() { Ok(()) } else { Err(corrupt(self.meta.root, "the tree is too deep")) }
     }
 
-    /// Marks one page and collects the pages it refers to. `head` is its first page-size bytes.
+    /// Marks one page as used and collects the pages it refers to. `head` is the page without its overflow pages.
     fn page(&mut self, id: u64, head: &[u8]) -> Result<()> {
         let (file, high_water) = (self.file, self.meta.high_water);
         let header = Header::decode(head);
@@ -165,7 +167,8 @@ impl Used {
         Used { words: vec![0; pages.div_ceil(64) as usize], pages }
     }
 
-    /// Marks pages below the high-water mark; an error if one is marked already.
+    /// Marks `len` pages from `start` as used. They must be below the high-water mark. Fails if a page is already
+    /// marked.
     pub fn mark(&mut self, start: u64, len: u64) -> Result<()> {
         for id in start..start + len {
             let (word, bit) = ((id / 64) as usize, 1 << (id % 64));
@@ -181,7 +184,7 @@ impl Used {
         self.words[(id / 64) as usize] & (1 << (id % 64)) != 0
     }
 
-    /// Pages that are not marked.
+    /// Number of pages that are not marked.
     pub fn unmarked(&self) -> u64 {
         self.pages - self.words.iter().map(|word| u64::from(word.count_ones())).sum::<u64>()
     }

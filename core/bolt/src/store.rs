@@ -1,7 +1,8 @@
 //! The open file: opening, committing, and deciding which pages may be reused.
 //!
-//! A page that an open root reaches is never overwritten. After a failed commit the store refuses further ones, because
-//! the state on disk is unknown until the file is reopened.
+//! A root is the tree as of one commit. A page is never overwritten while the store or a reader holds a root that
+//! reaches it. After a failed commit the store refuses further commits, because the state on disk is unknown until the
+//! file is reopened.
 
 pub mod defragment;
 pub mod write;
@@ -44,7 +45,7 @@ pub struct Store {
     /// Former roots that a reader may still hold.
     former: Vec<Weak<Root>>,
     free: FreePages,
-    /// The freelist page of a file that was last written by a program that keeps one.
+    /// The pages of a freelist that was stored in the file when it was opened. The first commit frees them.
     freelist: Option<Extent>,
     file_bytes: u64,
     /// Set during a commit, and left set if the commit fails.
@@ -86,8 +87,8 @@ impl Store {
         if is_unfinished(&*file, options.page_size)? {
             file.write_at(&created(options.page_size), 0)?;
         }
-        // A killed process may have left unsynced writes, notably a meta page. Make them durable first, because the
-        // next commit overwrites pages of the root before that meta.
+        // A killed process may have left unsynced writes, notably a meta page. Make them durable first: the next commit
+        // may overwrite pages of the previous root, to which a power loss would otherwise fall back.
         if !options.no_sync {
             file.sync_data()?;
             disk.sync_dir(parent(path))?;
@@ -122,7 +123,7 @@ impl Store {
         ReadTx { root: self.root.clone() }
     }
 
-    /// Makes the pages of dropped readers reusable.
+    /// Makes the freed pages reusable that were reachable only by readers that have since been dropped.
     fn unblock(&mut self) {
         let open = self.open_txids();
         self.free.unblock(&open);
@@ -132,10 +133,10 @@ impl Store {
         &self.root
     }
 
-    /// The transactions of all roots that can still be read, ascending; the last is the current one.
+    /// The transaction IDs of all roots that can still be read, ascending. The last is that of the current root.
     pub fn open_txids(&mut self) -> Vec<u64> {
         self.former.retain(|root| root.strong_count() > 0);
-        // Orders the last reads of a dropped root before any write to its pages.
+        // The fence makes other threads' last reads through a dropped root happen before any write to its pages.
         fence(Ordering::Acquire);
         let mut open: Vec<u64> =
             self.former.iter().filter_map(Weak::upgrade).map(|root| root.meta.txid).collect();
@@ -204,7 +205,7 @@ impl Store {
         Ok(())
     }
 
-    /// Preallocates the file to `bytes`. Fails unless as much disk space again stays free.
+    /// Preallocates the file to `bytes`. On a real disk, fails if that would take more than half of the free space.
     fn reserve(&mut self, bytes: u64) -> Result<()> {
         if bytes > self.file_bytes {
             self.root.file.file.allocate(bytes)?;
@@ -284,7 +285,8 @@ fn read_meta(file: &dyn File, file_bytes: u64) -> Result<Meta> {
     let first = at(0)?;
     let second = match &first {
         Ok(meta) => at(meta.page_size as u64)?.ok(),
-        // The page size is not known: look where the second meta may be.
+        // The first meta is damaged, so the page size is unknown. Try each possible page size as the offset of the
+        // second meta.
         Err(_) => {
             let mut found = None;
             let mut page_size = PAGE_SIZES.start;

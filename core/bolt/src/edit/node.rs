@@ -9,9 +9,9 @@
 use crate::page::{BUCKET_FLAG, ELEMENT, PAGE_HEADER, Page};
 use bytes::Bytes;
 
-/// Bytes of the first arena chunk; each next is twice as large, up to [`CHUNK_MAX`].
+/// Bytes of the first arena chunk. Each further chunk is twice as large as the previous one, up to [`CHUNK_MAX`].
 const CHUNK_MIN: usize = 4 << 10;
-/// Bytes of an arena chunk, unless a single item needs more.
+/// Maximum bytes of an arena chunk, unless a single item needs more.
 const CHUNK_MAX: usize = 1 << 20;
 
 /// The pages and arena chunks that hold the keys and values of nodes.
@@ -36,7 +36,7 @@ pub struct At {
     offset: u32,
 }
 
-/// A key with its value, which follows it.
+/// A key and its value. The key starts at `at`, and the value directly follows the key.
 #[derive(Clone, Copy, Debug)]
 pub struct Item {
     pub at: At,

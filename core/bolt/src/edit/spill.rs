@@ -12,7 +12,8 @@ use crate::{
 use std::ops::Range;
 
 impl Edit {
-    /// Spills a whole tree and returns its root page. `append` is the append hint of its puts.
+    /// Encodes the changed nodes of a tree as pages, and returns the ID of its root page. With `append`, keys are
+    /// expected to ascend, and pages are filled to 90 % instead of 50 %.
     pub fn spill_root(&self, root: Node, append: bool, placement: &mut Placement<'_>) -> Result<u64> {
         let mut node = root;
         loop {
@@ -31,7 +32,8 @@ impl Edit {
         }
     }
 
-    /// Spills a node and its descendants, and appends the node's pages to `above`.
+    /// Encodes a node and its changed descendants as pages. For each page that the node is split into, appends an entry
+    /// to `above`, the children of the node's parent.
     fn spill(
         &self,
         node: Node,
@@ -73,8 +75,9 @@ impl Edit {
         Ok(())
     }
 
-    /// Splits `count` elements, `size` bytes including one page header, into pages. A page ends where the next element
-    /// would exceed the fill threshold. A remainder that fits one page, or has too few keys for two, is not split.
+    /// Divides a node's `count` elements into pages, and returns the index range of each page. `size` is the node's
+    /// encoded size in bytes, including one page header. A page ends where the next element would exceed the fill
+    /// threshold. A remainder that fits in one page, or has too few keys for two pages, is not split.
     fn split(
         &self,
         count: usize,
@@ -154,7 +157,8 @@ impl Edit {
         Ok((placement.place(pages), pages))
     }
 
-    /// The value of a bucket that is small enough to be inline: one leaf without buckets, of at most a quarter page.
+    /// Encodes a bucket for storing inline, inside its parent's leaf. Returns `None` unless the bucket is a single leaf
+    /// of at most a quarter page, without nested buckets.
     pub fn inline_value(&self, root: &Node, sequence: u64) -> Option<Vec<u8>> {
         let Node::Leaf(leaf) = root else { return None };
         if leaf.size > self.page_size() / 4 || leaf.items.iter().any(|item| item.is_bucket()) {

@@ -17,7 +17,7 @@ use std::{
     sync::Arc,
 };
 
-/// Suffix of the copy's file name. Such a file found at startup is an orphan.
+/// Suffix of the copy's file name. Such a file found at startup is left over from an unfinished defragmentation.
 const TARGET_SUFFIX: &str = ".tmp.defrag";
 /// Bytes truncated from a replaced file in one step.
 const SHRINK_BYTES: u64 = 16 << 20;
@@ -34,8 +34,8 @@ pub struct Defragmentation {
     copied: Copied,
 }
 
-/// The copied part of the database: all buckets before `bucket`, and its keys up to and including `key`. Keys are never
-/// empty, so an empty `key` means none.
+/// The part of the database that is already copied: all buckets before `bucket`, and the keys of `bucket` up to and
+/// including `key`. Real keys are never empty, so an empty `key` means that no key of `bucket` is copied yet.
 #[derive(Debug, Default)]
 pub struct Copied {
     bucket: Vec<u8>,
@@ -47,8 +47,8 @@ pub struct Copied {
 pub struct ReplacedFile(ReadTx);
 
 impl ReplacedFile {
-    /// Truncates the file by one step, unless a reader still uses it. Returns true once it is empty. Freeing all of it
-    /// at once would stall concurrent syncs of other files.
+    /// Truncates the file by `SHRINK_BYTES`, unless a reader still uses it. Returns true once the file is empty.
+    /// Freeing all of its space at once would stall concurrent syncs of other files.
     pub fn shrink(&self) -> Result<bool> {
         let root = &self.0.root;
         if Arc::strong_count(root) > 1 || Arc::strong_count(&root.file) > 1 {
@@ -95,8 +95,9 @@ impl Store {
 }
 
 impl Defragmentation {
-    /// With `reserve_space`, the copy is preallocated, which fails unless the disk has twice that space free. Otherwise
-    /// the copy may fill the disk.
+    /// Starts a defragmentation by creating an empty copy. With `reserve_space`, the copy is preallocated, and the
+    /// first step abandons it unless the disk had twice its size free. Without `reserve_space`, the copy may fill the
+    /// disk.
     pub fn begin(store: &Store, reserve_space: bool) -> Defragmentation {
         let mut name = store.path.clone().into_os_string();
         name.push(TARGET_SUFFIX);
@@ -105,7 +106,8 @@ impl Defragmentation {
         Defragmentation { disk: store.disk.clone(), target, copy, copied: Copied::default() }
     }
 
-    /// Copies the next chunk, and after the last one replaces the store's file. After an error the store is unusable.
+    /// Copies the next chunk. After the last chunk, replaces the store's file with the copy. A failure while copying
+    /// gives [`Progress::Abandoned`]; after an `Err` the store is unusable.
     pub fn step(&mut self, store: &mut Store) -> Result<Progress> {
         let step = match &mut self.copy {
             Ok(copy) => copy_chunk(store, copy, &mut self.copied),
@@ -131,7 +133,8 @@ impl Defragmentation {
         }
     }
 
-    /// Repeats a commit of the store in the copy. `change` must apply the changes that [`Copied::covers`].
+    /// Repeats a commit of the store in the copy. `change` must apply that commit's changes to the keys for which
+    /// [`Copied::covers`] is true.
     pub fn mirror(&mut self, change: impl FnOnce(&mut WriteTx<'_>, &Copied) -> Result<()>) {
         let Ok(copy) = &mut self.copy else { return };
         let mut tx = copy.begin();
@@ -141,7 +144,7 @@ impl Defragmentation {
         }
     }
 
-    /// Removes the copy. If that fails, the next start does it.
+    /// Removes the copy. If the removal fails, the member removes the file at its next start.
     pub fn abandon(&mut self) {
         self.copy = Err(ended());
         let _ = self.disk.remove_file(&self.target);
@@ -159,7 +162,7 @@ fn create(store: &Store, target: &Path, reserve_space: bool) -> Result<Store> {
         return Err(Error::Locked(target.display().to_string()));
     }
     drop(emptied);
-    // `copy_chunk` syncs once per chunk instead.
+    // The copy's commits skip their syncs; `copy_chunk` syncs once per chunk instead.
     let options =
         crate::Options { no_sync: true, page_size: store.root().meta.page_size, ..store.options.clone() };
     let mut copy = Store::open(store.disk.clone(), target, options)?;

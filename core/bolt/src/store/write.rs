@@ -73,8 +73,8 @@ impl<'a> WriteTx<'a> {
         Ok(())
     }
 
-    /// Inserts or replaces. `append_hint` says that keys of this bucket mostly grow: leaves are then filled to 0.9
-    /// instead of 0.5 when they split.
+    /// Inserts or replaces a key. `append_hint` says that new keys of this bucket mostly ascend: leaves are then filled
+    /// to 90 % instead of 50 % when they split.
     pub fn put(&mut self, bucket: &[u8], key: &[u8], value: &[u8], append_hint: bool) -> Result<()> {
         let index = self.tree(bucket)?.ok_or_else(|| no_bucket(bucket))?;
         let tree = &mut self.trees[index];
@@ -91,7 +91,7 @@ impl<'a> WriteTx<'a> {
         Ok(())
     }
 
-    /// `None` also if the bucket does not exist.
+    /// Returns the key's value, or `None` if the key or the bucket does not exist.
     pub fn get(&mut self, bucket: &[u8], key: &[u8]) -> Result<Option<Bytes>> {
         let Some(index) = self.tree(bucket)? else { return Ok(None) };
         let found = self.edit.find(&self.trees[index].root, key)?;
@@ -110,7 +110,7 @@ impl<'a> WriteTx<'a> {
         store.attempt(|store| write_out(store, edit, root, trees, on_phase))
     }
 
-    /// The index of a bucket in `trees`; `None` if there is no such bucket.
+    /// Returns the index of a bucket in `trees`, adding it on first use. Returns `None` if there is no such bucket.
     fn tree(&mut self, name: &[u8]) -> Result<Option<usize>> {
         if self.trees.get(self.last).is_some_and(|tree| tree.name == name) {
             return Ok(Some(self.last));

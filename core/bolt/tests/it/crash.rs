@@ -76,7 +76,8 @@ fn crash_everywhere(history: &[Step], seed: u64) {
     }
 }
 
-/// Kills the process at every call. Its successor opens the unsynced file, and loses power while it commits.
+/// Simulates a process kill at every mutating disk call. The restarted process opens the unsynced file, and loses power
+/// while it commits.
 fn killed_everywhere(history: &[Step], seed: u64) {
     let disk = SimDisk::new();
     disk.record_crash_points(CRASH_POINTS_MAX);
@@ -131,7 +132,7 @@ proptest! {
         let states = run(&sound, &history).unwrap();
         disk.inject(Fault { on, after, error, lasting });
         match run(&disk, &history) {
-            // The fault may only have aborted a defragmentation.
+            // The run succeeded, so the fault either never fired or only aborted a defragmentation.
             Ok(reached) => prop_assert_eq!(&reached.last().unwrap().1, &states.last().unwrap().1),
             Err(bolt::Error::Io(reason)) => {
                 prop_assert_eq!(reason.kind(), error);

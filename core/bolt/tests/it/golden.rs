@@ -128,7 +128,8 @@ fn modifies_files_that_go_wrote() {
     }
 }
 
-/// An image is itself a database, and its two metas hold this commit and, by number, the one before.
+/// An image is itself a database that can be opened and written. Its metas carry this commit's transaction ID and the
+/// previous ID.
 #[test]
 fn an_image_opens() {
     let disk = disk_with(&load("synced"));

@@ -72,7 +72,7 @@ fn change() -> impl Strategy<Value = Change> {
     ]
 }
 
-/// Keys of several lengths, in the order of their numbers.
+/// The key for `number`. Keys vary in length, and sort in the order of their numbers.
 pub fn key(number: u16) -> Vec<u8> {
     let mut key = number.to_be_bytes().to_vec();
     key.resize(2 + usize::from(number % 7) * 9, b'k');

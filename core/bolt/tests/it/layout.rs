@@ -44,7 +44,7 @@ fn growing_keys_fill_pages_to_nine_tenths() {
             put(&mut store, first..first + batch.min(rows - first), true);
         }
         let (used, wanted) = (pages_in_use(&store), leaves(rows, 9));
-        // Leaves, few branches, two metas and the root.
+        // Besides the leaves, allow for a few branch pages, the two meta pages and the root page.
         assert!(
             (wanted..wanted + wanted / 40 + 8).contains(&used),
             "batches of {batch}: {used}, {wanted} leaves"
@@ -62,7 +62,7 @@ fn other_keys_fill_pages_at_least_by_half() {
     assert!((leaves(rows, 10)..most + most / 20 + 8).contains(&used), "{used}, at most {most} leaves");
 }
 
-/// Rows smaller than a page never cause overflow pages, whatever their number.
+/// Rows much smaller than a page never cause overflow pages, however many there are.
 #[test]
 fn small_rows_need_no_overflow() {
     for rows in 1..500 {
@@ -137,7 +137,7 @@ fn an_unchanged_transaction_writes_nothing() {
     assert_eq!(disk.changes(), changes);
 }
 
-/// The meta of transaction T is page T mod 2, so that a torn meta page leaves the other.
+/// The meta of transaction T is written to page T mod 2, so that a torn write leaves the previous meta intact.
 #[test]
 fn metas_alternate() {
     let disk = SimDisk::new();
@@ -154,7 +154,7 @@ fn metas_alternate() {
     }
 }
 
-/// Two writes and two syncs: neighbouring pages in one call, then the meta.
+/// A commit of thousands of rows takes at most six disk calls, because neighbouring pages are written together.
 #[test]
 fn a_commit_makes_few_disk_calls() {
     let disk = SimDisk::new();

@@ -1,4 +1,4 @@
-//! The store against an ordered map, over random histories with readers held open.
+//! Compares the store with an ordered map, over random histories with readers held open.
 use crate::history::{
     After, BUCKETS, Model, Step, assert_consistent, content, histories, key, open, open_reading, transact,
 };
