@@ -1,6 +1,6 @@
 //! Decodes records: parses frames, verifies the CRC chain, and detects torn writes.
 //!
-//! At most one window of a segment is in memory: [`WINDOW_BYTES`], or one record if that is longer.
+//! Segments are read piecewise. At most [`WINDOW_BYTES`] are in memory at a time, or one record if that is longer.
 
 use crate::{
     Error,
@@ -30,7 +30,7 @@ pub(crate) struct Segment {
 pub(crate) struct Record {
     /// The raw record type, which may not be a known [`Kind`].
     pub(crate) kind: i64,
-    /// A separate allocation, so that it does not keep the read window in memory.
+    /// The record's payload. It is a separate allocation, so that it does not keep the read buffer in memory.
     pub(crate) data: Bytes,
 }
 
@@ -92,7 +92,7 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// The next record, including CRC records, whose value [`Decoder::crc`] then returns.
+    /// Like [`Decoder::next`], but also returns CRC records. After such a record, [`Decoder::crc`] gives its value.
     pub(crate) fn next_of_any_kind(&mut self) -> Result<Option<Record>, Stop> {
         loop {
             if let Some(record) = self.next_in_segment()? {
@@ -152,7 +152,7 @@ impl<'a> Decoder<'a> {
     }
 }
 
-/// Length and padding of a frame.
+/// Splits a frame's length field into the bytes of the record and the bytes of padding after it.
 fn frame_size(field: u64) -> (u64, u64) {
     let top = (field >> 56) as u8;
     let pad = if top & PAD_FLAG != 0 { u64::from(top & 7) } else { 0 };
@@ -166,7 +166,8 @@ fn decode(bytes: &[u8], crc: u32) -> Result<(Record, u32), Error> {
     let stored = record.crc();
     let data = record.data.unwrap_or_default();
     let after = if kind == Kind::Crc as i64 {
-        // The first segment that is read seeds the chain: before it, there is nothing to compare with.
+        // The running CRC is 0 before the first segment that is read. That segment's CRC record cannot be verified, and
+        // only sets the starting value.
         if crc != 0 && stored != crc {
             return Err(Error::CrcMismatch);
         }
@@ -181,7 +182,8 @@ fn decode(bytes: &[u8], crc: u32) -> Result<(Record, u32), Error> {
     Ok((Record { kind, data }, after))
 }
 
-/// True if `frame`, which starts at file offset `offset`, is all zero within any one sector.
+/// True if the part of `frame` in some disk sector is all zero, as after a torn write. `frame` starts at file offset
+/// `offset`.
 fn has_zero_sector(frame: &[u8], offset: u64) -> bool {
     let first = (SECTOR_BYTES - offset % SECTOR_BYTES) as usize;
     let (head, rest) = frame.split_at(first.min(frame.len()));
@@ -194,7 +196,7 @@ fn has_zero_sector(frame: &[u8], offset: u64) -> bool {
 #[derive(Debug, Default)]
 struct Window {
     bytes: Vec<u8>,
-    /// Consumed bytes of `bytes`.
+    /// Index in `bytes` of the first byte that is not consumed yet.
     start: usize,
     /// File offset of `bytes[start]`.
     offset: u64,
@@ -274,7 +276,7 @@ mod tests {
         assert!(!has_zero_sector(&[], 8));
     }
 
-    /// Every record of a live server's log, parsed and encoded again, is the bytes that Go wrote.
+    /// Parsing and re-encoding every record of a Go server's log reproduces the bytes that Go wrote.
     #[test]
     fn reencoding_gives_the_same_bytes() {
         for version in ["3.4.23", "3.5.33", "3.7.1"] {

@@ -15,21 +15,23 @@ use prost::Message;
 
 /// Pending bytes at which an append writes the buffer out (without a sync) instead of growing it further.
 pub const PENDING_MAX_BYTES: usize = 16 << 20;
-/// Capacity that the pending buffer keeps after it has been written.
+/// Maximum capacity in bytes that the pending buffer keeps after it has been written.
 const PENDING_KEEP_BYTES: usize = 1 << 20;
 
 /// Bytes of the length field before each record.
 pub(crate) const FRAME_BYTES: usize = 8;
 /// Frames start at multiples of this, so that a length field never straddles two sectors.
 pub(crate) const ALIGN_BYTES: usize = 8;
-/// Set in the top byte of the length field when its low three bits count padding.
+/// This flag in the top byte of the length field says that the low three bits of that byte count the padding bytes.
 pub(crate) const PAD_FLAG: u8 = 0x80;
 
-/// Tags of `walpb.Record`: field number and wire type.
+/// Protobuf tag (field number and wire type) of `walpb.Record.type`.
 const TAG_TYPE: u8 = 0x08;
+/// Protobuf tag of `walpb.Record.crc`.
 const TAG_CRC: u8 = 0x10;
+/// Protobuf tag of `walpb.Record.data`.
 const TAG_DATA: u8 = 0x1a;
-/// Longest varint of a 32-bit value.
+/// Maximum bytes of a 32-bit CRC encoded as a varint.
 const CRC_VARINT_MAX: usize = 5;
 /// Bytes before the data field's tag when the CRC takes its longest form.
 const PREFIX_MAX: usize = FRAME_BYTES + 2 + 1 + CRC_VARINT_MAX;
@@ -65,7 +67,7 @@ pub(crate) struct Encoder {
     pub(crate) written: Written,
 }
 
-/// Totals since the log was opened.
+/// The number of records and bytes appended since the log was opened, including those still in the pending buffer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Written {
     pub records: u64,
@@ -120,7 +122,8 @@ impl Encoder {
         start
     }
 
-    /// Checksums the data at the buffer's end, fills in the header, and closes the gap that a short CRC leaves.
+    /// Checksums the data at the buffer's end and fills in the header. If the CRC's varint is shorter than the room
+    /// that `begin` left, moves the data up to the header.
     fn finish(&mut self, start: usize, kind: Kind, data_len: usize) {
         let data_at = start + PREFIX_MAX + 1 + varint_len(data_len as u64);
         assert_eq!(
@@ -148,7 +151,7 @@ impl Encoder {
         3 + put_varint(&mut record[3..], u64::from(self.crc))
     }
 
-    /// Writes the length field of a record of `len` bytes, and pads it.
+    /// Writes the length field of a record of `len` bytes, and pads the record to a multiple of [`ALIGN_BYTES`].
     fn frame(&mut self, start: usize, len: usize) {
         let pad = len.wrapping_neg() % ALIGN_BYTES;
         let mut field = (len as u64).to_le_bytes();
@@ -167,7 +170,7 @@ fn varint_len(value: u64) -> usize {
     prost::encoding::encoded_len_varint(value)
 }
 
-/// Writes `value` at the beginning of `to`; returns its length.
+/// Writes `value` as a varint at the beginning of `to`, and returns the number of bytes written.
 fn put_varint(to: &mut [u8], mut value: u64) -> usize {
     let mut at = 0;
     while value >= 0x80 {
@@ -256,7 +259,7 @@ mod tests {
         #[test]
         fn short_crcs_leave_no_gap(bits in 0u32..33, data in prop::collection::vec(any::<u8>(), 1..40)) {
             let wanted = if bits == 0 { 0 } else { u32::MAX >> (32 - bits) };
-            // CRC is linear: the seed that yields `wanted` is found by running the state back over the data.
+            // A CRC is reversible: running it backwards over the data gives the seed that yields `wanted`.
             let seed = seed_for(wanted, &data);
             let mut encoder = Encoder::new(seed);
             encoder.bytes(Kind::State, &data);
@@ -266,7 +269,7 @@ mod tests {
         }
     }
 
-    /// The CRC value from which `data` leads to `wanted`.
+    /// The initial CRC value for which checksumming `data` gives `wanted`.
     fn seed_for(wanted: u32, data: &[u8]) -> u32 {
         const POLYNOMIAL: u32 = 0x82f6_3b78;
         let mut state = !wanted;

@@ -1,18 +1,19 @@
 //! The write-ahead log: the `member/wal/*.wal` segments, and the `.snap` files next to the backend. Start at [`Wal`];
 //! [`snap`] handles the snapshot files.
 //!
-//! The format is etcd's. A segment `<seq>-<index>.wal` (16 hex digits each; `index` is the first entry index it may
-//! hold) is a sequence of 8-byte aligned frames, each a `walpb.Record`, ended by a zero length or the end of the file.
-//! Each record's CRC covers only its data and continues the previous record's, across segments. A segment begins with
-//! the running CRC, the metadata and, except in the first segment, the hard state.
+//! The format is etcd's. A segment `<seq>-<index>.wal` (16 hex digits each; `index` is the next entry index at the time
+//! of its creation) is a sequence of 8-byte aligned frames. Each frame is a length field and a `walpb.Record`. The
+//! sequence ends at a length field of 0, or at the end of the file. Each record's CRC covers only its data, and is
+//! seeded with the previous record's CRC, across segments. A segment begins with this running CRC, the metadata and,
+//! except in the first segment, the hard state.
 //!
 //! Invariants:
 //! - Records are durable once [`Wal::sync`] returns. A crash preserves a prefix of the records appended after that.
 //! - Only zeroes follow the last record of the tail segment, so a later torn write cannot combine with old bytes.
 //! - Entry indexes may step back, when a new leader overwrites entries, but never leave a gap.
 //!
-//! Limits: segments have [`SEGMENT_BYTES`]; a decoded record is no larger than its segment; at most
-//! [`PENDING_MAX_BYTES`] are buffered before they are written.
+//! Limits: a new segment is started once the current one has reached [`SEGMENT_BYTES`]; a decoded record is no larger
+//! than its segment; buffered records are written out once they reach [`PENDING_MAX_BYTES`].
 
 mod decoder;
 mod encoder;

@@ -19,7 +19,8 @@ pub fn purge(disk: &dyn Disk, dir: &Path, suffix: &str, keep: usize) -> Result<V
             break;
         }
         disk.remove_file(&path)?;
-        // Sync after each removal, so that a power loss cannot reorder them: a log with a gap cannot be opened.
+        // Sync after each removal, so that a power loss cannot undo an earlier removal and keep a later one: a log with
+        // a missing segment cannot be opened.
         disk.sync_dir(dir)?;
         deleted.push(name);
     }

@@ -1,7 +1,8 @@
 //! Replays a log's records into metadata, hard state and entries, without modifying any file.
 //!
-//! Only entries after the starting snapshot are kept. An entry is dropped when a later record overwrites it: an entry
-//! with the same or a lower index, even one that the snapshot covers, or a snapshot received from a leader.
+//! Only entries after the starting snapshot are kept. Two kinds of later record discard an entry: an entry with the
+//! same or a lower index, even if the starting snapshot covers that index; and the starting snapshot's own record, if
+//! that snapshot was received from a leader.
 
 use crate::{
     Error, Result,
@@ -20,10 +21,10 @@ use std::path::Path;
 pub struct Replay {
     pub metadata: etcdserverpb::Metadata,
     pub hard_state: raftpb::HardState,
-    /// Contiguous, starting at the snapshot index + 1. Each entry's `data` is a separate allocation, so that it keeps
-    /// no larger buffer alive.
+    /// The entries from the snapshot index + 1 on, without gaps. Each entry's `data` is a separate allocation, so that
+    /// it keeps no larger buffer alive.
     pub entries: Vec<raftpb::Entry>,
-    /// True when a torn tail was cut off (and kept as `*.broken`).
+    /// True if a torn last write was erased. The damaged segment was first copied to `*.broken`, if the disk had space.
     pub repaired: bool,
 }
 
@@ -34,7 +35,7 @@ pub(crate) struct Replayer<'a> {
     pub(crate) replay: Replay,
     /// The encoded metadata, which later segments must repeat byte for byte.
     pub(crate) metadata: Option<Bytes>,
-    /// Index of the last entry or of a snapshot above it. The next segment is named after the following index.
+    /// Index of the last entry, or of a snapshot record if that is higher. The next segment's name has this index + 1.
     pub(crate) last_index: u64,
     /// Whether the snapshot record for `start` was found.
     matched: bool,
@@ -121,7 +122,8 @@ impl<'a> Replayer<'a> {
                 return Err(Error::SnapshotMismatch);
             }
             self.matched = true;
-            // The log has no matching entry, so the snapshot came from a leader and replaced the entries after it.
+            // If the log has no entry with the snapshot's index and term, the snapshot came from a leader, and replaced
+            // the entries read so far.
             if self.start_term != Some(self.start.term()) {
                 self.replay.entries.clear();
             }
@@ -157,7 +159,7 @@ pub(crate) fn read(disk: &dyn Disk, dir: &Path, snapshot: &walpb::Snapshot) -> R
     Ok(replayer.replay)
 }
 
-/// Snapshot records not above the last hard state's commit, oldest first.
+/// Returns the snapshot records whose index is at most the commit index of the last hard state, oldest first.
 pub(crate) fn valid_snapshots(disk: &dyn Disk, dir: &Path) -> Result<Vec<walpb::Snapshot>> {
     let (mut snapshots, state) = markers(&all_segments(disk, dir)?)?;
     let commit = state.unwrap_or_default().commit();

@@ -16,9 +16,9 @@ const SUFFIX: &str = ".wal";
 /// `<seq>-<index>.wal`, 16 lower-case hex digits each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SegmentName {
-    /// Consecutive, from 0.
+    /// The segment's sequence number. Segments are numbered consecutively from 0.
     pub(crate) seq: u64,
-    /// One above the last entry written when the segment was begun.
+    /// The log's last index + 1 at the time the segment was created; 0 for the first segment.
     pub(crate) index: u64,
 }
 
@@ -36,7 +36,7 @@ impl SegmentName {
 }
 
 fn parse_hex(digits: &str) -> Option<u64> {
-    // `from_str_radix` would take a sign.
+    // Check the digits first, because `from_str_radix` also accepts a leading `+`.
     if digits.len() != DIGITS || !digits.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return None;
     }
@@ -113,7 +113,8 @@ pub fn prepare_segment_sized(disk: &dyn Disk, path: &Path, bytes: u64) -> Result
 
 fn fill_with_zeroes(file: &dyn File, bytes: u64) -> io::Result<()> {
     file.allocate(bytes)?;
-    // `fallocate` is not enough: the first write to an unwritten extent converts it, which slows each fdatasync.
+    // Write real zeroes as well. `fallocate` leaves the extents marked as unwritten, and the file system must update
+    // that mark on the first write to them, which slows each fdatasync.
     let zeroes = vec![0; CHUNK_BYTES];
     let mut offset = 0;
     while offset < bytes {
@@ -122,7 +123,8 @@ fn fill_with_zeroes(file: &dyn File, bytes: u64) -> io::Result<()> {
         offset += count;
     }
     file.sync_data()?;
-    // The kernel caches the zeroes in units of up to a megabyte, and counts a whole unit as written at each sync.
+    // Evict the zeroes from the page cache. The kernel caches them in units of up to a megabyte, and would count a
+    // whole unit as written each time a small append is synced.
     file.uncache()
 }
 

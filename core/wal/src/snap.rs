@@ -108,7 +108,7 @@ fn read_file(disk: &dyn Disk, path: &Path) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Term and index.
+/// Returns the snapshot's (term, index).
 fn position(snapshot: &raftpb::Snapshot) -> (u64, u64) {
     match &snapshot.metadata {
         Some(metadata) => (metadata.term(), metadata.index()),

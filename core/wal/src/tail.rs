@@ -8,8 +8,8 @@ use crate::{
 use disk::{Disk, File, OpenMode};
 use std::{io, path::Path};
 
-/// Copies the torn segment to `<name>.broken` if the disk has space, and zeroes it from `end` on. Unlike truncation,
-/// zeroing keeps its blocks allocated.
+/// Copies the torn segment to `<name>.broken` if the disk has space, and zeroes the original from offset `end` on.
+/// Unlike truncation, zeroing keeps the segment's blocks allocated.
 pub(crate) fn repair(
     disk: &dyn Disk,
     dir: &Path,
@@ -42,8 +42,8 @@ fn copy(from: &dyn File, to: &dyn File) -> io::Result<()> {
 
 /// Zeroes the file from `end` on, and extends it to `segment_bytes` if the disk has space. The caller syncs.
 ///
-/// Unacknowledged bytes of a torn write may follow the zero length that ends the log. If a later write overwrote only
-/// some of them, the mixture would look like corruption.
+/// The log ends at the first frame whose length field is 0, but a torn write may have left unacknowledged bytes beyond
+/// that point. If a later append overwrote only some of those bytes, the rest would look like corruption.
 pub(crate) fn zero(file: &dyn File, end: u64, segment_bytes: u64) -> Result<()> {
     let len = file.len()?;
     let zeroes = vec![0; CHUNK_BYTES];

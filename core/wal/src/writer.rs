@@ -1,7 +1,8 @@
 //! The open log: appending, syncing, and cutting segments.
 //!
-//! Preparing a segment takes tens of milliseconds, so the shell does it in the background ([`Wal::wants_segment`]); the
-//! log creates one itself only if none is ready. After a failed write or sync, every later [`Wal::sync`] fails.
+//! Zero-filling the file for the next segment takes tens of milliseconds, so the caller does it in the background
+//! ([`Wal::wants_segment`]). The log creates that file itself only if no prepared file is ready. After a failed write
+//! or sync, every later [`Wal::sync`] fails.
 
 use crate::{
     Error, Result,
@@ -27,14 +28,14 @@ pub struct Wal {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
     segment_bytes: u64,
-    /// Repeated in every segment, byte for byte.
+    /// The encoded member and cluster IDs, which every segment repeats byte for byte.
     metadata: Bytes,
     /// The last hard state appended; repeated in every new segment.
     state: raftpb::HardState,
     /// Index of the last entry appended, or of a snapshot record above it.
     last_index: u64,
     encoder: Encoder,
-    /// Locked, oldest first, never empty; the last is written to.
+    /// The segments whose file locks are held, oldest first. Never empty; records are appended to the last.
     segments: Vec<Segment>,
     /// The offset in the last segment at which the pending bytes will be written.
     offset: u64,
@@ -49,7 +50,7 @@ pub struct Wal {
 /// prepared is never the one that was just put to use.
 #[derive(Debug, Default)]
 struct Spare {
-    /// 0 or 1.
+    /// The number in the file's name: 0 or 1.
     number: u8,
     ready: bool,
     /// Preparation failed; it is retried after the next cut.
@@ -152,7 +153,7 @@ impl Wal {
     /// Opens for appending at `snapshot`: locks the segments, replays, repairs a torn tail at most once.
     ///
     /// # Errors
-    /// Any [`Error`]: damage that is not a torn last write is never repaired.
+    /// Any [`Error`]. Only a torn last write is repaired; all other damage is an error.
     pub fn open(disk: Arc<dyn Disk>, dir: &Path, snapshot: &walpb::Snapshot) -> Result<(Wal, Replay)> {
         Wal::open_sized(disk, dir, snapshot, SEGMENT_BYTES)
     }
@@ -220,12 +221,13 @@ impl Wal {
     /// Reads a log that another process may be writing: without locks and without repair.
     ///
     /// # Errors
-    /// Like [`Wal::open`], but a torn tail is only left out.
+    /// As [`Wal::open`]. A torn last write is not an error; it is left out of the result.
     pub fn read(disk: &dyn Disk, dir: &Path, snapshot: &walpb::Snapshot) -> Result<Replay> {
         replay::read(disk, dir, snapshot)
     }
 
-    /// Every snapshot record whose index is not above the last hard state's commit, oldest first. Read-only.
+    /// Returns the snapshot records whose index is at most the commit index of the last hard state, oldest first.
+    /// Modifies no file.
     ///
     /// # Errors
     /// As [`Wal::read`].
@@ -253,7 +255,8 @@ impl Wal {
         self.spill();
     }
 
-    /// Encodes a hard state into the pending buffer; an empty one is ignored. The last one is repeated at each cut.
+    /// Encodes a hard state into the pending buffer, unless the state is empty. Each new segment repeats the latest
+    /// state.
     pub fn append_state(&mut self, state: &raftpb::HardState) {
         if state.is_empty() {
             return;
@@ -269,7 +272,7 @@ impl Wal {
         self.last_index = self.last_index.max(snapshot.index());
         self.spill();
         // A restart ignores snapshot records above the logged commit index. The snapshot covers only committed entries,
-        // but raft may not have emitted that hard state yet, so log it here.
+        // but raft may not have emitted a hard state with that commit index yet, so log such a state here.
         let state = self.state;
         if !state.is_empty() && state.commit() < snapshot.index() {
             self.append_state(&raftpb::HardState::new(state.term(), state.vote(), snapshot.index()));
@@ -404,8 +407,9 @@ impl Wal {
         Ok(())
     }
 
-    /// Returns the file for the next segment. If no spare is ready, the background job may still be writing its file,
-    /// so the other name is used. That file is preallocated but not zero-filled, to keep the pause short.
+    /// Returns the path of the file for the next segment: the spare, if it is ready. Otherwise the background job may
+    /// still be writing the spare, so a new file is created under the other of the names `0.tmp` and `1.tmp`. The new
+    /// file is preallocated but not zero-filled, to keep the pause short.
     fn take_spare(&mut self) -> Result<PathBuf> {
         let other = self.spare.number ^ 1;
         if self.spare.ready {
@@ -420,7 +424,7 @@ impl Wal {
     }
 }
 
-/// Opens and locks a segment that is now at `path`.
+/// Opens and locks the segment `name`, whose file may still be at a temporary `path`.
 fn lock(disk: &dyn Disk, path: &Path, name: SegmentName) -> Result<Segment> {
     let file = disk.open(path, OpenMode::ReadWrite)?;
     if !file.try_lock(LockKind::OpenFileDescription)? {

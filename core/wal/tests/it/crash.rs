@@ -22,7 +22,7 @@ fn empty_disk() -> SimDisk {
 /// An operation on the log.
 #[derive(Clone, Debug)]
 enum Step {
-    /// An entry `back` indexes below the next one (a new leader overwrites), and its data.
+    /// Appends an entry with `data`, overwriting the last `back` entries as a new leader would.
     Entry {
         back: u64,
         data: Vec<u8>,
@@ -61,7 +61,8 @@ struct Model {
 /// A run: the model after each append (the first is the empty log), and the progress at each sync.
 struct Run {
     models: Vec<Model>,
-    /// For each sync: the disk's mutating calls before it, those after it, and the number of appends it covers.
+    /// For each sync: the disk's count of mutating calls when the sync began, the count when it ended, and the total
+    /// number of appends so far.
     syncs: Vec<(u64, u64, usize)>,
 }
 
@@ -158,7 +159,8 @@ proptest! {
         }
     }
 
-    /// Kills the process at every call. All that its successor reads from the log must survive a power loss.
+    /// Simulates a process kill at every mutating disk call. Everything that the restarted process reads from the log
+    /// must survive a later power loss.
     #[test]
     fn opening_syncs_the_records_of_a_killed_process(steps in steps()) {
         let disk = empty_disk();
@@ -177,7 +179,7 @@ proptest! {
         }
     }
 
-    /// Power lost while a damaged log is being repaired: the next opening finishes it.
+    /// If power is lost while a damaged log is being repaired, the next open finishes the repair.
     #[test]
     fn power_lost_during_repair(steps in steps(), seed in any::<u64>()) {
         let disk = empty_disk();

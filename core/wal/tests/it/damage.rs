@@ -7,7 +7,7 @@ const SEGMENT: u64 = 16384;
 const FIRST: &str = "0000000000000000-0000000000000000.wal";
 const SECTOR: usize = 512;
 
-/// Ten entries of 700 bytes; returns where each entry's frame ends.
+/// Creates a log with ten entries of 700 bytes, and returns the offset at which each entry's frame ends.
 fn ten_entries(dir: &Path) -> Vec<usize> {
     let mut wal = Wal::create_sized(real(), dir, &metadata(), SEGMENT).unwrap();
     let mut ends = Vec::new();

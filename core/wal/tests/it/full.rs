@@ -1,4 +1,4 @@
-//! Full disks: the log uses all available space, and recovers every synced entry once a little is freed.
+//! Full disks: the log uses all available space, and recovers every synced entry once a little space is freed.
 
 use super::*;
 use disk::sim::{Crash, SimDisk};

@@ -56,7 +56,8 @@ fn read_only(dir: &Path, from: &walpb::Snapshot) -> wal::Replay {
     Wal::read(&RealDisk, dir, from).unwrap()
 }
 
-/// `steps.txt` played through our log gives Go's files, byte for byte, whether the next segment was ready or not.
+/// Running the operations in `steps.txt` on our log gives Go's files, byte for byte, with and without prepared
+/// segments.
 #[test]
 fn same_records_same_bytes() {
     for prepared in [false, true] {

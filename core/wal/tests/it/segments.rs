@@ -7,7 +7,7 @@ use wal::{Error, Wal, prepare_segment_sized, purge};
 
 const SEGMENT: u64 = 8192;
 
-/// A log of `count` full segments and the one being written, five entries each.
+/// Creates a log of `count` full segments with five entries each, followed by a segment without entries.
 fn full(dir: &Path, count: u64) -> Wal {
     let mut wal = Wal::create_sized(real(), dir, &metadata(), SEGMENT).unwrap();
     for index in 1..=count * 5 {
@@ -99,7 +99,8 @@ fn released_segments_are_purged_oldest_first() {
     let dir = scratch("purge").join("wal");
     let mut wal = full(&dir, 4);
     assert_eq!(purge(&RealDisk, &dir, "wal", 2).unwrap(), [""; 0], "all are locked");
-    // Segments begin at 0, 6, 11, 16, 21: entry 11 is the first of the third, so only the first may go.
+    // Segments begin at entries 0, 6, 11, 16 and 21. The last one that begins below 11 stays locked, so only the first
+    // segment can be purged.
     wal.release_to(11).unwrap();
     assert_eq!(purge(&RealDisk, &dir, "wal", 1).unwrap(), [name(0, 0)]);
     wal.release_to(17).unwrap();
@@ -166,7 +167,7 @@ fn the_newest_snapshot_is_looked_for_from_the_end() {
     assert!(names(&dir).len() > 4);
 }
 
-/// Raft may log its commit index later or, in an idle cluster, never.
+/// A snapshot must be valid without a further hard state from raft, which may come later or, in an idle cluster, never.
 #[test]
 fn a_snapshot_is_valid_as_soon_as_it_is_logged() {
     let dir = scratch("marker").join("wal");
