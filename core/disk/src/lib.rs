@@ -26,7 +26,7 @@ pub enum OpenMode {
     Truncate,
 }
 
-/// The kinds of advisory lock etcd takes. Go and Rust members exclude each other only with the same kind.
+/// The kinds of advisory lock that etcd takes. A lock keeps Go etcd out of a file only if Go takes the same kind on it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LockKind {
     /// `F_OFD_SETLK` write lock over the whole file: WAL segments.
@@ -47,7 +47,8 @@ pub trait Disk: Send + Sync + Debug {
     /// The names in a directory, sorted bytewise.
     fn list(&self, dir: &Path) -> io::Result<Vec<String>>;
     fn exists(&self, path: &Path) -> io::Result<bool>;
-    /// Atomic replacement. Durable only after `sync_dir` of the parent.
+    /// Renames `from` to `to`, atomically replacing any file there. Durable only after `sync_dir` of the parent
+    /// directory.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
     fn remove_file(&self, path: &Path) -> io::Result<()>;
     fn remove_dir_all(&self, path: &Path) -> io::Result<()>;

@@ -27,7 +27,7 @@ const FILE_MODE: u32 = 0o600;
 /// Permissions of a directory that [`Disk::create_dir_all`] creates (before the umask).
 const DIR_MODE: u32 = 0o700;
 
-/// The unit of a file's allocated size, whatever its file system's blocks are.
+/// Bytes per unit of `st_blocks`, a file's allocated size. It does not depend on the file system's block size.
 const STAT_BLOCK_BYTES: u64 = 512;
 
 /// The operating system's file tree.
@@ -45,7 +45,7 @@ impl Disk for RealDisk {
             OpenMode::Truncate => options.write(true).create(true).truncate(true).mode(FILE_MODE),
         };
         let file = options.open(path).map_err(failed("open", path))?;
-        // A directory opens for reading without complaint, and only its reads fail.
+        // Reject directories here: the kernel lets a directory be opened for reading, and only fails the reads.
         if file.metadata().map_err(failed("stat", path))?.is_dir() {
             return Err(failed("open", path)(Errno::EISDIR.into()));
         }
@@ -176,8 +176,8 @@ impl File for RealFile {
 }
 
 impl RealFile {
-    /// Segments and defragmented databases are renamed while they are open, so the kernel is asked for the current
-    /// path.
+    /// Builds an error that names the operation and the file. The path comes from the kernel, because WAL segments and
+    /// defragmented databases are renamed while they are open.
     #[cold]
     fn error(&self, operation: &str, cause: impl Into<io::Error>) -> io::Error {
         let current = fs::read_link(format!("/proc/self/fd/{}", self.file.as_raw_fd()));

@@ -85,8 +85,8 @@ impl SimDisk {
         self.lock().calls.clear();
     }
 
-    /// Lets `calls` more mutating calls succeed and then fails everything, as if power were lost. Follow with
-    /// [`SimDisk::crash`].
+    /// Lets the next `calls` mutating calls succeed and then fails everything, as if power were lost. Call
+    /// [`SimDisk::crash`] afterwards.
     pub fn halt_after(&self, calls: u64) {
         self.inject(Fault {
             on: FaultOn::Change,
@@ -114,7 +114,7 @@ impl SimDisk {
         state.crash_points_max = max;
     }
 
-    /// Ends recording. Each item is a number of mutating calls and the disk after that many.
+    /// Ends recording and returns the copies, each with the number of mutating calls made before it was taken.
     pub fn take_crash_points(&self) -> Vec<(u64, SimDisk)> {
         let points = self.lock().crash_points.take().unwrap_or_default();
         points.into_iter().map(|(count, tree)| (count, SimDisk::from_tree(tree))).collect()
@@ -313,7 +313,7 @@ impl File for SimFile {
         state.file(self)?;
         let verdict = state.change(FaultOn::Write);
         if verdict.is_err() && !state.calls.halted() {
-            // A write that failed may have reached the disk in part: whole sectors of the file.
+            // A failed write may reach the disk in part. Keep its first half, rounded down to a sector boundary.
             let end = (offset as usize + buf.len() / 2) / SECTOR_BYTES * SECTOR_BYTES;
             let part = end.saturating_sub(offset as usize);
             state.alter(self, Change::write(&buf[..part], offset))?;

@@ -130,7 +130,7 @@ impl Content {
                 Arc::make_mut(data)[from..to].fill(0);
             }
         }
-        // A block whose remaining part lies beyond the end of the file holds nothing.
+        // If the cleared range runs from a block boundary to the end of the file, drop the last, partial block too.
         if end >= self.len && offset.is_multiple_of(BLOCK_BYTES as u64) {
             self.blocks.split_off(&block_of(offset));
         }
@@ -141,7 +141,7 @@ fn block_of(offset: u64) -> u64 {
     offset / BLOCK_BYTES as u64
 }
 
-/// Blocks that hold `len` bytes.
+/// Number of blocks needed for `len` bytes.
 fn blocks(len: u64) -> u64 {
     len.div_ceil(BLOCK_BYTES as u64)
 }

@@ -22,7 +22,7 @@ pub struct Fault {
     pub on: FaultOn,
     /// Number of matching calls that succeed first.
     pub after: u64,
-    /// `StorageFull` for a full disk.
+    /// The error that the call returns, for example `StorageFull` for a full disk.
     pub error: io::ErrorKind,
     /// Whether every later matching call fails too.
     pub lasting: bool,

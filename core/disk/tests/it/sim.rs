@@ -171,7 +171,7 @@ fn crash_points_are_the_moments_before_each_change() {
             (calls, at.exists(Path::new("f")).unwrap() && read(&at, "f") == b"x")
         })
         .collect();
-    // Create, write, sync, sync of the directory.
+    // The four points are before the creation, the write, the file's sync and the directory's sync.
     assert_eq!(seen, [(0, false), (1, false), (2, true), (3, true)]);
     assert_eq!(disk.changes(), 4);
 }
