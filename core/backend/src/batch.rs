@@ -3,7 +3,8 @@
 use crate::{Bucket, rows::Segment};
 use bytes::Bytes;
 
-/// Number of changes at which a batch is sealed without waiting for the commit interval.
+/// Default number of changes at which a batch is sealed (closed and handed to the committer) without waiting for the
+/// commit interval.
 pub const BATCH_CHANGES_MAX: usize = 10_000;
 
 /// One change.
@@ -20,7 +21,7 @@ pub struct Batch {
     pub(crate) rows: Vec<Segment>,
     /// All other changes, oldest first.
     pub ops: Vec<Op>,
-    /// True when a delete is among the changes: such a batch is sealed at the end of the apply turn.
+    /// True if a delete is among the changes. The member then seals the batch early, unless a commit is in flight.
     pub has_delete: bool,
 }
 

@@ -1,7 +1,8 @@
 //! Buffers the changes of applied entries until the committer has made them durable.
 //!
-//! A row is encoded once, into the buffer. By default the member seals the open batch, together with the consistent
-//! index, every 100 ms, 10,000 changes or 16 MB.
+//! A row is encoded once, into the buffer. Changes collect in the *open* batch until the member *seals* it, together
+//! with the consistent index, and hands it to the committer. By default that happens every 100 ms, 10,000 changes or
+//! 16 MB.
 
 use crate::{
     Batch, Bucket, Op, ReadTx, Result, View,
@@ -15,19 +16,21 @@ use std::collections::VecDeque;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Ticket(u64);
 
-/// Uncommitted changes on top of the last committed root. The state machine owns the buffer, and reads and writes the
-/// backend only through it.
+/// Uncommitted changes on top of the *root*, a read transaction of the last commit. The state machine owns the buffer,
+/// and reads and writes the backend only through it.
 ///
 /// Rows of the `key` bucket stay readable here until they are committed. The other buckets are write-only here, because
 /// their owners keep the contents in memory.
 #[derive(Debug)]
 pub struct Buffer {
+    /// A read transaction of the last commit.
     root: ReadTx,
+    /// The batch that takes new changes.
     open: Batch,
     /// Positions in `open.ops` of the last put of each `meta` key, so that a key that every entry updates is written
     /// once per batch. Bounded by the number of keys in that bucket.
     meta_ops: Vec<usize>,
-    /// Rows not in `root`.
+    /// The rows of the `key` bucket that are not committed yet.
     rows: Rows,
     /// Number of segments of `rows` in each sealed batch, oldest batch first.
     sealed: VecDeque<usize>,
@@ -81,7 +84,7 @@ impl Buffer {
         }
     }
 
-    /// Like [`Buffer::row`], but `None` if the file would have to be read.
+    /// Like [`Buffer::row`], without I/O. The outer `None` means that the file would have to be read.
     pub fn row_in_memory(&self, at: RowKey) -> Option<Option<Bytes>> {
         match self.rows.get(at) {
             Some(value) => Some(Some(value.clone())),
@@ -114,7 +117,7 @@ impl Buffer {
         Ticket(self.committed_batches + self.sealed.len() as u64)
     }
 
-    /// Whether everything put before the ticket was taken is in the root.
+    /// Whether every change that was made before `ticket` was obtained is committed.
     pub fn is_committed(&self, ticket: Ticket) -> bool {
         self.committed_batches > ticket.0
             || (ticket == self.ticket() && self.sealed.is_empty() && self.pending() == 0)
@@ -144,6 +147,7 @@ impl Buffer {
         self.root = root;
     }
 
+    /// A read transaction of the last commit. It does not see the buffered changes.
     pub fn root(&self) -> &ReadTx {
         &self.root
     }
@@ -166,7 +170,8 @@ impl Buffer {
         self.open.put(Bucket::Meta, key, value);
     }
 
-    /// Stops later puts of `key` from overwriting the earlier put in place, which would order them before a delete.
+    /// Removes `key` from `meta_ops` when it is deleted. Otherwise a later put would overwrite the earlier put in
+    /// place, and so take effect before the delete.
     fn forget_meta(&mut self, key: &Bytes) {
         let ops = &self.open.ops;
         self.meta_ops.retain(|&index| !matches!(&ops[index], Op::Put { key: known, .. } if known == key));

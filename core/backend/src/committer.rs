@@ -50,12 +50,12 @@ impl Committer {
         self.store.reader()
     }
 
-    /// Commits `batch` in one bolt transaction and returns the new root. An error is fatal.
+    /// Commits `batch` in one bolt transaction and returns a read transaction of the result. An error is fatal.
     pub fn commit(&mut self, batch: &Batch) -> Result<ReadTx> {
         self.commit_observed(batch, &mut |_| {})
     }
 
-    /// Number of committed roots that readers still hold, including the newest.
+    /// Number of commits that can still be read: the newest, and each older commit that a read transaction holds.
     pub fn open_roots(&mut self) -> usize {
         self.store.open_txids().len()
     }
@@ -92,8 +92,9 @@ impl Committer {
         self.defragmentation.is_some()
     }
 
-    /// Copies the next chunk of the defragmentation. Returns `Some` when it ends: the root of the new file, or the
-    /// reason why it was abandoned with the old file unchanged. The outer error is fatal.
+    /// Copies the next chunk of the defragmentation. Returns `Some` when the defragmentation ends: either a read
+    /// transaction of the new file, or the reason why the copy was abandoned, with the old file unchanged. The outer
+    /// error is fatal.
     pub fn defragment_step(&mut self) -> Result<Option<std::result::Result<ReadTx, Error>>> {
         let Some(defragmentation) = &mut self.defragmentation else { return Ok(None) };
         let end = match defragmentation.step(&mut self.store)? {
@@ -129,7 +130,7 @@ fn write(batch: &Batch, tx: &mut WriteTx<'_>, wanted: impl Fn(&[u8], &[u8]) -> b
         let mut bytes = [0; TOMBSTONE_BYTES];
         let (bucket, key) = (Bucket::Key.name(), row.at.encode(&mut bytes));
         if wanted(bucket, key) {
-            // Revisions only grow, so the append hint applies.
+            // Row keys are revisions, which only ascend, so pass bolt's append hint to get fuller pages.
             tx.put(bucket, key, &row.value, true)?;
         }
     }

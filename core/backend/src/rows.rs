@@ -7,8 +7,8 @@ use crate::row_key::RowKey;
 use bytes::Bytes;
 use std::{collections::VecDeque, sync::Arc};
 
-/// When the open batch has more segments than this, they are merged into one. Every view creates a segment, so this
-/// keeps lookups and views cheap however many views are taken between two commits.
+/// When the open batch has more segments than this, they are merged into one. Taking a view turns the tail into a new
+/// segment, so without merging, many views between two commits would make lookups and views slow.
 const OPEN_SEGMENTS_MAX: usize = 64;
 
 #[derive(Clone, Debug)]
@@ -32,7 +32,7 @@ pub(crate) struct Rows {
 }
 
 impl Rows {
-    /// Adds a row. Panics if it does not ascend.
+    /// Adds a row. Panics unless `at` is greater than the key of the last buffered row.
     pub fn push(&mut self, at: RowKey, value: Bytes) {
         let last = self.tail.last().or_else(|| self.segments.back().and_then(|s| s.last()));
         assert!(last.is_none_or(|last| last.at < at), "row {at:?} does not ascend");
@@ -73,6 +73,7 @@ impl Rows {
         self.segments.drain(..segments);
     }
 
+    /// Returns all rows for a view, after turning the tail into a segment.
     pub fn segments(&mut self) -> Vec<Segment> {
         self.freeze();
         self.segments.iter().cloned().collect()
@@ -106,8 +107,8 @@ pub(crate) fn lower_bound(segments: &[Segment], at: RowKey) -> (usize, usize) {
     (segment, segments[segment].partition_point(|row| row.at < at))
 }
 
-/// Finds `at` in `rows`, whose first row must be at or before it. Most revisions have exactly one row, so the position
-/// that this implies is tried before a binary search.
+/// Finds `at` in `rows`, whose first row must be at or before `at`. Most revisions have exactly one row, so the index
+/// `at.main - rows[0].at.main` is tried before a binary search.
 fn find_in(rows: &[Row], at: RowKey) -> Option<&Bytes> {
     let distance = usize::try_from(at.main - rows[0].at.main).ok()?;
     let likely = &rows[distance.min(rows.len() - 1)];

@@ -10,6 +10,7 @@ use bytes::Bytes;
 /// An immutable view from [`crate::Buffer::view`], readable on any thread and cheap to clone.
 #[derive(Clone, Debug)]
 pub struct View {
+    /// A read transaction of the last commit before the view was taken.
     pub root: ReadTx,
     /// `key` rows not in `root`, ascending.
     segments: Vec<Segment>,
@@ -41,7 +42,7 @@ impl View {
 /// Walks the rows of a [`View`].
 #[derive(Debug)]
 pub struct RowCursor {
-    /// `None` once the committed rows are exhausted.
+    /// The cursor over the committed rows; `None` once they are exhausted.
     root: Option<bolt::Cursor>,
     segments: Vec<Segment>,
     segment: usize,

@@ -30,14 +30,14 @@ fn mains(view: &View, from: i64) -> Vec<i64> {
     mains
 }
 
-/// Covers rows in the root, in a sealed batch, in segments that views froze, and in the tail.
+/// Covers rows that are committed, in a sealed batch, and in the open batch before and after a view was taken.
 #[test]
 fn rows_are_readable_from_put_to_commit_and_after() {
     let mut committer = committer();
     let mut buffer = Buffer::new(committer.reader());
     let mut sealed = std::collections::VecDeque::<Batch>::new();
     let mut views = Vec::new();
-    // Enough views within one batch to have their segments merged.
+    // Take so many views within one batch that the buffer merges the row segments that they create.
     for main in 1..=400 {
         put(&mut buffer, main);
         if main % 2 == 0 {

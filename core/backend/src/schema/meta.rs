@@ -1,7 +1,8 @@
 //! The `meta` bucket, which records the progress of apply and compaction.
 //!
-//! Indexes and terms are eight bytes, big-endian. A compaction mark is the row key of a put with sub revision 0. The
-//! conf state (JSON) and the storage version (text) are encoded by their owners.
+//! Indexes and terms are eight bytes, big-endian. A compaction mark is the revision of the last scheduled or finished
+//! compaction, encoded like the row key of a put with sub revision 0. The conf state (JSON) and the storage version
+//! (text) are encoded by the crates that use them.
 
 use crate::{
     Bucket, Buffer, Error, ReadTx, Result,
@@ -14,7 +15,7 @@ pub const CONSISTENT_INDEX: &[u8] = b"consistent_index";
 /// Term of the entry at the consistent index; absent if it is 0 or a release before 3.5 wrote the file.
 pub const TERM: &[u8] = b"term";
 pub const CONF_STATE: &[u8] = b"confState";
-/// `major.minor.0`; since 3.6.
+/// The version of the file's schema, as `major.minor.0`. etcd writes it since 3.6.
 pub const STORAGE_VERSION: &[u8] = b"storageVersion";
 pub const SCHEDULED_COMPACT: &[u8] = b"scheduledCompactRev";
 pub const FINISHED_COMPACT: &[u8] = b"finishedCompactRev";

@@ -18,9 +18,9 @@ const TOMBSTONE_MARK: u8 = b't';
 /// A decoded row key. The field order makes the derived `Ord` match the order of the encoded bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RowKey {
-    /// Never negative.
+    /// The revision of the transaction. Never negative.
     pub main: i64,
-    /// Never negative.
+    /// The number of the change within its transaction. Never negative.
     pub sub: i64,
     pub tombstone: bool,
 }
@@ -30,7 +30,7 @@ impl RowKey {
     pub fn decode(bytes: &[u8]) -> Option<RowKey> {
         let tombstone = match bytes.len() {
             PUT_BYTES => false,
-            // Go etcd reads an 18-byte key with another mark as a put; it never writes one.
+            // Go etcd reads an 18-byte key that does not end in `t` as a put, though it never writes such a key.
             TOMBSTONE_BYTES => bytes[PUT_BYTES] == TOMBSTONE_MARK,
             _ => return None,
         };
@@ -56,7 +56,7 @@ impl RowKey {
     }
 }
 
-/// The row key of a put, and the first [`PUT_BYTES`] of a tombstone's.
+/// The row key of a put. A tombstone's row key starts with the same [`PUT_BYTES`] bytes.
 pub fn encode_put(main: i64, sub: i64) -> [u8; PUT_BYTES] {
     let mut bytes = [SEPARATOR; PUT_BYTES];
     bytes[..SEPARATOR_OFFSET].copy_from_slice(&main.to_be_bytes());
