@@ -4,14 +4,15 @@ use crate::{Change, Error, Revision, row::KeyValueRef};
 use backend::{View, row_key::RowKey};
 use bytes::Bytes;
 
-/// After this many bytes of rows, a pass ends at the next revision boundary. Its events are queued for many watchers at
-/// once, and some of their clients may not be reading.
+/// After reading this many bytes of rows, [`history`] stops at the next revision boundary. The limit is small because
+/// the events are queued for many watchers at once, and some of their clients may not be reading.
 const BYTES_MAX: usize = 256 << 10;
 
 /// Returns the changes with `from <= main < to` in order, and the revision at which to continue (`to` when done). Stops
 /// after `revisions_max` main revisions or about [`BYTES_MAX`] bytes. Runs on any thread.
 ///
-/// `from` must not be below the revision that was compacted when the view was taken; removed rows are silently missed.
+/// `from` must not be below the compacted revision at the time the view was taken. Otherwise the result silently lacks
+/// the rows that compaction removed.
 pub fn history(view: &View, from: i64, to: i64, revisions_max: usize) -> Result<(Vec<Change>, i64), Error> {
     let mut rows = view.rows(from.max(0), 0)?;
     let mut changes: Vec<Change> = Vec::new();

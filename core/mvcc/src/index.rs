@@ -16,14 +16,14 @@ use std::ops::{Bound, ControlFlow};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyInfo {
     pub key: Bytes,
-    /// The row that holds the value.
+    /// The key's mod revision, which identifies the row that holds its value.
     pub modified: Revision,
-    /// `main` only; `sub` is 0.
+    /// The key's create revision. Only `main` is meaningful; `sub` is 0.
     pub created: Revision,
     pub version: i64,
     /// True if this was the newest version of the key when it was looked up.
     pub is_latest: bool,
-    /// The index does not store leases: `None` until a caller fills it in.
+    /// The key's lease ID. The index does not store leases, so this is `None` until a caller fills it in.
     pub lease: Option<i64>,
 }
 
@@ -95,8 +95,9 @@ impl Index {
         });
     }
 
-    /// Visits up to `budget` keys of the range in order, starting after `resume`, each with its state just before
-    /// `before`. Returns the resume position, or `None` at the end of the range.
+    /// Visits up to `budget` keys of the range in order, starting after the key `resume`. `visit` gets each key and its
+    /// state as of the revisions below `before`. Returns the key after which to resume, or `None` at the end of the
+    /// range.
     pub fn walk(
         &self,
         range: &KeyRange,
@@ -124,9 +125,9 @@ impl Index {
         revision: i64,
         mut keep: impl FnMut(Revision),
     ) -> Option<Key> {
-        // Allocate the full capacity although little may be needed: a request this large makes glibc consolidate the
-        // small chunks freed so far. That should happen at every step, because for a whole index it takes 0.1 s or
-        // more.
+        // Allocate the full capacity although little may be needed: an allocation this large makes glibc's allocator
+        // consolidate the small chunks freed so far. Consolidating at every step avoids one pause of 0.1 s or more for
+        // the whole index.
         let mut empty = Vec::with_capacity(budget);
         let mut step_budget = StepBudget::new(budget, resume);
         self.keys.each_mut((resume.map_or(Bound::Unbounded, after), Bound::Unbounded), |key, now| {
@@ -180,7 +181,7 @@ impl StepBudget {
 
 impl KeyInfo {
     pub(crate) fn new(key: Bytes, found: Found) -> KeyInfo {
-        // Rows keep no sub-revision of the creation, so none is given even where it is known.
+        // Rows do not store the sub-revision of a key's creation, so it is always reported as 0.
         let created = Revision { main: found.created, sub: 0 };
         KeyInfo {
             key,

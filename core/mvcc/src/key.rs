@@ -52,7 +52,8 @@ impl PartialOrd for Key {
 impl Ord for Key {
     #[inline]
     fn cmp(&self, other: &Key) -> Ordering {
-        // Inline keys are zero-padded, so their first eight bytes compare as one integer, which usually decides.
+        // Inline keys are zero-padded, so their first eight bytes can be compared as one integer. That usually settles
+        // the order.
         if let (Key::Inline { bytes, .. }, Key::Inline { bytes: others, .. }) = (self, other)
             && let (Some(word), Some(other)) = (bytes.first_chunk(), others.first_chunk())
             && word != other

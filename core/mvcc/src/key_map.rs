@@ -146,8 +146,8 @@ impl<V> Node<V> {
     fn insert_child(&mut self, at: usize, child: Node<V>) -> Option<Node<V>> {
         if let Entries::Nodes(nodes) = &mut self.entries {
             if at == 1 && nodes[0].keys.all[0] < self.keys.all[0] {
-                // The first child has gained keys below its separator. Lower the separator, so that it precedes the new
-                // one.
+                // The first child has gained keys below its separator. Lower that separator, so that it sorts before
+                // the new child's separator.
                 self.keys.remove(0);
                 self.keys.insert(0, nodes[0].keys.all[0].clone());
             }
@@ -157,8 +157,9 @@ impl<V> Node<V> {
         self.split_full(at)
     }
 
-    /// Splits an overfull node and returns the right part. That is half of the entries, or only the last one if it was
-    /// just `added`, because more ascending keys are then likely.
+    /// Splits the node if it is overfull, and returns the new right sibling. `added` is the position of the entry just
+    /// inserted. If that is the last entry, it alone moves to the sibling, because more ascending keys are likely.
+    /// Otherwise half of the entries move.
     fn split_full(&mut self, added: usize) -> Option<Node<V>> {
         let len = self.keys.all.len();
         if len <= NODE_MAX {
@@ -172,7 +173,7 @@ impl<V> Node<V> {
         Some(Node { keys: self.keys.split_off(at), entries })
     }
 
-    /// False if the key is not there.
+    /// Removes the key from this subtree. Returns false if the key is absent.
     fn remove(&mut self, key: &[u8]) -> bool {
         match &mut self.entries {
             Entries::Values(values) => {
@@ -423,8 +424,8 @@ mod tests {
     use proptest::prelude::*;
     use std::collections::BTreeMap;
 
-    /// A small alphabet, so that keys collide, share prefixes or differ by a trailing zero. Some are too long to be
-    /// inline.
+    /// Generates keys from a small alphabet, so that they collide, share prefixes or differ by a trailing zero. Some
+    /// are too long to be stored inline.
     fn key() -> impl Strategy<Value = Vec<u8>> {
         let short = prop::collection::vec(0..3u8, 0..7);
         (prop::sample::select(vec!["", "/registry/", "/registry/pods/namespace-1/"]), short)
@@ -465,7 +466,7 @@ mod tests {
         ) {
             let (mut tree, mut map) = (KeyMap::default(), BTreeMap::new());
             for (number, (key, what)) in (0..).zip(&steps) {
-                // First more is added than removed, later the other way round.
+                // The first 900 steps mostly insert, and the later steps mostly remove.
                 let removes = if number < 900 { *what == 0 } else { *what != 0 };
                 if removes {
                     tree.remove(key);

@@ -24,7 +24,8 @@ pub enum RangeEnd {
 }
 
 impl KeyRange {
-    /// From a request's `key` and `range_end` (empty: single; one zero byte: open).
+    /// Builds the range from a request's `key` and `range_end`. An empty `range_end` selects only `key`, and a single
+    /// zero byte selects every key `>= key`.
     pub fn new(key: Bytes, range_end: Bytes) -> KeyRange {
         let end = if range_end.is_empty() {
             RangeEnd::Single

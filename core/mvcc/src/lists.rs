@@ -9,7 +9,7 @@ const CHUNK: usize = 4096;
 #[derive(Debug)]
 pub(crate) struct Lists<T> {
     chunks: Vec<Slab<Vec<T>>>,
-    /// Chunks that are not full.
+    /// Indexes of the chunks that are not full.
     open: Vec<usize>,
 }
 
@@ -46,7 +46,7 @@ impl<T> Lists<T> {
         self.chunks.get_mut(number / CHUNK)?.get_mut(number % CHUNK)
     }
 
-    /// Panics if there is no such list.
+    /// Removes the list with this number. Panics if there is no such list.
     pub fn remove(&mut self, number: usize) {
         let (at, chunk) = (number / CHUNK, &mut self.chunks[number / CHUNK]);
         if chunk.len() == CHUNK {

@@ -15,13 +15,13 @@ impl Revision {
         Revision { main: main.saturating_add(1), sub: 0 }
     }
 
-    /// The key of the row a put at this revision wrote.
+    /// The encoded row key of a put at this revision.
     pub fn row_key(self) -> [u8; row_key::PUT_BYTES] {
         row_key::encode_put(self.main, self.sub)
     }
 }
 
-/// The row of a put.
+/// Converts a revision to the row key of a put, not of a tombstone.
 impl From<Revision> for RowKey {
     fn from(at: Revision) -> RowKey {
         RowKey { main: at.main, sub: at.sub, tombstone: false }

@@ -79,9 +79,9 @@ impl RowWriter {
     }
 }
 
-/// The user's key in a row that [`KeyValueRef::decode`] reads.
+/// Extracts the user's key from a row, which must be one that [`KeyValueRef::decode`] accepts.
 pub(crate) fn user_key(row: &[u8]) -> &[u8] {
-    // It is the first field of every row that etcd or this server has written.
+    // Fast path: the key is the first field of every row that etcd or this server has written.
     if let Some((&KEY_TAG, mut rest)) = row.split_first()
         && let Ok(key) = take_bytes(&mut rest)
     {

@@ -20,7 +20,8 @@ const CACHE_LINE_BYTES: usize = 64;
 /// A row of more bytes than this is not cached, because it would evict too many others.
 const ROW_BYTES_MAX: usize = 64 << 10;
 
-/// The row's start, as a value of `written`, and the key's hash. A hash of 0 marks an empty slot.
+/// An entry of the hash table: the value of `RowCache::written` when the row was added, and the hash of the row's key.
+/// A hash of 0 marks an empty slot.
 type Slot = [u64; 2];
 
 #[derive(Debug)]
@@ -28,6 +29,7 @@ pub(crate) struct RowCache {
     sets: Vec<[Slot; WAYS]>,
     /// Length-prefixed rows. No row wraps around the end.
     ring: Vec<u8>,
+    /// Total bytes ever written to the ring, including the unused ends that were skipped when it wrapped.
     written: u64,
     /// Where in the ring the next row begins, if there is room for it.
     end: usize,
@@ -43,7 +45,7 @@ impl Default for RowCache {
 const LENGTH_BYTES: usize = 4;
 
 impl RowCache {
-    /// `sets` is a power of two.
+    /// Creates an empty cache. `sets` must be a power of two.
     fn new(sets: usize, ring_bytes: usize) -> RowCache {
         RowCache { sets: vec![[[0; 2]; WAYS]; sets], ring: vec![0; ring_bytes], written: 0, end: 0 }
     }
@@ -91,7 +93,7 @@ impl RowCache {
     }
 
     pub fn evict(&mut self, key: &[u8]) {
-        // A write-only workload skips the hashing.
+        // If nothing was ever cached, as in a write-only workload, skip hashing the key.
         if self.written == 0 {
             return;
         }
@@ -102,7 +104,7 @@ impl RowCache {
         }
     }
 
-    /// The ring offset of the row that starts at `begin`; `None` if it was overwritten.
+    /// The ring offset of the row that was added when `written` was `begin`; `None` if the row has been overwritten.
     fn offset(&self, begin: u64) -> Option<usize> {
         let back = usize::try_from(self.written - begin).ok().filter(|back| *back <= self.ring.len())?;
         Some(if back <= self.end { self.end - back } else { self.end + self.ring.len() - back })

@@ -18,6 +18,7 @@ use std::collections::BTreeMap;
 #[derive(Debug)]
 pub struct Mvcc {
     index: Index,
+    /// Encodes new rows.
     rows: RowWriter,
     row_cache: RowCache,
     /// The changes of the last write.
@@ -26,8 +27,8 @@ pub struct Mvcc {
     current: i64,
     /// The last compacted revision, whether or not its rows are removed yet; -1 before the first compaction.
     compacted: i64,
-    /// The number of open scans at each revision. A physical compaction does not start while a lower revision is
-    /// pinned.
+    /// The number of open scans at each revision. A compaction removes nothing while a scan of a lower revision is
+    /// open.
     pins: BTreeMap<i64, usize>,
     compactor: Compactor,
     hashes: CompactionHashes,
@@ -55,7 +56,8 @@ impl Mvcc {
         self.index.live()
     }
 
-    /// Resolves a requested revision (`<= 0`: current) or refuses it.
+    /// Returns the revision at which to serve a read: `revision`, or the current one if `revision <= 0`. Rejects
+    /// compacted and future revisions.
     pub fn readable(&self, revision: i64) -> Result<i64, Reject> {
         if revision > self.current {
             return Err(Reject::FutureRevision);

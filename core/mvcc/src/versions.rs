@@ -22,7 +22,7 @@ pub(crate) struct KeyState {
     main: i64,
     /// Main revision of the put that created the key.
     pub created: i64,
-    /// Number of puts since the creation, including that one.
+    /// Number of puts of the key, counted from the put that created it; [`DELETED`] for a tombstone.
     pub version: i64,
     sub: u32,
     /// The number of the key's list of earlier versions, or `NO_LIST`.
@@ -36,7 +36,7 @@ pub(crate) struct Found {
     /// Main revision of the put that created the key.
     pub created: i64,
     pub version: i64,
-    /// Set by [`EarlierVersions::find`] if the key has not changed since.
+    /// True if this is the key's newest version. Only [`EarlierVersions::find`] sets it.
     pub is_latest: bool,
 }
 
@@ -103,7 +103,7 @@ pub(crate) struct EarlierVersions {
 }
 
 impl EarlierVersions {
-    /// Makes `by` the current state, and keeps `now` as an earlier version.
+    /// Saves the key's current state `now` as an earlier version, and overwrites it with `by`.
     pub fn replace(&mut self, now: &mut KeyState, by: KeyState) {
         assert!((now.main, now.sub) < (by.main, by.sub), "revision {}.{} does not ascend", by.main, by.sub);
         if now.list == NO_LIST {
@@ -201,7 +201,8 @@ fn unreachable(states: &[KeyState], revision: i64) -> usize {
 mod tests {
     use super::*;
 
-    /// `2 3 5t 8`: puts, and tombstones marked `t`; a sub-revision after a dot.
+    /// Builds a key's history from a script such as `2 3 5t 8.1`. Each word is the revision of a put, or of a tombstone
+    /// if it ends in `t`. A sub-revision follows a dot.
     fn key(script: &str) -> (KeyState, EarlierVersions) {
         let mut earlier = EarlierVersions::default();
         let mut now: Option<KeyState> = None;
@@ -310,7 +311,7 @@ mod tests {
         assert_eq!(now.put(Revision { main: 9, sub: 0 }).version, 5);
     }
 
-    /// No request makes a number this large, but a file may hold it.
+    /// No request produces a sub-revision this large, but a damaged file may contain one.
     #[test]
     fn a_sub_revision_above_32_bits_is_rejected() {
         for (sub, fits) in [(i64::from(u32::MAX), true), (i64::from(u32::MAX) + 1, false)] {

@@ -2,8 +2,8 @@
 //!
 //! The logical compaction happens at apply: reads below the revision fail from then on. The physical work is queued,
 //! and compactions run one at a time, in steps between turns. The first phase compacts the index, 500 keys per step,
-//! and collects the revisions to keep. In the second, reader threads walk the committed rows ([`CompactionRead`]) and
-//! the other rows are deleted, with a pause after each batch as in etcd.
+//! and collects the revisions to keep. In the second phase, reader threads walk the committed rows up to the revision
+//! ([`CompactionRead`]), and the rows that are not kept are deleted, with a pause after each batch as in etcd.
 //!
 //! Invariants:
 //! - The index drops a revision only when no open scan needs it.
@@ -49,8 +49,9 @@ pub enum CompactionStep {
 /// The queue and the progress of physical compactions.
 #[derive(Debug)]
 pub(crate) struct Compactor {
-    /// Revisions of the last scheduled and the last finished compaction, as in the `meta` bucket.
+    /// Revision of the last scheduled compaction, as in the `meta` bucket.
     scheduled: Option<i64>,
+    /// Revision of the last finished compaction, as in the `meta` bucket.
     finished: Option<i64>,
     batch_rows: usize,
     queue: VecDeque<Job>,
@@ -60,9 +61,10 @@ pub(crate) struct Compactor {
 #[derive(Clone, Copy, Debug)]
 struct Job {
     revision: i64,
-    /// The compacted revision before this one.
+    /// The revision of the previous compaction; -1 if there was none.
     previous: i64,
-    /// Whether every row since `previous` is still there to be hashed.
+    /// Whether the previous compaction had finished when this one was scheduled. Only then is this compaction's hash
+    /// stored, because an unfinished compaction may have removed rows that the hash should cover.
     hash_complete: bool,
 }
 
@@ -95,7 +97,7 @@ struct RowWalk {
 }
 
 impl Compactor {
-    /// Takes the compaction marks of the `meta` bucket.
+    /// `scheduled` and `finished` are the compaction revisions that the `meta` bucket records.
     pub fn new(scheduled: Option<i64>, finished: Option<i64>) -> Compactor {
         Compactor { scheduled, finished, batch_rows: BATCH_ROWS, queue: VecDeque::new(), running: None }
     }
@@ -124,7 +126,7 @@ impl Mvcc {
         self.compactor.queue.len() + usize::from(self.compactor.running.is_some())
     }
 
-    /// Rows to delete between two pauses; 0 means the default, 1000.
+    /// Sets the number of rows to delete between two pauses; 0 means the default, 1000.
     pub fn set_compaction_batch(&mut self, rows: usize) {
         self.compactor.batch_rows = if rows == 0 { BATCH_ROWS } else { rows };
     }
@@ -232,6 +234,7 @@ impl Mvcc {
 #[derive(Debug)]
 pub struct CompactionRead {
     token: Arc<()>,
+    /// A read transaction of the committed rows.
     root: ReadTx,
     /// The revision being compacted.
     revision: i64,
@@ -264,7 +267,7 @@ impl CompactionRead {
             let kept = self.walk.keeps(at);
             self.walk.hasher.row(row, kept, &value);
             if !kept {
-                // The cursor's slice would keep the page it points into in memory.
+                // Copy the key, because the cursor's slice would keep its whole page in memory.
                 self.removed.push(Bytes::copy_from_slice(&key));
             }
             self.walk.next = Revision { main: at.main, sub: at.sub + 1 };

@@ -1,8 +1,8 @@
 //! Hashes of the key space that healthy members agree on.
 //!
-//! CRC-32C, seed 0, over `key` (the bucket's name) and then, for every row up to a revision that compaction may not
-//! remove, the raw key and value. Which rows count depends on the compacted revision as well, so both are part of the
-//! result:
+//! The hash is CRC-32C with seed 0. It covers the bucket's name, "key", and then the raw key and value of each row up
+//! to the hashed revision. Rows that the last compaction may have removed are skipped. The hash therefore depends on
+//! both the hashed revision (`revision`) and the compacted revision (`compacted`), and the result reports both:
 //!
 //! ```text
 //! skip a row if   main > revision
@@ -23,7 +23,8 @@ use std::collections::BTreeMap;
 /// Number of recent compaction hashes that are kept.
 pub const COMPACTION_HASHES_MAX: usize = 10;
 
-/// Number of rows collected before they are merged into the keep set: 48 MB, not counting long keys.
+/// Maximum number of rows collected before they are merged into the map of each key's newest row. They take 48 MB, not
+/// counting long keys.
 const ROWS_GATHERED_MAX: usize = 1_000_000;
 
 /// The result of a HashKV request, or the work that computes it.
@@ -132,10 +133,12 @@ impl HashWork {
 
 /// The rows that a compaction at the hashed revision would keep, without tombstones.
 ///
-/// It is built from the rows, because the index belongs to another thread. The result is the same: a row that
-/// compaction has dropped from the index but not yet deleted is never the newest of its key.
+/// The set is computed from the rows, because a reader thread has no access to the key index. The rows may include some
+/// that a running compaction has dropped from the index but not yet deleted. They do not change the set, because each
+/// of them is a tombstone or has a newer row of the same key.
 #[derive(Debug, Default)]
 struct KeepSet {
+    /// True if no row at all would be kept, either below or above the compacted revision.
     nothing_kept: bool,
     /// The kept rows up to the compacted revision, ascending. All rows above that revision are hashed anyway.
     compacted: Vec<RowKey>,
@@ -145,7 +148,7 @@ struct KeepSet {
 #[derive(Clone, Copy, Debug)]
 struct Newest {
     row: RowKey,
-    /// Main revision of the key's last tombstone, -1 if none is there.
+    /// Main revision of the key's last tombstone; -1 if the key has none.
     deleted: i64,
 }
 
@@ -174,7 +177,8 @@ impl KeepSet {
     }
 }
 
-/// Merges newer rows into `keys`. Sorting them by key first is several times faster than using revision order.
+/// Merges `rows`, which are newer than all rows merged before, into `keys`, and empties `rows`. Sorting them by key
+/// first is several times faster than inserting them in revision order.
 fn add_rows(keys: &mut BTreeMap<Key, Newest>, rows: &mut Vec<(Key, RowKey)>) {
     rows.sort_by(|a, b| a.0.cmp(&b.0));
     let mut added = Vec::new();
@@ -211,7 +215,7 @@ impl RowHasher {
         RowHasher { hash: crc32c(Bucket::Key.name()), compacted, revision, nothing_kept }
     }
 
-    /// `kept` matters only for rows up to the compacted revision.
+    /// Adds a row to the hash, unless it is skipped. `kept` matters only for rows up to the compacted revision.
     pub fn row(&mut self, row: RowKey, kept: bool, value: &[u8]) {
         let compacted = row.main <= self.compacted && !kept && !self.nothing_kept;
         let compacted_tombstone = row.main == self.compacted && row.tombstone;

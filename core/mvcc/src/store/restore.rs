@@ -30,7 +30,7 @@ pub struct Restored {
     pub mvcc: Mvcc,
     /// Lease attachments: user key and lease ID (never 0), one per key that is alive with a lease, in key order.
     pub leases: Vec<(Bytes, i64)>,
-    /// A compaction that was scheduled but not finished: `compact` it again.
+    /// The revision of a compaction that was scheduled but not finished. The caller must pass it to [`Mvcc::compact`].
     pub resume_compaction: Option<i64>,
 }
 
@@ -50,6 +50,7 @@ pub struct Indexer {
     work: Builder,
     spawn: Option<SpawnThread>,
     batch: Batch,
+    /// Number of rows passed to the builder so far.
     rows: usize,
     /// Revision of the last row.
     current: i64,
@@ -147,7 +148,7 @@ impl Indexer {
                     self.work = Builder::begin(std::mem::take(built), spawn);
                 }
             }
-            // The receiving thread runs until this sender is dropped.
+            // The send's result can be ignored, because the receiving thread runs until this sender is dropped.
             Builder::Thread { batches, .. } => _ = batches.send(std::mem::take(&mut self.batch)),
         }
     }
@@ -190,7 +191,8 @@ impl Mvcc {
         let finished = meta::compaction_mark(root, meta::FINISHED_COMPACT)?;
         let scheduled = meta::compaction_mark(root, meta::SCHEDULED_COMPACT)?;
         let compacted = finished.unwrap_or(NEVER_COMPACTED);
-        // The newest rows may have been tombstones that a compaction removed, finished or about to finish.
+        // The current revision is at least that of any finished or scheduled compaction. The last row can be older, if
+        // the newest rows were tombstones that the compaction removed.
         let current = current.max(compacted).max(scheduled.unwrap_or(0));
 
         let mvcc = Mvcc {

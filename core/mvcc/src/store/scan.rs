@@ -8,13 +8,15 @@ use crate::{
 use backend::Buffer;
 use bytes::Bytes;
 
-/// Selects the data that a scan collects, and for how many of the first keys (`usize::MAX` for all).
+/// Selects the data that a scan collects for each key. The number is a limit: data is collected for only that many
+/// keys, from the start of the range (`usize::MAX` for all).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Collect {
     #[default]
     Nothing,
-    /// Only the revisions of their rows, which is enough to build a response.
+    /// Only the revision of each key's row, which is enough to build a response.
     Rows(usize),
+    /// A [`KeyInfo`] for each key.
     Keys(usize),
 }
 
@@ -131,13 +133,13 @@ impl Mvcc {
         keys
     }
 
-    /// One key at a readable revision.
+    /// Looks up a key as of `revision`, which must be neither compacted nor in the future.
     pub fn find(&self, key: &[u8], revision: i64) -> Option<KeyInfo> {
         let found = self.index.find(key, revision)?;
         Some(KeyInfo::new(Bytes::copy_from_slice(key), found))
     }
 
-    /// The row of one key at a readable revision. Cheaper than [`Mvcc::find`].
+    /// Like [`Mvcc::find`], but cheaper: returns only the revision of the row that holds the key's value.
     pub fn row(&self, key: &[u8], revision: i64) -> Option<Revision> {
         Some(self.index.find(key, revision)?.modified)
     }

@@ -66,26 +66,29 @@ impl Operations {
     }
 }
 
-/// Capacity of the list of changes that is retained from one entry to the next.
+/// Maximum capacity, in changes, that the list of changes keeps from one log entry to the next.
 const CHANGES_KEPT_MAX: usize = 1024;
 
 /// The write transaction of one entry. Its reads see its own changes, which [`Mvcc::changes`] returns afterwards.
 ///
-/// There is no rollback, so validate everything first: dropping a write with changes without [`Write::end`] panics.
+/// There is no rollback, so validate everything first. A write that has made changes must be finished with
+/// [`Write::end`]; dropping it panics.
 #[derive(Debug)]
 pub struct Write<'a> {
     mvcc: &'a mut Mvcc,
     buffer: &'a mut Buffer,
     /// Number of changes so far, which is also the next sub-revision.
     next_sub: i64,
-    /// Operations that are not counted yet.
+    /// Number of ranges that [`Write::count`] has not yet added to the store's counters.
     ranges: Cell<u64>,
+    /// Like `ranges`, for puts.
     puts: u64,
+    /// Like `ranges`, for deletes.
     deletes: u64,
 }
 
 impl Mvcc {
-    /// Begins the one write of an entry.
+    /// Begins the write transaction of a log entry.
     pub fn write<'a>(&'a mut self, buffer: &'a mut Buffer) -> Write<'a> {
         self.clear_changes();
         Write { mvcc: self, buffer, next_sub: 0, ranges: Cell::new(0), puts: 0, deletes: 0 }
@@ -159,7 +162,8 @@ impl Write<'_> {
         (at.sub - before) as usize
     }
 
-    /// The revision reads see: the base revision, or base + 1 once something changed.
+    /// The revision that reads in this transaction see: the store's current revision, plus 1 once something has
+    /// changed.
     pub fn revision(&self) -> i64 {
         self.mvcc.current + i64::from(self.changed())
     }
@@ -172,12 +176,12 @@ impl Write<'_> {
         self.mvcc.find(key, self.revision())
     }
 
-    /// The row of a key. Cheaper than [`Write::find`].
+    /// The revision of the row that holds the key's value. Cheaper than [`Write::find`].
     pub fn row(&self, key: &[u8]) -> Option<Revision> {
         self.mvcc.row(key, self.revision())
     }
 
-    /// Keys of the range as this write sees them at `revision` (`<= 0`: with its own changes).
+    /// Scans the range at `revision`. If `revision <= 0`, scans the latest state, including this write's changes.
     pub fn range(&self, range: KeyRange, revision: i64, collect: Collect) -> Hits {
         let revision = if revision <= 0 { self.revision() } else { revision };
         self.count_range();
@@ -195,7 +199,7 @@ impl Write<'_> {
         self.mvcc.keys_within(range, max)
     }
 
-    /// Counts a range that was read by other means.
+    /// Counts one range operation for the metrics. Call it for a read that does not use [`Write::range`].
     pub fn count_range(&self) {
         self.ranges.set(self.ranges.get() + 1);
     }
@@ -221,7 +225,7 @@ impl Write<'_> {
 
 impl Drop for Write<'_> {
     fn drop(&mut self) {
-        // A second panic while unwinding would hide the first.
+        // Skip the check while unwinding, because a second panic would hide the first.
         assert!(!self.changed() || std::thread::panicking(), "a write is ended, not dropped");
     }
 }

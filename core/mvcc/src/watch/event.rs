@@ -18,12 +18,13 @@ const KV_FIELD_MOD_REVISION: u32 = 3;
 /// An encoded event. Cloning shares the bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
+    /// The encoded type and `KeyValue` fields.
     head: Bytes,
     prev: Option<Bytes>,
 }
 
 impl Event {
-    /// A tombstone row stores only the key; watchers see its revision too.
+    /// Encodes the event of a change. A tombstone's row stores only the key, so the mod revision is added here.
     pub fn new(change: &Change) -> Event {
         let mut head = BytesMut::with_capacity(change.kv.len() + 24);
         if change.tombstone {

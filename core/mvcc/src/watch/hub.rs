@@ -1,4 +1,5 @@
-//! The watch hub: tracks synced and lagging watchers, and queues their responses.
+//! The watch hub: tracks watchers and queues their responses. A *synced* watcher gets changes as they are applied. A
+//! watcher that has fallen behind gets them from a *pass over history*, which reads past changes from the backend.
 
 use super::{Event, ranges::Ranges};
 use crate::{Change, Error, KeyRange, Mvcc, RangeEnd};
@@ -16,14 +17,16 @@ pub const WATCHERS_PER_PASS_MAX: usize = 512;
 /// Maximum number of main revisions that one pass over history reads.
 pub const REVISIONS_PER_PASS_MAX: usize = 1000;
 
-/// Bytes of events queued for one stream between two calls of [`Hub::take`], beyond which its watchers fall back to
-/// history. Thousands of watchers on a stream could each match every change of a turn.
+/// Limit on the bytes of events queued for one stream between two calls of [`Hub::take`]. Beyond it, the stream's
+/// watchers fall behind and later read from history. The limit is needed because thousands of watchers on a stream
+/// could each match every change of a turn.
 pub const QUEUED_BYTES_MAX: usize = 1 << 20;
 
-/// Like [`QUEUED_BYTES_MAX`], for all streams together, of which there may also be thousands.
+/// Like [`QUEUED_BYTES_MAX`], but for all streams together, because there may be thousands of streams.
 pub const ALL_QUEUED_BYTES_MAX: usize = 16 << 20;
 
-/// Bytes of events that one pass over history queues for all its watchers. Sending them takes a few milliseconds.
+/// Approximate limit on the bytes of events that one pass over history queues for all its watchers. Sending that much
+/// takes a few milliseconds.
 pub const PASS_QUEUED_BYTES_MAX: usize = 2 << 20;
 
 /// Estimated bytes of memory per watcher, excluding its range.
@@ -43,9 +46,9 @@ pub struct Filters {
 #[derive(Clone, Debug)]
 pub struct Create {
     pub range: KeyRange,
-    /// 0: from the next revision on.
+    /// The first revision to watch; 0 means the revision after the current one.
     pub start_revision: i64,
-    /// 0 makes the hub assign the stream's next unused ID.
+    /// The ID that the client chose; with 0, the hub assigns the stream's next unused ID.
     pub watch_id: i64,
     pub prev_kv: bool,
     pub fragment: bool,
@@ -62,7 +65,7 @@ pub enum Refused {
     DuplicateId,
 }
 
-/// One response for a stream, in the order it must be sent.
+/// One response for a stream. Deliveries must be sent in the order in which [`Hub::take`] returns them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Delivery {
     Created {
@@ -88,7 +91,7 @@ pub enum Delivery {
         fragment: bool,
         events: Vec<Event>,
     },
-    /// A `watch_id` of -1 addresses the whole stream.
+    /// A progress notification. A `watch_id` of -1 addresses the whole stream.
     Progress {
         stream: StreamId,
         watch_id: i64,
@@ -113,7 +116,7 @@ struct Watcher {
     stream: StreamId,
     watch_id: i64,
     range: KeyRange,
-    /// The first revision it has not seen.
+    /// The first revision that the watcher has not seen.
     next: i64,
     /// The requested start revision, or 0. No progress is reported below it.
     start: i64,
@@ -122,7 +125,7 @@ struct Watcher {
     progress_notify: bool,
     filters: Filters,
     state: WatcherState,
-    /// Something was sent since the last progress tick.
+    /// True if events were queued for the watcher since the last [`Hub::progress_tick`].
     sent: bool,
 }
 
@@ -147,21 +150,21 @@ impl Watcher {
 
 #[derive(Debug, Default)]
 struct Stream {
-    /// Watch ID to watcher key, in ID order.
+    /// Maps each watch ID to the watcher's key in [`Hub::watchers`], in ID order.
     watchers: BTreeMap<i64, usize>,
     next_id: i64,
     blocked: bool,
-    /// A value of [`Hub::epoch`], and the bytes of events queued for this stream in that epoch.
+    /// The [`Hub::epoch`] in which events were last queued for this stream, and the bytes queued in that epoch.
     queued: (u64, usize),
 }
 
 impl Stream {
-    /// Whether the stream has reached its limit until the next [`Hub::take`].
+    /// Whether [`QUEUED_BYTES_MAX`] bytes have been queued for the stream since the last [`Hub::take`].
     fn is_full(&self, epoch: u64) -> bool {
         self.queued.0 == epoch && self.queued.1 >= QUEUED_BYTES_MAX
     }
 
-    /// Adds a delivery of `events` to the stream's queued bytes, and returns its size.
+    /// Adds the size of a delivery of `events` to the stream's queued bytes, and returns that size.
     fn queue(&mut self, epoch: u64, events: &[Event]) -> usize {
         if self.queued.0 != epoch {
             self.queued = (epoch, 0);
@@ -172,12 +175,13 @@ impl Stream {
     }
 }
 
-/// A pass over history: read [`crate::history`] from `from`, then call [`Hub::caught_up`].
+/// A pass over history. The caller reads the revisions `from..=to` with [`crate::history`], then calls
+/// [`Hub::caught_up`].
 #[derive(Debug)]
 pub struct CatchUp {
     /// First revision to read.
     pub from: i64,
-    /// Last revision to read: the store's when the pass began.
+    /// Last revision to read: the store's current revision when the pass began.
     pub to: i64,
     watchers: Vec<usize>,
 }
@@ -209,7 +213,8 @@ impl Behind {
     }
 }
 
-/// All watchers of a member. Watcher keys are never reused, so a pass in flight cannot serve the wrong watcher.
+/// All watchers of a member. Each is identified by a number, its *watcher key*. These numbers are never reused, so a
+/// pass in flight cannot serve the wrong watcher.
 #[derive(Debug, Default)]
 pub struct Hub {
     watchers: FxHashMap<usize, Watcher>,
@@ -224,6 +229,7 @@ pub struct Hub {
     epoch: u64,
     /// Bytes of events in `out`.
     queued: usize,
+    /// A buffer that [`Hub::notify`] reuses, for pairs of a watcher key and the index of a matching change.
     matched: Vec<(usize, usize)>,
     paused: bool,
 }
@@ -350,7 +356,8 @@ impl Hub {
         }
     }
 
-    /// Responds to a progress request. The request is dropped if the stream is blocked or has an unsynced watcher.
+    /// Responds to a progress request. The request is dropped if the stream is blocked, has no watchers, or has a
+    /// watcher that is not synced or starts after `revision`.
     pub fn progress(&mut self, stream_id: StreamId, revision: i64) {
         let Some(stream) = self.streams.get(&stream_id) else { return };
         let ready = |key: &usize| {
@@ -492,8 +499,8 @@ impl Hub {
         (!chosen.is_empty()).then_some(CatchUp { from, to: revision, watchers: chosen })
     }
 
-    /// Completes a pass. `changes` are all changes in `pass.from..next`, and `revision` is the store's current one.
-    /// Watchers that have reached it become synced.
+    /// Completes a pass. `changes` are all changes in `pass.from..next`, and `revision` is the store's current
+    /// revision. Watchers that have now seen `revision` become synced.
     pub fn caught_up(
         &mut self,
         pass: CatchUp,
@@ -553,7 +560,8 @@ impl Hub {
     }
 }
 
-/// The event for this watcher, with the previous value if the watcher requested it and one exists.
+/// The event for this watcher, with the previous value if the watcher requested it and it exists. `slot` caches the
+/// change's event without and with the previous value.
 fn event_for(
     watcher: &Watcher,
     change: &Change,

@@ -7,7 +7,7 @@ use crate::{KeyRange, RangeEnd};
 use bytes::Bytes;
 use std::collections::{BTreeMap, HashMap};
 
-/// Exclusive end; `None` is open.
+/// The exclusive end of an interval; `None` if it has no upper bound.
 type End = Option<Bytes>;
 
 #[derive(Debug, Default)]
@@ -85,11 +85,12 @@ impl Ranges {
     }
 }
 
-/// Intervals sorted by start; node `n` of an implicit binary tree covers a subrange and knows its greatest end.
+/// Intervals sorted by start, with an implicit binary tree over them. Node 1 covers all intervals, and the children
+/// `2n` and `2n + 1` each cover half of node `n`'s intervals.
 #[derive(Debug, Default)]
 struct Tree {
     intervals: Vec<(Bytes, End)>,
-    /// Greatest end below each node; the outer `None` marks an empty subrange.
+    /// For each node, the greatest end among its intervals. The outer `None` marks an unused node.
     ends: Vec<Option<End>>,
 }
 
@@ -117,6 +118,7 @@ impl Tree {
         };
     }
 
+    /// Calls `found` with every interval that contains `key`.
     fn stab(&self, key: &[u8], found: &mut dyn FnMut(&(Bytes, End))) {
         let high = self.intervals.partition_point(|(start, _)| start[..] <= *key);
         if high > 0 {

@@ -58,8 +58,8 @@ fn check_ranges(world: &mut World) {
     assert_eq!(ours, RANGES);
 }
 
-/// Checks the hashes that Go computed on request. Its cached compaction hashes have another compact revision and are
-/// skipped.
+/// Checks the hashes that Go computed on request. Skips those that Go had cached from its compactions, which report an
+/// earlier compact revision.
 fn check_hashes(world: &mut World) {
     let compacted = status("compacted");
     let mut checked = 0;
@@ -97,7 +97,7 @@ fn compaction_gives_the_same_rows_and_hash_as_go() {
     check_ranges(&mut world);
     check_hashes(&mut world);
 
-    // Go served the hash of the compaction itself at its revision.
+    // For HashKV at the compacted revision, Go returned the hash that the compaction had computed.
     let served = table(HASHES).find(|row| row[0] == status("compacted").to_string()).unwrap();
     assert_eq!(hash, number::<u32>(served[1]));
     let HashJob::Done(kept) = world.mvcc.hash_kv(&mut world.buffer, status("compacted")).unwrap() else {

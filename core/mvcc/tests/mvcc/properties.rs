@@ -19,7 +19,7 @@ enum Change {
 #[derive(Clone, Debug)]
 enum Op {
     Write(Vec<Change>),
-    /// Compacts this many revisions below the current one.
+    /// Compacts at the current revision minus this number.
     Compact(i64),
     Step,
     Finish,

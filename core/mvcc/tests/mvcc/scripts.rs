@@ -126,7 +126,7 @@ fn the_last_ten_compaction_hashes_are_served() {
     assert_eq!(world.hash(3), Err(Reject::Compacted));
 }
 
-/// The resumed compaction cannot hash what the interrupted one removed.
+/// A resumed compaction stores no hash, because rows may have been removed before the interruption.
 #[test]
 fn an_interrupted_compaction_is_resumed_and_not_hashed() {
     let mut world = World::new();

@@ -110,7 +110,7 @@ impl Watched {
     }
 }
 
-/// The estimate includes the keys, which a client can make as long as a request.
+/// The memory estimate includes the watched keys, whose length is limited only by the size of a request.
 #[test]
 fn the_memory_of_watchers_is_known() {
     let mut hub = Hub::default();
@@ -216,7 +216,7 @@ fn a_blocked_stream_catches_up_from_history() {
     assert_eq!(watched.sent(), ["0 r6: del a r6, del b r6"]);
 }
 
-/// A turn must not queue unbounded events for a stream before its client is found not to be reading.
+/// One turn must queue only a bounded amount for a stream, because a client that does not read is noticed only later.
 #[test]
 fn events_beyond_the_stream_limit_come_from_history() {
     let mut watched = Watched::new();
@@ -233,7 +233,7 @@ fn events_beyond_the_stream_limit_come_from_history() {
     assert_eq!(watched.sent(), ["0 r6: put a r6"]);
 }
 
-/// Guards against history that is queued for every watcher of one stream at once.
+/// A pass over history must stop queuing events for a stream's watchers once that stream has `QUEUED_BYTES_MAX` queued.
 #[test]
 fn a_history_pass_respects_the_stream_limit() {
     let mut watched = Watched::new();
@@ -297,7 +297,7 @@ fn synced_watchers_catch_up_after_a_snapshot() {
     assert_eq!(values, [vec!["missed", "missed too"], vec!["later"]]);
 }
 
-/// The compacted revision itself is still there.
+/// A watcher can start at the compacted revision, but not below it.
 #[test]
 fn history_ends_at_the_compacted_revision() {
     let mut watched = Watched::new();
@@ -395,7 +395,7 @@ fn op() -> impl Strategy<Value = Op> {
 #[derive(Debug)]
 struct Client {
     request: Create,
-    /// The first revision that it must receive.
+    /// The first revision that the watcher must receive.
     from: i64,
     /// The events received, as (revision, key).
     got: Vec<(i64, String)>,
@@ -403,7 +403,7 @@ struct Client {
 }
 
 impl Client {
-    /// The events up to `revision` that it must receive.
+    /// The events up to `revision` that the watcher must receive.
     fn expected_events(&self, changes: &[Change], revision: i64) -> Vec<(i64, String)> {
         let Create { range, filters, .. } = &self.request;
         let wants = |c: &&Change| {
