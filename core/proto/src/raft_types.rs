@@ -21,7 +21,7 @@ impl HardState {
         HardState { term: Some(term), vote: Some(vote), commit: Some(commit) }
     }
 
-    /// True when no field carries information: etcd neither writes nor sends such a state.
+    /// True if term, vote and commit are all zero. etcd neither writes nor sends such a state.
     pub fn is_empty(&self) -> bool {
         self.term() == 0 && self.vote() == 0 && self.commit() == 0
     }

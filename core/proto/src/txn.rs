@@ -10,8 +10,8 @@ use prost::{
     encoding::{self, DecodeContext, WireType, decode_key},
 };
 
-/// Maximum message nesting that Go's decoder accepts. Each level of a transaction takes two (`TxnRequest` and
-/// `RequestOp`); the log entry's envelope and the innermost request take one each.
+/// Maximum depth of nested messages that Go's decoder accepts. Each level of a transaction is two messages deep
+/// (`TxnRequest` and `RequestOp`); the log entry's envelope and the innermost request add one message each.
 const MESSAGES_MAX: usize = 10_000;
 /// Maximum nesting depth of transactions.
 pub const DEPTH_MAX: usize = (MESSAGES_MAX - 2) / 2;
@@ -32,7 +32,7 @@ pub fn decode(body: Bytes) -> Result<TxnRequest, Error> {
     Ok(txn)
 }
 
-/// `depth` is the remaining nesting allowance, including this transaction.
+/// Decodes the fields in `body` into `txn`. `depth` is the number of transaction levels still allowed, including `txn`.
 fn merge(txn: &mut TxnRequest, mut body: Bytes, depth: usize) -> Result<(), Error> {
     let depth = depth.checked_sub(1).ok_or(Error::TooDeep)?;
     while body.has_remaining() {
@@ -45,7 +45,7 @@ fn merge(txn: &mut TxnRequest, mut body: Bytes, depth: usize) -> Result<(), Erro
     Ok(())
 }
 
-/// `depth` is the remaining nesting allowance for transactions inside this operation.
+/// Decodes one operation. `depth` is the number of transaction levels still allowed inside it.
 fn operation(mut body: Bytes, depth: usize) -> Result<RequestOp, Error> {
     let mut operation = RequestOp::default();
     while body.has_remaining() {

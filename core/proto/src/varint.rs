@@ -6,7 +6,8 @@ use prost::encoding::encoded_len_varint;
 /// The continuation bit of each of eight bytes.
 const MORE: u64 = 0x8080_8080_8080_8080;
 
-/// Appends a varint, up to eight bytes at once. prost writes byte by byte, and IDs take ten bytes.
+/// Appends a varint, writing up to eight bytes at once. prost writes byte by byte, which is slow for 64-bit IDs of up
+/// to ten bytes.
 pub fn put_varint(number: u64, out: &mut impl BufMut) {
     if number < 0x80 {
         return out.put_u8(number as u8);

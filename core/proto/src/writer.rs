@@ -14,7 +14,7 @@ pub struct SharedWriter {
 }
 
 impl SharedWriter {
-    /// Returns the bytes that `encode` appends, which must be at most `len`.
+    /// Calls `encode` with a buffer, and returns the bytes that it appended. `encode` must append at most `len` bytes.
     pub fn write(&mut self, len: usize, encode: impl FnOnce(&mut BytesMut)) -> Bytes {
         let mut own;
         let buffer = if len > SHARED_BYTES_MAX {

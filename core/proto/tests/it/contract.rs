@@ -1,6 +1,7 @@
-//! `contract/api-*.tsv` says what etcd 3.7.4 has: nothing of it may be missing here, and nothing may be added.
+//! The `.proto` files must define exactly the API of etcd 3.7.4, as `contract/api-*.tsv` lists it.
 //!
-//! Both sides are brought to the same text, one line per field, enum value or method, and compared as sets.
+//! The `.proto` files are rendered as table rows, one per field, enum value or method, and the two sets of rows are
+//! compared.
 
 use super::*;
 use protox::prost_reflect::prost_types::{
@@ -9,7 +10,7 @@ use protox::prost_reflect::prost_types::{
 };
 use std::{collections::BTreeSet, fs};
 
-/// gRPC's own health service is no part of etcd's messages; the contract lists only its methods.
+/// The file of gRPC's standard health service. The contract lists its methods, but not its messages.
 const HEALTH: &str = "health.proto";
 
 /// The rows of a table, each cut to `columns` columns.
