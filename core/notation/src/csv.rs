@@ -1,6 +1,7 @@
 //! Parses the list flags of etcd's tools: one CSV record, with Go's error messages.
 
-/// Returns the fields of the first record, or none for empty input. Fails on a misplaced quote.
+/// Returns the fields of the first record, or an empty list for empty input. Fails on a misplaced quote, and on input
+/// that has only line breaks.
 pub fn parse_list(text: &str) -> Result<Vec<String>, String> {
     if text.is_empty() {
         return Ok(Vec::new());

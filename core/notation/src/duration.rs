@@ -1,5 +1,5 @@
-//! Durations as Go writes them: `1h30m0s`, `1.5s`, `100ms`, `0s`. Signed 64-bit nanoseconds, so about 292 years
-//! either way.
+//! Durations as Go writes them: `1h30m0s`, `1.5s`, `100ms`, `0s`. They are signed 64-bit counts of nanoseconds, with a
+//! range of about ±292 years.
 
 use std::{fmt, time::Duration};
 
@@ -62,7 +62,8 @@ impl fmt::Display for GoDuration {
     }
 }
 
-/// `.` and the digits of `rest / unit` without trailing zeros; nothing if `rest` is zero. `unit` is a power of ten.
+/// Writes `.` and the decimals of `rest / unit` without trailing zeros, or nothing if `rest` is zero. `unit` must be a
+/// power of ten.
 fn write_fraction(f: &mut fmt::Formatter<'_>, mut rest: u64, unit: u64) -> fmt::Result {
     if rest == 0 {
         return Ok(());
@@ -151,7 +152,8 @@ fn fraction_nanos(digits: &str, unit: u64) -> u64 {
     (value as f64 * (unit as f64 / scale)) as u64
 }
 
-/// Go's time package quotes its own way: bytes beyond ASCII are escaped one by one.
+/// Quotes `text` as the errors of Go's `time` package do: unlike with `%q`, each non-ASCII or control byte except DEL
+/// becomes `\x..`.
 fn quote(text: &str) -> String {
     let mut out = String::from("\"");
     for byte in text.bytes() {

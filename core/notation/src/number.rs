@@ -3,7 +3,7 @@
 use crate::quote;
 use std::fmt;
 
-/// Decimal exponent from which Go's `g` form is written with an exponent.
+/// Go's `g` format uses scientific notation for numbers with at least this decimal exponent.
 const FLOAT_EXPONENT_MIN: i32 = 6;
 
 /// A parse error that displays like Go's: `strconv.ParseInt: parsing "x": invalid syntax`.
@@ -43,7 +43,7 @@ impl fmt::Display for NumberError {
 
 impl std::error::Error for NumberError {}
 
-/// Booleans as flags and environment variables spell them.
+/// Parses a boolean in any spelling that Go's `strconv.ParseBool` accepts.
 pub fn parse_bool(text: &str) -> Result<bool, NumberError> {
     match text {
         "1" | "t" | "T" | "true" | "TRUE" | "True" => Ok(true),

@@ -2,7 +2,8 @@
 
 use std::io;
 
-/// The error's text without Rust's ` (os error 2)`, in lower case: `no such file or directory`.
+/// The error's text without Rust's suffix ` (os error 2)`, and with a lower-case first letter:
+/// `no such file or directory`. An error without an OS error code keeps its text.
 pub fn os_error(error: &io::Error) -> String {
     let text = error.to_string();
     if error.raw_os_error().is_none() {

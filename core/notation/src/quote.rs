@@ -41,17 +41,18 @@ fn push_char(out: &mut String, c: char) {
     }
 }
 
-/// Letters, marks, numbers, punctuation, symbols and the ASCII space.
+/// Whether Go considers `c` printable: a letter, mark, number, punctuation, symbol or the ASCII space.
 fn is_print(c: char) -> bool {
     match c {
         ' '..='~' => true,
         c if c.is_ascii() => false,
-        // `escape_debug` uses the same character classes, but also escapes a leading combining mark; hence the `a`.
+        // Rust's `escape_debug` leaves the same characters unescaped as Go, except for a combining mark at the start of
+        // a string. The prefix `a` avoids that case.
         c => !format!("a{c}").escape_debug().skip(1).eq(c.escape_unicode()),
     }
 }
 
-/// The bytes of a Go string literal, `"…"` with escapes or `` `…` `` without.
+/// Decodes a Go string literal: `"…"` with escapes, or `` `…` `` without. Returns `None` if the literal is invalid.
 pub fn unquote(literal: &[u8]) -> Option<Vec<u8>> {
     let (first, rest) = literal.split_first()?;
     let (last, inner) = rest.split_last()?;

@@ -1,12 +1,13 @@
 //! Human-readable byte counts in decimal (SI) units, as in etcd's logs.
 
-/// Formats as `82 B`, `25 kB` or `2.1 GB`, with one decimal only below ten of a unit.
+/// Formats as `82 B`, `25 kB` or `2.1 GB`. From kB upwards, a number below 10 has one decimal place.
 pub fn si_size(bytes: u64) -> String {
     const UNITS: [&str; 7] = ["B", "kB", "MB", "GB", "TB", "PB", "EB"];
     if bytes < 10 {
         return format!("{bytes} B");
     }
-    // Logarithms reproduce the rounding of etcd's library, which picks the larger unit for some values just below it.
+    // Logarithms reproduce the rounding of the Go library that etcd uses, which shows some values just below a unit in
+    // that unit: 999,999,999,999,999 bytes are `1.0 PB`.
     let exponent = ((bytes as f64).ln() / 1000f64.ln()).floor();
     let value = (bytes as f64 / 1000f64.powf(exponent) * 10.0 + 0.5).floor() / 10.0;
     let unit = UNITS[exponent as usize];
@@ -17,7 +18,7 @@ pub fn si_size(bytes: u64) -> String {
 mod tests {
     use super::*;
 
-    /// Made with the Go library that etcd uses.
+    /// The expected texts come from the Go library that etcd uses.
     #[test]
     fn sizes_match_go() {
         for (bytes, text) in [

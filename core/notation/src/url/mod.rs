@@ -61,7 +61,7 @@ impl Url {
     pub fn as_str(&self) -> &str {
         &self.parts.text
     }
-    /// `host:port` without user; empty for `unix:/path`.
+    /// The `host:port` part, without any `user@`; empty for `unix:/path`.
     pub fn authority(&self) -> &str {
         &self.parts.host
     }
@@ -126,8 +126,8 @@ pub fn parse_urls(text: &str) -> Result<Vec<Url>, String> {
     Ok(urls)
 }
 
-/// `host:port` or `[v6]:port`, split; the host without brackets. `None` if the port's colon is missing or the host
-/// holds colons without brackets.
+/// Splits `host:port` or `[v6]:port` into the host, without brackets, and the port. Returns `None` if the port's colon
+/// is missing, a bracket is misplaced, or the host has colons but no brackets.
 pub fn split_host_port(text: &str) -> Option<(&str, &str)> {
     let (host, port) = text.rsplit_once(':')?;
     let bare = match host.strip_prefix('[') {

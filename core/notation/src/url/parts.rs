@@ -104,7 +104,8 @@ fn parse_host(scheme: &str, text: &str) -> Result<Vec<u8>, String> {
         Some(_) => return Err("invalid IP-literal".to_owned()),
         None => {}
     }
-    // Other schemes, such as those of databases, may have colons in the host.
+    // In schemes other than HTTP and HTTPS, such as those of databases, the host may contain colons, so the port starts
+    // at the last colon.
     let colon = if matches!(scheme, "http" | "https") { text.find(':') } else { text.rfind(':') };
     check_port(&text[colon.unwrap_or(text.len())..])?;
     unescape_host(text)
@@ -137,12 +138,12 @@ fn check_port(text: &str) -> Result<(), String> {
     if valid { Ok(()) } else { Err(format!("invalid port {} after host", quote(text))) }
 }
 
-/// In a host, only non-ASCII bytes and the percent sign may be escaped.
+/// Percent-decodes a host, in which only non-ASCII bytes and the percent sign may be escaped.
 fn unescape_host(text: &str) -> Result<Vec<u8>, String> {
     unescape_checked(text, |byte| byte >= 0x80 || byte == b'%', is_in_host)
 }
 
-/// In a zone, host characters, the space and the percent sign may be escaped.
+/// Percent-decodes an IPv6 zone, in which only host characters, the space and the percent sign may be escaped.
 fn unescape_zone(text: &str) -> Result<Vec<u8>, String> {
     unescape_checked(text, |byte| byte == b' ' || byte == b'%' || is_in_host(byte), is_in_host)
 }
