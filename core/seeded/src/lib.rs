@@ -1,7 +1,8 @@
 //! Pseudo-random numbers from a seed, for jitter, simulations, tests and benchmarks. They are predictable, so never use them for
 //! secrets.
 //!
-//! Recorded seeds replay failures, so no sequence may change. New code uses [`Rng`].
+//! Failures are replayed from recorded seeds, so the numbers that a seed produces must never change. New code should
+//! use [`Rng`].
 
 mod splitmix;
 mod xorshift;

@@ -64,7 +64,7 @@ impl Rng {
         unreachable!("below the sum of the weights")
     }
 
-    /// An independent generator: drawing from it does not advance this one.
+    /// Creates an independent generator, seeded with this generator's next number.
     pub fn fork(&mut self) -> Rng {
         Rng(self.number())
     }

@@ -53,7 +53,7 @@ impl XorshiftStar {
         usize::try_from(self.number() % u64::try_from(end).expect("64 bits")).expect("below end")
     }
 
-    /// An independent generator: drawing from it does not advance this one.
+    /// Creates an independent generator, seeded with this generator's next number.
     pub fn fork(&mut self) -> XorshiftStar {
         XorshiftStar::new(self.number())
     }
