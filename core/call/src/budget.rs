@@ -1,16 +1,17 @@
 //! The memory budget for clients (`--quorate-client-memory-bytes`): incomplete requests, responses being built, unread
 //! output, and history read for watchers.
 //!
-//! The budget only counts bytes; it neither frees memory nor blocks. A caller whose charge is refused fails the request
-//! or retries later. A [`Charge`] releases its bytes when dropped. Short responses and watch events may overdraw the
-//! budget; then watch delivery pauses, and the connection workers evict clients that do not read.
+//! The budget only counts bytes; it neither frees memory nor blocks. A [`Charge`] counts bytes against the budget until
+//! it is dropped. A caller whose charge is refused fails the request or retries later. Short responses and watch events
+//! may exceed the limit by an allowance, the *overdraft*. Beyond that, watch delivery pauses, and the connection
+//! workers evict clients that do not read.
 
 use std::sync::{
     Arc,
     atomic::{AtomicUsize, Ordering::Relaxed},
 };
 
-/// The minimum overdraft: enough for two turns of watch events, however small the budget.
+/// The minimum overdraft in bytes: enough for the watch events of two turns of the main loop, however small the budget.
 const OVERDRAFT_BYTES_MIN: usize = 32 << 20;
 
 #[derive(Debug)]
@@ -41,7 +42,7 @@ impl Budget {
         self.0.limit.saturating_sub(self.used())
     }
 
-    /// Less than half of the budget remains: large responses wait, and stalled clients are evicted.
+    /// True if less than half of the budget remains. Large responses then wait, and stalled clients are evicted.
     pub fn is_low(&self) -> bool {
         self.remaining() < self.limit() / 2
     }
@@ -51,12 +52,13 @@ impl Budget {
         self.limit().max(OVERDRAFT_BYTES_MIN)
     }
 
-    /// The overdraft is used up: watch events wait, and clients that do not read time out sooner.
+    /// True if usage exceeds the limit plus the overdraft. Watch events then wait, and clients that do not read time
+    /// out sooner.
     pub fn is_overdrawn(&self) -> bool {
         self.used().saturating_sub(self.limit()) > self.overdraft()
     }
 
-    /// Bytes in use beyond the limit plus twice the overdraft. They must be freed immediately.
+    /// Bytes by which usage exceeds `limit + 2 * overdraft`. This much must be freed immediately.
     pub fn excess(&self) -> usize {
         self.used().saturating_sub(self.limit()).saturating_sub(self.overdraft().saturating_mul(2))
     }

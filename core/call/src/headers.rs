@@ -11,8 +11,9 @@ pub type Header = (Bytes, Bytes);
 
 /// Headers in the order received.
 ///
-/// They cross threads with every call, and contention on a shared reference count would cost a tenth of a read's time.
-/// The header lists that most clients send are therefore interned for the life of the process and need no count.
+/// Headers cross threads with every call, and contention on a shared reference count would cost a tenth of the time of
+/// a read request. The header lists that most clients send are therefore interned for the life of the process, and need
+/// no reference count.
 #[derive(Clone, Debug)]
 pub struct Headers(Storage);
 
@@ -24,8 +25,11 @@ enum Storage {
 
 /// The interned header lists. Their number and size are bounded, because any client can add to them.
 static INTERNED: Mutex<Vec<&[Header]>> = Mutex::new(Vec::new());
+/// Maximum number of interned lists. They are never freed.
 const INTERNED_MAX: usize = 64;
+/// Maximum number of headers in an interned list: one for each name that [`is_common`] accepts.
 const HEADERS_MAX: usize = 2;
+/// Maximum bytes of a header value in an interned list.
 const VALUE_BYTES_MAX: usize = 16;
 
 /// Whether the list may be interned: it is short and contains no credentials.

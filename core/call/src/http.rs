@@ -9,7 +9,7 @@ use serde::Serialize;
 pub struct HttpRequest {
     pub method: String,
     pub path: String,
-    /// Without the question mark; empty if none.
+    /// The query string without the question mark; empty if there is none.
     pub query: String,
     pub headers: Vec<(String, Bytes)>,
     pub body: Bytes,
@@ -57,7 +57,8 @@ pub fn json(value: &impl Serialize) -> HttpResponse {
     plain(200, JSON, json_text(value))
 }
 
-/// Serializes as Go does, with HTML's special characters escaped. They can occur only inside JSON strings.
+/// Serializes to JSON as Go does, with `<`, `>`, `&`, U+2028 and U+2029 escaped. Replacing them in the finished text is
+/// safe, because they can occur only inside JSON strings.
 pub fn json_text(value: &impl Serialize) -> String {
     let text = serde_json::to_string(value).expect("plain structures are JSON");
     text.replace('<', "\\u003c")

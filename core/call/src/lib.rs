@@ -22,14 +22,15 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 /// Identifies a call or an HTTP exchange. IDs are not reused, except by successive requests on one HTTP/1.1 connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct CallId {
-    /// From low to high bits: the connection's slot, a generation, and one byte for [`CallId::worker`].
+    /// Identifies the connection. From low to high bits: its slot in the worker's table, a generation number that tells
+    /// apart successive connections in that slot, and one byte for [`CallId::worker`].
     pub connection: u64,
     /// HTTP/2 stream; 0 for HTTP/1.1.
     pub stream: u32,
 }
 
 impl CallId {
-    /// Position of the worker number in [`CallId::connection`].
+    /// Bit position of the worker number in [`CallId::connection`].
     pub const WORKER_SHIFT: u32 = 56;
 
     /// The worker number of calls that the API makes itself. No network connection uses it.
@@ -41,12 +42,13 @@ impl CallId {
     }
 }
 
-/// One row of the method table.
+/// A gRPC method. Events identify a method by its index in the server's table of these.
 #[derive(Clone, Debug)]
 pub struct Method {
     /// For example `/etcdserverpb.KV/Put`.
     pub path: &'static str,
-    /// True: messages arrive as [`Event::Message`] after [`Event::Open`]. False: one [`Event::Call`].
+    /// Whether the client streams its requests. If so, an [`Event::Open`] is followed by an [`Event::Message`] for each
+    /// request. Otherwise the single request arrives as an [`Event::Call`].
     pub client_stream: bool,
 }
 
@@ -73,13 +75,13 @@ pub struct Origin {
     pub common_name: Option<Arc<str>>,
 }
 
-/// Bytes that a call must have sent before an [`Event::Sent`] reports them.
+/// Bytes of a response that the network sends before it reports them in an [`Event::Sent`].
 pub const SENT_REPORT_BYTES: usize = 64 << 10;
 
 /// Input from the network to the API.
 #[derive(Debug)]
 pub enum Event {
-    /// A complete request of a unary or server-streaming method. `method` indexes the table.
+    /// A complete request of a unary or server-streaming method. `method` is an index into the table of [`Method`]s.
     Call {
         id: CallId,
         method: usize,
@@ -100,14 +102,15 @@ pub enum Event {
     HalfClose {
         id: CallId,
     },
-    /// Backpressure for a streaming or chunked response: `bytes` more of it have been sent since the last report.
-    /// Reported once [`SENT_REPORT_BYTES`] have accumulated, so a shorter response produces no event.
+    /// The network has sent another `bytes` bytes of a streaming or chunked response, which the API uses for
+    /// backpressure. Reported once [`SENT_REPORT_BYTES`] have accumulated, so a shorter response produces no event.
     Sent {
         id: CallId,
         bytes: usize,
     },
     /// The client cancelled the call, disconnected, or sent something invalid. Reported for every call, unary or not,
-    /// whose response was unfinished at the time. The API may have finished it since, in the same batch.
+    /// whose response was unfinished at the time. The API may already have finished the call while handling earlier
+    /// events of the same batch.
     Closed {
         id: CallId,
     },

@@ -71,7 +71,7 @@ impl ResponsePart {
     }
 }
 
-/// Buffers beyond this many bytes are not kept for the next turn.
+/// A batch's buffer is freed, instead of reused in the next turn, if its capacity exceeds this many bytes.
 const KEPT_BYTES_MAX: usize = 1 << 20;
 
 impl Outbox {
@@ -85,7 +85,8 @@ impl Outbox {
         }
     }
 
-    /// Whether the response may be chunked. The API's internal calls need theirs whole.
+    /// Whether the call's response may be sent in chunks. False for the API's internal calls, which need a whole
+    /// response.
     pub fn accepts_chunks(&self, id: CallId) -> bool {
         id.worker() < self.batches.len()
     }
@@ -104,7 +105,7 @@ impl Outbox {
         self.reply(id, |out| response.encode(out).expect("BytesMut grows"));
     }
 
-    /// Sends one message of a streaming response. Returns its size, in the bytes that [`crate::Event::Sent`] counts.
+    /// Sends one message of a streaming response. Returns its size in bytes, counted as in [`crate::Event::Sent`].
     pub fn send(&mut self, id: CallId, encode: impl FnOnce(&mut BytesMut)) -> usize {
         self.batch(id).message(id, encode, |len| ResponsePart::Message { len })
     }

@@ -82,10 +82,10 @@ pub struct Member {
 pub struct Versions {
     #[serde(default, rename = "etcdserver")]
     pub server: String,
-    /// `not_decided` until the cluster has one.
+    /// The cluster version, or `not_decided` until the cluster has agreed on it.
     #[serde(default, rename = "etcdcluster")]
     pub cluster: String,
-    /// Since 3.6.
+    /// The storage version. etcd reports it since 3.6.
     #[serde(default)]
     pub storage: String,
 }
@@ -103,7 +103,7 @@ pub struct HashKvResponse {
     pub hash_revision: i64,
 }
 
-/// The member's revision when it answered.
+/// The header of a [`HashKvResponse`], with the member's current revision at the time of the response.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct HashHeader {
     #[serde(default)]
