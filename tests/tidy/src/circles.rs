@@ -1,4 +1,4 @@
-//! Modules that import each other in a circle can only be understood together.
+//! Finds import cycles ("circles") among a crate's modules. Modules in a cycle can only be understood together.
 //!
 //! Imports from a module's ancestors (`super`, the crate's root) do not count,
 //! because a submodule may use the types that its parent declares.
@@ -94,7 +94,7 @@ mod tests {
             &[("a.rs", "use crate::{c, b::B};"), ("b.rs", "fn f(_: super::a::A) {}"), ("c.rs", "")],
             // A circle through a third module.
             &[("a.rs", "use crate::b;"), ("b.rs", "use crate::c;"), ("c.rs", "use crate::a as other;")],
-            // A circle through a re-export of the root and a glob import.
+            // Circles through the crate's root: by a re-export, and by glob imports.
             &[("lib.rs", "pub use a::A;"), ("a.rs", "use crate::b::B;"), ("b.rs", "use crate::A;")],
             &[("lib.rs", "use a::A;"), ("a.rs", "use crate::b::B;"), ("b.rs", "use super::*; type T = A;")],
             &[
@@ -102,7 +102,7 @@ mod tests {
                 ("a.rs", "use super::*; type T = b::B;"),
                 ("b.rs", "use super::a;"),
             ],
-            // A circle through a parent, which depends on its submodules.
+            // A circle through a parent that imports from its submodule.
             &[("a.rs", "mod x; use x::X;"), ("a/x.rs", "use crate::b::B;"), ("b.rs", "use crate::a::A;")],
             // A circle between nested siblings.
             &[("a.rs", "mod x; mod y;"), ("a/x.rs", "use super::y::Y;"), ("a/y.rs", "use crate::a::x::X;")],
@@ -120,7 +120,8 @@ mod tests {
                 ("a.rs", "use crate::{b::B, Error};"),
                 ("b.rs", "use crate::Error;"),
             ],
-            // Two submodules of one parent that do not import each other.
+            // `a::x` imports `b`, and `b` imports `a`. This is no circle, because `a` only declares `x` and imports
+            // nothing from it.
             &[("a.rs", "mod x;"), ("a/x.rs", "use crate::b::B;"), ("b.rs", "use crate::a::A;")],
             // A submodule imports from its parent.
             &[("a.rs", "mod x; use x::X;"), ("a/x.rs", "use super::A;")],

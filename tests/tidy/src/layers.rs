@@ -1,7 +1,8 @@
-//! Which crate may import which. A new edge is a design change: it belongs into `ARCHITECTURE.md` first, then here.
+//! Checks which crate imports which. A new dependency between our crates is a design change: add it to
+//! `ARCHITECTURE.md` first, then here.
 //!
-//! Only direct dependencies count. A crate's tests may import any lower crate. A package with its own workspace represents
-//! an outside user, and may import none of our crates.
+//! Only direct dependencies count. A crate's tests may import any crate that precedes it in [`LAYERS`]. A package with
+//! its own workspace represents an outside user, and may import none of our crates.
 
 use crate::Tree;
 use toml::{Table, Value};
@@ -19,7 +20,7 @@ const fn layer(name: &'static str, dir: &'static str, imports: &'static [&'stati
     Layer { name, dir, imports }
 }
 
-/// Lowest first: nothing imports what comes after it, not even for its tests.
+/// All crates, lowest layer first. No crate may import a later one, not even for its tests.
 const LAYERS: [Layer; 37] = [
     layer("allocator", "bin/allocator", &[]),
     layer("call", "core/call", &[]),
@@ -151,7 +152,7 @@ const NOT_IN_CORE: [&str; 14] = [
 /// Features of tokio that the core may use: channels.
 const TOKIO_IN_CORE: [&str; 1] = ["sync"];
 
-/// Each of these libraries may be imported by only one crate.
+/// Pairs of a library and the only crate that may import it.
 const HOMES: [(&str, &str); 1] = [("raft", "member")];
 
 /// The directory of the packages that represent outside users.

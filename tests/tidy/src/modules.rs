@@ -16,7 +16,7 @@ pub(crate) type ModulePath = Vec<String>;
 #[derive(Default)]
 pub(crate) struct Modules {
     files: BTreeMap<ModulePath, syn::File>,
-    /// For each module, names it imports from other modules, and where from.
+    /// For each module, maps every name that it imports to the module that the name comes from.
     imports: BTreeMap<ModulePath, BTreeMap<String, ModulePath>>,
 }
 
@@ -97,7 +97,8 @@ impl Modules {
         Some(at)
     }
 
-    /// The module behind a bare name that a glob import (`use super::*`) may have brought in.
+    /// Resolves a path whose first name may come from a glob import (`use super::*`), and returns the module it leads
+    /// to.
     fn through_globs(
         &self,
         globs: &[Vec<String>],
@@ -107,7 +108,7 @@ impl Modules {
         let first = segments.first()?;
         globs.iter().find_map(|glob| {
             let from = self.resolve(module, glob)?;
-            // A single identifier may be a variable with the same name as a module.
+            // A lone identifier does not count as a module, because it may be a variable with the same name.
             let child = segments.len() > 1 && self.has_child(&from, first);
             if child { self.resolve(&from, segments) } else { self.imported(&from, first) }
         })
@@ -127,7 +128,7 @@ impl Modules {
 /// The longest chain of re-exports that is resolved.
 const IMPORT_CHAIN_MAX: usize = 4;
 
-/// `lock/kind.rs` and `lock/kind/mod.rs` are `lock::kind`.
+/// Converts a file's path to its module path: both `lock/kind.rs` and `lock/kind/mod.rs` give `lock::kind`.
 fn module_of(path: &str) -> ModulePath {
     let mut parts: ModulePath = path.trim_end_matches(".rs").split('/').map(str::to_string).collect();
     if parts.last().is_some_and(|last| last == "mod") || parts == ["lib"] || parts == ["main"] {

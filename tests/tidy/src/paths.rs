@@ -1,8 +1,8 @@
-//! A path that exists on one machine only does not belong into the repository.
+//! Finds absolute paths that exist only on a developer's machine.
 
 use crate::Tree;
 
-/// The first components of such paths. They lack their slash, so that this file passes the rule.
+/// The top-level directories of developers' paths. They lack the leading slash, so that this file passes the rule.
 const ROOTS: [&str; 4] = ["work", "root", "home", "Users"];
 
 pub(crate) fn check(tree: &Tree) -> Vec<String> {
@@ -22,7 +22,7 @@ fn has_path(line: &str, root: &str) -> bool {
     let path = format!("/{root}");
     line.match_indices(&path).any(|(at, _)| {
         let head = &line[..at];
-        // In `"$dir"/root`, the path starts before the closing quote.
+        // A slash after a closing quote, as in `"$dir"/root`, continues a path and does not start one.
         let closing = head.ends_with('"') && head.matches('"').count().is_multiple_of(2);
         let before = head.chars().next_back();
         let after = line[at + path.len()..].chars().next();

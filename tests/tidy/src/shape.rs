@@ -6,10 +6,10 @@ use crate::Tree;
 
 const FUNCTION_LINES_MAX: usize = 70;
 
-/// Applies to `core/` and `net/`.
+/// Maximum number of fields of a struct in `core/` or `net/`.
 const FIELDS_MAX: usize = 15;
 
-/// In the comment of a type with more fields, these words introduce the reason.
+/// A struct may exceed [`FIELDS_MAX`] if its comment has these words, followed by the reason.
 const REASON: &str = "Many fields:";
 
 /// An item with a body in braces.
@@ -51,7 +51,8 @@ pub(crate) fn check_fields(tree: &Tree) -> Vec<String> {
     findings
 }
 
-/// An inherent `impl` stands in the file of its type or in that file's folder. A crate root has no folder of its own.
+/// Checks that each inherent `impl` is in the file that declares its type, or in a submodule of that file. For a type
+/// declared in a crate's root, only the root file counts.
 pub(crate) fn check_impls(tree: &Tree) -> Vec<String> {
     let mut types = Vec::new();
     for (path, text) in tree.files().filter(|(path, _)| path.ends_with(".rs")) {
@@ -70,7 +71,7 @@ pub(crate) fn check_impls(tree: &Tree) -> Vec<String> {
 }
 
 fn is_within(path: &str, home: &str) -> bool {
-    // Nobody edits a generated file, so its types get their methods elsewhere in the crate.
+    // Generated files are not edited, so the methods of their types may be anywhere in the crate.
     let generated = home.split_once("/generated/").map(|(src, _)| src);
     let folder = generated.or(home.strip_suffix("/mod.rs")).or(home.strip_suffix(".rs"));
     path == home

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 const SOURCES: [&str; 3] = ["bin/etcd/", "bin/allocator/", "net/"];
 
-/// A thread's name follows each of these in the code.
+/// The source fragments that directly precede a thread's name where the thread is started.
 const BEFORE_NAME: [&str; 4] = [".name(\"", ".name(format!(\"", "Handshakes::start(\"", "start_thread(\""];
 
 pub(crate) fn check(tree: &Tree) -> Vec<String> {
@@ -29,7 +29,8 @@ pub(crate) fn check(tree: &Tree) -> Vec<String> {
             findings.push(format!("{path}: a thread without a name"));
         }
     }
-    // A name that starts with a variable is found where that variable gets its value.
+    // A name that starts with a format placeholder has an empty stem. Ignore it: the real name is matched at the call
+    // that passes it in.
     started.remove("");
     findings.extend(started.difference(&listed).map(|name| format!("ARCHITECTURE.md: {name} is missing")));
     findings
@@ -37,7 +38,7 @@ pub(crate) fn check(tree: &Tree) -> Vec<String> {
     findings
 }
 
-/// Returns the name at the start of `text`, without its number.
+/// Returns the thread name at the start of `text`, without a number suffix: `reader-N` gives `reader`.
 fn stem(text: &str) -> &str {
     text.split(|c: char| !c.is_ascii_lowercase() && c != '-').next().unwrap_or(text).trim_end_matches('-')
 }

@@ -28,7 +28,8 @@ impl Tree {
         let names = String::from_utf8(output.stdout).expect("file names are UTF-8");
         let mut files = BTreeMap::new();
         for name in names.split_terminator('\0') {
-            // A file may be tracked and already removed; a symbolic link to a directory has no text.
+            // Skip binary files and unreadable paths, such as a deleted file that is still tracked, or a symbolic link
+            // to a directory.
             if let Ok(bytes) = fs::read(root.join(name))
                 && let Ok(text) = String::from_utf8(bytes)
             {
@@ -72,8 +73,8 @@ impl Tree {
     }
 }
 
-/// True for the integration tests of a package, and for a test module that has a file of its own. (Packages under
-/// `tests/` have sources like any other.)
+/// True for the integration tests of a package, and for a test module that has a file of its own. The `src/` files of
+/// the packages in the top-level `tests/` directory count as ordinary sources.
 fn is_test(path: &str) -> bool {
     path.ends_with("/tests.rs") || path.contains("/tests/") && !path.contains("/src/")
 }

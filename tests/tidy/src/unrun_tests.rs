@@ -8,7 +8,7 @@ pub(crate) fn check(tree: &Tree) -> Vec<String> {
     let mut findings = Vec::new();
     for (path, text) in tree.files() {
         let Some(dir) = path.strip_suffix("/Cargo.toml") else { continue };
-        // The rule about layers reports manifests that do not parse.
+        // Skip a manifest that does not parse; `layers::check` reports it.
         let Ok(manifest) = text.parse::<Table>() else { continue };
         let library = manifest.get("lib");
         let programs = manifest.get("bin").and_then(Value::as_array).into_iter().flatten();
@@ -26,7 +26,8 @@ pub(crate) fn check(tree: &Tree) -> Vec<String> {
     findings
 }
 
-/// Finds tests in a target's files, with the setting that enables them. A binary beside a library has only one file.
+/// Finds the tests of the target whose root file is `source`. Returns the file, the line and the manifest setting that
+/// enables the test (`test` or `doctest`). A `main.rs` beside a `lib.rs` is taken to be its target's only file.
 fn written_tests<'a>(
     tree: &'a Tree,
     source: &str,

@@ -1,9 +1,9 @@
-//! Every rule, over this repository.
+//! Runs every tidy rule on this repository.
 
 use std::path::Path;
 use tidy::{RULES, Tree};
 
-/// Guards against an empty tree, which would pass every rule.
+/// Minimum number of files that must be found, because an empty tree would pass every rule.
 const FILES_MIN: usize = 50;
 
 #[test]
