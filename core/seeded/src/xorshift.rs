@@ -4,12 +4,6 @@
 #[derive(Clone, Debug)]
 pub struct Xorshift(u64);
 
-impl Default for Xorshift {
-    fn default() -> Xorshift {
-        Xorshift::new(0)
-    }
-}
-
 impl Xorshift {
     /// The lowest bit of the seed is ignored.
     pub fn new(seed: u64) -> Xorshift {
