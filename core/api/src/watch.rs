@@ -286,7 +286,7 @@ fn cancel_reason(refusal: Refusal) -> String {
         _ => Refusal::Denied,
     }
     .status();
-    format!("rpc error: code = {code:?} desc = {text}")
+    format!("rpc error: code = {} desc = {text}", call::code::GO_NAMES[usize::from(code)])
 }
 
 /// The encoded size of an event, including its tag and length.
