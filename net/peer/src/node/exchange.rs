@@ -3,12 +3,13 @@
 use super::{
     connection::{Connection, ReadResult},
     context::{Context, Task},
-    outgoing::{Exchange, ExchangeError, Target},
+    outgoing::{Exchange, ExchangeError, Purpose, Target},
     role::{CloseReason, Requesting, ResponseState, Role},
 };
 use crate::ReceivedResponse;
 use bytes::BytesMut;
 use link::http1::{ParseError, response_head};
+use proto::raftpb::MessageType;
 use std::{collections::HashMap, time::Duration};
 
 /// Limit on idle connections for one URL.
@@ -106,7 +107,10 @@ pub(super) fn on_closed(cx: &mut Context, requesting: Requesting, reason: &Close
     let stale = requesting.reused
         && matches!(requesting.state, ResponseState::Head)
         && *reason != CloseReason::TimedOut;
-    if stale && cx.now < requesting.exchange.deadline {
+    // The server may also have taken the request before the connection broke. A proposal would then be applied twice.
+    let is_proposal =
+        matches!(requesting.exchange.purpose, Purpose::Post(post) if post.kind == MessageType::MsgProp);
+    if stale && !is_proposal && cx.now < requesting.exchange.deadline {
         return dial(cx, requesting.exchange);
     }
     let error = match reason {

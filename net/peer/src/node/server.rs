@@ -42,6 +42,8 @@ use std::{
 
 /// Limit on the bytes that a client may send while a response is pending.
 const PIPELINED_BYTES_MAX: usize = 1 << 20;
+/// A client that sends another request while more bytes of responses than this are unsent is disconnected.
+const UNSENT_BYTES_MAX: usize = 1 << 20;
 /// Time limit for the main loop to respond. etcd uses this limit for a whole request.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(300);
 const STREAMS: &str = "/raft/stream/";
@@ -75,6 +77,13 @@ impl Server {
         let mut serving = loop {
             let connection = &mut cx.connections[key];
             match serving {
+                Serving::Head { .. }
+                    if connection.output.len() > UNSENT_BYTES_MAX && !connection.input.is_empty() =>
+                {
+                    connection.role = Role::Serving(serving);
+                    cx.close(key, CloseReason::Error("too many unread responses".into()));
+                    return None;
+                }
                 Serving::Head { .. } => match request_head(&mut connection.input) {
                     Ok(Some(head)) => match on_head(cx, key, head) {
                         Continue(next) => serving = next,

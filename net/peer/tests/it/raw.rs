@@ -274,3 +274,35 @@ fn streams_are_replaced() {
     drop(newer);
     member.wait("an inactive peer", |event| matches!(event, Event::Inactive { id: 2, .. }).then_some(()));
 }
+
+#[test]
+fn a_client_that_reads_no_responses_is_disconnected() {
+    let member = Member::start(1);
+    let (mut stream, requests) = (member.connect(), get("/raft/probing", "").repeat(1000));
+    assert!((0..2000).any(|_| stream.write_all(&requests).is_err()));
+}
+
+#[test]
+fn a_posted_proposal_is_not_sent_again_when_its_connection_breaks() {
+    let (member, listener) = (Member::start(1), TcpListener::bind("127.0.0.1:0").unwrap());
+    member.transport.add_remote(2, vec![format!("http://{}", listener.local_addr().unwrap())]);
+    let accept = || BufReader::new(listener.accept().unwrap().0);
+    let send = |kind| {
+        member.transport.send(vec![message(kind, 1, 2)]);
+        message(kind, 1, 2).encode_to_vec()
+    };
+    let expect = |sent: Vec<u8>, connection: &mut BufReader<TcpStream>| {
+        read_head(connection);
+        let mut body = vec![0; sent.len()];
+        connection.read_exact(&mut body).unwrap();
+        assert_eq!(body, sent);
+    };
+    let (vote, mut first) = (send(MessageType::MsgVote), accept());
+    expect(vote, &mut first);
+    first.get_mut().write_all(b"HTTP/1.1 204 No Content\r\n\r\n").unwrap();
+    member.wait_active(2);
+    expect(send(MessageType::MsgProp), &mut first);
+    drop(first);
+    member.wait("the failure", |event| matches!(event, Event::Unreachable(2)).then_some(()));
+    expect(send(MessageType::MsgVote), &mut accept());
+}
