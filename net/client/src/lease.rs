@@ -57,6 +57,8 @@ pub struct KeepAlive {
     client: Client,
     id: i64,
     stream: Option<Stream>,
+    /// True while a renewal on `stream` awaits its response. It keeps a canceled `next` from causing a second one.
+    in_flight: bool,
     /// When the next renewal is sent.
     due: Instant,
     /// When the lease counts as expired.
@@ -68,7 +70,7 @@ impl KeepAlive {
     pub fn new(client: &Client, id: i64) -> KeepAlive {
         let now = Instant::now();
         let expires = now + client.dial_timeout() + FIRST_RENEWAL_SLACK;
-        KeepAlive { client: client.clone(), id, stream: None, due: now, expires }
+        KeepAlive { client: client.clone(), id, stream: None, in_flight: false, due: now, expires }
     }
 
     /// Renews the lease when that is due, and returns the response; `None` once the lease has expired or is revoked.
@@ -99,6 +101,7 @@ impl KeepAlive {
         tokio::time::sleep_until(self.due).await;
         let request = pb::LeaseKeepAliveRequest { id: self.id };
         let (_, receiver) = match &mut self.stream {
+            Some(stream) if self.in_flight => stream,
             Some(stream) => {
                 stream.0.send(request).await;
                 stream
@@ -109,6 +112,9 @@ impl KeepAlive {
                 self.stream.insert(opened.ok()?)
             }
         };
-        receiver.next().await.ok().flatten()
+        self.in_flight = true;
+        let response = receiver.next().await;
+        self.in_flight = false;
+        response.ok().flatten()
     }
 }
