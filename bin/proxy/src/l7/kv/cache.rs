@@ -29,7 +29,7 @@ pub struct Query {
     /// The cache key: the caller's token and the encoded request.
     pub id: Vec<u8>,
     pub keys: Keys,
-    /// The revision to read at, or 0 for the current one.
+    /// The revision to read at, or at most 0 for the current one.
     pub revision: i64,
 }
 
@@ -90,7 +90,7 @@ impl Cache {
     pub fn add(&self, query: Query, cached: Bytes, sent_at: Generation) {
         let mut inner = self.lock();
         let compacted = query.revision > 0 && query.revision < inner.compacted;
-        let changed = query.revision == 0 && inner.changed_since(sent_at, &query.keys);
+        let changed = query.revision <= 0 && inner.changed_since(sent_at, &query.keys);
         if compacted || changed || cached.len() > BYTES_MAX || query.id.len() > KEY_BYTES_MAX {
             return;
         }
@@ -110,7 +110,7 @@ impl Cache {
     /// Evicts the current-revision entries that overlap `keys`.
     pub fn invalidate(&self, keys: Keys) {
         let mut inner = self.lock();
-        let gone = |entry: &Entry| entry.revision == 0 && entry.keys.overlap(&keys);
+        let gone = |entry: &Entry| entry.revision <= 0 && entry.keys.overlap(&keys);
         let stale: Vec<Vec<u8>> =
             inner.entries.iter().filter(|(_, entry)| gone(entry)).map(|(id, _)| id.clone()).collect();
         stale.iter().for_each(|id| inner.remove(id));
@@ -177,6 +177,14 @@ mod tests {
 
     fn keep(cache: &Cache, query: &Query) {
         cache.add(query.clone(), "x".into(), cache.generation());
+    }
+
+    #[test]
+    fn a_negative_revision_is_the_current_one() {
+        let cache = Cache::default();
+        keep(&cache, &query("a", "", -1));
+        cache.invalidate(keys("a", ""));
+        assert_eq!(cache.len(), 0);
     }
 
     #[test]

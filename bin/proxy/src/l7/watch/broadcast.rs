@@ -203,7 +203,9 @@ impl Group {
         // Do not advance on the `created` response of a watch with an explicit start revision: events older than that
         // response's revision may still follow.
         if broadcast.started || broadcast.next_revision == 0 {
-            broadcast.next_revision = notification.header.revision + 1;
+            // While the watch catches up, the header has the store's revision, and more events before it may follow.
+            let last = notification.events.last().and_then(|event| event.kv.as_ref());
+            broadcast.next_revision = last.map_or(notification.header.revision, |kv| kv.mod_revision) + 1;
         }
         broadcast.started = true;
         for watcher in &mut broadcast.watchers {
