@@ -47,6 +47,7 @@ pub(super) enum Work {
 
 pub(super) fn run(mut backend: Backend, queue: &Receiver<Work>, to_main: &ResultSender) {
     let mut defragmenting_since: Option<Instant> = None;
+    let mut is_automatic = false;
     // When to copy the next defragmentation chunk, or to free the next part of the old database file.
     let mut due: Option<Instant> = None;
     loop {
@@ -57,13 +58,14 @@ pub(super) fn run(mut backend: Backend, queue: &Receiver<Work>, to_main: &Result
         match work {
             Ok(Work::Batch(batch)) => commit(&mut backend.committer, &batch, to_main),
             Ok(Work::Defragment { requested }) => {
-                backend.committer.begin_defragmentation(!requested);
+                is_automatic = !requested;
+                backend.committer.begin_defragmentation(is_automatic);
                 (defragmenting_since, due) = (Some(Instant::now()), Some(Instant::now()));
             }
             Ok(Work::Install(job)) => {
                 backend = install(backend, job, to_main);
                 if defragmenting_since.is_some() {
-                    backend.committer.begin_defragmentation(false);
+                    backend.committer.begin_defragmentation(is_automatic);
                 }
             }
             Ok(Work::Stop) => return backend.committer.abandon_defragmentation(),
