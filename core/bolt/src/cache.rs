@@ -1,12 +1,11 @@
 //! The cache of clean pages, shared by the writer and all readers of one file.
 //!
-//! The caller fills a miss, so no lock is held during I/O. Pages are spread over shards, and each shard evicts with the
-//! CLOCK algorithm. A page that was read enters unreferenced, so that one long scan cannot evict pages in regular use;
-//! a page that was just written enters referenced.
+//! On a miss, the caller reads the page and inserts it, so no lock is held during I/O. Pages are spread over shards,
+//! and each shard evicts with the CLOCK algorithm. A page that was just written starts with its `referenced` bit set. A
+//! page that was read starts with the bit clear, so that one long scan cannot evict pages in regular use.
 //!
-//! Invariant: a cached page equals the page with that ID in the file, for every open root (a commit that is still being
-//! read) that can reach it. This holds because a page is overwritten only when no open root reaches it, and the commit
-//! that overwrites it also replaces the cached copy.
+//! Invariant: if any reader can reach a page, its cached copy equals the page in the file. A commit overwrites only
+//! pages that no reader can reach, and it replaces their cached copies too.
 
 use crate::page::Page;
 use rustc_hash::FxHashMap;
@@ -14,7 +13,7 @@ use std::sync::{Mutex, MutexGuard};
 
 /// Maximum number of shards; a power of two.
 const SHARDS_MAX: usize = 16;
-/// Minimum capacity of a shard in bytes, unless the cache has only one.
+/// Minimum capacity of a shard in bytes. A cache that is smaller than this has a single shard.
 const SHARD_BYTES_MIN: usize = 1 << 20;
 /// Bookkeeping bytes charged to each entry in addition to its page.
 const ENTRY_BYTES: usize = 96;
@@ -30,6 +29,7 @@ struct Shard {
     /// Page number to its index in `slots`.
     index: FxHashMap<u64, u32>,
     slots: Vec<Slot>,
+    /// Indexes of the unused entries of `slots`.
     vacant: Vec<u32>,
     /// The CLOCK hand: the index in `slots` of the next candidate for eviction.
     hand: usize,

@@ -1,4 +1,4 @@
-//! The integrity check of one committed root, equivalent to bbolt's `check`.
+//! The integrity check of the database as of one commit, equivalent to bbolt's `check`.
 //!
 //! It reads every page of every tree without adding to the cache, and repairs nothing.
 

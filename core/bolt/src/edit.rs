@@ -25,6 +25,7 @@ pub const KEYS_PER_PAGE_MIN: usize = 2;
 /// State shared by all trees of one write transaction.
 #[derive(Debug)]
 pub struct Edit {
+    /// The last committed state, from which the transaction starts.
     pub base: Arc<Root>,
     pub sources: Sources,
     /// Pages of the base root that the transaction replaces.
@@ -35,8 +36,8 @@ pub struct Edit {
 struct Put<'a> {
     key: &'a [u8],
     item: Item,
-    /// Set if the caller expects ascending keys (the append hint): the leaf size in bytes above which a key that is
-    /// added at the end of a leaf starts a new leaf.
+    /// The size in bytes at which a leaf counts as full. If appending the key would take a leaf beyond this size, the
+    /// key starts a new leaf. `None` unless the caller expects ascending keys.
     append_at: Option<usize>,
 }
 
@@ -79,7 +80,7 @@ impl Edit {
         self.sources.node(page)
     }
 
-    /// Inserts or replaces a key. A bucket and a plain value do not replace each other.
+    /// Inserts or replaces a key. Fails if a bucket would replace a plain value, or a plain value a bucket.
     pub fn put(&mut self, root: &mut Node, key: &[u8], value: &[u8], flags: u32, append: bool) -> Result<()> {
         if key.is_empty() || key.len() > KEY_MAX {
             return Err(Error::Invalid(format!("a key of {} bytes", key.len())));

@@ -10,8 +10,8 @@
 use rustc_hash::FxHashMap;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Maximum number of pages whose allocating transaction is tracked. Further pages count as allocated by transaction 0,
-/// which only delays their reuse.
+/// Maximum number of pages whose allocating transaction is tracked. Further pages count as allocated by transaction 0.
+/// That is safe, and only delays their reuse.
 const TRACKED_ALLOCATIONS_MAX: usize = 1 << 20;
 
 /// A run of consecutive pages.
@@ -35,7 +35,7 @@ pub struct FreePages {
     extents: BTreeMap<u64, u64>,
     /// The free extents as (length, start), for best-fit allocation.
     by_len: BTreeSet<(u64, u64)>,
-    /// Freed extents, keyed by the transaction ID of an open root that may reach them.
+    /// Freed extents that cannot be reused yet. The map's key is the transaction ID of the open root that blocks them.
     blocked: BTreeMap<u64, Vec<Blocked>>,
     /// Number of pages in `extents`.
     free: u64,
@@ -114,8 +114,8 @@ impl FreePages {
         }
     }
 
-    /// Frees the pages that the committed transaction `txid` no longer reaches, as soon as readers allow. `open` lists
-    /// the transaction IDs of the earlier open roots, ascending.
+    /// Takes the extents that the committed transaction `txid` has freed. Each becomes free at once, or is blocked if
+    /// an open root may reach it. `open` lists the transaction IDs of the earlier open roots, ascending.
     pub fn release(&mut self, freed: impl IntoIterator<Item = Extent>, txid: u64, open: &[u64]) {
         for extent in freed {
             let allocated_txid = self.allocated_by.remove(&extent.start).unwrap_or(0);
@@ -123,7 +123,8 @@ impl FreePages {
         }
     }
 
-    /// Re-examines the extents that were blocked by roots no longer in `open`, and frees those that no root reaches.
+    /// Re-examines the extents whose blocking root is no longer in `open`. Each becomes free, unless another open root
+    /// may reach it.
     pub fn unblock(&mut self, open: &[u64]) {
         let closed: Vec<u64> =
             self.blocked.keys().copied().filter(|txid| open.binary_search(txid).is_err()).collect();

@@ -375,7 +375,7 @@ mod tests {
         assert_eq!(children, [3, 3, 3, 4, 4]);
     }
 
-    /// Every way in which one element can point outside the page, and every bad header.
+    /// Damages one field of the page header or of an element at a time, and expects parsing to fail.
     #[test]
     fn rejects_malformed_pages() {
         let good = leaf(&[(b"key", b"value")]);

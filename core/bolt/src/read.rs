@@ -84,8 +84,9 @@ impl ReadTx {
         self.root.meta.bytes()
     }
 
-    /// Bytes of the pages that this commit uses: [`ReadTx::size`] minus all freed pages, including those that older
-    /// readers still see. [`crate::Store::read`] does not look for free pages, so its readers return the full size.
+    /// Bytes of the pages that this commit uses: [`ReadTx::size`] minus all freed pages, even if older readers still
+    /// see them. For a file opened with [`crate::Store::read`], the free pages are unknown, and this returns the full
+    /// size.
     pub fn size_in_use(&self) -> u64 {
         self.size() - self.root.free_pages.unwrap_or(0) * self.root.meta.page_size as u64
     }

@@ -12,10 +12,11 @@ use crate::{
 use bytes::Bytes;
 use std::sync::Arc;
 
-/// Maximum depth of a tree; a deeper one is treated as corrupt. No file is large enough for a tree of this depth whose
-/// branches have at least two keys each.
+/// Maximum depth of a tree; a deeper tree is treated as corrupt. With at least two children per branch, a valid tree of
+/// this depth would not fit in any file.
 pub const DEPTH_MAX: usize = 64;
-/// Maximum number of buckets whose root page a [`Root`] caches, so that a lookup starts one level lower.
+/// Maximum number of buckets whose top page a [`Root`] keeps in memory. A lookup in such a bucket starts directly at
+/// that page.
 const CACHED_BUCKETS_MAX: usize = 16;
 
 /// A bucket with its root page in memory.
@@ -41,7 +42,8 @@ pub struct Root {
 }
 
 impl Root {
-    /// Loads the buckets of a committed meta, reusing unchanged pages of the previous root `before`.
+    /// Builds the root of the commit that `meta` describes, and caches the top pages of its buckets. Unchanged pages
+    /// are taken from the previous root, `before`.
     pub fn load(
         file: Arc<PagedFile>,
         meta: Meta,
@@ -152,8 +154,8 @@ pub enum Seek<'a> {
 #[derive(Debug)]
 pub struct Walk {
     top: Page,
-    /// Pages from the top down. The index is that of the current child in a branch, and of the next element in the
-    /// leaf.
+    /// The pages from the top down to the leaf, each with an index. In a branch, the index selects the current child.
+    /// In the leaf, it selects the next element to return.
     path: Vec<(Page, usize)>,
 }
 

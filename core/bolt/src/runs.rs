@@ -1,7 +1,7 @@
-//! Bulk reads for scans of most of a file: a run of nearby pages is read in one call.
+//! Bulk reads for scans of most of a file: a *run* of nearby pages is read in one call.
 //!
-//! These reads bypass the cache. That is safe because every page that a root reaches is in the file, and is not
-//! overwritten while the root is open.
+//! These reads bypass the cache. That is safe because all pages of a commit are in the file, and are not overwritten
+//! while the commit is being read.
 
 use crate::{
     Error, Result,

@@ -20,9 +20,10 @@ pub struct RowVisitor<'a> {
     pub row: &'a mut dyn FnMut(&[u8], &[u8]),
 }
 
-/// Returns the free pages, and the pages that a stored freelist occupies if the file has one. The contents of that
-/// freelist are ignored: walking the trees costs little more than reading it, and a page that it wrongly lists as free
-/// would be overwritten.
+/// Returns the free pages. If the file stores a freelist, also returns the pages that this list itself occupies.
+///
+/// The contents of a stored freelist are ignored, because a wrong entry would let a commit overwrite a page in use.
+/// Walking the trees costs little more than reading the list.
 pub fn free_pages(
     file: &PagedFile,
     meta: &Meta,

@@ -87,8 +87,8 @@ impl Store {
         if is_unfinished(&*file, options.page_size)? {
             file.write_at(&created(options.page_size), 0)?;
         }
-        // A killed process may have left unsynced writes, notably a meta page. Make them durable first: the next commit
-        // may overwrite pages of the previous root, to which a power loss would otherwise fall back.
+        // Sync the file first, because a killed process may have left its last commit unsynced. A power loss would then
+        // fall back to the commit before it, whose pages our next commit may overwrite.
         if !options.no_sync {
             file.sync_data()?;
             disk.sync_dir(parent(path))?;
@@ -123,7 +123,7 @@ impl Store {
         ReadTx { root: self.root.clone() }
     }
 
-    /// Makes the freed pages reusable that were reachable only by readers that have since been dropped.
+    /// Makes freed pages reusable once the last reader that could reach them has been dropped.
     fn unblock(&mut self) {
         let open = self.open_txids();
         self.free.unblock(&open);
@@ -136,7 +136,8 @@ impl Store {
     /// The transaction IDs of all roots that can still be read, ascending. The last is that of the current root.
     pub fn open_txids(&mut self) -> Vec<u64> {
         self.former.retain(|root| root.strong_count() > 0);
-        // The fence makes other threads' last reads through a dropped root happen before any write to its pages.
+        // Another thread may have read a root's pages just before dropping the root. The fence orders those reads
+        // before our later writes to the pages.
         fence(Ordering::Acquire);
         let mut open: Vec<u64> =
             self.former.iter().filter_map(Weak::upgrade).map(|root| root.meta.txid).collect();
@@ -248,8 +249,8 @@ fn created(page_size: usize) -> Vec<u8> {
     bytes
 }
 
-/// Whether the file is empty or its creation was interrupted: it differs from a new file only by zero or missing bytes.
-/// A file that has had a commit is longer.
+/// Whether the file is empty or its creation was interrupted. Such a file has the bytes of a new file, except that some
+/// are zero or missing. A file with data never matches, because the first commit makes the file longer.
 fn is_unfinished(file: &dyn File, page_size: usize) -> Result<bool> {
     let created = created(page_size);
     if file.len()? > created.len() as u64 {

@@ -83,6 +83,7 @@ impl Sources {
         }
     }
 
+    /// Bytes still unused in an arena chunk.
     fn room(&self, chunk: u32) -> usize {
         match &self.list[chunk as usize] {
             Source::Chunk(chunk) => chunk.capacity() - chunk.len(),

@@ -1,5 +1,5 @@
-//! Rebalancing before a commit: removes empty nodes, merges small ones with a sibling, and replaces a root that has one
-//! child by that child.
+//! Rebalances a tree before a commit. Empty nodes are removed, and small nodes are merged with a sibling. If the root
+//! has only one child, that child becomes the root.
 
 use super::{
     Edit, Opened,
@@ -81,7 +81,7 @@ impl Edit {
             (Opened::Branch(left), Opened::Branch(right)) => {
                 left.children.append(&mut right.children);
                 left.shrunk = true;
-                // A child that had no neighbour may have one now.
+                // The children of both branches are siblings now, so a small only child can finally be merged.
                 self.merge_children(left)
             }
             _ => Err(corrupt(self.base.meta.root, "a leaf and a branch at the same depth")),

@@ -1,4 +1,4 @@
-//! Encodes changed nodes as pages, children first, splitting each node at the fill threshold.
+//! Encodes changed nodes as pages, children first. A node that is too large for one page is split into several.
 
 use super::{
     Edit, KEYS_PER_PAGE_MIN,

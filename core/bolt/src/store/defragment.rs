@@ -95,9 +95,10 @@ impl Store {
 }
 
 impl Defragmentation {
-    /// Starts a defragmentation by creating an empty copy. With `reserve_space`, the copy is preallocated, and the
-    /// first step abandons it unless the disk had twice its size free. Without `reserve_space`, the copy may fill the
-    /// disk.
+    /// Starts a defragmentation by creating an empty copy.
+    ///
+    /// With `reserve_space`, the copy is preallocated. That needs free disk space of twice the copy's size; with less,
+    /// the first step returns [`Progress::Abandoned`]. Without `reserve_space`, the copy may fill the disk.
     pub fn begin(store: &Store, reserve_space: bool) -> Defragmentation {
         let mut name = store.path.clone().into_os_string();
         name.push(TARGET_SUFFIX);

@@ -33,7 +33,7 @@ struct Tree {
     sequence: u64,
     root: Node,
     changed: bool,
-    /// Whether any put passed the append hint.
+    /// Whether any put into this bucket set `append_hint` (see [`WriteTx::put`]).
     append: bool,
 }
 

@@ -122,7 +122,7 @@ fn modifies_files_that_go_wrote() {
         assert_eq!(content(&store.reader()), model, "{name}: reopened");
         store.defragment().unwrap();
         assert_eq!(content(&store.reader()), model, "{name}: defragmented");
-        // Only the few pages that the copy's last transactions replaced are free.
+        // The defragmented file has almost no free pages: only the few that its last transactions freed.
         let slack = store.reader().size() - store.reader().size_in_use();
         assert!(slack <= 12 * store.reader().page_size() as u64, "{name}: {slack} bytes are free");
     }

@@ -7,7 +7,8 @@ const ROWS: u16 = 300;
 const COMMITS: u32 = 200;
 const READERS: usize = 3;
 
-/// Every commit writes one number under all keys, so a reader that sees two numbers saw a page that was reused.
+/// Asserts that all rows hold the number `wanted`. Each commit writes its own number into every row, so any other
+/// number means that a page was reused while the reader still needed it.
 fn assert_one_commit(reader: &ReadTx, wanted: u32) {
     let mut cursor = reader.cursor(b"key").unwrap();
     let mut rows = 0;
