@@ -18,7 +18,7 @@ const WINDOW_BYTES: usize = 256 << 10;
 /// Bytes that a disk writes atomically.
 const SECTOR_BYTES: u64 = 512;
 
-/// A segment open for reading (and, for the log's owner, locked for writing).
+/// An open segment file. If the log was opened for appending, the file is also locked.
 #[derive(Clone, Debug)]
 pub(crate) struct Segment {
     pub(crate) name: SegmentName,
@@ -182,8 +182,8 @@ fn decode(bytes: &[u8], crc: u32) -> Result<(Record, u32), Error> {
     Ok((Record { kind, data }, after))
 }
 
-/// True if the part of `frame` in some disk sector is all zero, as after a torn write. `frame` starts at file offset
-/// `offset`.
+/// Splits `frame` at disk sector boundaries, and returns true if any part is all zero. That is the sign of a torn
+/// write. `frame` starts at file offset `offset`.
 fn has_zero_sector(frame: &[u8], offset: u64) -> bool {
     let first = (SECTOR_BYTES - offset % SECTOR_BYTES) as usize;
     let (head, rest) = frame.split_at(first.min(frame.len()));

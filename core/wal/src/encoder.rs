@@ -13,7 +13,7 @@
 
 use prost::Message;
 
-/// Pending bytes at which an append writes the buffer out (without a sync) instead of growing it further.
+/// When the pending buffer reaches this many bytes, an append writes it to the file, without a sync.
 pub const PENDING_MAX_BYTES: usize = 16 << 20;
 /// Maximum capacity in bytes that the pending buffer keeps after it has been written.
 const PENDING_KEEP_BYTES: usize = 1 << 20;
@@ -33,7 +33,8 @@ const TAG_CRC: u8 = 0x10;
 const TAG_DATA: u8 = 0x1a;
 /// Maximum bytes of a 32-bit CRC encoded as a varint.
 const CRC_VARINT_MAX: usize = 5;
-/// Bytes before the data field's tag when the CRC takes its longest form.
+/// Maximum bytes of a frame before the data field's tag: the length field, the type with its tag, and the CRC with its
+/// tag.
 const PREFIX_MAX: usize = FRAME_BYTES + 2 + 1 + CRC_VARINT_MAX;
 
 /// `walpb.Record.type`.

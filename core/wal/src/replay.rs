@@ -1,8 +1,8 @@
 //! Replays a log's records into metadata, hard state and entries, without modifying any file.
 //!
-//! Only entries after the starting snapshot are kept. Two kinds of later record discard an entry: an entry with the
-//! same or a lower index, even if the starting snapshot covers that index; and the starting snapshot's own record, if
-//! that snapshot was received from a leader.
+//! The replay starts from a snapshot, and keeps only the entries after it. An entry with index N discards all entries
+//! read so far whose index is N or higher, even if the snapshot covers N. If the snapshot came from a leader, its
+//! record discards all entries read so far.
 
 use crate::{
     Error, Result,

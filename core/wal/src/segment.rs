@@ -4,7 +4,7 @@ use crate::{Error, Result};
 use disk::{Disk, File, OpenMode};
 use std::{fmt, io, path::Path};
 
-/// Bytes a segment is preallocated to; a segment is cut when the write offset has reached it.
+/// The size in bytes to which a segment is preallocated. Once a segment holds this much, the log starts a new one.
 pub const SEGMENT_BYTES: u64 = 64 * 1000 * 1000;
 
 /// Bytes per read or write call when a whole file is zeroed, scanned or copied.
@@ -63,11 +63,11 @@ pub(crate) fn list(disk: &dyn Disk, dir: &Path) -> Result<Vec<SegmentName>> {
     Ok(segments)
 }
 
-/// Selects the segments needed to replay from a snapshot at `index`: the last one that begins at or below it, and all
-/// newer ones.
+/// Selects the segments needed to replay from a snapshot at `index`: the last segment that begins at or below `index`,
+/// and all newer ones.
 ///
 /// # Errors
-/// [`Error::Corrupt`] when no segment reaches back that far or one is missing.
+/// [`Error::Corrupt`] when no segment reaches back that far, or a segment is missing.
 pub(crate) fn select(mut segments: Vec<SegmentName>, index: u64) -> Result<Vec<SegmentName>> {
     let Some(first) = segments.iter().rposition(|segment| segment.index <= index) else {
         return Err(Error::Corrupt(format!("file not found which matches the snapshot index '{index}'")));
@@ -77,6 +77,8 @@ pub(crate) fn select(mut segments: Vec<SegmentName>, index: u64) -> Result<Vec<S
     Ok(segments)
 }
 
+/// Checks that the segments have consecutive sequence numbers.
+///
 /// # Errors
 /// [`Error::Corrupt`] when a segment is missing.
 pub(crate) fn check_sequence(segments: &[SegmentName]) -> Result<()> {

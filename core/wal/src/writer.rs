@@ -1,4 +1,4 @@
-//! The open log: appending, syncing, and cutting segments.
+//! The open log: appending, syncing, and *cutting* (ending a full segment and starting the next).
 //!
 //! Zero-filling the file for the next segment takes tens of milliseconds, so the caller does it in the background
 //! ([`Wal::wants_segment`]). The log creates that file itself only if no prepared file is ready. After a failed write
@@ -32,7 +32,7 @@ pub struct Wal {
     metadata: Bytes,
     /// The last hard state appended; repeated in every new segment.
     state: raftpb::HardState,
-    /// Index of the last entry appended, or of a snapshot record above it.
+    /// Index of the last entry appended, or of a snapshot record if that is higher.
     last_index: u64,
     encoder: Encoder,
     /// The segments whose file locks are held, oldest first. Never empty; records are appended to the last.
@@ -96,7 +96,7 @@ impl Wal {
             disk.remove_dir_all(&building)?;
         }
         Wal::build(disk.clone(), &building, dir, metadata, segment_bytes).inspect_err(|_| {
-            // The directory may be gone already; report the original error.
+            // Ignore a failure of the cleanup, because the directory may be gone already.
             let _missing = disk.remove_dir_all(&building);
         })
     }
@@ -150,7 +150,8 @@ impl Wal {
         })
     }
 
-    /// Opens for appending at `snapshot`: locks the segments, replays, repairs a torn tail at most once.
+    /// Opens the log for appending. Locks its segments, replays the entries after `snapshot`, and repairs a torn last
+    /// write.
     ///
     /// # Errors
     /// Any [`Error`]. Only a torn last write is repaired; all other damage is an error.
@@ -313,7 +314,8 @@ impl Wal {
         self.spare.failed = true;
     }
 
-    /// Unlocks, for purging, all segments before the last one that begins below `index`.
+    /// Unlocks old segments so that they can be purged. The last segment that begins below `index` stays locked, as do
+    /// all newer ones.
     ///
     /// # Errors
     /// None at present; the signature allows for a disk on which unlocking can fail.
@@ -324,7 +326,7 @@ impl Wal {
         Ok(())
     }
 
-    /// Syncs the log and removes the spare segment. No background job may still be preparing one.
+    /// Syncs the log and removes the spare segment. The caller must first wait for any job that is preparing a spare.
     pub fn close(mut self) -> Result<()> {
         self.sync()?;
         if self.spare.ready {
@@ -345,7 +347,7 @@ impl Wal {
         self.failure = Some((kind, format!("an earlier write of the log failed: {error}")));
     }
 
-    /// Writes the pending buffer out when it is full. The next [`Wal::sync`] reports a failure.
+    /// Writes the pending buffer out when it is full. If the write fails, the next [`Wal::sync`] returns the error.
     fn spill(&mut self) {
         if self.encoder.pending().len() < PENDING_MAX_BYTES || self.failure.is_some() {
             return;

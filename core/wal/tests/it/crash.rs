@@ -8,7 +8,7 @@ use wal::{Error, PENDING_MAX_BYTES, Wal, prepare_segment_sized};
 
 const SEGMENT: u64 = 8192;
 const DIR: &str = "member/wal";
-/// More crash points than any run produces.
+/// Maximum number of crash points (copies of the disk) to record. No run reaches this limit.
 const CRASH_POINTS_MAX: usize = 2000;
 
 /// A disk on which the log's parent directory is durable.
@@ -220,7 +220,7 @@ fn creation_is_atomic() {
     }
 }
 
-/// No segment is missing between two others, whichever unsynced removals a crash loses.
+/// A crash during a purge must not leave a gap in the sequence of segments.
 #[test]
 fn a_purge_leaves_no_hole() {
     let disk = empty_disk();

@@ -4,6 +4,7 @@ use super::*;
 use proto::raftpb::{self, ConfState, HardState, SnapshotMetadata};
 use wal::{Wal, snap};
 
+/// Describes a golden log that a running Go etcd server wrote.
 struct Live {
     version: &'static str,
     conf_state: bool,

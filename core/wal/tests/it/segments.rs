@@ -167,7 +167,8 @@ fn the_newest_snapshot_is_looked_for_from_the_end() {
     assert!(names(&dir).len() > 4);
 }
 
-/// A snapshot must be valid without a further hard state from raft, which may come later or, in an idle cluster, never.
+/// A snapshot must be valid as soon as it is logged. It cannot wait for raft's next hard state, because an idle cluster
+/// may never produce one.
 #[test]
 fn a_snapshot_is_valid_as_soon_as_it_is_logged() {
     let dir = scratch("marker").join("wal");
