@@ -26,15 +26,16 @@ pub enum OpenMode {
     Truncate,
 }
 
-/// The kinds of advisory lock that etcd takes. A lock keeps Go etcd out of a file only if Go takes the same kind on it.
+/// The kinds of advisory lock that etcd takes. To exclude a Go etcd process from a file, we must take the kind of lock
+/// that Go takes on that file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LockKind {
     /// `F_OFD_SETLK` write lock over the whole file: WAL segments.
     OpenFileDescription,
     /// `flock(LOCK_EX)`: the backend's `db`.
     Flock,
-    /// `flock(LOCK_SH)`: a database that is only read. NFS refuses an exclusive lock on a file that is not open for
-    /// writing.
+    /// `flock(LOCK_SH)`: a database opened read-only. The lock is shared because NFS refuses an exclusive lock on a
+    /// file that is not open for writing.
     SharedFlock,
 }
 

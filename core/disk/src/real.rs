@@ -139,8 +139,8 @@ impl File for RealFile {
             return Ok(());
         }
         let bytes = i64::try_from(len).map_err(|_| self.error("fallocate", Errno::EFBIG))?;
-        // Reserve at most half of the free space, because other writers may need it sooner. Check first: the kernel
-        // would take all free space before it finds that there is not enough.
+        // Reserve at most half of the free space, because other writers may need it sooner. Check this before the call:
+        // a failing `fallocate` takes all free space before it reports the error.
         let present = self.metadata()?.blocks() * STAT_BLOCK_BYTES;
         if len.saturating_sub(present) > self.free_bytes()? / 2 {
             return Err(self.error("fallocate", Errno::ENOSPC));

@@ -96,8 +96,8 @@ impl SimDisk {
         });
     }
 
-    /// Limits the total bytes of all files, counted in 4 KiB blocks that are reserved or not all zero. A call that
-    /// needs more fails with `StorageFull`.
+    /// Limits the total bytes of all files, counted in 4 KiB blocks. A block counts if it is preallocated or holds
+    /// data; writing only zeroes takes no space. A call that would exceed the limit fails with `StorageFull`.
     pub fn set_capacity(&self, bytes: Option<u64>) {
         self.lock().capacity = bytes;
     }

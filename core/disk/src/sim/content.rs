@@ -13,6 +13,7 @@ type Block = Arc<[u8; BLOCK_BYTES]>;
 pub(super) struct Content {
     blocks: BTreeMap<u64, Block>,
     len: u64,
+    /// Number of preallocated blocks at the start of the file.
     reserved: u64,
 }
 
@@ -28,12 +29,12 @@ pub(super) enum Change {
         len: u64,
     },
     SetLen(u64),
-    /// Reserves room up to this length; never shortens.
+    /// Preallocates the file up to this length in bytes. Never shortens the file.
     Reserve(u64),
 }
 
 impl Change {
-    /// A write; zeroes take no memory, so that preallocated files stay cheap.
+    /// Builds the change for a write. All-zero data is not stored, so that zero-filled files take no memory.
     pub(super) fn write(data: &[u8], offset: u64) -> Change {
         if data.iter().all(|byte| *byte == 0) {
             Change::Zeroes { offset, len: data.len() as u64 }

@@ -34,6 +34,7 @@ pub(super) struct FileNode {
     pub(super) live: Content,
     pub(super) durable: Content,
     pub(super) unsynced: VecDeque<Change>,
+    /// Number of open handles.
     pub(super) handles: u32,
     /// The locks that are held, by handle.
     locks: Vec<(u64, LockKind)>,
