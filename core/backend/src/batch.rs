@@ -21,7 +21,7 @@ pub struct Batch {
     pub(crate) rows: Vec<Segment>,
     /// All other changes, oldest first.
     pub ops: Vec<Op>,
-    /// True if a delete is among the changes. The member then seals the batch early, unless a commit is in flight.
+    /// True if the batch contains a delete. The member seals such a batch early, unless a commit is in flight.
     pub has_delete: bool,
 }
 

@@ -27,8 +27,8 @@ pub struct Buffer {
     root: ReadTx,
     /// The batch that takes new changes.
     open: Batch,
-    /// Positions in `open.ops` of the last put of each `meta` key, so that a key that every entry updates is written
-    /// once per batch. Bounded by the number of keys in that bucket.
+    /// For each `meta` key, the position of its last put in `open.ops`. A further put of the key overwrites that op, so
+    /// the consistent index, for example, is written only once per batch. The list has at most one item per key.
     meta_ops: Vec<usize>,
     /// The rows of the `key` bucket that are not committed yet.
     rows: Rows,
@@ -92,7 +92,7 @@ impl Buffer {
         }
     }
 
-    /// Main revision of the oldest `key` row that is not in the root.
+    /// Main revision of the oldest uncommitted row of the `key` bucket.
     pub fn first_uncommitted(&self) -> Option<i64> {
         self.rows.first_main()
     }
@@ -152,7 +152,7 @@ impl Buffer {
         &self.root
     }
 
-    /// An immutable view for reader threads: the root, and the `key` rows not in it.
+    /// An immutable view for reader threads: the last commit, plus the uncommitted rows of the `key` bucket.
     pub fn view(&mut self) -> View {
         View::new(self.root.clone(), self.rows.segments())
     }

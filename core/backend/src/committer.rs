@@ -81,8 +81,9 @@ impl Committer {
         Ok(self.store.defragment()?.then(|| self.store.reader()))
     }
 
-    /// Starts or restarts an incremental defragmentation, which the caller advances with [`Committer::defragment_step`]
-    /// between commits. With `reserve_space`, it is abandoned unless the disk has twice the space that the copy needs.
+    /// Starts or restarts an incremental defragmentation. The caller advances it with [`Committer::defragment_step`]
+    /// between commits. With `reserve_space`, the defragmentation is abandoned if the disk's free space is less than
+    /// twice the size of the copy.
     pub fn begin_defragmentation(&mut self, reserve_space: bool) {
         self.abandon_defragmentation();
         self.defragmentation = Some(Defragmentation::begin(&self.store, reserve_space));

@@ -1,7 +1,8 @@
 //! The uncommitted rows of the `key` bucket, in ascending order.
 //!
-//! Rows are stored in immutable segments, which views share, and one growing tail. A segment belongs to one batch, so a
-//! commit drops whole segments. Deletes are not represented, because compaction deletes only committed rows.
+//! New rows belong to the *open* batch, and are appended to a growing tail. Taking a view or sealing the batch turns
+//! the tail into an immutable *segment*, which views can share. A segment belongs to one batch, so a commit drops whole
+//! segments. Deletes are not represented, because compaction deletes only committed rows.
 
 use crate::row_key::RowKey;
 use bytes::Bytes;
@@ -25,7 +26,7 @@ pub(crate) struct Rows {
     segments: VecDeque<Segment>,
     /// How many of the last segments belong to the open batch.
     open_segments: usize,
-    /// Rows of the open batch after its segments.
+    /// The newest rows of the open batch, which are not in a segment yet.
     tail: Vec<Row>,
     /// Number of rows in the open batch.
     open: usize,
@@ -79,6 +80,7 @@ impl Rows {
         self.segments.iter().cloned().collect()
     }
 
+    /// Turns the tail into a segment, and merges the open batch's segments if there are too many.
     fn freeze(&mut self) {
         if self.tail.is_empty() {
             return;

@@ -37,7 +37,8 @@ fn rows_are_readable_from_put_to_commit_and_after() {
     let mut buffer = Buffer::new(committer.reader());
     let mut sealed = std::collections::VecDeque::<Batch>::new();
     let mut views = Vec::new();
-    // Take so many views within one batch that the buffer merges the row segments that they create.
+    // Each view starts a new segment of buffered rows. This loop takes 75 views per batch, which also exercises the
+    // merging of segments: the buffer merges them when a batch has more than 64.
     for main in 1..=400 {
         put(&mut buffer, main);
         if main % 2 == 0 {

@@ -12,7 +12,8 @@ use bytes::Bytes;
 
 /// Index of the last entry whose changes are in the file; never written as 0.
 pub const CONSISTENT_INDEX: &[u8] = b"consistent_index";
-/// Term of the entry at the consistent index; absent if it is 0 or a release before 3.5 wrote the file.
+/// Term of the entry at the consistent index. The key is absent if the term is 0, or if a release before 3.5 wrote the
+/// file.
 pub const TERM: &[u8] = b"term";
 pub const CONF_STATE: &[u8] = b"confState";
 /// The version of the file's schema, as `major.minor.0`. etcd writes it since 3.6.
