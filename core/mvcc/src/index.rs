@@ -96,7 +96,7 @@ impl Index {
     }
 
     /// Visits up to `budget` keys of the range in order, starting after the key `resume`. `visit` gets each key and its
-    /// state as of the revisions below `before`. Returns the key after which to resume, or `None` at the end of the
+    /// state just before the revision `before`. Returns the key after which to resume, or `None` at the end of the
     /// range.
     pub fn walk(
         &self,
@@ -116,8 +116,8 @@ impl Index {
         step_budget.resume()
     }
 
-    /// Compacts up to `budget` keys at `revision`, starting after `resume`. `keep` receives the remaining revisions
-    /// `<= revision`. Returns the resume position, or `None` when all keys are done.
+    /// Compacts up to `budget` keys at `revision`, starting after the key `resume`. `keep` is called with each revision
+    /// `<= revision` that survives. Returns the key after which to resume, or `None` when all keys are done.
     pub fn compact(
         &mut self,
         resume: Option<&Key>,
@@ -217,7 +217,7 @@ mod tests {
     }
 
     proptest! {
-        /// Restoring the index from rows gives the index that writing them built.
+        /// An index restored from rows must match the index that was built while those rows were written.
         #[test]
         fn rows_are_restored(rows in prop::collection::vec((0..9u32, any::<bool>()), 0..60)) {
             let (mut written, mut restored) = (Index::default(), Index::default());

@@ -1,5 +1,5 @@
-//! A slab of lists, stored in bounded chunks. A single table would be copied whenever it grows, which would stall the
-//! write that triggers it.
+//! A slab of lists, each identified by a number. The slab is divided into chunks of bounded size, because a single
+//! large table would be copied whenever it grows, and that would stall a write.
 
 use slab::Slab;
 

@@ -19,7 +19,7 @@ const VERSION_TAG: u8 = 0x20;
 const VALUE_TAG: u8 = 0x2a;
 const LEASE_TAG: u8 = 0x30;
 
-/// The stored state of a key. Borrows the row's value.
+/// The fields of a stored `mvccpb.KeyValue`. `key` and `value` borrow from the encoded row.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct KeyValueRef<'a> {
     pub key: &'a [u8],
@@ -31,7 +31,7 @@ pub struct KeyValueRef<'a> {
 }
 
 impl<'a> KeyValueRef<'a> {
-    /// Decodes a row's value; an empty one gives the default state. An error means that the file is corrupt.
+    /// Decodes a row's value. Empty input gives the default for every field. An error means that the file is corrupt.
     pub fn decode(row: &'a [u8]) -> Result<KeyValueRef<'a>, backend::Error> {
         let mut state = KeyValueRef::default();
         let mut rest = row;

@@ -20,8 +20,8 @@ const CACHE_LINE_BYTES: usize = 64;
 /// A row of more bytes than this is not cached, because it would evict too many others.
 const ROW_BYTES_MAX: usize = 64 << 10;
 
-/// An entry of the hash table: the value of `RowCache::written` when the row was added, and the hash of the row's key.
-/// A hash of 0 marks an empty slot.
+/// An entry of the hash table: `[position, hash]`. The position is the value of `RowCache::written` when the row was
+/// added. The hash is that of the user key, or 0 in an empty slot.
 type Slot = [u64; 2];
 
 #[derive(Debug)]
@@ -115,7 +115,7 @@ impl RowCache {
     }
 }
 
-/// Never returns 0, which marks an empty slot.
+/// Hashes a user key. Never returns 0, which marks an empty slot.
 fn hash(key: &[u8]) -> u64 {
     let mut hasher = FxHasher::default();
     hasher.write(key);

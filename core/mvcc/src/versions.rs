@@ -116,7 +116,8 @@ impl EarlierVersions {
         }
     }
 
-    /// Like [`EarlierVersions::replace`], for a row read at restart. A tombstone of a deleted key is ignored.
+    /// Like [`EarlierVersions::replace`], for a row read at restart. A tombstone is ignored if the key is already
+    /// deleted.
     pub fn restore(&mut self, now: &mut KeyState, by: KeyState) {
         if now.is_live() || by.is_live() {
             self.replace(now, by);
@@ -145,12 +146,14 @@ impl EarlierVersions {
         list[list.partition_point(|state| state.is_before(before)).checked_sub(1)?].found()
     }
 
-    /// Drops the versions that a compaction at `revision` makes unreachable, and passes the remaining revisions up to
-    /// `revision` (normally at most one) to `keep`. Returns true if no version is left.
+    /// Drops the key's versions that a compaction at `revision` makes unreachable. Calls `keep` with each surviving
+    /// revision up to `revision`; normally there is at most one. Returns true if no version is left.
     ///
-    /// The rule is that of etcd 3.5.16 and later: keep the newest put up to `revision`, and a tombstone only if it is
-    /// exactly at `revision`. Unlike etcd, this also keeps the rows when one transaction deletes a key and puts it
-    /// again at exactly `revision`; etcd's compaction deletes the new row although its index still refers to it.
+    /// The rule is that of etcd 3.5.16 and later: keep the newest version up to `revision`, but keep a tombstone only
+    /// if it is exactly at `revision`.
+    ///
+    /// One case differs from etcd. If the transaction at `revision` deletes a key and puts it again, both rows are
+    /// kept. etcd deletes the new row, although its index still refers to it.
     pub fn compact(&mut self, now: &mut KeyState, revision: i64, mut keep: impl FnMut(Revision)) -> bool {
         self.flush_pending();
         if now.main < revision {
@@ -252,7 +255,7 @@ mod tests {
             (9, Some((9, 1, 9, 1))),
             (99, Some((9, 1, 9, 1))),
         ];
-        // First with all states pending, then with all in their list.
+        // The first round finds the earlier versions in `pending`. The second finds them in the key's list.
         for _ in 0..2 {
             for (revision, state) in expected {
                 let found = earlier.find(&now, Revision::after(revision));

@@ -25,7 +25,7 @@ const STEP_KEYS: usize = 500;
 const WALK_REMOVED_MAX: usize = 1000;
 /// Approximate maximum bytes of rows that one [`CompactionRead`] reads.
 const WALK_BYTES_MAX: usize = 8 << 20;
-/// Rows deleted between two pauses, unless configured (`--compaction-batch-limit`).
+/// Default number of rows deleted between two pauses. `--compaction-batch-limit` overrides it.
 const BATCH_ROWS: usize = 1000;
 
 /// Tells the caller how to continue after a compaction step.
@@ -38,7 +38,8 @@ pub enum CompactionStep {
     /// Call again after the pause between batches (10 ms by default, timed by the caller). Also returned while an open
     /// scan pins an older revision.
     Pause,
-    /// Seal the open batch, and call again after [`Buffer::committed`] has reported its commit.
+    /// Seal the buffer's pending changes ([`Buffer::seal`]), and call again after [`Buffer::committed`] has reported
+    /// their commit.
     NeedsCommit,
     /// Run the job from [`Mvcc::compaction_read`], or wait for the one in flight.
     Read,
@@ -89,6 +90,7 @@ enum Phase {
 struct RowWalk {
     /// Revisions to keep that the walk has not passed yet.
     keep: BTreeSet<Revision>,
+    /// Computes the compaction's hash from the rows walked.
     hasher: RowHasher,
     /// The revision at which the next read starts.
     next: Revision,
@@ -160,7 +162,8 @@ impl Mvcc {
         resume: Option<Key>,
         mut keep: BTreeSet<Revision>,
     ) -> (Phase, CompactionStep) {
-        // New reads below the revision already fail, so this waits only for scans that began earlier.
+        // Wait while a scan is open below the compaction's revision. No new scan can start there, because such reads
+        // already fail.
         if self.pins.first_key_value().is_some_and(|(pinned, _)| *pinned < job.revision) {
             return (Phase::Index { resume, keep }, CompactionStep::Pause);
         }

@@ -23,8 +23,8 @@ use std::collections::BTreeMap;
 /// Number of recent compaction hashes that are kept.
 pub const COMPACTION_HASHES_MAX: usize = 10;
 
-/// Maximum number of rows collected before they are merged into the map of each key's newest row. They take 48 MB, not
-/// counting long keys.
+/// Maximum number of rows that [`KeepSet::of_rows`] buffers before it merges them into its map of keys. A full buffer
+/// takes 48 MB, plus the heap memory of long keys.
 const ROWS_GATHERED_MAX: usize = 1_000_000;
 
 /// The result of a HashKV request, or the work that computes it.
@@ -133,9 +133,9 @@ impl HashWork {
 
 /// The rows that a compaction at the hashed revision would keep, without tombstones.
 ///
-/// The set is computed from the rows, because a reader thread has no access to the key index. The rows may include some
-/// that a running compaction has dropped from the index but not yet deleted. They do not change the set, because each
-/// of them is a tombstone or has a newer row of the same key.
+/// The set is computed from the rows, because a reader thread has no access to the key index. A running compaction may
+/// not have deleted all its obsolete rows yet. These rows do not change the set, because each of them is a tombstone or
+/// has a newer row of the same key.
 #[derive(Debug, Default)]
 struct KeepSet {
     /// True if no row at all would be kept, either below or above the compacted revision.
@@ -201,7 +201,7 @@ fn add_rows(keys: &mut BTreeMap<Key, Newest>, rows: &mut Vec<(Key, RowKey)>) {
     }
 }
 
-/// Hashes rows in ascending order, skipping those that the module's rule excludes.
+/// Hashes rows in ascending order. Skips rows by the rule at the top of this file.
 #[derive(Debug)]
 pub(crate) struct RowHasher {
     hash: u32,

@@ -28,7 +28,7 @@ const NEVER_COMPACTED: i64 = -1;
 #[derive(Debug)]
 pub struct Restored {
     pub mvcc: Mvcc,
-    /// Lease attachments: user key and lease ID (never 0), one per key that is alive with a lease, in key order.
+    /// The user key and lease ID (never 0) of each existing key that has a lease, in key order.
     pub leases: Vec<(Bytes, i64)>,
     /// The revision of a compaction that was scheduled but not finished. The caller must pass it to [`Mvcc::compact`].
     pub resume_compaction: Option<i64>,

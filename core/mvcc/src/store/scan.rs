@@ -8,8 +8,8 @@ use crate::{
 use backend::Buffer;
 use bytes::Bytes;
 
-/// Selects the data that a scan collects for each key. The number is a limit: data is collected for only that many
-/// keys, from the start of the range (`usize::MAX` for all).
+/// Selects the data that a scan collects for each key. The number in a variant is a limit: `Rows(10)` collects data for
+/// only the first ten keys of the range. Use `usize::MAX` for all keys.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Collect {
     #[default]
@@ -92,7 +92,8 @@ impl Mvcc {
         Ok(revision)
     }
 
-    /// Releases one pin. Fetch the scan's values, or take a view, before this call.
+    /// Releases one pin. Compaction may then delete the rows that the scan found, so fetch their values, or take a
+    /// view, before this call.
     pub fn unpin(&mut self, revision: i64) {
         let pins = self.pins.get_mut(&revision).expect("a pin is taken back once");
         *pins -= 1;

@@ -13,7 +13,7 @@ use std::{cell::Cell, ops::Add};
 pub struct Change {
     pub revision: Revision,
     pub tombstone: bool,
-    /// Encoded `mvccpb.KeyValue` as stored (a tombstone's holds only the key).
+    /// The encoded `mvccpb.KeyValue`, as stored. For a tombstone, only its key is set.
     pub kv: Bytes,
     /// True for a put that created the key (create revision = mod revision).
     pub created: bool,
@@ -66,7 +66,7 @@ impl Operations {
     }
 }
 
-/// Maximum capacity, in changes, that the list of changes keeps from one log entry to the next.
+/// Maximum capacity that the vector `Mvcc::changes` retains between log entries, in elements.
 const CHANGES_KEPT_MAX: usize = 1024;
 
 /// The write transaction of one entry. Its reads see its own changes, which [`Mvcc::changes`] returns afterwards.
@@ -79,11 +79,11 @@ pub struct Write<'a> {
     buffer: &'a mut Buffer,
     /// Number of changes so far, which is also the next sub-revision.
     next_sub: i64,
-    /// Number of ranges that [`Write::count`] has not yet added to the store's counters.
+    /// Number of range operations since the last [`Write::count`].
     ranges: Cell<u64>,
-    /// Like `ranges`, for puts.
+    /// Number of puts since the last [`Write::count`].
     puts: u64,
-    /// Like `ranges`, for deletes.
+    /// Number of delete operations since the last [`Write::count`].
     deletes: u64,
 }
 
@@ -108,7 +108,8 @@ impl Mvcc {
         &self.changes
     }
 
-    /// Clears [`Mvcc::changes`]. Call it before an entry that might not begin a write.
+    /// Clears [`Mvcc::changes`]. Call it before applying an entry that might not write, so that the previous entry's
+    /// changes are not reported again.
     pub fn clear_changes(&mut self) {
         self.changes.clear();
         self.changes.shrink_to(CHANGES_KEPT_MAX);
@@ -204,7 +205,7 @@ impl Write<'_> {
         self.ranges.set(self.ranges.get() + 1);
     }
 
-    /// Adds the operations so far to the counters, as a separate transaction.
+    /// Adds the operations since the last call to the store's metrics, where they count as one transaction.
     pub fn count(&mut self) {
         let (puts, deletes) = (std::mem::take(&mut self.puts), std::mem::take(&mut self.deletes));
         self.mvcc.operations.count(self.ranges.take(), puts, deletes);

@@ -191,7 +191,8 @@ pub struct CatchUp {
 struct Behind {
     /// (next revision, watcher key) of the watchers whose streams are not blocked.
     due: BTreeSet<(i64, usize)>,
-    /// Number of watchers on blocked streams. They are only counted, so that they cost no work.
+    /// Number of waiting watchers whose streams are blocked. They are kept out of `due`, so that a pass does not have
+    /// to skip them.
     parked: usize,
 }
 
@@ -224,6 +225,7 @@ pub struct Hub {
     synced: Ranges,
     behind: Behind,
     next_key: usize,
+    /// The deliveries that wait for [`Hub::take`].
     out: Vec<Delivery>,
     /// Number of [`Hub::take`] calls so far.
     epoch: u64,
@@ -246,7 +248,8 @@ impl Hub {
         }
     }
 
-    /// While the hub is paused it queues no new events; its watchers read them from history afterwards.
+    /// Pauses or resumes the hub. A paused hub queues no live events and starts no pass over history. After the pause,
+    /// watchers read the events that they missed from history.
     pub fn set_paused(&mut self, paused: bool) {
         self.paused = paused;
     }
@@ -368,8 +371,8 @@ impl Hub {
         }
     }
 
-    /// Queues the periodic progress notification for each synced watcher of the stream that requested it and has had no
-    /// events since the last tick.
+    /// Queues the stream's periodic progress notifications. A watcher gets a notification if it set `progress_notify`,
+    /// is synced, and has had no events since the last tick. A blocked stream gets no notifications.
     pub fn progress_tick(&mut self, stream_id: StreamId, revision: i64) {
         let Some(stream) = self.streams.get(&stream_id) else { return };
         for key in stream.watchers.values() {
@@ -560,8 +563,8 @@ impl Hub {
     }
 }
 
-/// The event for this watcher, with the previous value if the watcher requested it and it exists. `slot` caches the
-/// change's event without and with the previous value.
+/// Returns the change's event for this watcher. It includes the key's previous value, if any, when the watcher set
+/// `prev_kv`. `slot` caches both forms: `slot.0` is the plain event, and `slot.1` the event with the previous value.
 fn event_for(
     watcher: &Watcher,
     change: &Change,

@@ -15,6 +15,7 @@ pub struct Ranges {
     keys: HashMap<Bytes, Vec<usize>>,
     intervals: BTreeMap<(Bytes, End), Vec<usize>>,
     tree: Tree,
+    /// True if `tree` must be rebuilt because an interval was added or removed.
     stale: bool,
 }
 

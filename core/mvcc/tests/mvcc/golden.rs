@@ -58,8 +58,8 @@ fn check_ranges(world: &mut World) {
     assert_eq!(ours, RANGES);
 }
 
-/// Checks the hashes that Go computed on request. Skips those that Go had cached from its compactions, which report an
-/// earlier compact revision.
+/// Compares our hashes with the HashKV results that Go recorded. Some of those results came from Go's cache of
+/// compaction hashes. They are recognized by their earlier compact revision, and skipped.
 fn check_hashes(world: &mut World) {
     let compacted = status("compacted");
     let mut checked = 0;

@@ -24,7 +24,7 @@ pub struct Model {
     pub rows: Vec<Row>,
     pub current: i64,
     pub compacted: i64,
-    /// Compactions whose rows are removed, oldest first.
+    /// The revisions of the compactions that have finished removing their rows, oldest first.
     removed: Vec<i64>,
 }
 
@@ -102,7 +102,7 @@ impl Model {
         Some(self.hash_rows(revision, compacted, &kept))
     }
 
-    /// The expected hash of a compaction at `revision` that follows one at `previous`.
+    /// The expected hash of a compaction at `revision`. `previous` is the revision of the compaction before it.
     pub fn compaction_hash(&self, revision: i64, previous: i64) -> u32 {
         let kept: BTreeSet<_> = self.rows.iter().filter(|r| self.kept(r, revision)).map(|r| r.at).collect();
         self.hash_rows(revision, previous, &kept)

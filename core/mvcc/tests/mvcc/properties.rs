@@ -61,6 +61,7 @@ fn op() -> impl Strategy<Value = Op> {
     ]
 }
 
+/// The real store and the model, which receive the same operations.
 struct Pair {
     world: Option<World>,
     model: Model,
@@ -68,10 +69,12 @@ struct Pair {
     sealed: Vec<Model>,
     durable: Model,
     scans: Vec<(Scan, KeyRange)>,
-    /// Whether one transaction may change a key twice. etcd allows that only in corner cases, and its compaction then
-    /// loses rows, so rows and hashes are not compared.
+    /// Whether one transaction may change a key twice. If so, the test does not compare rows and hashes. etcd allows
+    /// such a transaction only in corner cases, and its compaction then loses rows.
     repeats: bool,
+    /// For each queued compaction: the revision of the compaction before it, and whether to check its hash.
     previous_compactions: Vec<(i64, bool)>,
+    /// Revision of the last finished compaction; -1 if there is none.
     finished: i64,
 }
 
@@ -236,10 +239,11 @@ impl Pair {
         let world = self.world.as_ref().unwrap();
         self.previous_compactions.clear();
         if world.mvcc.compactions_queued() > 0 {
-            // One resumed compaction replaces all queued ones, and its hash is not stored.
+            // After a restart, a single compaction resumes the work of all unfinished ones. Its hash is not stored.
             self.previous_compactions.push((-1, false));
         } else if self.finished != model.compacted {
-            // The "finished" mark was committed before `Finished` was reported.
+            // The last compaction is complete on disk, but the restart came before a step could return
+            // `CompactionStep::Finished`. Record its completion in the model now.
             self.finished = model.compacted;
             model.remove_compacted(model.compacted);
         }

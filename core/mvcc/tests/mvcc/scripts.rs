@@ -68,7 +68,8 @@ fn a_row_without_bytes_is_tolerated() {
     assert_eq!(world.put("foo", "baz")[0].revision.main, 1001);
 }
 
-/// The revision must not go back after compacting at a final tombstone and restarting.
+/// The last write is a delete, and the store is compacted at that revision. After a restart, the store's revision must
+/// be unchanged.
 #[test]
 fn the_revision_survives_the_removal_of_the_newest_rows() {
     let mut world = World::new();

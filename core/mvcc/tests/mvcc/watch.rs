@@ -216,7 +216,8 @@ fn a_blocked_stream_catches_up_from_history() {
     assert_eq!(watched.sent(), ["0 r6: del a r6, del b r6"]);
 }
 
-/// One turn must queue only a bounded amount for a stream, because a client that does not read is noticed only later.
+/// The hub must limit the events that it queues for a stream between two calls of `take`. Backpressure alone is not
+/// enough, because a client that does not read is noticed only later.
 #[test]
 fn events_beyond_the_stream_limit_come_from_history() {
     let mut watched = Watched::new();
@@ -250,7 +251,8 @@ fn a_history_pass_respects_the_stream_limit() {
     assert_eq!((watched.hub.slow_count(), watched.begin_pass()), (0, false));
 }
 
-/// Guards against a turn, or a pass, that queues a megabyte for each of thousands of streams.
+/// The hub must also limit the events of all streams together, both live and from history. Otherwise it could queue a
+/// megabyte for each of thousands of streams at once.
 #[test]
 fn events_beyond_the_total_limit_come_in_several_passes() {
     let mut watched = Watched::new();
@@ -272,7 +274,7 @@ fn events_beyond_the_total_limit_come_in_several_passes() {
     assert_eq!(watched.hub.slow_count(), 0);
 }
 
-/// A snapshot replaces the store with one whose newest changes the hub has not seen.
+/// A snapshot brings changes that were never passed to the hub. Watchers must get these changes from history.
 #[test]
 fn synced_watchers_catch_up_after_a_snapshot() {
     let mut watched = Watched::new();
