@@ -1,9 +1,10 @@
-//! The messages of every etcd wire and disk format, generated from the `.proto` files beside this crate.
+//! The messages of every etcd wire and disk format, generated from this crate's `.proto` files.
 //!
-//! Field numbers and types are those of `contract/api-messages.tsv`
-//! (a test compares them). All `bytes` fields are [`bytes::Bytes`], so decoding from a `Bytes` copies nothing.
-//! Messages of proto2 packages (`raftpb`, `walpb`, `snappb`) keep explicit presence: etcd writes their scalars
-//! even when zero, so build them with the constructors here.
+//! Field numbers and types are those of `contract/api-messages.tsv` (a test compares them). All `bytes` fields are
+//! [`bytes::Bytes`], so decoding from a `Bytes` copies nothing.
+//!
+//! In the proto2 packages (`raftpb`, `walpb`, `snappb`), scalar fields are `Option`s. etcd writes these fields even
+//! when they are zero. Constructors such as [`raftpb::Entry::new`] therefore set them all.
 
 #![allow(clippy::doc_markdown, clippy::large_enum_variant, clippy::enum_variant_names)]
 

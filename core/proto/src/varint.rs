@@ -3,7 +3,7 @@
 use bytes::BufMut;
 use prost::encoding::encoded_len_varint;
 
-/// The continuation bit of each of eight bytes.
+/// A mask with the varint continuation bit (0x80) set in each of its eight bytes.
 const MORE: u64 = 0x8080_8080_8080_8080;
 
 /// Appends a varint, writing up to eight bytes at once. prost writes byte by byte, which is slow for 64-bit IDs of up
