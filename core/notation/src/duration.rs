@@ -140,7 +140,8 @@ fn parse_term<'a>(text: &str, rest: &'a str) -> Result<(u64, &'a str), String> {
     Ok((whole + fraction_nanos(fraction, unit), after))
 }
 
-/// `unit` times the decimal fraction `.digits`, rounded down; digits beyond what 63 bits hold are ignored.
+/// Converts the `digits` after a decimal point to nanoseconds, rounded down. `unit` is the number of nanoseconds per
+/// unit. Trailing digits are ignored once the digits no longer fit in 63 bits.
 fn fraction_nanos(digits: &str, unit: u64) -> u64 {
     let (mut value, mut scale) = (0u64, 1f64);
     for digit in digits.bytes() {
@@ -152,8 +153,8 @@ fn fraction_nanos(digits: &str, unit: u64) -> u64 {
     (value as f64 * (unit as f64 / scale)) as u64
 }
 
-/// Quotes `text` as the errors of Go's `time` package do: unlike with `%q`, each non-ASCII or control byte except DEL
-/// becomes `\x..`.
+/// Quotes `text` for an error message, as Go's `time` package does. Bytes below 0x20 or above 0x7f become hex escapes,
+/// so `é` gives `\xc3\xa9`. This differs from Go's `%q`, which keeps `é`.
 fn quote(text: &str) -> String {
     let mut out = String::from("\"");
     for byte in text.bytes() {

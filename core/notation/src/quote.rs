@@ -46,8 +46,8 @@ fn is_print(c: char) -> bool {
     match c {
         ' '..='~' => true,
         c if c.is_ascii() => false,
-        // Rust's `escape_debug` leaves the same characters unescaped as Go, except for a combining mark at the start of
-        // a string. The prefix `a` avoids that case.
+        // Rust's `escape_debug` agrees with Go on which characters are printable. However, it also escapes a combining
+        // mark at the start of a string, so put an `a` in front.
         c => !format!("a{c}").escape_debug().skip(1).eq(c.escape_unicode()),
     }
 }

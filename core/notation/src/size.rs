@@ -6,8 +6,8 @@ pub fn si_size(bytes: u64) -> String {
     if bytes < 10 {
         return format!("{bytes} B");
     }
-    // Logarithms reproduce the rounding of the Go library that etcd uses, which shows some values just below a unit in
-    // that unit: 999,999,999,999,999 bytes are `1.0 PB`.
+    // Use logarithms, to round exactly like the Go library that etcd uses. For example, it shows 999,999,999,999,999
+    // bytes as `1.0 PB`, not as `1000 TB`.
     let exponent = ((bytes as f64).ln() / 1000f64.ln()).floor();
     let value = (bytes as f64 / 1000f64.powf(exponent) * 10.0 + 0.5).floor() / 10.0;
     let unit = UNITS[exponent as usize];

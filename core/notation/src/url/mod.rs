@@ -83,7 +83,8 @@ impl Url {
     pub fn path(&self) -> &str {
         &self.parts.path
     }
-    /// The socket file of a `unix` peer or metrics URL. As in etcd, the path is ignored unless there is no host.
+    /// The socket file of a `unix` peer or metrics URL. As in etcd, this is the `host:port` part, or the path if that
+    /// part is empty.
     pub fn socket(&self) -> &str {
         if self.authority().is_empty() { self.path() } else { self.authority() }
     }

@@ -7,7 +7,8 @@ use std::net::{IpAddr, Ipv6Addr};
 const UNRESERVED: &[u8] = b"-_.~";
 /// Further characters allowed unescaped in a host.
 const HOST: &[u8] = b"!$&'()*+,;=:[]<>\"";
-/// Characters that Go leaves unescaped in a path or fragment, provided that nothing else in it needs escaping.
+/// Further characters allowed unescaped in a path or fragment. If the text has any character that is not allowed, Go
+/// escapes the whole text again by stricter rules.
 const TOLERATED: &[u8] = b"!$&'()*+,;=:@[]%/";
 
 /// The percent-decoded components of a URL. Invalid UTF-8 becomes U+FFFD.
