@@ -1,5 +1,5 @@
-//! Pseudo-random numbers from a seed, for jitter, simulations, tests and benchmarks. They are predictable, so never use them for
-//! secrets.
+//! Pseudo-random numbers from a seed, for jitter, simulations, tests and benchmarks. They are predictable, so never use
+//! them for secrets.
 //!
 //! Failures are replayed from recorded seeds, so the numbers that a seed produces must never change. New code should
 //! use [`Rng`].
