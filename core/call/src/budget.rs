@@ -47,7 +47,8 @@ impl Budget {
         self.remaining() < self.limit() / 2
     }
 
-    /// Bytes by which short responses and watch events, which are charged unconditionally, may exceed the limit.
+    /// The overdraft: the bytes by which usage may exceed the limit. It leaves room for short responses and watch
+    /// events, which are charged unconditionally.
     fn overdraft(&self) -> usize {
         self.limit().max(OVERDRAFT_BYTES_MIN)
     }

@@ -11,9 +11,9 @@ pub type Header = (Bytes, Bytes);
 
 /// Headers in the order received.
 ///
-/// Headers cross threads with every call, and contention on a shared reference count would cost a tenth of the time of
-/// a read request. The header lists that most clients send are therefore interned for the life of the process, and need
-/// no reference count.
+/// The header lists that most clients send are interned for the life of the process, so they need no reference count.
+/// Headers cross threads with every call, and contention on a shared count would cost a tenth of the time of a read
+/// request.
 #[derive(Clone, Debug)]
 pub struct Headers(Storage);
 

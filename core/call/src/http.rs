@@ -30,7 +30,7 @@ pub fn plain(status: u16, content_type: &str, body: String) -> HttpResponse {
     HttpResponse { status, headers: vec![("Content-Type", content_type.to_string())], body: body.into() }
 }
 
-/// A 200 response with the content type that Go detects for text when the handler sets none.
+/// A plain-text 200 response. Its content type is the one that Go detects when a handler sets no content type.
 pub fn sniffed_text(body: String) -> HttpResponse {
     plain(200, TEXT, body)
 }

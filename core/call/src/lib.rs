@@ -22,8 +22,9 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 /// Identifies a call or an HTTP exchange. IDs are not reused, except by successive requests on one HTTP/1.1 connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct CallId {
-    /// Identifies the connection. From low to high bits: its slot in the worker's table, a generation number that tells
-    /// apart successive connections in that slot, and one byte for [`CallId::worker`].
+    /// Identifies the connection. From low to high bits, it holds the connection's slot in its worker's table, a
+    /// generation number, and one byte for [`CallId::worker`]. The generation tells apart successive connections in one
+    /// slot.
     pub connection: u64,
     /// HTTP/2 stream; 0 for HTTP/1.1.
     pub stream: u32,
@@ -33,7 +34,7 @@ impl CallId {
     /// Bit position of the worker number in [`CallId::connection`].
     pub const WORKER_SHIFT: u32 = 56;
 
-    /// The worker number of calls that the API makes itself. No network connection uses it.
+    /// The worker number of internal calls, which the API makes to itself. No network connection uses this number.
     pub const INTERNAL_WORKER: u64 = 0xff;
 
     /// The number of the worker that owns the connection.
