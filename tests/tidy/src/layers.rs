@@ -237,7 +237,8 @@ fn dependencies<'a>(manifest: &'a Table, section: &'a str) -> impl Iterator<Item
     })
 }
 
-/// True when a declaration of tokio asks for nothing but channels. (The workspace turns its default features off.)
+/// True if a dependency on tokio enables only channels. It must inherit the workspace's declaration, which turns
+/// tokio's default features off.
 fn only_channels(how: &Value) -> bool {
     let workspace = how.get("workspace").and_then(Value::as_bool) == Some(true);
     let features = how.get("features").and_then(Value::as_array);

@@ -33,7 +33,7 @@ pub(crate) fn check(tree: &Tree) -> Vec<String> {
     findings
 }
 
-/// True if `line` contains `word` other than as part of a longer run of letters and digits.
+/// True if `line` contains `word` as a whole word, not inside a longer run of letters and digits.
 fn has_word(line: &str, word: &str) -> bool {
     let letter = |byte: Option<&u8>| byte.is_some_and(u8::is_ascii_alphanumeric);
     line.match_indices(word).any(|(at, _)| {

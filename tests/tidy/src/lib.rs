@@ -1,7 +1,7 @@
-//! The rules of `CONTRIBUTING.md` that a program can check. Each has a test in which a planted violation is found.
+//! The rules of `CONTRIBUTING.md` that a program can check. Each rule has a test that gives it a deliberate violation.
 //!
-//! The rules read the text of the repository, a [`Tree`]. Every exception is listed with its reason in the rule's module.
-//! `tests/it.rs` runs all [`RULES`].
+//! The rules read the text of the repository, a [`Tree`]. Every exception is listed with its reason in the rule's
+//! module. `tests/it.rs` runs all [`RULES`].
 
 mod circles;
 mod docs;

@@ -48,7 +48,7 @@ impl Modules {
         Ok(modules)
     }
 
-    /// Every pair of different modules of which the first mentions the second.
+    /// Returns a pair `(from, to)` wherever module `from` mentions a different module `to`.
     pub(crate) fn edges(&self) -> BTreeSet<(ModulePath, ModulePath)> {
         let mut edges = BTreeSet::new();
         for (module, file) in &self.files {
@@ -66,7 +66,8 @@ impl Modules {
         edges
     }
 
-    /// The module that a path mentioned in `module` leads to, if it is one of this crate's.
+    /// Resolves the path `segments`, as written in `module`. Returns the module that it leads to, or `None` if it leads
+    /// to no module of this crate.
     fn resolve(&self, module: &ModulePath, segments: &[String]) -> Option<ModulePath> {
         let mut at = module.clone();
         let mut rest = segments;

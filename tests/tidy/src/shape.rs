@@ -1,6 +1,7 @@
 //! Limits on functions and types: a function fits on a screen, a type has few fields, and its methods stay beside it.
 //!
-//! The rules read the text line by line. They rely on rustfmt, which closes an item at the indentation at which it starts.
+//! The rules read the text line by line. They rely on rustfmt, which indents an item's closing brace like its first
+//! line.
 
 use crate::Tree;
 

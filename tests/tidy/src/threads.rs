@@ -3,6 +3,7 @@
 use crate::Tree;
 use std::collections::BTreeSet;
 
+/// The directories with code that starts a member's threads.
 const SOURCES: [&str; 3] = ["bin/etcd/", "bin/allocator/", "net/"];
 
 /// The source fragments that directly precede a thread's name where the thread is started.
@@ -29,8 +30,8 @@ pub(crate) fn check(tree: &Tree) -> Vec<String> {
             findings.push(format!("{path}: a thread without a name"));
         }
     }
-    // A name that starts with a format placeholder has an empty stem. Ignore it: the real name is matched at the call
-    // that passes it in.
+    // A name such as `{name}-{n}` comes from a parameter, and `stem` returns "" for it. Ignore it: the real name is
+    // found at the call that passes it in.
     started.remove("");
     findings.extend(started.difference(&listed).map(|name| format!("ARCHITECTURE.md: {name} is missing")));
     findings

@@ -27,7 +27,8 @@ pub(crate) fn check(tree: &Tree) -> Vec<String> {
 }
 
 /// Finds the tests of the target whose root file is `source`. Returns the file, the line and the manifest setting that
-/// enables the test (`test` or `doctest`). A `main.rs` beside a `lib.rs` is taken to be its target's only file.
+/// enables the test (`test` or `doctest`). If `source` is a `main.rs` beside a `lib.rs`, only `main.rs` is searched,
+/// because the other files are assumed to belong to the library.
 fn written_tests<'a>(
     tree: &'a Tree,
     source: &str,

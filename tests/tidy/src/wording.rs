@@ -1,5 +1,5 @@
-//! Comments name their subject, and call a program, a client or a member "it". `CONTRIBUTING.md` has the rules that only a
-//! reader can check.
+//! Checks that comments name their subject, and call a program, a client or a member "it". `CONTRIBUTING.md` has
+//! further rules, which only a reader can check.
 
 use crate::Tree;
 
