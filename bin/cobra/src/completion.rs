@@ -55,7 +55,7 @@ pub(crate) fn requested(args: &[Arg]) -> Option<bool> {
     }
 }
 
-/// Prints the candidates for the last word.
+/// Prints the completions of the last of `words`, each with its description if `described` is set.
 pub(crate) fn complete<A>(program: &Program<A>, words: &[Arg], described: bool) -> Outcome {
     let (candidates, files) = candidates(program, words);
     let mut out = String::new();
@@ -138,8 +138,8 @@ fn values(flag: &Flag, last: &str) -> (Vec<Candidate>, Files) {
     }
 }
 
-/// Returns the flags that start with `prefix`, including inherited ones if `global` is set. If any of them are required
-/// and still missing, returns only those.
+/// Returns the flags that start with `prefix`. Inherited flags are included only if `global` is set. If the matches
+/// include required flags that the user has not typed yet, returns only those required flags.
 fn flag_names<A>(path: &Path<A>, rest: &[Arg], prefix: &str, global: bool) -> Vec<Candidate> {
     let given = |flag: &Flag| {
         let name = format!("--{}", flag.name);

@@ -92,7 +92,7 @@ impl Flag {
         (self.kind == Kind::Bool).then_some("true")
     }
 
-    /// Whether the default is the type's zero, which the help does not mention.
+    /// Whether the default is the zero value of the flag's type. The help omits such a default.
     #[must_use]
     pub fn default_is_zero(&self) -> bool {
         match self.kind {

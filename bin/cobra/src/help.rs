@@ -26,7 +26,8 @@ pub fn usage<A>(program: &Program<A>, path: &Path<A>) -> String {
     usage_with(program, path, path.local_flags())
 }
 
-/// Runs the `help` command. For an unknown topic it prints the root's usage, without `--help`, and still succeeds.
+/// Runs the `help` command. An unknown topic is not an error: the root command's usage is printed, without the line for
+/// the `--help` flag.
 ///
 /// # Errors
 /// See [`write_out`].

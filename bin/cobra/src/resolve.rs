@@ -60,6 +60,7 @@ impl<A> Path<A> {
         above.iter().rev().flat_map(|command| command.persistent)
     }
 
+    /// Returns the command's own and inherited flags, each at its default.
     fn visible(&self) -> Flags {
         Flags::new(self.local_flags().chain(self.inherited_flags()))
     }

@@ -9,8 +9,10 @@ pub struct Program<A: 'static> {
     /// Headings under which the root's help lists the commands, in this order. If empty, the commands form a single
     /// list.
     pub groups: &'static [&'static str],
-    /// The last line of every help text, which tells the user how to list the root's flags. If set, help texts omit
-    /// those flags and start with the command's description. Otherwise a help text is just the usage, with all flags.
+    /// The last line of every help text, which tells the user how to list the root command's flags.
+    ///
+    /// If this is set, a help text starts with the command's description and omits the root command's flags. If it is
+    /// `None`, a help text is just the usage, with all flags.
     pub flags_hint: Option<&'static str>,
     /// Whether a usage error is printed again after the usage text.
     pub repeats_usage_errors: bool,

@@ -34,7 +34,7 @@ impl Table {
         out
     }
 
-    /// The rows as the simple format prints them.
+    /// Formats the rows for `--write-out=simple`: one line per row, with commas between the cells.
     #[must_use]
     pub fn lines(&self) -> String {
         self.rows.iter().map(|row| row.join(", ") + "\n").collect()
