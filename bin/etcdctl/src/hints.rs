@@ -12,7 +12,7 @@ use cobra::complain;
 use cobra::exit::Failure;
 use tokio::task::JoinSet;
 
-/// The longest time by which the probes delay the exit.
+/// The timeout for probing an endpoint. The probes run concurrently, so they delay the exit by at most this long.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The endpoints are probed if an error message contains one of these texts.
 const SYMPTOMS: [&str; 4] = [
@@ -30,6 +30,7 @@ pub fn remember(config: &Config) {
     CONFIG.get_or_init(|| Config { login: Login::Anonymous, ..config.clone() });
 }
 
+/// True if the failure is a timeout or a missing leader, which probing the endpoints may explain.
 pub fn may_explain(failure: &Failure) -> bool {
     failure.message.as_ref().is_some_and(|message| SYMPTOMS.iter().any(|symptom| message.contains(symptom)))
 }
@@ -66,8 +67,9 @@ async fn hint(client: Client, endpoint: &str) -> Option<String> {
     Some(format!("{endpoint}: {text}"))
 }
 
-/// Returns a hint if the metrics in `page` come from a member without a leader; a proxy's metrics give `None`. The hint
-/// includes the reason that a Quorate member reports. Go etcd reports no reason, and gets a general text.
+/// Returns a hint if the metrics in `page` come from a member without a leader; a proxy's metrics give `None`. A
+/// Quorate member reports why it has no leader, and the hint repeats that reason. For Go etcd, the hint is a general
+/// text.
 fn no_leader(page: &str) -> Option<String> {
     let after = |prefix: &str| page.lines().find_map(|line| line.strip_prefix(prefix));
     after("etcd_server_id{").and(after("etcd_server_has_leader 0"))?;

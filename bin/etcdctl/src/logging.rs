@@ -7,9 +7,9 @@ use std::io::Write as _;
 use jiff::Zoned;
 use zap::{Level, Line, json, timestamp};
 
-/// The logger name for client log lines in commands where Go's etcdctl passes its own logger to the client.
+/// The logger name that `endpoint health` and `snapshot save` give the client's log lines, as in Go's etcdctl.
 pub const CLIENT: &str = "client";
-/// The logger name of a client whose lines are discarded.
+/// A logger name that silences a client: lines logged under it are discarded.
 pub const SILENT: &str = "silent";
 const ENABLED_TARGETS: [&str; 2] = [client::DEFAULT_LOGGER, CLIENT];
 

@@ -14,7 +14,7 @@ impl<'a> Scanner<'a> {
         Scanner { rest: text }
     }
 
-    /// `%q`: skips space, then reads a Go string literal.
+    /// Skips spaces, then reads a Go string literal, like `%q` in a format string.
     pub fn quoted(&mut self) -> Option<Vec<u8>> {
         self.skip_space();
         let quote = *self.rest.first()?;
@@ -36,7 +36,7 @@ impl<'a> Scanner<'a> {
         unquote(literal)
     }
 
-    /// `%s`: skips space, then reads up to the next space.
+    /// Skips spaces, then reads up to the next space, like `%s` in a format string.
     pub fn word(&mut self) -> Option<&'a [u8]> {
         self.skip_space();
         let end = self.rest.iter().position(|b| is_space(*b)).unwrap_or(self.rest.len());
@@ -68,7 +68,8 @@ fn is_space(byte: u8) -> bool {
     matches!(byte, b' ' | b'\t' | b'\r' | 0x0b | 0x0c)
 }
 
-/// Splits a line into words: bare, `'literal'` or `"Go literal"`. An unmatched quote is skipped.
+/// Splits a line into words. Text in single quotes is taken verbatim, and text in double quotes may have Go's escapes.
+/// An unmatched quotation mark is skipped.
 ///
 /// # Errors
 /// A double-quoted word has an invalid escape.
@@ -102,7 +103,8 @@ fn is_line_space(byte: u8) -> bool {
     matches!(byte, b' ' | b'\t' | b'\n' | b'\r' | 0x0c)
 }
 
-/// Length of the double-quoted word at the start, if it is closed.
+/// Returns the length of the double-quoted word at the start of `text`, with its quotation marks. Returns `None` if the
+/// closing mark is missing.
 fn double_quoted(text: &[u8]) -> Option<usize> {
     let mut at = 1;
     loop {

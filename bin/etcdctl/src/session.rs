@@ -181,7 +181,8 @@ pub fn load_tls(flags: &Flags, prefix: &str, trust_anybody: bool) -> Result<Opti
     };
     let (certificate, key, authorities) = (file("cert"), file("key"), file("cacert"));
     let given = certificate.is_some() || key.is_some() || authorities.is_some();
-    // The discovery domain applies to the discovered endpoints, not to a mirror's destination.
+    // Only the discovered endpoints are verified against the discovery domain. The destination of `make-mirror`, whose
+    // flags have the prefix `dest-`, is not.
     let server_name = if prefix.is_empty() { discovery::server_name(flags) } else { None };
     let given = given || server_name.is_some();
     if !given && flags.bool(&format!("{prefix}insecure-transport")) && !trust_anybody {

@@ -34,7 +34,7 @@ fn check(args: &[&str], error: &str, code: i32) {
     assert_eq!((last, outcome.out.as_str(), outcome.code), (error, "", Some(code)), "{args:?}");
 }
 
-/// 141 is the status that a shell reports for a process killed by SIGPIPE.
+/// When its output is a closed pipe, etcdctl exits with 141, the status that a shell reports after SIGPIPE.
 #[test]
 fn without_a_reader_the_program_ends_silently() {
     for args in [&["--help"][..], &["version"], &["--nope"], &["nope"], &["help", "nope"], &["get"]] {

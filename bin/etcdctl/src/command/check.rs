@@ -85,8 +85,10 @@ struct Check {
 }
 
 impl Check {
-    /// Connects, and fails if the prefix already has keys. That error suggests a command and puts the quotation mark
-    /// `mark` around it: Go quotes the command in `check perf`, but not in `check datascale`.
+    /// Connects, and fails if the prefix already has keys. The error message suggests an `etcdctl del` command.
+    ///
+    /// `mark` is printed on both sides of that command. As in Go, it is `'` for `check perf` and empty for
+    /// `check datascale`.
     async fn begin(run: &mut Invocation, mark: &str) -> Result<Check, Failure> {
         let (load, prefix) = (run.flags.string("load"), run.flags.string("prefix").to_owned());
         let size = SIZES.iter().find(|size| size.names.contains(&load));
@@ -124,7 +126,7 @@ impl Check {
         Ok(stats)
     }
 
-    /// Returns the revision of the deletion.
+    /// Deletes all keys under the prefix, and returns the revision of the deletion.
     async fn delete_keys(&self) -> Result<i64, client::Error> {
         let (key, end) = range_of(self.prefix.as_bytes(), true, false);
         let request = pb::DeleteRangeRequest { key: key.into(), range_end: end.into(), prev_kv: false };
@@ -156,7 +158,8 @@ impl Check {
         Ok(())
     }
 
-    /// Reads the resident memory of the member at the first endpoint from its metrics.
+    /// Returns the resident memory in bytes that the first endpoint reports in its metrics. `when` is "before" or
+    /// "after", for the error message.
     async fn resident_bytes(&self, when: &str) -> Result<f64, Failure> {
         const NAME: &str = "process_resident_memory_bytes";
         let page = metrics::fetch(&self.client, &self.client.endpoints()[0], self.session.call()).await;

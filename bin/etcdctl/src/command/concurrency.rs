@@ -64,8 +64,8 @@ impl Signals {
     }
 }
 
-/// Waits until `ticket`, a place in the queue of a lock or election, is first. Leaves the queue on a signal or an
-/// error. `expired` is the error message for a ticket whose key was deleted while it waited.
+/// Waits until `ticket` is first in the queue of a lock or election. Leaves the queue on a signal or an error. Fails
+/// with the message `expired` if the ticket's key was deleted during the wait.
 pub async fn acquire(ticket: &Ticket, signals: &mut Signals, expired: &str) -> Result<Head, Failure> {
     let reason = tokio::select! {
         head = ticket.wait_for_head() => match head {

@@ -9,7 +9,7 @@ use crate::cli::Invocation;
 use crate::session::Session;
 use cobra::exit::{self, Failure, Outcome};
 
-/// The lease TTL in seconds, which is how long leadership can outlast a killed process.
+/// The TTL of the candidate's lease, in seconds. If this process is killed, it stays the leader for at most this long.
 const TTL: i64 = 60;
 const EXPIRED: &str = "elect: session expired";
 

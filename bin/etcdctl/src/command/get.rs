@@ -120,7 +120,8 @@ fn sort(flags: &Flags) -> Result<(SortOrder, SortTarget), Failure> {
             return Err(Failure::new(exit::BAD_FEATURE, text));
         }
     };
-    // Request no sort for ascending keys: they are in that order anyway, and a sort makes the server fetch them all.
+    // Do not request an ascending sort by key. Keys arrive in that order anyway, and a sort would make the server fetch
+    // all keys of the range.
     let natural = order == SortOrder::Ascend && target == SortTarget::Key;
     Ok((if natural { SortOrder::None } else { order }, target))
 }

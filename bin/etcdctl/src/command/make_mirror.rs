@@ -65,11 +65,12 @@ struct Mirror {
     from: Client,
     to: Client,
     prefix: Vec<u8>,
-    /// Replaces the first occurrence of `prefix` in a key.
+    /// The destination prefix. It replaces the first occurrence of `prefix` in each copied key.
     replacement: Vec<u8>,
     /// Changes after this revision are mirrored. With 0, all existing keys are copied first.
     start: i64,
     max_operations: usize,
+    /// The number of keys and changes copied so far.
     copied: Cell<u64>,
 }
 
@@ -130,7 +131,8 @@ impl Mirror {
     /// Copies all keys at the current revision, and returns that revision.
     async fn copy_keys(&self) -> Result<i64, Error> {
         let (mut key, end) = self.range();
-        // This read only fetches the current revision. It uses a mirrored key, which the user has permission to read.
+        // This read only fetches the current revision. Its key is within the mirrored range, because the user may lack
+        // permission for other keys.
         let probe = pb::RangeRequest { key: key.clone().into(), ..pb::RangeRequest::default() };
         let response = self.from.call(&method::RANGE, CallOptions::default(), probe).await?;
         let revision = response.header.unwrap_or_default().revision;

@@ -47,8 +47,8 @@ pub fn run(run: Invocation, argv: &[Arg]) -> Outcome {
         .enable_all()
         .build()
         .map_err(exit::with(exit::ERROR))?;
-    // These commands print an error for each endpoint. Their final failure may not name the cause, so the endpoints are
-    // probed for hints whatever its message is.
+    // After these commands fail, the endpoints are probed for hints regardless of the error message. The commands print
+    // a separate error for each endpoint, so their final message may not name the cause.
     let per_endpoint = matches!(
         run.path.command().action,
         Some(Action::EndpointHealth | Action::EndpointStatus | Action::EndpointHashKv | Action::Defrag)

@@ -1,8 +1,9 @@
-//! `member replace`: removes a member, adds its successor as a learner, and promotes it once it has caught up.
+//! `member replace`: removes a member, adds its successor as a learner, and promotes the successor once it has caught
+//! up. Nothing is changed until [`plan`] has accepted the whole replacement.
 //!
-//! Nothing is changed until [`plan`] has accepted the whole replacement. While it is in progress, the cluster holds a
-//! marker: a lease without keys whose ID is derived from the arguments. If the command is run again, on any host, and
-//! does not find the old member, the marker shows that an interrupted run removed it and that its name is not mistyped.
+//! An interrupted replacement is resumed by running the same command again, on any host. The old member may be gone by
+//! then, which would look like a mistyped name. To tell the two cases apart, the command keeps a *marker* in the
+//! cluster until it has finished: a lease without keys, whose ID is derived from the arguments.
 
 mod liveness;
 mod plan;
@@ -28,8 +29,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The successor counts as caught up when it lags by at most this many log entries.
 const LAG_ENTRIES_MAX: u64 = 5000;
 
-/// Errors that clear by themselves: members must have been connected for some seconds before a membership change, and a
-/// learner must have caught up before its promotion.
+/// Errors after which a membership change is retried. The first lasts until the members have been connected for some
+/// seconds. The second lasts until the learner has caught up.
 const TRANSIENT_ERRORS: [&str; 2] = [
     "etcdserver: unhealthy cluster",
     "etcdserver: can only promote a learner member which is in sync with leader",

@@ -21,7 +21,8 @@ use crate::session::Session;
 use cobra::exit::{self, Failure, Outcome, write_line};
 use zap::Level;
 
-/// A database's size is a multiple of this, so any bytes of a snapshot beyond such a multiple are the checksum.
+/// A database's size is a multiple of this many bytes. Dividing a snapshot's size by it leaves the size of the checksum
+/// as the remainder.
 const SECTOR_BYTES: u64 = 512;
 /// The size of the SHA-256 checksum at the end of a snapshot.
 const CHECKSUM_BYTES: u64 = 32;
@@ -127,7 +128,7 @@ fn info(message: &str, fields: &[(&str, &str)]) {
     logging::line(Level::Info, None, CALLER, message, fields);
 }
 
-/// Logs a line that in Go comes from the client library and therefore carries its logger name.
+/// Logs a line under the client's logger name. It is for lines that the client library writes in Go's etcdctl.
 fn client_info(message: &str) {
     logging::line(Level::Info, Some(logging::CLIENT), CALLER, message, &[]);
 }

@@ -93,7 +93,7 @@ async fn parse_request(line: &[u8]) -> Result<pb::RequestOp, Failure> {
     Ok(pb::RequestOp { request: Some(request) })
 }
 
-/// The parts of `"key") op "value"` that were scanned before the first mismatch.
+/// The scanned parts of a comparison such as `mod("key") > "0"`. Parts from the first syntax error on stay empty.
 #[derive(Default)]
 struct Scanned {
     key: Vec<u8>,

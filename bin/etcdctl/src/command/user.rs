@@ -139,7 +139,8 @@ fn word_of_stdin() -> String {
     first_word(std::io::stdin().lock())
 }
 
-/// Returns the first word of the first line, or an empty string. Does not wait for EOF, which a terminal does not send.
+/// Returns the first word of the first line, or an empty string. Reading stops at the end of that line, so that a user
+/// at a terminal need not type EOF.
 fn first_word(input: impl BufRead) -> String {
     let mut line = String::new();
     // As in Go, a read error results in an empty password.

@@ -150,8 +150,8 @@ fn create_request(flags: &Flags, keys: &[Arg]) -> Result<pb::WatchCreateRequest,
     })
 }
 
-/// Parses the target from the command line. Needs `argv` because the parsed arguments lack the `--` that precedes the
-/// command.
+/// Parses the keys and the command from the command line. The raw `argv` is needed to find the `--` before the command,
+/// because the flag parser has removed it from `args`.
 fn from_command_line(argv: &[Arg], args: &[Arg], defaults: &Defaults) -> Result<Target, &'static str> {
     let start = argv.iter().position(|arg| arg == b"watch").map_or(0, |at| at + 1);
     let raw = &argv[start..];
@@ -169,7 +169,8 @@ fn from_command_line(argv: &[Arg], args: &[Arg], defaults: &Defaults) -> Result<
     Ok(target(args, command, defaults))
 }
 
-/// Splits the command off the end of the arguments and puts the environment's key in front.
+/// Builds the target from the positional `args`, which end with `command`. The keys are those from the environment,
+/// followed by the arguments before `command`.
 fn target(args: &[Arg], command: &[Arg], defaults: &Defaults) -> Target {
     let own = args.len().saturating_sub(command.len());
     let mut keys = defaults.keys();
@@ -227,8 +228,10 @@ async fn next(watcher: &mut Watcher) -> (WatchNumber, Notification) {
     }
 }
 
-/// Executes an interactive line. An invalid command only prints a message, but invalid quoting or arguments that
-/// `from_line` refuses end the process.
+/// Executes one line of interactive input: `watch …` or `progress`. `commands` holds the command of each watch.
+///
+/// Some mistakes, such as an unknown first word, only print a message. An invalid escape in a quoted word or an error
+/// from [`from_line`] is returned as a failure, which ends the process.
 async fn execute_line(
     line: &[u8],
     defaults: &Defaults,

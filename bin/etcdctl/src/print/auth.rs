@@ -61,7 +61,8 @@ impl Printable for UserAction {
     }
 
     fn protobuf(&self) -> Result<Vec<u8>, NoProtobuf> {
-        // All these responses have the same encoding, with the header in field 1.
+        // `AuthUserAddResponse` can stand in for the response to any user or role change: each has only a header, in
+        // field 1.
         Ok(pb::AuthUserAddResponse { header: self.header }.encode_to_vec())
     }
 }

@@ -8,6 +8,7 @@ use proto::mvccpb::KeyValue;
 /// Writes the members of one JSON object.
 pub struct Object<'a> {
     out: &'a mut Vec<u8>,
+    /// True until the first member is written.
     empty: bool,
 }
 

@@ -40,7 +40,8 @@ pub struct Style {
 pub enum NoProtobuf {
     /// Reported with the usual error for an unsupported format.
     Unsupported,
-    /// Go's etcdctl fails to marshal this response, because its Go type, named here, is not a protobuf message.
+    /// The response's type in Go is not a protobuf message, so Go's etcdctl fails to marshal it. The string is the name
+    /// of that type, for the error message.
     NotAMessage(&'static str),
 }
 

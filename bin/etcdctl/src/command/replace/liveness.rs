@@ -11,12 +11,14 @@ use tokio::task::JoinSet;
 use crate::command::quorum::status_of;
 use crate::session::Session;
 
-/// How long members may still report a connection to a dead host: their read timeout of 5 s plus a margin.
+/// How long a member's metrics may still show a connection to a dead peer: the 5 s read timeout of peer connections,
+/// plus a margin.
 const STALE_MAX: Duration = Duration::from_secs(8);
 const SCRAPE_TIMEOUT: Duration = Duration::from_secs(2);
 const SCRAPE_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Returns whether `member` is running, or `None` if it does not respond and no other member has usable metrics.
+/// Returns whether `member` is running. Returns `None` if that is unknown: the member does not respond, and the other
+/// members' metrics are unusable.
 pub async fn is_running(
     session: &Session,
     client: &Client,
@@ -46,8 +48,8 @@ pub async fn is_running(
     }
 }
 
-/// True if the metrics come from member `id` or show a connection to it. `None` unless they come from a member of this
-/// cluster that has a leader.
+/// Returns whether the metrics in `page` come from member `id` or show a connection to it. Only metrics from one of
+/// `members` count, and only while that member has a leader. Other metrics give `None`.
 fn is_connected(page: &str, id: u64, members: &[pb::Member]) -> Option<bool> {
     let names = |family: &str, id: u64| {
         let label = format!("\"{id:x}\"");

@@ -1,8 +1,10 @@
 //! Derives the remaining steps of a replacement from the member list, or refuses the replacement.
 //!
-//! A member that is down is removed first: its vote is already missing, and the cluster refuses additions while it is
-//! down. A running member is removed after its successor has caught up and before the promotion, so that a failure of
-//! the successor cannot lose the quorum. A sole voter is removed last.
+//! If the old member is down, it is removed first, because the cluster refuses to add a member while one is down. This
+//! costs no vote, since the old member's vote is already missing.
+//!
+//! If the old member is running, it is removed after its successor has caught up, but before the promotion. In this
+//! order, a failure of the successor cannot lose the quorum. If the old member is the only voter, it is removed last.
 
 use proto::etcdserverpb::Member;
 
@@ -33,7 +35,7 @@ pub struct Planner<'a> {
     pub successor: Option<&'a Member>,
     options: &'a Options,
     members: &'a [Member],
-    /// An earlier run of the same command was interrupted.
+    /// True if this run resumes an interrupted run of the same command.
     resumed: bool,
 }
 
@@ -50,8 +52,8 @@ impl<'a> Planner<'a> {
         let is_named =
             |member: &&Member| Some(member.id) == id || member.name == *target && !member.is_learner;
         let mut named: Vec<&Member> = members.iter().filter(is_named).collect();
-        // In a resumed run, a voter at the new URLs is the promoted successor, unless it is the only match for the old
-        // member's name or ID.
+        // The member at the new URLs is the successor if it is a learner. In a resumed run, it may also be a voter,
+        // promoted by the earlier run. But if only that voter matches `target`, it is taken as the old member.
         let is_successor = |member: &&Member| member.is_learner || resumed && named != [*member];
         let successor = members.iter().find(|member| member.peer_ur_ls == *urls).filter(is_successor);
         named.retain(|member| Some(*member) != successor);
