@@ -7,7 +7,8 @@ use sha2::{Digest, Sha256};
 
 /// The size of the checksum.
 pub const BYTES: u64 = 32;
-/// A database's size is a multiple of this, so any bytes of a file beyond such a multiple are the checksum.
+/// A database's size is a multiple of this many bytes. Dividing a snapshot's size by it leaves the size of the checksum
+/// as the remainder.
 const SECTOR_BYTES: u64 = 512;
 /// The number of bytes read from the file at a time.
 const CHUNK_BYTES: usize = 1 << 20;
@@ -23,7 +24,7 @@ pub fn trailer_bytes(file_bytes: u64) -> u64 {
     file_bytes % SECTOR_BYTES
 }
 
-/// Passes the first `end` bytes to `consume`, in chunks with their offsets.
+/// Reads the first `end` bytes of the file in chunks, and calls `consume` with each chunk and its offset.
 pub fn read(
     file: &dyn File,
     end: u64,

@@ -84,7 +84,8 @@ fn target(text: &str) -> Result<Version, String> {
     Ok(version)
 }
 
-/// Detects the storage version. Returns `None` before 3.5, and for 3.5 before its first snapshot.
+/// Detects the database's storage version. Returns `None` if the database is older than etcd 3.5, or is from a 3.5
+/// member that has not taken a raft snapshot yet.
 fn current(root: &ReadTx) -> Result<Option<Version>, String> {
     let row = root.get(Bucket::Meta.name(), meta::STORAGE_VERSION).map_err(|error| error.to_string())?;
     let row = row.map(|row| Version::parse(&String::from_utf8_lossy(&row))).transpose()?;

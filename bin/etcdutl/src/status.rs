@@ -75,6 +75,7 @@ fn unreadable(error: bolt::Error) -> Failure {
     }
 }
 
+/// Computes the values to print. `root` is a read transaction on the database.
 fn summary(root: &ReadTx) -> backend::Result<[Item; 5]> {
     let hash = backend::hash(root, HashScope::Everything)?;
     let (revision, keys) = keys(root)?;

@@ -43,8 +43,9 @@ fn report(data_dir: &Path, found: Result<(), String>) -> Outcome {
     found.map_err(exit::with(exit::ERROR))
 }
 
-/// Checks that the database's consistent index and term do not exceed the WAL's commit index and term, or with `exact`
-/// that they are equal. The consistent index must also have reached the last snapshot. `root` reads the database.
+/// Checks the database (`root`) against the WAL. The database's consistent index and term must not exceed the WAL's
+/// commit index and term; with `exact`, they must be equal. The consistent index must also be at least the index of the
+/// last snapshot.
 fn check(root: &bolt::ReadTx, wal: &Path, exact: bool) -> Result<(), String> {
     let text = |error: &dyn std::error::Error| error.to_string();
     let snapshots = Wal::valid_snapshots(&RealDisk, wal).map_err(|error| text(&error))?;

@@ -115,7 +115,7 @@ fn status_reports_damage() {
     let saved = [&plain[..], &Sha256::digest(&plain)[..]].concat();
     assert_eq!(status(&saved), (status(&plain).0, String::new(), 0));
     let (mut flipped, mut zeroed) = (saved.clone(), plain.clone());
-    // The end of a meta page is unused, so only the checksum covers it.
+    // Flip an unused bit at the end of the first meta page. Only the snapshot's checksum can detect that.
     flipped[PAGE - 1] ^= 1;
     zeroed[2 * PAGE..].fill(0);
     for (bytes, reason) in [

@@ -38,8 +38,8 @@ pub fn copy(disk: &dyn Disk, snapshot: &Path, target: &Path, verify_checksum: bo
     copy.sync_data().map_err(text)
 }
 
-/// Refuses a file that is not an etcd database. Opening it for writing would treat zeros as an interrupted creation and
-/// add the missing buckets, so the restore would produce an empty cluster.
+/// Refuses a file that is not an etcd database. Without this check, such a file could be restored as an empty cluster:
+/// opening it for writing initializes a file of zeros and adds any missing buckets.
 pub fn check(disk: &dyn Disk, database: &Path) -> Result<(), String> {
     let root = bolt::Store::read(disk, database, CACHE_BYTES).map_err(|error| error.to_string())?;
     let buckets = root.buckets().map_err(|error| error.to_string())?;

@@ -1,8 +1,8 @@
 //! `snapshot restore`: creates the data directory of a new member from a snapshot file.
 //!
-//! The database is copied while its checksum is verified, one transaction replaces the membership, and a new WAL is
-//! written. All this happens in `member.restoring`, which etcd ignores and which is renamed to `member` only when its
-//! contents are durable. A crash may leave the temporary directory behind; an error removes it.
+//! The restore copies the database and verifies its checksum, replaces the membership in one transaction, and writes a
+//! new WAL. It works in the temporary directory `member.restoring`, which etcd ignores. That directory is renamed to
+//! `member` once its contents are durable. It is removed after an error, but may remain after a crash.
 //!
 //! The snapshot file is opened read-only and is copied in chunks, not loaded into memory.
 
@@ -132,8 +132,8 @@ impl Restore {
             if !wal_is_separate {
                 return Ok(());
             }
-            // Rename the WAL last. After a crash in between, a member without a WAL bootstraps with all the restored
-            // data, whereas one with only a WAL would start without the data.
+            // Rename the WAL last, in case of a crash between the two renames. A member with only the database
+            // bootstraps with all the restored data. A member with only the WAL would start without the data.
             publish(&**disk, &wal_dir, &self.wal_dir).inspect_err(|_| remove(&**disk, &member_dir))
         });
         if result.is_err() {

@@ -49,8 +49,8 @@ pub fn write_database(
     backend.commit(&batch).map(drop).map_err(text)
 }
 
-/// Bumps the latest revision and marks it compacted. Clients that saw revisions newer than the snapshot then never see
-/// the revision decrease, and their watches fail as compacted, so that they reload their state.
+/// Raises the latest revision by `by`, so that it does not decrease for clients that saw revisions newer than the
+/// snapshot. Also marks the new revision as compacted, so that their watches fail and they reload their state.
 fn bump_revision(root: &ReadTx, buffer: &mut Buffer, by: i64) -> Result<(), String> {
     let latest = latest_revision(root).map_err(|error| error.to_string())?;
     let bumped = latest.checked_add(by).ok_or("the revision is too large")?;
@@ -82,8 +82,8 @@ pub struct Log<'a> {
 }
 
 impl Log<'_> {
-    /// Writes the WAL of member `id`: for each of `members` a committed entry that adds it, then a snapshot at the last
-    /// entry.
+    /// Writes the WAL of member `id`. It has one committed `ConfChangeAddNode` entry for each of `members`, followed by
+    /// a raft snapshot at the last entry.
     pub fn write(&self, disk: &Arc<dyn Disk>, members: &[Member], id: u64) -> wal::Result<()> {
         let ids = ids(members);
         let last = members.len() as u64;

@@ -30,8 +30,8 @@ fn disk_with_snapshot() -> SimDisk {
             KeyValue { key, create_revision: main, mod_revision: main, version: 1, ..KeyValue::default() };
         buffer.put_row(RowKey { main, sub: 0, tombstone: false }, state.encode_to_vec().into());
     }
-    // Without a storage version of 3.6 or later, the membership would be read from the WAL and the raft snapshot, which
-    // lacks the members' names.
+    // Set a storage version of 3.6 or later, so that the member reads the membership from the database. Otherwise it
+    // would use the WAL and the raft snapshot, which lacks the members' names.
     buffer.put(Bucket::Meta, Bytes::from_static(meta::STORAGE_VERSION), "3.7.0".into());
     let mut image = backend.commit(&buffer.seal().unwrap()).unwrap().image();
     let file = disk.open(Path::new("saved"), OpenMode::Create).unwrap();
@@ -171,7 +171,7 @@ fn a_wrong_checksum_is_reported() {
 
 #[test]
 fn only_an_etcd_database_is_restored() {
-    // The snapshot file consists of `zeros` zero bytes, except that 0 selects a valid bolt file without etcd's buckets.
+    // Each case is a file of `zeros` zero bytes. The case 0 is instead a valid bolt file without etcd's buckets.
     for zeros in [0, 100, 4096, 16 << 10, (16 << 10) + 32, 1 << 20] {
         let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
         match zeros {
