@@ -86,7 +86,7 @@ async fn dial(connector: &Connector, url: &str) -> Result<(), String> {
     let stream = client::dial::tcp(&address)
         .await
         .map_err(|error| format!("dial tcp {address}: connect: {}", notation::os_error(&error)))?;
-    // The connector's settings supply the server name.
+    // The host can be empty, because `server_name` in the connector's settings overrides it.
     let name = connector.name_of("")?;
     TlsConnector::from(connector.config()).connect(name, stream).await.map(drop).map_err(|error| {
         let reason = error.get_ref().and_then(|inner| inner.downcast_ref());

@@ -64,7 +64,7 @@ static PROGRAM: Program<Start> = Program {
         ..Command::NONE
     },
     groups: &[],
-    // An empty hint makes each help text start with the command's description.
+    // Any hint, even an empty one, makes each help text start with the command's description.
     flags_hint: Some(""),
     repeats_usage_errors: false,
 };
@@ -101,7 +101,7 @@ pub fn read(arguments: &[String]) -> Result<Parsed, Failure> {
     }
 }
 
-/// As in etcd, the error appears before and after the usage, the second time without a newline.
+/// Builds a usage error. As in etcd, the message appears both before and after the usage, with no final newline.
 fn usage_error(path: &Path<Start>, error: &str) -> Failure {
     Failure::Usage(format!("Error: {error}\n{}\n{error}", usage(&PROGRAM, path)))
 }
@@ -112,7 +112,7 @@ const MIN_PING_TIME: GoDuration = GoDuration(5_000_000_000);
 const PING_INTERVAL_MIN: GoDuration = GoDuration::from_secs(1);
 /// How long a ping may stay unanswered if `--grpc-keepalive-timeout` is not positive, as in grpc-go.
 const PING_TIMEOUT_DEFAULT: GoDuration = GoDuration::from_secs(20);
-/// The shortest pause of a periodic task: one millisecond, the resolution of the timers.
+/// The shortest interval that a flag may set for a periodic task: one millisecond, the resolution of the timers.
 const INTERVAL_MIN: GoDuration = GoDuration(1_000_000);
 const AUTO_SYNC: &str = "endpoints-auto-sync-interval";
 /// The only flag whose value must fit into 32 bits.
@@ -230,8 +230,8 @@ fn gateway(flags: &Flags) -> Result<l4::Settings, Failure> {
     })
 }
 
-/// Refuses an interval below [`INTERVAL_MIN`], with which a periodic task would never pause. Zero is accepted, because
-/// each flag gives it a special meaning.
+/// Refuses an interval below [`INTERVAL_MIN`], because a periodic task would then never pause. Zero is accepted:
+/// depending on the flag, it selects a default or disables the task.
 fn check_interval(flag: &str, given: GoDuration) -> Result<GoDuration, Failure> {
     if given.0 != 0 && given < INTERVAL_MIN {
         return Err(Failure::error(format!("--{flag} must be at least {INTERVAL_MIN} (set to {given})")));

@@ -115,7 +115,8 @@ async fn services(settings: &Settings, client_tls: Option<tls::Settings>) -> Res
     }))
 }
 
-/// Returns the cluster's current revision, the initial lower bound for ordered reads. Retries until it succeeds.
+/// Returns the cluster's current revision, retrying until the read succeeds. With
+/// `--experimental-serializable-ordering`, no later read may return an older revision.
 async fn newest_revision(upstream: &Upstream) -> i64 {
     log::info!("waiting for linearized read from cluster to recover ordering");
     loop {

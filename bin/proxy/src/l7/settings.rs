@@ -70,6 +70,7 @@ impl Files {
     }
 }
 
+/// Converts a flag's value to a path, or to `None` if it is empty.
 pub fn file(name: &str) -> Option<PathBuf> {
     (!name.is_empty()).then(|| name.into())
 }
@@ -188,7 +189,8 @@ impl Settings {
     }
 }
 
-/// Returns a certificate's Common Name, or an empty string. An unreadable file is reported when it is loaded.
+/// Returns a certificate's Common Name, or an empty string. Read errors are ignored here, because they are reported
+/// later, when the TLS configuration is loaded.
 fn common_name(path: &Path) -> String {
     Subject::of_file(path).map_or_else(String::new, |subject| subject.common_name)
 }

@@ -16,8 +16,9 @@ use std::sync::{
 };
 use tonic::Code;
 
-/// With ordering, a read that returns too old a revision is repeated, up to this many attempts per endpoint. Calls
-/// rotate over the members, so after this many rounds it is unlikely that any member has reached the required revision.
+/// Limit on a read's attempts per endpoint with `--experimental-serializable-ordering`. A read is repeated while its
+/// revision is below `Store::newest`. Attempts rotate over the members, so after this many rounds probably no member
+/// has that revision.
 const ROUNDS_MAX: usize = 5;
 const KEY_MISSING: &str = "etcdserver: key is not provided";
 const NO_HIGHER_REVISION: &str =

@@ -20,8 +20,8 @@ use tower::service_fn;
 const REQUEST_BYTES_MAX: usize = 4 << 20;
 /// Limit on the number of a stream's queued responses.
 const RESPONSES_MAX: usize = 1024;
-/// Limit on the total size of a stream's queued responses, in bytes. A single larger response waits until the queue is
-/// empty.
+/// Limit on the total size of a stream's queued responses, in bytes. A response larger than this is queued alone, once
+/// the queue is empty.
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
 /// Added to a client's timeout, so that the client reaches its deadline first and reports its own error.

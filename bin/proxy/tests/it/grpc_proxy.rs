@@ -39,7 +39,7 @@ fn respond(call: &Call) -> Reply {
             let event = Event { kv: Some(kv.clone()), prev_kv: Some(kv), ..Event::default() };
             Reply::messages_and_wait(&[
                 pb::WatchResponse { created: true, ..response.clone() },
-                // The store is ahead of the event, as it is while a watch catches up.
+                // The header's revision is newer than the event's, as happens while a watch catches up.
                 pb::WatchResponse {
                     events: vec![event],
                     header: Some(pb::ResponseHeader { revision: 20, ..Default::default() }),

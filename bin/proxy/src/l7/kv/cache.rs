@@ -1,9 +1,9 @@
 //! An LRU cache of range responses, for serializable reads. The caller's token is part of the cache key, so that one
 //! user cannot read another's responses.
 //!
-//! A write through this proxy invalidates overlapping entries, and prevents caching of overlapping reads that were in
-//! flight. Writes that bypass the proxy invalidate nothing. A response for a fixed revision stays valid until that
-//! revision is compacted.
+//! A write through this proxy invalidates the responses whose key range overlaps the written keys. If a read of such a
+//! range is in flight during the write, its response is not cached. Writes that bypass the proxy invalidate nothing. A
+//! response for a fixed revision stays valid until that revision is compacted.
 
 use crate::l7::keys::Keys;
 use bytes::Bytes;
@@ -16,11 +16,11 @@ use std::{
 const ENTRIES_MAX: usize = 2048;
 /// Limit on the total size of the cached responses, in bytes.
 const BYTES_MAX: usize = 256 << 20;
-/// The number of recently invalidated ranges that are remembered, to check whether a write overlapped a read in flight.
-/// If more invalidations than this happen during a read, its response is not cached.
+/// How many recently invalidated ranges are remembered. They show whether a read's keys were written while the read was
+/// in flight. If a read spans more invalidations than this, its response is not cached.
 const CHANGES_MAX: usize = 1024;
-/// Limit in bytes on a cache key, and on the two bounds of an invalidated range together. A request with a longer cache
-/// key is not cached, and a longer range is not remembered. Keys thus take about 100 MiB of memory at most.
+/// Limit in bytes on the size of a cache key; a request with a longer one is not cached. The limit also applies to
+/// `key` plus `end` of each range in `Inner::changes`. It keeps the memory for all keys at about 100 MiB or less.
 const KEY_BYTES_MAX: usize = 16 << 10;
 
 /// Identifies a cacheable range request.
@@ -29,11 +29,12 @@ pub struct Query {
     /// The cache key: the caller's token and the encoded request.
     pub id: Vec<u8>,
     pub keys: Keys,
-    /// The revision to read at, or at most 0 for the current one.
+    /// The revision to read at. Zero or a negative value means the current revision.
     pub revision: i64,
 }
 
-/// The number of invalidations so far, taken when a request is sent upstream.
+/// The number of invalidations that had happened when a read was sent to the cluster. [`Cache::add`] checks the read's
+/// keys against the later ones.
 #[derive(Clone, Copy, Debug)]
 pub struct Generation(u64);
 
@@ -50,9 +51,9 @@ pub struct Cache(Mutex<Inner>);
 #[derive(Debug, Default)]
 struct Inner {
     entries: HashMap<Vec<u8>, Entry>,
-    /// The cache keys by the number of their last use, so that the least recently used comes first.
+    /// The cache keys, ordered by `Entry::used`, so that the least recently used comes first.
     uses: BTreeMap<u64, Vec<u8>>,
-    /// The number of insertions and hits so far, which numbers each use.
+    /// The number of insertions and hits so far. It serves as the clock for `Entry::used`.
     uses_total: u64,
     /// The total size of the cached responses.
     bytes: usize,
@@ -69,7 +70,7 @@ struct Entry {
     cached: Bytes,
     keys: Keys,
     revision: i64,
-    /// The number of this entry's last use, which is its key in `Inner::uses`.
+    /// The value of `Inner::uses_total` when this entry was last inserted or hit.
     used: u64,
 }
 
@@ -107,7 +108,7 @@ impl Cache {
         }
     }
 
-    /// Evicts the current-revision entries that overlap `keys`.
+    /// Evicts the responses whose range overlaps `keys`. Responses for a fixed revision are kept.
     pub fn invalidate(&self, keys: Keys) {
         let mut inner = self.lock();
         let gone = |entry: &Entry| entry.revision <= 0 && entry.keys.overlap(&keys);

@@ -91,8 +91,8 @@ async fn send(renewed: Renewed, outbox: &Outbox<LeaseKeepAliveResponse>) -> Resu
     Ok(())
 }
 
-/// Builds the response to a renewal. If the lease is missing or the renewal was rejected, it falls back to
-/// `LeaseTimeToLive`, as etcd's proxy does.
+/// Builds the response to a renewal. If the lease is missing or the renewal was rejected, the response is filled from a
+/// `LeaseTimeToLive` call instead, as in etcd's proxy.
 async fn keep_alive_response(
     upstream: &Upstream,
     caller: &Caller,

@@ -1,9 +1,9 @@
 //! `--experimental-leasing-prefix`: the proxy takes ownership of keys and serves linearizable reads of them locally.
 //!
 //! A proxy claims a key by creating an *ownership key*: the prefix followed by the key, attached to the proxy's session
-//! lease. To write the claimed key, another proxy puts [`REVOKE`] into the ownership key and waits until the owner,
-//! which watches the prefix, deletes the ownership key. Each write is a transaction that checks that no new owner has
-//! appeared.
+//! lease. Before another proxy writes the claimed key, it sets the ownership key to [`REVOKE`] and waits. The owner
+//! sees this through a watch on the prefix, and deletes the ownership key. The write then runs in a transaction, which
+//! fails if a new owner has appeared.
 //!
 //! The protocol is that of etcd's `leasing` package, so Go's proxies can share the prefix. Writes that bypass the
 //! proxies are not noticed.
@@ -29,7 +29,7 @@ use proto::{
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// The value of an ownership key that tells the owner to release it.
+/// A proxy writes this value to an ownership key to ask the owner to release its claim.
 const REVOKE: &[u8] = b"REVOKE";
 
 #[derive(Debug)]
@@ -61,7 +61,7 @@ impl Leasing {
             _ => return self.store.range(caller, request).await,
         };
         let (response, owned) = self.acquire(caller, &request.key, lease).await?;
-        // A key with a lease is not cached, because its expiry would not revoke the ownership.
+        // Do not cache a key that has a lease: the cached value would not be evicted when the lease expires.
         if owned && response.kvs.iter().all(|kv| kv.lease == 0) {
             fill.complete(response.clone());
         }
@@ -269,6 +269,7 @@ fn select(mut response: RangeResponse, request: &RangeRequest) -> RangeResponse 
     response
 }
 
+/// Builds a request that reads every key in `keys`.
 fn all(keys: &Keys) -> RangeRequest {
     RangeRequest { key: keys.key.clone(), range_end: keys.end.clone(), ..RangeRequest::default() }
 }

@@ -1,8 +1,10 @@
 //! The keys that this proxy owns, and their cached values.
 //!
-//! A write evicts the value but keeps the ownership. The next read caches the value again, unless it overlaps with a
-//! write. A value is served only to callers with the token that it was read with, since only the cluster can check
-//! permissions. A released key is not claimed again immediately.
+//! A write evicts the value but keeps the ownership. The next read caches the value again, unless the key is written
+//! during that read. After releasing a key, the proxy waits for [`PAUSE`] before it claims the key again.
+//!
+//! Only the cluster can check permissions. A cached value therefore records the token of the read that fetched it, and
+//! is served only to callers with the same token.
 
 use crate::l7::keys::Keys;
 use bytes::Bytes;
@@ -27,7 +29,7 @@ pub struct Owned(Mutex<Inner>);
 
 #[derive(Debug, Default)]
 struct Inner {
-    /// For each owned key, the create revision of its ownership key, which records the claim in the cluster.
+    /// For each owned key, the revision at which this proxy claimed it by creating an ownership key in the cluster.
     revisions: HashMap<Bytes, i64>,
     values: HashMap<Bytes, Value>,
     /// The total size of the cached keys and values.
@@ -36,7 +38,7 @@ struct Inner {
     writes: HashMap<u64, Vec<Keys>>,
     /// When each recently released key was released.
     released: HashMap<Bytes, Instant>,
-    /// The last number assigned to a read or write, to identify it while it is in flight.
+    /// A counter that gives each read and write in flight a unique number.
     numbers: u64,
 }
 
@@ -98,11 +100,12 @@ impl Owned {
         WriteGuard { owned: self, number }
     }
 
-    /// Returns the create revision of the key's ownership key, or 0 if this proxy does not own it.
+    /// Returns the revision at which this proxy claimed `key`, or 0 if it does not own the key.
     pub fn revision(&self, key: &Bytes) -> i64 {
         self.lock().revisions.get(key).copied().unwrap_or_default()
     }
 
+    /// Records that this proxy claimed `key` at `revision`.
     pub fn own(&self, key: Bytes, revision: i64) {
         self.lock().revisions.insert(key, revision);
     }
@@ -165,7 +168,8 @@ pub struct CacheFill<'a> {
 }
 
 impl CacheFill<'_> {
-    /// Caches a response that was read while the key was owned, unless the key was written or released since.
+    /// Caches the response, unless the key has been written or released since the read began. The response must have
+    /// been read while this proxy owned the key.
     pub fn complete(self, response: RangeResponse) {
         let mut inner = self.owned.lock();
         if matches!(inner.values.get(&self.key), Some(Value::Pending(number)) if *number == self.number) {

@@ -1,9 +1,10 @@
 //! A broadcast is one upstream watch that feeds several client watchers of the same key range.
 //!
 //! A new watcher joins a broadcast that has not passed the watcher's start revision. When a broadcast with few watchers
-//! catches up with another broadcast, its watchers move there, and skip events that they have already sent. Each key
-//! range has its own lock, held during delivery. A slow client therefore delays only watchers of the same range, and
-//! only until the send to it times out.
+//! catches up with another broadcast, its watchers move there, and skip events that they have already sent.
+//!
+//! Each key range has its own lock, held during delivery. A slow client therefore delays only watchers of the same
+//! range. The delay is bounded, because sending to a client has a timeout.
 
 use super::{Range, watcher::Watcher};
 use crate::{
@@ -200,10 +201,11 @@ impl Group {
     async fn deliver(&mut self, number: u64, notification: &Notification) -> bool {
         let Some(at) = self.position(number) else { return false };
         let broadcast = &mut self.broadcasts[at];
-        // Do not advance on the `created` response of a watch with an explicit start revision: events older than that
-        // response's revision may still follow.
+        // Keep `next_revision` on the `created` response of a watch with an explicit start revision. Events older than
+        // that response's revision may still follow.
         if broadcast.started || broadcast.next_revision == 0 {
-            // While the watch catches up, the header has the store's revision, and more events before it may follow.
+            // Prefer the last event's revision to the header's. The header has the store's current revision, even while
+            // the watch is still catching up on older events.
             let last = notification.events.last().and_then(|event| event.kv.as_ref());
             broadcast.next_revision = last.map_or(notification.header.revision, |kv| kv.mod_revision) + 1;
         }
@@ -219,8 +221,8 @@ impl Group {
         self.broadcasts.iter().position(|broadcast| broadcast.number == number)
     }
 
-    /// Moves the watchers of the broadcast at index `at`, if they are few, to a broadcast that is not ahead of it.
-    /// Returns whether they were moved.
+    /// Tries to merge the broadcast at index `at` into another one, and returns whether it did. The source must have
+    /// fewer than [`UNMERGED_WATCHERS_MIN`] watchers, and the target must be at the same or an earlier revision.
     fn merge(&mut self, at: usize) -> bool {
         let Broadcast { number, next_revision, ref watchers, .. } = self.broadcasts[at];
         if watchers.len() >= UNMERGED_WATCHERS_MIN {
@@ -237,6 +239,7 @@ impl Group {
         true
     }
 
+    /// Removes a broadcast and moves its watchers to `ended`. Sends each a cancellation, unless `cancel_sent` is set.
     async fn end(&mut self, number: u64, cancel_sent: bool) {
         let Some(at) = self.position(number) else { return };
         let mut watchers = self.broadcasts.swap_remove(at).watchers;

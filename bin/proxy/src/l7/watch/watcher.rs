@@ -74,7 +74,7 @@ impl Watcher {
         }
     }
 
-    /// Sends the client the part of a notification that it requested, if any.
+    /// Filters a notification by this watcher's revision and options, and sends the client whatever remains.
     pub async fn deliver(&mut self, notification: &Notification) {
         if let Some(response) = self.select(notification) {
             self.stream.send(response).await;
