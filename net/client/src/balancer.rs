@@ -148,7 +148,8 @@ impl Table {
         slot.channel = Some(channel);
     }
 
-    /// Removes the channel of that generation. Returns false if it was already removed or replaced.
+    /// Removes the slot's channel if it still has this `generation`. Returns false if that channel was already removed
+    /// or replaced.
     fn invalidate(&mut self, slot: usize, generation: u64) -> bool {
         let slot = &mut self.slots[slot];
         slot.generation == generation && slot.channel.take().is_some()

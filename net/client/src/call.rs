@@ -6,8 +6,8 @@ use tokio::time::Instant;
 
 use crate::error::Error;
 
-/// A `DeadlineExceeded` or `Cancelled` status that arrives at most this long before the deadline is treated as a
-/// timeout, because the server's timer may fire before the client's.
+/// How much earlier than the client's timer the server's timer may fire. Within this time before the deadline, a
+/// `DeadlineExceeded` or `Cancelled` status is treated as the call's timeout.
 const DEADLINE_SLACK: Duration = Duration::from_millis(50);
 
 /// The deadline and leader requirement of a call.
@@ -15,7 +15,7 @@ const DEADLINE_SLACK: Duration = Duration::from_millis(50);
 pub struct CallOptions {
     /// The time at which the call fails with [`Error::DeadlineExceeded`]; `None` means no deadline.
     pub deadline: Option<Instant>,
-    /// Makes the server fail the call if it has no leader.
+    /// If true, a member without a leader fails the call.
     pub require_leader: bool,
 }
 

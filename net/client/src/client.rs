@@ -43,7 +43,8 @@ use crate::unsent::Unsent;
 
 /// The maximum number of attempts for one unary call.
 pub const MAX_ATTEMPTS: u32 = 100;
-/// The pause in a call's retries each time it has made as many attempts as there are endpoints in a quorum.
+/// The pause between rounds of retries. A round has as many attempts as a majority of the endpoints: two if there are
+/// three endpoints.
 const RETRY_PAUSE: Duration = Duration::from_millis(25);
 
 const NOT_SUPPORTED_FOR_LEARNER: &str = "etcdserver: rpc not supported for learner";
@@ -206,7 +207,7 @@ impl Client {
         Ok(Receiver::new(current, response.into_inner()))
     }
 
-    /// Sleeps if the number of attempts made so far is a multiple of the quorum size.
+    /// Sleeps for [`RETRY_PAUSE`] if a round of retries has just ended. `attempt` is the number of attempts so far.
     pub(crate) async fn pause_before(&self, attempt: u32, call: CallOptions) -> Result<(), Error> {
         let quorum = self.endpoints().len() / 2 + 1;
         if (attempt as usize).is_multiple_of(quorum) {
@@ -315,7 +316,7 @@ impl Client {
             Login::Password { .. } => {
                 error.is(USER_EMPTY) || error.is(INVALID_AUTH_TOKEN) || error.is(AUTH_OLD_REVISION)
             }
-            // A user authenticated by certificate has no token to renew, but the call can be retried.
+            // Retry without a new login: the user may be authenticated by a certificate, which needs no token.
             Login::Anonymous => error.is(INVALID_AUTH_TOKEN) || error.is(AUTH_OLD_REVISION),
         }
     }

@@ -31,14 +31,15 @@ pub struct Config {
     pub keepalive_timeout: Duration,
     /// Also pings connections without open calls.
     pub keepalive_idle: bool,
-    /// Disables retries of unary calls that were sent. A proxy sets this, because its clients retry themselves.
+    /// If true, a unary call is not retried once its request has been sent. The gRPC proxy sets this, because its
+    /// clients do their own retries.
     pub disable_retries: bool,
     /// Maximum request size in bytes; 0 means 2 MiB.
     pub max_send_bytes: usize,
     /// Maximum response size in bytes; 0 means 2^31 - 1.
     pub max_recv_bytes: usize,
     pub login: Login,
-    /// The scheme of the first endpoint decides whether these TLS settings are used.
+    /// The TLS configuration for all endpoints. It is ignored if the first endpoint begins with `http://`.
     pub tls: Option<Tls>,
     /// Target of the client's log lines.
     pub logger: &'static str,

@@ -36,8 +36,8 @@ pub(crate) enum Protocol {
 pub(crate) trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Transport for T {}
 
-/// Dials the endpoint and waits for the server's HTTP/2 preface, because a TLS 1.3 server may still refuse the client's
-/// certificate until then. The error messages are grpc-go's.
+/// Dials the endpoint and waits for the server's HTTP/2 preface. Until the preface arrives, a TLS 1.3 server may still
+/// refuse the client's certificate. The error messages are grpc-go's.
 pub(crate) async fn connect(endpoint: &Endpoint, config: &Config) -> Result<Channel, String> {
     let builder = builder(endpoint, config)?;
     let (address, tls) = (endpoint.address.clone(), config.tls.clone());
@@ -48,8 +48,8 @@ pub(crate) async fn connect(endpoint: &Endpoint, config: &Config) -> Result<Chan
         let first_read = first_read.lock().unwrap_or_else(PoisonError::into_inner).take();
         let stream = open(address.clone(), host.clone(), tls.clone(), Protocol::Http2);
         async move {
-            // A second call of this connector is tonic reconnecting by itself. Make that fail, because calls would wait
-            // for it even while other endpoints are connected.
+            // Connect only once. tonic calls this connector again to reconnect by itself, and RPCs would wait for that
+            // reconnection even while other endpoints are connected.
             let first_read = Some(first_read.ok_or(io::ErrorKind::NotConnected)?);
             Ok::<_, io::Error>(TokioIo::new(PrefaceReporter { stream: stream.await?, first_read }))
         }

@@ -9,7 +9,7 @@ use notation::{UrlParts, split_host_port};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Endpoint {
     pub address: Address,
-    /// The `:authority` of each request. The server's certificate must be valid for its host.
+    /// The `:authority` header of each request. The server's certificate must be valid for the host in this name.
     pub server_name: String,
     pub security: Security,
 }
@@ -26,11 +26,11 @@ pub enum Address {
 /// Whether connections to an endpoint use TLS. A client applies its first endpoint's setting to all its endpoints.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Security {
-    /// `https://`, `unixs:`: always.
+    /// TLS is always used (`https://` and `unixs:`).
     Required,
-    /// `http://`: never, even when TLS is configured.
+    /// TLS is never used, even if it is configured (`http://`).
     Disabled,
-    /// No scheme, or `unix:`: exactly when TLS is configured.
+    /// TLS is used only if it is configured (`unix:`, or no scheme).
     IfConfigured,
 }
 
@@ -70,7 +70,7 @@ impl Endpoint {
         Endpoint { address: Address::Tcp(host.to_owned()), server_name, security }
     }
 
-    /// The server name without its port, and an IPv6 address without brackets.
+    /// Returns the host part of `server_name`, without the port or the brackets of an IPv6 address.
     #[must_use]
     pub fn host(&self) -> &str {
         let name = &self.server_name;

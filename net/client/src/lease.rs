@@ -1,6 +1,7 @@
 //! Keeps leases alive.
 //!
-//! A renewal is sent every third of the TTL. A lost stream is reopened until the lease must have expired.
+//! A renewal is sent every third of the TTL. A lost stream is reopened, until a whole TTL has passed without a
+//! successful renewal.
 
 use std::time::Duration;
 
@@ -57,7 +58,8 @@ pub struct KeepAlive {
     client: Client,
     id: i64,
     stream: Option<Stream>,
-    /// True while a renewal on `stream` awaits its response. It keeps a canceled `next` from causing a second one.
+    /// True while a renewal on `stream` awaits its response. If a call of `next` is canceled meanwhile, the following
+    /// call waits for that response instead of sending a second renewal.
     in_flight: bool,
     /// When the next renewal is sent.
     due: Instant,

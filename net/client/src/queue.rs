@@ -32,7 +32,8 @@ pub struct Ticket {
 /// The confirmation that a ticket is first in its queue.
 #[derive(Debug)]
 pub struct Head {
-    /// The ticket's create revision if it did not wait, otherwise the revision of `response`.
+    /// The revision at which the ticket is known to be first. If the ticket had to wait, this is the revision of
+    /// `response`. Otherwise it is the ticket's create revision.
     pub revision: i64,
     /// The ticket's key, read after all older keys were gone.
     pub response: pb::RangeResponse,
@@ -67,8 +68,8 @@ impl Ticket {
         Ok(Ticket { client: client.clone(), prefix, key, revision })
     }
 
-    /// Waits until the ticket is first in the queue. Returns `None` if its key was deleted in the meantime, even if the
-    /// key was created again: the new key has a later place.
+    /// Waits until the ticket is first in the queue. Returns `None` if the ticket's key was deleted in the meantime. A
+    /// recreated key also gives `None`, because it has lost its place in the queue.
     ///
     /// # Errors
     /// The server refused, or the watch on an older key ended.
@@ -81,7 +82,7 @@ impl Ticket {
         Ok(queued.then_some(Head { revision, response }))
     }
 
-    /// Waits until no older key is left. Returns whether there was one.
+    /// Waits until all keys older than the ticket's are deleted. Returns whether it had to wait.
     async fn wait_for_older_keys(&self) -> Result<bool, Error> {
         let mut waited = false;
         loop {
@@ -89,7 +90,8 @@ impl Ticket {
                 max_create_revision: self.revision - 1,
                 ..first_by_creation(&self.prefix, SortOrder::Descend)
             };
-            // No key is older than revision 1, and the server would read a maximum of 0 as no limit.
+            // Do not send a `max_create_revision` of 0, which the server reads as no limit. The ticket then has
+            // revision 1, so no key is older.
             if request.max_create_revision == 0 {
                 return Ok(waited);
             }

@@ -23,6 +23,7 @@ impl<M> Unsent<M> {
         Unsent(Arc::clone(&self.0))
     }
 
+    /// Takes the message. Returns `None` if it has already been taken.
     pub(crate) fn withdraw(&self) -> Option<M> {
         lock(&self.0).take()
     }

@@ -22,7 +22,7 @@ use crate::error::Error;
 use crate::method;
 use crate::stream::{Receiver, Sender};
 
-/// The initial value of the delay before a lost stream is reopened. Any response resets the delay to this.
+/// The initial delay before a lost stream is reopened. Every response from the server resets the delay to this value.
 const BACKOFF_FIRST: Duration = Duration::from_millis(1);
 /// The factor by which the delay grows before each attempt to reopen the stream.
 const BACKOFF_FACTOR: f64 = 1.25;
@@ -71,6 +71,7 @@ pub struct Watcher {
 struct Watch {
     /// The request that creates or resumes the watch. Its start revision advances as notifications arrive.
     request: pb::WatchCreateRequest,
+    /// True once the server has confirmed the watch for the first time.
     created_once: bool,
 }
 

@@ -117,7 +117,8 @@ async fn a_write_that_was_never_sent_goes_to_the_next_member() {
         client.call(&method::PUT, with_timeout(), put()).await.unwrap();
     }
     drop(leaving);
-    // Each round trip lets the single-threaded runtime poll its ready tasks, so the client sees the connection close.
+    // Give `client` time to notice the closed connection. Each round trip of another client lets the single-threaded
+    // runtime run its background tasks.
     let other = self::client(&staying).await;
     for _ in 0..10 {
         other.call(&method::PUT, with_timeout(), put()).await.unwrap();
@@ -316,8 +317,8 @@ async fn certificates_that_cannot_be_used_are_named() {
     assert_eq!(Tls::new(settings).unwrap_err(), "open /none: no such file or directory");
 }
 
-/// Starts a server that plays a queue in which a new ticket gets revision 7 and waits for `older` keys. When the ticket
-/// then reads its own key, that key has the create revision `own`, or is missing if `own` is `None`.
+/// Starts a fake server that simulates a lock's queue. A new ticket gets revision 7 and must wait for `older` keys.
+/// `own` is the create revision that the ticket then finds on its own key; `None` means that the key is missing.
 async fn queue(older: u32, own: Option<i64>) -> FakeServer {
     let ranges = AtomicU32::new(0);
     FakeServer::start(move |request| match request.path {

@@ -67,7 +67,7 @@ impl Reply {
         Reply::Messages { messages: messages.iter().map(Message::encode_to_vec).collect(), end }
     }
 
-    /// Leaves the stream open.
+    /// Sends the messages and leaves the stream open.
     pub fn messages_and_wait(messages: &[impl Message]) -> Reply {
         Reply::messages(messages, None)
     }
