@@ -36,7 +36,8 @@ impl Acceptor {
     pub fn config(&self, hello: &ClientHello) -> Arc<ServerConfig> {
         let configs = self.files.current(|| Configs::load(&self.settings));
         let mut offered = hello.alpn().into_iter().flatten();
-        // As in Go, an HTTP/1.1 client proceeds without ALPN, and one that offers only unknown protocols is refused.
+        // As in Go, a client that offers `http/1.1` but not `h2` proceeds without ALPN. A client that offers only
+        // unknown protocols gets the HTTP/2 configuration, which refuses it.
         let without_alpn =
             hello.alpn().is_some() && offered.all(|protocol| protocol != b"h2") && offers_http1(hello);
         if without_alpn { configs.without_alpn.clone() } else { configs.http2.clone() }

@@ -98,8 +98,8 @@ pub(crate) fn revoked(path: &Path) -> Result<RevocationList, String> {
 fn parse_pem_lists(file: &[u8]) -> Result<RevocationList, String> {
     let blocks: Vec<_> =
         pem_blocks::parse(file).into_iter().filter(|block| block.label == "X509 CRL").collect();
-    // The PEM parser skips damaged blocks, and a skipped list would admit the certificates that it revokes. Detect that
-    // by counting labels: each intact block has two, in its BEGIN and END lines.
+    // Refuse a file with a damaged list. The PEM parser would skip that list, and its revoked certificates would be
+    // accepted. A skipped block shows as extra labels, beyond the two (BEGIN and END) of each parsed block.
     if String::from_utf8_lossy(file).matches(" X509 CRL-").count() != 2 * blocks.len() {
         return Err("a PEM block \"X509 CRL\" is damaged or incomplete".into());
     }

@@ -28,10 +28,10 @@ pub fn with_go_error_text(error: io::Error) -> io::Error {
     }
 }
 
-/// Returns an error for which rustls sends the alert "bad certificate" and [`error_text`] returns `text`.
+/// Builds an error that makes rustls send the alert "bad certificate". [`error_text`] formats the error as `text`.
 ///
-/// rustls derives the alert from the `CertificateError` variant. `NotValidForNameContext` is used whatever the cause,
-/// because it is the only variant with that alert that can hold a text.
+/// rustls derives the alert from the `CertificateError` variant. Among the variants for this alert, only
+/// `NotValidForNameContext` can hold a text, so it is used whatever the real cause is.
 pub(crate) fn bad_certificate(text: String) -> Error {
     CertificateError::NotValidForNameContext { expected: Ipv4Addr::UNSPECIFIED.into(), presented: vec![text] }
         .into()

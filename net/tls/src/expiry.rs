@@ -1,8 +1,8 @@
 //! Watches the dates in certificate files and revocation lists, and decides when to warn.
 //!
 //! A file's expiry date is the earliest among its certificates. If a changed certificate file is unusable, connections
-//! keep using its previous version, and so does this monitor. A renewal with the wrong key therefore does not end the
-//! warnings.
+//! keep using the previous version, and this monitor keeps the previous date. For example, the warnings continue if a
+//! renewed certificate does not match the key file.
 
 use crate::{
     KeyPairFiles, Settings, certificates,
@@ -31,7 +31,7 @@ pub enum Warning {
     ListOutOfDate {
         next_update: String,
     },
-    /// A revocation list cannot be read. Every client certificate is refused until it can.
+    /// A revocation list cannot be read. Every client certificate is refused until the list is readable.
     ListUnusable {
         error: String,
     },

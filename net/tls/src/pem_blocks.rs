@@ -12,7 +12,7 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
 
 pub(crate) struct Block {
     pub label: String,
-    /// True for both forms of a key with a pass phrase: PKCS #8, and OpenSSL's older one with headers.
+    /// True if the block is a key protected by a pass phrase, in PKCS #8 or in OpenSSL's older `DEK-Info` format.
     pub is_encrypted: bool,
     pub der: Vec<u8>,
 }

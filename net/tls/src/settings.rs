@@ -29,7 +29,8 @@ pub struct Settings {
     pub client_cert_auth: bool,
     /// A list of revoked certificates in DER, or any number of lists in PEM.
     pub crl_file: Option<PathBuf>,
-    /// The common names allowed in the other side's certificate. If `allowed_hosts` is empty too, all are allowed.
+    /// The common names allowed in the other side's certificate. If both this list and `allowed_hosts` are empty, every
+    /// name is allowed.
     pub allowed_names: Vec<String>,
     /// The other side's certificate is allowed if it is valid for one of these hosts.
     pub allowed_hosts: Vec<String>,

@@ -1,6 +1,6 @@
-//! The verifiers that rustls calls during a handshake. They check the certificate chain by Go's rules, allowed names
-//! and revocations by etcd's rules, and the signature that proves that the other side has the leaf's private key. They
-//! never use the network.
+//! The verifiers that rustls calls during a handshake. They check the certificate chain by Go's rules, and allowed
+//! names and revocations by etcd's rules. They also check the handshake signature, the other side's proof of holding
+//! the leaf's private key. They never use the network.
 
 use crate::{
     Settings, Subject, certificates,
@@ -125,8 +125,8 @@ fn is_allowed_in_tls13(key: KeyKind, algorithm: Algorithm) -> bool {
     )
 }
 
-/// The trusted roots and the allowed names. Unless both lists of names are empty, a leaf must have one of
-/// `common_names` or be valid for one of `hosts`.
+/// The trusted roots and the allowed names. A leaf must have one of `common_names` or be valid for one of `hosts`. If
+/// both lists are empty, every name is allowed.
 #[derive(Debug)]
 struct Trust {
     roots: Vec<Certificate>,
@@ -161,8 +161,8 @@ impl Trust {
     }
 }
 
-/// Converts an error in a client's chain so that rustls sends the alert that a Go server would: a specific alert for an
-/// unknown authority or wrong dates, and otherwise "bad certificate".
+/// Converts an error in a client's chain into a rustls error, which determines the alert sent to the client. As in Go,
+/// an unknown authority and invalid dates have their own alerts. All other errors give "bad certificate".
 fn with_alert_for_client(error: &ChainError, time: UnixTime) -> Error {
     let unix = |seconds: i64| UnixTime::since_unix_epoch(Duration::from_secs(seconds.unsigned_abs()));
     match *error {

@@ -73,7 +73,7 @@ fn read_version(fields: &mut Reader) -> Result<i64, &'static str> {
     }
 }
 
-/// Extensions in a certificate below version 3 are ignored.
+/// Reads the extensions at the end of a certificate's fields. They are ignored if the version is below 3.
 fn read_extensions(mut fields: Reader, version: i64) -> Result<Extensions, String> {
     if version > 1 {
         fields.optional(primitive(1)).ok_or("x509: malformed issuerUniqueID")?;

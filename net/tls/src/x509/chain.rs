@@ -1,8 +1,8 @@
 //! Searches for a valid chain from a leaf to a trusted root.
 //!
 //! The search is depth first. It ends at the first valid chain, or gives up after [`CANDIDATES_MAX`] candidate issuers.
-//! It tries issuers in the order that Go does, so that it finds the chains that Go finds before giving up, and reports
-//! the error that Go reports.
+//! It tries issuers in the same order as Go. It therefore finds the same chains within that limit, and reports the same
+//! errors.
 
 use super::{
     certificate::Certificate, der::hex, hostname, policies, signature::KeyKind, timestamp::Timestamp,
@@ -31,7 +31,7 @@ pub(crate) enum Purpose<'a> {
 pub(crate) enum ChainError {
     /// No root or intermediate has the subject that a certificate names as its issuer.
     UnknownAuthority,
-    /// A candidate issuer has the right subject, but its key does not verify the signature, or it may not sign.
+    /// A candidate issuer has the right subject, but did not sign the certificate or is not allowed to sign.
     WrongAuthority {
         name: String,
         cause: String,
@@ -122,8 +122,8 @@ struct Search<'a> {
     candidates: usize,
     /// The number of comparisons of a name with a name constraint so far.
     comparisons: usize,
-    /// Why the first chain that reached a root was rejected. If the search fails, this error is preferred, because it
-    /// explains more than the error of a path that reached no root.
+    /// The error of the first complete chain (from leaf to root) that was rejected. A failed search reports this error
+    /// if there is one, because it explains more than the error of an incomplete chain.
     rejection: Option<ChainError>,
 }
 
@@ -231,9 +231,10 @@ fn check_signature(child: &Certificate, issuer: &Certificate) -> Result<(), Stri
     issuer.key.verify(child.algorithm, &child.signed, &child.signature)
 }
 
-/// Returns the certificates in `pool` whose subject is the issuer of `child`. Key identifiers exclude no candidate, but
-/// set the order: first those whose identifier is the one that `child` names, then those where either identifier is
-/// missing, then the rest.
+/// Returns the certificates in `pool` whose subject is the issuer of `child`.
+///
+/// They are sorted by comparing their `subject_key_id` with the child's `authority_key_id`: equal IDs come first, then
+/// cases where one ID is missing, then different IDs.
 fn possible_issuers<'a>(pool: &'a [Certificate], child: &Certificate) -> Vec<&'a Certificate> {
     let mut issuers: Vec<_> = pool.iter().filter(|issuer| issuer.subject.der == child.issuer.der).collect();
     let wanted = &child.extensions.authority_key_id;

@@ -63,7 +63,8 @@ impl NameConstraints {
         !self.permitted.iter().chain(&self.excluded).any(|subtree| matches!(subtree, Subtree::Unknown))
     }
 
-    /// Compares every name with every constraint. A malformed name is refused even if its kind is not restricted.
+    /// Compares every name with every constraint. A malformed name is always refused, even if no constraint applies to
+    /// names of its kind.
     pub(super) fn check(&self, names: &AlternativeNames) -> Result<(), String> {
         for address in &names.addresses {
             self.check_name(Name::Address(*address), "IP address", &address.to_canonical())?;
@@ -163,6 +164,7 @@ impl fmt::Display for Subtree {
     }
 }
 
+/// Returns the address as 128 bits. An IPv4 address fills the highest 32 of them.
 fn left_aligned(address: IpAddr) -> u128 {
     match address {
         IpAddr::V4(address) => u128::from(address.to_bits()) << 96,
@@ -203,7 +205,7 @@ fn uri_domain(uri: &UrlParts) -> Result<&str, String> {
     Err(format!("URI with {obstacle} ({}) cannot be matched against constraints", quote(&uri.text)))
 }
 
-/// An email address (RFC 2821) without quoting, its domain in lower case.
+/// An email address (RFC 2821). The local part is stored without quotes and escapes, and the domain in lower case.
 #[derive(Debug, PartialEq)]
 struct Mailbox {
     local: String,

@@ -72,7 +72,7 @@ impl<'a> Reader<'a> {
         Some((&before[..before.len() - self.0.len()], content))
     }
 
-    /// Calls `item`, which must consume a value, until nothing is left.
+    /// Reads all remaining values by calling `item` repeatedly. Each call of `item` must consume a value.
     pub(crate) fn list<T>(mut self, mut item: impl FnMut(&mut Self) -> Option<T>) -> Option<Vec<T>> {
         std::iter::from_fn(|| (!self.is_empty()).then(|| item(&mut self))).collect()
     }
@@ -120,8 +120,8 @@ impl<'a> Reader<'a> {
         (*bytes.last()? < 0x80 && arcs(bytes).all(|arc| arc[0] != 0x80)).then_some(bytes)
     }
 
-    /// Reads and decodes an object identifier. Each arc must fit in 31 bits, as Go requires except in certificate
-    /// policies.
+    /// Reads and decodes an object identifier. As in Go, each of its numbers must fit in 31 bits. Certificate policies
+    /// have no such limit, and are read with `encoded_oid`.
     pub(crate) fn oid(&mut self) -> Option<Vec<i32>> {
         let append = |value: i32, byte: &u8| Some(value.checked_mul(128)? | i32::from(byte & 0x7f));
         let mut values = arcs(self.encoded_oid()?).map(|arc| arc.iter().try_fold(0, append));

@@ -1,7 +1,7 @@
 //! Checks that a certificate is valid for a host name or an address.
 //!
-//! A wildcard `*` must be the whole first label, and matches exactly one label. A single label after it is enough, as
-//! in `*.internal`.
+//! A wildcard `*` must be the whole first label, and matches exactly one label. A wildcard directly under a top-level
+//! domain, such as `*.internal`, is allowed.
 
 use super::certificate::Certificate;
 use std::net::IpAddr;

@@ -4,7 +4,7 @@ use super::der::{Reader, SET, primitive};
 use notation::{UrlParts, quote};
 use std::net::IpAddr;
 
-// The tags of `GeneralName` that Go understands.
+// The DER tag of an email address in a `GeneralName`. Go understands only this kind of name and the three below.
 pub(super) const EMAIL: u8 = primitive(1);
 pub(super) const DNS: u8 = primitive(2);
 pub(super) const URI: u8 = primitive(6);
@@ -130,7 +130,7 @@ pub(super) fn address(bytes: &[u8]) -> Option<IpAddr> {
     v4.or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from)).ok()
 }
 
-/// True for the empty text, and for non-empty labels of visible ASCII with dots between them.
+/// True if `text` is empty or consists of labels separated by dots. A label is one or more visible ASCII characters.
 pub(super) fn is_domain(text: &str) -> bool {
     let is_label = |label: &str| !label.is_empty() && label.bytes().all(|byte| byte.is_ascii_graphic());
     text.is_empty() || text.split('.').all(is_label)

@@ -7,7 +7,7 @@
 use super::der::{INTEGER, OID, Reader, primitive};
 use std::collections::BTreeSet;
 
-/// The encoded identifier 2.5.29.32.0.
+/// The encoded object identifier of `anyPolicy` (2.5.29.32.0), a wildcard that matches every policy.
 const ANY_POLICY: &[u8] = &[0x55, 0x1d, 0x20, 0];
 
 /// The policy extensions of one certificate.
@@ -55,8 +55,8 @@ impl Policies {
         Some(())
     }
 
-    /// Returns the policies that remain valid at this certificate, given those that its issuers allow (`expected`). If
-    /// `any_counts`, a certificate that lists [`ANY_POLICY`] keeps all of `expected`.
+    /// Returns the policies that this certificate lists and its issuers allow. `expected` holds the allowed ones. If
+    /// the certificate lists [`ANY_POLICY`] and `any_counts` is true, the result includes all of `expected`.
     fn narrow<'a>(&'a self, expected: BTreeSet<&'a [u8]>, any_counts: bool) -> BTreeSet<&'a [u8]> {
         let named = self.asserted.iter().map(Vec::as_slice).filter(|policy| *policy != ANY_POLICY);
         let mut valid: BTreeSet<_> = named.filter(|policy| covers(&expected, policy)).collect();
@@ -66,7 +66,8 @@ impl Policies {
         valid
     }
 
-    /// Returns the policies that the next certificate may assert.
+    /// Applies this certificate's policy mappings to `valid`, and returns the policies that the next certificate may
+    /// list. If `may_map` is false, a mapped policy is dropped instead of replaced.
     fn map<'a>(&'a self, mut valid: BTreeSet<&'a [u8]>, may_map: bool) -> BTreeSet<&'a [u8]> {
         let applied: Vec<_> = self.mappings.iter().filter(|(from, _)| covers(&valid, from)).collect();
         for (from, _) in &applied {

@@ -32,7 +32,8 @@ pub(crate) enum Algorithm {
 }
 
 impl Algorithm {
-    /// Reads the identifier inside the signed data and the one beside the signature, which must be equal.
+    /// Reads the signature algorithm, which is stated twice: inside the signed data (`inner`) and beside the signature
+    /// (`outer`). Fails if the two differ.
     pub(super) fn read_both(inner: &mut Reader, outer: &mut Reader) -> Result<Algorithm, &'static str> {
         let inner = inner.algorithm().ok_or("x509: malformed signature algorithm identifier")?;
         if inner != outer.algorithm().ok_or("x509: malformed algorithm identifier")? {
@@ -58,8 +59,8 @@ impl Algorithm {
     }
 }
 
-/// Returns the hash that RSA-PSS parameters name. Returns `None` unless the message and the mask use the same hash, and
-/// the salt is as long as that hash's output.
+/// Returns the hash function of RSA-PSS parameters, or `None` if they are unsupported. The message and the mask must
+/// use the same hash function, and the salt must be as long as its output.
 fn pss_hash(parameters: &[u8]) -> Option<Hash> {
     let hash_id = |mut input: Reader| {
         input.algorithm().and_then(|(id, parameters)| matches!(parameters, [] | NULL).then_some(id))
@@ -82,7 +83,7 @@ fn pss_hash(parameters: &[u8]) -> Option<Hash> {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Curve {
-    /// Parsed so that a CA file that contains such a key still loads, but never used.
+    /// Not supported for signatures. It is recognized only so that a CA file with a P-224 key still loads.
     P224,
     P256,
     P384,

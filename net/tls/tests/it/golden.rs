@@ -6,7 +6,7 @@ use tls::{KeyPairFiles, Settings};
 
 pub struct Case {
     pub fields: BTreeMap<&'static str, &'static str>,
-    /// The DER of `cert`, `key` and `ca`.
+    /// The DER blocks of the case's files, by file name: `cert`, `key` or `ca`.
     pub ders: BTreeMap<&'static str, Vec<Vec<u8>>>,
 }
 

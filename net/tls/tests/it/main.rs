@@ -1,4 +1,5 @@
-//! Compares verdicts on certificates, and their error texts, with the recorded ones of Go etcd.
+//! Checks that this crate accepts and refuses the same certificates as Go etcd, with the same error texts. Go's
+//! verdicts are recorded in `golden/verdicts.txt`.
 
 mod expiry;
 mod golden;
@@ -13,8 +14,8 @@ use rustls::{
 use std::{collections::BTreeSet, fs, net::Ipv4Addr, path::Path, sync::Arc};
 use tls::{Acceptor, Origin, Settings, Subject, Versions};
 
-/// Cases that Go accepts and this crate refuses, as substrings of the case's name and of this crate's error. Each is
-/// listed in `docs/differences.md`.
+/// Cases that Go accepts and this crate refuses; all are listed in `docs/differences.md`. Each pair holds a part of the
+/// case's name and a part of this crate's error message.
 const STRICTER: [(&str, &str); 4] = [
     ("\"dns:a.test.\" for a.test.", "valid for a.test., not a.test"),
     ("rsa1024", "RSA key of 1024 bits is not supported"),
@@ -33,7 +34,8 @@ const REWORDED: [(&str, &str); 3] = [
 ];
 
 /// Returns the chain and key that the other side presents in `case`. If rustls cannot load the case's key, the key of
-/// `spare` is used instead: the certificate of such a case is refused before the handshake signature matters.
+/// `spare` is used instead. The wrong key does no harm, because the certificate of such a case is refused before the
+/// handshake signature is checked.
 fn presented(case: &Case, spare: &Case) -> Arc<SingleCertAndKey> {
     let load = |case: &Case| any_supported_type(&PrivateKeyDer::Pkcs8(case.ders["key"][0].clone().into()));
     let chain = case.ders["cert"].iter().map(|der| der.clone().into()).collect();
@@ -48,7 +50,7 @@ fn judge(role: &str, settings: Settings, presented: Arc<SingleCertAndKey>) -> Re
     };
     match (role, Origin::of(&leaf, Ipv4Addr::LOCALHOST.into())) {
         ("member", Origin::Mismatch(_, error)) => Err(error),
-        // Go's verdicts were recorded without name servers, so they show only that a lookup is needed.
+        // Go's verdicts were recorded without name servers. Return the error that Go gave when its lookup failed.
         ("member", Origin::NeedsLookup(subject)) => Err(format!(
             "tls: \"127.0.0.1\" does not match any of DNSNames {}",
             notation::quote_list(&subject.hosts)
