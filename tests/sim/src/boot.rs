@@ -1,5 +1,5 @@
-//! The configuration of a simulated member. Its limits are small, so that a small workload is enough to reach the code
-//! that handles them.
+//! The configuration of a simulated member. Its limits are low, so that even a small workload exceeds them and tests
+//! what the server does then.
 
 use member::{
     corruption::Intervals,
@@ -46,7 +46,7 @@ impl Boot {
                 healthy_after_ms: 500,
                 backlog_bytes_max: BACKLOG_BYTES_MAX,
                 progress_interval_ms: 700,
-                // Members differ in this setting, because no lease may expire early with either value.
+                // Test both values of this setting, on different members. Neither value may let a lease expire early.
                 renews_before_apply: member_id.is_multiple_of(2),
                 ..defaults.api
             },

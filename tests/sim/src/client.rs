@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 const KEYS: u64 = 5;
 
-/// Maximum number of revisions by which a historical read goes back.
+/// A read at a past revision goes back by fewer than this many revisions.
 const BACK_MAX: u64 = 30;
 
 #[derive(Debug)]

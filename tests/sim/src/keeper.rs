@@ -33,7 +33,7 @@ fn lock_keys() -> Keys {
 enum PendingCall {
     Grant,
     Attach(OperationId),
-    /// All keepers compete for one lock.
+    /// A request for the one lock that all keepers compete for.
     Lock,
     Unlock,
     Renew,
@@ -149,7 +149,7 @@ impl Keeper {
                     let revision = header.unwrap_or_default().revision;
                     scene.evidence.locks.push(Acquisition { queue: lock_keys(), key: key.clone(), revision });
                     self.locked = Some(key);
-                    // Release the lock soon, because the other keepers' calls time out quickly.
+                    // Release the lock soon, because the other keepers wait only `TIMEOUT` for it.
                     self.renewals_left = scene.draw.below(2);
                 }
             }
@@ -174,9 +174,11 @@ impl Keeper {
         lease::Renewal { called, acknowledged: scene.now, ttl: self.ttl_s * SECOND }
     }
 
-    /// Whether the response to a call that started at `called` certainly came from the current leader. A response from
-    /// a deposed leader guarantees nothing. In Go etcd too, such a leader renews leases until it steps down, and the
-    /// network determines how late that is.
+    /// Whether the response to the call that started at `called` certainly came from the current leader. Only such
+    /// responses are recorded for the lease checker.
+    ///
+    /// A deposed leader keeps renewing leases until it steps down, as in Go etcd, and network delays can postpone that.
+    /// Its responses therefore guarantee nothing.
     fn is_promise(&self, called: Micros, scene: &Scene<'_>) -> bool {
         scene.slots[self.slot].leads_last || scene.led_since.is_some_and(|led| led < called)
     }

@@ -12,7 +12,7 @@ pub struct LinkQuality {
     pub delay_max: Micros,
     pub lost_permille: u64,
     pub repeated_permille: u64,
-    /// The share of messages that may overtake earlier ones.
+    /// The number of messages per thousand that may overtake earlier ones.
     pub reordered_permille: u64,
 }
 
@@ -28,7 +28,7 @@ pub type Link = (usize, usize);
 #[derive(Clone, Copy, Debug)]
 pub enum Slow {
     By(Micros),
-    /// A growing delay: half of the time elapsed after `since`.
+    /// A growing delay: a message sent at time `now` is delayed by `(now - since) / 2`.
     More {
         since: Micros,
     },
@@ -39,7 +39,7 @@ pub struct Network {
     link_quality: LinkQuality,
     cut: BTreeSet<Link>,
     slow: BTreeMap<Link, Slow>,
-    /// For each link, the arrival time of the last message that was not reordered. The next such message arrives later.
+    /// For each link, the arrival time of the last in-order message. The next in-order message must arrive after it.
     last: BTreeMap<Link, Micros>,
     /// The time by which all messages that were sent over slow links have arrived, not counting duplicates.
     pub delayed_until: Micros,

@@ -19,9 +19,9 @@ const TIMEOUT: Micros = 3 * SECOND;
 enum PendingCall {
     /// A membership change.
     Change,
-    /// A backup download. `revision` and `incarnation` are the member's at the start of the call. The backup must
-    /// include `revision` unless the process has restarted since: a restarted member may not know yet that its last
-    /// entries are committed.
+    /// A backup download. The fields hold the member's revision and its machine's restart counter at the start of the
+    /// call. The backup must include `revision`. This is not checked after a restart, because a restarted member may
+    /// not know yet that its last entries are committed.
     Backup {
         revision: i64,
         incarnation: u64,

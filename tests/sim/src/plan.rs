@@ -28,8 +28,8 @@ pub enum FaultKind {
     IsolateLeader,
     /// Messages to or from one machine come seconds late.
     SlowLinks,
-    /// Messages to the leader are delayed more and more, with no gap long enough to make it step down. Then its
-    /// outgoing links are cut.
+    /// Messages to the leader are delayed more and more, but still arrive often enough that it does not step down. Then
+    /// the leader's outgoing links are cut.
     LateAndMute,
     /// A process is suspended.
     Pause,
@@ -40,7 +40,7 @@ pub enum FaultKind {
     LinkQuality,
     /// A process gets SIGTERM.
     Shutdown,
-    /// One machine is cut off for so long that its member must end the streams that require a leader. No other fault
+    /// One machine is cut off long enough for its member to end all streams opened with `hasleader`. No other fault
     /// starts meanwhile.
     LongIsolation,
 }
@@ -149,8 +149,8 @@ impl Plan {
         (self.filled, self.filled_bytes, self.log_bytes_max) = (7, 90 << 10, 1 << 20);
     }
 
-    /// Enables the script in `world/torn_commit.rs`. It needs three members that nothing else disturbs and that keep
-    /// their whole log in memory.
+    /// Enables the script in `world/torn_commit.rs`. The script needs three members, no other faults, and the whole log
+    /// in memory.
     fn tear_commit(&mut self) {
         (self.tears_commit, self.initial_members, self.filled, self.duration) = (true, 3, 0, 15 * SECOND);
         (self.faults, self.link_quality) = (Vec::new(), LinkQuality::RELIABLE);
@@ -158,7 +158,7 @@ impl Plan {
         (self.catchup_entries, self.log_bytes_max) = (100_000, 100 << 20);
     }
 
-    /// Adjusts the plan to expose a planted bug quickly. Other plans find it too, but rarely.
+    /// Adjusts the plan so that it is likely to expose `bug`. A random plan can expose the bug too, but rarely does.
     pub fn provoke(&mut self, bug: Bug) {
         self.tears_commit = false;
         match bug {

@@ -13,9 +13,10 @@ use server::Exit;
 pub enum Bug {
     /// Log writes are reported as durable without an `fdatasync`.
     SkippedSync,
-    /// A heartbeat response confirms the leader's newest ReadIndex request, instead of the one that it responds to.
+    /// The leader takes any heartbeat response as confirmation of its newest ReadIndex request, even if the heartbeat
+    /// was sent before that request.
     ReusedReadContext,
-    /// The vote is not in the hard state that is logged.
+    /// A member omits its vote from the hard state in its log, and so forgets the vote when it restarts.
     LostVote,
     /// A backend commit omits the consistent index, so a restart applies entries again.
     AppliedTwice,
@@ -25,14 +26,14 @@ pub enum Bug {
     HastyProgress,
     /// A proposal that runs out of time is answered `DEADLINE_EXCEEDED`, which makes its client send it again.
     InvitedRetry,
-    /// A restarted member does not raise its commit index to cover the entries that the membership changes in its log
-    /// prove to be committed.
+    /// A restarted member starts with too low a commit index. It ignores that the membership changes in its log prove
+    /// some earlier entries to be committed.
     ForgottenCommit,
     /// A corruption check compares the peers' newest hashes instead of those at the leader's revision.
     HashOfWrongRevision,
     /// A long response ends after its first chunk.
     TruncatedResponse,
-    /// A stream that requires a leader stays open without one.
+    /// A stream that requires a leader stays open although its member has no leader.
     UncutStream,
     /// A member keeps running after the cluster has removed it.
     IgnoredRemoval,

@@ -27,7 +27,8 @@ use std::{collections::VecDeque, sync::Arc};
 /// A scheduled event inside a process.
 #[derive(Debug)]
 pub enum Due {
-    /// A turn that was planned for this time. An earlier turn makes it obsolete.
+    /// A turn (one iteration of the server's main loop), with the time for which it was planned. The event is ignored
+    /// if an earlier turn has replaced it.
     Turn(Micros),
     /// The log writer finishes its jobs.
     Log,
@@ -110,7 +111,8 @@ impl Clock {
     }
 }
 
-/// The inputs that wait for the server's next turn, and the stages that run its jobs.
+/// The server's surroundings: its clock, the inputs that wait for its next turn, and the simulated worker threads
+/// (stages) that run its jobs.
 #[derive(Debug)]
 struct Host {
     clock: Clock,

@@ -22,7 +22,9 @@ pub enum Actor {
 #[derive(Clone, Debug)]
 pub struct MachineView {
     pub member_id: u64,
+    /// True if the process is running and finds itself in its own member list.
     pub up: bool,
+    /// True if the member considers itself the leader.
     pub leads: bool,
     /// True if the member considers itself the leader, and no member has been the leader in a later term.
     pub leads_last: bool,
@@ -76,7 +78,8 @@ pub struct Scene<'a> {
     pub slots: &'a [MachineView],
     /// The number of voters according to the leader, or 0 without a leader.
     pub voters: usize,
-    /// The time since which exactly one member has considered itself the leader.
+    /// If the leader of the newest term is the only member that considers itself the leader, the time at which that
+    /// became true. Otherwise `None`.
     pub led_since: Option<Micros>,
     /// True during the final checks, when actors must start no new work.
     pub closing: bool,
@@ -85,6 +88,7 @@ pub struct Scene<'a> {
 }
 
 impl Scene<'_> {
+    /// Schedules this actor to run again in `after` microseconds.
     pub fn wake(&mut self, after: Micros) {
         self.acts.push(Act::Wake(after));
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-/// Microseconds since the start of the simulation.
+/// Simulated microseconds: a duration, or a time counted from the start of the simulation.
 pub type Micros = u64;
 
 pub const MS: Micros = 1000;

@@ -103,6 +103,7 @@ impl LogStage {
         Some(draw.between(MS, 80 * MS))
     }
 
+    /// Finishes the preallocation that [`LogStage::prepare`] started.
     pub fn prepared(&mut self) {
         let path = self.preparing.take().expect("a segment was being prepared");
         let made = wal::prepare_segment_sized(&*self.disk, &path, self.segment_bytes);
@@ -230,6 +231,7 @@ impl CommitStage {
 #[derive(Debug, Default)]
 pub struct ReadStage {
     running: BTreeMap<u64, ReadJob>,
+    /// The number of jobs started so far, which is also the number of the newest job.
     begun: u64,
 }
 

@@ -1,4 +1,4 @@
-//! The record of a run: a hash that two runs of one seed must share, and optionally text for a reader.
+//! Records a run as a hash, and optionally prints it as text. Two runs of the same seed must give the same hash.
 //!
 //! Steps are hashed as a few numbers. Text is formatted only if it is printed.
 

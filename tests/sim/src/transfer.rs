@@ -41,7 +41,7 @@ impl Transfer {
     }
 }
 
-/// Keeps a received image where a restart or an install will look for it.
+/// Saves a received image as `INDEX.snap.db`, where the member looks for it when it installs the snapshot or restarts.
 pub fn save(disk: &dyn Disk, layout: &Layout, message: &raftpb::Message, image: &[u8]) -> io::Result<()> {
     let metadata = message.snapshot.as_ref().and_then(|snapshot| snapshot.metadata.as_ref());
     let index = metadata.map_or(0, |metadata| metadata.index());

@@ -70,6 +70,7 @@ enum Event {
         call: CallId,
         frame: Frame,
     },
+    /// A call's timeout expires.
     GiveUp {
         call: CallId,
     },
@@ -96,6 +97,7 @@ enum Event {
     Mute(usize),
     Heal,
     Fault,
+    /// The workload ends and the final checks begin.
     Close,
 }
 
@@ -164,6 +166,7 @@ pub struct World {
     peer_requests_made: u64,
     last_leader_term: u64,
     led: Option<SoleLeader>,
+    /// True once the final checks have begun.
     closing: bool,
     report: Report,
 }

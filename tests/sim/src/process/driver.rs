@@ -12,6 +12,7 @@ use member::{LongEntry, LongEntryApplied, Member, Notice, raft::Refused};
 use server::{Driver, JobResult, Output, PeerEvent, Phase, RaftOnly, Server};
 use std::mem::take;
 
+/// The probability, in percent, that the driver withholds peer events or a job result when the server asks for them.
 const WITHHELD_PERCENT: u64 = 5;
 
 pub(super) struct SimDriver<'a, 'b> {
@@ -55,7 +56,7 @@ impl Driver for SimDriver<'_, '_> {
             Output::Snapshot(job) => cx.effects.push(Effect::SendSnapshot(job)),
             Output::Request(request) => cx.effects.push(Effect::PeerRequest(cx.plant.request(request))),
             Output::Response(id, response) => cx.effects.push(Effect::Respond(id, response)),
-            // A leader that has not applied the addition of a member yet refuses that member's proposals. This is
+            // The leader refuses a new member's proposals until it has applied that member's addition. This is
             // harmless, because the member proposes again.
             Output::MessageRefused(Refused::Proposal { .. }) => {}
             Output::MessageRefused(refused) => panic!("a correct peer's message was refused: {refused:?}"),

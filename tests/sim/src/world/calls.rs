@@ -29,7 +29,7 @@ pub(super) struct OpenCall {
     last_at_member: Micros,
     /// When the member's latest frame arrives at the client. Later frames arrive after it.
     last_at_client: Micros,
-    /// The messages so far, for actors that take the response as a whole.
+    /// The response messages received so far. A watcher's messages are delivered at once instead.
     messages: Vec<Bytes>,
     /// Frames that arrived while reading is paused. `None` while the client reads.
     unread: Option<VecDeque<Frame>>,
@@ -145,8 +145,8 @@ impl World {
         self.schedule.at(open.last_at_member, Event::Transmit { slot: open.slot, call, event });
     }
 
-    /// Delivers a client's event. A machine that is down refuses new calls. Later events of a call have no effect if
-    /// its process has stopped or restarted.
+    /// Delivers a client's event to the member on machine `slot`. If the machine is down, a new call is refused. The
+    /// events of an existing call have no effect once the process has stopped or restarted.
     pub(super) fn deliver_to_member(&mut self, slot: usize, call: CallId, event: call::Event) {
         let begins = matches!(event, call::Event::Call { .. } | call::Event::Open { .. });
         if self.machines[slot].process.is_none() {
@@ -169,7 +169,8 @@ impl World {
         if matches!(frame, Frame::Fail(_))
             && let Some(since) = open.requires_leader_since.take()
         {
-            // Count only streams that were open for over two seconds. Shorter ones were refused when they were opened.
+            // Count the streams that the member ended after losing its leader. A stream that fails within two seconds
+            // is taken to have been refused from the start.
             self.report.streams_cut += u64::from(self.now - since > 2000 * MS);
         }
         let longest = if matches!(open.actor, Actor::Watcher(_)) { 20 * MS } else { 2 * MS };

@@ -6,12 +6,11 @@ use disk::sim::Crash;
 use history::{lease, linear, lock, order, watch};
 use mvcc::HashJob;
 
-/// Simulated time that each wait of the final checks may take. It allows for several elections, lease expiries and
-/// retries.
+/// How long the final checks wait for the cluster to become idle or to answer a read, in simulated time. It allows for
+/// several elections, lease expiries and retries.
 const RECOVERY_TIMEOUT: u64 = 60 * SECOND;
 
-/// Step limit of the linearizability search for each key. That search uses only the clients' operations, not the
-/// members' revision history.
+/// The number of iterations after which the linearizability search gives up on a key. Giving up does not fail the run.
 const SEARCH_STEPS_MAX: u64 = 100_000;
 
 impl World {
@@ -49,8 +48,8 @@ impl World {
         }
     }
 
-    /// Returns the machines in the leader's member list. The leader is asked because a removed member may not know of
-    /// its removal yet.
+    /// Returns the machine indexes of the current members. Uses the leader's member list, because a removed member may
+    /// not know of its removal yet.
     fn members(&self) -> Vec<usize> {
         let leader = self.leader().and_then(|leader| self.machines[leader].process.as_ref());
         let members = leader.map(|process| process.member().state().members());

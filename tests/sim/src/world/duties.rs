@@ -1,14 +1,15 @@
-//! Checks after each turn that a member meets its deadlines and raises no false alarm.
+//! Checks a member after each iteration of its main loop. The member must raise no CORRUPT alarm, must exit soon after
+//! its removal, and must end `hasleader` streams soon after it loses its leader.
 
 use super::World;
 use crate::schedule::{Micros, SECOND};
 use proto::etcdserverpb::AlarmType;
 
-/// How long a member without a leader may keep a stream open that requires one: the server's three election timeouts,
-/// plus a margin for applying a long entry, for one tick and for clock drift.
+/// How long a `hasleader` stream may stay open while its member has no leader. The server waits three election
+/// timeouts. The rest is a margin for a slowly applied entry, one tick and clock drift.
 const LEADERLESS_STREAM_MAX: Micros = 4 * SECOND;
-/// How long a member may run after it has applied its own removal: the server's delay of one second, plus a margin for
-/// applying a long entry, for one tick and for clock drift.
+/// How long a member may run after it has applied its own removal. The server waits one second. The rest is a margin
+/// for a slowly applied entry, one tick and clock drift.
 const RUNNING_AFTER_REMOVAL_MAX: Micros = 2 * SECOND;
 
 impl World {
@@ -16,7 +17,7 @@ impl World {
         let machine = &mut self.machines[slot];
         let Some(process) = &machine.process else { return };
         let (member, now, resumed) = (process.member(), self.now, machine.paused_until);
-        // Returns how long a condition has been true while the process was able to run.
+        // Returns how long the condition `holds` has been true, counted from the end of the last pause at the earliest.
         let lasted = |since: &mut Option<Micros>, holds: bool| {
             *since = holds.then(|| since.unwrap_or(now));
             since.map_or(0, |since| now.saturating_sub(since.max(resumed)))

@@ -44,7 +44,8 @@ impl World {
         self.machines.push(Machine::new(name, peer_url, boot, self.bug));
     }
 
-    /// Creates a machine for a new member, once the member on `slot` has applied its addition.
+    /// Creates a machine for the new member `member_id` and schedules its start. Called whenever the member on machine
+    /// `slot` has applied a membership change; does nothing if that change added no new member.
     fn join(&mut self, slot: usize, member_id: u64) {
         let Some(process) = &self.machines[slot].process else { return };
         let Some(member) = process.member().state().members().get(member_id) else { return };
@@ -61,7 +62,7 @@ impl World {
         self.schedule.at(at, Event::Start(joiner));
     }
 
-    /// Starts a process, if none runs and the member is not removed.
+    /// Starts a process on machine `slot`. Does nothing if one is running, or if the member was removed.
     pub(super) fn start(&mut self, slot: usize) {
         let machine = &mut self.machines[slot];
         if machine.process.is_some() || machine.removed {
@@ -198,7 +199,7 @@ impl World {
         self.machines[to].plant.received(&mut message);
         self.peer_event(to, PeerEvent::Connected(message.from()));
         let event = match message.r#type() {
-            // No request has the ID 0, so the response is dropped.
+            // The server's response to the snapshot is not needed. With the unused request ID 0, `respond` drops it.
             MessageType::MsgSnap => {
                 PeerEvent::SnapshotReceived { id: RequestId(0), message: Box::new(message) }
             }

@@ -1,5 +1,5 @@
-//! A scripted fault that random runs do not hit: a torn write keeps two membership changes, but not the commit index
-//! after them.
+//! A scripted fault that random runs do not hit. A torn write leaves two membership changes in a member's log, but
+//! loses the commit index that was written after them.
 //!
 //! While member m0 is down, the cluster grows from three voters to five. The entries that m0 missed are appended to its
 //! log without a new commit index, and m0 and m1 are cut off from the others. These two are a majority of the old
@@ -76,7 +76,7 @@ impl World {
         let snapshot = Wal::newest_snapshot(&*disk, &layout.wal_dir)?.unwrap_or_default();
         let (mut log, replay) = Wal::open_sized(disk, &layout.wal_dir, &snapshot, layout.segment_bytes)?;
         let node = self.survivor().consensus().node();
-        // A follower logs its leader's term before that leader's entries.
+        // Write the new term before the entries, as a real follower does.
         let standing = node.status();
         if standing.term > replay.hard_state.term() {
             log.append_state(&raftpb::HardState::new(standing.term, 0, replay.hard_state.commit()));
