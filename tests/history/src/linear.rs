@@ -15,7 +15,7 @@ use crate::{
 use bytes::Bytes;
 use std::collections::BTreeSet;
 
-/// Steps a search may take for one key before it gives up.
+/// The number of search iterations for one key after which the search gives up.
 pub const STEPS_MAX: u64 = 3_000_000;
 
 /// The result of a search that found no violation.
@@ -27,8 +27,8 @@ pub enum Verdict {
     Undecided,
 }
 
-/// Searches for a linearization of each key's operations. Skips serializable reads, reads at a past revision, and keys
-/// that were ever attached to a lease, since an expiry deletes them without a client operation.
+/// Searches for a linearization of each key's operations. Serializable reads and reads at a past revision are ignored.
+/// A key is skipped if it was ever attached to a lease, because an expiry deletes it without a client operation.
 ///
 /// # Errors
 /// A key has no linearization. The violation lists a reduced set of operations that shows this.

@@ -30,7 +30,7 @@ pub struct WatchHistory {
     /// The start revision.
     pub start: i64,
     pub received: Vec<Received>,
-    /// The watcher must have received all events up to this revision. 0 if it was stopped early.
+    /// The watcher must have received all events up to this revision. Use 0 for a watcher that was stopped early.
     pub through: i64,
 }
 

@@ -36,7 +36,8 @@ struct Frame {
 
 /// Searches for an order in which every acknowledged step takes effect between its call and its response.
 pub(super) fn run(steps: &[Step], steps_max: u64) -> SearchResult {
-    // Sort by call time: a step can be next only if it was called before any remaining acknowledged step ended.
+    // Sort by call time. A step cannot be linearized next if a remaining step ended before its call, so `candidate` can
+    // stop at the first step that was called too late.
     let mut order: Vec<&Step> = steps.iter().collect();
     order.sort_by_key(|step| step.called);
     let acknowledged = order.iter().filter(|step| step.is_acknowledged()).count();

@@ -39,9 +39,11 @@ pub(super) fn run(steps: Vec<Step>, steps_max: u64) -> Vec<Step> {
     steps
 }
 
-/// Returns the history without the steps that ended before the put at index `at` began. Earlier puts whose value is
-/// read later are kept, to make the report readable. Returns `None` unless step `at` is an acknowledged put and every
-/// acknowledged step that overlaps it is also a put; otherwise the removal could create a false violation.
+/// Removes the past of the put at index `at`: the steps that ended before the put began. An earlier put is kept if a
+/// remaining step reads its value, to make the report readable.
+///
+/// Step `at` must be an acknowledged put, and all acknowledged steps concurrent with it must be puts too. Otherwise
+/// this returns `None`, because the removal could create a false violation.
 fn without_past(steps: &[Step], at: usize) -> Option<Vec<Step>> {
     let put = &steps[at];
     if !put.is_acknowledged() || !matches!(put.action, Action::Put(_)) {
@@ -85,9 +87,12 @@ fn prefix(steps: Vec<Step>, impossible: &impl Fn(&[Step]) -> bool) -> Vec<Step> 
     ends.get(first).map_or_else(|| steps.clone(), |end| cut(*end))
 }
 
-/// Whether step `at` can be removed without creating a false violation. A read or a failed compare-and-swap always can.
-/// A put can if no other step reads or puts the same value, and the history has no step that may depend on the put: a
-/// compare-and-swap, or a delete that reports whether the key existed. Other writes are always kept.
+/// Whether step `at` can be removed without creating a false violation.
+///
+/// Reads and failed compare-and-swaps can always be removed. Deletes and other compare-and-swaps are always kept.
+///
+/// A put is kept if another step may depend on it. Such steps are reads and puts of the same value, all
+/// compare-and-swaps, and deletes that report whether the key existed.
 fn may_be_dropped(steps: &[Step], at: usize) -> bool {
     let value: &Bytes = match &steps[at].action {
         Action::Read(_) | Action::NotSwapped { .. } => return true,

@@ -91,13 +91,15 @@ impl Step {
         Some(Register { value, revision })
     }
 
-    /// False for a delete that may not have found this key, such as a range delete.
+    /// For a write, whether applying it is certain to change the key and so to create a revision. This is false only
+    /// for `Delete(None)`, where it is unknown whether the key existed.
     fn certainly_changes(&self) -> bool {
         !matches!(self.action, Action::Delete(None))
     }
 }
 
-/// Returns the register's value with the mod revision that a read revealed, or `None` if the read contradicts it.
+/// Checks the result of a read, `found`, against the register's value, `before`. Returns `None` if they conflict.
+/// Otherwise returns the register's value, with the mod revision from the read filled in.
 fn match_read(
     before: &Option<(Bytes, Option<i64>)>,
     found: Option<&(Bytes, i64)>,

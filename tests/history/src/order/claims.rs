@@ -67,8 +67,10 @@ struct Unclaimed<'a> {
     operations: &'a [Operation],
     /// Indexes of puts with an unknown outcome, by key and value, in call order.
     puts: FxHashMap<(&'a Bytes, &'a Bytes), VecDeque<usize>>,
+    /// Indexes of the other operations with an unknown outcome. Only the deletes among them can match a revision.
     deletes: Vec<usize>,
-    /// The operation index and revision already attributed to each key and value.
+    /// The puts that are already matched to a revision: a map from key and value to the operation's index and the
+    /// revision.
     made: FxHashMap<(&'a Bytes, &'a Bytes), (usize, i64)>,
 }
 

@@ -11,8 +11,8 @@ struct Placed<'a> {
     writes: bool,
 }
 
-/// Checks that an operation that began after another one ended has at least that one's revision, and a higher revision
-/// if it is a write. Serializable reads are exempt.
+/// Checks that revisions never go backwards: if operation B began after operation A ended, B's revision must be at
+/// least A's. If B is a write, its revision must be higher. B is not checked if it is a serializable read.
 pub(super) fn check(operations: &[Operation], claims: &Claims) -> Result<(), Violation> {
     let mut answered: Vec<Placed> = operations.iter().filter_map(place).collect();
     let unknown = claims.iter().map(|(revision, at)| (*revision, &operations[*at]));

@@ -50,8 +50,9 @@ fn inject(
     (tried, by_order, by_search)
 }
 
-/// Makes the last suitable single-key read return the result of an older read. With `stale_header`, it also gets the
-/// older read's header revision. Returns false if no read is suitable.
+/// Makes a single-key read stale by giving it the result of an older read of that key. With `stale_header`, it also
+/// gets the older read's header revision. Changes the last read for which this is possible, or returns false if there
+/// is none.
 fn make_stale(operations: &mut [Operation], stale_header: bool) -> bool {
     let of_one = |o: &Operation| match &o.call {
         Call::Get { keys: Keys::One(key), .. } => Some(key.clone()),
@@ -60,7 +61,7 @@ fn make_stale(operations: &mut [Operation], stale_header: bool) -> bool {
     for at in (0..operations.len()).rev() {
         let Some(key) = of_one(&operations[at]) else { continue };
         let called = operations[at].called;
-        // An older read of the same key, with a write acknowledged between the two.
+        // Find the key's newest write that was acknowledged before this read, and then a read from before that write.
         let between = operations.iter().filter(|o| o.ended < called);
         let writes = between.filter(|o| o.puts().is_some_and(|(put, _)| *put == key));
         let Some(newest) = writes.filter_map(Operation::wrote_at).max() else { continue };
@@ -94,7 +95,7 @@ fn a_stale_read_with_a_current_revision_is_found() {
         |operations, _, _| make_stale(operations, false),
         |violation| matches!(violation, Violation::WrongState { .. }),
     );
-    // The search can miss some: a delayed delete with an unknown outcome may explain the stale result.
+    // `linear::check` can miss a stale read, because a delete with an unknown outcome may explain the result.
     assert!(
         tried > SEEDS / 2 && by_order == tried && by_search > tried / 2,
         "{tried} {by_order} {by_search}"
