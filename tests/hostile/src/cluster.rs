@@ -138,7 +138,8 @@ impl Cluster {
         Err("no member leads".into())
     }
 
-    /// Reports members that have exited, and a peak resident memory above `resident_max` bytes.
+    /// Returns one message for each member that has exited, and one if any member's peak resident memory exceeds
+    /// `resident_max` bytes.
     pub fn problems(&mut self, resident_max: u64) -> Vec<String> {
         let mut problems = Vec::new();
         for (n, member) in self.members.iter_mut().enumerate() {

@@ -15,7 +15,7 @@ const HEAD_BYTES: usize = 9;
 /// The initial flow-control window, which is also this client's limit on the size of a request.
 const WINDOW_BYTES: usize = 65_535;
 const FRAME_BYTES_MAX: usize = 16_384;
-/// Received bytes after which a WINDOW_UPDATE is sent.
+/// A WINDOW_UPDATE is sent each time this many bytes have been received.
 const CREDIT_BYTES: u32 = 1 << 20;
 const TIMEOUT: Duration = Duration::from_secs(30);
 

@@ -21,7 +21,8 @@ use std::{path::PathBuf, process::ExitCode, time::Duration};
 const RESIDENT_BYTES_MAX: u64 = 1536 << 20;
 /// The longest that a write on an established connection may take during an attack.
 const WRITE_MAX: Duration = Duration::from_secs(1);
-/// The longest that a new client may take to connect and be served, on the client and peer ports together.
+/// The longest that a new client may take in total for two requests, including connecting: a put on the client port,
+/// and `/version` on the peer port.
 const CONNECT_MAX: Duration = Duration::from_secs(3);
 
 struct Options {

@@ -25,7 +25,7 @@ const WRITE_PAUSE: Duration = Duration::from_millis(5);
 const CONNECT_PAUSE: Duration = Duration::from_millis(50);
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The first argument that makes this program run as the probe.
+/// This program runs as the probe process when its first argument is this word.
 pub const SUBCOMMAND: &str = "probe";
 
 /// The latency that one probe client measured.

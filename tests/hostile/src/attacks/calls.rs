@@ -169,8 +169,8 @@ pub fn written_counts(cluster: &Cluster, leader: usize) -> Result<(), String> {
     in_parallel(cluster.client(leader), TXN, &txn(counts.chain([Request::RequestPut(put)])))
 }
 
-/// Starts and abandons HashKV calls for many revisions, then times a range request, which needs the same reader
-/// threads.
+/// Starts and abandons HashKV calls for many revisions, then checks that a range request is still fast. The server runs
+/// hashes and long ranges on the same reader threads.
 pub fn hashes(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let address = cluster.client(leader);
     for revision in 0..HASHES {

@@ -64,7 +64,7 @@ pub fn slow(cluster: &Cluster, leader: usize) -> Result<(), String> {
             (0..CONNECTIONS / 2).map(|_| open()).collect::<Result<_, _>>().map_err(context("connect"))?;
         let started = Instant::now();
         for byte in hello.iter().take_while(|_| started.elapsed() < STALL_FOR) {
-            // The server is expected to close some of them.
+            // The server is expected to close some of these connections.
             streams.retain_mut(|stream| stream.write_all(&[*byte]).is_ok());
             thread::sleep(Duration::from_millis(20));
         }

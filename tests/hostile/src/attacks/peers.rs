@@ -54,7 +54,7 @@ pub fn slow_requests(cluster: &Cluster, leader: usize) -> Result<(), String> {
     }
     let end = Instant::now() + SLOW_FOR;
     while Instant::now() < end {
-        // The server is expected to close some of them.
+        // The server is expected to close some of these connections.
         open.retain_mut(|socket| socket.write_all(b"x").is_ok());
         thread::sleep(Duration::from_millis(500));
     }

@@ -54,7 +54,8 @@ pub fn resets(cluster: &Cluster, leader: usize) -> Result<(), String> {
     flood(cluster.client(leader), RESETS, call, Vec::new())
 }
 
-/// Sends the frames that `each` returns for every stream, then `last`. The server may disconnect or stop reading.
+/// Sends `each(stream_id)` for each of `streams` new streams, and then the bytes `last`. It is not an error if the
+/// server disconnects or stops reading.
 fn flood(
     address: SocketAddr,
     streams: usize,
