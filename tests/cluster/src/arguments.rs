@@ -4,7 +4,7 @@ use crate::Failure;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-/// The values of each option, in order, by its name without the dashes.
+/// The parsed options: a map from each option's name, without the dashes, to its values in order.
 #[derive(Debug, Default)]
 pub struct Arguments {
     values: BTreeMap<String, Vec<String>>,

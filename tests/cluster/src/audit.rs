@@ -84,7 +84,7 @@ impl Audit {
         }
     }
 
-    /// Returns a lease whose TTL has passed but whose key still exists.
+    /// Returns the ID of a lease whose key still exists after the TTL has passed, if there is such a lease.
     fn overdue(&self) -> Option<i64> {
         let now = self.clock.now();
         let mut keys = BTreeMap::new();
@@ -101,7 +101,8 @@ impl Audit {
         there.into_iter().find(|id| ended(id).is_some_and(|end| end < now))
     }
 
-    /// Reads the revisions from `first` on from every member and compares hashes. Returns the last revision read.
+    /// Records every member's events, starting at revision `first`, and compares the members' hashes. Returns the last
+    /// revision read.
     async fn gather(&mut self, cluster: &mut Cluster, first: i64) -> Result<i64, Failure> {
         let mut last = first - 1;
         for number in cluster.numbers() {
@@ -127,7 +128,8 @@ impl Audit {
         }
         for (watcher, events) in &mut self.watchers {
             watcher.through(last, events).await?;
-            // Later events are verified by the next check, once their revisions have been read.
+            // Events after revision `last` stay queued for the next check, because `self.revisions` does not have them
+            // yet.
             let new = events.iter().take_while(|event| event.revision <= last).count();
             let verified: Vec<Event> = events.drain(..new).collect();
             for event in verified.iter().filter(|event| event.change.value.is_none()) {

@@ -134,7 +134,8 @@ impl Cluster {
     pub async fn lose_host(&mut self, number: usize, via: usize, etcdctl: &Path) -> Result<(), Failure> {
         let member = self.member(number);
         member.kill()?;
-        // Keep the data for `host_returns`. The wipe discards any data that an earlier host loss kept.
+        // Move the data aside for `host_returns`. The swap may bring back the data of an earlier lost host, so wipe the
+        // data directory afterwards.
         member.swap_data()?;
         member.wipe()?;
         let mut command = Command::new(etcdctl);
@@ -162,8 +163,8 @@ impl Cluster {
         }
     }
 
-    /// Simulates the return of a host after [`Cluster::lose_host`]. Stops the replacement member, starts the old data
-    /// at the same address, checks that this process exits by itself, and restarts the replacement.
+    /// Simulates the return of a host after [`Cluster::lose_host`]. Stops the replacement member and starts a server on
+    /// the old data, at the same address. That server must exit by itself. Then restarts the replacement.
     ///
     /// # Errors
     /// The old member keeps running, or its replacement does not serve afterwards.
@@ -307,10 +308,10 @@ impl Cluster {
         }
     }
 
-    /// Kills the members and deletes their data and logs, after a plan has passed.
+    /// Kills the members and deletes their data and logs. Call this once a test has passed.
     pub fn remove_files(mut self) {
         self.members.clear();
-        // A failed cleanup does not fail the plan.
+        // A failed cleanup does not fail the test.
         let _ = std::fs::remove_dir_all(&self.directory);
     }
 }
@@ -319,9 +320,11 @@ fn addition(number: usize, is_learner: bool) -> pb::MemberAddRequest {
     pb::MemberAddRequest { peer_ur_ls: vec![peer_url(number)], is_learner }
 }
 
-/// Retries a membership change at member `via` until it succeeds. The cluster rejects a change until the members have
-/// been connected for a while, and a promotion until the learner has caught up. If the response to a successful attempt
-/// is lost, all retries are rejected and this function fails.
+/// Retries a membership change at member `via` until it succeeds, for up to [`WAIT_MAX`]. Retries are needed because
+/// the cluster rejects changes until its members have been connected for a while. It also rejects a promotion until the
+/// learner has caught up.
+///
+/// If the response to a successful attempt is lost, all retries are rejected and this function fails.
 async fn reconfigure<Req, Resp>(
     via: usize,
     method: &method::Unary<Req, Resp>,

@@ -33,7 +33,7 @@ cluster lagging  --server ETCD [--writes 1000000]   a member misses that many wr
 without them nothing is run, and the exit code is 3.
 ";
 
-/// The message with which a plan fails.
+/// The error message of a failed test.
 type Failure = String;
 
 fn main() -> ExitCode {

@@ -13,7 +13,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
-/// The operator's start script. Its first argument is the member's directory; the rest are the server and its flags.
+/// The shell script that starts a server. Its first argument is the member's directory; the rest are the server and its
+/// flags.
 const START: &str = "
 mount --bind \"$1\" /mnt || exit 97
 shift
@@ -22,6 +23,7 @@ export ETCD_DATA_DIR='/mnt/data '
 exec \"$@\"";
 const DATA: &str = "data ";
 const DATA_WITHOUT_SPACE: &str = "data";
+/// The name of the file that [`Member::fill_disk`] writes.
 const FILLER: &str = "filler";
 /// The name of the directory that keeps a replaced member's data.
 const OLD_DATA: &str = "old data";

@@ -21,7 +21,7 @@ pub const CLIENT_PORT: u16 = 2379;
 pub struct Network {
     /// The (source, destination) pairs of members whose packets are dropped.
     cuts: BTreeSet<(usize, usize)>,
-    /// Percentage of packets lost, to and from a member.
+    /// For each member with packet loss, the percentage of its incoming and outgoing packets that are dropped.
     losses: BTreeMap<usize, u32>,
     slow: BTreeSet<usize>,
     unplugged: BTreeSet<usize>,

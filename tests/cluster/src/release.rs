@@ -8,7 +8,7 @@ use std::process::Command;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Release {
     minor: u32,
-    /// Whether the binary is Quorate, which can announce an earlier release.
+    /// True for Quorate, false for Go etcd. Only Quorate can announce an earlier release than its own.
     ours: bool,
 }
 

@@ -25,7 +25,7 @@ const CLIENTS_PER_MEMBER_MAX: u64 = 100;
 pub const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 /// A key-value client's pause between two calls.
 const PAUSE: Duration = Duration::from_millis(3);
-/// The longer pause after a call that failed, for example because the member is down.
+/// A client's pause after a call that failed, for example because the member is down.
 const PAUSE_UNCONNECTED: Duration = Duration::from_millis(40);
 
 /// The clock for recorded operations, in nanoseconds since its start.

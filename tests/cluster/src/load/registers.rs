@@ -10,7 +10,8 @@ use proto::mvccpb::KeyValue;
 use seeded::XorshiftStar;
 use std::sync::Arc;
 
-/// The number of keys per load: few enough to cause conflicts, but enough to keep each key's history short.
+/// The number of keys that the clients share. With few keys, clients often use the same key at once. With too few, each
+/// key would collect a long history for the linearizability check.
 const KEYS: usize = 8;
 /// On average, one value in this many is padded with [`LARGE_SIZE`] bytes.
 const LARGE_ONE_IN: usize = 10;
@@ -68,7 +69,8 @@ fn draw(key: &str, value: String, expected: i64, random: &mut XorshiftStar) -> C
     }
 }
 
-/// Returns the range of keys that share `key`'s prefix up to its last slash.
+/// Returns the range of all keys that the clients share: for example, the prefix `register/0003/` for the key
+/// `register/0003/5`.
 fn all_of_round(key: &str) -> Keys {
     let prefix = &key[..=key.rfind('/').expect("keys have slashes")];
     Keys::Between(prefix.to_owned().into(), client::prefix_range_end(prefix.as_bytes()).into())

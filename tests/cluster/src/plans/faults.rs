@@ -26,8 +26,8 @@ const BEFORE_MS: u64 = 700;
 const DURING_MS: std::ops::Range<u64> = 1200..2600;
 /// One fault in this many lasts [`LONG_MS`] longer.
 const LONG_ONE_IN: usize = 5;
-/// The extra duration of a long fault, in milliseconds. It exceeds the 5 s of silence after which members close a
-/// connection.
+/// The extra duration of a long fault, in milliseconds. Members close a peer connection after 5 s of silence, and a
+/// long fault outlasts that timeout.
 const LONG_MS: u64 = 6000;
 /// How long a member stays down so that it needs a snapshot to catch up.
 const AWAY: Duration = Duration::from_millis(2000);
@@ -52,7 +52,7 @@ enum Fault {
     /// Kills the leader and one follower.
     KillMajority,
     KillAll,
-    /// Kills a follower while it receives a snapshot.
+    /// Restarts a follower that needs a snapshot, and kills it again within [`CATCHING_UP_MS`].
     KillCatchingUp,
     /// Sends SIGTERM, so the leader transfers leadership.
     StopLeader,
@@ -177,8 +177,8 @@ pub fn with_flags(servers: Vec<PathBuf>) -> Result<Vec<(PathBuf, Vec<String>)>, 
     Ok(servers.into_iter().zip(flags).collect())
 }
 
-/// Returns the faults that `--fault` selects: the named one, or the three lost-host faults for `hosts`. The default is
-/// all faults, without the lost-host ones unless `--etcdctl` is given.
+/// Returns the faults to inject. `--fault NAME` selects one fault, and `--fault hosts` selects [`BY_ETCDCTL`]. Without
+/// `--fault`, all faults are selected, but those in [`BY_ETCDCTL`] only if `--etcdctl` is given.
 fn selected_faults(arguments: &Arguments) -> Result<Vec<Fault>, Failure> {
     let possible = |fault: &Fault| arguments.text("etcdctl").is_some() || !BY_ETCDCTL.contains(fault);
     let name = match arguments.text("fault") {
@@ -396,7 +396,7 @@ async fn until_ended(cluster: &mut Cluster, number: usize) {
     }
 }
 
-/// Ends the fault and restarts stopped members. Fails if a member has exited and the fault does not explain it.
+/// Ends the fault and restarts stopped members. Fails if a member has exited during a fault that should stop no member.
 fn heal(cluster: &mut Cluster, fault: Fault) -> Result<(), Failure> {
     cluster.network.heal()?;
     let explained = matches!(

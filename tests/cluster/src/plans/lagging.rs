@@ -22,6 +22,7 @@ const VALUE_SIZE: usize = 256;
 /// The minimum duration of the load after the member has restarted.
 const AFTER: Duration = Duration::from_secs(5);
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
+/// The interval at which the members' memory and progress are sampled.
 const SAMPLE: Duration = Duration::from_millis(50);
 
 #[derive(Debug, Default)]

@@ -29,7 +29,8 @@ const WRITERS: usize = 32;
 const PUT_TRIES_MAX: usize = 3;
 /// The log message of a member that has received a snapshot.
 const RECEIVED: &str = "received and saved database snapshot";
-/// The number of operations that must succeed before, while and after a member switches to the other binary.
+/// The number of operations that must succeed in each phase of switching a member's binary: before the member stops,
+/// while it is down, and after it has restarted.
 const OPERATIONS: u64 = 300;
 
 /// The binaries and flags of one Go release and of Quorate.
@@ -129,7 +130,7 @@ async fn joins_and_leads(slot: &mut Option<Cluster>, directory: &Path, pair: &Pa
     Ok(())
 }
 
-/// Checks on every member the calls that a follower forwards to the leader.
+/// Checks lease calls, a put and a get on every member. A follower needs the leader to serve each of them.
 async fn check_forwarding(cluster: &mut Cluster) -> Result<(), Failure> {
     for number in cluster.numbers() {
         let at = |text: Failure| format!("at member {number}: {text}");

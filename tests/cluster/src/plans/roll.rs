@@ -41,7 +41,7 @@ pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Fail
 
 async fn exchange(cluster: &mut Cluster, load: &Load, number: usize, server: &Path) -> Result<(), Failure> {
     load.wait_for_operations(OPERATIONS).await?;
-    // Kill one member, so that the other build must also recover from a crash.
+    // Kill the last member instead of stopping it, so that `server` must recover from a crash of the previous binary.
     match number {
         MEMBERS => cluster.member(number).kill()?,
         _ => cluster.member(number).stop().await?,

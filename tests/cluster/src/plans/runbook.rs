@@ -9,7 +9,8 @@ use std::process::Stdio;
 use std::time::Duration;
 use tokio::process::Command;
 
-/// Start orders, as pairs of member number and milliseconds after the first start.
+/// The start schedules to test. Each pair is a member's number and its start time, in milliseconds after the first
+/// member's start.
 const ORDERS: [[(usize, u64); 3]; 5] = [
     [(1, 0), (2, 0), (3, 0)],
     [(3, 0), (2, 0), (1, 0)],
