@@ -6,7 +6,7 @@ use prost_reflect::{DynamicMessage, MapKey, ReflectMessage, Value};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 
-/// The numeric fields, by message and field name, that are masked as 1 unless they are 0.
+/// The numeric fields in which every value other than 0 is replaced by 1, as pairs of message name and field name.
 const NUMBERS: &[(&str, &str)] = &[
     ("etcdserverpb.ResponseHeader", "cluster_id"),
     ("etcdserverpb.ResponseHeader", "member_id"),
@@ -25,7 +25,8 @@ const NUMBERS: &[(&str, &str)] = &[
 const BYTES_SHOWN_MAX: usize = 96;
 /// A run of at least this many hexadecimal digits is masked, such as a server-chosen lease ID in a lock key.
 const HEX_DIGITS_MIN: usize = 14;
-/// A number stored by `let` is masked as this value plus the variable's index.
+/// When a response contains a number that a script's `let` step stored, the number is replaced by this value plus the
+/// variable's index.
 const VARIABLE_BASE: i64 = 777_000_000;
 
 /// The values that are specific to one server and run.
@@ -118,8 +119,8 @@ fn mask_value(value: &mut Value, context: &MaskContext) {
     }
 }
 
-/// Sorts members by peer URL, because their IDs depend on when they were added. The server must return them sorted by
-/// ID; a list in any other order is left unchanged, so that the error is not hidden.
+/// Sorts members by peer URL. Servers return them sorted by ID, but the IDs depend on when the members were added. A
+/// list that is not sorted by ID is a server error, and is left unchanged so that the error shows.
 fn sort_by_url(members: &mut [Value]) {
     let field = |member: &Value, name: &str| {
         member.as_message().and_then(|m| m.get_field_by_name(name)).map(std::borrow::Cow::into_owned)

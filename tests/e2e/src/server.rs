@@ -19,7 +19,7 @@ pub struct Server {
 }
 
 impl Server {
-    /// Starts `binary` on an empty data directory. `port` serves clients, the next one peers.
+    /// Starts `binary` on an empty data directory. It listens for clients on `port` and for peers on `port + 1`.
     pub fn start(binary: &Path, flags: &[String], data: &Path, port: u16) -> io::Result<Server> {
         match std::fs::remove_dir_all(data) {
             Err(e) if e.kind() != io::ErrorKind::NotFound => return Err(e),

@@ -42,14 +42,15 @@ struct Stream {
 #[derive(Clone, Copy, Debug)]
 pub struct Setup<'a> {
     pub binary: &'a Path,
-    /// The binary that `switch` alternates with. If `None`, `switch` restarts `binary`.
+    /// A second server binary. Each `switch` step changes from `binary` to this one or back. If `None`, `switch`
+    /// restarts `binary`.
     pub other: Option<&'a Path>,
     /// The program that the `restore` step runs.
     pub etcdutl: Option<&'a Path>,
     pub data: &'a Path,
     /// Client port; the peer port is the next one.
     pub port: u16,
-    /// Flags for `binary` but not `other`, in addition to the script's.
+    /// Flags that `binary` gets in addition to the script's flags. `other` does not get them.
     pub flags: &'a [String],
 }
 

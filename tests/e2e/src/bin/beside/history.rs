@@ -73,7 +73,7 @@ const KINDS: &[(u64, Kind)] = &[
     (10, Kind::Call("Health/Check")),
 ];
 const STREAMS: u64 = 3;
-/// The number of steps for which an alarm stays active.
+/// The number of random choices from [`KINDS`] after which an alarm is deactivated.
 const ALARM_STEPS: u64 = 12;
 /// Enough keys for ten transactions with the maximum number of puts.
 const MANY_KEYS: Range<u32> = 0..1280;
@@ -107,9 +107,9 @@ pub struct History<'a> {
     auto_leases: u32,
     /// Steps that were generated but not yet returned.
     planned: VecDeque<String>,
-    /// Whether the last step was anything other than [`QUIESCE`].
+    /// False if the last step was [`QUIESCE`], so that repeating it is unnecessary.
     needs_quiesce: bool,
-    /// While an alarm is active: the steps until it is deactivated, and the request that does so.
+    /// While an alarm is active: how much of [`ALARM_STEPS`] is left, and the request that deactivates the alarm.
     alarm: Option<(u64, String)>,
 }
 
@@ -191,7 +191,7 @@ impl<'a> History<'a> {
                 self.quiesce();
                 let (stream, id) = (self.stream(), self.generator.rng.below(6));
                 self.planned.push_back(format!("send {stream} cancel_request {{ watch_id: {id} }}"));
-                // A cancel may get no response. The response to this invalid request shows that the cancel is done.
+                // A cancel may get no response, so detect its completion by the response to an invalid create request.
                 self.planned.push_back(format!("send {stream} create_request {{ start_revision: -1 }}"));
             }
             Kind::Progress => {
@@ -254,8 +254,8 @@ impl<'a> History<'a> {
         }
     }
 
-    /// Plans a step that waits for the last compaction to finish. The step repeats the compaction with `physical` set,
-    /// and the server rejects it only once the original has finished.
+    /// Plans a step that waits for the last compaction to finish. The step requests the same compaction again, with
+    /// `physical` set. The server rejects that request, but responds only after the first compaction has finished.
     fn settle_compaction(&mut self) {
         let compacted = self.generator.compacted;
         if compacted > 0 {
@@ -294,8 +294,8 @@ impl<'a> History<'a> {
         }
     }
 
-    /// Plans a transaction that puts three large values. With their previous values, its events do not fit into one
-    /// watch response. If the chosen size exceeds the request limit, the transaction puts only one value.
+    /// Plans a transaction that puts three large values. For a watcher with `prev_kv`, the three events do not fit into
+    /// one response. If the chosen size exceeds the request limit, the transaction puts only one value.
     fn large(&mut self) {
         let bytes = *self.generator.rng.weighted(LARGE_BYTES);
         let put = |key| format!(" success {{ request_put {{ key: 'l/{key}' value: '$pad{{{bytes}}}' }} }}");
@@ -326,12 +326,12 @@ fn request(schema: &Schema, generator: &mut Generator, auto_leases: &mut u32, na
     let method = schema.method(name).expect("a method of the table");
     let mut message = generator.message(&method.request);
     match name {
-        // Avoid a sort target without an order. Go then sorts each chunk and continues after the chunk's last key, so
-        // it skips or repeats keys.
+        // Avoid a sort target without an order, for which Go etcd skips or repeats keys: it sorts each chunk, and
+        // starts the next chunk after the last key of the sorted one.
         "KV/RangeStream" if !message.has_field_by_name("sort_order") => {
             message.clear_field_by_name("sort_target")
         }
-        // Each server chooses a different ID. Storing it with `let` masks it in later responses.
+        // Each server chooses a different lease ID. Store the ID with `let`, so that it is masked in later responses.
         "Lease/LeaseGrant" if !message.has_field_by_name("ID") => {
             *auto_leases += 1;
             return format!("let MADE{auto_leases:04} ID {name} {}", message.to_text_format());

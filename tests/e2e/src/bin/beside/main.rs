@@ -7,7 +7,8 @@
 //! These cases are not generated or not compared:
 //! - A field with the wrong wire type. Go skips it and Quorate rejects the request; no client sends one.
 //! - `RangeStream` with a sort target but no order. Go skips or repeats keys.
-//! - A transaction that deletes an open range and then puts into it, keeping the value or lease. Go crashes.
+//! - A transaction that deletes all keys from some key on, and then puts one of them with `ignore_value` or
+//!   `ignore_lease`. Go crashes.
 //! - Permissions for a range that ends before its key. In Go, the result depends on the shape of an internal tree.
 //! - The order of equal items when more than twelve are sorted, and of leases that expire together. Go leaves both
 //!   orders unspecified.
@@ -45,9 +46,10 @@ Runs the histories of seeds A to B (0..20), N requests each (3000), against both
 
 /// A history is abandoned after this many differences, since later ones tend to follow from the first.
 const DIFFERENCES_MAX: usize = 5;
-/// How long the servers' watch streams may take to agree. It is generous because the machine may be busy.
+/// How long to wait until both servers have sent the same watch responses. It is generous because the machine may be
+/// busy.
 const AGREE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Ports per job: two servers with two ports each.
+/// The number of ports that each parallel job (`--jobs`) uses: two servers with two ports each.
 const PORTS: u16 = 4;
 
 struct Arguments {
@@ -197,8 +199,8 @@ impl<'a> Runner<'a> {
         self.play(timeout, |done, _| steps.get(done).cloned())
     }
 
-    /// Runs the steps from `next` on fresh servers. `next` gets the number of completed steps, and the last step with
-    /// its response if the servers agreed on it.
+    /// Runs the steps that `next` returns, on fresh servers. The first argument of `next` is the number of completed
+    /// steps. The second is the previous step and its response, or `None` at the start and after a difference.
     fn play(
         &self,
         timeout: Duration,

@@ -8,13 +8,13 @@ use e2e::session::{Session, Setup};
 use e2e::transport::Failure;
 use std::time::{Duration, Instant};
 
-/// The name of a step that this program adds to the script language. The step waits until both servers' watch streams
-/// agree and are quiet.
+/// The name of a step that this program adds to the script language. The step waits until both servers have sent the
+/// same watch responses, and no new event has arrived for [`QUIET`].
 pub const QUIESCE: &str = "rest";
 /// The first letter of every watch stream's name.
 pub const WATCH_STREAM: char = 'w';
-/// Streams are quiet after this long without an event. It exceeds both the interval at which Go syncs lagging watchers
-/// (100 ms) and that of progress notifications.
+/// Watch streams count as quiet after this long without an event. It must exceed two intervals of 100 ms: the one at
+/// which Go etcd syncs lagging watchers, and the one between progress notifications.
 const QUIET: Duration = Duration::from_millis(150);
 /// The storage version that Go etcd reports in its first seconds, and the one that it reports later. The first is
 /// replaced by the second before responses are compared.
@@ -40,7 +40,7 @@ struct Side<'a> {
 }
 
 impl Side<'_> {
-    /// Records the queued watch responses. Returns whether any was not a periodic progress notification.
+    /// Records the queued watch responses. Returns true if anything other than periodic progress notifications arrived.
     fn take(&mut self, streams: &[String]) -> bool {
         streams.iter().fold(false, |news, name| self.watched.take(name, self.session.arrived(name)) | news)
     }
@@ -55,7 +55,7 @@ pub struct Pair<'a> {
     reference: Side<'a>,
     ours: Side<'a>,
     streams: Vec<String>,
-    /// How long the servers' watch streams may take to agree.
+    /// How long to wait until both servers have sent the same watch responses.
     timeout: Duration,
 }
 

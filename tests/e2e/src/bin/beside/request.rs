@@ -41,12 +41,14 @@ const VALUES: &[&[u8]] = &[b"", b"0", b"1", b"2", b"10", b"a longer value", b"\0
 const LIMITS: &[i64] = &[1, 1, 2, 3, 5, 10, 11, 20, 100, -1, i64::MAX, i64::MIN];
 /// TTLs above the server's maximum.
 const TTLS_REFUSED: &[i64] = &[9_000_000_001, i64::MAX];
-/// Every valid TTL is a different multiple of this many seconds. The step is large because leases are listed in order
-/// of remaining time, which must not depend on timing, and because no lease may expire during a history.
+/// The smallest difference between two valid TTLs, in seconds, and also the smallest TTL. No lease expires during a
+/// test with such a TTL. Servers list leases by remaining time, and the large difference keeps that order independent
+/// of timing.
 const TTL_STEP: i64 = 10_000;
-/// A multiplier and a modulus that choose the multiple of [`TTL_STEP`] for each new TTL. They are coprime, so the
-/// multiples come in a scrambled order without repeating.
+/// The multiplier and the modulus with which [`Generator::ttl`] turns a counter into a multiple of [`TTL_STEP`]. They
+/// are coprime, so the first 10,007 TTLs are all different, and come in a scrambled order.
 const TTL_STEPS: (i64, i64) = (7919, 10_007);
+/// The usual lease IDs are 1 to this number.
 const LEASES: i64 = 8;
 const ODD_LEASES: &[i64] = &[-3, i64::MAX, i64::MIN, 99];
 const WATCH_IDS: &[i64] = &[1, 2, 3, 10, -5, i64::MAX];
@@ -64,7 +66,7 @@ pub struct Generator {
     pub rng: Rng,
     pub revision: i64,
     pub compacted: i64,
-    /// Whether to avoid ranges that end before their key.
+    /// If true, no generated range has a `range_end` that sorts before its `key`, except the special value `\0`.
     pub in_order: bool,
     /// The number of TTLs generated so far.
     ttls: i64,
@@ -219,7 +221,8 @@ impl Generator {
                 let target = i32::try_from(target).expect("one of five");
                 message.set_field_by_name("target", Value::EnumNumber(target));
             }
-            // Go crashes when a transaction deletes an open range and then puts into it, keeping the value or lease.
+            // In a transaction, never delete with `range_end` `\0` (all keys from `key` on). Go etcd crashes if the
+            // transaction then puts one of the deleted keys with `ignore_value` or `ignore_lease`.
             "DeleteRangeRequest" if depth > 0 && is(message, "range_end", b"\0") => {
                 message.clear_field_by_name("range_end");
             }

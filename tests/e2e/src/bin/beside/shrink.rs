@@ -5,8 +5,8 @@ use e2e::transport::Failure;
 use std::path::Path;
 use std::time::Duration;
 
-/// How long the servers' watch streams may take to agree. It is shorter than in a normal run, and so can cause a false
-/// difference; `--replay` of the minimized history reveals that.
+/// How long to wait until both servers have sent the same watch responses. This is shorter than in a normal run, so a
+/// slow server can look like a difference. Confirm the minimized history with `--replay`.
 const AGREE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Writes the minimized history next to `file`. Returns 1 if there is a difference, and otherwise 0.

@@ -88,7 +88,8 @@ const OPERATIONS: &[&str] = &[
     "request_delete_range { key: 'k/3' prev_kv: true }",
     "request_delete_range { key: 'k/' range_end: 'z' }",
 ];
-/// Transaction templates in which `$` is the operation. A version compare without a value holds only for absent keys.
+/// Transaction templates, in which `$` stands for one of the [`OPERATIONS`]. The `VERSION` compares test for version 0,
+/// so they succeed only if the key is absent.
 const TXN_TEMPLATES: &[&str] = &[
     "success { $ }",
     "failure { $ }",
@@ -125,7 +126,8 @@ fn with_token(step: &str, token: &str) -> String {
     step.replacen(name, &format!("{name} @token={token}"), 1)
 }
 
-/// Stores a user's token in a variable. Its name ends with a dot, so that it is not a prefix of another name.
+/// Returns a step that logs `user` in and stores the token in a script variable. The variable's name ends with a dot,
+/// so that it cannot be a prefix of another variable's name.
 fn log_in(user: &str) -> String {
     format!("let token-{user}. token Auth/Authenticate name: '{user}' password: '{user}'")
 }

@@ -38,7 +38,7 @@ pub struct WatchLog {
 }
 
 impl WatchLog {
-    /// Records a stream's responses. Returns whether any was not a periodic progress notification.
+    /// Records a stream's responses. Returns true if they include anything other than periodic progress notifications.
     pub fn take(&mut self, stream: &str, items: Vec<Item>) -> bool {
         let mut news = false;
         for item in items {

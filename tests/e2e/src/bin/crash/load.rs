@@ -10,7 +10,7 @@ use tonic::transport::Channel;
 
 /// A writer deletes one in this many of its keys, right after the put.
 const PUTS_PER_DELETE: u32 = 5;
-/// The first writer compacts after this many puts. In some rounds it also defragments.
+/// Writer 0 compacts the store each time it has made this many puts.
 const PUTS_PER_COMPACTION: u32 = 40;
 /// The number of keys that the reader requests at a time.
 const PAGE_KEYS: i64 = 5000;

@@ -30,7 +30,7 @@ Runs N rounds (100): writers, SIGKILL after 5 to 400 ms, restart, verification.
 const WRITERS: u32 = 24;
 /// The range of delays from the start of the writers to the kill.
 const KILL_MS: std::ops::Range<u64> = 5..400;
-/// The first writer also defragments in one of this many rounds.
+/// One round in this many includes defragmentations: writer 0 requests one after each of its compactions.
 const ROUNDS_PER_DEFRAGMENTATION: u32 = 5;
 /// Server flags for fast elections, which speed up restarts, and for frequent raft snapshots.
 const FLAGS: [&str; 4] =

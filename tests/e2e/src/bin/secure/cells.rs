@@ -23,7 +23,8 @@ pub enum Client {
 }
 
 impl Cell {
-    /// Returns the server's flags. It listens on `port` for clients, `port + 1` for peers and `port + 4` without TLS.
+    /// Returns the server's flags. The server listens for clients on `port` and for peers on `port + 1`. It also has a
+    /// second client port, `port + 4`, which never uses TLS.
     pub fn flags(&self, port: u16) -> Vec<String> {
         let secure = self.flags.iter().any(|flag| flag.starts_with("--peer-cert-file"));
         let (client, plain) = (format!("https://127.0.0.1:{port}"), format!("http://127.0.0.1:{}", port + 4));

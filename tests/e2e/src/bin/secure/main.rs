@@ -26,8 +26,9 @@ const START_TIMEOUT: Duration = Duration::from_secs(60);
 const COMMAND_TIMEOUT: &str = "--command-timeout=5s";
 
 pub struct Options {
-    /// Go's binary, then Quorate's. `clients` has the same order.
+    /// The `etcd` binaries: Go's, then Quorate's.
     servers: [PathBuf; 2],
+    /// The `etcdctl` binaries: Go's, then Quorate's.
     clients: [PathBuf; 2],
     dir: PathBuf,
     port: u16,
