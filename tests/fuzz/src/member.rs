@@ -86,7 +86,7 @@ impl Harness {
         let state = State::open(committer.reader(), state::Options::default())?;
         let log = NodeLog { conf_state: ConfState::simple(voters, vec![]), ..NodeLog::default() };
         let mut config = Config::for_tests(1, 1);
-        // Small limits let a short input reach snapshots and long entries.
+        // With small limits, even a short input triggers snapshots and the code for entries that touch many keys.
         (config.member.snapshot_entries, config.member.entry_keys_max) = (10, 2);
         (config.member.catchup_entries, config.member.trim_entries) = (5, 5);
         Ok(Harness { server: Server::new(config, log, state, 1)?, driver: InlineDriver::new(committer, 1) })
