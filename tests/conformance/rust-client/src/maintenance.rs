@@ -6,7 +6,7 @@ use std::path::Path;
 
 /// The magic number at offset 16 of a bolt file.
 const BOLT_MAGIC: u32 = 0xED0C_DAED;
-/// A snapshot ends with the SHA-256 of all preceding bytes.
+/// The length of the SHA-256 checksum at the end of a snapshot, which covers all preceding bytes.
 const CHECKSUM_BYTES: usize = 32;
 
 pub async fn members_and_status(client: &mut Client) {
