@@ -18,7 +18,8 @@ pub struct Cluster {
     leader: usize,
 }
 
-/// The number of iterations (turns) of Quorate's main loop: in total, and those that took over 2 ms and 5 ms of CPU.
+/// Counts of the iterations (turns) of Quorate's main loop: all turns, those that took over 2 ms of CPU time, and those
+/// that took over 5 ms.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Turns {
     pub all: u64,

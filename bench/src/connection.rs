@@ -1,5 +1,5 @@
-//! An HTTP/2 client connection with a low cost per call: no header decoding, no task, and no allocation for a call that
-//! fits the flow-control window.
+//! An HTTP/2 client connection with a low cost per call. It decodes no headers and spawns no tasks. A call allocates
+//! memory only if it has to wait for flow control or keeps its response.
 //!
 //! A unary call counts as successful if DATA arrived before END_STREAM. A trailers-only response, RST_STREAM and a lost
 //! connection are failures, which the load generator only needs to count. Start at [`Connection::call`] and
@@ -19,7 +19,7 @@ const FRAME_HEADER_BYTES: usize = 9;
 const WINDOW_BYTES: u32 = (1 << 31) - 1;
 /// The initial size of HTTP/2's flow-control windows, in bytes (RFC 9113, 6.9.2).
 const WINDOW_BYTES_DEFAULT: i64 = 65_535;
-/// Received bytes after which a WINDOW_UPDATE is sent.
+/// A WINDOW_UPDATE is sent each time this many bytes have been received.
 const CREDIT_BYTES: u32 = 16 << 20;
 /// Largest frame the peer may send: the protocol's default.
 const FRAME_BYTES_MAX: usize = 16_384;
@@ -54,6 +54,8 @@ mod setting {
 pub struct Done {
     /// The caller's identifier for the call.
     pub tag: u32,
+    /// True if the call ended normally after receiving DATA. Always false for a call whose messages go to the callback
+    /// of [`Connection::read`].
     pub ok: bool,
     /// Bytes of DATA received, including the gRPC prefix.
     pub bytes: usize,
@@ -250,7 +252,8 @@ impl Connection {
         self.calls.insert(stream, Call { tag, bytes: 0, partial, window: 0, uncredited: 0 });
     }
 
-    /// Returns false if flow control blocks the message. A message for a finished call is dropped.
+    /// Writes a stream's message to the output buffer, or returns false if flow control blocks it. If the call has
+    /// already ended, drops the message and returns true.
     fn send_now(&mut self, stream: u32, body: &[u8]) -> bool {
         let Some(call) = self.calls.get_mut(&stream) else { return true };
         let bytes = message_bytes(body);

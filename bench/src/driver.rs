@@ -28,7 +28,7 @@ pub struct Driver {
     poll: Poll,
     events: Events,
     pub connections: Vec<Connection>,
-    /// Calls that ended in the last turn, with their connection.
+    /// The calls that ended in the last turn, each with the index of its connection.
     pub done: Vec<(usize, Done)>,
     scratch: Vec<Done>,
     last_event: Instant,
@@ -85,10 +85,11 @@ pub struct Measurement {
     pub failures: u64,
     pub wall: Duration,
     pub latency: Histogram,
-    /// CPU time of the leader. `all_cpu` is that of all members.
+    /// CPU time of the leader.
     pub cpu: Duration,
     /// CPU time of the leader's main loop, which cannot be spread over more cores.
     pub serial: Duration,
+    /// CPU time of all members together.
     pub all_cpu: Duration,
     /// Bytes that the leader wrote to storage.
     pub written: u64,
@@ -118,7 +119,7 @@ impl Meter<'_> {
         Meter { server, begin, end: begin + length, before: None, operations: 0, failures: 0, latency }
     }
 
-    /// Counts `times` operations that took the same time.
+    /// Counts `times` operations, each with the latency `took`. Does nothing during the warm-up.
     pub fn record(&mut self, took: Duration, times: u64, ok: bool) {
         if self.before.is_none() {
             return;
@@ -220,7 +221,7 @@ pub fn closed_loop(
     }
 }
 
-/// Makes `count` calls, `clients` at a time, and fails if one fails.
+/// Makes `count` calls, with up to `clients` in flight. Returns an error as soon as a call fails.
 pub fn complete(driver: &mut Driver, clients: usize, count: u64, next: Next) -> io::Result<()> {
     let mut body = Vec::new();
     let (mut started, mut ended) = (0, 0);

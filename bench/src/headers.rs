@@ -24,7 +24,8 @@ pub struct Headers {
     authority: String,
     token: Option<String>,
     paths: &'static [&'static str],
-    /// The insertion number of each path that is in the dynamic table: how many entries were inserted before it.
+    /// For each path, its insertion number: how many entries were added to the dynamic table before it. `None` if the
+    /// path is not in the table.
     path_positions: Vec<Option<usize>>,
     /// The insertion number of `:authority`. `content-type`, `te`, `user-agent` and `token` are inserted right after
     /// it.
@@ -141,7 +142,7 @@ mod tests {
         assert_eq!(out, [0x83, 0x86, 0x80 | 66, 0x80 | 65, 0x80 | 64, 0x80 | 63, 0x80 | 62]);
         out.clear();
         headers.encode(1, &mut out);
-        // The new path is the youngest entry now, so the others moved up by one.
+        // Inserting the new path increased the index of every older entry by one.
         assert_eq!(out, [0x83, 0x86, 0x44, 2, b'/', b'b', 0x80 | 66, 0x80 | 65, 0x80 | 64, 0x80 | 63]);
         out.clear();
         headers.encode(1, &mut out);

@@ -10,20 +10,24 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
 use std::time::Duration;
 
-/// The number of watchers that match every put, and the number of unread streams that they share.
+/// The number of watchers that receive an event for every put, and the number of streams that carry them. The client
+/// never reads these events.
 const UNREAD_WATCHERS: (usize, usize) = (20_000, 100);
-/// The number of watchers that match no put, and the number of streams that they share.
+/// The number of watchers on keys that are not written, and the number of streams that carry them.
 const IDLE_WATCHERS: (usize, usize) = (50_000, 100);
 /// The number of clients that read all keys at once.
 const LISTS: usize = 5;
 const LISTED_KEYS: u64 = 183_000;
 const LISTED_VALUE_BYTES: usize = 1000;
-/// How many times each key is put before the unread streams start, for about a gigabyte of history.
+/// How many times each key is put to build about a gigabyte of history.
 const HISTORY: usize = 6;
+/// The number of watch streams that request the whole history and never read it.
 const UNREAD_STREAMS: usize = 100;
 /// The time that the server gets to release unused memory.
 const RELEASE_WAIT: Duration = Duration::from_secs(10);
+/// The interval at which [`peak`] samples resident memory.
 const SAMPLE: Duration = Duration::from_millis(10);
+/// The longest that one call of [`Driver::turn`] waits for network events.
 const TURN: Duration = Duration::from_secs(1);
 const MIB: f64 = 1024.0 * 1024.0;
 
@@ -74,8 +78,8 @@ pub fn run(server: &Cluster, puts: &dyn Fn() -> io::Result<Measurement>) -> io::
     ])
 }
 
-/// Creates `watchers` watchers on `streams` streams, then stops reading. If `first` is 0, each watches all keys that
-/// are put. Otherwise each watches a separate key, starting at number `first`.
+/// Creates `watchers` watchers on `streams` streams, then stops reading. If `first` is 0, every watcher covers all
+/// [`WRITE_KEYS`] keys. Otherwise watcher `n` covers only key number `first + n`.
 fn watch(server: &Cluster, (watchers, streams): (usize, usize), first: u64) -> io::Result<Driver> {
     let mut driver = Driver::connect(&server.target(), streams)?;
     let opened: Vec<u32> = driver.connections.iter_mut().map(|c| c.open(path::WATCH, 0)).collect();

@@ -1,9 +1,9 @@
-//! A latency histogram with buckets at most 1.6 % wide. Recording takes a few instructions. Values are in nanoseconds;
-//! values above about 146 hours fall into the last bucket.
+//! A latency histogram with a relative error of at most 1.6 %. Recording takes a few instructions. Values are in
+//! nanoseconds; values above about 155 hours fall into the last bucket.
 
 use std::time::Duration;
 
-/// Buckets for each power of two.
+/// The number of buckets between one power of two and the next.
 const STEPS: u64 = 64;
 const STEP_BITS: u32 = STEPS.trailing_zeros();
 /// The number of blocks of [`STEPS`] buckets. The first block has one bucket for each value below `STEPS`, and each
@@ -30,7 +30,7 @@ impl Histogram {
         self.total += times;
     }
 
-    /// The value at `quantile` (0 to 1), microseconds; 0 if nothing was recorded.
+    /// Returns the latency at `quantile` (0 to 1) in microseconds, or 0 if nothing was recorded.
     pub fn quantile_us(&self, quantile: f64) -> f64 {
         let wanted = ((self.total as f64 * quantile).ceil() as u64).max(1);
         let mut seen = 0;

@@ -48,7 +48,8 @@ pub enum Kind {
     Logins {
         clients: u32,
     },
-    /// Puts and gets of `keys` keys at a fixed rate, first alone, then during each kind of background work.
+    /// Puts and gets of `keys` keys at a fixed rate: first alone, then during defragmentation, compaction, long ranges
+    /// and snapshot downloads.
     Pauses {
         keys: u32,
     },
@@ -61,7 +62,7 @@ pub enum Kind {
     Held,
 }
 
-/// A load: its kind, connections, and clients (or watchers) spread over them.
+/// A load to run. Its `clients` are spread over its `connections`. In the watch load, each client is a watcher.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Load {
     pub kind: Kind,

@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 const ROOT: &str = "root";
+/// The longest that one call of [`Driver::turn`] waits for network events.
 const TURN: Duration = Duration::from_millis(10);
 /// Calls in flight while the users are created.
 const USER_ADD_CLIENTS: usize = 8;
@@ -66,7 +67,7 @@ fn user(number: u32) -> String {
     format!("user-{number}")
 }
 
-/// Each user's password equals the user name.
+/// Builds a user's login request. Each user's password equals the user name.
 fn login(name: &str) -> pb::AuthenticateRequest {
     pb::AuthenticateRequest { name: name.into(), password: name.into() }
 }

@@ -55,7 +55,7 @@ bench --one ETCD [options]              runs one alone, e.g. beside a profiler (
 #[derive(Debug)]
 struct Arguments {
     ours: PathBuf,
-    /// `None` when only one server is measured.
+    /// The Go etcd binary to compare with, or `None` when only one server is measured.
     go: Option<PathBuf>,
     loads: Vec<Load>,
     pairs: usize,

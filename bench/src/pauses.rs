@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
 use std::time::Duration;
 
-/// The calls per second of each of the two concurrent loads, puts and gets.
+/// The number of puts per second. Gets run concurrently at the same rate.
 const RATE: u32 = 2000;
 const CONNECTIONS: usize = 10;
 /// Limit on the calls in flight: five seconds' worth at [`RATE`].
@@ -34,7 +34,7 @@ enum Background {
     Snapshot,
 }
 
-/// The background work of each phase, and the names of its put and get figures.
+/// For each phase: its background work, and the report's labels for the worst put and the worst get latency.
 const PHASES: &[(Background, [&str; 2])] = &[
     (Background::None, ["worst put ms, quiet", "worst get ms, quiet"]),
     (Background::Defragment, ["worst put ms, defragment", "worst get ms, defragment"]),
@@ -44,7 +44,8 @@ const PHASES: &[(Background, [&str; 2])] = &[
     (Background::Snapshot, ["worst put ms, snapshot", "worst get ms, snapshot"]),
 ];
 
-/// Loads `keys` keys and runs each phase for `length`. The reported turn counts exclude the loading of keys.
+/// Writes `keys` keys and runs each phase for `length`. Also reports the iterations (turns) of the server's main loop
+/// during the phases.
 pub fn run(server: &Cluster, keys: u32, length: Duration) -> io::Result<Figures> {
     let keys = u64::from(keys);
     let mut revision = 1 + keys;

@@ -28,10 +28,10 @@ pub struct Setup {
     pub binary: PathBuf,
     /// The parent of the data directories.
     pub directory: PathBuf,
-    /// Client port of the first member; its peer port is the next one, and so on for each member.
+    /// The first member's client port. Member `n` serves clients on `port + 2 * n`, and peers on the port after that.
     pub port: u16,
     pub members: u16,
-    /// Appended to the common flags.
+    /// Extra server flags, passed after those that [`Setup::start`] always sets.
     pub flags: Vec<String>,
     /// Set if clients connect over TLS.
     pub secure: Option<TlsSetup>,
@@ -80,7 +80,7 @@ impl Setup {
         self.directory.join(format!("data-{}-{member}", std::process::id()))
     }
 
-    /// Starts a member on its data directory, which may exist. It is not ready yet.
+    /// Starts a member on its data directory, which may exist. Does not wait until the member serves.
     pub fn start(&self, member: u16) -> io::Result<Server> {
         let port = self.client_port(member);
         assert!(port < EPHEMERAL_PORT - 1, "ports from {EPHEMERAL_PORT} on may be taken by connections");
@@ -132,7 +132,7 @@ impl Server {
         Ok(self.child.try_wait()?.is_none())
     }
 
-    /// Checks that this very process owns the listening socket of its client port.
+    /// Checks that the socket listening on the client port belongs to this server, and not to some other process.
     pub fn check_owns_port(&self) -> io::Result<()> {
         let inode = listening_inode(self.target.address.port())?
             .ok_or_else(|| other("nothing listens on the client port"))?;

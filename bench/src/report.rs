@@ -1,5 +1,6 @@
-//! Formats results: the median of each figure and, for two servers, the median and range of its ratio over all pairs of
-//! runs. A ratio above 1 always means that the first server is better.
+//! Formats results, with the median of each measured value over all runs. When two servers are compared, each pair of
+//! runs gives a ratio, and the report adds the median and range of these ratios. A ratio above 1 always means that the
+//! first server is better.
 
 use std::fmt::Write;
 

@@ -163,7 +163,8 @@ fn figures(measured: &Measurement) -> Figures {
     ]
 }
 
-/// Measures puts alone and during `background`, which returns its own rate per second.
+/// Measures puts alone, and then while `background` runs. `background` returns the connections or logins that it made
+/// per second, which are reported under `rate_name`.
 fn storm(
     server: &Cluster,
     load: Load,

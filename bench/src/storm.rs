@@ -22,8 +22,8 @@ pub struct Storm {
     pub rate: f64,
 }
 
-/// Measures the puts from `next` twice: alone, then during `background`, which must run until its flag is set and
-/// return its own rate per second.
+/// Measures the puts from `next` twice: alone, and then while `background` runs. `background` must run until its
+/// `AtomicBool` is set, and return the connections or logins that it made per second.
 pub fn run(
     server: &Cluster,
     driver: &mut Driver,

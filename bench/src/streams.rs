@@ -9,9 +9,9 @@ use proto::etcdserverpb::LeaseKeepAliveResponse;
 use std::io;
 use std::time::{Duration, Instant};
 
-/// Puts per round of the watch load. A round ends when every watcher has received every event. Go etcd queues 128
-/// responses per stream and sends the excess only every 100 ms, so a fair comparison needs this number times the
-/// watchers per connection to stay below 128.
+/// Puts per round of the watch load. A round ends when every watcher has received every event. For a fair comparison, a
+/// round must cause fewer than 128 responses per stream (puts times watchers). Go etcd queues only that many, and sends
+/// the excess every 100 ms.
 const PUTS_PER_ROUND: u64 = 5;
 /// The longest that one call of [`Driver::turn`] waits for network events.
 const TURN: Duration = Duration::from_secs(1);
