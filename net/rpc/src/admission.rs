@@ -51,8 +51,8 @@ impl Admission {
         Ok(())
     }
 
-    /// Returns the connection if its listener is plaintext. Otherwise [`Admission::take`] returns it after the
-    /// handshake.
+    /// Returns the connection at once if its listener is plaintext. Otherwise starts the handshake and returns `None`;
+    /// [`Admission::take`] returns the connection after a successful handshake.
     pub(crate) fn admit(&self, accepted: Accepted, security: &Security) -> Option<Accepted> {
         let (acceptor, plain) = match security {
             Security::Plain => return Some(accepted),

@@ -29,7 +29,8 @@ const OVERDRAWN_STALL_TIMEOUT: Duration = Duration::from_secs(1);
 const PIPELINE_BYTES_MAX: usize = 64 << 10;
 /// A connection's charge to the memory budget is rounded down to a multiple of this many bytes.
 const CHARGE_STEP_BYTES: usize = 64 << 10;
-/// The HTTP/1.1 body limit as a multiple of the gRPC message limit, to allow for JSON and base64.
+/// The limit on an HTTP/1.1 request body is this many times the gRPC message limit, because a message is larger as JSON
+/// with base64 than as protobuf.
 const HTTP_BODY_FACTOR: usize = 2;
 
 #[derive(Debug)]
@@ -187,8 +188,8 @@ impl Connection {
     /// Detects HTTP/2 or HTTP/1.1 from the first bytes, and passes those bytes to the detected protocol.
     fn sniff(&mut self, cx: &mut Context) {
         let length = self.tail.len().min(PREFACE.len());
-        // A client that negotiates HTTP/2 with ALPN uses it for plain HTTP requests too. With TLS, HTTP/2 is therefore
-        // allowed even on a listener that does not serve gRPC.
+        // With TLS, HTTP/2 is allowed even on a listener that does not serve gRPC. Once a client has negotiated HTTP/2
+        // with ALPN, it sends plain HTTP requests over HTTP/2 too.
         let secure = self.stream.is_secure();
         let http2 = (self.protocols != Protocols::Http || secure) && self.tail[..length] == PREFACE[..length];
         if http2 && length < PREFACE.len() {
@@ -320,9 +321,9 @@ impl Connection {
         self.out.len() + if let Protocol::Grpc(session) = &self.protocol { session.queued() } else { 0 }
     }
 
-    /// Returns when the client last made progress in reading, and how many bytes of output wait for it. Returns `None`
-    /// if evicting the client is not worthwhile: the output is small, or is blocked neither by a full socket nor by
-    /// flow control.
+    /// Returns when the client last made progress in reading, and how many bytes of output wait for it. Returns `Some`
+    /// only if the client is worth evicting: at least [`CHARGE_STEP_BYTES`] are waiting, and a full socket or flow
+    /// control blocks them.
     pub(crate) fn blocked_output(&self) -> Option<(Instant, usize)> {
         let (bytes, waits_for_peer) = (self.unsent_bytes(), self.flags.blocked || self.out.is_empty());
         (waits_for_peer && bytes >= CHARGE_STEP_BYTES).then(|| (self.stall.since(), bytes))

@@ -17,13 +17,15 @@ pub struct MethodTotals {
     pub received: u64,
     /// The number of response messages sent.
     pub sent: u64,
-    /// Total size of the received messages, uncompressed and without framing. `sent_bytes` is counted the same way.
+    /// Total size of the received messages, uncompressed and without framing.
     pub received_bytes: u64,
+    /// Total size of the sent messages, uncompressed and without framing.
     pub sent_bytes: u64,
     /// Finished calls by status code; codes above 16 count as Unknown (2).
     pub handled: [u64; code::COUNT],
-    /// Histogram of call durations, if [`crate::Limits::timed`] is set. `time` is their sum.
+    /// The number of calls in each duration bucket of [`TIME_BOUNDS`]. All zero unless [`crate::Limits::timed`] is set.
     pub times: [u64; TIME_BOUNDS.len() + 1],
+    /// The sum of the durations of all timed calls.
     pub time: Duration,
 }
 

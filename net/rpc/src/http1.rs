@@ -1,7 +1,8 @@
 //! The server side of HTTP/1.1, without I/O. It handles one request at a time; pipelined requests wait.
 //!
-//! Request bodies are buffered whole, up to a limit. On one of the `streaming_paths`, a body that is chunked or comes
-//! with `Connection: close` is passed on as it arrives. A connection can be upgraded to a raw tunnel, for WebSocket.
+//! Request bodies are normally buffered whole, up to a size limit. A body is instead passed on as it arrives if two
+//! conditions hold: the path is in `streaming_paths`, and the request is chunked or has `Connection: close`. A
+//! connection can be upgraded to a raw tunnel, for WebSocket.
 
 use crate::{HttpRequest, HttpResponse, sent_bytes::SentBytes};
 use bytes::{Bytes, BytesMut};
@@ -178,8 +179,8 @@ impl Exchange {
         }
         result.map_err(|_| 400u16)?;
         if !body.is_done() {
-            // Only a body that may never end is passed on as it arrives. Any other body is merely slow to arrive, and
-            // its client expects to reuse the connection.
+            // Pass a body on as it arrives only if it may be endless. Buffer any other body until it is complete: its
+            // client expects to reuse the connection, and a response that ends before the body would close it.
             let may_be_endless = head.framing == Framing::Chunked || head.response_mode.close;
             if !may_be_endless || !self.streaming_paths.contains(&head.path.as_str()) {
                 self.state = State::Body { head, body, bytes };

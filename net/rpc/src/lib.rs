@@ -1,9 +1,11 @@
 //! The server for client connections: sockets, HTTP/2, gRPC framing and HTTP/1.1.
 //!
-//! The caller supplies the method table and drives the loop; messages are opaque bytes. In each turn, a readable
-//! connection gets one read, all frames in it are handled, and responses are collected in one buffer per connection and
-//! written together. There is no task, future or channel per request. Connection workers run on the caller's thread, or
-//! on their own ([`Limits::worker_threads`]) with one batch exchanged per turn. Start at [`Server`].
+//! The caller supplies the method table and drives the loop; messages are opaque bytes. In each iteration of the loop
+//! (a *turn*), a readable connection is read once and the received frames are handled. Responses are collected in one
+//! buffer per connection and written together. There is no task, future or channel per request.
+//!
+//! A *connection worker* owns a set of connections. It runs on the caller's thread, or on its own thread
+//! ([`Limits::worker_threads`]), which exchanges one batch per turn with the caller. Start at [`Server`].
 
 mod admission;
 mod connection;
@@ -44,7 +46,7 @@ pub struct Limits {
     pub keepalive_timeout: Duration,
     /// While memory is low ([`Budget::is_low`]), a connection that leaves its output unread for this long is closed.
     pub stall_timeout: Duration,
-    /// A client ping within this interval of the previous one is a strike, and the third strike causes GOAWAY
+    /// The minimum interval between a client's pings. The third ping that comes too early causes GOAWAY
     /// `too_many_pings`. As in Go, TLS connections that also carry plain HTTP are exempt.
     pub ping_interval_min: Duration,
     /// Threads for connection workers; with 0, the caller's thread serves the connections. Extra threads do not pay off

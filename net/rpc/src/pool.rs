@@ -26,7 +26,7 @@ use std::{
 
 /// Workers stop reading while more events than this wait for the main loop.
 const QUEUED_EVENTS_MAX: usize = 16 << 10;
-/// Workers stop reading while the events that wait for the main loop stem from more than this many bytes of input.
+/// Workers stop reading while the queued events amount to more than this many bytes, counted as read from the sockets.
 const QUEUED_BYTES_MAX: usize = 64 << 20;
 /// Empty batches kept for reuse.
 const SPARE_BATCHES: usize = 8;
@@ -37,7 +37,9 @@ struct EventQueue {
     /// Each batch with the number of bytes that were read to produce it.
     batches: VecDeque<(Vec<Event>, usize)>,
     spare: Vec<Vec<Event>>,
+    /// The number of events in `batches`.
     events: usize,
+    /// The sum of the byte counts in `batches`.
     bytes: usize,
     /// A worker has stopped reading and must be woken when the queue has room.
     reads_paused: bool,
@@ -45,7 +47,8 @@ struct EventQueue {
 }
 
 impl EventQueue {
-    /// Pops the next batch, unless the main loop has already `taken` [`EVENTS_PER_TURN`] events or more in this turn.
+    /// Pops the next batch. `taken` is the number of events that the main loop has taken in this turn; once it reaches
+    /// [`EVENTS_PER_TURN`], this returns `None`.
     fn next(&mut self, taken: usize) -> Option<Vec<Event>> {
         if taken >= EVENTS_PER_TURN {
             return None;

@@ -1,7 +1,7 @@
 //! The main loop's interface to the listeners and connection workers. It blocks only in [`Server::poll`].
 //!
-//! Worker 0 runs on the caller's thread and polls the listeners and the waker. It also serves the connections, unless
-//! there are worker threads, which then get them in round-robin order.
+//! Worker 0 runs on the caller's thread and polls the listeners and the waker. Without worker threads, it also serves
+//! all connections. With worker threads, new connections are assigned to those threads in round-robin order.
 
 use crate::{
     Counts, Event, Limits, Method, MethodTotals,

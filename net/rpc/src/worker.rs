@@ -31,16 +31,16 @@ use std::{
 const READINESS_PER_TURN: usize = 1024;
 /// Limit on bytes read from one connection in one turn.
 const READ_BYTES_MAX: usize = 32 << 10;
-/// A turn stops reading once it has produced this many events; the last read may overshoot. That many events are about
-/// a millisecond of work for the main loop.
+/// A turn stops reading once it has produced this many events, which bounds the main loop's work per turn to about a
+/// millisecond. The last read may exceed the limit.
 pub(crate) const EVENTS_PER_TURN: usize = 128;
 /// A turn also stops reading once it has read this many bytes from all connections together.
 const BYTES_PER_TURN: usize = 16 << 20;
-/// Write rounds in one flush. They are divided among the connections that have output, with at least one round each. A
-/// round writes a connection's output buffer, and refills it from the queues of long responses.
+/// The number of write rounds in one flush. A round writes one connection's output buffer, and then refills the buffer
+/// with queued response data. The rounds are divided among the connections that have output, with at least one each.
 const WRITES_PER_FLUSH: usize = 16;
-/// Once a flush has written this many bytes in total, connections with long output wait for the next flush. This must
-/// be more than a turn produces, or responses pile up.
+/// Once a flush has written this many bytes in total, connections with more than [`SHORT_OUTPUT_BYTES`] of output wait
+/// for the next flush. The value must exceed the output of one turn, or responses pile up.
 const BYTES_PER_FLUSH: usize = 1 << 20;
 /// Output of up to this many bytes counts as short: it is written even after a flush has reached [`BYTES_PER_FLUSH`].
 const SHORT_OUTPUT_BYTES: usize = 16 << 10;
@@ -95,6 +95,7 @@ pub(crate) struct ConnectionWorker {
     ready: VecDeque<usize>,
     /// The slots of the connections that wait to be flushed.
     dirty: Vec<usize>,
+    /// Empty output buffers, kept for reuse.
     spare: Vec<BytesMut>,
     /// Events not yet passed to the main loop.
     pub(crate) events: Vec<Event>,
@@ -382,7 +383,7 @@ impl ConnectionWorker {
             }
             waits
         });
-        // In the next flush, the connections that were skipped go before those that were written and still have output.
+        // Keep the skipped connections at the front of the list, so that the next flush writes them first.
         dirty.append(&mut self.dirty);
         self.dirty = dirty;
     }

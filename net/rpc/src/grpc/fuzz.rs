@@ -16,8 +16,8 @@ fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     out
 }
 
-/// Builds a header block that may use or fill the dynamic table. Some blocks are valid only after an earlier block has
-/// inserted the entry that they refer to.
+/// Builds a header block that may use or fill the HPACK dynamic table. A block that refers to a table entry is valid
+/// only if an earlier block has inserted the entry.
 fn block(choice: u8, value: u8) -> Vec<u8> {
     let literal = |first: &[u8], name: &[u8], value: &[u8]| {
         let mut out = first.to_vec();
@@ -114,7 +114,7 @@ fn number(frames: &mut [u8], next: &mut u32) {
     }
 }
 
-/// The initial SETTINGS and random frames, sometimes with corrupted bytes.
+/// Generates a client's input: SETTINGS, two requests, and then random frames. Sometimes a few bytes are corrupted.
 fn traffic() -> impl Strategy<Value = Vec<u8>> {
     let changes = prop_oneof![
         3 => Just(Vec::new()),

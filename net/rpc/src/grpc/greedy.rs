@@ -77,8 +77,8 @@ fn rejections_respect_the_output_limit() {
     assert_eq!(rejected, CALLS as usize);
 }
 
-/// Each call sends only the first megabyte of its message, and the session buffers it only while the memory budget has
-/// room.
+/// Each call sends only the first megabyte of a longer message. The session buffers these incomplete messages while the
+/// memory budget has room, and rejects the next call once the budget is exhausted.
 #[test]
 fn an_exhausted_budget_limits_incomplete_messages() {
     let budget = Budget::new(1000);

@@ -30,11 +30,12 @@ pub(super) enum Head {
 pub(super) struct CallHead {
     pub(super) method: usize,
     pub(super) encoding: Encoding,
-    /// `None` if the default, [`status::RESPONSE_HEADERS`], applies.
+    /// The response headers of a call that uses gzip or a content subtype, such as `application/grpc+proto`. All other
+    /// calls have `None` and get [`status::RESPONSE_HEADERS`].
     pub(super) response_headers: Option<Arc<ResponseHeaders>>,
     pub(super) headers: Headers,
-    /// The unparsed `grpc-timeout`. It differs between calls that share a cached head, so [`timeout_of`] parses it for
-    /// each call.
+    /// The unparsed value of `grpc-timeout`. A `CallHead` is cached and reused for later calls, which may send a
+    /// different timeout. [`timeout_of`] therefore parses the timeout separately for each call.
     pub(super) timeout: Option<Vec<u8>>,
 }
 

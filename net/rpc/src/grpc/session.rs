@@ -1,7 +1,8 @@
 //! The calls of one HTTP/2 connection: turns HTTP/2 events into [`Event`]s, and responses into output bytes.
 //!
-//! A call is announced to the API once, by `Call` or `Open`, and ends once, by its final response or by `Closed`. A
-//! call that fails before it is announced gets its error here, and the API never sees it.
+//! The API learns of a call through one [`Event::Call`] or [`Event::Open`]; the call is then *announced*. An announced
+//! call ends exactly once, with its final response or with [`Event::Closed`]. If a call fails before it is announced,
+//! this module sends the error, and the API never sees the call.
 
 mod exchanges;
 
@@ -127,7 +128,8 @@ pub(crate) struct Session {
     http2: Connection<Stream>,
     plain_http: PlainHttp,
     pub(crate) origin: Origin,
-    /// The interpretation of each header block in the HPACK decoder's cache, by slot.
+    /// The result of `head::interpret` for each header block that the HPACK decoder has cached. The index is the
+    /// block's slot in the decoder's cache.
     heads: [Option<Head>; CACHED_BLOCKS],
     /// Total size of all streams' incomplete messages and bodies.
     partial_bytes: usize,
@@ -282,7 +284,8 @@ impl Session {
     fn on_half_close(&mut self, key: Key, cx: &mut Context, out: &mut BytesMut) {
         let stream = self.http2.stream_id(key);
         let Some(call) = self.call(key) else { return };
-        // As in grpc-go, a truncated length prefix counts as no message.
+        // As in grpc-go, a message counts as truncated only if its whole length prefix has arrived. A partial prefix is
+        // ignored.
         let cut = call.buffered_bytes() >= message::PREFIX_BYTES;
         if call.client_stream && !cut {
             cx.events.push(Event::HalfClose { id: cx.id(stream) });

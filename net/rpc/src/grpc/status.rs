@@ -1,5 +1,5 @@
-//! Encodes response header blocks. They use only static indices and literals without indexing (RFC 7541, 6.2.2), so
-//! they need no dynamic table and the common ones are constants.
+//! Encodes response header blocks. The blocks use only static indices and literals without indexing (RFC 7541, 6.2.2).
+//! Because no block depends on the dynamic table, the common blocks can be constants.
 
 use crate::{HttpResponse, Status};
 

@@ -3,7 +3,7 @@
 use notation::quote;
 use std::time::Duration;
 
-/// Error messages match grpc-go's.
+/// Parses a value such as `20m` (20 milliseconds). Error messages match grpc-go's.
 pub(super) fn parse(text: &[u8]) -> Result<Duration, String> {
     let quoted = || quote(text);
     if text.len() < 2 {

@@ -136,8 +136,9 @@ struct PeerSettings {
 struct Backlog {
     /// Streams whose own window is open, in round-robin order.
     ready: VecDeque<u32>,
-    /// Streams whose own window is exhausted, as (window size minus initial window size, stream ID). When the peer
-    /// raises the initial size, the streams at the end of this order are the first that can send again.
+    /// Streams whose own send window is exhausted. Each entry is (current window size minus initial window size, stream
+    /// ID), so the largest windows sort last. The last entries are the first that can send again when the peer raises
+    /// the initial window size.
     blocked: BTreeSet<(i64, u32)>,
     /// Total size of all streams' queues.
     bytes: usize,
@@ -264,7 +265,8 @@ impl<T> Connection<T> {
         self.decoder.fields()
     }
 
-    /// The `grpc-timeout` of the latest request, if its block was [`Block::Cached`] and had it as a literal.
+    /// The latest request's own `grpc-timeout`, which replaces the value in the cached header block. Valid only after
+    /// [`Block::Cached`]. `None` if the request did not send the timeout as an HPACK literal.
     pub(crate) fn volatile(&self) -> Option<&[u8]> {
         self.decoder.volatile()
     }

@@ -1,7 +1,8 @@
 //! Token buckets for frames that are cheap to send but cost the server work.
 //!
-//! Frames that carry a request cost no token. Each DATA frame that the server sends adds tokens for the control frames
-//! with which the peer reacts to it. A well-behaved stream of any length therefore never runs out of tokens.
+//! Frames that carry a request cost no token. A peer reacts to the server's DATA frames with control frames such as
+//! WINDOW_UPDATE, so each sent DATA frame adds tokens. A well-behaved peer therefore never runs out of tokens, even
+//! during a very long response.
 
 use std::time::{Duration, Instant};
 
@@ -9,8 +10,8 @@ use std::time::{Duration, Instant};
 const RESETS_BURST: u64 = 10_000;
 /// Burst size for frames without request data: SETTINGS, PING, PRIORITY, WINDOW_UPDATE, empty DATA and unknown types.
 const CONTROL_BURST: u64 = 20_000;
-/// Control frames earned per DATA frame sent: a WINDOW_UPDATE each for the stream and the connection, and the PING with
-/// which some clients measure the link.
+/// Tokens added to the `control` bucket for each DATA frame that the server sends. They pay for one WINDOW_UPDATE for
+/// the stream, one for the connection, and the PING with which some clients measure the link.
 pub(super) const CONTROL_PER_DATA: u64 = 3;
 /// Tokens that each bucket regains per second.
 const REFILL_PER_SECOND: u64 = 1_000;

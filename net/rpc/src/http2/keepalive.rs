@@ -1,8 +1,11 @@
 //! Keepalive pings, and the limit on the peer's pings. Both follow grpc-go.
 //!
-//! A ping from the peer is a strike if it follows the previous one within [`Timers::peer_interval_min`], or within two
-//! hours while no stream is open. Sending HEADERS or DATA resets the strikes. The server pings after `interval` without
-//! input, and closes the connection after a further `timeout` without input.
+//! A ping from the peer that comes too soon after its previous ping counts as a *strike*, and the third strike ends the
+//! connection. Too soon means within [`Timers::peer_interval_min`], or within two hours while no stream is open. The
+//! strikes are reset when the server sends HEADERS or DATA.
+//!
+//! The server itself pings after `interval` without input, and closes the connection after a further `timeout` without
+//! input.
 
 use std::time::{Duration, Instant};
 
@@ -46,7 +49,7 @@ impl Pings {
         Pings { timers, peer_last: None, strikes: 0, strikes_reset: false, read: now, pinged: None }
     }
 
-    /// Called when HEADERS or DATA are sent.
+    /// Makes the peer's next ping reset its strikes to zero. Call it when HEADERS or DATA are sent.
     pub(super) fn reset_strikes(&mut self) {
         self.strikes_reset = true;
     }

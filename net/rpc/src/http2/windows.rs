@@ -127,7 +127,8 @@ fn a_long_message_waits_in_one_buffer() {
     assert!(got == message);
 }
 
-/// Visiting every stream for each SETTINGS frame would take two billion steps.
+/// A change of the initial window size must not visit every stream. With 100,000 streams and 19,000 SETTINGS frames,
+/// this test would then take about two billion steps.
 #[test]
 fn a_change_of_all_windows_touches_no_stream() {
     let mut peer = Peer::new();

@@ -22,7 +22,8 @@ impl Harness {
         let budget = Budget::new(4 << 20);
         let limits = Limits { budget: budget.clone(), stall_timeout: Duration::MAX, ..fuzz::limits() };
         let mut worker = ConnectionWorker::new(0, Arc::new(Service::new(Vec::new(), limits))).unwrap();
-        // `poll` must not start a sweep, which would go by the real clock.
+        // Postpone the periodic timeout check (the sweep). `poll` would run it with the real clock instead of the
+        // test's timestamps.
         worker.sweep_timer.next += Duration::from_secs(365 * 24 * 3600);
         Harness { worker, other_memory: budget.charge(0), budget, clients: Vec::new(), start: Instant::now() }
     }

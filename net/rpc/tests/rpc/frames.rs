@@ -274,7 +274,8 @@ fn malformed_requests_reset_the_stream() {
     let required = [(":method", "POST"), (":scheme", "http"), (":path", UNARY)];
     let twice = [&required[..], &[(":path", UNARY)]].concat();
     let late = [&[("te", "trailers")], &required[..]].concat();
-    // Insert an entry of 4,000 bytes and refer to it a hundred times.
+    // Insert a 4,000-byte entry into the HPACK table and refer to it a hundred times. The decoded header list then
+    // exceeds its size limit.
     let mut large = vec![0x40, 1, b'x', 127, 0xa1, 30];
     large.extend([b'x'; 4000]);
     large.extend([0xbe; 100]);

@@ -165,7 +165,8 @@ fn an_overdrawn_budget_does_not_wait_for_the_stall_timeout() {
     }
 }
 
-/// The requests refer to the path by its HPACK index, but every rejection repeats it in full.
+/// The server pauses when rejections fill its output buffer, and must resume as the client reads. The requests are
+/// small because they refer to a long path by its HPACK index, but every rejection repeats the path in full.
 #[test]
 fn rejections_resume_as_the_client_reads() {
     let echo = Echo::start();

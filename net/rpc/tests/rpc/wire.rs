@@ -168,8 +168,8 @@ impl Wire {
                 Some(frame) => frames.push(frame),
             }
         }
-        // After this turn the connection worker has the responses. It writes them before it acknowledges the second of
-        // the two SETTINGS frames below.
+        // Wait until the connection worker has the responses. Then use two SETTINGS frames as a barrier: the worker
+        // writes the responses before it acknowledges the second frame.
         echo.turn();
         for _ in 0..2 {
             self.write(&settings(&[]));

@@ -4,7 +4,8 @@ use super::{Context, Session, Stream};
 use crate::{Event, HttpResponse, grpc::status, http2::Key};
 use bytes::{Bytes, BytesMut};
 
-/// The body limit as a multiple of the gRPC message limit, to allow for JSON and base64.
+/// The limit on a request body is this many times the gRPC message limit, because a message is larger as JSON with
+/// base64 than as protobuf.
 const BODY_FACTOR: usize = 2;
 
 impl Session {

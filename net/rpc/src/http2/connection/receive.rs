@@ -16,8 +16,8 @@ const BLOCK_BYTES_MAX: usize = 256 << 10;
 /// CONTINUATION frames allowed per block.
 const CONTINUATIONS_MAX: usize = 64;
 
-/// The IDs of closed streams are purged from `backlog.ready` once it holds more than twice the number of open streams
-/// plus this many entries.
+/// `backlog.ready` may contain the IDs of closed streams. They are removed once its length exceeds
+/// `2 * open streams + WAITING_SLACK`.
 const WAITING_SLACK: usize = 64;
 
 type Outcome<T> = Result<Option<Event<T>>, Fatal>;
@@ -380,7 +380,7 @@ impl<T> Connection<T> {
                 self.peer.initial_window = value;
                 Ok(())
             }
-            // The other settings concern push, or the dynamic table that the server's encoder does not use.
+            // Ignore all other settings. The server never pushes, and its encoder does not use the dynamic table.
             _ => Ok(()),
         }
     }

@@ -15,8 +15,8 @@ const FRAMES_PER_PUMP: usize = 1024;
 /// One call of [`Connection::pump`] stops once it has added more than this many bytes to the output.
 const BYTES_PER_PUMP: usize = 256 << 10;
 
-/// Payload that must wait is copied from the output buffer to its stream's queue if it has at most this many bytes,
-/// because an output buffer of that size can be reused. For larger payload, the buffer itself may become the queue.
+/// Payload that cannot be sent yet goes from the output buffer to its stream's queue. Up to this many bytes are always
+/// copied, so that the output buffer can be reused. For larger payload, the buffer itself may become the queue.
 const MOVED_BYTES_MIN: usize = 64 << 10;
 
 impl<T> Connection<T> {
@@ -36,8 +36,8 @@ impl<T> Connection<T> {
         self.put_block(stream, 0, block, out);
     }
 
-    /// Sends the payload that `encode` appends to the buffer. It is queued instead if it exceeds a window or a frame,
-    /// or if the output is full.
+    /// Sends the payload that `encode` appends to the buffer. The payload is queued instead if it does not fit in the
+    /// send windows or in one frame, if the output is full, or if the stream already has queued payload.
     pub(crate) fn data(&mut self, key: Key, out: &mut BytesMut, encode: impl FnOnce(&mut BytesMut)) {
         let stream = self.streams.get_mut(key);
         assert!(stream.state.is_some(), "payload after the end");

@@ -1,10 +1,12 @@
 //! A cache that recognizes repeated header blocks without decoding them. A client's calls mostly have the same fields,
 //! except for the timeout.
 //!
-//! Blocks are compared by a cache key. The key must not depend on indices into the dynamic table, because they shift
-//! with every insertion, and grpc-go inserts each call's timeout, in the middle of a block. The key holds the stable
-//! [`Id`] of each indexed field, the bytes of each literal, and a placeholder for the [`VOLATILE`] field. A block that
-//! inserts any other field, or resizes the table, has no key.
+//! Blocks are compared by a cache key. The key holds the stable [`Id`] of each indexed field, the bytes of each
+//! literal, and a placeholder for the timeout (the [`VOLATILE`] field). A block is not cached if it resizes the dynamic
+//! table or inserts a field other than the timeout.
+//!
+//! The key must not contain indices into the dynamic table, because every insertion shifts them. That happens on every
+//! call with a timeout from grpc-go, which inserts the timeout in the middle of the block.
 
 use super::{
     literal::{Literal, Text, integer},
@@ -52,11 +54,12 @@ pub(super) struct Scan<'a> {
     pub(super) volatile: Option<Literal<'a>>,
 }
 
-/// Resolves table indices during a scan. A scan does not change the table, so if the block inserts a timeout, the
-/// indices after it must be corrected here.
+/// Resolves table indices while a block is scanned for its cache key. If the block inserts a timeout, the sender has
+/// shifted all later dynamic indices by one. A scan does not perform the insertion, so this type undoes the shift.
 struct Indices<'a> {
     tables: &'a Tables,
-    /// The number of older entries that are certain to survive the block's insertion; `None` until the block inserts.
+    /// How many dynamic table entries are certain not to be evicted when the block's timeout is inserted. `None` until
+    /// the scan reaches that insertion.
     left: Option<usize>,
 }
 

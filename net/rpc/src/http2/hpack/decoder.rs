@@ -37,6 +37,7 @@ pub(crate) struct Fields {
     text: Vec<u8>,
     /// The end offsets of each name and value in `text`.
     ends: Vec<(usize, usize)>,
+    /// The size of the list in bytes, counted as for [`LIST_BYTES_MAX`].
     size: usize,
 }
 
@@ -73,8 +74,9 @@ pub(crate) struct Decoder {
     tables: Tables,
     fields: Fields,
     cache: BlockCache,
-    /// Scratch buffers for the current literal.
+    /// Scratch buffer for the decoded name of the current literal.
     name: Vec<u8>,
+    /// Scratch buffer for the decoded value of the current literal.
     value: Vec<u8>,
     /// True if the latest cache hit had a literal [`VOLATILE`] field, whose decoded value is then in `value`.
     volatile: bool,

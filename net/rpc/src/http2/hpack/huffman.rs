@@ -298,7 +298,8 @@ const fn tree() -> [[u16; 2]; STATES] {
     nodes
 }
 
-/// Whether padding may end at each node: the root and the nodes reached by up to seven 1 bits.
+/// Returns, for each node, whether the input may end there. That is true for the root, and for the nodes that valid
+/// padding (one to seven 1 bits) leads to.
 const fn accepting(nodes: &[[u16; 2]; STATES]) -> [bool; STATES] {
     let mut accept = [false; STATES];
     let mut node = 0;

@@ -2,7 +2,8 @@
 
 use super::huffman;
 
-/// The block cannot be decoded, so neither can any after it: the connection must end with COMPRESSION_ERROR.
+/// The header block cannot be decoded. Later blocks depend on its changes to the dynamic table, so the connection must
+/// end with COMPRESSION_ERROR.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Corrupt;
 

@@ -125,7 +125,7 @@ mod tests {
         ]
     }
 
-    /// A sequence drawn from a few blocks, so that most repeat.
+    /// Generates a sequence of header blocks. It picks from only a few distinct blocks, so that most of them repeat.
     fn blocks() -> impl Strategy<Value = Vec<Vec<u8>>> {
         let resize =
             prop_oneof![30 => Just(vec![]), 1 => Just(vec![0x3f, 0x45]), 1 => Just(vec![0x3f, 0xe1, 0x1f])];
