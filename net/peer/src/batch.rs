@@ -1,7 +1,7 @@
 //! Received raft messages that the main loop has not taken yet, bounded for each sender.
 //!
-//! As in etcd, proposals have a separate limit. They may have to wait until there is a leader, and must not meanwhile
-//! displace other messages.
+//! As in etcd, proposals have a separate limit. Proposals may have to wait until there is a leader, and with a shared
+//! limit they would leave no room for other messages.
 
 use proto::raftpb::{Message, MessageType};
 use std::sync::{

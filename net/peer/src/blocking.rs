@@ -15,7 +15,8 @@ const READ_BYTES: usize = 64 << 10;
 /// Resolves the host and connects to the first address that accepts, with TLS if the URL's scheme requires it.
 ///
 /// # Errors
-/// The lookup, the handshake or the last address failed. The text follows Go's.
+/// The DNS lookup failed, no address accepted the connection, or the TLS handshake failed. The error is worded as in
+/// Go.
 pub(crate) fn connect(endpoint: &Endpoint, dialer: &Dialer, timeout: Duration) -> Result<Blocking, String> {
     let deadline = Instant::now() + timeout;
     let addresses = match endpoint.address() {

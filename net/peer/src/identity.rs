@@ -154,8 +154,8 @@ impl Identity {
         Ok(())
     }
 
-    /// True if a server of this version supports our stream types: it is at least as new as the local member, or is in
-    /// etcd's table of supported streams.
+    /// True if a remote member of this version supports our stream types. That holds for every version in etcd's table
+    /// of supported streams (2.1 to 2.3 and 3.0 to 3.7), and for any version at least as new as the local member's.
     pub(crate) fn supports_streams(&self, version: Option<&str>) -> bool {
         let Some(version) = MajorMinor::parse(version.unwrap_or(VERSION_WITHOUT_HEADER)) else {
             return false;

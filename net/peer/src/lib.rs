@@ -8,7 +8,7 @@
 //! and reads from them. While no stream is open, each message is sent as a POST request (the pipeline). All message
 //! queues are bounded. A full queue drops messages, and raft retransmits them.
 //!
-//! The peer port reveals the cluster ID to any client, so a sender that knows the ID need not be a member. Therefore:
+//! The peer port reveals the cluster ID to any client, so knowing the ID does not prove membership. Therefore:
 //! - raft requests must name a known member as their sender (`node/server.rs`, `node/inbound.rs`);
 //! - new members are learned from known members, never from the unknown sender (`node/member_lookup.rs`);
 //! - non-members and each member have separate connection limits (`node/slots.rs`);
@@ -94,8 +94,8 @@ pub type DatabaseCheck = Arc<dyn Fn(&Path, &Message) -> Result<(), String> + Sen
 /// Input from other members, or the result of sending to them.
 #[derive(Debug)]
 pub enum Event {
-    /// Messages for the local member that one member sent or forwarded. They include no raft-local types and no
-    /// `MsgSnap`.
+    /// Raft messages that one member sent or forwarded to the local member. They never include `MsgSnap`, or a type
+    /// that raft uses only internally, such as `MsgHup`.
     Messages(Batch),
     /// Messages to the member with this ID were dropped. Reported at most once per member and iteration of the peer
     /// thread.
@@ -112,9 +112,9 @@ pub enum Event {
     RoundTrip { id: u64, smoothed: Duration },
     /// A peer reports that the local member was permanently removed from the cluster. Reported once.
     Removed,
-    /// A stream, POST or snapshot to an inactive peer succeeded.
+    /// The peer with this ID has become active: a stream, POST request or snapshot transfer to it succeeded.
     Active(u64),
-    /// A stream, POST or snapshot to an active peer failed, or the peer was removed.
+    /// The peer `id` is no longer active: a stream, POST request or snapshot transfer to it failed, or it was removed.
     Inactive { id: u64, reason: String },
     /// A request on the peer port for a path other than raft's. Its body has at most [`BODY_BYTES_MAX`] bytes.
     Http { id: RequestId, request: HttpRequest },

@@ -44,9 +44,9 @@ impl PostError {
         let text = String::from_utf8_lossy(&response.body);
         match response.status {
             204 => Ok(()),
-            // A Go member takes every 403 to mean that it was removed. But a sender with an outdated member list also
-            // gets 403, if another member now has the recipient's URL. Check the body too, so that such a healthy
-            // sender does not stop.
+            // A 403 means that the local member was removed only if the body says so. A healthy sender with an outdated
+            // member list also gets 403, when another member now has the recipient's URL. Such a sender must not stop.
+            // Go differs: it takes every 403 to mean removal.
             403 if text.contains("removed member") => Err(PostError::Removed),
             412 => Err(precondition_error(&text, response, to, identity)),
             status => Err(PostError::Failed(format!(

@@ -6,10 +6,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// A lasting refusal is logged again after this time, so that the end of a long log still shows it.
+/// The minimum time before the same message is logged again for the same member. Repeating the message keeps a lasting
+/// problem visible at the end of a long log.
 const INTERVAL: Duration = Duration::from_secs(300);
-/// Limit on the members for which one message is logged per interval. It is needed because any client of the peer port
-/// can invent member IDs.
+/// Within one [`INTERVAL`], each message is logged for at most this many member IDs. Otherwise any client of the peer
+/// port could flood the log by inventing IDs.
 const MEMBERS_MAX: usize = 32;
 
 /// When each message was last logged for each remote member.

@@ -29,7 +29,8 @@ pub(super) struct Connection {
     /// True once a read has returned EOF.
     pub(super) eof: bool,
     pub(super) role: Role,
-    /// The connection's place under the limits on accepted connections. `None` for dialled connections and for streams.
+    /// The slot that counts this connection against the limits on accepted connections. `None` for dialled connections
+    /// and for streams, which are not counted.
     pub(super) slot: Option<Slot>,
     /// The connection times out at this instant, unless progress extends it.
     pub(super) deadline: Option<Instant>,

@@ -1,5 +1,5 @@
-//! The table of open connections. It also keeps each connection's poll registration up to date, and its slot: the place
-//! that an accepted connection occupies under the connection limits (see `slots.rs`).
+//! The table of open connections. The table registers each connection with the poll, and counts accepted connections
+//! against the connection limits. Each counted connection holds a *slot* (see `slots.rs`).
 
 use super::{
     connection::{Connection, ReadResult},
@@ -124,8 +124,8 @@ impl Connections {
         (!matches!(connection.role, Role::Dialling(_))).then(|| connection.fill(&mut self.scratch))
     }
 
-    /// Makes a connection the newest in `pool`, which is a member's ID or the pool of non-members. If the pool was
-    /// full, returns the key of its oldest connection, which the caller must close.
+    /// Counts a connection against the limit of `pool`, as the pool's newest connection. `pool` is a member's ID or
+    /// `NON_MEMBERS`. If the pool was full, returns the key of its oldest connection, which the caller must close.
     pub(super) fn assign_slot(&mut self, key: usize, pool: u64) -> Option<usize> {
         self.release_slot(key);
         let (slot, evicted) = self.slots.acquire(pool, key);

@@ -19,7 +19,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Timers are checked at least this often, which also covers deadlines that were set without `wake_at`.
+/// The longest time between two checks of the timers. A deadline that was set without `wake_at` is noticed at most this
+/// late.
 const TIMER_INTERVAL_MAX: Duration = Duration::from_secs(1);
 
 /// Work for another component. `Node` routes it as soon as the current handler returns.
@@ -140,7 +141,8 @@ impl Context {
         }
     }
 
-    /// Flushes a connection other than an outgoing stream and updates its deadline. Closes it on an error.
+    /// Flushes a connection and updates its deadline, or closes it on an error. Not for outgoing streams, which
+    /// `writer.rs` flushes.
     pub(super) fn flush(&mut self, key: usize) {
         let Some(connection) = self.connections.get_mut(key) else { return };
         let written = match connection.flush() {

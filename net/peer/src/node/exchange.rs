@@ -107,7 +107,8 @@ pub(super) fn on_closed(cx: &mut Context, requesting: Requesting, reason: &Close
     let stale = requesting.reused
         && matches!(requesting.state, ResponseState::Head)
         && *reason != CloseReason::TimedOut;
-    // The server may also have taken the request before the connection broke. A proposal would then be applied twice.
+    // Never retry a proposal. The server may have received it before the connection broke, and a second copy would make
+    // the cluster apply it twice.
     let is_proposal =
         matches!(requesting.exchange.purpose, Purpose::Post(post) if post.kind == MessageType::MsgProp);
     if stale && !is_proposal && cx.now < requesting.exchange.deadline {

@@ -66,8 +66,8 @@ pub(super) fn check_members(cx: &mut Context, message: &Message) -> Result<(), R
         );
         return Err(Rejected::Mismatch);
     }
-    // The local member is a valid sender of these types: a request that it forwarded to a former leader may be
-    // forwarded back to it.
+    // A proposal or ReadIndex request may name the local member as its sender. This happens when the local member
+    // forwards the request to a former leader, which forwards it back.
     let forwarded = matches!(message.r#type(), MessageType::MsgProp | MessageType::MsgReadIndex);
     if cx.peers.contains(message.from()) || forwarded && message.from() == local {
         return Ok(());

@@ -68,7 +68,8 @@ impl Listeners {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return,
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
                 Err(error) => {
-                    // Probably out of file descriptors. Evict a non-member, or else let the timers retry.
+                    // The process is probably out of file descriptors. Close the oldest non-member connection to free
+                    // one. If there is none, the next timer check retries the accept.
                     log::warn!(error:% = error; "failed to accept a connection; trying on");
                     let Some(oldest) = cx.connections.oldest_non_member() else { return };
                     cx.close(oldest, CloseReason::Error("no room".into()));

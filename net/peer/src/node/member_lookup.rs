@@ -1,7 +1,7 @@
 //! Fetches the member list from a known member when an unknown sender presents the local cluster ID.
 //!
-//! The sender's own claims, such as its URLs, are never trusted. With the fetched list, the transport accepts a new
-//! member even before the local member has applied its addition, and still rejects a sender that was never added.
+//! The sender's own claims, such as its URLs, are never trusted. If the fetched list contains the sender, the transport
+//! accepts it, even before the local member has applied the membership change. Any other sender is still rejected.
 
 use super::{
     context::{Context, Task},

@@ -1,8 +1,8 @@
 //! Tells the operator what to do about a cluster ID mismatch.
 //!
-//! Both sides see the same rejections, but only one has the wrong data. A member is told to move its data aside only if
-//! a majority of its configured members responds with the same foreign cluster ID. Incoming requests do not count,
-//! because anyone can send them.
+//! Both sides of a mismatch see the same rejections, but only one side has the wrong data. The log blames the local
+//! data only if a majority of the configured members responds with the same foreign cluster ID. Incoming requests do
+//! not count towards that majority, because anyone can send them.
 
 use super::context::Context;
 use crate::identity::hex;
@@ -36,7 +36,8 @@ impl WrongSide {
     }
 }
 
-/// The peer `id` has refused a stream because it belongs to the cluster `cluster_id`.
+/// Records that the peer `id` has refused a stream because the peer belongs to the cluster `cluster_id`. Logs advice
+/// once the mismatch has lasted for [`SETTLE_TIME`].
 pub(super) fn refused_by_other_cluster(cx: &mut Context, id: u64, cluster_id: u64) {
     let Some(since) = cx.peers.record_mismatch(id, cluster_id, cx.now) else { return };
     if cx.now < since + SETTLE_TIME {

@@ -3,10 +3,11 @@
 //! Each iteration handles socket events, executes queued commands, reads, runs due timers, writes, and finally delivers
 //! all events to the main loop in one batch.
 //!
-//! [`Node`] only routes. Each of its components owns its state, and reaches shared state through [`Context`].
-//! Components hold no references to each other: one that needs another queues a [`Task`]. `Node` must run the queued
-//! tasks before it handles the next event, command or connection, because tasks contain connection keys and the key of
-//! a closed connection is reused.
+//! [`Node`] only routes work to its components. Each component owns its state, and reaches shared state through
+//! [`Context`]. Components hold no references to each other; they pass work on by queuing a [`Task`].
+//!
+//! `Node` must run the queued tasks before it handles the next event, command or connection. Tasks contain connection
+//! keys, and the key of a closed connection could otherwise be reused before the task runs.
 
 mod connection;
 mod connections;
@@ -59,7 +60,8 @@ use writer::Writers;
 const EVENTS_PER_POLL: usize = 256;
 /// Limit on reads from one connection per iteration, so that a busy connection does not starve the others.
 const READS_PER_ITERATION: usize = 4;
-/// Listener tokens count down from this token; connection tokens count up from 0.
+/// The poll token of the mailbox's waker. Listener tokens count down from just below it; connection tokens count up
+/// from 0.
 const WAKER: Token = Token(usize::MAX);
 
 pub(crate) struct Node {
@@ -362,7 +364,8 @@ impl Node {
     fn write_all(&mut self) -> bool {
         let more = self.writers.write(&mut self.cx);
         self.run_tasks();
-        // A POST that fails immediately frees capacity for the next one.
+        // Run the tasks after each POST. If the POST fails immediately, it no longer counts as in flight, and the next
+        // POST can start.
         while self.pipelines.post_next(&mut self.cx) {
             self.run_tasks();
         }

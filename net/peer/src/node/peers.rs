@@ -15,7 +15,7 @@ use std::{
     time::Instant,
 };
 
-/// Limit on the number of remotes, which come from member lists that other members send.
+/// Limit on the number of remotes. It bounds how many entries another member's member list can add.
 const REMOTES_MAX: usize = 128;
 
 pub(super) struct Peers {
@@ -192,8 +192,8 @@ impl Peers {
         Some(since)
     }
 
-    /// Returns three counts: all listed members, those that are active in the local cluster, and those that respond
-    /// with `other_cluster_id`.
+    /// Returns three counts of listed members: the total, the active members of the local cluster, and the members that
+    /// respond with `other_cluster_id`.
     pub(super) fn count_by_cluster(&self, other_cluster_id: u64) -> (usize, usize, usize) {
         let listed = || self.known.values().filter(|peer| !peer.is_remote);
         let local = listed().filter(|peer| peer.active && peer.mismatch.is_none());

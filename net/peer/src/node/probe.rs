@@ -14,7 +14,9 @@ use std::{
     time::{Duration, Instant},
 };
 
+/// Time between two probes of one prober.
 const INTERVAL: Duration = Duration::from_secs(4);
+/// Time limit for one probe.
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// Time between status reports for a healthy member.
 const REPORT_INTERVAL: Duration = Duration::from_secs(30);

@@ -26,7 +26,8 @@ use std::{
 const REDIAL_INTERVAL: Duration = Duration::from_millis(100);
 /// The body of a 412 response is read up to this many bytes.
 const REFUSAL_BYTES_MAX: usize = 64 << 10;
-/// The bytes that etcd's metrics count for one received link heartbeat, the frame that keeps an idle stream alive.
+/// A link heartbeat is the frame that keeps an idle stream alive. As in etcd, each one adds this many bytes to the
+/// metric of received bytes.
 const HEARTBEAT_BYTES: u64 = 2;
 const UNSUPPORTED: &str = "unsupported stream type";
 

@@ -42,7 +42,8 @@ use std::{
 
 /// Limit on the bytes that a client may send while a response is pending.
 const PIPELINED_BYTES_MAX: usize = 1 << 20;
-/// A client that sends another request while more bytes of responses than this are unsent is disconnected.
+/// Limit on a connection's unsent response bytes. If it is exceeded and the client sends another request, the
+/// connection is closed.
 const UNSENT_BYTES_MAX: usize = 1 << 20;
 /// Time limit for the main loop to respond. etcd uses this limit for a whole request.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(300);
@@ -202,7 +203,8 @@ impl Server {
     }
 }
 
-/// Starts serving an accepted connection. It counts as a non-member's until a request names a member.
+/// Starts serving an accepted connection. The connection counts against the limit for non-members until one of its
+/// requests names a member as the sender.
 pub(super) fn add_connection(cx: &mut Context, socket: Stream, remote: Option<SocketAddr>) {
     match cx.connections.insert(socket, remote, cx.now + cx.config.read_timeout) {
         Ok(key) => {
@@ -213,8 +215,8 @@ pub(super) fn add_connection(cx: &mut Context, socket: Stream, remote: Option<So
     }
 }
 
-/// Makes a connection the newest in `pool`, which is a member's ID or [`NON_MEMBERS`]. If the pool was full, closes its
-/// oldest connection.
+/// Counts a connection against the limit of `pool`, as the pool's newest connection. `pool` is a member's ID or
+/// [`NON_MEMBERS`]. If the pool was full, closes its oldest connection.
 fn assign_slot(cx: &mut Context, key: usize, pool: u64) {
     if let Some(oldest) = cx.connections.assign_slot(key, pool) {
         let remote = remote_text(cx.connections[oldest].remote);
@@ -468,7 +470,7 @@ fn rejection(rejected: Rejected) -> HttpResponse {
         Rejected::Removed => forbidden("cannot process message from removed member"),
         Rejected::Mismatch => forbidden("cannot process message to mismatch member"),
         Rejected::Unknown => text_error(404, "error sender not found"),
-        // Raft itself would drop such a message silently.
+        // Report success, because raft itself would silently drop a message of such a type.
         Rejected::Local => HttpResponse { status: 204, headers: Vec::new(), body: Bytes::new() },
         Rejected::BareSnapshot | Rejected::Full => text_error(500, "error processing raft message"),
     }

@@ -1,7 +1,7 @@
 //! Limits on accepted connections. Non-members share one pool of slots, and each member has its own pool.
 //!
-//! When a pool is full, a new connection evicts the one whose latest request started earliest. Slow clients are
-//! therefore evicted first, and a member can always reconnect.
+//! When a pool is full, a new connection evicts the connection that has gone longest without starting a request. Slow
+//! clients are therefore evicted first, and a member can always reconnect.
 
 use std::collections::BTreeMap;
 

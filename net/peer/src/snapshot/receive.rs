@@ -37,7 +37,7 @@ use std::{
 
 /// Maximum size of the message that precedes the database image, in bytes. The image itself is unlimited.
 const MESSAGE_BYTES_MAX: u64 = 64 << 20;
-/// etcd's read and write deadlines on accepted connections.
+/// Time limit for one read or write. It equals etcd's deadlines on accepted connections.
 const IO_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time limit for the main loop to pass the message to raft and respond.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(300);
@@ -76,6 +76,7 @@ struct BodyReader {
     body: Body,
     /// Decoded body bytes that are not consumed yet.
     bytes: BytesMut,
+    /// Scratch buffer for socket reads.
     chunk: Vec<u8>,
 }
 

@@ -17,10 +17,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Time limit for one blocked write; the receiver may be flushing to a slow disk. etcd uses this limit for the whole
-/// request.
+/// Time limit for one blocked write. It is long because the receiver may be flushing to a slow disk. etcd allows the
+/// same time for the whole request.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(300);
-/// Time limit for the response head. The receiver first saves the image and passes the message to raft.
+/// Time limit for the response head. It is long because the receiver responds only after it has saved the image and
+/// passed the message to raft.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(300);
 /// Time limit for each read of the response body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(5);

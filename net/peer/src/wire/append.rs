@@ -1,4 +1,5 @@
-//! `msgappv2` framing. Both ends track the term and index after the last append, so a consecutive append can omit them.
+//! `msgappv2` framing, for raft's `MsgApp`. Both ends track the term and the last index of the previous append. An
+//! append that continues from there is *consecutive*, and omits its term and index.
 //!
 //! A frame starts with a type byte:
 //! - `00` is a link heartbeat, which only keeps the connection alive.

@@ -68,7 +68,8 @@ mod tests {
         }
     }
 
-    /// etcd versions built with gogo/protobuf encode every scalar field, and 3.4 also encodes an empty snapshot.
+    /// A link heartbeat from an older etcd must be recognized too. Versions built with gogo/protobuf encode every
+    /// scalar field even if it is zero, and 3.4 also encodes an empty snapshot.
     #[test]
     fn a_heartbeat_with_explicit_zeros_is_recognized() {
         let text =

@@ -1,5 +1,5 @@
-//! Tests that a non-member that knows the cluster ID cannot displace members' connections, occupy threads or deliver
-//! messages.
+//! Tests with non-members that know the cluster ID. They must not be able to displace members' connections, occupy
+//! threads or deliver messages.
 
 use crate::{
     member::{INVALID_DATABASE, Member, NON_MEMBERS_MAX, TIMEOUT, message},
@@ -69,7 +69,8 @@ fn a_non_member_is_rejected_and_never_contacted() {
     assert!(member.events.try_iter().next().is_none());
 }
 
-/// A member whose addition is not applied locally yet is learned from a known member.
+/// The local member has not yet applied the addition of member 3. It learns of member 3 from the member list of member
+/// 2, which it already knows.
 #[test]
 fn a_member_that_others_know_is_accepted() {
     let (member, other) = (Member::start(1), Member::start(2));
@@ -77,7 +78,8 @@ fn a_member_that_others_know_is_accepted() {
     introduce(&member, &other);
 }
 
-/// Covers a member that was stopped before its log listed any other member.
+/// A member knows no peers if it was stopped before its log listed any. It then fetches the member list from
+/// `seed_urls`.
 #[test]
 fn seed_urls_are_used_while_no_member_is_known() {
     let other = Member::start(2);
@@ -86,7 +88,8 @@ fn seed_urls_are_used_while_no_member_is_known() {
     introduce(&member, &other);
 }
 
-/// Posts as member 3 until a message is accepted, while `other` serves the member list.
+/// Checks that `member` first rejects the unknown member 3, and accepts it after `other` has served a member list that
+/// includes member 3.
 fn introduce(member: &Member, other: &Member) {
     assert_eq!(exchange(member, &vote(3)).0, 404);
     let (id, request) = other.wait("a question", |event| match event {
@@ -112,7 +115,8 @@ fn threads_that_receive() -> usize {
 
 #[test]
 fn refused_snapshots_take_no_thread() {
-    /// Exceeds the number of snapshot threads that all concurrent tests can have together.
+    /// Threads are counted for the whole process, so this bound leaves room for the snapshot threads of concurrent
+    /// tests.
     const THREADS_MAX: usize = 50;
     let member = Member::start(1);
     let members = 2..20;
@@ -124,7 +128,8 @@ fn refused_snapshots_take_no_thread() {
         format!("POST /raft/snapshot HTTP/1.1\r\n{ours}Transfer-Encoding: chunked\r\n\r\n").into_bytes()
     };
     let begun: Vec<TcpStream> = members.map(|id| connect(&member, &upload(id))).collect();
-    // Read the rejection now: the first uploads time out after a few seconds, which frees their threads.
+    // The last upload exceeds the thread limit and is rejected. Read its response now, before the first uploads time
+    // out and free their threads.
     let mut start = [0; 12];
     begun.last().unwrap().read_exact(&mut start).unwrap();
     assert_eq!(start[9..], b"500"[..]);

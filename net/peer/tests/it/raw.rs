@@ -158,7 +158,8 @@ fn streams_that_break_are_dialled_again() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     member.transport.add_peer(2, vec![format!("http://{}", listener.local_addr().unwrap())]);
     let path = "/raft/stream/msgapp/1";
-    // An unknown frame type, an oversized frame, the end of the response, and a dropped connection.
+    // Break the stream in four ways: an unknown frame type, an oversized frame, the end of the response, and a dropped
+    // connection.
     for broken in [&b"1\r\n\x09\r\n"[..], b"9\r\n\x02\xff\xff\xff\xff\xff\xff\xff\xff\r\n", b"0\r\n\r\n", b""]
     {
         let mut stream = serve_next(&listener, path, OK);
@@ -168,7 +169,8 @@ fn streams_that_break_are_dialled_again() {
             assert_eq!(stream.read_to_end(&mut rest).unwrap_or(0), 0, "it is closed from the other side");
         }
     }
-    // A release too old for this stream type, then three rejections.
+    // The member must also dial again after each of these responses: one from a release too old for this stream type,
+    // then three rejections.
     for refusal in [
         "HTTP/1.1 200 OK\r\nX-Server-Version: 2.0.0\r\nTransfer-Encoding: chunked\r\n\r\n",
         "HTTP/1.1 404 Not Found\r\nX-Server-Version: 3.4.23\r\nContent-Length: 0\r\n\r\n",

@@ -182,7 +182,8 @@ fn a_removed_member_is_told() {
     );
 }
 
-/// A joining member that knows the leader only as a remote exchanges messages with it through the pipeline.
+/// The joining member knows the leader only through `add_remote`, so it opens no streams. The two exchange messages as
+/// POST requests (the pipeline).
 #[test]
 fn a_joining_member_is_reached_through_the_pipeline() {
     let (leader, joiner) = (Member::start(1), Member::start(2));
