@@ -4,9 +4,9 @@
 //! The caller submits a connection and gets it back through a callback, as a [`Stream`] that encrypts transparently.
 //! One port can serve both `http` and `https`: the first byte tells them apart.
 //!
-//! A handshake ends when it succeeds, fails or exceeds [`TIMEOUT`]. While other connections wait for capacity, in a
-//! thread's queue or in a listener's backlog, the oldest handshake is evicted after a grace period. Slow clients
-//! therefore cannot lock others out.
+//! A handshake ends when it succeeds, fails or exceeds [`TIMEOUT`]. When the limit on handshakes is reached, new
+//! connections wait in a thread's queue or in a listener's backlog. The oldest handshake is then evicted after a grace
+//! period, so that slow clients cannot lock others out.
 
 use crate::{
     Mailbox, Stream,
@@ -37,8 +37,9 @@ const LOOKUPS_MAX: usize = 64;
 const EVENTS_PER_POLL: usize = 256;
 /// Limit on handshakes started between two polls, so that new connections do not starve handshakes in flight.
 const STARTS_PER_POLL: usize = 32;
-/// Approximate CPU time of one handshake. The grace period before an eviction is this time multiplied by the limit on
-/// handshakes in flight, so that the thread can complete them all. The period is at most [`TIMEOUT`].
+/// Approximate CPU time of one handshake. It determines the grace period during which a handshake cannot be evicted:
+/// `HANDSHAKE_COST * in_flight_max`, but at most [`TIMEOUT`]. That gives a fully loaded thread time to complete all its
+/// handshakes.
 const HANDSHAKE_COST: Duration = Duration::from_micros(500);
 /// The content type of a TLS handshake record, which is the first byte that a TLS client sends.
 const HANDSHAKE_RECORD: u8 = 0x16;
@@ -312,7 +313,7 @@ impl Worker {
         let now = Instant::now();
         while let Some(entry) = self.in_flight.first_entry().filter(|entry| entry.get().deadline <= now) {
             let in_flight = entry.remove();
-            // A client that has sent nothing may not be a TLS client at all, so it causes no warning.
+            // Log no warning if the client has not sent its first byte: it may not be a TLS client at all.
             let ended = matches!(in_flight.phase, Phase::FirstByte);
             self.fail(in_flight, Failure { error: "i/o timeout".into(), ended, ..Failure::default() });
         }
@@ -378,8 +379,8 @@ impl Worker {
         }
     }
 
-    /// Completes a successful handshake. If the acceptor requires it, first checks that the client's certificate names
-    /// the address that the client connects from.
+    /// Completes a successful handshake. If the acceptor requires it, first checks the client's IP address against the
+    /// addresses and host names in the client's certificate.
     fn complete(&self, in_flight: InFlight, more: bool) {
         let InFlight { handshake: Handshake { stream, remote, side, done }, phase, server_name, .. } =
             in_flight;

@@ -6,8 +6,9 @@ use std::{
     io::{self, ErrorKind, Read, Write},
 };
 
-/// `read_all` returns early once it has read this many more bytes from the socket than it has plaintext, so that other
-/// connections are served. The overhead can be large, because a sender may put every byte in a TLS record of its own.
+/// Limit on the TLS overhead in one `read_all`: bytes read from the socket minus plaintext bytes. Above it, `read_all`
+/// returns early, so that other connections are served. The overhead can be large, because a sender may put every byte
+/// in a TLS record of its own.
 const OVERHEAD_BYTES_MAX: usize = 16 << 10;
 
 pub struct Session {
@@ -76,7 +77,8 @@ impl Session {
     ) -> io::Result<usize> {
         loop {
             match self.connection.reader().read(buffer) {
-                // EOF without close_notify. The application protocol detects truncation itself.
+                // Treat a close without the TLS alert `close_notify` as a normal EOF. The application protocol detects
+                // truncation itself.
                 Err(error) if error.kind() == ErrorKind::UnexpectedEof => return Ok(0),
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {}
                 result => return result,

@@ -46,7 +46,7 @@ impl RequestHead {
         find(&self.headers, name)
     }
 
-    /// HTTP/1.1 demands exactly one `Host` header, HTTP/1.0 at most one.
+    /// True if the number of `Host` headers is valid: exactly one for HTTP/1.1, at most one for HTTP/1.0.
     pub fn has_valid_host(&self) -> bool {
         let hosts = self.headers.iter().filter(|(name, _)| name.eq_ignore_ascii_case("host")).count();
         hosts == 1 || hosts == 0 && self.response_mode.is_http10
