@@ -1,7 +1,7 @@
 //! Tracks the gateway's calls from the first byte of the request to the end of the response.
 //!
-//! A call has two IDs: the API sees one that the gateway assigns, and the network sees that of the HTTP exchange, named
-//! `client` here. A request that is rejected at the start does not reach the API.
+//! A call has two IDs. The gateway assigns the ID that the API sees. The connection workers use the ID of the HTTP
+//! exchange, which is named `client` in this file. A request that is rejected at the start does not reach the API.
 
 use crate::{
     headers::{self, header},
@@ -17,7 +17,8 @@ use rpc::Counts;
 use rustc_hash::FxHashMap;
 use std::{collections::VecDeque, sync::Arc, time::Instant};
 
-/// The size limit of a JSON value as a multiple of the gRPC message limit, to allow for JSON and base64.
+/// The size limit of a JSON value is this many times the gRPC message limit, because a message is larger as JSON with
+/// base64 than as protobuf.
 const VALUE_FACTOR: usize = 2;
 
 #[derive(Clone, Debug)]
@@ -66,6 +67,7 @@ impl Turn {
 
 #[derive(Debug)]
 struct Call {
+    /// The ID of the HTTP exchange that carries this call.
     client: CallId,
     route: Arc<Route>,
     /// The unparsed request body; `None` once no further message is expected.
@@ -194,6 +196,7 @@ impl Gateway {
         }
     }
 
+    /// Appends received WebSocket messages to the request body, and ends the call if the WebSocket has closed.
     fn texts(&mut self, client: CallId, received: Received) {
         for text in received.texts {
             self.feed(client, &text, false);
@@ -342,7 +345,8 @@ impl Gateway {
         }
     }
 
-    /// Reports to the API that `bytes` of JSON were sent, converted in proportion to bytes of protobuf.
+    /// Handles the report that `bytes` of JSON were sent to the client. The API counts protobuf bytes, so it is told
+    /// the proportional number of those.
     fn on_sent(&mut self, client: CallId, bytes: usize) {
         let Some(id) = self.clients.get(&client) else { return };
         let Some(Call { sent: (text, messages), .. }) = self.calls.get_mut(id) else { return };
@@ -416,8 +420,9 @@ impl Gateway {
     fn fail(&mut self, id: CallId, status: &Status) {
         let Some(call) = self.calls.get(&id) else { return };
         let (client, opened) = (call.client, call.opened);
-        // After the call's deadline, Unavailable becomes DeadlineExceeded, as in Go, where the gateway is a gRPC client
-        // with its own deadline. The HTTP status is then 504, not the 503 that invites HTTP clients to try again.
+        // Once the call's deadline has passed, report DeadlineExceeded instead of Unavailable. Go does the same,
+        // because its gateway is a gRPC client with its own deadline. The HTTP status is then 504; a 503 would invite
+        // HTTP clients to try again.
         let expired =
             status.code == code::UNAVAILABLE && call.deadline.is_some_and(|at| at <= Instant::now());
         let status = if expired { &headers::deadline_exceeded() } else { status };

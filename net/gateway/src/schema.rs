@@ -8,7 +8,8 @@ use std::sync::LazyLock;
 
 static SCHEMA: LazyLock<Schema> = LazyLock::new(Schema::load);
 
-/// `LABEL_REPEATED` in `descriptor.proto`, which also defines the field numbers and the type numbers below.
+/// The value of `LABEL_REPEATED` in protobuf's `descriptor.proto`. The field tags and type numbers in this file come
+/// from there too.
 const REPEATED: i32 = 3;
 
 #[derive(Message)]
@@ -248,7 +249,8 @@ mod tests {
     use super::*;
     use prost_reflect::{DescriptorPool, Kind as Reflected};
 
-    /// Also checks what the translation relies on: no maps, no packed numbers, and field numbers below 128.
+    /// Compares the schema with that of `prost_reflect`. Also checks what the JSON translation relies on: no maps, no
+    /// packed numbers, and field numbers below 128.
     #[test]
     fn every_message_of_the_api_is_as_a_reflection_library_reads_it() {
         let pool = DescriptorPool::decode(proto::DESCRIPTORS).unwrap();

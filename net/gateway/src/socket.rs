@@ -26,7 +26,7 @@ use tungstenite::{
 const GUID: &str = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
 const KEY_BYTES: usize = 16;
 
-/// The size of tungstenite's read buffer, which even an idle client occupies.
+/// The size of tungstenite's read buffer, in bytes. It is small because every WebSocket has one, even while idle.
 const READ_BUFFER_BYTES: usize = 4 << 10;
 /// The header size of a client's control frame, including the mask.
 const CONTROL_HEADER_BYTES: usize = 6;
@@ -145,8 +145,8 @@ impl Socket {
             }
         }
         if !received.texts.is_empty() {
-            // A message has completed, so restart the count. At most the start of the next message is still buffered,
-            // and goes uncounted.
+            // A message is complete, so reset the count of buffered bytes. The start of the next message may already be
+            // buffered; those bytes are not counted.
             self.partial_bytes = 0;
         }
         received.closed |= !self.charge.set(self.partial_bytes);

@@ -8,6 +8,7 @@ use std::io::Write;
 /// Selects the characters to escape in strings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Escape {
+    /// Escape only what JSON requires: quotes, backslashes and control characters.
     Needed,
     /// Also escape HTML's special characters.
     Html,
@@ -18,7 +19,8 @@ pub(crate) fn print(message: &MessageDescriptor, bytes: &[u8], escape: Escape, o
     Printer::new(message, bytes.len(), escape, out).push(bytes, out);
 }
 
-/// Prints a message incrementally. This relies on fields being both encoded and declared in the order of their numbers.
+/// Prints a message as JSON while its bytes arrive. Fields are printed in the order in which they are encoded, which
+/// must be by field number. This equals declaration order, because the `.proto` files declare fields by number too.
 #[derive(Debug)]
 pub(crate) struct Printer {
     escape: Escape,

@@ -80,8 +80,8 @@ fn responses() {
     assert_eq!(String::from_utf8(out).unwrap(), "\"<\\\"\\\\\\u0001\\n\u{2028}ä\"\"\\u003c\\u2028\"");
 }
 
-/// Incremental printing emits fields in the order of their numbers, which must equal the declaration order that Go
-/// prints.
+/// Go prints fields in declaration order, while `Printer` prints them in the order of their numbers. The two orders
+/// must agree.
 #[test]
 fn fields_are_declared_in_the_order_of_their_numbers() {
     let pool = DescriptorPool::decode(proto::DESCRIPTORS).unwrap();

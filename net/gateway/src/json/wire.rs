@@ -23,7 +23,8 @@ pub(super) fn next(message: &mut &[u8]) -> Option<(u32, Value)> {
     }
 }
 
-/// Encodes a message. The length prefixes of nested messages are inserted at the end, when all are known.
+/// Encodes a message. The length of a nested message is unknown at its start, so `finish` inserts all length prefixes
+/// afterwards.
 #[derive(Debug, Default)]
 pub(super) struct Writer {
     bytes: Vec<u8>,
@@ -33,9 +34,11 @@ pub(super) struct Writer {
     added: usize,
 }
 
-/// An unfinished nested message: its index in `lengths`, and the value of `added` at its start.
+/// A nested message that [`Writer::begin`] has started and [`Writer::end`] has not ended yet.
 pub(super) struct OpenMessage {
+    /// The index of this message's entry in the writer's `lengths`.
     length: usize,
+    /// The value of the writer's `added` when this message began.
     added: usize,
 }
 
