@@ -55,8 +55,9 @@ pub fn look_up(service: &str, domain: &str) -> Result<Vec<Target>, String> {
     Err(failure)
 }
 
-/// Returns the names to query, in the order of resolv.conf(5). A name with a trailing dot is absolute. Any other name
-/// is also tried in each search domain; the search domains come first if it has fewer than `ndots` dots.
+/// Returns the names to query, in the order of resolv.conf(5). A name with a trailing dot is queried only as it is. Any
+/// other name is also tried with each search domain appended. The name itself comes first if it has at least `ndots`
+/// dots, and last otherwise.
 fn candidates(name: &str, configuration: &str) -> Vec<String> {
     if let Some(absolute) = name.strip_suffix('.') {
         return vec![absolute.to_owned()];
