@@ -144,8 +144,8 @@ fn start(mut config: Config) -> ExitCode {
     }
 }
 
-/// etcd supports four architectures, and runs on another only if `ETCD_UNSUPPORTED_ARCH` names it. The variable is then
-/// removed from `variables`.
+/// Refuses to run on an architecture that etcd does not support, unless `ETCD_UNSUPPORTED_ARCH` names it. On such an
+/// architecture, that variable is removed from `variables`.
 fn check_architecture(variables: &mut Vec<(String, String)>) -> Result<(), ExitCode> {
     let arch = version::arch();
     if ["amd64", "arm64", "ppc64le", "s390x"].contains(&arch) {

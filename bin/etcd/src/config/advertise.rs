@@ -30,8 +30,9 @@ pub fn detect_default_host() -> Result<String, String> {
 }
 
 impl Config {
-    /// Replaces `localhost` in default advertised URLs with the detected host if the listener is on `0.0.0.0`, and
-    /// adapts the default initial cluster to the member's name. Returns the host if it was used.
+    /// Adapts the default advertised URLs and the default initial cluster. If a listener is on `0.0.0.0`, the
+    /// `detected` host replaces `localhost` in its default advertised URL. If the member has a custom name, the default
+    /// initial cluster is rewritten with that name. Returns the host if a URL now uses it.
     pub fn apply_default_host(&mut self, detected: &Result<String, String>) -> Option<String> {
         let host = detected.as_deref().ok();
         let mut used = false;

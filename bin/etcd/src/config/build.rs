@@ -6,8 +6,8 @@ use state::Version;
 
 /// Shorter intervals between pings to a client are raised to this, as in grpc-go.
 const PING_INTERVAL_MIN: Duration = Duration::from_secs(1);
-/// Upper bound on `--max-request-bytes`. A gRPC message has a 32-bit length, so a higher value would admit no larger
-/// request, and could overflow the sizes derived from it.
+/// Upper bound on `--max-request-bytes`, so that the sizes derived from the flag cannot overflow. No request can be
+/// larger anyway, because a gRPC message has a 32-bit length.
 const REQUEST_BYTES_MAX: usize = u32::MAX as usize;
 const TOKEN_TTL_SECONDS_DEFAULT: u64 = 300;
 /// The longest token lifetime (136 years), so that a deadline cannot overflow.

@@ -29,7 +29,7 @@ pub struct Service {
     pub keepalive_timeout: Duration,
     pub user: String,
     pub password: String,
-    /// An alternative to user and password.
+    /// An authentication token for the service, used instead of `user` and `password`.
     pub auth_token: String,
     /// Maximum size of a request to the service; 0 uses the client library's default.
     pub request_bytes_max: usize,

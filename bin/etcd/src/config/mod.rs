@@ -1,8 +1,10 @@
 //! The validated configuration, built once from flags, the environment or a file. Start reading at [`configure`].
 //!
-//! A [`Config`] has passed etcd's validation. Where a flag's value 0 selects a default, the field holds that default,
-//! unless its comment says otherwise. Checks that etcd makes later in startup ([`Cluster::initial_members`],
-//! [`Compaction::auto`]) are separate methods, so that startup fails at the same step as in etcd.
+//! A [`Config`] has passed etcd's validation. For many flags, 0 means "use the default". The field then holds the
+//! default instead of 0, unless the field's comment says otherwise.
+//!
+//! etcd makes two checks later in startup. They are separate methods here ([`Cluster::initial_members`],
+//! [`Compaction::auto`]), so that startup fails at the same step as in etcd.
 
 mod advertise;
 mod build;
@@ -135,7 +137,8 @@ impl ClusterState {
 
 #[derive(Clone, Debug)]
 pub struct Cluster {
-    /// The text of `--initial-cluster` (`name=URL,…`). It must be valid only if the member has no WAL.
+    /// The text of `--initial-cluster` (`name=URL,…`), not yet parsed. An invalid text stops startup only if the member
+    /// has no WAL.
     pub initial: String,
     /// How the initial members are found if `initial` does not list them.
     pub discovery: Discovery,
@@ -197,7 +200,7 @@ impl Timing {
 pub struct Limits {
     pub txn_ops_max: usize,
     pub request_bytes_max: usize,
-    /// Streams on one connection; `u32::MAX` for no limit.
+    /// Limit on the concurrent streams of one connection; `u32::MAX` for no limit.
     pub concurrent_streams_max: u32,
     /// Memory for pending requests and responses; 0 derives it from the available memory.
     pub client_memory_bytes: u64,
@@ -309,12 +312,14 @@ pub struct Tracing {
 }
 
 impl Config {
-    /// Validates the flags in etcd's order and logs etcd's warnings. `logging` is already installed.
+    /// Validates the flags in etcd's order and logs etcd's warnings. The caller has already installed a logger with the
+    /// `logging` settings.
     fn new(flags: Flags, logging: logging::Settings) -> Result<Config, Invalid> {
         validate::validate(flags, logging)
     }
 
-    /// Logs the warnings about a shared HTTP and gRPC port and about the default name a second time, as etcd does.
+    /// Logs two warnings a second time, as etcd does: that HTTP and gRPC share a port, and that the member has the
+    /// default name.
     pub fn repeat_warnings(&self) {
         validate::warn(&self.flags);
     }

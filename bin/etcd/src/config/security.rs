@@ -78,7 +78,8 @@ pub(super) fn path(flags: &Flags, flag: &str) -> Option<PathBuf> {
     Some(flags.text(flag)).filter(|text| !text.is_empty()).map(PathBuf::from)
 }
 
-/// The key pair for dialing. etcd uses it only if a server key pair is also set.
+/// Returns the key pair for outgoing connections, named by the `client` flags. As in etcd, the pair is ignored unless
+/// one of the `server` flags is also set.
 fn client_pair(flags: &Flags, server: [&str; 2], client: [&str; 2]) -> Option<KeyPairFiles> {
     pair(flags, server[0], server[1]).and_then(|_| pair(flags, client[0], client[1]))
 }

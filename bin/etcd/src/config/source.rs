@@ -27,8 +27,9 @@ const DEPRECATED: [(&str, &str); 2] = [
     ),
 ];
 
-/// Builds the configuration from the configuration file if one is named, and otherwise from the command-line flags
-/// (`given`) and the environment. The outer error is already logged; the caller must report the inner one.
+/// Builds the configuration from the configuration file, if one is named. Otherwise builds it from the command-line
+/// flags (`given`) and the environment. A `Shadowed` error is already logged; the caller must report an [`Invalid`]
+/// one.
 pub fn configure(
     given: Flags,
     variables: &environment::Variables,

@@ -92,7 +92,8 @@ fn logging_settings(flags: &Flags) -> Result<Settings, Invalid> {
     Ok(Settings { level, format, outputs: outputs.to_vec(), rotation })
 }
 
-/// Parses the log rotation settings. Fails if `outputs` has several files, or a standard stream as its only entry.
+/// Parses the log rotation settings. Rotation needs a single log file, so this fails if `outputs` names several files.
+/// It also fails if the only output is `default`, `stderr` or `stdout`.
 fn rotation(flags: &Flags, outputs: &[String]) -> Result<Rotation, Invalid> {
     let is_stream = |output: &&String| [LOG_DEFAULT, "stderr", "stdout"].contains(&output.as_str());
     let files = outputs.len() - outputs.iter().filter(is_stream).count();
@@ -244,7 +245,8 @@ fn check_intervals(flags: &Flags) -> Result<(), Invalid> {
     Ok(())
 }
 
-/// The release to report: our own, or the older one to which the cluster must be able to roll back.
+/// Returns the etcd release that this member reports: the one that it implements, or an older one chosen with
+/// `--quorate-cluster-version-max` to allow a rollback.
 fn release(flags: &Flags) -> Result<Version, Invalid> {
     let given = flags.text("quorate-cluster-version-max");
     if given.is_empty() || given == SERVER.short() {

@@ -29,7 +29,7 @@ fn serve(mut socket: &TcpStream) -> Option<()> {
     let mut input = BytesMut::new();
     loop {
         let HttpRequest { method, path, body, .. } = request(socket, &mut input)?;
-        // Keep failpoints from ending the process before the response is written.
+        // Hold this guard until the response is written, so that a `panic` failpoint cannot end the process first.
         let _alive = points::keep_alive();
         let (status, text) = respond(&method, path.trim_start_matches('/'), std::str::from_utf8(&body).ok()?);
         let mut output = BytesMut::new();

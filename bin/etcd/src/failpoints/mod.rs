@@ -47,11 +47,10 @@ mod absent {
         Ok(())
     }
 
-    /// Evaluates a failpoint. A `sleep` term blocks the calling thread.
+    /// Does nothing, because this build has no failpoints.
     pub fn pass(_point: &str) {}
 
-    /// Evaluates a failpoint without blocking. Returns the duration of a `sleep` term, so that the caller can stall one
-    /// component while the others on its thread continue.
+    /// Does nothing and returns zero, because this build has no failpoints.
     pub fn stall_duration(_point: &str) -> Duration {
         Duration::ZERO
     }

@@ -1,4 +1,5 @@
-//! The registry of failpoints and their terms. While none is armed, an evaluation is one atomic load.
+//! The registry of failpoints and their terms (the actions that they are armed with, such as `sleep("1s")`). While no
+//! failpoint is armed, evaluating one costs a single atomic load.
 
 use super::terms::{Action, Terms};
 use crate::write_text;
@@ -178,8 +179,8 @@ pub fn return_value(point: &'static str) -> Option<String> {
     }
 }
 
-/// Evaluates a failpoint without blocking. Returns the duration of a `sleep` term, so that the caller can stall one
-/// component while the others on its thread continue.
+/// Evaluates a failpoint, but returns the duration of a `sleep` term instead of sleeping. The caller can then pause one
+/// component, such as raft, while its thread continues other work. Returns zero if no `sleep` term fires.
 pub fn stall_duration(point: &'static str) -> Duration {
     match evaluate(point) {
         Some(Effect::Sleep(time)) => time,

@@ -1,4 +1,5 @@
-//! Divides the file descriptor limit among clients, non-members on the peer port and the server itself.
+//! Divides the process's file descriptors among three uses: client connections, connections from non-members to the
+//! peer port, and the server's own needs.
 //!
 //! Failing to open a WAL segment ends the process, so incoming connections must never use up all descriptors.
 
@@ -9,12 +10,13 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 const RESERVED: u64 = 150;
 /// The part of [`RESERVED`] that the server itself needs.
 const INTERNAL: u64 = 75;
-/// Upper bound on the limit for connections from non-members to the peer port. Each allowed connection counts as two
-/// descriptors, because an equal number of connections may still be in their TLS handshake.
+/// The most non-member connections allowed on the peer port, however high the descriptor limit is. Two descriptors are
+/// reserved for each, because an equal number of connections may still be in their TLS handshake.
 const NON_MEMBERS_MAX: u64 = 1024;
-/// Lower bound on the limit for connections from non-members.
+/// At least this many non-member connections are allowed, however low the descriptor limit is.
 const NON_MEMBERS_MIN: u64 = 16;
-/// Within those bounds, one non-member connection is allowed for every this many descriptors of the process's limit.
+/// The descriptor limit divided by this gives the number of non-member connections allowed, within the two bounds
+/// above.
 const DESCRIPTORS_PER_NON_MEMBER: u64 = 32;
 
 /// Raises the soft limit to the hard one, as Go does for every program.

@@ -49,7 +49,8 @@ pub fn limits(server_limits: &::rpc::Limits) -> Limits {
 
 #[derive(Debug)]
 pub struct Gateway {
-    /// The gateway's index among the connection workers. It selects the gateway's batch in the outbox.
+    /// The gateway's index among the RPC server's connection workers. The outbox holds one batch of responses per
+    /// worker, and this index selects the gateway's batch.
     worker: usize,
     jobs: mpsc::Sender<Job>,
     budget: Budget,
@@ -141,7 +142,8 @@ impl Gateway {
         }
     }
 
-    /// Delivers the responses that remain in `results`, then ends the open calls with an error.
+    /// Stops the gateway thread, which ends its open calls with an error. Puts the gateway's responses from `results`
+    /// into the outbox, followed by those errors.
     pub fn stop(mut self, results: impl Iterator<Item = Done>, outbox: &mut Outbox) {
         let (sender, final_turn) = mpsc::channel();
         self.send(Job::Stop(sender));

@@ -17,6 +17,7 @@ const READY: &[u8] = b"READY=1";
 const STOPPING: &[u8] = b"STOPPING=1";
 const WATCHDOG: &[u8] = b"WATCHDOG=1";
 
+/// Sends notifications to the init system (systemd).
 #[derive(Debug)]
 pub struct Init {
     /// `NOTIFY_SOCKET`: a path, or `@` followed by a name in the abstract namespace.

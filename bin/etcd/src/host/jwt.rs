@@ -26,10 +26,13 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-/// The error for an unusable `--auth-token` option. This text and the next three match etcd's.
+/// The error for an unusable `--auth-token` option, in etcd's wording.
 const INVALID_OPTIONS: &str = "auth: invalid auth options";
+/// etcd's error when the options give no usable key.
 const MISSING_KEY: &str = "auth: missing key data";
+/// etcd's error when `pub-key` and `priv-key` are not a pair.
 const KEY_MISMATCH: &str = "auth: public and private keys don't match";
+/// etcd's error when a token must be signed but only `pub-key` is given.
 const VERIFY_ONLY: &str = "auth: token signing attempted with verify-only key";
 
 const TTL_DEFAULT: Duration = Duration::from_secs(5 * 60);

@@ -33,9 +33,9 @@ pub fn for_clients(given: u64) -> usize {
     (least.unwrap_or(UNKNOWN_BYTES) / SHARE).min(BYTES_MAX)
 }
 
-/// Given the text of `/proc/self/cgroup`, returns the files that may hold a memory limit: those of the process's
-/// control group and of all its ancestors, for cgroup v1 and v2. In a container, possibly only the root group's files
-/// exist; they then hold the container's own limit.
+/// Given the text of `/proc/self/cgroup`, returns the files that may hold a memory limit. These are the cgroup v1 and
+/// v2 files of the process's control group and of all its ancestors. A container may see only the root group's files,
+/// which then hold the container's own limit.
 fn limit_files(groups: &str) -> Vec<PathBuf> {
     let mut files = Vec::new();
     for line in groups.lines() {
@@ -62,8 +62,8 @@ pub fn lock(config: &Config) -> Result<(), ExitCode> {
     }
     let onfault = MlockAllFlags::from_bits_retain(libc::MCL_ONFAULT);
     let all = MlockAllFlags::MCL_CURRENT | MlockAllFlags::MCL_FUTURE | onfault;
-    // Refuse a finite `RLIMIT_MEMLOCK`: `mlockall` could succeed, but the first allocation beyond that limit would end
-    // the process.
+    // Fail now if `RLIMIT_MEMLOCK` limits this process. `mlockall` could succeed, but the first allocation beyond that
+    // limit would end the process.
     let locked = match is_unlimited() {
         true => mlockall(all).map_err(|error| error.desc().to_lowercase()),
         false => Err("cannot allocate memory: RLIMIT_MEMLOCK limits what may be locked".to_string()),
@@ -74,6 +74,7 @@ pub fn lock(config: &Config) -> Result<(), ExitCode> {
     })
 }
 
+/// True if the process may lock any amount of memory: it has `CAP_IPC_LOCK`, or `RLIMIT_MEMLOCK` is infinite.
 fn is_unlimited() -> bool {
     const CAP_IPC_LOCK: u64 = 1 << 14;
     let status = read_to_string("/proc/self/status").unwrap_or_default();

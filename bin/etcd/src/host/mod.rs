@@ -1,5 +1,5 @@
 //! The operating-system side of a member: worker threads, clock, signals, the peer transport, and the log lines and
-//! metrics that describe them. The shell uses these to carry out the server's decisions.
+//! metrics that describe them. The `Shell` in `server/shell.rs` uses these to carry out the server's decisions.
 
 pub mod advice;
 pub mod clock;

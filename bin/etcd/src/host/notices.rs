@@ -196,7 +196,7 @@ pub fn write(notice: &Notice, member: &Member, config: &Config) {
     }
 }
 
-/// Logs an added, promoted or updated member. A rejected change has node ID 0, which matches no member.
+/// Logs an added, promoted or updated member. Logs nothing for a rejected change, whose node ID is 0.
 fn members(cluster: &str, own: &str, change: &ConfChange, member: &Member) {
     let Some(changed) = member.state().members().get(change.node_id()) else { return };
     let (id, urls) = (hex(changed.id), &changed.peer_urls);
@@ -240,6 +240,7 @@ fn short(version: &str) -> &str {
     version.rsplit_once('.').map_or(version, |(short, _)| short)
 }
 
+/// Logs a WAL sync if it was slow.
 pub fn synced(took: Duration) {
     if took >= SLOW_SYNC {
         log::warn!(

@@ -1,4 +1,5 @@
-//! Feeds the metrics: gauges are refreshed when an HTTP request arrives, and counters by notices and job results.
+//! Updates the metrics. Values that other components keep are copied when a plain HTTP request, such as a scrape,
+//! arrives. The rest are recorded when the member reports an event or a job finishes.
 
 use super::stages::{CommitTiming, LogTiming};
 use crate::{
@@ -47,7 +48,8 @@ pub fn gauges(metrics: &Metrics, member: &Member, server: &Server, config: &Conf
     }
 }
 
-/// Updates the metrics of client calls. `slow_applies` counts the turns whose apply phase was slow.
+/// Updates the metrics of client calls. `slow_applies` is the number of main loop iterations that were slow to apply
+/// their entries.
 pub fn calls(metrics: &Metrics, api: &Api, slow_applies: u64) {
     raise(&metrics.slow_apply, api.slow_reads() + slow_applies);
     raise(&metrics.slow_read_indexes, api.reads_timed_out());
@@ -210,8 +212,8 @@ fn totals(metrics: &Metrics, member: &Member) {
     raise(&metrics.lease_renewed, totals.leases_renewed);
 }
 
-/// Copies the member's duration histograms. The member does not time single operations: each one counts with a share of
-/// the time of the main loop iteration that handled it.
+/// Copies the member's duration histograms. The durations are estimates: the member divides the time of a main loop
+/// iteration among the operations handled in it.
 fn times(metrics: &Metrics, times: &member::times::Times) {
     let text = |good| if good { "true" } else { "false" };
     for (op, good, took) in times.applies() {

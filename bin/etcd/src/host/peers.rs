@@ -43,8 +43,8 @@ pub fn listen(config: &Config, acceptor: Option<&Arc<tls::Acceptor>>) -> Result<
     startup::peer_listeners(&config.listen)?.iter().map(bind).collect()
 }
 
-/// Returns the other members' URLs from `--initial-cluster`. The transport fetches the member list from them while it
-/// knows no other member, as after a restart of a member that had not yet learned the membership.
+/// Returns the other members' URLs from `--initial-cluster`. While the transport knows no other member, it fetches the
+/// member list from these URLs. That happens when a joining member restarts before it has learned the membership.
 fn introducers(config: &Config) -> Vec<String> {
     let members = config.cluster.initial_members();
     members.map(|members| members.urls_without(&config.member.name)).unwrap_or_default()
@@ -114,8 +114,8 @@ impl Peers {
     /// Returns the events for the server, oldest first, and records the transport's timings.
     pub fn events(&mut self, metrics: &Metrics) -> Vec<PeerEvent> {
         let events = std::mem::take(&mut self.deferred).into_iter().chain(self.inbox.try_iter().flatten());
-        // Drain the channel before translating. Translating a batch of messages removes it from the transport's
-        // backlog, which lets the transport send more, so a combined loop might never end.
+        // Collect all events before translating any. Translating a batch of messages frees room in the transport's
+        // backlog, so the transport queues more events. A single loop that did both might never end.
         let events: Vec<Event> = events.collect();
         events.into_iter().filter_map(|event| self.translate(event, metrics)).collect()
     }

@@ -12,8 +12,8 @@ use std::{
 /// The number of threads for large reads. There are two, so that a running backup does not delay a hash job.
 const MANY_THREADS: usize = 2;
 
-/// Sends jobs to the reader threads. The queues need no limit of their own, because the server submits at most one
-/// history scan at a time, and one job per call in flight.
+/// Sends jobs to the reader threads. The queues need no limit of their own: the server submits at most one job per call
+/// in flight, plus one scan of the history for lagging watchers.
 #[derive(Debug)]
 pub struct Readers {
     /// The queue for reads that the next log entry needs before it can be applied.

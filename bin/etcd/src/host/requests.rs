@@ -24,7 +24,8 @@ use std::fmt::{Arguments, Display, Write};
 pub fn entry(entry: &raftpb::Entry) -> String {
     let Some(Ok(request)) = entry.data.as_ref().map(command::read) else { return String::new() };
     let command::Request { id, caller: Caller { name, revision }, command } = request;
-    // etcd has its own format for these requests, and uses protobuf's text format for the others.
+    // `own` is true for the requests that etcd logs in its own format, `<…>`. It logs the others in protobuf's text
+    // format, `{…}`.
     let own = matches!(
         command,
         Command::Put(_) | Command::Txn(_) | Command::LeaseGrant(_) | Command::LeaseRevoke(_)

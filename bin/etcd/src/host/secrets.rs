@@ -29,8 +29,8 @@ pub struct Secrets {
 /// The password cache is cleared when it reaches this many entries.
 const CACHED_MAX: usize = 10_000;
 
-/// Remembers verified passwords, so that only a user's first login runs bcrypt. An entry is an HMAC of the password and
-/// its bcrypt hash under a per-process key. A changed password has a new hash, so old entries do not match.
+/// Remembers verified passwords, so that repeated logins skip bcrypt. An entry is an HMAC over the password and its
+/// bcrypt hash, with a random key of this process. A changed password has a new hash, so old entries do not match.
 #[derive(Default)]
 struct PasswordCache {
     /// The HMAC key, or `None` if the random generator fails. It is created on first use, because generating the

@@ -22,8 +22,8 @@ use std::{
 
 const STOPPING: [i32; 2] = [SIGTERM, SIGINT];
 
-/// The exit code when a stop signal arrives before serving and the process is PID 1, as in a container. A signal's
-/// default action does not end PID 1, so the process exits explicitly, with the code that Go's runtime uses.
+/// The exit code of a process that is PID 1 (as in a container) and gets a stop signal before it serves clients. A
+/// signal's default action does not end PID 1, so the process exits explicitly. Go's runtime uses the same code.
 const EXIT_BEFORE_SERVING: i32 = 2;
 
 /// The state of the stop signals.

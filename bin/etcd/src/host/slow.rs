@@ -34,7 +34,8 @@ pub struct TurnTimer {
     pub applying: Duration,
     /// The number of turns whose apply phase was slow.
     pub slow_applies: u64,
-    /// The histogram of CPU time per turn, if enabled, and the thread's CPU time at the end of the last turn.
+    /// The histogram of CPU time per turn, and the thread's total CPU time at the end of the last turn. `None` if the
+    /// histogram is disabled.
     rounds: Option<(Arc<Histogram>, Duration)>,
 }
 
@@ -69,6 +70,7 @@ impl TurnTimer {
         self.mark = Instant::now();
     }
 
+    /// Returns the duration of the current phase, and starts the next phase.
     fn lap(&mut self) -> Duration {
         let now = Instant::now();
         now - std::mem::replace(&mut self.mark, now)

@@ -40,7 +40,7 @@ pub enum Done {
     Committed {
         root: ReadTx,
         took: CommitTiming,
-        /// The number of database versions that readers hold, including the new one, which `root` reads.
+        /// The number of database versions that readers hold, including the version just committed.
         open_roots: usize,
     },
     /// A defragmentation has ended. `root` is a read transaction on the new file. On error the database is unchanged.
@@ -82,7 +82,8 @@ pub struct LogTiming {
     pub encode: Duration,
 }
 
-/// The time from the beginning of a commit to the beginning of each [`bolt::Phase`], and to its end.
+/// The timing of a commit, measured from its start: `until_phase` to the start of each [`bolt::Phase`], and `whole` to
+/// the commit's end.
 #[derive(Debug, Default)]
 pub struct CommitTiming {
     pub until_phase: [Duration; 3],
@@ -150,8 +151,8 @@ impl Stages {
         let (commit, commit_queue) = mpsc::channel();
         let (file_jobs, file_queue) = mpsc::channel();
         let (prepared, layout, file_sender) = (log.clone(), backend.layout.clone(), to_main.clone());
-        // `stop` does not join `wal-prepare`. It still waits for a running preallocation (64 MB of zeroes), because it
-        // joins `wal`, which waits for that segment in `close_log`.
+        // `Stages::stop` does not join `wal-prepare`. A running preallocation (64 MB of zeroes) still finishes first,
+        // because the thread `wal` waits for it in `close_log`.
         thread::Builder::new()
             .name("wal-prepare".into())
             .spawn(move || run_file_jobs(&*disk, &layout, &file_queue, &prepared, &file_sender))?;

@@ -124,7 +124,8 @@ struct Core {
     level: AtomicU8,
     format: Format,
     outputs: Outputs,
-    /// Drops frequently repeated lines. `None` if the output is the journal, which gets every line but no stack traces.
+    /// Drops frequently repeated lines. `None` if the output is the systemd journal. In that case no line is dropped,
+    /// and stack traces are omitted.
     sampler: Option<Sampler>,
 }
 

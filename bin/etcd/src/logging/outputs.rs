@@ -52,7 +52,7 @@ impl Outputs {
         Ok(Outputs { sinks })
     }
 
-    /// True if the output is the journal, which limits the rate itself and cannot be combined with other outputs.
+    /// True if the systemd journal is the only output. The journal does its own rate limiting.
     pub fn is_journal(&self) -> bool {
         matches!(self.sinks[..], [Sink::Journal(_)])
     }

@@ -29,7 +29,7 @@ pub struct RotatedFile {
     rotation: Rotation,
     /// The open file and its size in bytes. `None` until the first write.
     current: Option<(File, u64)>,
-    /// Requests a cleanup. Pending requests are merged.
+    /// Asks the background thread to compress and remove backups. At most one request is queued.
     clean: SyncSender<()>,
 }
 
@@ -149,7 +149,8 @@ impl Backups {
         files.sort_unstable();
         let (mut kept, mut last) = (0, None);
         for (time, name) in files.into_iter().rev() {
-            // A process killed during compression leaves a backup both plain and compressed. Count the two files once.
+            // If the process was killed during compression, a backup exists as both a plain and a `.gz` file. Count the
+            // pair as one backup.
             kept += usize::from(last != Some(time));
             last = Some(time);
             let path = self.directory.join(&name);

@@ -13,9 +13,9 @@ const DAY: SignedDuration = SignedDuration::from_hours(24);
 pub struct Rotation {
     /// Maximum size of a log file.
     pub bytes_max: u64,
-    /// Backups older than this are removed; `None` for no age limit.
+    /// Rotated log files older than this are removed; `None` for no age limit.
     pub age_max: Option<SignedDuration>,
-    /// The number of backups to keep.
+    /// The number of backups (rotated log files) to keep; `None` keeps all.
     pub files_max: Option<usize>,
     /// Backup names use local time instead of UTC.
     pub local_time: bool,
@@ -69,6 +69,7 @@ fn number(fields: &Fields<'_>, key: &str) -> Result<i64, String> {
     })
 }
 
+/// Reads a boolean field. A missing or null field is false.
 fn switch(fields: &Fields<'_>, key: &str) -> Result<bool, String> {
     match fields.get(key).map(|value| value.get()) {
         None | Some("null" | "false") => Ok(false),

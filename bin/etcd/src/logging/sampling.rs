@@ -1,5 +1,6 @@
-//! Lock-free sampling of repeated log lines, with etcd's parameters. For each level and message, the first 100 lines of
-//! a second pass, then every 100th. Messages are hashed onto 4096 counters per level.
+//! Drops frequently repeated log lines, with etcd's parameters and without a lock. Each second, the first 100 lines
+//! with the same level and message are logged, and after that every 100th. Messages are hashed onto 4096 counters per
+//! level, so two messages may share a counter.
 
 use super::Level;
 use std::{
@@ -52,7 +53,7 @@ impl Counter {
         }
         self.count.store(1, Relaxed);
         let renewed = self.reset_at.compare_exchange(reset_at, now_nanos + TICK_NANOS, Relaxed, Relaxed);
-        // If another thread has reset the counter first, count in its interval.
+        // If another thread has just started the new interval, add this line to that interval's count.
         if renewed.is_err() { self.count.fetch_add(1, Relaxed) + 1 } else { 1 }
     }
 }

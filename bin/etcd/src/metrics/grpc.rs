@@ -80,7 +80,8 @@ const SERVICES: &[(&str, &[(&str, &str)])] = &[
     ("etcdserverpb.Watch", &[("Watch", BIDI_STREAM)]),
     ("grpc.health.v1.Health", &[("Check", UNARY), ("List", UNARY), ("Watch", SERVER_STREAM)]),
 ];
-/// etcd registers these services after it initializes its counters, so their series appear on first use.
+/// Services whose series appear only after their first use. etcd behaves this way because it registers these services
+/// after it initializes its counters.
 const SHOWN_WHEN_USED: &[(&str, &[(&str, &str)])] = &[
     (
         "v3electionpb.Election",
@@ -110,7 +111,9 @@ pub struct MethodMetrics {
     pub started: Counter,
     pub received: Counter,
     pub sent: Counter,
+    /// The number of finished calls, by gRPC status code.
     handled: [Counter; code::COUNT],
+    /// The durations of calls. `None` without `--metrics=extensive`.
     handling: Option<Histogram>,
 }
 

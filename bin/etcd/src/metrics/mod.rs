@@ -198,7 +198,7 @@ impl Metrics {
         metrics
     }
 
-    /// Sets the series of `version` to 1. Earlier versions remain, at 0.
+    /// Sets the `etcd_cluster_version` series of `version` to 1, and the series of all previous versions to 0.
     pub fn set_cluster_version(&self, version: &str) {
         self.cluster_version.each(|gauge| gauge.set(0));
         self.cluster_version.with([version]).set(1);
@@ -228,8 +228,8 @@ impl Metrics {
     }
 }
 
-/// Renders the families that Go's gRPC proxy exposes in addition to the proxy metrics: the process statistics, and a
-/// member's families with zero values.
+/// Renders the process statistics and a member's metric families (mostly zero) for the gRPC proxy. Go's proxy also
+/// exposes these beside its own metrics.
 pub fn render_for_proxy() -> String {
     static METRICS: LazyLock<Metrics> = LazyLock::new(|| Metrics::of_process(false));
     METRICS.render_only(&Process::read(), |name| {

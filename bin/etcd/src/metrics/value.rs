@@ -99,7 +99,7 @@ impl Histogram {
     pub fn observe_time(&self, took: Duration) {
         self.observe(took.as_secs_f64());
     }
-    /// Raises the buckets to externally counted totals, and sets the sum.
+    /// Copies a histogram that is counted elsewhere: raises each bucket to its count in `totals`, and sets the sum.
     pub fn raise(&self, totals: &[u64], sum: f64) {
         for (count, total) in self.counts.iter().zip(totals) {
             count.fetch_max(*total, Relaxed);

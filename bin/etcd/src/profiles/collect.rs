@@ -32,6 +32,7 @@ pub fn make(wanted: ProfileKind) -> HttpResponse {
     }
 }
 
+/// Builds the response that offers a gzipped profile as a download named `name`.
 fn packed(name: &str, profile: Vec<u8>) -> HttpResponse {
     let disposition = format!("attachment; filename=\"{name}\"");
     let added = vec![("Content-Disposition", disposition), (NO_SNIFF.0, NO_SNIFF.1.to_owned())];

@@ -1,8 +1,8 @@
 //! `/debug/pprof/`: CPU and heap profiles in Go's pprof format.
 //!
-//! [`find`] responds at once or names a profile, which a worker thread then collects with [`make`]. Profiles specific
-//! to Go (goroutines, blocking, traces) return an error that `go tool pprof` displays. The timer and signal handler
-//! exist only during profiling.
+//! [`find`] returns either a response or the kind of profile to collect. A worker thread collects it with [`make`].
+//! Profiles specific to Go (goroutines, blocking, traces) return an error that `go tool pprof` displays. The CPU
+//! profiler's timer and signal handler are installed only while a profile is collected.
 
 mod collect;
 mod stacks;

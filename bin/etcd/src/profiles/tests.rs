@@ -45,7 +45,7 @@ fn the_rest_is_answered_at_once() {
     }
 }
 
-/// Function names are plain strings in the decompressed profile.
+/// The test can search for the function's name, because a decompressed profile holds names as plain text.
 #[test]
 fn a_busy_function_appears_in_the_cpu_profile() {
     let profile = std::thread::spawn(|| make(ProfileKind::Cpu(Duration::from_secs(1))));

@@ -39,8 +39,8 @@ use std::{
     time::Duration,
 };
 
-/// While a client event is handled, the event this many positions ahead is prefetched into the CPU cache, because
-/// another core may have written it.
+/// How many client events ahead the main loop prefetches into the CPU cache. An event may have been written on another
+/// core, so reading it would otherwise miss the cache.
 const PREFETCH_DISTANCE: usize = 4;
 
 pub struct Shell {
@@ -53,12 +53,12 @@ pub struct Shell {
     pub timer: TurnTimer,
     pub init: Init,
     pub signals: Signals,
-    /// The members that `--force-new-cluster` removed at this start. `None` if the flag did not act, and once they have
-    /// been logged.
+    /// The members that `--force-new-cluster` removed at this start, kept until they are logged. `None` if the flag did
+    /// not act.
     pub dropped_members: Option<DroppedMembers>,
 }
 
-/// The client ports and the services on them that are not gRPC.
+/// The client side of the shell: the RPC server, plain HTTP, the JSON gateway and tracing.
 pub struct Clients {
     pub rpc: rpc::Server,
     /// Events that the server has not yet taken.

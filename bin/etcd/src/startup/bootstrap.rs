@@ -8,7 +8,7 @@ use crate::config::{ClusterState, Config};
 use member::restart;
 use peer::Dialer;
 
-/// How to bootstrap, and the peers that the transport needs before the member's state lists them.
+/// The result of [`begin`]: whether the member starts a new cluster or joins one, and which peers to contact first.
 #[derive(Debug)]
 pub struct Start {
     pub beginning: restart::Bootstrap,

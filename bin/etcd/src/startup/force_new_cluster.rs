@@ -5,7 +5,9 @@
 //! the flag deletes the marker.
 //!
 //! The marker is durable before any member can be added. If the process crashes earlier, the flag acts again, but has
-//! no members to drop. The marker is directly in `member/`, a directory that Go etcd never lists.
+//! no members to drop.
+//!
+//! The marker does not disturb Go etcd: it is directly in `member/`, a directory that Go etcd never lists.
 
 use crate::{config::Config, startup::data_dir::is_initialized};
 use disk::{Disk, OpenMode};
@@ -21,8 +23,9 @@ fn marker(config: &Config) -> PathBuf {
     config.member.member_dir().join("force-new-cluster-used")
 }
 
-/// If the marker exists, turns the flag off in `config`. If the flag is not set or the member has no WAL, deletes the
-/// marker instead, so that the flag can act again. Call this before the data directory is opened.
+/// Turns `--force-new-cluster` off in `config` if the marker shows that the flag has already acted. A start without the
+/// flag, or without a WAL, deletes the marker so that the flag can act again. Call this before the data directory is
+/// opened.
 pub fn check_marker(config: &mut Config, disk: &dyn Disk) -> io::Result<()> {
     let marker = marker(config);
     if !disk.exists(&marker)? {

@@ -1,5 +1,6 @@
-//! Waits indefinitely until no other process, such as a previous etcd that is still stopping, has the database open. No
-//! data may be touched before then. This module only tests the file lock; opening the database acquires it.
+//! Waits until no other process has the database open, for example a previous etcd that is still stopping. The wait has
+//! no time limit, and no data may be touched before it ends. This module only tests the file lock; opening the database
+//! acquires it.
 
 use nix::{
     errno::Errno,

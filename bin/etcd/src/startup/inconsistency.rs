@@ -1,7 +1,8 @@
-//! The gate `InitialCorruptCheck`: compares a restarted member's hash with those of its peers before it serves.
+//! The feature gate `InitialCorruptCheck`: before a restarted member serves, it compares the hash of its keys with the
+//! hashes of its peers.
 //!
-//! Startup fails only if a hash differs at the same revision and compaction revision. A peer that is unreachable,
-//! behind or ahead proves nothing.
+//! A different hash fails startup only if both hashes cover the same revision and compaction revision. A peer that is
+//! unreachable or has no comparable hash causes only a warning.
 
 use member::restart::Opened;
 use mvcc::{HashJob, HashKv};

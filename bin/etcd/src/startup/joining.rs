@@ -137,6 +137,7 @@ fn find_all<'a>(
     Ok(known)
 }
 
+/// Checks that a running member's peer URLs refer to the same addresses as the `given` URLs.
 fn same(
     running: &[String],
     given: &[Url],
@@ -231,6 +232,7 @@ fn version_of(member: &MatchedMember<'_>, dialer: &Dialer, timeout: Duration) ->
     versions.ok()
 }
 
+/// Asks `member` whether a downgrade is enabled. Returns `None` if the request fails.
 fn downgrade_by(member: &MatchedMember<'_>, dialer: &Dialer, timeout: Duration) -> Option<bool> {
     let enabled = try_each_url(member, |url| bootstrap::downgrade_enabled(url, dialer, timeout));
     if let Err(error) = &enabled {

@@ -35,7 +35,8 @@ impl Listener {
         format!("listen {network} {}: bind: {error}", self.address)
     }
 
-    /// Chooses plaintext, TLS or both. `acceptor` is `None` only if no URL uses `https`.
+    /// Chooses plaintext, TLS or both, according to the URL schemes. Without an `acceptor`, the listener uses
+    /// plaintext.
     pub fn security(&self, acceptor: Option<&Arc<Acceptor>>) -> Security {
         match acceptor {
             Some(acceptor) if self.secure && self.plain => Security::Either(acceptor.clone()),

@@ -1,5 +1,6 @@
-//! Checks before bootstrapping a new cluster: this member is listed with its advertised URLs, no two members share a
-//! URL, and the other members, if reachable, do not report that this member has run before.
+//! Checks three conditions before a new cluster is bootstrapped. `--initial-cluster` must list this member with its
+//! advertised URLs. No two members may share a URL. If the other members are reachable, their member list must not show
+//! that this member has run before.
 
 use super::{discovery, lost};
 use crate::config::Config;

@@ -21,7 +21,7 @@ use std::{sync::Arc, time::Duration};
 /// With the feature gate `LeaseCheckpoint`, how often the remaining TTL of long-lived leases is checkpointed.
 const LEASE_CHECKPOINT_MS: u64 = 5 * 60 * 1000;
 
-/// The in-memory log is trimmed once per this many entries, or per `--snapshot-catchup-entries` if that is lower.
+/// The number of entries between two trims of the in-memory raft log. A lower `--snapshot-catchup-entries` replaces it.
 const LOG_TRIM_ENTRIES: u64 = 1000;
 
 /// How long a peer must have been connected to count as healthy in a membership change: etcd's `HealthInterval`.
@@ -30,12 +30,13 @@ const HEALTHY_AFTER_MS: u64 = 5000;
 /// When client memory is low, a client that has read nothing for this long is disconnected.
 const CLIENT_STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// An entry that visits this many keys is a long entry, which is applied off the main loop. Visiting them takes over a
-/// millisecond.
+/// A log entry that touches this many keys is applied on a separate thread, because it would block the main loop for
+/// over a millisecond.
 const ENTRY_KEYS_MAX: usize = 5000;
 
-/// Limit on the unsent bytes of one watch stream, chunked response or backup. The socket buffers can hold a similar
-/// amount in addition. Beyond the limit the stream is paused, and its watchers later catch up from history.
+/// Limit on the unsent bytes of one watch stream, chunked response or backup, not counting the socket buffers (which
+/// hold a similar amount). A stream beyond the limit is paused. The watchers of a paused watch stream later catch up
+/// from history.
 const BACKLOG_BYTES_MAX: usize = 512 << 10;
 
 /// Limit on the threads that serve client connections. More would be idle, because the main loop saturates first.
@@ -154,7 +155,8 @@ pub fn limits(config: &Config, connections_max: usize, budget: &Budget) -> Limit
     }
 }
 
-/// The number of connection worker threads: `given`, or if that is 0, a quarter of the cores (none on one or two).
+/// Returns the number of threads that serve client connections, at most [`WORKER_THREADS_MAX`]. If `given` is 0, uses a
+/// quarter of the cores. On one or two cores that default is 0, and the main loop serves the connections itself.
 fn front_threads(given: u64) -> usize {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     match (given, cores) {

@@ -1,7 +1,7 @@
 //! Parses `traceparent` (W3C Trace Context) and decides which calls are sampled.
 //!
-//! A call with a parent follows the client's sampling decision. Other calls are sampled by trace ID, so that the same
-//! ID gives the same decision on every server.
+//! A call with a valid `traceparent` header follows the client's sampling decision. Any other call gets a random trace
+//! ID. The decision then depends only on that ID and the sampling rate.
 
 use bytes::Bytes;
 use std::hash::{BuildHasher, RandomState};

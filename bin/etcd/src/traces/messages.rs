@@ -80,8 +80,8 @@ pub struct Span {
     pub events: Vec<Event>,
     #[prost(message, optional, tag = "15")]
     pub status: Option<Status>,
-    /// The low byte holds the trace flags. Bit 8 is set if it is known whether the parent is remote, and bit 9 if it is
-    /// remote.
+    /// The low byte holds the W3C trace flags. Bit 9 means that the parent span is remote. Bit 8 means that bit 9 is
+    /// valid.
     #[prost(fixed32, tag = "16")]
     pub flags: u32,
 }

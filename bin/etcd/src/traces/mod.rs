@@ -30,7 +30,8 @@ use std::{
 
 /// Limit on calls traced at the same time.
 const TRACED_MAX: usize = 16_384;
-/// Limit on events not yet passed to the tracing thread. Beyond it, only the ends of calls are recorded.
+/// Limit on events not yet passed to the tracing thread. At the limit, new calls and stream messages are not traced.
+/// The end of a traced call is always recorded.
 const PENDING_MAX: usize = 4096;
 /// Capacity of the channel to the tracing thread, in batches. A batch holds the events of a turn of the main loop.
 const TURNS_MAX: usize = 64;
@@ -53,8 +54,8 @@ enum EventKind {
     Received(Message),
     /// A message of a streaming response, with its size in bytes.
     Sent(usize),
-    /// A unary response of `bytes` bytes. `response` is a copy of it, or empty if it is chunked or longer than
-    /// [`SHORT_RESPONSE_BYTES`].
+    /// The end of a unary response. `bytes` is the size of the response, or of its last chunk if it is chunked.
+    /// `response` is a copy of the response; it is empty for a chunked one and beyond [`SHORT_RESPONSE_BYTES`].
     Responded {
         bytes: usize,
         response: Vec<u8>,

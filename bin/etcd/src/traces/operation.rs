@@ -129,7 +129,7 @@ fn kind_of(op: &RequestOp) -> Option<&'static str> {
     })
 }
 
-/// As in etcd, a nested transaction counts as a write.
+/// True if the transaction contains only ranges. As in etcd, a nested transaction counts as a write.
 fn reads_only(request: &TxnRequest) -> bool {
     let mut operations = request.success.iter().chain(&request.failure);
     operations.all(|op| matches!(op.request, Some(Request::RequestRange(_))))

@@ -40,7 +40,9 @@ struct Call {
 
 #[derive(Debug, Default)]
 struct Service {
+    /// The number of this service's calls in flight.
     active: usize,
+    /// The most recent finished calls of each bucket, newest first.
     kept: [VecDeque<Arc<Call>>; FAILED + 1],
 }
 

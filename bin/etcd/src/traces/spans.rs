@@ -27,7 +27,7 @@ const CHILDREN_MAX: usize = 256;
 
 /// Span flag: the trace is sampled.
 const EXPORTED: u32 = 0x001;
-/// Span flag: it is known whether the parent span is remote.
+/// Span flag: the [`PARENT_REMOTE`] bit is valid.
 const PARENT_KNOWN: u32 = 0x100;
 /// Span flag: the parent span is remote. etcd sets this on the span of every call.
 const PARENT_REMOTE: u32 = 0x200;

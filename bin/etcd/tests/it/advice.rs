@@ -119,7 +119,7 @@ fn a_damaged_database_is_named() {
     node.await_log(r#"data cannot be used","path":"d/member/snap/db""#, 1);
 }
 
-/// The systemd units rely on exit code 0 to not restart a removed member.
+/// The exit code matters: the systemd units do not restart a member that exits with 0.
 #[test]
 fn a_removed_member_exits_with_0_and_says_how_to_join_again() {
     let [first, _second, mut last] = three("removed", "");

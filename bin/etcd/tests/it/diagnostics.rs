@@ -13,8 +13,8 @@ use std::{
     time::Duration,
 };
 
-/// Limit on the CPU profiles that a test takes. One may not be enough: on a busy machine, the member may get no CPU
-/// time during a one-second profile.
+/// The most CPU profiles that the test takes before it fails. On a busy machine, the member may get no CPU time during
+/// a one-second profile, so the test retries.
 const PROFILES_MAX: usize = 10;
 
 pub fn runtime() -> tokio::runtime::Runtime {
@@ -46,7 +46,8 @@ fn profiles_name_who_uses_time_and_memory() {
         cpu.join().expect("a profile").contains("src/server.rs")
     };
     assert!((0..PROFILES_MAX).any(|_| names_the_loop()));
-    // Give the heap profile something to show: the allocator samples each 1 MiB value with a probability of 6/7.
+    // Store ten 1 MiB values, so that the heap profile is not empty. The allocator samples allocations at random, about
+    // once per 512 KiB, so it almost certainly records at least one of them.
     runtime().block_on(async {
         let config = Config { endpoints: vec![url(ports[0])], ..Config::default() };
         let client = Client::connect(config).await.expect("a client");

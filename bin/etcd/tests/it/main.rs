@@ -134,8 +134,8 @@ impl Drop for Member {
     }
 }
 
-/// Returns unused ports below the ephemeral range, so that no outgoing connection takes one before its member binds it.
-/// The process ID sets the starting point, which keeps concurrent test runs apart.
+/// Returns unused ports. They lie below the ephemeral range, so that an outgoing connection cannot take a port before
+/// the member binds it. The search starts at a port derived from the process ID, to keep concurrent test runs apart.
 fn free_ports<const N: usize>() -> [u16; N] {
     static TAKEN: AtomicU32 = AtomicU32::new(0);
     let next = |_| 10_000 + ((process::id() * 100 + TAKEN.fetch_add(1, Relaxed)) % 20_000) as u16;
@@ -147,7 +147,8 @@ fn url(port: u16) -> String {
     format!("http://127.0.0.1:{port}")
 }
 
-/// The flags of a member with its data in `d`. `others` lists further initial members: `,b=http://…`.
+/// Returns the flags of a member whose data directory is named `d`. `others` is appended to `--initial-cluster`, for
+/// example `,b=http://…`.
 fn flags(name: &str, [client, peer]: [u16; 2], others: &str) -> String {
     format!(
         "--name {name} --data-dir d --listen-client-urls {0} --advertise-client-urls {0} --listen-peer-urls {1} \

@@ -151,7 +151,7 @@ fn learner(left: &mut Unmoved, a: &Node) -> Node {
     let joined = "active_peers peer_sent_bytes peer_received_bytes round_trip send_success send_total backend_snapshot";
     let b = left.by(a, joined, || Node::start("metrics-b", ports, &others));
     left.since_start(&b, "is_learner receive_success receive_total snap_db");
-    // The gauge is back at 0 by now. Check only that its series exists, which takes a received snapshot.
+    // The gauge is back at 0 by now. Check only that its series exists: receiving a snapshot creates the series.
     left.expect(&b, "receive_inflights", |_, series| !series.is_empty());
     left.by(a, "heartbeat_send", || {
         a.member.signal("-STOP");
@@ -186,7 +186,8 @@ fn transport_failures(left: &mut Unmoved, a: &Node, added: &serde_json::Value) {
     left.by(a, "snapshot_send_failures send_inflights", || post("/raft", &alive.encode_to_vec()));
 }
 
-/// Pauses the other voter during a write and two reads. The first read is aborted; the second finds no leader.
+/// Pauses member `b`, so that `a` loses its quorum, and sends `a` a write and two reads. The first read is aborted; the
+/// second finds no leader. Then kills `b`.
 fn silence(left: &mut Unmoved, a: &Node, b: &Node) {
     let ask = |path: &str| send(a.ports[0], &format!("POST /v3/kv/{path}"), r#"{"key":"YQ=="}"#);
     let _open = left.by(a, "proposals_pending proposals_failed read_indexes_failed", || {

@@ -1,5 +1,5 @@
-//! Scrapes of a running member. `watched.txt` lists the families that etcd's alert rules and Grafana dashboard
-//! (`contrib/mixin`) use, except one counter that appears only after a send to a peer has failed.
+//! Tests of a running member's `/metrics`. `watched.txt` lists the metric families used by etcd's alert rules and
+//! Grafana dashboard (`contrib/mixin`). It omits one counter, which appears only after a send to a peer has failed.
 
 use crate::{
     Invocation, flags, free_ports,
@@ -34,7 +34,7 @@ pub fn get(port: u16, path: &str) -> (String, String, Vec<u8>) {
     (status.to_owned(), headers.to_lowercase(), body)
 }
 
-/// A scrape's types by family, and values by series.
+/// A parsed `/metrics` page: the type of each metric family, and the value of each series.
 #[derive(Debug, Default)]
 struct Scrape {
     types: BTreeMap<String, String>,

@@ -41,7 +41,8 @@ pub fn parse(arguments: &[String]) -> Result<Parsed, ParseError> {
     Ok(Parsed { version: flags.bool("version"), flags, positional: rest.to_vec() })
 }
 
-/// Parses one flag; `argument` is `written` without its dashes. Returns the remaining arguments.
+/// Parses one flag. `written` is the flag as typed (`--name=a`), and `argument` is that text without the leading
+/// dashes. The flag's value may be the first element of `rest`. Returns the arguments that remain.
 fn parse_flag<'a>(
     flags: &mut Flags,
     written: &str,

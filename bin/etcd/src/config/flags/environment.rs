@@ -1,4 +1,5 @@
-//! Sets flags from `ETCD_*` variables. A variable whose flag is also on the command line is an error, even if empty.
+//! Sets flags from `ETCD_*` variables. Setting both a variable and its command-line flag is an error, even if the
+//! variable is empty.
 
 use super::{Flags, table};
 use notation::quote;
@@ -15,8 +16,8 @@ pub type Variables = [(String, String)];
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shadowed;
 
-/// Sets flags from their variables, and logs the used and unknown variables. If several values are invalid, the inner
-/// result is the error of the last one in flag name order.
+/// Sets flags from their variables, and logs the used and unknown variables. The inner error reports an invalid value.
+/// If several values are invalid, it reports the flag whose name sorts last.
 pub fn apply(flags: &mut Flags, variables: &Variables) -> Result<Result<(), String>, Shadowed> {
     if let Some((key, value)) = variables.iter().find(|(key, value)| key == SPECIAL && !value.is_empty()) {
         log::warn!(key:%, value:%; "cannot set special environment variable");

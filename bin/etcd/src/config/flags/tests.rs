@@ -75,7 +75,7 @@ fn the_table_is_that_of_etcd() {
         assert_eq!(row.yaml, Some(known.yaml).filter(|yaml| !yaml.starts_with('(')), "{name}");
         let default = match known.default.split(" (").next().unwrap_or_default() {
             text if text.starts_with("(empty") || text == "-" => "",
-            // etcd enforces this value regardless of the flag.
+            // etcd always runs as `write-only`, whatever `--v2-deprecation` says. Our default is empty.
             "write-only" => "",
             text => text,
         };

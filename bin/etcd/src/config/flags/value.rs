@@ -50,7 +50,7 @@ pub enum Value {
 }
 
 impl Kind {
-    /// Whether the flag may stand alone and then means `true`.
+    /// True if the flag needs no value: `--flag` alone means `--flag=true`.
     pub fn is_bool(self) -> bool {
         matches!(self, Kind::Bool | Kind::Ignored)
     }
@@ -107,7 +107,8 @@ impl Kind {
 }
 
 fn set_urls(urls: &mut Vec<Url>, text: &str) -> Result<(), String> {
-    // etcd ignores a value that is already in the list: `a,b` followed by `a` stays `a,b`.
+    // As in etcd, setting the flag to one URL that is already in the list changes nothing. For example,
+    // `--flag=a,b --flag=a` leaves the list `a,b`.
     if text.is_empty() || urls.iter().any(|url| url.as_str() == text) {
         return Ok(());
     }

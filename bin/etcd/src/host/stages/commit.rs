@@ -36,8 +36,8 @@ pub struct Backend {
 #[derive(Debug)]
 pub(super) enum Work {
     Batch(Batch),
-    /// Starts a defragmentation. Unless a client has `requested` it, it is abandoned if the disk has less than twice
-    /// the space that the copy needs.
+    /// Starts a defragmentation. `requested` is true if a client asked for it. An automatic defragmentation is
+    /// abandoned if the free disk space is less than twice the size of the copy.
     Defragment {
         requested: bool,
     },
@@ -113,8 +113,8 @@ fn install(backend: Backend, job: InstallJob, to_main: &ResultSender) -> Backend
     Backend { committer, disk, layout, options }
 }
 
-/// Copies one chunk. Returns the time at which the next chunk is due, or `None` if the defragmentation has ended. To
-/// leave time for other work, the pause until then equals the time that this chunk took, up to [`PAUSE_MAX`].
+/// Copies one chunk. Returns the time at which the next chunk is due, or `None` if the defragmentation has ended. The
+/// pause between chunks leaves time for other work. It is as long as this chunk took, but at most [`PAUSE_MAX`].
 fn defragment_chunk(committer: &mut Committer, started: Instant, to_main: &ResultSender) -> Option<Instant> {
     let chunk_start = Instant::now();
     let end = committer.defragment_step().unwrap_or_else(|error| fault::die(&error));

@@ -11,8 +11,8 @@ use crate::{
 };
 use initial_cluster::InitialMembers;
 
-/// Sets the initial cluster: all members from the SRV records, or only this member if it will register with a discovery
-/// service. Fails if the records do not include this member.
+/// Sets `config.cluster.initial`. With DNS discovery, it lists all members in the SRV records; this member must be
+/// among them. With a discovery service, it lists only this member, and [`register`] finds the others later.
 pub fn prepare(config: &mut Config) -> Result<(), String> {
     let initialized = startup::is_initialized(&config.member);
     match &config.cluster.discovery {

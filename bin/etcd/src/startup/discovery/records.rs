@@ -8,7 +8,8 @@ use std::{
     net::{SocketAddr, ToSocketAddrs},
 };
 
-/// Returns `name=URL,…`, with numbers as the names of the other members. Fails if no record matches this member.
+/// Returns the initial cluster as `name=URL,…`. The other members are named `0`, `1` and so on. Fails if no record
+/// matches this member.
 pub(super) fn initial_members(config: &Config, domain: &str, suffix: &str) -> Result<String, String> {
     let suffix = if suffix.is_empty() { String::new() } else { format!("-{suffix}") };
     let (name, urls) = (&config.member.name, &config.advertise.peer_urls);
@@ -115,7 +116,7 @@ mod tests {
             entries("http", "http://10.0.0.2:1").expect("found"),
             ["0=http://a.x:1", "me=http://b.x:1", "1=http://c.x:2"]
         );
-        // A scheme mismatch skips the entry, and is no error while other entries remain.
+        // This member's record is skipped, because its peer URL is not `https`. The other two records still count.
         assert_eq!(entries("https", "http://10.0.0.2:1").expect("found").len(), 2);
         assert_eq!(entries("http", "http://nobody:1"), Err("lookup nobody: no such host".into()));
     }

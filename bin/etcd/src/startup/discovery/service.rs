@@ -1,7 +1,8 @@
-//! The v3 discovery protocol: another etcd cluster stores the new cluster's expected size and its registered members
-//! under a token.
+//! The v3 discovery protocol. Another etcd cluster acts as a registry: under the discovery token, it stores the new
+//! cluster's expected size and the members that have registered.
 //!
-//! Failed requests are retried indefinitely. The first members to register, up to that size, form the cluster.
+//! If the expected size is N, the first N members to register form the cluster. Failed requests are retried
+//! indefinitely.
 
 use crate::config::Service;
 use client::{CallOptions, Client, Error, Login, Tls, method, prefix_range_end, watch::Watcher};

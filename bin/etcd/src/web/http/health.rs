@@ -34,7 +34,7 @@ const LIVEZ: &[Check] = &[Check::SerializableRead];
 const READYZ: &[Check] =
     &[Check::DataCorruption, Check::SerializableRead, Check::LinearizableRead, Check::NonLearner];
 
-/// A health check that needs a read. The read tests one key for existence, with full permissions.
+/// A health request that waits for a read of the store. The read tests whether one key exists, with full permissions.
 #[derive(Debug)]
 pub struct HealthCheck {
     kind: Kind,

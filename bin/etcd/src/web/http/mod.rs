@@ -34,7 +34,7 @@ pub enum Port {
     Metrics,
 }
 
-/// The state of the member that responses report, borrowed for one request.
+/// The member's state as the HTTP endpoints report it, borrowed for one request.
 #[derive(Clone, Debug)]
 pub struct MemberStatus<'a> {
     pub versions: Versions,

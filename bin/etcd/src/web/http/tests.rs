@@ -304,8 +304,8 @@ fn the_gateway_gets_what_is_below_its_path() {
         assert_eq!(ask(&plain, &rules, true, method, path), passed, "{method} {path}");
     }
     assert_eq!(ask(&plain, &strict, false, "POST", "/v3/kv/put"), "421");
-    // Over TLS any host name is allowed. With authentication on, the gateway rejects a certificate that has a common
-    // name, because it would ignore that name.
+    // Over TLS any host name is allowed. With authentication on, the gateway rejects a client certificate that has a
+    // common name, because the gateway does not use that name as the user.
     let secure = Origin { secure: true, common_name: Some("ann".into()), ..Origin::default() };
     assert_eq!(ask(&secure, &strict, false, "POST", "/v3/kv/put"), "/v3/kv/put with 3 headers");
     assert_eq!(ask(&secure, &strict, true, "POST", "/v3/kv/put"), "400");

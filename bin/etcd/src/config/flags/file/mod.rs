@@ -45,7 +45,7 @@ const READ_LAST: [&str; 9] = [
 ];
 const PEER_SECURITY: &str = "peer-transport-security";
 
-/// The text of a file: UTF-8, or UTF-16 with a byte order mark, as PowerShell writes it.
+/// Decodes a file as UTF-8, or as UTF-16 if it starts with a UTF-16 byte order mark. PowerShell writes such files.
 pub fn decode(bytes: &[u8]) -> Result<String, String> {
     let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
         let (pairs, []) = bytes.as_chunks::<2>() else { return Err("incomplete UTF-16 character") };
@@ -113,7 +113,7 @@ fn read_last(flags: &mut Flags, key: &'static str, text: &str) -> Result<(), Inv
     match row.kind {
         // Unlike on the command line, duplicates are kept.
         Kind::Urls => {
-            // etcd's error names the wrong key here.
+            // etcd's error calls this key `advertise-peer-urls` by mistake. Keep that text.
             let shown = if key == "advertise-client-urls" { "advertise-peer-urls" } else { key };
             let urls = parse_urls(text);
             value = Value::Urls(urls.map_err(|error| Invalid::FileUrls(format!("{shown}: {error}")))?);

@@ -17,7 +17,7 @@ struct Scanner {
     in_plain: bool,
     /// The column of the outermost quote, bracket or brace that is not closed yet.
     column: usize,
-    /// The indentation of the line that began the current block scalar.
+    /// Inside a block scalar (`|` or `>`): the indentation of the line that began it. Otherwise `None`.
     block: Option<usize>,
 }
 

@@ -10,12 +10,12 @@ use std::collections::HashMap;
 
 /// Limit on the nesting of collections.
 const DEPTH_MAX: usize = 100;
-/// Limit on a document's weight: its number of values plus its bytes of text. Without aliases, the weight is at most
-/// 1.5 per input byte.
+/// Limit on a document's weight: its number of values plus its bytes of text. The limit stops aliases from expanding a
+/// small file into a huge value. A file without aliases stays below it, because it weighs at most 1.5 per byte.
 const WEIGHT_MAX: usize = 2 * super::BYTES_MAX;
 
-/// Converts the first YAML document in `text`; empty input gives null. Errors have etcd's format, but our parser words
-/// the description of a syntax error.
+/// Converts the first YAML document in `text`; empty input gives null. Errors have etcd's format. The description of a
+/// syntax error comes from our parser and may differ from Go's.
 pub fn to_json(text: &str) -> Result<Value, String> {
     read(text).or_else(|_| read(&super::wrapped::indented(text)))
 }
@@ -37,7 +37,7 @@ fn read(text: &str) -> Result<Value, String> {
 
 struct Reader<'a> {
     events: Parser<'a, StrInput<'a>>,
-    /// The anchored values and their weights.
+    /// The value and weight (see [`WEIGHT_MAX`]) of each YAML anchor (`&name`), by the parser's anchor ID.
     anchors: HashMap<usize, (Value, usize)>,
     weight: usize,
 }
@@ -143,8 +143,8 @@ fn key_text(key: Value) -> Result<String, String> {
     }
 }
 
-/// Converts a scalar. Its type is inferred from its text if it is plain and untagged, or if it has a core schema tag
-/// other than `str`. Every other scalar is a string.
+/// Converts a scalar. Unquoted text such as `3` or `yes` gets its type from its spelling. So does text with a standard
+/// tag such as `!!int`. Other quoted text, block text, and text tagged `!!str` or with a custom tag become strings.
 fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Result<Value, String> {
     let is_text = match tag {
         Some(tag) => !tag.is_yaml_core_schema() || tag.suffix == "str",
