@@ -58,8 +58,8 @@ unsafe impl GlobalAlloc for Allocator {
     }
 }
 
-/// Starts the thread `release`, which returns free pages to the system. By itself mimalloc does so only during other
-/// allocations, so an idle member would keep the memory of its last peak.
+/// Starts the thread `release`, which returns free pages to the system. Without this thread, mimalloc returns pages
+/// only while it allocates, so an idle member would keep the memory of its last peak.
 pub fn release_in_background() -> io::Result<()> {
     let release = || {
         // SAFETY: any thread may call this at any time.

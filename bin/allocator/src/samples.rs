@@ -16,8 +16,8 @@ use std::{
 const MEAN_DISTANCE_BYTES: f64 = 512.0 * 1024.0;
 /// Limit on the frames recorded per stack. Only nested transactions produce deeper stacks.
 const FRAMES_MAX: usize = 128;
-/// Width in bits of the address hash that indexes [`COUNTS`]. With 4 GB in use, about an eighth of the counts are
-/// nonzero, so one deallocation in eight takes the table's lock.
+/// Width in bits of the address hash that indexes [`COUNTS`]. With 4 GB in use, there are about 8,000 samples for
+/// 65,536 counts. Only about one deallocation in eight then finds a nonzero count and takes the table's lock.
 const HASH_BITS: u32 = 16;
 /// The multiplier for hashing addresses and generating random numbers: 2^64 divided by the golden ratio, an odd number
 /// whose multiples are evenly spread.
@@ -79,8 +79,8 @@ fn record(address: usize, size: usize) {
             stack.extend(Some(frame.ip().addr()).filter(|address| *address != 0));
             stack.len() < FRAMES_MAX
         };
-        // SAFETY: the unwinder on Linux is thread-safe. `backtrace::trace` would wait for any thread that resolves
-        // symbols, which takes seconds.
+        // SAFETY: the unwinder on Linux is thread-safe, so no lock is needed. The safe `backtrace::trace` takes a lock,
+        // which another thread may hold for seconds while it resolves symbols.
         unsafe { backtrace::trace_unsynchronized(push) };
         if table.insert(address, Sample { stack, bytes: (size as f64 / probability) as usize }).is_none() {
             count(address).fetch_add(1, Relaxed);
