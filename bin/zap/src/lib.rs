@@ -1,7 +1,8 @@
-//! Encodes records of the `log` crate in the JSON and console formats of zap, etcd's logging library.
+//! Encodes records of the `log` crate in the JSON and console formats of zap, etcd's logging library. Start reading at
+//! [`Line`].
 //!
-//! The caller filters records, supplies the time and writes the output. Fields keep their order. Numbers are unquoted,
-//! strings and `:%` values are quoted, and lists need `:serde`. Start at [`Line`].
+//! The caller filters records, supplies the time and writes the output. Fields keep their order. Numbers are unquoted.
+//! Strings, and values logged as `key:% = value`, are quoted. A list must be logged as `key:serde = list`.
 
 pub mod console;
 pub mod json;
@@ -11,9 +12,9 @@ pub use timestamp::timestamp;
 
 use std::fmt;
 
-/// Target of records at zap's level `fatal`.
+/// The `log` crate has no level `fatal`. An error record with this target is printed at that level.
 pub const FATAL: &str = "etcd::fatal";
-/// Target of records at zap's level `panic`.
+/// The `log` crate has no level `panic`. An error record with this target is printed at that level.
 pub const PANIC: &str = "etcd::panic";
 /// Log targets that are printed under the key `logger`.
 const NAMED_LOGGERS: [&str; 2] = ["raft", "bbolt"];
