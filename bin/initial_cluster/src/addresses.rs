@@ -27,7 +27,8 @@ pub fn same_addresses(
     if ours.iter().zip(theirs).all(|(a, b)| is_same(a, b)) {
         return Ok(());
     }
-    // A host may have both IPv4 and IPv6 addresses. Compare with IPv4 preferred, and if that fails, with IPv6.
+    // A host may have both IPv4 and IPv6 addresses. First compare using each host's IPv4 address, if it has one. If the
+    // lists differ, compare again, preferring IPv6.
     let has_choice = Cell::new(false);
     let of_family = |ipv6: bool| {
         same_when_resolved(ours, theirs, |url| {

@@ -12,7 +12,8 @@ pub use members::InitialMembers;
 use notation::Url;
 use std::{collections::BTreeSet, net::SocketAddr};
 
-/// Checks that `members` lists `name` with the `advertised` peer URLs, which must be sorted, and lists no URL twice.
+/// Checks that `members` lists the member `name` with the `advertised` peer URLs, and that no URL appears twice.
+/// `advertised` must be sorted.
 pub fn check(
     members: &InitialMembers,
     name: &str,
