@@ -9,14 +9,15 @@ use backend::Committer;
 use bytes::{Bytes, BytesMut};
 use call::{CallId, Event, Metadata};
 use disk::RealDisk;
-use member::raft::NodeLog;
 use nix::time::{ClockId, clock_gettime};
 use proto::{
     Message,
     etcdserverpb::{PutRequest, RangeRequest},
-    raftpb::ConfState,
 };
-use server::{Config, Server, inline::InlineDriver};
+use server::{
+    Config, Server,
+    inline::{InlineDriver, single_member_log},
+};
 use state::State;
 use std::{env, error::Error, path::Path, sync::Arc, time::Duration};
 
@@ -51,8 +52,7 @@ impl Bench {
         let options = bolt::Options { no_sync: true, ..bolt::Options::default() };
         let committer = Committer::open(Arc::new(RealDisk), path, options)?;
         let state = State::open(committer.reader(), state::Options::default())?;
-        let log = NodeLog { conf_state: ConfState::simple(vec![1], vec![]), ..NodeLog::default() };
-        let server = Server::new(Config::for_tests(1, 1), log, state, 1)?;
+        let server = Server::new(Config::for_tests(1, 1), single_member_log(), state, 1)?;
         let mut bench = Bench { server, driver: InlineDriver::new(committer, 1), spent_ns: 0, answered: 0 };
         while bench.server.member().consensus().status().leader == 0 {
             bench.turn()?;

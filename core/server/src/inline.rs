@@ -11,9 +11,28 @@ use backend::Committer;
 use call::{Batch, Event, Outbox};
 use member::{
     log_writer::{LogDone, LogJob},
+    raft::NodeLog,
     reader,
+    restart::change_entry,
 };
+use proto::raftpb::{ConfChange, ConfChangeType, ConfState, HardState};
 use std::{collections::VecDeque, mem};
+
+/// Returns the log of a new cluster whose only member has the ID 1.
+pub fn single_member_log() -> NodeLog {
+    let add = ConfChange {
+        id: Some(0),
+        r#type: Some(ConfChangeType::ConfChangeAddNode as i32),
+        node_id: Some(1),
+        context: Some(r#"{"id":1,"peerURLs":["http://127.0.0.1:2380"]}"#.into()),
+    };
+    NodeLog {
+        hard_state: HardState::new(1, 0, 1),
+        conf_state: ConfState::simple(vec![1], vec![]),
+        entries: vec![change_entry(1, 1, &add)],
+        ..NodeLog::default()
+    }
+}
 
 #[derive(Debug)]
 pub struct InlineDriver {

@@ -11,7 +11,10 @@ use proto::{
     Message,
     raftpb::{self, ConfState},
 };
-use server::{Config, Fault, PeerEvent, Server, inline::InlineDriver};
+use server::{
+    Config, Fault, PeerEvent, Server,
+    inline::{InlineDriver, single_member_log},
+};
 use state::State;
 use std::{path::Path, sync::Arc};
 
@@ -35,7 +38,7 @@ const PATHS: [&str; 6] = [
 /// peer route, and the rest is the body.
 pub(crate) fn calls(input: &[u8]) {
     let methods = api::table();
-    let mut harness = Harness::new(vec![1]);
+    let mut harness = Harness::new(single_member_log());
     while harness.server.member().consensus().status().leader == 0 {
         harness.turn().expect("a new member works");
     }
@@ -58,7 +61,8 @@ pub(crate) fn calls(input: &[u8]) {
 
 /// Delivers each of the input's [`parts`] as a raft message to the first member of a three-member cluster.
 pub(crate) fn messages(input: &[u8]) {
-    let mut harness = Harness::new(vec![1, 2, 3]);
+    let mut harness =
+        Harness::new(NodeLog { conf_state: ConfState::simple(vec![1, 2, 3], vec![]), ..NodeLog::default() });
     for part in parts(input) {
         // Decode and deliver the message as the peer transport does with the body of a POST.
         let Ok(message) = raftpb::Message::decode(Bytes::copy_from_slice(part)) else { continue };
@@ -76,15 +80,14 @@ struct Harness {
 }
 
 impl Harness {
-    fn new(voters: Vec<u64>) -> Harness {
-        Harness::open(voters).expect("a new member opens")
+    fn new(log: NodeLog) -> Harness {
+        Harness::open(log).expect("a new member opens")
     }
 
-    fn open(voters: Vec<u64>) -> Result<Harness, Fault> {
+    fn open(log: NodeLog) -> Result<Harness, Fault> {
         let options = bolt::Options { no_sync: true, ..bolt::Options::default() };
         let committer = Committer::open(Arc::new(SimDisk::new()), Path::new("db"), options)?;
         let state = State::open(committer.reader(), state::Options::default())?;
-        let log = NodeLog { conf_state: ConfState::simple(voters, vec![]), ..NodeLog::default() };
         let mut config = Config::for_tests(1, 1);
         // With small limits, even a short input triggers snapshots and the code for entries that touch many keys.
         (config.member.snapshot_entries, config.member.entry_keys_max) = (10, 2);
