@@ -122,7 +122,6 @@ impl Broadcasts {
         if let Err(error) = watch.create(request).await {
             log::warn!(error:% = error; "failed to watch");
         }
-        let mut cancel_sent = false;
         while let Some((_, mut notification)) = watch.next().await {
             for event in &mut notification.events {
                 self.namespace.strip_pairs(event.kv.iter_mut().chain(&mut event.prev_kv));
@@ -131,14 +130,15 @@ impl Broadcasts {
             if !group.deliver(number, &notification).await {
                 return;
             }
-            cancel_sent = notification.canceled;
-            if cancel_sent {
-                break;
+            if notification.canceled {
+                // Keep the lock: a watcher that joined now would miss the cancellation.
+                group.end(number, true).await;
+                return self.remove_if_empty(&range, &mut group);
             }
         }
         // The upstream watch has ended, so cancel the remaining watchers.
         let mut group = shared.lock().await;
-        group.end(number, cancel_sent).await;
+        group.end(number, false).await;
         self.remove_if_empty(&range, &mut group);
     }
 
