@@ -138,7 +138,7 @@ impl AppendDecoder {
         let frame = input.split_to(scan.at as usize + U64_BYTES).freeze();
         let entries = read_entries(&frame, count as usize)?;
         let Position { term, index } = self.position;
-        self.position.index += count;
+        self.position.index = self.position.index.wrapping_add(count);
         Ok(Some(Frame::Message(Box::new(Message {
             r#type: Some(MessageType::MsgApp as i32),
             to: Some(self.local),
