@@ -6,7 +6,7 @@ use bytes::Bytes;
 use proto::{Message, etcdserverpb::AlarmMember, etcdserverpb::AlarmType};
 use std::collections::BTreeSet;
 
-/// The alarms raised for any member, by (type, member).
+/// The active alarms of all members, as pairs of alarm type and member ID.
 #[derive(Clone, Debug, Default)]
 pub struct Alarms {
     active: BTreeSet<(i32, u64)>,

@@ -1,9 +1,11 @@
 //! Decodes the request in a normal log entry.
 //!
-//! `InternalRaftRequest` is decoded field by field, so that a put needs no copy or reference count: its key and value
-//! borrow from the entry. Members of 3.4 and 3.5 also propose bare v2 requests. The newer encoding is tried first; it
-//! fails on a v2 request, whose path starts with `/`, which is not a valid field tag. Field numbers come from
-//! `raft_internal.proto` and etcd's v2 `Request`.
+//! `InternalRaftRequest` is decoded field by field, so that a put can borrow its key and value from the entry without a
+//! copy or reference count. Field numbers come from `raft_internal.proto` and etcd's v2 `Request`.
+//!
+//! Members of 3.4 and 3.5 also propose v2 requests, which are not wrapped in an `InternalRaftRequest`. An entry is
+//! decoded as v2 only if decoding it as an `InternalRaftRequest` fails. That fails on the v2 request's path: the path
+//! is read as a nested message, and its leading `/` is not a valid field tag.
 
 use crate::{
     Op,
@@ -17,7 +19,7 @@ use proto::{Message, etcdserverpb as pb, membershippb, txn};
 /// A command, with its caller and the request ID that its proposer waits for.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Request<'a> {
-    /// 0 when the proposer gave none.
+    /// The request ID, or 0 if the proposer set none.
     pub id: u64,
     pub caller: Caller,
     pub command: Command<'a>,
@@ -88,7 +90,7 @@ pub enum Command<'a> {
     Downgrade(membershippb::DowngradeInfoSetRequest),
     /// A request of the Auth service.
     Auth(request::Request),
-    /// No effect: a read, a test marker, a v2 request that changes nothing.
+    /// A command without effect: a range, a `DowngradeVersionTestRequest`, or a v2 `SYNC` or `QGET`.
     Nothing,
 }
 

@@ -48,7 +48,7 @@ pub use version::Version;
 /// deep, and a level takes 1.7 KB, or 5 KB without optimization.
 pub const STACK_BYTES: usize = 64 << 20;
 
-/// Deterministic refusals. [`status`] maps them to the gRPC code and etcd's text.
+/// The reason why a request is rejected. [`status`] maps it to the gRPC code and etcd's text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Reject {
     Compacted,

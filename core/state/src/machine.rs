@@ -21,8 +21,9 @@ pub struct State {
     auth: Auth,
     storage_version: Option<Version>,
     options: Options,
-    /// Index and term of the last entry whose effects are in the buffer or the backend. Never decreases.
+    /// The consistent index: the last entry whose effects are in the buffer or the backend. Never decreases.
     index: u64,
+    /// The term of the entry at `index`.
     term: u64,
     /// Term of the last entry applied by this process, replayed ones included; 0 before the first.
     applied_term: u64,
@@ -35,7 +36,8 @@ pub struct State {
 }
 
 impl State {
-    /// Closes the open batch together with the consistent index; `None` when there is nothing to commit.
+    /// Writes the consistent index into the open batch, then closes and returns the batch. Returns `None` if there is
+    /// nothing to commit.
     pub fn seal(&mut self) -> Option<Batch> {
         if self.index != self.sealed_index {
             assert!(self.index > self.sealed_index, "the consistent index went back");

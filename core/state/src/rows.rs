@@ -4,7 +4,7 @@ use crate::Error;
 use backend::{Bucket, ReadTx};
 use bytes::Bytes;
 
-/// 8 bytes, big endian: indexes, terms, lease IDs (two's complement).
+/// Encodes an index, a term or a lease ID as 8 big-endian bytes. A negative lease ID is passed in two's complement.
 pub(crate) fn be64(value: u64) -> Bytes {
     Bytes::copy_from_slice(&value.to_be_bytes())
 }

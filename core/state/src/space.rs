@@ -1,8 +1,9 @@
 //! Decisions about database space: what a request costs, whether it fits the quota, when the NOSPACE alarm is proposed,
 //! and when free pages are worth a defragmentation. Callers carry the decisions out.
 //!
-//! Costs are etcd's estimates, in bytes, and are the same on every member. File sizes differ between members, so
-//! nothing that depends on them may change replicated state, except by proposing the alarm.
+//! A request's *cost* is etcd's estimate of the bytes that it adds, and is the same on every member. File sizes differ
+//! between members, so they must not affect the replicated state directly. A member whose file is too large can only
+//! propose the alarm.
 
 use crate::command::Command;
 use proto::etcdserverpb::{RequestOp, TxnRequest, request_op::Request};
@@ -62,7 +63,8 @@ impl Space {
     }
 }
 
-/// True if the database is defragmented at start, given `--bootstrap-defrag-threshold-megabytes` in bytes.
+/// True if the database should be defragmented at startup. `threshold` is `--bootstrap-defrag-threshold-megabytes`,
+/// converted to bytes.
 pub fn defragments_at_start(size: u64, used: u64, threshold: u64) -> bool {
     size - used >= threshold
 }

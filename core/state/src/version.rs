@@ -48,7 +48,7 @@ impl Version {
         Ok(version.minor_only())
     }
 
-    /// `X.Y.0`.
+    /// Returns this version with the patch number set to 0.
     pub const fn minor_only(self) -> Version {
         Version::new(self.major, self.minor)
     }
@@ -131,8 +131,8 @@ pub(crate) fn storage_supported(storage: Version) -> Result<(), String> {
     Ok(())
 }
 
-/// The oldest release that understands `entry`. Returns `None` if 3.5 does, because storage is never downgraded below
-/// 3.5.
+/// Returns the oldest release that understands `entry`. Returns `None` if etcd 3.5 understands it. Older releases do
+/// not matter, because storage is never downgraded below 3.5.
 pub fn entry_version(entry: &raftpb::Entry) -> Option<Version> {
     if entry.r#type() != raftpb::EntryType::EntryNormal {
         return None;

@@ -1,7 +1,8 @@
 //! Checks that the database can store the user or role that a request creates or enlarges.
 //!
-//! A row that the database refuses would stop every member, again at every restart. Other rows need no such check:
-//! their keys have a fixed length, and their values come from one or two requests.
+//! A row that is too large for the database would stop every member, and would do so again at every restart. Only users
+//! and roles need this check. All other rows have keys of bounded length, and values that come from at most two
+//! requests.
 
 use super::{Auth, Request};
 use proto::Message;

@@ -1,7 +1,7 @@
 //! The replicated auth store: users, roles and the enabled flag, in the buckets `auth`, `authUsers` and `authRoles`.
 //!
-//! Tokens and password checks belong to the API layer, which identifies a client here as a [`Caller`], directly or in
-//! the header of a log entry.
+//! The API layer checks tokens and passwords. It passes the resulting identity to this module as a [`Caller`], either
+//! directly or in the header of a log entry.
 //!
 //! Invariants: memory and rows agree; a user's permissions are recomputed whenever the user or one of its roles
 //! changes; while authentication is disabled, checks test only that flag.
@@ -112,8 +112,10 @@ impl Auth {
         if has_no_password(row) { Err(Refusal::NoPassword) } else { Ok(row.password.clone()) }
     }
 
-    /// True if `role` has both `granted` and another permission for the same range that allows more. This can happen
-    /// because, as in Go, a grant updates only the first permission with the same key, and otherwise adds a duplicate.
+    /// True if `role` has `granted`, but a second permission for the same range gives additional access.
+    ///
+    /// Such duplicates arise as in Go: a grant looks only at the first permission with the same key. If that permission
+    /// has a different range end, the grant is added as a new permission.
     pub fn is_overridden(&self, role: &str, granted: &Permission) -> bool {
         let Some(Role { key_permission: held, .. }) = self.roles.get(role) else { return false };
         let differs = |other: &Permission| {

@@ -53,7 +53,7 @@ impl Ranges {
 
 fn end(key: &[u8], range_end: &Bytes) -> Option<Bytes> {
     match &range_end[..] {
-        // A single key ends at its successor.
+        // An empty range end means a single key. Its exclusive end is the key followed by a zero byte.
         [] => Some([key, OPEN].concat().into()),
         OPEN => None,
         _ => Some(range_end.clone()),

@@ -87,7 +87,8 @@ impl Backward {
         self.wrap(tag, end);
     }
 
-    /// Turns everything written since the length was `end` into one length-delimited field.
+    /// Prepends a tag and a length, which turns the latest writes into one length-delimited field. `end` is the value
+    /// that [`Backward::len`] had before those writes.
     pub fn wrap(&mut self, tag: Tag, end: usize) {
         self.varint((self.len - end) as u64);
         self.put(&[tag.0]);

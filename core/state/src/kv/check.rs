@@ -56,15 +56,15 @@ pub fn txn(request: &TxnRequest, ops_max: usize) -> Result<(), Invalid> {
     ignore_flags(request)
 }
 
-/// Refuses a put with `ignore_value` or `ignore_lease` after an open-ended delete that covers its key. The key then has
-/// no value or lease to keep, and Go etcd crashes on the entry. The duplicate-key check covers every other kind of
-/// delete.
+/// Refuses a put with `ignore_value` or `ignore_lease` if an earlier open-ended delete (`range_end` is `\0`) covers its
+/// key. The key then has no value or lease to keep, and Go etcd crashes on the entry. Other kinds of delete are already
+/// caught by the duplicate-key check.
 pub(crate) fn ignore_flags(request: &TxnRequest) -> Result<(), Invalid> {
     deleted_from(request, None).map(drop)
 }
 
-/// Returns the lowest start key of any open-ended delete that may have run by the end of `txn`. `before` is that key
-/// for the operations that precede `txn`. Fails as described at [`ignore_flags`].
+/// Returns the lowest key from which open-ended deletes may have removed everything by the end of `txn`. `before` is
+/// the corresponding key at the start of `txn`. Fails as described at [`ignore_flags`].
 fn deleted_from<'a>(txn: &'a TxnRequest, before: Option<&'a [u8]>) -> Result<Option<&'a [u8]>, Invalid> {
     let lower = |a: Option<&'a [u8]>, b| a.into_iter().chain(b).min();
     let mut after = before;

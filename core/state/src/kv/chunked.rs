@@ -1,7 +1,7 @@
 //! A large response is measured first, and then encoded one chunk at a time as the client reads it.
 //!
-//! Only one chunk of its rows is in memory. All rows come from one view, which keeps the response consistent and keeps
-//! the view's database pages from being reused until the response is dropped.
+//! Only one chunk of rows is in memory at a time. All rows come from one view (an immutable snapshot of the database),
+//! so the response is consistent. The view's pages cannot be reused until the response is dropped.
 
 use super::{
     backward::Tag,

@@ -27,7 +27,7 @@ pub enum Stop {
 #[derive(Clone, Debug)]
 pub struct ColdRows {
     view: View,
-    /// Never empty.
+    /// The revisions of the rows to load. The list is never empty.
     pub rows: Vec<Revision>,
 }
 
@@ -62,7 +62,7 @@ impl KvStore {
         Ok(())
     }
 
-    /// Covers both branches, because the choice between them may depend on the cold rows.
+    /// Collects the cold rows of both branches, because the compares that choose the branch may need cold rows too.
     fn cold_rows_of_txn(&self, request: &TxnRequest, rows: &mut Vec<Revision>) -> Result<(), Error> {
         for compare in request.compare.iter().filter(|compare| compare::needs_rows(compare)) {
             let mut scan =

@@ -11,8 +11,9 @@ use super::{
 };
 use proto::etcdserverpb::RangeRequest;
 
-/// An applied transaction whose long ranges are still to be read. It pins their revision, so it must be passed to
-/// [`crate::State::read_deferred`] or [`crate::State::discard_deferred`].
+/// An applied transaction whose long ranges are still to be read. The revision that they read is pinned against
+/// compaction. To release the pin, pass this value to [`crate::State::read_deferred`] or
+/// [`crate::State::discard_deferred`].
 #[derive(Clone, Debug)]
 pub struct DeferredRanges {
     draft: Draft,

@@ -1,4 +1,4 @@
-//! Drafts: responses that refer to rows by their immutable revisions, before the values are read.
+//! A *draft* is a response whose values have not been read yet. It refers to each row by the row's revision.
 //!
 //! An apply therefore does not wait for the previous values of a put or delete, and a reader thread can finish a
 //! response that is large or whose rows are not in memory.
@@ -7,7 +7,7 @@ use super::select;
 use mvcc::{Hits, KeyInfo, Revision};
 use proto::etcdserverpb::RangeRequest;
 
-/// The draft of a response, which may be nested in a transaction's.
+/// The draft of a whole response, or of one operation's response within a transaction.
 #[derive(Clone, Debug)]
 pub(super) struct Draft {
     /// The header's revision; 0 leaves the header empty.

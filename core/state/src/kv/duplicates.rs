@@ -1,8 +1,9 @@
 //! etcd's duplicate-key rule for transactions: a branch must not put a key twice, or put a key that it also deletes.
 //! Deletes may overlap, and the two branches of a nested transaction do not conflict.
 //!
-//! etcd's exceptions are kept, because clients may rely on them: an open-ended delete conflicts with nothing, and the
-//! puts of a nested transaction are not checked against the deletes of a later one.
+//! etcd has two exceptions, which are kept because clients may rely on them. An open-ended delete (`range_end` is `\0`)
+//! conflicts with nothing. The puts of a nested transaction are not checked against the deletes of a later nested
+//! transaction.
 
 use super::invalid::Invalid;
 use bytes::Bytes;

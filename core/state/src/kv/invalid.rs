@@ -11,7 +11,7 @@ pub enum Invalid {
     LeaseProvided,
     TooManyOps,
     DuplicateKey,
-    /// An operation of a transaction without content.
+    /// A transaction contains a `RequestOp` with no request in it.
     EmptyOp,
     /// A RangeStream request has a custom sort order.
     StreamSortOrder,

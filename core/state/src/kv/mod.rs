@@ -57,7 +57,7 @@ pub(super) fn stored_row(view: &View, at: Revision) -> Result<Bytes, Error> {
     row.ok_or_else(|| Error::Inconsistent(format!("no row of revision {}.{}", at.main, at.sub)))
 }
 
-/// A stored row as a message. A row of zero bytes (written by restores that bump the revision) is an empty KeyValue.
+/// Decodes a stored row. An empty row, which a restore writes to bump the revision, gives an empty KeyValue.
 pub(crate) fn decode_row(row: Bytes) -> Result<KeyValue, Error> {
     KeyValue::decode(row).map_err(|e| Error::row(backend::Bucket::Key, e.to_string()))
 }

@@ -44,8 +44,8 @@ pub(super) fn execute(write: &mut Write<'_>, leases: &mut Leases, request: Put<'
     };
     let kept;
     if ignore_value || ignore_lease {
-        // A transaction may have deleted the key since the check, with an open-ended delete: then there is nothing to
-        // keep (etcd crashes here).
+        // The key may be gone: an open-ended delete earlier in the transaction may have removed it after the check. The
+        // put then keeps an empty value or no lease. Go etcd crashes in this case.
         kept = match previous {
             Some(at) => decode_row(write.value(at).map_err(Error::from_mvcc)?)?,
             None => KeyValue::default(),

@@ -104,9 +104,10 @@ impl KvStore {
         Ok(row.map(|row| KvReply::one(revision, row)))
     }
 
-    /// Scans up to `keys_max` more keys for `request`, and returns how many it walked. For a keys-only request, keys
-    /// that have not changed since the scan's revision get their lease from the lease table, which saves reading their
-    /// rows.
+    /// Scans up to `keys_max` more keys for `request`, and returns how many it walked.
+    ///
+    /// For a keys-only request, also fills in each key's lease from the lease table, which saves reading the row. This
+    /// works only for keys that have not changed since the scan's revision.
     pub(super) fn scan_for(&mut self, request: &RangeRequest, scan: &mut Scan, keys_max: usize) -> usize {
         let found_before = scan.hits.keys.len();
         let walked = self.mvcc.step_scan(scan, keys_max);

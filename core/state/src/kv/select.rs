@@ -24,8 +24,8 @@ pub(super) fn is_one_row(request: &RangeRequest) -> bool {
     request.range_end.is_empty() && whole && !has_filters(request)
 }
 
-/// The data that a scan must collect for the request. One key beyond the limit determines `more`; sorting and filtering
-/// need all keys.
+/// Decides what a scan must collect for the request. With a limit, the scan collects one extra key, which shows whether
+/// to set `more`. With sorting or filters, it collects all keys.
 pub(super) fn collect(request: &RangeRequest) -> Collect {
     let filtered = has_filters(request);
     let limit = match usize::try_from(request.limit) {

@@ -1,8 +1,8 @@
 //! RangeStream: sends a range in chunks, adapting the number of keys to the encoded size of the previous chunk.
 //!
-//! Each chunk is a new scan that starts after the last key sent, at the first chunk's revision; compacting that
-//! revision fails the stream. Keys beyond the limit are walked once at the end, for the count. A range that is not in
-//! key order cannot be resumed at a key, so it is sent as a single chunk.
+//! Each chunk is a new scan that starts after the last key sent. All chunks read the same revision, and the stream
+//! fails if that revision is compacted. Keys beyond the request's limit are walked once at the end, to compute `count`.
+//! A range that is not in key order cannot be resumed at a key, so it is sent as a single chunk.
 
 use super::{
     KvStore,
@@ -24,8 +24,8 @@ const FIRST_CHUNK_KEYS: usize = 10;
 /// memory budget during the scan.
 const SORTED_KEYS_MAX: usize = 10_000;
 
-/// A RangeStream in progress. It pins its revision only after a step that returned [`StreamStep::Again`]. End an
-/// abandoned stream with [`crate::State::end_stream`].
+/// A RangeStream call in progress. After a step returns [`StreamStep::Again`], the stream's revision is pinned against
+/// compaction. End an abandoned stream with [`crate::State::end_stream`], which releases the pin.
 #[derive(Debug)]
 pub struct RangeStream {
     request: RangeRequest,

@@ -25,9 +25,9 @@ const VALUES_PER_TURN_MAX: usize = 100;
 pub struct RangeTask {
     /// The original request, for a plain range.
     request: Option<RangeRequest>,
-    /// The store's revision when the task began: the header's revision, and the default one to read at.
+    /// The store's revision when the task began. The header reports it, and ranges that name no revision read at it.
     revision: i64,
-    /// The lowest revision that is read; `None` when the task is over.
+    /// The lowest revision that the task reads, which is pinned against compaction. `None` once the task has ended.
     pinned: Option<i64>,
     /// Set only for a read-only transaction.
     txn: Option<Txn>,
@@ -233,7 +233,8 @@ impl KvStore {
         walked + 1
     }
 
-    /// Advances the first pending compare within a budget of `keys`, and returns the cost in keys.
+    /// Evaluates part of the first pending compare. `keys` is the work allowed and the result is the work done, both
+    /// counted in index keys walked. Reading a row counts as several keys.
     fn compare(&mut self, task: &mut RangeTask, keys: usize) -> Result<usize, Failure> {
         let Some(compare) = task.txn.as_ref().and_then(|txn| txn.compares.front()) else {
             task.choose(true)?;

@@ -13,8 +13,8 @@ use crate::{Error, Failure, Leases, Reject, Reply};
 use mvcc::{KeyRange, Write};
 use proto::etcdserverpb::{self as pb, RequestOp, TxnRequest, request_op::Request};
 
-/// True when no operation of either branch writes: such a transaction needs no log entry. A nested transaction makes
-/// it a write even if that only reads.
+/// True if both branches contain only ranges, so that the transaction needs no log entry. A nested transaction always
+/// counts as a write, even if it only reads.
 pub fn is_read_only(request: &TxnRequest) -> bool {
     ops(request).all(|op| matches!(op.request, Some(Request::RequestRange(_))))
 }

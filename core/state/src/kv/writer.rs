@@ -83,7 +83,7 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// Encodes a response nested in a transaction's, with its header.
+    /// Encodes the response of one operation within a transaction, including that response's own header.
     fn nested(&mut self, draft: &Draft) -> Result<(), EncodeError> {
         let end = self.out.len();
         self.part(&draft.part)?;

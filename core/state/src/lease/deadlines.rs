@@ -16,7 +16,7 @@ const SPREAD_FROM_LEASES: usize = 1000;
 /// Target number of expiries per second when deadlines are spread out.
 const SPREAD_PER_S: u64 = 750;
 
-/// Periods, in milliseconds.
+/// The intervals for expiry retries and checkpoints, in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timing {
     /// An expired lease that still exists is reported again after this long.
@@ -67,9 +67,9 @@ pub struct Deadlines {
     /// True while this member is the leader, and so tracks expiry.
     primary: bool,
     by_id: FxHashMap<i64, Deadline>,
-    /// (`wake_ms`, lease ID).
+    /// Pairs of `wake_ms` and lease ID, earliest first.
     by_time: BTreeSet<(u64, i64)>,
-    /// (`checkpoint_ms`, lease ID).
+    /// Pairs of `checkpoint_ms` and lease ID, earliest first.
     checkpoints: BTreeSet<(u64, i64)>,
 }
 
@@ -169,7 +169,8 @@ impl Deadlines {
         ids
     }
 
-    /// Checkpoints that are due: at most [`CHECKPOINTS_PER_ENTRY_MAX`]. Applying them plans the next ones.
+    /// Takes up to [`CHECKPOINTS_PER_ENTRY_MAX`] checkpoints that are due. A lease's next checkpoint is scheduled when
+    /// the returned checkpoint is applied.
     pub fn checkpoints_due(&mut self, leases: &Leases, now_ms: u64) -> CheckpointPlan {
         let mut plan = Vec::new();
         while plan.len() < CHECKPOINTS_PER_ENTRY_MAX {
@@ -220,7 +221,7 @@ impl Deadlines {
         }
     }
 
-    /// Plans a checkpoint, unless the lease would end before one is due.
+    /// Schedules the lease's next checkpoint, unless the lease would expire first.
     fn plan_checkpoint(&mut self, lease: &Lease, now_ms: u64) {
         let Some(period_ms) = self.timing.checkpoint_ms else { return };
         let Some(deadline) = self.by_id.get_mut(&lease.id) else { return };

@@ -1,8 +1,8 @@
 //! The replicated lease table: granted TTLs and attached keys, stored in the bucket `lease`. The leader tracks expiry
 //! separately, in [`Deadlines`].
 //!
-//! Attachments have no rows; they are rebuilt from the keys at startup. Invariants: a key is attached to at most one
-//! lease, which exists; the leases' key sets agree with `by_key`.
+//! The bucket does not store which keys are attached. That is rebuilt from the keys' own rows at startup. Invariants: a
+//! key is attached to at most one lease, and that lease exists; the leases' key sets agree with `by_key`.
 
 mod deadlines;
 

@@ -76,7 +76,8 @@ impl State {
     }
 }
 
-/// Whether `data` is a bare v2 request, as members before 3.6 propose. Only its method field identifies it.
+/// True if `data` is a v2 request without an `InternalRaftRequest` around it, as members before 3.6 propose. A v2
+/// request is recognized by having a `method` field.
 fn is_v2(data: &Bytes) -> bool {
     command::RequestV2::decode(data.clone()).is_ok_and(|request| request.method.is_some())
 }

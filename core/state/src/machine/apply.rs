@@ -1,8 +1,8 @@
 //! Applies one committed entry: runs the common checks and dispatches the command.
 //!
-//! The checks run in this order: replayed or fresh; alarms (CORRUPT before NOSPACE); permissions; the command's own
-//! checks; quota. An entry over the quota is applied anyway and only its response is an error, because members must not
-//! diverge when their files differ in size.
+//! The first check is whether the entry is *fresh* (after the consistent index) or a replay. Then come alarms (CORRUPT
+//! before NOSPACE), permissions, the command's own checks, and the quota. An entry over the quota is applied anyway,
+//! and only its response is an error. Otherwise members whose files differ in size would diverge.
 
 use crate::{
     Applied, Context, Effect, Error, Failure, Op, Reject, Reply, State, Stop, Version,
@@ -258,7 +258,8 @@ impl State {
         }
     }
 
-    /// Turns the success of a write over the quota into `NoSpace`, and requests the alarm unless it is active.
+    /// If a successful write exceeds the quota, replaces its result with `NoSpace`. Also requests the NOSPACE alarm,
+    /// unless that alarm is already active.
     fn within_quota(&mut self, cost: u64, context: &Context, mut outcome: Outcome) -> Outcome {
         if outcome.result.is_ok() && !space::available(cost, context.backend_bytes, context.quota_bytes) {
             if let Ok(Reply::Deferred(deferred)) = &outcome.result {

@@ -16,13 +16,13 @@ pub struct Options {
     pub learners_max: usize,
     /// Spawns a second thread to build a large index at startup; `None` keeps the work on one thread.
     pub spawn_thread: Option<mvcc::SpawnThread>,
-    /// `--compaction-batch-limit`: rows to delete between two pauses of a compaction; 0: the default.
+    /// `--compaction-batch-limit`: the number of rows that a compaction deletes between pauses. 0 selects the default.
     pub compaction_batch_rows: usize,
     /// Number of keys that a transaction's ranges may visit during the apply. Further ranges are deferred.
     pub txn_keys_max: usize,
     /// The feature gate `LeaseCheckpointPersist`: persists checkpoints even below cluster version 3.6.
     pub checkpoint_persist: bool,
-    /// The log is replayed from the entry after this one: the snapshot's index, 0 without one.
+    /// The index of the log's snapshot, or 0 without a snapshot. The replay starts with the following entry.
     pub replay_from: u64,
     /// The v2 store of that snapshot's `.snap` file. Needed only if [`is_legacy`].
     pub v2_store: Option<Bytes>,
@@ -51,8 +51,8 @@ pub fn is_legacy(root: &ReadTx) -> Result<bool, Error> {
 }
 
 impl State {
-    /// Restores the state from the read transaction `root`. Its first batch may hold rows already: seal it before (or
-    /// with) the first entry.
+    /// Restores the state from the read transaction `root`. Restoring may already write rows into the open batch. Seal
+    /// those rows before, or together with, the first entry's changes.
     pub fn open(root: ReadTx, options: Options) -> Result<State, Error> {
         let rows = Indexer::read(&root).map_err(Error::from_mvcc)?;
         State::open_with(root, rows, options)
@@ -108,8 +108,10 @@ fn read_storage_version(root: &ReadTx) -> Result<Option<Version>, Error> {
     Ok(Some(storage))
 }
 
-/// The members, and whether replayed entries still change them. The rows of releases up to 3.5 may be wrong (a promoted
-/// learner, a removed member), so for those releases the members are rebuilt from the v2 store and the log.
+/// Loads the membership. The returned flag is true if replayed entries must still be applied to it.
+///
+/// Releases up to 3.5 may leave wrong member rows, for example after a promotion or a removal. For their databases, the
+/// membership is rebuilt from the v2 store and the log.
 fn open_members(
     root: &ReadTx,
     buffer: &mut Buffer,

@@ -2,8 +2,8 @@
 
 use sha1::{Digest, Sha1};
 
-/// Hashes the sorted peer URLs, the cluster token and, for a member added at run time (whose token is empty), the
-/// decimal Unix time.
+/// Computes a member ID from the sorted peer URLs and the cluster token. A member that is added at run time has an
+/// empty token, and `unix_seconds` is hashed too, as decimal text.
 pub fn member_id(peer_urls: &[String], token: &str, unix_seconds: Option<i64>) -> u64 {
     let mut urls: Vec<&str> = peer_urls.iter().map(String::as_str).collect();
     urls.sort_unstable();

@@ -50,7 +50,7 @@ impl Object {
         }
     }
 
-    /// A field that is there and not null. The exact name is preferred to others that differ in case.
+    /// Returns the field, or `None` if it is missing or null. An exact name match wins over a case-insensitive match.
     fn field(&self, name: &str) -> Option<&Value> {
         self.0
             .get(name)

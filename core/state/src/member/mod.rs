@@ -27,7 +27,7 @@ use std::collections::{BTreeMap, BTreeSet};
 const VERSION_KEY: &[u8] = b"clusterVersion";
 const DOWNGRADE_KEY: &[u8] = b"downgrade";
 
-/// The name and client URLs that a member publishes; empty until then.
+/// The name and client URLs of a member. Both are empty until the member has published them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Attributes {
     pub name: String,
@@ -63,7 +63,7 @@ impl Member {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Downgrade {
     pub enabled: bool,
-    /// `X.Y.0`; empty when not enabled.
+    /// The target version as `X.Y.0`. Empty if no downgrade is enabled.
     pub target: String,
 }
 
@@ -183,7 +183,7 @@ impl Membership {
         self.iter().map(Member::to_proto).collect()
     }
 
-    /// Raft's configuration: learners, and all others as voters; ascending.
+    /// Returns raft's configuration: the IDs of the voters and of the learners, each in ascending order.
     pub fn conf_state(&self) -> raftpb::ConfState {
         let (learners, voters): (Vec<&Member>, Vec<&Member>) = self.iter().partition(|m| m.is_learner);
         let ids = |members: Vec<&Member>| members.iter().map(|member| member.id).collect();
@@ -194,7 +194,7 @@ impl Membership {
         row::conf_state(&self.conf_state())
     }
 
-    /// Sets a member's attributes. Ignores a removed member, and fails for an ID that never was one.
+    /// Sets a member's attributes. Ignores a removed member, and fails for an ID that was never in the cluster.
     pub(crate) fn set_attributes(
         &mut self,
         buffer: &mut Buffer,

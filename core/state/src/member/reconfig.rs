@@ -1,4 +1,5 @@
-//! The half of the strict reconfiguration check that counts started voters. The caller checks connectivity.
+//! Part of `--strict-reconfig-check`: after a membership change, the started voters must form a quorum. A voter counts
+//! as *started* once it has published its name. The caller checks separately that the voters are connected.
 
 use super::Membership;
 

@@ -48,8 +48,8 @@ impl Membership {
         if self.downgrade().enabled { Err(DowngradeRefusal::InProcess) } else { Ok(()) }
     }
 
-    /// The cluster version to propose, if it should change. `servers` has each member's version, or `None` if it gave
-    /// no valid response. Fails if the downgrade in progress has an invalid target.
+    /// Returns the cluster version to propose, if it should change. `servers` has each member's version, with `None`
+    /// for a member that gave no valid response. Fails if the downgrade in progress has an invalid target.
     pub fn decide_version(&self, servers: &[Option<Version>]) -> Result<Option<Version>, String> {
         let lowest = servers.iter().copied().min().flatten().map(Version::minor_only);
         let Some(cluster) = self.version() else {

@@ -3,13 +3,11 @@
 //! Releases up to 3.5 read members, removed members and the cluster version from it; 3.6 and later only write it.
 //! This module writes the minimum that the older releases accept: the tree, without statistics or event history.
 //!
-//! ```text
-//! /0/members/<hex id>/raftAttributes   {"peerURLs":[…],"isLearner":true?}
-//! /0/members/<hex id>/attributes       {"name":"…","clientURLs":[…]}     once published
-//! /0/removed_members/<hex id>          (empty)
-//! /0/version                           3.5.0                             once decided
-//! /1                                   v2 keys: empty
-//! ```
+//! - `/0/members/<hex id>/raftAttributes` holds `{"peerURLs":[…]}`, with `"isLearner":true` for a learner.
+//! - `/0/members/<hex id>/attributes` holds `{"name":"…","clientURLs":[…]}`, once the member has published them.
+//! - `/0/removed_members/<hex id>` has an empty value.
+//! - `/0/version` holds the cluster version, such as `3.5.0`, once it is decided.
+//! - `/1` is the directory for v2 user keys, and is empty.
 
 use super::{Attributes, Member, Membership, json};
 use crate::Version;
@@ -96,7 +94,7 @@ fn children(node: &Value) -> impl Iterator<Item = (&str, &Value)> {
     node["Children"].as_object().into_iter().flatten().map(|(name, node)| (name.as_str(), node))
 }
 
-/// A directory without entries, or a file.
+/// True if the node has no children, that is, if it is a file or an empty directory.
 fn empty(node: &Value) -> bool {
     children(node).next().is_none()
 }

@@ -16,7 +16,7 @@ use state::{
 
 const HASH: &str = "JDJhJDA0JA==";
 
-/// Applies a request of this user, as of this auth revision.
+/// Applies a request as `caller`, which is a user name and the auth revision of that user's credentials.
 fn apply_as(
     world: &mut World,
     caller: (&str, u64),
@@ -158,7 +158,8 @@ fn auth_changes_emit_token_events() {
     assert_eq!(effect, Some(Effect::Auth(Event::Disabled)));
 }
 
-/// Members of 3.4 recognize a token only if it has the index that they derive.
+/// etcd 3.4 ends a token with the index of the login entry itself. In a 3.4 cluster this member must do so too, or the
+/// Go members would not recognize its tokens.
 #[test]
 fn a_token_of_a_cluster_of_3_4_names_its_entry() {
     let mut world = world();

@@ -5,7 +5,8 @@ use backend::Bucket;
 use proto::{Message, etcdserverpb as pb, leasepb};
 use state::Options;
 
-/// Without a cluster version, the file must stay compatible with 3.5 unless `checkpoint_persist` is set.
+/// Without a cluster version, a checkpoint is stored only if `checkpoint_persist` is set. This keeps the file
+/// compatible with 3.5 by default.
 #[test]
 fn checkpoint_persist_stores_checkpoints_in_older_clusters() {
     for (checkpoint_persist, kept) in [(false, 0), (true, 300)] {

@@ -1,14 +1,13 @@
-//! Script commands as requests.
+//! Parses the commands of test scripts into requests:
 //!
-//! ```text
-//! put KEY VALUE [lease=ID] [prev] [ignore-value] [ignore-lease]
-//! del KEY [END] [prev]
-//! get KEY [END] [rev=N] [limit=N] [sort=TARGET:ORDER] [keys] [count]
-//!     [min-mod=N] [max-mod=N] [min-create=N] [max-create=N]
-//! txn [FIELD(KEY[,END]) OP VALUE]... then { OP; OP } else { OP; OP }
-//! ```
+//! - `put KEY VALUE [lease=ID] [prev] [ignore-value] [ignore-lease]`
+//! - `del KEY [END] [prev]`
+//! - `get KEY [END] [rev=N] [limit=N] [sort=TARGET:ORDER] [keys] [count]`, with the optional filters
+//!   `[min-mod=N] [max-mod=N] [min-create=N] [max-create=N]`
+//! - `txn [FIELD(KEY[,END]) OPERATOR VALUE]... then { COMMAND; COMMAND } else { COMMAND; COMMAND }`
 //!
-//! `0` as END is one zero byte. Fields of compares: ver, create, mod, value, lease; operators: = != > <.
+//! An END of `0` stands for one zero byte. FIELD is `ver`, `create`, `mod`, `value` or `lease`. OPERATOR is `=`, `!=`,
+//! `>` or `<`.
 
 use bytes::Bytes;
 use proto::etcdserverpb::{
@@ -18,7 +17,7 @@ use proto::etcdserverpb::{
     request_op::Request,
 };
 
-/// Positional words and `name=value` or bare options.
+/// The arguments of a script command: positional words, and options written as `name=value` or just `name`.
 pub struct Words<'a> {
     positional: Vec<&'a str>,
     options: Vec<(&'a str, &'a str)>,

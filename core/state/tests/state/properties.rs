@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 const LEASE: i64 = 7;
 
-/// Key to value and lease.
+/// Maps each key to its value and lease ID.
 type Model = BTreeMap<String, (String, i64)>;
 
 #[derive(Clone, Debug)]

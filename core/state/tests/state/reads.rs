@@ -198,7 +198,8 @@ fn a_task_reports_its_memory() {
     assert_eq!(fetch.len(), 30_000);
 }
 
-/// Writes and compactions between the turns are not seen, whatever revisions the ranges name.
+/// A read-only transaction is not affected by writes and compactions between its turns, even if one of its ranges reads
+/// an older revision.
 #[test]
 fn a_transaction_sees_one_state() {
     let mut world = World::new(Options::default());
@@ -237,7 +238,7 @@ fn a_transaction_sees_one_state() {
     let ranges: Vec<_> = ranges.collect();
     assert_eq!((ranges[0].count, ranges[1].count, ranges[1].kvs.len()), (2500, 2498, 2498));
     assert_eq!(ranges[2].kvs[0].value, "old");
-    // Nothing holds the compaction back any more.
+    // The finished transaction has released its pinned revision, so the compaction can finish.
     let mut finished = false;
     for _ in 0..100 {
         finished |= matches!(world.compaction_step(), mvcc::CompactionStep::Finished { .. });

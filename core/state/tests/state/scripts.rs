@@ -212,7 +212,7 @@ fn lease(request: &mut pb::InternalRaftRequest, name: &str, rest: &str) {
     }
 }
 
-/// `ACTION [TYPE] [MEMBER]`
+/// Parses the arguments of the `alarm` command: `ACTION [TYPE] [MEMBER]`.
 fn alarm(rest: &str) -> pb::AlarmRequest {
     let words = Words::new(rest, &[]);
     let action = match words.word(0) {
@@ -225,7 +225,7 @@ fn alarm(rest: &str) -> pb::AlarmRequest {
     pb::AlarmRequest { action, member_id: words.word(2).parse().unwrap_or(0), alarm }
 }
 
-/// `ID NAME URL`
+/// Parses the arguments of the `attributes` command: `ID NAME URL`.
 fn attributes(rest: &str) -> membershippb::ClusterMemberAttrSetRequest {
     let words = Words::new(rest, &[]);
     membershippb::ClusterMemberAttrSetRequest {
@@ -237,7 +237,7 @@ fn attributes(rest: &str) -> membershippb::ClusterMemberAttrSetRequest {
     }
 }
 
-/// `add|learner|promote|remove|update ID [URL]`
+/// Runs the `member` command, whose arguments are `add|learner|promote|remove|update ID [URL]`.
 fn member_change(world: &mut World, rest: &str) -> String {
     let words = Words::new(rest, &[]);
     let id: u64 = words.word(1).parse().unwrap();

@@ -3,7 +3,7 @@
 use state::{Reject, auth::Refusal, kv::Invalid, member::DowngradeRefusal};
 use std::collections::HashMap;
 
-/// Row name to (code, text).
+/// Maps the name of each row in `errors.tsv` to its gRPC code and message.
 fn contract() -> HashMap<&'static str, (u8, &'static str)> {
     include_str!("../../../../contract/errors.tsv")
         .lines()

@@ -52,7 +52,7 @@ impl World {
         self.state.apply(&entry, &self.context)
     }
 
-    /// The next entry of the log, which is not applied yet.
+    /// Appends the request to the log and returns its entry, without applying it.
     pub fn entry(&mut self, request: pb::InternalRaftRequest) -> raftpb::Entry {
         self.log(raftpb::EntryType::EntryNormal, request.encode_to_vec().into())
     }

@@ -8,8 +8,12 @@ fn op(request: Request) -> RequestOp {
     RequestOp { request: Some(request) }
 }
 
-/// Reads lists like `p:a d:a-c d:b r:x t(p:a|p:b)`: put, delete of a range or a key, range, nested transaction with
-/// its two branches. `v:a` and `l:a` are puts that keep the value or the lease.
+/// Parses a list of operations, separated by spaces:
+///
+/// - `p:a` puts key `a`. `v:a` and `l:a` do so with `ignore_value` and `ignore_lease`.
+/// - `d:b` deletes a key, `d:a-c` a range, and `d:a-0` every key from `a` on.
+/// - `r:x` reads a key.
+/// - `t(p:a|p:b)` is a nested transaction with its success and failure branches.
 fn ops(text: &str) -> Vec<RequestOp> {
     let mut chars = text.chars().peekable();
     let list = list(&mut chars);
@@ -105,7 +109,7 @@ fn which_lists_write_a_key_twice() {
     }
 }
 
-/// Key and range end.
+/// The `key` and `range_end` of each delete.
 type Deletes = Vec<(Bytes, Bytes)>;
 
 /// Reference implementation that compares puts and deletes pairwise.
