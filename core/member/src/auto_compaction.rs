@@ -1,10 +1,10 @@
 //! Automatic compaction: when the leader should compact, and at which revision.
 //!
-//! It only decides; compaction itself is a proposal like any other. Time is passed in.
+//! This module only decides. The caller passes in the time and proposes the compaction.
 
 use std::collections::VecDeque;
 
-/// `--auto-compaction-mode` and `--auto-compaction-retention`, resolved.
+/// The parsed values of `--auto-compaction-mode` and `--auto-compaction-retention`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Policy {
     /// Keep this much history, in milliseconds.
@@ -49,7 +49,7 @@ impl AutoCompaction {
         }
     }
 
-    /// The revision to compact at now, if any. Call at least once per sample step (see [`AutoCompaction::wake_ms`]).
+    /// Returns the revision to compact at, if a compaction is due. Call this again at [`AutoCompaction::wake_ms`].
     pub fn poll(&mut self, now_ms: u64, current_revision: i64, leader: bool) -> Option<i64> {
         if now_ms < self.next_sample_ms {
             return None;

@@ -4,9 +4,9 @@
 //! behind. The caller's deadline ends the wait. Linearizable reads share ReadIndex rounds. One round is in flight at a
 //! time, and each request has a unique ID, which raft calls its context.
 //!
-//! A leader that has stalled (run no turn for a long time) may have been replaced, and entries that it appends in its
-//! old term would be overwritten. So it appends nothing until a read round confirms that it still leads. If it does
-//! not, the queued proposals go to its successor.
+//! A leader has *stalled* if it has run no turn for a long time. After a stall it appends nothing until a read round
+//! confirms that it still leads. Another leader may have been elected meanwhile, which would overwrite those entries.
+//! If there is a new leader, the queued proposals are forwarded to it.
 
 use crate::{
     raft::{Node, Persist, RaftStatus, ReadIndex, Refused, Role},
@@ -21,8 +21,8 @@ pub const PROPOSALS_QUEUED_MAX: usize = 20_000;
 /// Maximum number of queued configuration changes. Only one at a time can take effect.
 pub const CHANGES_QUEUED_MAX: usize = 100;
 
-/// Maximum bytes of proposals in one message to the leader, so that it does not delay later messages. A larger proposal
-/// is sent alone.
+/// Maximum bytes of proposals in one message to the leader, because a large message delays the messages behind it. A
+/// single proposal above this size is sent in a message of its own.
 const FORWARD_BYTES_MAX: usize = 1 << 20;
 
 /// An unconfirmed read round is retried after this long.
@@ -68,7 +68,7 @@ impl Turn {
 #[derive(Debug, Default)]
 struct Round {
     tokens: Vec<u64>,
-    /// The context of each attempt. A response to any of them completes the round.
+    /// The ID (raft's context) of each ReadIndex request sent for this round. A response to any of them completes it.
     contexts: Vec<u64>,
     retry_at_ms: u64,
     /// The round began after the last stall, so its answer confirms the leadership.
@@ -79,7 +79,7 @@ struct Round {
 pub struct Consensus {
     node: Node,
     proposals: Vec<(u64, Bytes)>,
-    /// Proposals that other members sent to this one as their leader, with their times of arrival.
+    /// Proposals that other members have forwarded to this member, each with its time of arrival.
     forwarded: Vec<(u64, raftpb::Message)>,
     /// Total size of `proposals` and `forwarded`.
     queued_bytes: u64,
@@ -97,7 +97,7 @@ pub struct Consensus {
     /// The latest time passed in. A jump of at least `stall_ms` counts as a stall.
     now_ms: u64,
     stall_ms: u64,
-    /// This member led when it stalled, and does not know yet whether it still does.
+    /// True if this member stalled as the leader, and has not yet confirmed that it is still the leader.
     stalled: bool,
 }
 
@@ -130,12 +130,13 @@ impl Consensus {
         self.bytes_max = bytes_max;
     }
 
-    /// From now on, `stall_ms` without a turn count as a stall.
+    /// Enables stall detection: a gap of at least `stall_ms` between two turns counts as a stall.
     pub fn detect_stalls(&mut self, stall_ms: u64) {
         self.stall_ms = stall_ms;
     }
 
-    /// Call before stepping messages that may have arrived during a stall.
+    /// Advances the clock and detects a stall. Call this before [`Consensus::step`], because the messages may have
+    /// arrived during a stall.
     pub fn set_time(&mut self, now_ms: u64) {
         if now_ms.saturating_sub(self.now_ms) >= self.stall_ms && self.is_leader() {
             self.stalled = true;
@@ -194,9 +195,11 @@ impl Consensus {
         }
     }
 
-    /// True if the apply backlog is over its limit and can shrink without `append`'s entries. Uncommitted entries of
-    /// earlier terms are committed or overwritten only by entries of the current term, so refusing those would block
-    /// the member forever.
+    /// True if this follower should drop the entries of `append` because it already has too many unapplied bytes.
+    ///
+    /// Entries are dropped only if the backlog can shrink without them. A backlog of uncommitted entries from earlier
+    /// terms cannot: only entries of the current term commit or overwrite it. Dropping those would block the member
+    /// forever.
     fn must_apply_before(&self, append: &raftpb::Message) -> bool {
         let can_apply = append.commit().min(append.index()) > self.node.applied_index();
         self.node.unapplied_bytes() >= self.bytes_max && (can_apply || append.log_term() == append.term())
@@ -281,7 +284,9 @@ impl Consensus {
                 self.end_round(&output.reads, &mut turn);
             }
             self.track_status(&mut turn);
-            // Reads that waited for this round, and a leader's first commit in its term, need another pass.
+            // Run raft again if a read round can start. That happens when reads were waiting for the previous round to
+            // end, or when the first entry of the term is committed. Before that commit, a leader ignores read
+            // requests.
             let first_commit = self.node.committed_in_term() && !self.committed_in_term;
             self.committed_in_term = self.node.committed_in_term();
             if first_commit && let Some(round) = &mut self.round {
@@ -294,8 +299,8 @@ impl Consensus {
     }
 
     fn submit(&mut self, turn: &mut Turn) {
-        // Submit nothing in the turn that reports the loss of leadership, so that the caller can first withdraw the
-        // proposals that it made as the leader.
+        // Submit nothing in the turn that reports the loss of leadership. The member must first get the chance to
+        // withdraw its leader-only proposals, such as revocations of expired leases.
         let just_deposed = self.status.role == Role::Leader && !self.is_leader();
         if just_deposed || !self.knows_leader() {
             return;
@@ -395,7 +400,7 @@ impl Consensus {
         self.changes.retain(|change| !gone(change.id()));
     }
 
-    /// Drops forwarded proposals that have been queued for longer than their senders wait.
+    /// Drops forwarded proposals that have been queued for more than `timeout_ms`. Their senders no longer wait.
     pub fn expire_forwarded(&mut self, timeout_ms: u64) {
         let expired = self.forwarded.partition_point(|(since_ms, _)| self.now_ms - since_ms > timeout_ms);
         self.queued_bytes -= self.forwarded.drain(..expired).map(|(_, message)| bytes(&message)).sum::<u64>();
@@ -417,7 +422,7 @@ fn bytes(message: &raftpb::Message) -> u64 {
     message.entries.iter().map(|entry| entry.data().len() as u64).sum()
 }
 
-/// How many of the first proposals go into one message; at least one.
+/// Returns how many proposals from the front of the list fit into one message to the leader; always at least 1.
 fn one_message(proposals: &[(u64, Bytes)]) -> usize {
     let mut bytes = 0;
     let fits = proposals.iter().take_while(|(_, data)| {

@@ -1,7 +1,8 @@
 //! Corruption checks: the leader compares the members' hashes periodically and after compactions.
 //!
-//! Each step either tells the caller which input to fetch next, or ends the round with the members that need a CORRUPT
-//! alarm. The rules and their order follow etcd's corruption monitor. One round runs at a time.
+//! One run of a check is a *round*, and one round runs at a time. Each step of a round either tells the caller which
+//! input to fetch next, or ends the round and lists the members that need a CORRUPT alarm. The rules and their order
+//! follow etcd's corruption monitor.
 
 use mvcc::{CompactionHash, HashKv};
 use std::collections::BTreeMap;
@@ -98,7 +99,8 @@ impl Corruption {
             }
             due
         };
-        // A check that becomes due during another round stays due. Otherwise equal intervals would starve one kind.
+        // Leave the timers alone while a round runs, so that a check that becomes due meanwhile runs afterwards.
+        // Otherwise, if both kinds of check had the same interval, one kind would never run.
         if self.round.is_some() {
             return None;
         }
@@ -156,6 +158,7 @@ impl Corruption {
         }
     }
 
+    /// Continues a periodic round after its linearizable read has been confirmed.
     pub fn read(&mut self) -> Option<Step> {
         match self.round.take()? {
             Round::Reading(first, peers) => {
@@ -169,8 +172,8 @@ impl Corruption {
         }
     }
 
-    /// Compares one compaction's hash with the peers'. If no hash differs, but a peer's is missing or covers other
-    /// revisions, tries the next older compaction.
+    /// Compares the hash of the newest compaction in `left` with the peers' hashes. The round ends if a hash differs or
+    /// all peers agree. If a peer's hash is missing or covers other revisions, the next older compaction is tried.
     fn compare(&mut self, mut left: Vec<CompactionHash>, checked: usize, peers: &PeerHashes) -> Step {
         let over = |corrupt| Step::Over { corrupt, checked, kind: Kind::Compaction };
         let own = left.remove(0);
@@ -202,9 +205,11 @@ impl Corruption {
     }
 }
 
-/// Returns the first corrupt member of a periodic round: this member if its two hashes of the same revisions differ.
-/// Otherwise, a peer that has a different hash, or whose revisions are ahead of this member's even after a linearizable
-/// read.
+/// Returns the first corrupt member that a periodic round finds. `first` and `second` are the local hashes from before
+/// and after the round's linearizable read.
+///
+/// The local member is corrupt if both cover the same revisions but differ. A peer is corrupt if its hash differs from
+/// `first` for the same revisions, or if its current or compact revision is ahead of `second`.
 fn find_mismatch(own: u64, first: &HashKv, second: &HashKv, peers: &PeerHashes) -> Option<u64> {
     let same_moment =
         first.hash_revision == second.hash_revision && first.compact_revision == second.compact_revision;

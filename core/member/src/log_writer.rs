@@ -1,7 +1,7 @@
 //! The log writer stage: makes entries, hard states and snapshot markers durable.
 //!
-//! Jobs run in order. All jobs queued during one fdatasync share the next one. Every error is fatal, because the
-//! content of the disk is unknown after a failed sync.
+//! Jobs run in order. All jobs that arrive during an fdatasync are written together and share the next fdatasync. Every
+//! error is fatal, because the content of the disk is unknown after a failed sync.
 
 use crate::raft::Persist;
 use disk::Disk;
@@ -53,8 +53,8 @@ impl LogWriter {
         self.wal.wants_segment()
     }
 
-    /// Reports whether the segment was preallocated. After a failure, usually a full disk, the log continues without
-    /// it.
+    /// Tells the log whether the next segment was preallocated. After a failure, usually a full disk, the log continues
+    /// without a preallocated segment.
     pub fn segment_prepared(&mut self, ready: bool) {
         if ready { self.wal.segment_ready() } else { self.wal.segment_failed() }
     }
@@ -80,7 +80,8 @@ impl LogWriter {
         self.write_with(jobs, &mut wal::snap::encode)
     }
 
-    /// As [`LogWriter::write`], for a caller that times [`wal::snap::encode`].
+    /// Like [`LogWriter::write`], but encodes local snapshots with `encode`. This lets the caller measure how long
+    /// [`wal::snap::encode`] takes.
     pub fn write_with(
         &mut self,
         jobs: Vec<LogJob>,

@@ -125,8 +125,8 @@ impl Member {
         start_unix_ms: u64,
     ) -> Self {
         consensus.limit_bytes(settings.log_bytes_max);
-        // Half an election timeout already counts as a stall, because the followers' election timers have been running
-        // since the last heartbeat before the stall.
+        // A stall of half an election timeout may be enough to lose the leadership. The followers' election timers
+        // start at the last heartbeat, which was sent before the stall began.
         consensus.detect_stalls(settings.election_ms / 2);
         Member {
             proposer: Proposer::new(settings.member_id, start_unix_ms),
@@ -159,7 +159,7 @@ impl Member {
     pub fn state(&self) -> &State {
         &self.state
     }
-    /// Reads need mutable access because they pin revisions.
+    /// Returns the state for reads, which need mutable access because they pin revisions against compaction.
     pub fn state_mut(&mut self) -> &mut State {
         &mut self.state
     }
@@ -191,8 +191,8 @@ impl Member {
         self.consensus.expire_forwarded(self.settings.request_timeout_ms);
     }
 
-    /// Makes a sole voter campaign without waiting for an election timeout. It first applies all committed entries,
-    /// because the raft crate would refuse to campaign earlier.
+    /// Makes a sole voter campaign without waiting for an election timeout. The campaign starts once all committed
+    /// entries are applied, because the raft crate would refuse it earlier.
     pub fn campaign_once_applied(&mut self) {
         self.queue.campaigns_once_applied = true;
     }
@@ -324,7 +324,8 @@ impl Member {
         Ok(())
     }
 
-    /// When to call [`Member::turn`] again without input; `None`: at the next tick is soon enough.
+    /// Returns the time at which to call [`Member::turn`] again if no input arrives. `None` means that the next tick is
+    /// soon enough.
     pub fn wake_ms(&self) -> Option<u64> {
         let queued = self.consensus.has_queued()
             || self.expiry.has_more()
@@ -370,7 +371,8 @@ impl Member {
             if now.role != Role::Leader {
                 self.forget_leader_proposals();
             }
-            // An alarm in flight may be lost in a leader change. Raising it twice is harmless.
+            // Allow the NOSPACE alarm to be proposed again, because a leader change may lose the proposal in flight.
+            // Raising the alarm twice is harmless.
             self.space.end_alarm();
             out.notices.push(Notice::RaftStatusChanged { before, now });
         }

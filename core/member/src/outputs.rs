@@ -114,8 +114,9 @@ pub struct Totals {
     pub leases_granted: u64,
     pub leases_revoked: u64,
     pub leases_renewed: u64,
-    /// Histogram of granted TTLs, with bounds of 1, 2, 4, …, 2²³ seconds and infinity. `lease_seconds` is its sum.
+    /// Histogram of granted TTLs, with upper bounds of 1, 2, 4, …, 2²³ seconds and infinity.
     pub lease_ttls: [u64; 25],
+    /// The sum of all granted TTLs.
     pub lease_seconds: u64,
     /// Read rounds that a leader change aborted.
     pub reads_cut_off: u64,

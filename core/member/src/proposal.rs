@@ -18,7 +18,7 @@ pub enum Refused {
     TooLarge,
 }
 
-/// The request to propose. Raw bodies are encoded requests that are known to decode.
+/// The request to propose. A byte slice holds an encoded request, which the caller has already decoded successfully.
 #[derive(Clone, Copy, Debug)]
 pub enum Payload<'a> {
     Put(&'a [u8]),

@@ -1,7 +1,7 @@
 //! Long or uncached reads. They run on immutable views, so they do not block applying.
 //!
-//! The shell calls [`run`] on reader threads, and the simulation calls it directly. Results return to the main loop
-//! with the caller's `tag` unchanged.
+//! The `etcd` program calls [`run`] on reader threads, and the simulation calls it directly. A job's `tag` is copied
+//! into its result, so that the main loop can find the call that waits for it.
 
 use backend::{HashScope, ReadTx, View};
 use bytes::{Bytes, BytesMut};
@@ -53,11 +53,11 @@ pub enum ReadJob {
 /// A response with at least this many rows counts as large.
 pub const LARGE_ROWS: usize = 64;
 
-/// The scheduling class of a job, named after what waits for its result. Jobs of one class never queue behind those of
-/// another.
+/// The scheduling class of a job, named after what waits for the result. Jobs of different classes never wait for each
+/// other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Waiter {
-    /// The next entry, and with it all writes.
+    /// The next entry to apply waits for the job, so all writes wait too.
     Entry,
     /// A client that reads a few values.
     Few,

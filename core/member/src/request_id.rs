@@ -15,7 +15,8 @@ pub struct RequestIds {
 const SUFFIX_BITS: u32 = 48;
 const COUNTER_BITS: u32 = 8;
 const SUFFIX_MASK: u64 = (1 << SUFFIX_BITS) - 1;
-/// 2^48 divided by the golden ratio, made odd: different member IDs get different, well spread offsets.
+/// The multiplier that hashes a member ID into an offset. It is 2^48 divided by the golden ratio, made odd, which gives
+/// distinct and well spread offsets.
 const OFFSET_FACTOR: u64 = 0x9e37_79b9_7f4b;
 
 impl RequestIds {

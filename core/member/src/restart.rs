@@ -1,8 +1,9 @@
 //! Opens or creates a data directory and loads the parts of a member.
 //!
-//! Temporary files are removed first. Then the backend is opened, in one pass that also reads its rows for the index.
-//! If it is older than the log's newest snapshot, the database received with that snapshot replaces it. Finally the log
-//! and the state are loaded. Entries up to the consistent index are later replayed without changing keys.
+//! Temporary files are removed first. Then the backend is opened, and the same pass reads its rows for the key index.
+//! If the backend is older than the log's newest snapshot, it is replaced by the database received with that snapshot.
+//! Finally the log and the state are loaded. Entries up to the consistent index are later replayed without changing
+//! keys.
 
 mod force_new_cluster;
 mod received;
@@ -51,7 +52,7 @@ impl Layout {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InitialMember {
     pub name: String,
-    /// Sorted.
+    /// The member's peer URLs, in sorted order.
     pub peer_urls: Vec<String>,
 }
 
@@ -148,15 +149,16 @@ pub struct Opened {
     pub repaired: bool,
     /// Set if `--force-new-cluster` removed the other members.
     pub forced: Option<Forced>,
-    /// If the log has a snapshot: the newest snapshot's index, and the consistent index of the backend found on disk.
-    /// If the second is lower, the backend was replaced by the database received with the snapshot.
+    /// The pair (index of the log's newest snapshot, consistent index of the backend found on disk), or `None` without
+    /// a snapshot. If the consistent index is lower, the backend was replaced by the snapshot's database.
     pub snapshot: Option<(u64, u64)>,
 }
 
-/// Ancestors of the log and snapshot directories to sync: `member`, the data directory, and its parent.
+/// Number of directory levels that are synced above the log and snapshot directories: `member`, the data directory, and
+/// its parent.
 const DIRECTORIES_SYNCED: usize = 3;
 
-/// Names in the snapshot directory that an interrupted write left behind.
+/// True for the name of a temporary file that an interrupted write has left in the snapshot directory.
 fn is_stray(name: &str) -> bool {
     name.starts_with("tmp") || name.starts_with("db.tmp")
 }
@@ -248,7 +250,8 @@ struct InitialLog {
     entries: Vec<raftpb::Entry>,
 }
 
-/// Every initial member of a new cluster writes the same log.
+/// Creates the log of a new cluster, with one committed entry that adds each initial member. All initial members write
+/// the same entries.
 fn bootstrap(
     disk: &Arc<dyn Disk>,
     layout: &Layout,
@@ -402,11 +405,14 @@ fn resume(
     })
 }
 
-/// The index up to which `entries` must be committed, even if the commit index stored in the log is lower.
+/// Returns an index that the membership changes in `entries` prove to be committed, or 0. The commit index stored in
+/// the log may be lower.
 ///
-/// A leader appends a membership change only after the previous one is committed. With a lower commit index, a member
-/// could campaign in a configuration that is two changes old, whose majority need not overlap the current one
-/// (etcd-io/raft#558). The changes of term 1 prove nothing: every initial member writes them all at once.
+/// A leader appends a membership change only after the previous change is committed. So the second-to-last change is
+/// committed. Term 1 is an exception, because the initial members write all its changes at once.
+///
+/// Without this rule, a member could campaign in a configuration that is two changes old. A majority of that
+/// configuration need not overlap a current majority (etcd-io/raft#558).
 fn implied_commit(entries: &[raftpb::Entry]) -> u64 {
     let mut changes = entries.iter().rev().filter(|entry| entry.r#type() != raftpb::EntryType::EntryNormal);
     match (changes.next(), changes.next()) {
@@ -415,9 +421,11 @@ fn implied_commit(entries: &[raftpb::Entry]) -> u64 {
     }
 }
 
-/// Refuses a truncated log. It must contain all committed entries. It must also contain all applied entries unless
-/// `others` is true, meaning that other voters can resend them (Go etcd may apply an entry just before logging it).
-/// Otherwise the member would lead but apply nothing until its log reached the old length.
+/// Refuses a truncated log. The log must always contain all committed entries.
+///
+/// `others` is true if the cluster has other voters. Applied entries may then be missing: Go etcd may apply an entry
+/// just before logging it, and the other voters can resend it. A sole voter must have all applied entries. Without them
+/// it would lead, but skip new entries until its log reached the old length.
 fn check_end(opened: &Opened, layout: &Layout, others: bool) -> Result<(), Error> {
     let last = opened.log.index + opened.log.entries.len() as u64;
     let (committed, applied) = (opened.log.hard_state.commit(), opened.state.consistent_index());
@@ -428,8 +436,8 @@ fn check_end(opened: &Opened, layout: &Layout, others: bool) -> Result<(), Error
     Err(Error::LogEndsEarly { last, needed, what, dir: layout.wal_dir.display().to_string() })
 }
 
-/// Returns the log's newest snapshot marker. For data of etcd 3.5 or older, returns the newest that has a readable
-/// `.snap` file, along with that file's v2 store, which holds the membership.
+/// Returns the log's newest snapshot marker. For data of etcd 3.5 or older, only markers with a readable `.snap` file
+/// count. That file's v2 store is then returned too, because it holds the membership.
 fn choose_snapshot(
     disk: &Arc<dyn Disk>,
     layout: &Layout,

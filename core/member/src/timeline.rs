@@ -1,6 +1,7 @@
 //! Records when recent entries were logged, synced and committed, to break down the latency of slow requests.
 //!
-//! One record covers all turns in a millisecond of the main loop's clock. Only the last [`RECORDS_MAX`] are kept.
+//! Events of one kind within the same millisecond share a record. Only the newest [`RECORDS_MAX`] records of each kind
+//! are kept.
 
 use std::collections::VecDeque;
 
@@ -84,7 +85,8 @@ fn record<T>(records: &mut VecDeque<T>, record: T, is_same: impl Fn(&T) -> bool)
     records.push_back(record);
 }
 
-/// Returns the first record that covers an entry, or `None` if an evicted record may have covered it.
+/// Returns the oldest record for which `reaches` is true. Returns `None` if that is the first record of a full queue,
+/// because the right record may then have been evicted.
 fn find<T>(records: &VecDeque<T>, reaches: impl Fn(&T) -> bool) -> Option<&T> {
     let first = records.iter().position(reaches)?;
     (first > 0 || records.len() < RECORDS_MAX).then(|| &records[first])

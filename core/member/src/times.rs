@@ -1,6 +1,6 @@
 //! Latency histograms with etcd's buckets.
 //!
-//! Reading the clock for every put would cost more than applying it. So the driver times a whole turn, and each
+//! Reading the clock for every put would cost more than applying the put. So the driver times a whole turn, and each
 //! operation gets an equal share. One slow entry makes the others of its turn look slow, but the sum is correct. Waits
 //! across turns are measured in milliseconds of the main loop's clock.
 
@@ -51,9 +51,13 @@ fn by_op<T: Default + Copy>() -> ByOp<T> {
 struct Served {
     /// Counts of failed and of successful ranges.
     ranges: [u64; 2],
+    /// Number of watch responses with events.
     responses: u64,
+    /// Number of events in those watch responses.
     events: u64,
+    /// Number of watch responses without events.
     controls: u64,
+    /// Number of periodic checks for progress notifications.
     sweeps: u64,
 }
 
@@ -93,7 +97,7 @@ impl Default for Times {
 }
 
 impl Times {
-    /// An entry was applied.
+    /// Counts an applied entry. `good` is true if it succeeded.
     pub(crate) fn applied(&mut self, op: Op, good: bool) {
         match self.applied.iter_mut().find(|row| (row.0, row.1) == (op, good)) {
             Some(row) => row.2 += 1,
@@ -101,7 +105,7 @@ impl Times {
         }
     }
 
-    /// Divides `us` among the entries applied since the last call, and returns their number.
+    /// Divides `us` microseconds evenly among the entries applied since the last call. Returns the number of entries.
     pub fn applying_took(&mut self, us: u64) -> u64 {
         let count: u64 = self.applied.iter().map(|row| row.2).sum();
         for (op, good, entries) in self.applied.drain(..) {
@@ -132,7 +136,7 @@ impl Times {
         self.served.sweeps += 1;
     }
 
-    /// Records `us_each` for every client operation since the last call.
+    /// Records a duration of `us_each` microseconds for every client operation counted since the last call.
     pub fn serving_took(&mut self, us_each: u64) {
         let Served { ranges, responses, events, controls, sweeps } = std::mem::take(&mut self.served);
         for (times, count) in self.ranges.iter_mut().zip(ranges) {

@@ -11,11 +11,12 @@ use backend::ReadTx;
 /// Maximum number of batches in flight. Applying pauses when it is reached.
 const IN_FLIGHT_MAX: u64 = 10;
 
-/// Proposals pause at this many batches in flight. The rest, up to [`IN_FLIGHT_MAX`], is reserved for entries that are
-/// already proposed.
+/// Proposals pause at this many batches in flight. The remaining batches, up to [`IN_FLIGHT_MAX`], are reserved for
+/// applying entries that are already proposed.
 const IN_FLIGHT_PROPOSING: u64 = 8;
 
-/// At this many batches in flight, only full ones are sealed, so that the committer needs fewer commits.
+/// With this many batches in flight, a partly filled batch is no longer sealed by the timer. Batches then grow, and the
+/// committer needs fewer commits.
 const IN_FLIGHT_PARTIAL: u64 = 2;
 
 /// A batch is full at this many bytes of entries, regardless of the number of changes.
@@ -63,7 +64,7 @@ impl Member {
             self.space.begin_defragmentation(root.size(), root.size_in_use(), compacting, self.now_ms);
     }
 
-    /// Switches to the defragmented file, which has the same content.
+    /// Switches reads to `root`, a read transaction on the defragmented file. The content is unchanged.
     pub fn defragmented(&mut self, root: ReadTx) {
         self.state.defragmented(root);
     }

@@ -19,7 +19,7 @@ pub(super) struct Compaction {
     active: bool,
     begun_ms: u64,
     wake_ms: u64,
-    /// The count of committed batches that the next step waits for.
+    /// If set, the next step waits until the number of committed batches reaches this value.
     needs_batch: Option<u64>,
     /// True while a reader thread scans rows.
     reading: bool,

@@ -51,14 +51,14 @@ impl Expiry {
         !self.to_revoke.is_empty() && self.in_flight < IN_FLIGHT_MAX
     }
 
-    /// The next lease deadline, or the next check if that is later.
+    /// Returns when the next expiry or checkpoint is due, but no earlier than the next periodic check.
     pub fn wake_ms(&self) -> Option<u64> {
         self.deadlines.next_ms().map(|at| at.max(self.next_ms))
     }
 }
 
 impl Member {
-    /// A keep-alive; see [`Renewal`].
+    /// Handles a keep-alive for `lease`. The result says whether the lease was renewed, or what must happen first.
     pub fn renew(&mut self, lease: i64) -> Renewal {
         let renewal = self.expiry.deadlines.renew(self.state.leases(), lease, self.now_ms);
         self.stats.totals.leases_renewed += u64::from(matches!(renewal, Renewal::Renewed { .. }));

@@ -29,6 +29,7 @@ pub(super) enum InternalProposal {
 #[derive(Debug)]
 pub(super) struct Proposer {
     pub ids: RequestIds,
+    /// The buffer into which the data of proposed entries is encoded.
     envelopes: SharedWriter,
     /// Internal proposals in flight, by request ID, with the time at which each was proposed.
     pub internal: FxHashMap<u64, (InternalProposal, u64)>,
@@ -101,8 +102,10 @@ impl Member {
         }
     }
 
-    /// Forgets the proposals that only a leader makes, because after a loss of leadership their results may never
-    /// arrive. Any that are still queued are withdrawn: the new leader may have renewed a lease that expired here.
+    /// Forgets the leader-only proposals after a loss of leadership, because their results may never arrive.
+    ///
+    /// Proposals that are still queued are withdrawn too. Otherwise a queued revocation could delete a lease that the
+    /// new leader has renewed.
     pub(super) fn forget_leader_proposals(&mut self) {
         let needs_leader = |(kind, _): &(InternalProposal, u64)| {
             matches!(
@@ -144,7 +147,7 @@ impl Member {
         self.propose_internal(InternalProposal::CorruptAlarm, Payload::Alarm(&request));
     }
 
-    /// Checks the quota before a request of this cost is proposed.
+    /// True if a request that adds an estimated `cost` bytes fits into the database quota.
     pub fn has_room(&self, cost: u64) -> bool {
         self.space.has_room(cost, self.state.root().size())
     }

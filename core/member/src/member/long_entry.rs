@@ -71,8 +71,8 @@ impl RaftHalf<'_> {
         !matches!(kind, MessageType::MsgProp | MessageType::MsgSnap)
     }
 
-    /// Handles a result of the log writer. It cannot concern a received snapshot, because no entry is applied during an
-    /// installation.
+    /// Handles a result of the log writer. Unlike [`Member::log_done`], this need not handle a received snapshot,
+    /// because no entry is applied while a snapshot is being installed.
     pub fn log_done(&mut self, done: LogDone, now_ms: u64, out: &mut Outputs) {
         match done {
             LogDone::Persisted(number) => {

@@ -1,8 +1,9 @@
-//! Disk snapshots: log markers up to which the backend is durable, so that a restart replays only later entries.
+//! Takes disk snapshots. A disk snapshot is a *marker* in the log, which says that the backend is durable up to an
+//! index. A restart replays only the entries after the marker.
 //!
-//! A snapshot is due after a number of entries or bytes. It is forced when the cluster version drops, because an older
-//! release would refuse the higher version in the log. The open batch is committed first. Then the log writer saves the
-//! `.snap` file and the marker.
+//! A snapshot is due after a configured number of entries or bytes. It is also forced when the cluster version drops,
+//! because an older release refuses to replay an entry that names the higher version. The open backend batch is
+//! committed first. Then the log writer saves the `.snap` file and the marker.
 
 use super::Member;
 use crate::{
@@ -27,7 +28,7 @@ struct Pending {
 pub(super) struct Markers {
     /// The index of the last marker, written or pending.
     index: u64,
-    /// [`crate::raft::Node::log_bytes`] at that index.
+    /// The cumulative size of the log up to `index`; see [`crate::raft::Node::log_bytes`].
     bytes: u64,
     pending: Option<Pending>,
     /// True if a snapshot is needed now, because the log may name a cluster version that an older release refuses.
@@ -47,7 +48,7 @@ impl Markers {
     }
 
     /// Drops the pending local marker when a snapshot arrives from the leader. The local marker is older. If it were
-    /// logged after the received one, a restart would begin from it and miss entries.
+    /// logged after the received snapshot's marker, a restart would begin at the older index and miss entries.
     pub fn received(&mut self) {
         self.pending = None;
     }

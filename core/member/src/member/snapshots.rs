@@ -52,14 +52,15 @@ impl Snapshots {
         !self.received.is_empty()
     }
 
-    /// True while a peer may still need the log as it is.
+    /// True while the in-memory log should be kept, because a peer may need the entries that follow its snapshot.
     pub(super) fn keep_log(&self, now_ms: u64) -> bool {
         !self.sending.is_empty() || now_ms < self.log_kept_until_ms
     }
 }
 
 impl Member {
-    /// Raft wants a peer to have a snapshot.
+    /// Queues a snapshot message from raft. Reports a failure to raft instead if that peer already has a snapshot in
+    /// flight, or if [`SENDS_MAX`] is reached.
     pub(super) fn snapshot_wanted(&mut self, message: raftpb::Message) {
         let peer = message.to();
         if self.snapshots.sending.len() >= SENDS_MAX || !self.snapshots.sending.insert(peer) {
@@ -104,7 +105,7 @@ impl Member {
         self.consensus.node_mut().report_snapshot(peer, delivered);
     }
 
-    /// Starts to install a snapshot that raft has accepted. It covers all entries in the apply queue.
+    /// Starts to install a snapshot that raft has accepted. Empties the apply queue, whose entries the snapshot covers.
     pub(super) fn begin_install(&mut self, job: u64, snapshot: &raftpb::Snapshot) {
         let index = snapshot.metadata.as_ref().map_or(0, |m| m.index());
         let options = restart::of_snapshot(self.state.options(), snapshot);

@@ -24,7 +24,7 @@ pub(super) struct Stats {
     pub totals: Totals,
     pub times: Times,
     pub timeline: Timeline,
-    /// The costliest entry of the last turn that applied any.
+    /// The costliest entry of the most recent turn in which entries were applied.
     pub heaviest: EntryCost,
 }
 
@@ -39,7 +39,7 @@ impl Member {
     pub fn times_mut(&mut self) -> &mut Times {
         &mut self.stats.times
     }
-    /// The costliest entry of the last turn that applied any.
+    /// Returns the costliest entry of the most recent turn in which entries were applied.
     pub fn heaviest_entry(&self) -> Option<raftpb::Entry> {
         self.consensus.node().entry(self.stats.heaviest.index)
     }

@@ -1,7 +1,8 @@
 //! Publishes the member's attributes and manages the cluster and storage versions.
 //!
-//! Attributes use an encoding that the oldest member understands. The storage schema follows the cluster version. The
-//! leader decides that version and ends downgrades, based on the peer versions that the driver fetches.
+//! The attributes (name and client URLs) are proposed in an encoding that the member with the oldest release
+//! understands. The storage schema follows the cluster version. The leader decides the cluster version and ends
+//! downgrades, based on the peer versions that the driver fetches.
 
 use super::{Member, internal::InternalProposal};
 use crate::{
@@ -84,7 +85,8 @@ impl Member {
         }
     }
 
-    /// True if a downgrade is in progress and its check is due. The timer also runs without a downgrade.
+    /// True if a downgrade is in progress and it is time to check whether it has finished. Restarts the expired timer
+    /// even if there is no downgrade.
     fn downgrade_due(&mut self) -> bool {
         let Some(interval_ms) = self.settings.downgrade_check_ms else { return false };
         if self.now_ms < self.versions.next_downgrade_ms {
@@ -145,7 +147,7 @@ impl Member {
         }
     }
 
-    /// Brings the schema to the cluster version.
+    /// Migrates the storage schema to the cluster version, if the two differ.
     pub(super) fn follow_cluster_version(&mut self, out: &mut Outputs) {
         if self.snapshots.installing() {
             return;

@@ -1,10 +1,10 @@
 //! Translates between etcd's raft messages and those of the `raft` crate. Functions named `*_in` convert to the crate's
 //! types, and `*_out` to etcd's.
 //!
-//! Configuration changes need care. Their type numbers differ: add-learner is 3 in etcd and 2 in the crate, which has
-//! no update-node. The crate also parses every such proposal on the leader. So inside the crate, such an entry carries
-//! etcd's bytes in `context`, and an equivalent that the crate understands in `data`. [`entry_out`] restores etcd's
-//! bytes. An update becomes "add node 0", which the crate treats as no change.
+//! Configuration changes have different type numbers: add-learner is 3 in etcd and 2 in the crate. The crate parses
+//! every proposed change on the leader, so etcd's bytes cannot simply pass through. Inside the crate, the entry's
+//! `data` therefore holds a translated change, and its `context` holds etcd's bytes. [`entry_out`] restores etcd's
+//! bytes. The crate has no update-node change, so an update is translated to "add node 0", which does nothing.
 
 use proto::{Message as _, raftpb};
 use protobuf::Message as _;
@@ -13,7 +13,8 @@ use raft::eraftpb;
 /// The highest message type that may come from the network (MsgPreVoteResp).
 const NETWORK_TYPE_MAX: i32 = 18;
 
-/// Message types that only a member itself may create.
+/// Message types that are local to a node and must not come from the network: MsgHup, MsgBeat, MsgUnreachable,
+/// MsgSnapStatus and MsgCheckQuorum.
 const LOCAL_TYPES: [i32; 5] = [0, 1, 10, 11, 12];
 
 /// Node ID that makes a configuration change a no-op for the crate.
@@ -68,8 +69,8 @@ pub fn entry_in(entry: &raftpb::Entry) -> Result<eraftpb::Entry, Refused> {
     Ok(out)
 }
 
-/// Converts an entry to etcd's type. If the raft crate has refused a configuration change, it has replaced it with an
-/// empty normal entry, which is converted as such.
+/// Converts an entry to etcd's type. The raft crate replaces a refused configuration change with an empty normal entry,
+/// so such a change comes out as a normal entry.
 pub fn entry_out(entry: eraftpb::Entry) -> raftpb::Entry {
     let (kind, data) = match entry.get_entry_type() {
         eraftpb::EntryType::EntryConfChange => (raftpb::EntryType::EntryConfChange, entry.context),

@@ -7,7 +7,8 @@ use super::convert::{self, Refused};
 use proto::raftpb;
 use raft::eraftpb::{ConfState, Entry, Message, MessageType, Snapshot};
 
-/// Largest accepted jump in term. The maximum term must stay unreachable, because no election could follow it.
+/// A message's term may exceed the local term by at most this much. This keeps a message from raising the term to
+/// `u64::MAX`, after which no election would be possible.
 const TERMS_AHEAD_MAX: u64 = 1 << 32;
 /// Largest accepted log index.
 const INDEX_MAX: u64 = 1 << 62;
@@ -84,7 +85,8 @@ fn examine_append(message: &Message) -> Result<(), &'static str> {
 fn examine_snapshot(snapshot: &Snapshot) -> Result<(), &'static str> {
     let metadata = snapshot.get_metadata();
     ensure(metadata.index > 0 && metadata.index <= INDEX_MAX, "a snapshot of no index")?;
-    // The snapshot's term may exceed the message's: a deposed leader sends the state that it has applied since.
+    // Do not compare the snapshot's term with the message's. The snapshot is attached after raft creates the message,
+    // and a deposed leader may have applied entries of a newer term in between.
     ensure(metadata.term > 0, "a snapshot of no term")?;
     let ConfState { voters, learners, .. } = metadata.get_conf_state();
     ensure(!voters.is_empty(), "a configuration without voters")?;

@@ -32,7 +32,7 @@ fn number() -> impl Strategy<Value = Number> {
 struct MessageSpec {
     kind: i32,
     from: u64,
-    /// Term, log term, index, commit, hint.
+    /// The message's `term`, `log_term`, `index`, `commit` and `reject_hint`, in that order.
     numbers: [Number; 5],
     /// For each entry: whether it is a configuration change, and its increments of index and term.
     entries: Vec<(bool, u64, u64)>,
@@ -57,7 +57,7 @@ enum Act {
 }
 
 fn spec() -> impl Strategy<Value = MessageSpec> {
-    // The usual step is to the next index in the same term.
+    // Most generated entries are well-formed: they have the next index and the same term as the entry before.
     let entry = (
         prop::bool::weighted(0.2),
         prop_oneof![9 => Just(1), 1 => 0..3u64],

@@ -1,7 +1,7 @@
 //! The in-memory part of the raft log, which the raft crate reads through its storage trait.
 //!
-//! It never reads from disk. `entries[i].index == first + i`, and the compaction point (`first - 1`, `compacted_term`)
-//! covers all earlier entries.
+//! This *window* never reads from disk. Invariant: `entries[i].index == first + i`. Earlier entries are compacted, and
+//! only the index and term of the last compacted entry are kept.
 
 use super::convert;
 use proto::raftpb;
@@ -61,7 +61,7 @@ impl LogWindow {
         window
     }
 
-    /// Adds entries; those with an index already present replace it and everything after it.
+    /// Appends entries. If the first new index is already in the window, the old entries from there on are dropped.
     pub fn append(&mut self, entries: Vec<Entry>) {
         let Some(head) = entries.first() else { return };
         assert!(head.index >= self.first, "append below the window");
@@ -127,13 +127,13 @@ impl LogWindow {
         self.entries.get(index.checked_sub(self.first)? as usize).map(|e| e.term)
     }
 
-    /// The end offset of this entry, or of the nearest one in the window.
+    /// Returns the cumulative log bytes through entry `index`. An index outside the window is clamped to its bounds.
     pub fn end_of(&self, index: u64) -> u64 {
         let place = index.min(self.last()).checked_sub(self.first);
         place.map_or(self.compacted_end, |place| self.ends[place as usize])
     }
 
-    /// The lowest index such that the entries after it, through `last`, total at most `bytes`.
+    /// Returns the lowest index `i` for which the entries `i + 1..=last` total at most `bytes`.
     pub fn within(&self, bytes: u64, last: u64) -> u64 {
         let start = self.end_of(last).saturating_sub(bytes);
         if self.compacted_end >= start {
@@ -288,7 +288,7 @@ mod tests {
     fn the_bytes_of_entries_are_known_whatever_is_cut() {
         let mut w = window();
         assert_eq!([4, 5, 6, 10, 11].map(|index| w.end_of(index)), [0, 0, 10, 50, 50]);
-        // 40 bytes are four entries, 39 are three.
+        // Each entry has 10 bytes, so four entries fit into 40 bytes, and only three into 39.
         assert_eq!([50, 49, 40, 39, 0].map(|bytes| w.within(bytes, 10)), [5, 6, 6, 7, 10]);
         w.append(vec![entry(9, 3)]);
         w.compact(7);

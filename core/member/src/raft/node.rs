@@ -1,8 +1,8 @@
 //! One raft node. It takes proposals, messages and ticks, and returns work to persist, send and apply.
 //!
 //! A leader sends entries while it persists them, so disk and network work in parallel. Only its term must be durable
-//! first. A follower's votes and append responses wait for its disk. Heartbeat responses and requests to the leader do
-//! not, so a ReadIndex round never waits for a follower's disk.
+//! first. A follower sends votes and append responses only after its disk has synced. It sends heartbeat responses and
+//! forwarded requests at once, so a ReadIndex round never waits for a follower's disk.
 
 use super::{convert, guard, log_window::LogWindow, slog_bridge};
 use bytes::Bytes;
@@ -11,10 +11,10 @@ use raft::{Config, ProgressState, RawNode, ReadOnlyOption, SnapshotStatus, State
 use seeded::Xorshift;
 use std::collections::VecDeque;
 
-/// Bytes of entries in one append message, as etcd sets it.
+/// Maximum bytes of entries in one append message. The value is etcd's.
 const MESSAGE_BYTES_MAX: u64 = 1024 * 1024;
 
-/// Append messages in flight to one peer, as etcd sets it.
+/// Maximum number of append messages in flight to one peer. The value is etcd's.
 const INFLIGHT_MESSAGES_MAX: usize = 512;
 
 /// How the node is set up. Ticks are heartbeat intervals.
@@ -210,7 +210,8 @@ impl Node {
         }
     }
 
-    /// Proposes normal entries, all or nothing. False: dropped (no leader, or a leader transfer under way).
+    /// Proposes a batch of normal entries. Returns false if raft drops the whole batch, for example because there is no
+    /// leader or a leadership transfer is in progress.
     pub fn propose(&mut self, batch: Vec<Bytes>) -> bool {
         let entries = batch.into_iter().map(|data| eraftpb::Entry { data, ..Default::default() });
         let mut message = eraftpb::Message::default();
@@ -245,8 +246,8 @@ impl Node {
                 std::mem::take(&mut message.term) < self.raw.raft.term
             }
             eraftpb::MessageType::MsgSnapshot => self.contradicts(message.get_snapshot().get_metadata()),
-            // Ignore votes if the log is not fully persisted, because the node cannot have requested them yet. Also
-            // ignore them on a non-voter, which must not win an election.
+            // Ignore votes while the log is not fully persisted: the node's vote requests wait for the disk, so they
+            // cannot have been sent yet. Also ignore votes on a non-voter, which must not win an election.
             eraftpb::MessageType::MsgRequestVoteResponse
             | eraftpb::MessageType::MsgRequestPreVoteResponse => {
                 !self.has_persisted_all() || !self.raw.raft.promotable()
@@ -257,7 +258,7 @@ impl Node {
             return Ok(());
         }
         self.adopt_commit_of_candidate(&mut message);
-        // The possible errors, an unknown peer or a dropped proposal, are left for the sender to detect.
+        // Ignore errors, which mean an unknown peer or a dropped proposal. The sender simply gets no response.
         let _ = self.raw.step(message);
         self.redraw_election_timeout();
         Ok(())
@@ -270,10 +271,13 @@ impl Node {
 
     /// Lets a learner take the commit index from a vote request.
     ///
-    /// A learner may hold its own promotion without knowing that it is committed. If it also has the longest log, it
-    /// refuses its vote and never campaigns, so a cluster that needs its vote stays without a leader. The raft crate
-    /// adopts the commit index only together with its term, for which etcd's messages have no field. If this log holds
-    /// the candidate's last entry, both logs are equal up to there, and the term can be looked up here.
+    /// A learner's log may contain its own promotion without the learner knowing that the entry is committed. If the
+    /// learner also has the longest log, it rejects every candidate but never campaigns itself. A cluster that needs
+    /// its vote then stays without a leader.
+    ///
+    /// The raft crate adopts a candidate's commit index only if `commit_term` is set, and etcd's messages lack that
+    /// field. This function fills it in from the local log. That is safe if the local log contains the candidate's last
+    /// entry, because both logs are then equal up to that entry.
     fn adopt_commit_of_candidate(&self, request: &mut eraftpb::Message) {
         use eraftpb::MessageType::{MsgRequestPreVote, MsgRequestVote};
         let log = &self.raw.raft.raft_log;
@@ -307,7 +311,8 @@ impl Node {
     /// A rejected one is reported with node ID 0.
     pub fn apply_conf_change(&mut self, change: &raftpb::ConfChange) -> raftpb::ConfState {
         let applied = self.raw.apply_conf_change(&convert::conf_change_in(change));
-        // The raft crate refuses only the removal of the last voter. That member learns of its removal from the state.
+        // The raft crate fails only when the last voter is removed. Keep the old configuration then. The removed member
+        // still learns of its removal from the state machine.
         let state = applied.unwrap_or_else(|_| self.raw.raft.prs().conf().to_conf_state());
         convert::conf_state_out(&state)
     }
@@ -354,14 +359,15 @@ impl Node {
         log.persisted == log.last_index()
     }
 
-    /// A sole voter wins as soon as it campaigns, and the raft crate requires a fully persisted log at that point.
+    /// False while a received snapshot is unapplied, or while a sole voter has unpersisted entries. A sole voter wins
+    /// as soon as it campaigns, and the raft crate requires a new leader's log to be fully persisted.
     fn may_campaign(&self) -> bool {
         !self.awaits_snapshot() && (!self.raw.raft.prs().is_singleton() || self.has_persisted_all())
     }
 
     /// True for a leader that has applied its own removal. It keeps leading, and its heartbeats tell the others that
-    /// the removal is committed. It must commit nothing more, because the raft crate would look up its deleted
-    /// progress.
+    /// the removal is committed. It must commit nothing more: on a commit, the raft crate looks up the leader's own
+    /// progress record, which the removal has deleted.
     fn leads_as_removed(&self) -> bool {
         let raft = &self.raw.raft;
         raft.state == StateRole::Leader && raft.prs().get(raft.id).is_none()
@@ -413,8 +419,9 @@ impl Node {
             .collect();
         let (mut after_sync, others): (Vec<_>, Vec<_>) =
             ready.take_persisted_messages().into_iter().map(convert::message_out).partition(needs_durability);
-        // A sole voter leads before its term is durable. After a crash it would use that term again for other entries,
-        // and a learner that had received the first ones would keep them.
+        // Hold back a leader's messages until its term is durable. This matters for a sole voter, which becomes the
+        // leader before its term is on disk. After a crash it could reuse the term for different entries, and a learner
+        // would keep the entries from before the crash.
         match self.is_term_durable(number) {
             true => output.messages.extend(as_leader),
             false => after_sync.extend(as_leader),
@@ -545,7 +552,7 @@ impl Node {
         self.raw.store().end_of(index)
     }
 
-    /// The lowest index such that the entries after it, through `last`, total at most `bytes`.
+    /// Returns the lowest index `i` for which the entries `i + 1..=last` total at most `bytes`.
     pub fn within(&self, bytes: u64, last: u64) -> u64 {
         self.raw.store().within(bytes, last)
     }
@@ -558,9 +565,10 @@ impl Node {
         self.log_bytes(u64::MAX) - self.log_bytes(self.raw.raft.raft_log.committed)
     }
 
-    /// Replaces the raft crate's random election timeout with a seeded one, so that simulations are reproducible. Call
-    /// it after every operation that may change the term or role, because a role that changes and changes back between
-    /// two calls would go unnoticed.
+    /// Replaces the raft crate's random election timeout with a seeded one, so that simulations are reproducible.
+    ///
+    /// Call this after every operation that may change the term or role. It compares both with their values at the
+    /// previous call, so it would miss a role that changed and changed back.
     fn redraw_election_timeout(&mut self) {
         let now = Some((self.raw.raft.term, self.raw.raft.state));
         if now == self.jitter_for {

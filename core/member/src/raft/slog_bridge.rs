@@ -1,7 +1,7 @@
 //! Forwards the raft crate's log records to the `log` facade, with etcd's logger name (`raft`) and wording.
 //!
-//! Each line begins with the member's ID, and IDs are in hex. A message that is not in [`TRANSLATIONS`] keeps its text,
-//! followed by the values that the text lacks.
+//! Each line begins with the member's ID, and IDs are in hex. A message that is not in [`TRANSLATIONS`] keeps its text.
+//! Any of the record's values that do not appear in that text are appended as `name=value`.
 
 use slog::{Drain, Logger, OwnedKVList, Record};
 use std::{collections::BTreeMap, fmt::Write};
@@ -160,7 +160,7 @@ fn lines(text: &str, values: &Values) -> Vec<String> {
     filled.unwrap_or_else(|| vec![untranslated(text, values)])
 }
 
-/// `None` if a value is missing.
+/// Fills in the placeholders of a template from [`TRANSLATIONS`]. Returns `None` if a value is missing.
 fn fill(template: &str, Values(values): &Values) -> Option<String> {
     let mut parts = template.split('{');
     let mut line = parts.next()?.to_owned();
@@ -200,7 +200,7 @@ fn message(kind: &str) -> String {
     kind.replace("MsgAppend", "MsgApp").replace("MsgPropose", "MsgProp").replace("Snapshot", "Snap")
 }
 
-/// All numbers in a text, as IDs.
+/// Extracts all decimal numbers from `text` and formats each as a hex member ID.
 fn numbers(text: &str) -> Vec<String> {
     text.split(|c: char| !c.is_ascii_digit()).filter(|digits| !digits.is_empty()).map(hex).collect()
 }

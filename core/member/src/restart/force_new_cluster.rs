@@ -18,8 +18,8 @@ pub struct Forced {
     pub discarded: usize,
 }
 
-/// Makes this member the only one. A member that its configuration does not list is added first: at no time may the
-/// configuration be empty.
+/// Removes all other members from the cluster. If the local member is missing from the configuration, it is added
+/// first, because the configuration must never be empty.
 pub(super) fn drop_others(opened: &mut Opened) -> Result<(), Error> {
     let NodeLog { hard_state, entries, .. } = &mut opened.log;
     let before = hard_state.commit();
@@ -52,7 +52,7 @@ pub(super) fn drop_others(opened: &mut Opened) -> Result<(), Error> {
     Ok(())
 }
 
-/// Returns the member IDs after the last log entry, each with true for a voter.
+/// Returns the membership as of the last log entry. Each member ID maps to true for a voter and false for a learner.
 pub(super) fn members_at_end(opened: &Opened) -> Result<BTreeMap<u64, bool>, Error> {
     let mut members: BTreeMap<u64, bool> =
         opened.state.members().iter().map(|member| (member.id, !member.is_learner)).collect();
@@ -110,7 +110,8 @@ mod tests {
         entries.filter(|e| e.r#type() == raftpb::EntryType::EntryConfChange).filter_map(change).collect()
     }
 
-    /// The log has three initial members, an addition, a removal and a write, then an uncommitted learner and write.
+    /// The committed entries are three initial members, an added member, a removed member and a write. Two uncommitted
+    /// entries follow: an added learner and another write.
     #[test]
     fn the_others_are_removed_where_the_uncommitted_began() {
         use raftpb::ConfChangeType::ConfChangeRemoveNode as Remove;

@@ -34,7 +34,7 @@ pub fn check_received(
     if expected == 0 || index < expected {
         return wrong(format!("its index is {index}, that of the snapshot {expected}"));
     }
-    // A lower term is valid, because releases before 3.5 do not update it.
+    // The database's term may be lower than the sender's, because releases before 3.5 do not update the stored term.
     if term > message.term() {
         return wrong(format!("its term is {term}, that of the sender {}", message.term()));
     }

@@ -382,8 +382,8 @@ fn cancelled_requests_are_dropped() {
     assert_eq!(cluster.worlds[isolated].member.state().mvcc().keys_live(), 1);
 }
 
-/// The leader stalls for some heartbeats, while a follower's proposal waits in its socket. Returns whether the stalled
-/// member is still the leader afterwards.
+/// Stalls the leader for `heartbeats` heartbeat intervals while a follower's proposal waits in the leader's socket.
+/// Returns whether the stalled member is still the leader afterwards.
 fn put_during_stall(heartbeats: u64) -> bool {
     let mut cluster = Cluster::start(|_, _| {});
     let mut stalled = cluster.worlds.remove(cluster.leader());
@@ -482,7 +482,8 @@ fn a_late_decision_does_not_lower_the_cluster_version() {
     cluster.until(|c| c.worlds.iter().any(|w| w.member.consensus().is_leader()));
     let (leader, release) = (cluster.leader(), state::version::SERVER);
     let member = &mut cluster.worlds[leader].member;
-    // All members answer the first poll. None answers the second, which ends before the first decision is applied.
+    // Simulate two version polls. All members answer the first poll and no member answers the second. Both polls end
+    // before the version proposed after the first is applied.
     for answer in [Some(release), None] {
         member.versions_known(member.state().members().iter().map(|other| (other.id, answer)).collect());
     }

@@ -5,7 +5,7 @@ use member::{Notice, proposal::Payload};
 use proto::{Message, etcdserverpb as pb};
 use std::sync::Arc;
 
-/// More rows than one compaction step removes.
+/// Number of puts in each test. They create more rows than one compaction step removes.
 const PUTS: usize = 1500;
 
 fn written() -> World {

@@ -9,7 +9,7 @@ use std::{
 };
 
 const PUTS: usize = 150;
-/// Enough to apply the log and to be elected.
+/// Number of turns that a restarted member runs: enough to apply its log and win the election.
 const TURNS: usize = 40;
 
 #[derive(Clone, Copy, Debug)]
@@ -40,7 +40,7 @@ fn harm(disk: &SimDisk, path: &Path, at: Index, damage: Damage) {
     let file = disk.open(path, OpenMode::ReadWrite).unwrap();
     let mut bytes = vec![0; file.len().unwrap() as usize];
     file.read_at(&mut bytes, 0).unwrap();
-    // Most of a file may be preallocated space.
+    // Damage only the written part of the file, because most of it may be preallocated zeros.
     let used = bytes.iter().rposition(|byte| *byte != 0).map_or(1, |last| last + 1);
     let at = at.index(used);
     match damage {

@@ -100,7 +100,7 @@ fn a_corrupt_member_is_named_in_an_alarm() {
     assert!(matches!(world.call(Payload::Put(&put)), Err(Reject::Corrupt)));
 }
 
-/// Revoking a lease deletes a backend row. Deleting a key would only add a tombstone row.
+/// The test revokes a lease because that deletes a backend row. Deleting a key would only add a tombstone row.
 #[test]
 fn a_deleted_row_is_committed_at_once_if_nothing_else_is() {
     let an_hour = |settings: &mut super::Settings| settings.batch_interval_ms = 3_600_000;

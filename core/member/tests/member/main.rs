@@ -38,7 +38,7 @@ mod settings;
 /// A test fails if it has not finished after this many turns.
 const TURNS_MAX: usize = 10_000;
 
-/// Small, so that a log has several segments.
+/// The size of a log segment. It is small so that a test's log has several segments.
 const SEGMENT_BYTES: u64 = 16 << 10;
 
 /// Enough turns to apply the log and win an election without advancing the clock.
@@ -72,7 +72,7 @@ struct World {
     defers_long_entries: bool,
     /// The greatest number of entries one turn proposed.
     entries_per_turn_max: usize,
-    /// Where the log began when the member started.
+    /// The index of the snapshot from which the member started; 0 without a snapshot.
     snapshot_index: u64,
 }
 
@@ -300,7 +300,7 @@ fn events(world: &World) -> usize {
     world.deliveries.iter().map(count).sum()
 }
 
-/// Guards against a pass over history that stops short of the store's revision: the watcher would never catch up.
+/// A history read must include the store's current revision. Otherwise the watcher would never catch up.
 #[test]
 fn a_watcher_from_the_past_sees_the_last_revision_and_then_what_comes() {
     let mut world = World::start(Arc::new(SimDisk::new()), 0);
@@ -374,7 +374,7 @@ fn an_entry_waits_for_the_rows_that_decide_it() {
 /// Acknowledged writes survive a power loss, with or without a snapshot.
 #[test]
 fn answered_writes_survive_lost_power() {
-    // A handful of entries come before the first put; every 50 there is a snapshot.
+    // The member takes a snapshot every 50 entries, and its startup writes a few entries before the first put.
     for (puts, snapshot) in [(0, false), (7, false), (40, false), (60, true), (130, true)] {
         let disk = SimDisk::new();
         let mut world = World::start(Arc::new(disk.clone()), 0);
@@ -392,7 +392,7 @@ fn answered_writes_survive_lost_power() {
     }
 }
 
-/// The backend as it is committed.
+/// Returns the bytes of the backend file as of the last commit.
 fn image(world: &World) -> Vec<u8> {
     let mut image = world.committer.reader().image();
     let mut bytes = Vec::new();
@@ -472,7 +472,8 @@ fn forwarded_proposals_that_cannot_be_applied_are_refused() {
     assert_eq!(world.member.consensus().node().last_index(), before);
 }
 
-/// A restarted sender may report an index below its backend's. A database older than the reported index is refused.
+/// A restarted sender's database may be newer than the index in its snapshot message, which is accepted. A database
+/// older than that index is refused.
 #[test]
 fn a_received_database_may_be_ahead_of_its_snapshot() {
     for (ahead, accepted) in [(0, true), (1, true), (-1, false)] {

@@ -76,7 +76,7 @@ fn batches_of_a_slow_disk(world: &mut World, bytes: usize) -> Vec<Batch> {
     std::mem::take(&mut out.commit)
 }
 
-/// As many turns as it takes to log, commit and apply.
+/// Runs enough turns to log, raft-commit and apply a proposal. Backend batches stay uncommitted in `out`.
 fn logged_turns(world: &mut World, out: &mut Outputs) {
     for _ in 0..4 {
         world.member.turn(world.now_ms, out).unwrap();

@@ -103,8 +103,8 @@ fn election_timeouts_come_from_the_seed() {
     assert_eq!(timeouts(), timeouts());
 }
 
-/// An earlier campaign, started by a timeout or a transfer, would scan unapplied entries that the snapshot has
-/// replaced.
+/// Neither a timeout nor a leadership transfer may start a campaign before the snapshot is applied. The campaign would
+/// scan unapplied entries that the snapshot has replaced.
 #[test]
 fn a_snapshot_is_applied_before_the_next_campaign() {
     let config = NodeConfig { id: 1, election_ticks: 10, pre_vote: true, seed: 3 };
@@ -134,7 +134,7 @@ fn a_snapshot_is_applied_before_the_next_campaign() {
     assert_eq!(node.status().role, Role::PreCandidate);
 }
 
-/// Guards against a lookup in the crate of the progress that a removed leader no longer has.
+/// A removed leader has no progress record in the raft crate. Finishing a disk write must not look that record up.
 #[test]
 fn a_leader_that_is_removed_may_still_persist() {
     let mut nodes = [1, 2].map(|id| {
@@ -159,7 +159,7 @@ fn a_leader_that_is_removed_may_still_persist() {
     assert!(!nodes[0].propose(vec![Bytes::from_static(b"y")]));
 }
 
-/// Without a transfer, its heartbeats would keep it the leader although it cannot complete writes.
+/// Without the transfer, the leader's heartbeats would prevent an election although the leader cannot complete writes.
 #[test]
 fn a_leader_whose_disk_hangs_transfers_leadership() {
     let mut nodes = [1, 2].map(|id| {
