@@ -1,4 +1,5 @@
-//! The public interface of the crate. It joins the services with their shared state and passes each input on.
+//! The public interface of the crate. [`Api`] owns the services and their shared state, and passes each input to the
+//! service that handles it.
 
 use crate::{
     ClientCalls, Config, Probe, Promotions, ProposalCounts,
@@ -38,8 +39,8 @@ impl Api {
         self.services.on_event(event, env)
     }
 
-    /// Handles a request on the peer port, whose path must be normalized. The response goes to the outbox, now or
-    /// later.
+    /// Handles an HTTP request from the peer port. The request's path must already be normalized. The response goes to
+    /// the outbox, now or in a later turn.
     pub fn peer_request(&mut self, id: RequestId, request: &HttpRequest, cx: &mut Context<'_>) {
         self.services.on_peer_request(id, request, &mut self.shared.env(cx));
     }
@@ -98,7 +99,7 @@ impl Api {
         self.services.fail_expired(&mut self.shared.env(cx));
     }
 
-    /// Ends the streams that require a leader. Call it after three election timeouts without one.
+    /// Ends the streams that require a leader. Call this after three election timeouts without a leader.
     pub fn no_leader(&mut self, cx: &mut Context<'_>) {
         self.services.on_no_leader(&mut self.shared.env(cx));
     }
@@ -127,7 +128,7 @@ impl Api {
         self.shared.waits.has_readable() || self.services.ranges.has_work(&self.shared.backlogs)
     }
 
-    /// True if no call is open that a graceful shutdown waits for.
+    /// True if a graceful shutdown has no calls left to wait for. Idle watch and keep-alive streams do not count.
     pub fn is_idle(&self) -> bool {
         let Services { auth, ranges, maintenance, .. } = &self.services;
         self.shared.waits.is_empty() && auth.is_idle() && ranges.is_idle() && maintenance.is_idle()
@@ -138,7 +139,7 @@ impl Api {
         self.services.maintenance.is_defragmenting()
     }
 
-    /// Returns the slow calls since the last time, and the number of further ones that were not recorded.
+    /// Takes the recorded slow calls. Also returns how many slow calls were left out because the list was full.
     pub fn take_slow(&mut self) -> (Vec<SlowCall>, u64) {
         self.shared.timer.take_slow()
     }

@@ -1,7 +1,7 @@
 //! The backlog of each streaming response: bytes that were handed to the network and are not yet reported as sent.
 //!
-//! It only counts; senders check it before they produce more. The network reports in units of `call::TAKEN_BYTES`, so
-//! an idle stream can keep a backlog below that size.
+//! This module only counts bytes. Each sender checks its stream's backlog before it produces more. The network reports
+//! sent bytes only once `call::SENT_REPORT_BYTES` have accumulated, so an idle stream's backlog may stay above zero.
 
 use call::CallId;
 use rustc_hash::FxHashMap;

@@ -3,7 +3,7 @@
 use super::{metadata, status};
 use call::{Metadata, Status};
 
-/// Distinct versions that are counted separately. Clients choose the strings, so the number must be bounded.
+/// Maximum number of versions that get their own counters. A limit is needed because clients can send any string.
 const VERSIONS_MAX: usize = 64;
 
 /// The label of calls that announce no version.

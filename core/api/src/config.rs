@@ -14,12 +14,12 @@ pub struct Config {
     pub strict_reconfig_check: bool,
     /// A peer counts as healthy for a membership change once it has been connected for this long.
     pub healthy_after_ms: u64,
-    /// A stream with a larger backlog is paused until the backlog has shrunk to half of this.
+    /// A stream is paused when it has more than this many unsent bytes. It resumes at half this number.
     pub backlog_bytes_max: usize,
     pub progress_interval_ms: u64,
-    /// The leader renews an existing lease without first applying all committed entries.
+    /// If true, the leader renews an existing lease without first applying all committed entries.
     pub renews_before_apply: bool,
-    /// The gRPC health service reports SERVING during a requested defragmentation.
+    /// If true, the gRPC health service still reports SERVING during a defragmentation that a client has requested.
     pub serves_while_defragmenting: bool,
     /// The quota that `Status` reports. As in etcd, it can be zero or negative.
     pub reported_quota: i64,

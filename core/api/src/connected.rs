@@ -1,5 +1,5 @@
-//! Records since when each peer has been connected, on the member's clock. The owner of the transport reports the
-//! changes.
+//! Records the time, on the member's clock, at which each peer connected. The owner of the peer transport reports every
+//! connect and disconnect.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! The steps at which waiting calls resume, by service. They are plain data, so a wait needs no allocation of its own.
+//! The steps at which waiting calls resume, grouped by service. Steps are enum values instead of boxed closures, so
+//! most waits need no allocation.
 
 use crate::auth::credentials::Credentials;
 use proto::etcdserverpb::{self as pb, downgrade_request::DowngradeAction};
@@ -44,7 +45,7 @@ pub enum FetchStep {
 
 #[derive(Debug)]
 pub enum LeaseStep {
-    /// Renew for the oldest request of a keep-alive stream, or for a request that a follower has forwarded.
+    /// Renew the lease. The request is either the oldest on a keep-alive stream, or was forwarded by a follower.
     Renew {
         lease: i64,
     },

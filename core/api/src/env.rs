@@ -20,7 +20,7 @@ use state::{
     auth::{Caller, Refusal},
 };
 
-/// Milliseconds that a call waits for the committed entries to be applied, as in etcd.
+/// Maximum milliseconds that a call waits for the committed entries to be applied. The value is etcd's.
 const APPLY_TIMEOUT_MS: u64 = 1000;
 
 /// The parts of the server that the API borrows while it handles an input.

@@ -23,11 +23,11 @@ use std::time::Duration;
 const RETRY_MS: u64 = 50;
 /// Milliseconds between two checks whether a leader is known.
 const LEADER_POLL_MS: u64 = 100;
-/// The largest response accepted. It is generous because a lease can have many keys.
+/// Maximum bytes of a response from the leader. The limit is high because a response can list all keys of a lease.
 const RESPONSE_BYTES_MAX: usize = 100 << 20;
 
-/// Sends the requests that are due. Returns the waits that this member must serve itself because it has become the
-/// leader.
+/// Sends the requests that are due to the leader. If this member has become the leader, returns their waits instead, so
+/// that the caller can serve them locally.
 pub fn send_due(env: &mut Env<'_>) -> Vec<Wait> {
     let mut local = Vec::new();
     for ticket in env.waits.take_due_forwards(env.now_ms) {

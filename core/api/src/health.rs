@@ -1,7 +1,8 @@
 //! The standard gRPC health service, and the read probes behind the HTTP health endpoints.
 //!
-//! As in etcd, the gRPC status does not reflect the state of the cluster. Only the empty service name is known, and it
-//! is SERVING except, if so configured, during a requested defragmentation.
+//! As in etcd, the gRPC status does not reflect the state of the cluster. Only the empty service name is known, and its
+//! status is normally SERVING. If `serves_while_defragmenting` is off, the status is NOT_SERVING while a client's
+//! defragmentation runs.
 
 use crate::{continuation::Continuation, env::Env, request::Call, status};
 use call::{CallId, Status};

@@ -1,4 +1,5 @@
-//! Put, DeleteRange, Txn and Compact: validates each request and proposes it, normally in the client's own encoding.
+//! Put, DeleteRange, Txn and Compact: validates each request and proposes it. The proposal normally contains the
+//! request's bytes exactly as the client sent them.
 
 use crate::{continuation::ReadStep, env::Env, range::Ranges, request::Call, status};
 use bytes::Bytes;
@@ -46,22 +47,23 @@ pub fn txn(mut call: Call, ranges: &mut Ranges, env: &mut Env<'_>) -> Result<(),
 pub fn compact(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
     let request: pb::CompactionRequest = call.decode()?;
     if request.physical {
-        // Removing the rows can take longer than the server's timeout.
+        // Apply only the client's deadline, because removing the rows can take longer than the server's timeout.
         call.deadline = call.deadline.client_only();
     }
     env.propose(&call, Payload::Compaction(&request))
 }
 
-/// Encodes a request without the redundant fields that its client sent. Go members read a `range_end` that is present
-/// but empty as "every key from here on", so such a field must not enter the log.
+/// Encodes a decoded request again, which drops any redundant fields that the client sent. This keeps an explicitly
+/// empty `range_end` out of the log, because Go members would read it as "every key from here on".
 fn reencode(request: &impl Message) -> Bytes {
     request.encode_to_vec().into()
 }
 
 /// True if a compare at any nesting level has a negative enum value.
 ///
-/// [`txn`] detects redundant fields by comparing the request's length with its re-encoded length. A negative enum is
-/// the only value that a client can encode in fewer bytes than prost does, so it could make up for such a field.
+/// Such a transaction is always re-encoded. Normally [`txn`] detects redundant fields because they make the request
+/// longer than prost's encoding. But a client can encode a negative enum, and nothing else, in fewer bytes than prost
+/// does. The saved bytes could hide a redundant field.
 fn has_negative_enum(txn: &pb::TxnRequest) -> bool {
     let is_nested_in = |op: &pb::RequestOp| matches!(&op.request, Some(pb::request_op::Request::RequestTxn(txn)) if has_negative_enum(txn));
     txn.compare.iter().any(|compare| compare.result < 0 || compare.target < 0)

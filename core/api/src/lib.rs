@@ -1,7 +1,7 @@
 //! The client API as a deterministic machine: it takes calls and writes their responses to an outbox.
 //!
-//! It uses no socket, thread or clock, and changes the replicated state only by proposals. It also serves the HTTP
-//! requests of other members that are not part of raft.
+//! The API uses no socket, thread or clock, and changes the replicated state only by proposals. It also serves other
+//! members' non-raft HTTP requests, such as forwarded lease renewals.
 //!
 //! [`Api`] is the entry point, and `dispatch` routes each input to a service. A service owns its state and gets
 //! everything shared as an `Env`. A call that cannot be answered at once enters the table in `waits` with a

@@ -21,7 +21,7 @@ macro_rules! methods {
             }
         }
 
-        /// Returns the methods for the RPC server. Its events name a method by the index in this table.
+        /// Returns the method table for the RPC server. That server's events identify a method by its index here.
         pub fn table() -> Vec<Method> {
             vec![$(Method { path: $path, client_stream: $client_stream },)*]
         }
@@ -88,7 +88,7 @@ impl Route {
         ROUTES[method]
     }
 
-    /// Returns the metric label of the method's proposal, or `None` if the metrics do not time one.
+    /// Returns the label under which the metrics time this method's proposals, or `None` if they are not timed.
     pub fn op(self) -> Option<Op> {
         Some(match self {
             Route::Put => Op::Put,

@@ -1,4 +1,4 @@
-//! The wire format of the HTTP requests between members that are not part of raft. Statuses and texts are etcd's.
+//! The wire format of the non-raft HTTP requests between members. Status codes and texts are etcd's.
 
 use call::{
     HttpRequest, HttpResponse,
@@ -35,7 +35,8 @@ pub enum PeerRequest {
     DowngradeEnabled,
 }
 
-/// Returns `None` for an unknown path, and the response to send for an invalid request.
+/// Parses a peer's request. Returns `None` for an unknown path. For an invalid request, `Err` holds the response to
+/// send.
 pub fn parse(request: &HttpRequest, cluster_id: u64) -> Option<Result<PeerRequest, HttpResponse>> {
     Some(match request.path.as_str() {
         "/members/promote" => Err(redirect(request, PROMOTE_PREFIX)),
@@ -174,7 +175,7 @@ pub fn hash_kv(hash: HashKv, cluster_id: u64) -> HttpResponse {
 
 /// Returns the error text for a revision that cannot be hashed.
 pub fn hash_refusal(reject: Reject) -> &'static str {
-    // Peers get the store's error without the prefix that clients see.
+    // Peers get the error text without the `etcdserver: ` prefix that clients see.
     let (_, message) = state::status(&reject);
     message.strip_prefix("etcdserver: ").unwrap_or(message)
 }
@@ -188,7 +189,7 @@ pub fn downgrade_enabled(enabled: Result<bool, &str>, cluster_id: u64) -> HttpRe
     with_cluster_id(response, cluster_id)
 }
 
-/// Translates the error text that a client would get into the response for a peer.
+/// Builds the response to a peer whose forwarded promotion has failed. `error` is the text that a client would get.
 pub fn not_promoted(error: &str, cluster_id: u64) -> HttpResponse {
     let response = match error {
         "etcdserver: member not found" => text_error(404, "membership: ID not found"),

@@ -8,7 +8,7 @@ use std::mem;
 
 pub struct Call {
     pub id: CallId,
-    /// The encoded request. Decoding takes it out.
+    /// The encoded request. [`Call::decode`] leaves this field empty.
     pub body: Bytes,
     pub credentials: Credentials,
     pub deadline: Deadline,
@@ -19,7 +19,7 @@ impl Call {
         M::decode(mem::take(&mut self.body)).map_err(|error| status::undecodable(&error))
     }
 
-    /// Decodes the request of a server-streaming method, for which Go words the error differently.
+    /// Like [`Call::decode`], but fails with the error text that Go uses for server-streaming methods.
     pub fn decode_for_stream<M: Message + Default>(&mut self) -> Result<M, Status> {
         M::decode(mem::take(&mut self.body)).map_err(|error| status::undecodable_in_stream(&error))
     }

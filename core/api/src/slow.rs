@@ -13,7 +13,7 @@ use std::{mem, net::SocketAddr};
 /// cannot flood the log.
 const SLOW_CALLS_MAX: usize = 10;
 
-/// The largest response that is decoded again to count its keys.
+/// A slow range's response is decoded to count its keys for the log, but only if it has at most this many bytes.
 const COUNTED_BYTES_MAX: usize = 1 << 20;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -80,7 +80,7 @@ pub(crate) struct CallTimer {
     slow_read_ms: u64,
     slow_request_ms: u64,
     slow_calls: Vec<SlowCall>,
-    /// Slow calls that did not fit into `slow_calls`.
+    /// The number of slow calls that did not fit into `slow_calls`.
     omitted: u64,
     slow_reads: u64,
 }

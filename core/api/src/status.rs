@@ -10,7 +10,7 @@ pub fn new(code: u8, message: &str) -> Status {
     Status { code, message: message.to_owned() }
 }
 
-/// True for the codes after which clientv3 repeats even a write.
+/// True if clientv3 retries a call that fails with this status, even if the call is a write.
 pub fn invites_retry(status: &Status) -> bool {
     matches!(status.code, CANCELLED | DEADLINE_EXCEEDED)
 }
@@ -59,7 +59,7 @@ pub fn undecodable_in_stream(error: &prost::DecodeError) -> Status {
     new(INTERNAL, &format!("grpc: failed to unmarshal the received message: {reason}"))
 }
 
-/// Go words this error differently for a message of a stream.
+/// The error for a response above `bytes_max`. As in Go, the text has no `grpc: ` prefix for a message of a stream.
 pub fn response_too_large(bytes: usize, bytes_max: usize, in_stream: bool) -> Status {
     let prefix = if in_stream { "" } else { "grpc: " };
     new(

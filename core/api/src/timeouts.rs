@@ -1,8 +1,8 @@
 //! Chooses the status with which an expired call ends.
 //!
-//! clientv3 repeats any call that ends with `DEADLINE_EXCEEDED` while its own deadline has not passed. Only reads,
-//! proposals that are withdrawn here, and lock or election calls that have not written may therefore end with that
-//! code.
+//! A call may end with `DEADLINE_EXCEEDED` only if repeating it is harmless, because clientv3 retries on that code
+//! until the client's own deadline. Three kinds of calls qualify: reads, proposals withdrawn before they reached raft,
+//! and lock or election calls that have written nothing.
 
 use crate::{
     connected::quorum,
@@ -61,7 +61,8 @@ impl Timeouts {
         expired.into_iter().map(with_status).collect()
     }
 
-    /// Names the likely cause, as etcd does: the leader was replaced, or a connection was lost.
+    /// Returns the status for a proposal that has timed out. As in etcd, the text names the likely cause, if there is
+    /// one: a leader change or a lost connection.
     fn proposal_timeout(&self, proposed_ms: u64, env: &Env<'_>) -> Status {
         let settings = env.member.settings();
         if let Some(elected_ms) = self.elected_ms {

@@ -1,7 +1,8 @@
 //! The table of calls that cannot be answered yet.
 //!
-//! A call waits for one thing at a time, and each wait ends once. The wait of a canceled call stays until it completes
-//! or expires, and the network drops its response; only a wait without a server deadline is removed at once.
+//! A call waits for one thing at a time, and each wait ends once. When a call is canceled, its wait normally stays in
+//! the table until it completes or expires. The network then drops the response. A wait without a server deadline might
+//! never end, so canceling removes it at once.
 
 use crate::{continuation::Continuation, slow::CallTiming};
 use call::{CallId, peer::RequestId};
@@ -19,7 +20,7 @@ pub enum Requester {
 }
 
 impl Requester {
-    /// Returns the call ID at a step that only clients can reach.
+    /// Returns the client's call ID. Panics for a peer, so use this only for requests that peers cannot make.
     pub fn client(self) -> CallId {
         match self {
             Requester::Client(id) => id,
@@ -128,7 +129,8 @@ pub struct Waits {
     readable: VecDeque<Ticket>,
     /// Requests to send to the leader, each with the time of its next attempt.
     forwards: Vec<(u64, Ticket)>,
-    /// Proposals without a wait of their own, each with the ticket of the wait that depends on it.
+    /// Maps the request ID of a proposal to the ticket of the wait that depends on it. These proposals have no wait of
+    /// their own; see [`Waits::add_prerequisite`].
     prerequisites: FxHashMap<u64, Ticket>,
     proposals: ProposalCounts,
 }
@@ -220,7 +222,7 @@ impl Waits {
         ready.into_iter().filter_map(|ticket| self.take(ticket)).collect()
     }
 
-    /// Ends the wait of a canceled call if no server deadline would end it.
+    /// Removes and returns the wait of a canceled call. A wait with a server deadline stays in the table instead.
     pub fn cancel(&mut self, id: CallId) -> Option<Wait> {
         let ticket = self.unbounded.get(&id).copied()?;
         let wait = self.take(ticket)?;

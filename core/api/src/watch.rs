@@ -33,9 +33,10 @@ struct Stream {
     credentials: Credentials,
     requires_leader: bool,
     next_progress_ms: u64,
+    /// The interval between this stream's progress notifications.
     period_ms: u64,
     is_blocked: bool,
-    /// Events queued since the client fell behind by half of the allowed backlog.
+    /// The number of events queued since the stream's backlog reached half of its limit.
     pending_events: usize,
     wants_progress: bool,
 }
@@ -87,8 +88,8 @@ impl Watches {
 
     pub fn on_request(&mut self, id: CallId, body: Bytes, env: &mut Env<'_>) {
         self.apply_request(id, body, env);
-        // Send the hub's queued responses now. A refusal of the next request bypasses that queue and would overtake
-        // them.
+        // Send the hub's queued responses now, to keep responses in order. If the next request is refused, the refusal
+        // goes straight to the outbox and would overtake them.
         self.deliver(env);
     }
 
@@ -151,7 +152,8 @@ impl Watches {
             progress_notify: request.progress_notify,
             filters,
         };
-        // Watchers are long-lived, so they have a limit of their own and are not charged to the budget of responses.
+        // All watchers together may use half as many bytes as the memory budget. They are counted separately from that
+        // budget because they are long-lived.
         if env.member.hub().bytes() + create.bytes() > env.budget.limit() / 2 {
             return self.refuse(stream, revision, "etcdserver: too many requests", env);
         }
@@ -279,7 +281,8 @@ impl Watches {
     }
 }
 
-/// Formats a refusal as Go prints a gRPC error. All but three kinds are reported as "permission denied".
+/// Formats a refusal as Go prints a gRPC error. An invalid token, an old auth revision and an empty user name keep
+/// their own texts. Every other refusal is reported as "permission denied".
 fn cancel_reason(refusal: Refusal) -> String {
     let (code, text) = match refusal {
         Refusal::InvalidToken | Refusal::OldRevision | Refusal::UserEmpty => refusal,

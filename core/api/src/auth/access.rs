@@ -5,7 +5,7 @@ use crate::{env::Env, methods::Route, status};
 use call::Status;
 use state::auth::{Access, Refusal};
 
-/// Checks the permission that a method requires regardless of its request.
+/// Checks the permission that every call of this method needs, whatever the request contains.
 pub fn check_method(route: Route, credentials: &Credentials, env: &mut Env<'_>) -> Result<(), Status> {
     if !env.is_auth_enabled() {
         return Ok(());
@@ -27,7 +27,7 @@ pub fn check_method(route: Route, credentials: &Credentials, env: &mut Env<'_>) 
         | Route::LeaseLeases
         | Route::MemberList
         | Route::Status => require_user(credentials, env),
-        // The handler checks these, or the state machine does when it applies the entry.
+        // These methods are checked later: by their handler, or by the state machine when it applies the entry.
         Route::Range
         | Route::RangeStream
         | Route::Put
@@ -53,7 +53,7 @@ pub fn check_method(route: Route, credentials: &Credentials, env: &mut Env<'_>) 
         | Route::RoleDelete
         | Route::RoleGrantPermission
         | Route::RoleRevokePermission => Ok(()),
-        // Each request that these make internally is checked.
+        // Lock and election methods make KV, lease and watch requests internally, and each of those is checked.
         Route::Lock
         | Route::Unlock
         | Route::Campaign
@@ -79,7 +79,7 @@ pub fn require_user(credentials: &Credentials, env: &mut Env<'_>) -> Result<(), 
         .map_err(status::of_auth)
 }
 
-/// True for a valid user without the role `root`, whose permissions depend on the keys concerned.
+/// True if the caller is a valid user without the role `root`. Such a user's permissions differ from key to key.
 pub fn is_restricted_user(credentials: &Credentials, env: &mut Env<'_>) -> bool {
     env.is_auth_enabled()
         && env
@@ -87,7 +87,7 @@ pub fn is_restricted_user(credentials: &Credentials, env: &mut Env<'_>) -> bool 
             .is_ok_and(|caller| env.member.state().auth().check_root(&caller) == Err(Refusal::Denied))
 }
 
-/// `key` and `range_end` have the meaning that they have in a request.
+/// Checks that the caller may read the given keys. `key` and `range_end` are interpreted as in a `RangeRequest`.
 pub fn check_read(
     credentials: &Credentials,
     key: &[u8],
@@ -101,7 +101,7 @@ pub fn check_read(
     env.member.state().auth().check(&caller, Access::Read, key, range_end)
 }
 
-/// Checks access to the keys attached to one lease, or to any lease if `lease` is `None`.
+/// Checks that the caller has `access` to all keys attached to `lease`. With `None`, checks the keys of all leases.
 pub fn check_leased_keys(
     credentials: &Credentials,
     access: Access,

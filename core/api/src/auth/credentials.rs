@@ -21,7 +21,7 @@ enum Proof {
 impl Credentials {
     pub fn from_metadata(metadata: &Metadata) -> Credentials {
         let proof = metadata::token(metadata).map(Proof::Token).or_else(|| {
-            // A gateway's certificate does not identify the gateway's client.
+            // Ignore the certificate if the call comes from a gateway: it identifies the gateway, not the client.
             let is_direct = !metadata::is_from_gateway(metadata);
             metadata.common_name.clone().filter(|_| is_direct).map(Proof::Certificate)
         });

@@ -1,4 +1,5 @@
-//! Calls whose token comes from a login that this member has not applied yet, typically a login at another member.
+//! Defers a call until this member has applied the login that issued the call's token. This is typically needed when
+//! the client has logged in at another member.
 //!
 //! All events of such a call are queued in order until the login is applied or the request timeout has passed.
 
@@ -59,7 +60,7 @@ impl DeferredCalls {
         Intercepted::Queued
     }
 
-    /// Returns the events of the calls whose entry is applied or whose time is up.
+    /// Removes the calls whose login is now applied or whose timeout has passed, and returns their queued events.
     pub fn release(&mut self, applied: u64, now_ms: u64) -> Vec<Event> {
         let ready = |deferred: &DeferredCall| deferred.index <= applied || deferred.until_ms <= now_ms;
         self.calls

@@ -1,6 +1,6 @@
 //! The Auth service. Every request goes through the log, including those that only read.
 //!
-//! Passwords are hashed or compared before that, by the jobs in [`secret`].
+//! The jobs in [`secret`] hash or compare a request's password before the request is proposed.
 
 pub(crate) mod access;
 pub(crate) mod credentials;
@@ -48,7 +48,8 @@ pub(crate) struct Auth {
 }
 
 impl Auth {
-    /// Keeps the event back, and returns `None`, if its call has a token whose login this member has not applied yet.
+    /// Returns the event if it can be handled now. If this member has not yet applied the login that issued the call's
+    /// token, queues the event and returns `None`.
     pub fn defer_until_login(&mut self, event: Event, env: &mut Env<'_>) -> Option<Event> {
         if !env.is_auth_enabled() && self.deferred.is_empty() {
             return Some(event);
@@ -124,7 +125,7 @@ impl Auth {
         self.start_job(call.id, Secret::Hash { password }, next, env)
     }
 
-    /// Continues a login after its read index.
+    /// Continues a login after its wait for a read index, by starting the password comparison.
     pub fn resume(&mut self, id: CallId, step: AuthStep, env: &mut Env<'_>) {
         let AuthStep::Login(login) = step else { unreachable!("{step:?} does not wait for a read index") };
         if let Err(status) = self.compare_password(id, login, env) {
@@ -228,12 +229,12 @@ impl Auth {
 fn take_password_to_hash(request: &mut Request, env: &Env<'_>) -> Option<String> {
     let password = match request {
         Request::UserAdd(add) if !add.options.is_some_and(|options| options.no_password) => &mut add.password,
-        // With an empty password, the client has sent the hash.
+        // An empty password is not hashed, because it means that the client has sent a hash instead.
         Request::UserChangePassword(change) if !change.password.is_empty() => &mut change.password,
         _ => return None,
     };
-    // etcd 3.4 ignores the hash in an entry and hashes the password field, so in a 3.4 cluster the password stays in
-    // the request. An empty password can still be hashed here, because removing it leaves the field unchanged.
+    // In a 3.4 cluster the password stays in the request, because etcd 3.4 ignores an entry's hash and hashes the
+    // password field itself. An empty password is the exception: 3.4 sees an empty field either way.
     let is_hashed_at_apply = !password.is_empty() && env.member.state().members().version() == Some(V3_4);
     (!is_hashed_at_apply).then(|| mem::take(password))
 }
@@ -299,8 +300,10 @@ fn propose_grant(
     Ok(request_id)
 }
 
-/// Responds to an applied grant, unless it has left a wider permission for its range in place. In that case the range
-/// is revoked and granted again. Both proposals are queued in one turn, so they travel together.
+/// Responds to an applied `RoleGrantPermission` if the grant has taken full effect.
+///
+/// A grant can leave an older, wider permission for the same key range in place. In that case this function proposes to
+/// revoke the range and to grant it again. Both proposals are queued in one turn, so they reach raft together.
 fn verify_grant(id: CallId, grant: Box<Grant>, revision: i64, env: &mut Env<'_>) -> Result<(), Status> {
     let pb::AuthRoleGrantPermissionRequest { name: role, perm } = grant.request.clone();
     let Some(granted) = perm.filter(|granted| env.member.state().auth().is_overridden(&role, granted)) else {

@@ -8,6 +8,7 @@ use bytes::Bytes;
 /// The length of the random part of a simple token, before the dot.
 pub const TOKEN_LETTERS: usize = 16;
 
+/// The operation that a job performs, with its input.
 #[derive(Clone, PartialEq, Eq)]
 pub enum Secret {
     Hash {
@@ -26,7 +27,7 @@ pub enum Secret {
 
 #[derive(Clone, PartialEq, Eq)]
 pub enum SecretResult {
-    /// The hash in base64, as a request carries it.
+    /// The password's hash in base64, as the `hashed_password` field of a request expects it.
     Hash(String),
     /// The password is correct. The string has [`TOKEN_LETTERS`] random letters for a simple token.
     Match(String),

@@ -1,8 +1,8 @@
 //! Maps authentication tokens to users. Tokens are not persisted.
 //!
-//! A simple token is known to every member that has applied its login, and each member expires it separately, when it
-//! has not been used there for its TTL. A signed token (JWT) contains its user, auth revision and expiry time; the
-//! driver supplies the cryptography.
+//! Every member that has applied a login knows the resulting simple token. Each member expires the token on its own,
+//! once no call to that member has used the token for one TTL. A signed token (JWT) contains its user, auth revision
+//! and expiry time. The driver signs and verifies such tokens.
 
 use rustc_hash::FxHashMap;
 use state::auth::{Caller, Event};
@@ -91,7 +91,8 @@ impl Tokens {
     }
 }
 
-/// Returns the log index of a simple token's login. The token ends with the index of the entry before that login.
+/// Returns the log index of the login that issued a simple token. The number after the dot is the index of the
+/// preceding entry, so `abc.12` gives 13.
 fn login_index(token: &str) -> Option<u64> {
     let (_, index) = token.split_once('.')?;
     let digits = index.bytes().all(|b| b.is_ascii_digit());

@@ -1,4 +1,5 @@
-//! Refuses membership changes that would cost the cluster its quorum. Most checks depend on `--strict-reconfig-check`.
+//! Refuses membership changes that would cost the cluster its quorum. Most checks run only with
+//! `--strict-reconfig-check`.
 
 use crate::{connected::quorum, env::Env, status};
 use call::Status;
@@ -36,11 +37,12 @@ pub fn add(added: &membership::Member, env: &Env<'_>) -> Result<(), Status> {
     Ok(())
 }
 
-/// Checks that a quorum remains after removing member `id`. A learner may always be removed. Removing a disconnected
-/// peer cannot cost the active quorum.
+/// Checks that a quorum remains after removing member `id`. A learner may always be removed. For a disconnected peer,
+/// the check of connections is skipped, because its removal does not reduce the number of connected voters.
 pub fn remove(id: u64, env: &Env<'_>) -> Result<(), Status> {
     let members = env.member.state().members();
-    // A cluster without voters can never start again, so that removal is checked even without the flag.
+    // Removing the last voter is refused even without `--strict-reconfig-check`, because a cluster without voters can
+    // never start again.
     let is_checked = env.config.strict_reconfig_check || voters(env.member) == [id];
     if !is_checked || members.get(id).is_some_and(|m| m.is_learner) {
         return Ok(());

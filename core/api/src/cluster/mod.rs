@@ -1,8 +1,8 @@
 //! The Cluster service: lists and changes the members.
 //!
 //! A change passes the [`checks`] before it is proposed, and the state machine validates it again when it is applied.
-//! Followers forward a promotion, because only the leader knows a learner's progress. As in etcd, the responses have no
-//! revision, and only the client's deadline limits a change.
+//! Followers forward a promotion, because only the leader knows a learner's progress. As in etcd, the response headers
+//! have no revision, and the server sets no timeout on a change that it proposes for its own client.
 
 mod checks;
 
@@ -28,7 +28,7 @@ use std::collections::BTreeMap;
 #[derive(Debug, Default)]
 pub struct Promotions {
     pub succeeded: u64,
-    /// Counts by error text, of which there is a fixed set.
+    /// The number of failed promotions for each error text. The set of texts is fixed, so the map stays small.
     pub failed: BTreeMap<String, u64>,
 }
 
@@ -179,7 +179,7 @@ pub fn remove(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
     propose(call.id.into(), change, ClusterStep::Remove, call.deadline.client_only(), env)
 }
 
-/// The new URLs are not validated.
+/// Proposes new peer URLs for a member. The URLs are not validated here.
 pub fn update(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
     let request: pb::MemberUpdateRequest = call.decode()?;
     let context = membership::update_context(request.id, request.peer_ur_ls);

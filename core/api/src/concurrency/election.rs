@@ -1,4 +1,5 @@
-//! The Election methods. The first key in the [`queue`] of a name is the leader, and its value is the proclamation.
+//! The Election methods. Each election name has a [`queue`] of candidates' keys. The oldest key belongs to the leader,
+//! and holds the value that the leader has proclaimed.
 
 use super::{
     queue::{self, Waiter},
@@ -64,7 +65,8 @@ enum Stage {
 struct Campaign {
     request: CampaignRequest,
     leader: LeaderKey,
-    /// The header of the first transaction. As in etcd, the response carries it however late the election is won.
+    /// The header of the transaction that entered the queue. As in etcd, the Campaign response carries this header,
+    /// even if the election is won much later.
     header: Option<pb::ResponseHeader>,
     stage: Stage,
 }

@@ -1,4 +1,4 @@
-//! The Lock methods. The first key in the [`queue`] of a name holds the lock.
+//! The Lock methods. Each lock name has a [`queue`] of keys, and the owner of the oldest key holds the lock.
 
 use super::{
     queue::{self, Waiter},

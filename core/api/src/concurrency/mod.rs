@@ -1,4 +1,4 @@
-//! The Lock and Election services. As in etcd, they are clients inside the server.
+//! The Lock and Election services. As in etcd, they run inside the server but act as clients of the other services.
 //!
 //! Each call runs a [`Recipe`]: a state machine that makes KV, lease and watch requests (*subrequests*), one at a time.
 //! Subrequests go to the ordinary handlers with the caller's credentials, so they get the usual checks, errors and
@@ -28,7 +28,8 @@ use call::{CallId, Metadata, ResponsePart, Status};
 use proto::etcdserverpb as pb;
 use rustc_hash::FxHashMap;
 
-/// The TTL of the lease that is granted for a call that names none, as in etcd. It is never renewed.
+/// If a call names no lease, the server grants it a lease with this TTL in seconds, as etcd does. The server never
+/// renews that lease.
 const LEASE_TTL_S: i64 = 60;
 
 /// The services that serve subrequests.
@@ -44,11 +45,12 @@ struct Run {
     call: CallId,
     /// The ID of the current subrequest: `connection` identifies the run, and `stream` counts its subrequests.
     subcall: CallId,
-    /// The wait that tracks the client's deadline.
+    /// Identifies this call's entry in the table of waits. That entry only enforces the client's deadline.
     ticket: Ticket,
     credentials: Credentials,
     requires_leader: bool,
-    /// A subrequest may have changed the state, so the client must not be made to repeat the call.
+    /// True once a subrequest may have changed the state. The call must then not fail with a status that makes the
+    /// client retry.
     may_have_written: bool,
     phase: Phase,
 }
@@ -213,7 +215,7 @@ impl Concurrency {
         }
     }
 
-    /// Unblocks the watch behind a stream whose client has caught up.
+    /// Resumes the internal watch that feeds a streaming call, after the client has read enough of its backlog.
     pub fn on_room(&self, call: CallId, watches: &mut Watches, env: &mut Env<'_>) {
         if let Some(run) = self.by_call.get(&call).and_then(|key| self.runs.get(key)) {
             watches.set_blocked(run.subcall, false, env);
@@ -260,8 +262,8 @@ impl Run {
     }
 }
 
-/// Changes the code of an `etcdserver:` error to Unknown. This mimics etcd, whose internal client converts the errors
-/// that it knows into plain Go errors, which lose their code.
+/// Changes the gRPC code of an `etcdserver:` error to Unknown, as etcd does. In etcd, the internal client converts
+/// these errors into plain Go errors, which have no code.
 fn as_client_error(status: Status) -> Status {
     let is_known = status.message.starts_with("etcdserver: ");
     if is_known { Status { code: status::UNKNOWN, ..status } } else { status }

@@ -73,8 +73,8 @@ pub fn leave(key: &Bytes, revision: i64) -> Subrequest {
     if_created(key, revision, vec![Request::RequestDeleteRange(delete)], Vec::new())
 }
 
-/// True if a read of a waiter's key found the one created at `revision`. A key that was created again is further back
-/// in the queue.
+/// True if the waiter's key, as read in `own`, still has the create revision `revision`. A key that was deleted and
+/// created again has lost its place in the queue.
 pub fn has_kept_place(own: &pb::RangeResponse, revision: i64) -> bool {
     own.kvs.first().is_some_and(|kv| kv.create_revision == revision)
 }
@@ -129,7 +129,7 @@ impl Waiter {
         Waiter { prefix, revision, is_watching: false }
     }
 
-    /// Reads the direct predecessor.
+    /// Returns the request that reads the waiter's predecessor: the newest key that is older than the waiter's own.
     pub fn lookup(&mut self) -> Step {
         self.is_watching = false;
         Step::Request(Subrequest::Range(pb::RangeRequest {
@@ -153,7 +153,8 @@ impl Waiter {
         if !response.cancel_reason.is_empty() {
             return Some(Step::Fail(status::new(status::UNKNOWN, &response.cancel_reason)));
         }
-        // A watch is canceled without a reason when its events were compacted. They may have included the deletion.
+        // A cancellation without a reason means that the watch's events were compacted. The predecessor's deletion may
+        // be among those events, so look the predecessor up again.
         let gone =
             response.canceled || response.events.iter().any(|event| event.r#type() == EventType::Delete);
         Some(if gone { self.lookup() } else { Step::WAIT })

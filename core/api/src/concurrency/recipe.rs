@@ -79,8 +79,8 @@ pub trait Recipe: Debug + Send {
         Step::Fail(status)
     }
 
-    /// The request to make if the call is aborted. It is anonymous, as in etcd: with authentication it fails, and the
-    /// key stays until its lease ends.
+    /// Returns the request that removes the caller's key from the queue if the call is aborted. As in etcd, the request
+    /// is sent without credentials. It therefore fails if authentication is on, and the key stays until its lease ends.
     fn cleanup(&self) -> Option<Subrequest> {
         None
     }

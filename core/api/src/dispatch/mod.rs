@@ -247,7 +247,7 @@ impl Services {
         }
     }
 
-    /// Borrows the lock and election service together with the services that it is a client of.
+    /// Borrows the lock and election service, together with the range and watch services that handle its subrequests.
     fn concurrency(&mut self) -> (&mut Concurrency, KeySpace<'_>) {
         (&mut self.concurrency, KeySpace { ranges: &mut self.ranges, watches: &mut self.watches })
     }

@@ -1,4 +1,4 @@
-//! Hands each call whose wait has ended to the service that its continuation names.
+//! Resumes calls whose wait has ended. Each call goes to the service that is named in its [`Continuation`].
 
 use super::Services;
 use crate::{
@@ -73,7 +73,8 @@ impl Services {
         }
     }
 
-    /// Continues after a wait that has no result: for a read index, an applied index or a backend commit.
+    /// Resumes a call whose wait delivers no value, such as a wait for a read index, an applied index or a backend
+    /// commit.
     fn resume(&mut self, wait: Wait, env: &mut Env<'_>) {
         let Wait { requester, reason, next, since_ms, timing } = wait;
         env.timer.current = CallTiming { read_index_ms: env.now_ms - since_ms, ..timing };
@@ -102,7 +103,7 @@ impl Services {
         env.timer.record_write(request_id, since_ms, &result, env.member, env.now_ms);
         match (next, result) {
             (Continuation::Respond, Ok(reply)) => self.respond(requester.client(), reply, env),
-            // The renewal is retried whether or not its checkpoint could be cleared.
+            // This proposal was to clear a lease's checkpoint. Retry the renewal even if the proposal was rejected.
             (Continuation::Lease(step), _) => self.leases.resume(requester, step, reason, env),
             (Continuation::Auth(step), Ok(Reply::Auth { revision, response: answer })) => {
                 self.auth.on_applied(requester.client(), step, revision, answer, env);
@@ -165,7 +166,7 @@ impl Services {
         }
     }
 
-    /// `answer` is `None` if the forwarded request failed in the transport.
+    /// Handles the leader's response to a forwarded request. `answer` is `None` after a transport failure.
     pub fn on_leader_response(
         &mut self,
         ticket: Ticket,
@@ -190,9 +191,9 @@ impl Services {
         }
     }
 
-    /// Serves a request that was to be forwarded, because this member has become the leader.
+    /// Serves a request locally instead of forwarding it, because this member has become the leader meanwhile.
     fn serve_as_leader(&mut self, wait: Wait, env: &mut Env<'_>) {
-        // A renewal resumes at once, because its keep-alive stream waits for unapplied entries itself where needed.
+        // A renewal need not wait for unapplied entries here. Its keep-alive stream does that when necessary.
         if env.is_all_applied() || matches!(wait.next, Continuation::Lease(LeaseStep::Renew { .. })) {
             self.resume(Wait { timing: env.timer.current, ..wait }, env);
         } else {

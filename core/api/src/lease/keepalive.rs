@@ -35,7 +35,7 @@ pub struct Stream {
 #[derive(Debug, Default)]
 struct Progress {
     is_waiting: bool,
-    /// The response's header. It is built before the renewal, so that it reports no revision from after the renewal.
+    /// The response's header. It is built first, so that its revision is never newer than the renewal.
     header: Option<pb::ResponseHeader>,
     has_waited_for_apply: bool,
     has_read_index: bool,
@@ -99,8 +99,8 @@ impl Stream {
         env.outbox.send_message(self.id, &pb::LeaseKeepAliveResponse { header, id: lease, ttl });
     }
 
-    /// Answers requests until one has to wait. `has_stalled` is true if this member may have been replaced as the
-    /// leader unnoticed.
+    /// Answers requests in order until a request has to wait. `has_stalled` is true if this member has missed several
+    /// ticks, so that another leader may have been elected without its knowledge.
     pub fn serve(&mut self, has_stalled: bool, env: &mut Env<'_>) -> Result<StreamState, Status> {
         while !self.oldest.is_waiting {
             let Some(lease) = self.queue.front().copied() else {

@@ -1,4 +1,4 @@
-//! The Lease service. Grants and revocations go through the log; only the leader knows the remaining times.
+//! The Lease service. Grants and revocations go through the log. Only the leader knows each lease's remaining TTL.
 
 mod keepalive;
 
@@ -20,8 +20,8 @@ use rustc_hash::FxHashMap;
 use state::{auth::Access, lease::Renewal};
 use std::mem;
 
-/// A leader that has had no tick for more than this many heartbeat intervals may have been replaced. It then confirms
-/// its leadership before it renews a lease.
+/// After more than this many heartbeat intervals without a tick, a leader confirms its leadership before it renews a
+/// lease. Another leader may have been elected during such a stall.
 const TICKS_MISSED_MAX: u64 = 3;
 
 /// The renewals in progress.
@@ -107,8 +107,8 @@ impl Leases {
             (Requester::Client(id), LeaseStep::Renew { .. }, WaitFor::Read) => {
                 self.fail_stream(id, &status::not_primary(), env)
             }
-            // Retry after a leader change, so that an election does not end the stream. Forwarded renewals are retried
-            // too.
+            // A leader change has aborted the read index that precedes the permission check. Start the renewal again,
+            // so that an election does not end the client's keep-alive stream.
             (Requester::Client(id), LeaseStep::CheckRenewal, _) if *status == status::leader_changed() => {
                 self.advance(id, env, |stream, _| stream.retry());
             }
@@ -241,7 +241,8 @@ fn read_time_to_live(
     }
 }
 
-/// Responds to a client if it may read all the keys found. An unknown lease has a TTL of -1.
+/// Sends the TimeToLive response, or an error if the client may not read one of the keys in it. An unknown lease is
+/// reported with a TTL of -1.
 pub fn send_time_to_live(
     id: CallId,
     credentials: &Credentials,

@@ -60,7 +60,7 @@ impl Hashes {
         true
     }
 
-    /// Starts the next hash if `ticket` names the running one.
+    /// Starts the next queued hash if the finished job, `ticket`, was the running hash.
     pub fn on_job_finished(&mut self, ticket: Ticket, env: &mut Env<'_>) {
         if self.running.take_if(|running| *running == ticket).is_some() {
             self.start_next(env);

@@ -1,8 +1,8 @@
 //! Large unary responses, encoded chunk by chunk as their clients read them.
 //!
-//! Even with a slow client, a response occupies only a few megabytes. It is read from one view of the database, though,
-//! whose pages cannot be reused meanwhile. After [`VIEW_MS_MAX`] the rest is therefore loaded into memory, or the call
-//! fails if the rest does not fit into the memory budget.
+//! Even with a slow client, a response occupies only a few megabytes. However, it keeps a view (an immutable snapshot)
+//! of the database open, which prevents the reuse of that view's pages. To release the view, the rest of the response
+//! is loaded into memory after [`VIEW_MS_MAX`]. If the rest does not fit into the memory budget, the call fails.
 
 use crate::{continuation::FetchStep, env::Env, headers, status};
 use call::{CallId, Charge};
@@ -11,7 +11,7 @@ use rustc_hash::FxHashMap;
 use state::{ChunkedResponse, KvReply};
 use std::collections::VecDeque;
 
-/// Chunks requested from the reader threads per turn.
+/// Maximum number of chunks that one turn requests from the reader threads.
 const CHUNKS_PER_TURN: usize = 4;
 
 /// Milliseconds for which a slow client may pin a view.

@@ -30,14 +30,14 @@ use state::{
 };
 use std::collections::VecDeque;
 
-/// Bytes of responses after which further reads wait for the next turn, so that a turn stays short.
+/// Once a turn has produced this many bytes of responses, further reads wait for the next turn. This keeps turns short.
 pub const READ_BYTES_PER_TURN: usize = 256 << 10;
 
 /// The largest message that Go's gRPC sends.
 const MESSAGE_BYTES_MAX: usize = i32::MAX as usize;
 
-/// Maximum number of scan steps per turn, each over one slice of the index. Unary calls share one such allowance, and
-/// streams share another.
+/// Maximum number of scan steps per turn. Each step walks one slice of the key index. The limit applies once to all
+/// unary calls together, and once to all streams together.
 const SLICES_PER_TURN: usize = 4;
 
 /// A unary read that scans the index over several turns.
@@ -252,8 +252,8 @@ impl Ranges {
         }
     }
 
-    /// Puts an unfinished scan back into the queue, and charges its growth to the memory budget. Until the budget
-    /// covers it, the largest scan is failed, which may be this one.
+    /// Puts an unfinished scan back into the queue, and charges its growth to the memory budget. If the budget is too
+    /// small, fails scans, largest first, until the growth fits or `scan` itself has failed.
     fn requeue(&mut self, mut scan: Scan, env: &mut Env<'_>) {
         let bytes = scan.task.bytes();
         while !scan.charge.try_set(bytes) {
@@ -318,12 +318,13 @@ impl Ranges {
         self.start_queued_fetch(env);
     }
 
-    /// Starts the next large fetch if none is running and half of the budget is free.
+    /// Starts the next large fetch if no large fetch is running and other work uses at most half of the memory budget.
     fn start_queued_fetch(&mut self, env: &mut Env<'_>) {
         if self.running_fetch.is_some() || self.queued_fetches.is_empty() {
             return;
         }
-        // Leave out the memory of scans and queued fetches. Only a fetch releases it, so waiting for it could deadlock.
+        // Do not count the memory of scans and queued fetches. That memory is released by running their fetches, so
+        // waiting for its release here could deadlock.
         let charges = self
             .scans
             .iter()
@@ -338,7 +339,7 @@ impl Ranges {
         }
     }
 
-    /// Lets the next large fetch start if `ticket` names the running one.
+    /// Lets the next large fetch start if the finished job, `ticket`, was the running large fetch.
     pub fn on_job_finished(&mut self, ticket: Ticket) {
         self.running_fetch.take_if(|(running, _)| *running == ticket);
     }
@@ -380,7 +381,8 @@ impl Ranges {
         self.chunked.release_old_views(env);
     }
 
-    /// Drops the read of a canceled call. `wait` is the call's wait, if it had one, which may hold its stream.
+    /// Drops the read of a canceled call. `wait` is the call's entry from the table of waits, if any. That entry owns
+    /// the call's `RangeStream` while a reader thread builds a message.
     pub fn cancel(&mut self, id: CallId, wait: Option<Wait>, env: &mut Env<'_>) {
         let state = env.member.state_mut();
         for mut scan in self.scans.extract_if(.., |scan| scan.id == id) {
