@@ -27,11 +27,11 @@ const CALLS_PER_TURN: usize = 250;
 /// The number of calls that arrive in one read from a connection, and so share a buffer.
 const CALLS_PER_READ: usize = 10;
 
-/// The allocator of the `etcd` program, so that the measurements apply to it.
+/// Uses the same allocator as the `etcd` program, so that the measurements are representative.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Nanoseconds this thread has run.
+/// Returns the CPU time that this thread has used, in nanoseconds.
 fn cpu_ns() -> Result<u64, Box<dyn Error>> {
     Ok(Duration::from(clock_gettime(ClockId::CLOCK_THREAD_CPUTIME_ID)?).as_nanos() as u64)
 }
@@ -60,7 +60,8 @@ impl Bench {
         Ok(bench)
     }
 
-    /// Sends one turn's calls of a method and runs until all are answered. `request` encodes one request.
+    /// Sends `CALLS_PER_TURN` calls to the method at `path`, and runs turns until all are answered. `request` encodes
+    /// one request.
     fn serve(&mut self, path: &str, mut request: impl FnMut(&mut BytesMut)) -> Result<(), Box<dyn Error>> {
         let method = api::table().iter().position(|method| method.path == path).ok_or("no such method")?;
         let metadata = Metadata::default();

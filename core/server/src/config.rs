@@ -16,7 +16,7 @@ pub struct Config {
     pub purge_interval_ms: u64,
     /// The memory that clients may occupy.
     pub budget: Budget,
-    /// The number of batches in the outbox: one for each owner of client connections.
+    /// The number of response batches in the outbox: one for each thread that owns client connections.
     pub outbox_batches: usize,
 }
 

@@ -41,7 +41,11 @@ impl CorruptionChecks<'_> {
         self.advance(step);
     }
 
-    /// Removes the check's linearizable read from the member's outputs, before the API sees them.
+    /// Handles the outcome of the check's linearizable read, if the member has reported it. The check continues if the
+    /// read is confirmed, and is abandoned if a leader change aborted the read.
+    ///
+    /// Call this before the API handles the member's outputs. It removes [`TOKEN`] from them, which belongs to no
+    /// client call.
     pub fn take_read(&mut self) {
         let take = |tokens: &mut Vec<u64>| {
             tokens.iter().position(|token| *token == TOKEN).map(|at| tokens.remove(at)).is_some()

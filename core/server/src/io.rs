@@ -34,7 +34,7 @@ pub enum Output {
     Read(ReadJob),
     /// Reported with [`JobResult::Secret`].
     Secret(SecretJob),
-    /// Delete the log segments and snapshot files that exceed their limits. Not reported.
+    /// Delete the oldest log segments and snapshot files beyond the configured counts. The driver reports no result.
     Purge,
     /// Raft messages for other members. The list is not empty.
     Messages(Vec<Message>),
@@ -61,7 +61,8 @@ pub enum JobResult {
         ticket: u64,
         result: SecretResult,
     },
-    /// The driver has handled the result of one of its own jobs. It counts towards the limits of the turn.
+    /// The driver has itself handled the result of a job that it started. This counts towards the turn's limit on job
+    /// results.
     HandledByDriver,
 }
 
@@ -79,7 +80,7 @@ pub enum PeerEvent {
         to: u64,
         delivered: bool,
     },
-    /// Messages to this member were dropped.
+    /// Messages to the peer with this ID were dropped.
     Unreachable(u64),
     Connected(u64),
     Disconnected(u64),

@@ -4,8 +4,8 @@
 use state::Membership;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Number of election timeouts without a leader before the first report. This allows for a split vote or for members
-/// that are still starting. The loss of a quorum is reported after a single timeout.
+/// Number of election timeouts without a leader before the first report. The delay allows for a split vote or for
+/// members that are still starting. A member that had a leader and is now cut off from a quorum waits only one timeout.
 const PATIENT_TIMEOUTS: u64 = 5;
 /// An unchanged report is repeated this often.
 const REPEAT_MS: u64 = 60_000;
@@ -23,7 +23,7 @@ pub struct NoLeader {
 pub struct SilentVoter {
     /// The voter's name, or its ID in hex if it has not published a name yet.
     pub name: String,
-    /// When the connection was lost; `None` if there was none since the local member started.
+    /// When the connection was lost. `None` if the voter has never been connected since the local member started.
     pub since_unix_ms: Option<u64>,
 }
 
@@ -33,6 +33,7 @@ impl NoLeader {
         self.voters - self.silent.len()
     }
 
+    /// The number of voters that form a quorum.
     pub fn needed(&self) -> usize {
         self.voters / 2 + 1
     }
@@ -49,7 +50,7 @@ pub enum LeaderNotice {
 pub struct LeaderMonitor {
     election_ms: u64,
     unix_origin_ms: u64,
-    /// Includes the local member.
+    /// The IDs of the connected members, including the local member.
     connected: BTreeSet<u64>,
     lost_at_unix_ms: BTreeMap<u64, u64>,
     had_leader: bool,

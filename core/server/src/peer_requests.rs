@@ -1,7 +1,7 @@
 //! HTTP requests to other members, and the routing of their responses.
 //!
-//! A survey sends one request to every other member and is complete when each request has ended. A new survey replaces
-//! an unfinished one on the same topic.
+//! A *survey* asks every other member for its version or its hash. It is complete when each request has succeeded or
+//! failed. A new survey replaces an unfinished survey on the same topic.
 
 use bytes::Bytes;
 use call::peer::{HashKvResponse, ReceivedResponse, Request, RequestError, Versions};

@@ -1,4 +1,4 @@
-//! The server and the order of its turn.
+//! The [`Server`], and the order of the steps in a turn (one iteration of the main loop).
 
 mod driver;
 mod inputs;
@@ -41,7 +41,7 @@ pub struct Server {
     now_ms: u64,
     /// True if the last turn reached its limit of job results.
     has_more_results: bool,
-    /// When the server exits because the cluster has removed it.
+    /// The time at which the server will exit. Set once the cluster has removed this member.
     removal_exit_ms: Option<u64>,
     shutdown: Option<Shutdown>,
 }
@@ -77,8 +77,8 @@ impl Server {
 
     /// Takes the driver's inputs, does a bounded amount of work, and hands over the outputs.
     pub fn turn(&mut self, driver: &mut impl Driver) -> Result<Option<Exit>, Fault> {
-        // The clock is read after the messages are collected, so that raft notices a stall before it sees what arrived
-        // during it.
+        // Collect the peer messages first, then read the clock. If the process has stalled, raft then sees the jump in
+        // time before it handles any message that arrived during the stall.
         let peer_events = driver.peer_events();
         self.read_clock(driver);
 
@@ -136,7 +136,7 @@ impl Server {
         &self.member
     }
 
-    /// Gives a driver access for its measurements and checks. Only the server runs the member's turn.
+    /// Gives a driver access to the member for measurements and checks. The driver must not call [`Member::turn`].
     pub fn member_mut(&mut self) -> &mut Member {
         &mut self.member
     }

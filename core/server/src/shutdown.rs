@@ -10,6 +10,7 @@ use std::time::Duration;
 pub struct Shutdown {
     /// When the current step started.
     since_ms: u64,
+    /// When the whole shutdown started.
     began_ms: u64,
     transferee: Option<u64>,
 }
@@ -21,7 +22,7 @@ impl Shutdown {
 
     /// Returns true when the shutdown is complete. `drained` is true if no call is open.
     pub fn advance(&mut self, drained: bool, member: &mut Member, peers: &Connected, now_ms: u64) -> bool {
-        // Peers can forward new requests during the transfer, so this applies to both steps.
+        // Wait for open calls during the leadership transfer too, because peers can still forward new requests then.
         if !drained && now_ms - self.began_ms < member.settings().request_timeout_ms {
             return false;
         }

@@ -61,7 +61,7 @@ impl Timers {
         if advances { self.election_ticks.saturating_sub(TICKS_LEFT_AFTER_ADVANCE) } else { 0 }
     }
 
-    /// Returns true each time the member has had no leader for another three election timeouts.
+    /// Returns true once every [`LEADERLESS_TIMEOUTS_MAX`] election timeouts while the member has no leader.
     pub fn take_leaderless_timeout(&mut self, has_leader: bool, now_ms: u64) -> bool {
         if has_leader {
             self.leaderless_since_ms = None;

@@ -14,9 +14,9 @@ use call::{
 };
 use member::{Member, reader::ReadDone};
 
-/// Maximum number of job results that one turn handles, so that it stays within a millisecond or two.
+/// Maximum number of job results that one turn handles, so that the turn takes only a millisecond or two.
 const RESULTS_PER_TURN_MAX: usize = 256;
-/// A turn handles no more job results once they have added this many bytes of responses, so that it stays short.
+/// A turn stops handling job results once they have added this many bytes of responses. This keeps turns short.
 const RESULT_BYTES_PER_TURN_MAX: usize = 512 << 10;
 
 /// Returns the body of `GET /version`, which clients and peers can request.

@@ -15,7 +15,7 @@ pub const LEADER: usize = 0;
 pub const FOLLOWER: usize = 1;
 const NAMES: [&str; 3] = ["a", "b", "c"];
 const HEARTBEAT_MS: u64 = 100;
-/// Enough turns for any exchange that needs no timer.
+/// The number of turns that `Cluster::run` gives each member. It is enough for any exchange that needs no timer.
 const TURNS: usize = 20;
 
 pub struct Process {
@@ -55,6 +55,7 @@ pub struct Cluster {
     pub last_entry: Vec<u8>,
     /// The time that passes before each turn.
     pub turn_ms: u64,
+    /// The number of calls started so far.
     calls: u32,
     /// The sender and token of each HTTP request between members, by request ID.
     peer_requests: Vec<(usize, u64)>,
@@ -70,7 +71,7 @@ impl Cluster {
         cluster
     }
 
-    /// Makes a call to the leader as `root`, which must succeed.
+    /// Calls the leader as user `root`, and panics if the call fails.
     pub fn write(&mut self, method: &str, request: &impl Message) {
         let call = self.send(LEADER, "root", method, request.encode_to_vec());
         self.response::<()>(call).unwrap();

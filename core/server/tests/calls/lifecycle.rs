@@ -9,7 +9,7 @@ fn put() -> Vec<u8> {
     pb::PutRequest { key: "k".into(), ..Default::default() }.encode_to_vec()
 }
 
-/// Sends a request to the peer port of a member that has not met its cluster. Returns the status and the body.
+/// Starts a member without its peers and sends a request to its peer port. Returns the response's status and body.
 fn request_peer_port(method: &str, path: &str) -> (u16, String) {
     let Process { mut server, mut driver, .. } = Process::start("a");
     let (method, path) = (method.into(), path.into());

@@ -32,8 +32,8 @@ fn cluster_with_users() -> Cluster {
     cluster
 }
 
-/// Attaches `key` to the lease while the follower is cut off, sends the follower a request as `alice`, and lets it
-/// catch up.
+/// Attaches `key` to the lease while the follower is cut off. Then sends the follower a request as `alice`, reconnects
+/// the follower, and returns the response.
 fn call_lagging_follower<M: Message + Default>(
     key: &'static str,
     method: &str,
@@ -90,7 +90,8 @@ fn an_explicitly_empty_range_end_does_not_enter_the_log() {
     }
 }
 
-/// Each tick discards the queued proposals for which no call waits. The revoke that narrows a grant must survive that.
+/// To narrow a permission, the server proposes a revoke and then a new grant. The call waits only for the grant. A tick
+/// discards queued proposals that no call waits for, but it must keep this revoke.
 #[test]
 fn a_grant_is_narrowed_when_every_turn_has_a_tick() {
     let mut cluster = cluster_with_users();
