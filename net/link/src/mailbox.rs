@@ -1,6 +1,6 @@
 //! Passes data to a thread that runs a poll loop, and wakes that thread only if it is asleep.
 //!
-//! The closures run under the lock, so they must only move or inspect data.
+//! Closures passed to a mailbox's methods run under its lock, so they must only move or inspect data.
 
 use mio::Waker;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

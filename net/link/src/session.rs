@@ -6,8 +6,8 @@ use std::{
     io::{self, ErrorKind, Read, Write},
 };
 
-/// Limit on the TLS overhead in one `read_all`: bytes read from the socket minus plaintext bytes. Above it, `read_all`
-/// returns early, so that other connections are served. The overhead can be large, because a sender may put every byte
+/// `read_all` yields to other connections once it has read this many bytes of TLS overhead (socket bytes minus
+/// plaintext). The overhead can be large, because a sender may put every byte
 /// in a TLS record of its own.
 const OVERHEAD_BYTES_MAX: usize = 16 << 10;
 

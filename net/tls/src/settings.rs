@@ -27,7 +27,7 @@ pub struct Settings {
     pub ca_file: Option<PathBuf>,
     /// Requires client certificates even if no CA file is set.
     pub client_cert_auth: bool,
-    /// A list of revoked certificates in DER, or any number of lists in PEM.
+    /// A file with one certificate revocation list (CRL) in DER, or any number of them in PEM.
     pub crl_file: Option<PathBuf>,
     /// The common names allowed in the other side's certificate. If both this list and `allowed_hosts` are empty, every
     /// name is allowed.

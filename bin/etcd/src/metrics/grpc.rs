@@ -118,7 +118,7 @@ pub struct MethodMetrics {
 }
 
 impl MethodMetrics {
-    /// Raises the status counters and the duration histogram to the RPC server's totals.
+    /// Updates the status counters and the duration histogram to match the RPC server's cumulative totals.
     pub fn raise_handled(&self, totals: &MethodTotals) {
         for (counter, total) in self.handled.iter().zip(&totals.handled) {
             counter.add(total.saturating_sub(counter.value()));

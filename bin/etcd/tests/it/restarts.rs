@@ -1,4 +1,4 @@
-//! Restarts on a data directory that has lost files, and on ports that were just in use.
+//! Tests restarting a member after files were lost, and on ports that were just in use.
 
 use crate::{
     free_ports,

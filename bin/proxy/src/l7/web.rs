@@ -18,7 +18,7 @@ use tokio::time::timeout;
 const PERMISSION_DENIED: &str = "etcdserver: permission denied";
 const METRICS_TYPE: &str = "text/plain; version=0.0.4";
 const OWN_METRICS_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8; escaping=underscores";
-/// The timeout for the read of a health check.
+/// The timeout of the Range request that a health check sends.
 const GET_TIMEOUT: Duration = Duration::from_secs(1);
 /// The timeout for creating the watch of `/proxy/health`.
 const WATCH_TIMEOUT: Duration = Duration::from_secs(3);

@@ -1,4 +1,4 @@
-//! Defragmentation interleaved with commits: the new file must contain all their changes.
+//! Commits made during a defragmentation must all reach the new file.
 
 use crate::history::{BUCKETS, Model, assert_consistent, content, histories, open, transact};
 use bolt::{Copied, Defragmentation, Progress, Result, WriteTx};

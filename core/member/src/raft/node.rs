@@ -241,13 +241,13 @@ impl Node {
             eraftpb::MessageType::MsgReadIndex => self.mistakes_itself_for_sole_voter(),
             eraftpb::MessageType::MsgTimeoutNow => !self.may_campaign(),
             eraftpb::MessageType::MsgTransferLeader => {
-                // Ignore a request from an earlier term. Clear the term of any other, because the raft crate can
-                // forward only messages without a term to the leader.
+                // Ignore requests from earlier terms. `take` also sets the term to 0: the raft crate forwards a
+                // message to the leader only if its term is 0.
                 std::mem::take(&mut message.term) < self.raw.raft.term
             }
             eraftpb::MessageType::MsgSnapshot => self.contradicts(message.get_snapshot().get_metadata()),
-            // Ignore votes while the log is not fully persisted: the node's vote requests wait for the disk, so they
-            // cannot have been sent yet. Also ignore votes on a non-voter, which must not win an election.
+            // Vote requests leave only after the log is persisted, so a response before that is stale or forged.
+            // A non-voter ignores all vote responses, because it must not win an election.
             eraftpb::MessageType::MsgRequestVoteResponse
             | eraftpb::MessageType::MsgRequestPreVoteResponse => {
                 !self.has_persisted_all() || !self.raw.raft.promotable()
@@ -341,14 +341,14 @@ impl Node {
         }
     }
 
-    /// True while a received snapshot is not applied. Such a member must not campaign: the crate would look for
-    /// configuration changes among entries that the snapshot has replaced.
+    /// True while a received snapshot is not applied. The member must not campaign then. The raft crate reads the
+    /// unapplied entries before a campaign, and panics if the snapshot has removed them.
     fn awaits_snapshot(&self) -> bool {
         let log = &self.raw.raft.raft_log;
         log.unstable_snapshot().is_some() || log.applied() < self.raw.store().compacted()
     }
 
-    /// True for a snapshot at the commit index but with a different term, which the raft crate would treat as new.
+    /// True if the snapshot ends at the last committed entry but gives it another term. No correct leader sends that.
     fn contradicts(&self, snapshot: &eraftpb::SnapshotMetadata) -> bool {
         let (index, term) = self.raw.raft.raft_log.commit_info();
         snapshot.index == index && snapshot.term != term
@@ -395,8 +395,8 @@ impl Node {
         Some(output)
     }
 
-    /// True if the current term is on disk. `job` is the number of the job being prepared, which records the term if it
-    /// is new.
+    /// Returns whether the current term is on disk. If the term has changed, also remembers that the log job with the
+    /// number `job` will write the new term.
     fn is_term_durable(&mut self, job: u64) -> bool {
         if self.raw.raft.term != self.logged_term {
             (self.logged_term, self.term_job) = (self.raw.raft.term, job);

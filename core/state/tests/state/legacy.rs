@@ -45,7 +45,7 @@ fn promote(id: u64) -> Vec<u8> {
     change.encode_to_vec()
 }
 
-/// A bare v2 request as 3.4 writes it.
+/// A v2 PUT as 3.4 logs it: not wrapped in an `InternalRaftRequest`.
 fn v2_put(path: &str, value: &str) -> Vec<u8> {
     let mut bytes = vec![0x08, 0x2a, 0x12, 3, b'P', b'U', b'T', 0x1a, path.len() as u8];
     bytes.extend_from_slice(path.as_bytes());

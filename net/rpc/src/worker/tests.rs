@@ -66,7 +66,7 @@ impl Harness {
         self.other_memory.set((1 << 30) - self.budget.excess() + excess);
     }
 
-    /// Sets [`Budget::excess`] to `excess` bytes and runs one turn. Returns the calls that the turn closed, in order.
+    /// Runs one turn with memory use `excess` bytes above the eviction threshold. Returns the closed calls, in order.
     fn poll_with_excess(&mut self, excess: usize) -> Vec<CallId> {
         self.set_excess(excess);
         self.worker.poll(Some(Duration::ZERO), true, |_| {}).unwrap();

@@ -109,7 +109,7 @@ impl LeaseClient {
                 let revision = response.header.unwrap_or_default().revision;
                 Outcome::Succeeded(Response { revision, observed: Observed::Put })
             }
-            // An abandoned lease may expire before the put arrives.
+            // The put can fail even without a fault, because its lease may expire first.
             Err(error) => error_outcome(error),
         };
         self.done.operations.push(Operation { client: self.client, call, called, ended, outcome });

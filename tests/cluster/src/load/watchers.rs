@@ -36,7 +36,7 @@ impl Watcher {
         Watcher { member, events, task: tokio::spawn(watch(member, clock, sender)) }
     }
 
-    /// Appends received events to the vector `from`, until its last event is at `revision` or later.
+    /// Receives events until one at `revision` or later has arrived. `from` collects them.
     ///
     /// # Errors
     /// No event arrived within [`WAIT_MAX`], or the member canceled the watch.

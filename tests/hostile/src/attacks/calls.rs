@@ -23,7 +23,7 @@ const TXN: &str = "/etcdserverpb.KV/Txn";
 const OPS: usize = 128;
 /// The number of 40 MB ranges that still fit into one response.
 const RANGES_PER_RESPONSE: usize = 12;
-/// Nesting depth of a transaction that must be accepted. It amounts to more than 100 nested protobuf messages.
+/// A nesting depth that must be accepted. At two messages a level, it exceeds prost's default recursion limit of 100.
 const DEPTH: usize = 60;
 /// Nesting depth of a transaction that the server may reject, but must survive.
 const DEPTH_EXTREME: usize = 5_000;

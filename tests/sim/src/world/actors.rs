@@ -1,4 +1,4 @@
-//! Runs the actors and carries out their actions.
+//! Runs the actors (simulated clients, watchers, lease keepers and the operator) and carries out their actions.
 
 use super::{Event, World};
 use crate::{
@@ -10,7 +10,7 @@ use member::raft::Role;
 use proto::{Message, etcdserverpb::WatchResponse};
 
 impl World {
-    /// Returns the summary of each machine that actors get.
+    /// Returns what the actors can see of each machine.
     fn seen(&self) -> Vec<MachineView> {
         let seen = self.machines.iter().map(|machine| {
             let member = machine.process.as_ref().map(|process| process.member());

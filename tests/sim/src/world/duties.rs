@@ -17,7 +17,7 @@ impl World {
         let machine = &mut self.machines[slot];
         let Some(process) = &machine.process else { return };
         let (member, now, resumed) = (process.member(), self.now, machine.paused_until);
-        // Returns how long the condition `holds` has been true, counted from the end of the last pause at the earliest.
+        // Returns how long `holds` has been true. The count restarts when a paused machine resumes.
         let lasted = |since: &mut Option<Micros>, holds: bool| {
             *since = holds.then(|| since.unwrap_or(now));
             since.map_or(0, |since| now.saturating_sub(since.max(resumed)))
