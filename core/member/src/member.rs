@@ -332,8 +332,11 @@ impl Member {
             || self.may_apply()
             || self.queue.may_read();
         let queued = queued.then_some(self.now_ms);
-        let wakes = [self.seal_due_ms(), self.compaction.wake_ms(), queued, self.expiry.wake_ms()];
-        wakes.into_iter().flatten().min()
+        // Batches and compaction wait while a snapshot is installed. Their overdue times would make the main loop spin.
+        let backend = [self.seal_due_ms(), self.compaction.wake_ms()]
+            .into_iter()
+            .filter(|_| !self.snapshots.installing());
+        backend.chain([queued, self.expiry.wake_ms()]).flatten().min()
     }
 
     fn take_turn(&mut self, turn: Turn, out: &mut Outputs) {
