@@ -179,9 +179,17 @@ pub fn remove(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
     propose(call.id.into(), change, ClusterStep::Remove, call.deadline.client_only(), env)
 }
 
-/// Proposes new peer URLs for a member. The URLs are not validated here.
+/// Proposes new peer URLs for a member.
 pub fn update(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
     let request: pb::MemberUpdateRequest = call.decode()?;
+    if membership::peer_urls(&request.peer_ur_ls).is_err() {
+        let is_member = env.member.state().members().get(request.id).is_some();
+        return Err(if is_member {
+            status::bad_urls()
+        } else {
+            status::of_reject(&state::Reject::MemberNotFound)
+        });
+    }
     let context = membership::update_context(request.id, request.peer_ur_ls);
     let change = conf_change(ConfChangeType::ConfChangeUpdateNode, request.id, Some(context));
     propose(call.id.into(), change, ClusterStep::Update, call.deadline.client_only(), env)
