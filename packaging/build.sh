@@ -38,10 +38,9 @@ programs() {
         rustflags+=" --remap-path-prefix=$mapping"
         cflags+=" -ffile-prefix-map=$mapping"
     done
-    # Cargo.toml lowers the optimization of some crates to shorten the first build. Undo that, unless the caller sets a level.
-    local optimized=()
-    [ -n "${CARGO_PROFILE_RELEASE_OPT_LEVEL:-}" ] ||
-        mapfile -t optimized < <(sed -n 's/^\(.*\.opt-level\) = .*/--config=profile.release.package.\1=3/p' Cargo.toml)
+    # Cargo.toml lowers the optimization of some crates to shorten the first build. Undo that.
+    local level=${CARGO_PROFILE_RELEASE_OPT_LEVEL:-3} optimized
+    mapfile -t optimized < <(sed -n "s/^\(.*\.opt-level\) = .*/--config=profile.release.package.\1=$level/p" Cargo.toml)
     # With --target, RUSTFLAGS does not apply to build scripts and macros. The linker strips the program, so that the
     # build ID does not depend on debug information.
     RUSTFLAGS=$rustflags CFLAGS=$cflags CARGO_INCREMENTAL=0 \

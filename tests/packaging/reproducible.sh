@@ -4,13 +4,13 @@
 # toolchain and the downloaded crates. After a failure both stay in target/reproducible. Exit code 3: skipped.
 #
 #   reproducible.sh            with the optimization of a release
-#   reproducible.sh --quick    with little optimization and no LTO, so that two builds fit into the time of a CI run
+#   reproducible.sh --quick    without optimization and LTO, so that two builds fit into the time of a CI run
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 case $* in
     '') ;;
     --quick)
-        export CARGO_PROFILE_RELEASE_OPT_LEVEL=1 CARGO_PROFILE_RELEASE_LTO=off CARGO_PROFILE_RELEASE_CODEGEN_UNITS=16
+        export CARGO_PROFILE_RELEASE_OPT_LEVEL=0 CARGO_PROFILE_RELEASE_LTO=off CARGO_PROFILE_RELEASE_CODEGEN_UNITS=16
         ;;
     *) echo "usage: reproducible.sh [--quick]" >&2; exit 2 ;;
 esac
