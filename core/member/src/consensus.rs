@@ -179,7 +179,7 @@ impl Consensus {
     }
 
     /// Handles a peer's message. A proposal that raft cannot accept now is queued, or dropped if the queue is full. A
-    /// follower with a large apply backlog takes only the commit index from an append. The leader resends the entries.
+    /// follower with a large apply backlog takes no new entries from an append. The leader resends them.
     pub fn step(&mut self, message: &raftpb::Message) -> Result<(), Refused> {
         match message.r#type() {
             raftpb::MessageType::MsgProp if !self.may_propose() => {
@@ -189,7 +189,12 @@ impl Consensus {
                 Ok(())
             }
             raftpb::MessageType::MsgApp if !message.entries.is_empty() && self.must_apply_before(message) => {
-                self.node.step(&raftpb::Message { entries: Vec::new(), ..message.clone() })
+                // Entries that do not extend the log stay in the message. Their first acknowledgement may have been lost, and
+                // the leader cannot commit them without another one.
+                let last_index = self.node.last_index();
+                let entries =
+                    message.entries.iter().take_while(|entry| entry.index() <= last_index).cloned().collect();
+                self.node.step(&raftpb::Message { entries, ..message.clone() })
             }
             _ => self.node.step(message),
         }

@@ -130,6 +130,17 @@ fn a_follower_takes_no_more_than_it_can_apply() {
     assert_eq!(take(3, 2), 3, "what it had is applied");
     assert_eq!([take(4, 2), take(5, 2)], [4, 4]);
 
+    let entry = |index| raftpb::Entry::new(raftpb::EntryType::EntryNormal, 1, index, vec![b'x'; 60].into());
+    let resent = raftpb::Message {
+        index: Some(2),
+        log_term: Some(1),
+        entries: (3..=5).map(entry).collect(),
+        ..from_leader(raftpb::MessageType::MsgApp, 2)
+    };
+    stage.step(&resent).unwrap();
+    let acknowledged = stage.turn(0).messages.last().map(|response| response.index());
+    assert_eq!(acknowledged, Some(4), "entries that it already has are acknowledged again");
+
     let first_of_new_term = raftpb::Message {
         term: Some(2),
         index: Some(4),
