@@ -17,6 +17,9 @@ const STREAM: i64 = -1;
 const LINES_SHOWN: usize = 5;
 /// Lines above this length are abbreviated.
 const LINE_MAX: usize = 2000;
+/// After a response of this size, Quorate may serve the watcher from history (`docs/differences.md`). From then until the next
+/// `rest` step, only the watcher's events are compared.
+const LAGGING_BYTES_MIN: usize = 512 << 10;
 
 #[derive(Debug, Default)]
 struct Watcher {
@@ -75,6 +78,7 @@ impl WatchLog {
         if response.created || response.canceled {
             (watcher.progress, watcher.complete, watcher.synced) = (None, None, false);
         }
+        watcher.synced &= response.encoded_len() < LAGGING_BYTES_MIN;
         let early = |event: &mvccpb::Event| event.kv.as_ref().map(|kv| kv.mod_revision) <= watcher.complete;
         if response.events.iter().any(early) {
             watcher.lines.push(format!("too late: all up to {:?} had come", watcher.complete));
