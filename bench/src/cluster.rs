@@ -59,6 +59,10 @@ impl Cluster {
         self.members[self.leader].target()
     }
 
+    pub fn members(&self) -> &[Server] {
+        &self.members
+    }
+
     pub fn pid(&self) -> u32 {
         self.members[self.leader].pid()
     }

@@ -21,7 +21,7 @@ const WINDOW_BYTES: u32 = (1 << 31) - 1;
 const WINDOW_BYTES_DEFAULT: i64 = 65_535;
 /// A WINDOW_UPDATE is sent each time this many bytes have been received.
 const CREDIT_BYTES: u32 = 16 << 20;
-/// Largest frame the peer may send: the protocol's default.
+/// Largest frame that either side may send: the protocol's default.
 const FRAME_BYTES_MAX: usize = 16_384;
 /// Size of the read buffer, which must hold at least one frame.
 const BUFFER_BYTES: usize = 64 << 10;
@@ -67,17 +67,21 @@ struct Call {
     bytes: usize,
     /// The incomplete message received so far; `None` if the caller does not want the messages.
     partial: Option<Vec<u8>>,
-    /// The send window of a streaming call, in bytes.
+    /// The send window, in bytes.
     window: i64,
     /// Bytes received since the last WINDOW_UPDATE.
     uncredited: u32,
 }
 
-/// A request that is blocked by flow control.
+/// A message that is blocked by flow control, or is longer than a frame.
 #[derive(Debug)]
-enum Pending {
-    Call { path: usize, body: Vec<u8>, tag: u32 },
-    Message { stream: u32, body: Vec<u8> },
+struct Pending {
+    stream: u32,
+    /// The message with its gRPC prefix.
+    bytes: Vec<u8>,
+    sent: usize,
+    /// The flags of the last DATA frame.
+    flags: u8,
 }
 
 #[derive(Debug)]
@@ -151,32 +155,24 @@ impl Connection {
 
     /// Queues a unary call with the request `body`. `path` is an index into the paths given to [`Connection::connect`].
     pub fn call(&mut self, path: usize, body: &[u8], tag: u32) {
-        if self.pending.is_empty() && self.window >= message_bytes(body) {
-            self.start(path, body, tag, None);
-        } else {
-            self.wait(Pending::Call { path, body: body.to_vec(), tag });
-        }
+        let stream = self.start(path, tag, None);
+        self.message(stream, body, flag::END_STREAM);
     }
 
-    /// Makes a unary call whose response is passed to the callback of [`Connection::read`], with `tag`.
+    /// Like [`Connection::call`], but passes each response to the callback of [`Connection::read`], with `tag`.
     pub fn call_with_response(&mut self, path: usize, body: &[u8], tag: u32) {
-        self.start(path, body, tag, Some(Vec::new()));
+        let stream = self.open(path, tag);
+        self.message(stream, body, flag::END_STREAM);
     }
 
     /// Opens a streaming call and returns its stream ID. [`Connection::read`] reports its messages with `tag`.
     pub fn open(&mut self, path: usize, tag: u32) -> u32 {
-        let stream = self.headers_frame(path);
-        let call =
-            Call { tag, bytes: 0, partial: Some(Vec::new()), window: self.window_initial, uncredited: 0 };
-        self.calls.insert(stream, call);
-        stream
+        self.start(path, tag, Some(Vec::new()))
     }
 
     /// Queues a message on a streaming call.
     pub fn send(&mut self, stream: u32, body: &[u8]) {
-        if !self.pending.is_empty() || !self.send_now(stream, body) {
-            self.wait(Pending::Message { stream, body: body.to_vec() });
-        }
+        self.message(stream, body, 0);
     }
 
     /// Reads all available data. Appends finished calls to `done`, and passes each complete message of a streaming call
@@ -228,13 +224,7 @@ impl Connection {
         Ok(())
     }
 
-    /// Queues a request until flow control allows it. Does not block.
-    fn wait(&mut self, pending: Pending) {
-        assert!(self.pending.len() < PENDING_MAX, "the server gives no window for {PENDING_MAX} calls");
-        self.pending.push_back(pending);
-    }
-
-    fn headers_frame(&mut self, path: usize) -> u32 {
+    fn start(&mut self, path: usize, tag: u32, partial: Option<Vec<u8>>) -> u32 {
         let stream = self.next_stream;
         self.next_stream += 2;
         let at = self.output.len();
@@ -242,39 +232,48 @@ impl Connection {
         self.headers.encode(path, &mut self.output);
         let length = u8::try_from(self.output.len() - at - FRAME_HEADER_BYTES).expect("short header block");
         self.output[at + 2] = length;
+        self.calls
+            .insert(stream, Call { tag, bytes: 0, partial, window: self.window_initial, uncredited: 0 });
         stream
     }
 
-    fn start(&mut self, path: usize, body: &[u8], tag: u32, partial: Option<Vec<u8>>) {
-        let stream = self.headers_frame(path);
-        self.window -= message_bytes(body);
-        data_frame(&mut self.output, flag::END_STREAM, stream, body);
-        self.calls.insert(stream, Call { tag, bytes: 0, partial, window: 0, uncredited: 0 });
-    }
-
-    /// Writes a stream's message to the output buffer, or returns false if flow control blocks it. If the call has
-    /// already ended, drops the message and returns true.
-    fn send_now(&mut self, stream: u32, body: &[u8]) -> bool {
-        let Some(call) = self.calls.get_mut(&stream) else { return true };
-        let bytes = message_bytes(body);
-        if self.window < bytes || call.window < bytes {
-            return false;
+    /// Queues a message whose last frame has `flags`. Drops it if the call has already ended.
+    fn message(&mut self, stream: u32, body: &[u8], flags: u8) {
+        let Some(call) = self.calls.get_mut(&stream) else { return };
+        let mut prefix = [0; 5];
+        prefix[1..].copy_from_slice(&u32::try_from(body.len()).expect("a request below 4 GiB").to_be_bytes());
+        let length = prefix.len() + body.len();
+        if self.pending.is_empty() && length <= frame_limit(self.window, call) {
+            self.window -= length as i64;
+            call.window -= length as i64;
+            frame(&mut self.output, kind::DATA, flags, stream, length);
+            self.output.extend_from_slice(&prefix);
+            self.output.extend_from_slice(body);
+            return;
         }
-        self.window -= bytes;
-        call.window -= bytes;
-        data_frame(&mut self.output, 0, stream, body);
-        true
+        assert!(self.pending.len() < PENDING_MAX, "the server gives no window for {PENDING_MAX} calls");
+        self.pending.push_back(Pending { stream, bytes: [&prefix, body].concat(), sent: 0, flags });
+        self.send_pending();
     }
 
+    /// Writes pending messages to the output buffer, in order, as far as flow control allows.
     fn send_pending(&mut self) {
-        while let Some(first) = self.pending.pop_front() {
-            match first {
-                Pending::Call { path, body, tag } if self.window >= message_bytes(&body) => {
-                    self.start(path, &body, tag, None);
-                }
-                Pending::Message { stream, ref body } if self.send_now(stream, body) => {}
-                blocked => return self.pending.push_front(blocked),
+        while let Some(first) = self.pending.front_mut() {
+            let rest = &first.bytes[first.sent..];
+            let Some(call) = self.calls.get_mut(&first.stream).filter(|_| !rest.is_empty()) else {
+                self.pending.pop_front();
+                continue;
+            };
+            let length = rest.len().min(frame_limit(self.window, call));
+            if length == 0 {
+                return;
             }
+            self.window -= length as i64;
+            call.window -= length as i64;
+            let flags = if length == rest.len() { first.flags } else { 0 };
+            frame(&mut self.output, kind::DATA, flags, first.stream, length);
+            self.output.extend_from_slice(&rest[..length]);
+            first.sent += length;
         }
     }
 
@@ -309,6 +308,8 @@ impl Connection {
                 _ => {}
             }
         }
+        // A window may have opened, or the call that blocked the queue may have ended.
+        self.send_pending();
         Ok(at)
     }
 
@@ -366,7 +367,6 @@ impl Connection {
             self.calls.values_mut().for_each(|call| call.window += change);
         }
         frame(&mut self.output, kind::SETTINGS, flag::ACK, 0, 0);
-        self.send_pending();
     }
 
     fn window_update(&mut self, stream: u32, payload: &[u8]) {
@@ -377,7 +377,6 @@ impl Connection {
         } else if let Some(call) = self.calls.get_mut(&stream) {
             call.window += increment;
         }
-        self.send_pending();
     }
 }
 
@@ -411,12 +410,9 @@ fn frame(out: &mut Vec<u8>, frame_kind: u8, flags: u8, stream: u32, length: usiz
     out.extend_from_slice(&stream.to_be_bytes());
 }
 
-fn data_frame(out: &mut Vec<u8>, flags: u8, stream: u32, body: &[u8]) {
-    assert!(body.len() + 5 <= FRAME_BYTES_MAX, "a request fits one frame");
-    frame(out, kind::DATA, flags, stream, body.len() + 5);
-    out.push(0);
-    out.extend_from_slice(&u32::try_from(body.len()).expect("checked above").to_be_bytes());
-    out.extend_from_slice(body);
+/// The longest DATA frame, in bytes, that `call` may send on a connection with this send window.
+fn frame_limit(window: i64, call: &Call) -> usize {
+    window.min(call.window).clamp(0, FRAME_BYTES_MAX as i64) as usize
 }
 
 fn credit(out: &mut Vec<u8>, stream: u32, uncredited: &mut u32) {
@@ -436,10 +432,6 @@ fn value_of(settings: &[u8], id: u16) -> Option<u32> {
         .filter(|entry| entry[..2] == id.to_be_bytes())
         .map(|entry| u32::from_be_bytes([entry[2], entry[3], entry[4], entry[5]]))
         .next_back()
-}
-
-fn message_bytes(body: &[u8]) -> i64 {
-    body.len() as i64 + 5
 }
 
 fn protocol(text: &'static str) -> io::Error {

@@ -7,20 +7,23 @@ use crate::connection::{Connection, Done};
 use crate::histogram::Histogram;
 use crate::process::{self, Target, Usage};
 use crate::request::{self, PATHS, path};
-use mio::{Events, Poll, Token};
+use mio::{Events, Interest, Poll, Token, unix::SourceFd};
+use nix::sys::timerfd::{ClockId, Expiration, TimerFd, TimerFlags, TimerSetTimeFlags};
 use std::io;
 use std::ops::Range;
+use std::os::fd::{AsFd, AsRawFd};
 use std::time::{Duration, Instant};
 
 /// The pause after loading keys, in which garbage collection and backend commits finish before a measurement.
 pub const SETTLE: Duration = Duration::from_secs(3);
 /// The server is considered hung after this long without an event.
-const STALL_TIMEOUT: Duration = Duration::from_secs(30);
+pub const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a load runs before the measurement begins.
 const WARM_UP: Duration = Duration::from_millis(500);
 const EVENTS_PER_TURN: usize = 1024;
 /// The number of connections, and the number of calls in flight, with which [`fill`] writes keys.
 const FILL: (usize, usize) = (10, 1000);
+const TIMER: Token = Token(usize::MAX);
 
 /// A set of connections that are polled together.
 #[derive(Debug)]
@@ -32,13 +35,19 @@ pub struct Driver {
     pub done: Vec<(usize, Done)>,
     scratch: Vec<Done>,
     last_event: Instant,
+    timer: Option<TimerFd>,
 }
 
 impl Driver {
     pub fn connect(target: &Target, connections: usize) -> io::Result<Driver> {
+        Driver::connect_each(std::iter::repeat_n(target, connections))
+    }
+
+    /// Opens one connection for each item of `targets`.
+    pub fn connect_each<'a>(targets: impl Iterator<Item = &'a Target>) -> io::Result<Driver> {
         let poll = Poll::new()?;
-        let mut all = Vec::with_capacity(connections);
-        for token in 0..connections {
+        let mut all = Vec::new();
+        for (token, target) in targets.enumerate() {
             let mut connection = Connection::connect(target, PATHS)?;
             connection.register(poll.registry(), Token(token))?;
             all.push(connection);
@@ -50,7 +59,23 @@ impl Driver {
             done: Vec::new(),
             scratch: Vec::new(),
             last_event: Instant::now(),
+            timer: None,
         })
+    }
+
+    /// Makes a turn end at each full millisecond after the returned time. A poll's timeout cannot do that, because it is
+    /// rounded up to milliseconds from the start of the poll.
+    pub fn start_ticks(&mut self) -> io::Result<Instant> {
+        let timer = TimerFd::new(ClockId::CLOCK_MONOTONIC, TimerFlags::TFD_CLOEXEC)?;
+        self.poll.registry().register(
+            &mut SourceFd(&timer.as_fd().as_raw_fd()),
+            TIMER,
+            Interest::READABLE,
+        )?;
+        let first = Instant::now();
+        timer.set(Expiration::Interval(Duration::from_millis(1).into()), TimerSetTimeFlags::empty())?;
+        self.timer = Some(timer);
+        Ok(first)
     }
 
     /// Flushes queued output, polls for at most `timeout`, and reads. Returns the time at which the poll ended.
@@ -64,12 +89,16 @@ impl Driver {
             other => other?,
         }
         let now = Instant::now();
-        if !self.events.is_empty() {
+        if self.events.iter().any(|event| event.token() != TIMER) {
             self.last_event = now;
         } else if now - self.last_event > STALL_TIMEOUT {
             return Err(io::Error::new(io::ErrorKind::TimedOut, "the server does not respond"));
         }
         for event in &self.events {
+            if let (TIMER, Some(timer)) = (event.token(), &self.timer) {
+                timer.wait()?;
+                continue;
+            }
             let index = event.token().0;
             self.connections[index].read(&mut self.scratch, message)?;
             self.done.extend(self.scratch.drain(..).map(|done| (index, done)));
@@ -247,6 +276,12 @@ pub fn complete(driver: &mut Driver, clients: usize, count: u64, next: Next) -> 
     Ok(())
 }
 
+/// The time at which an open-loop load of `rate` calls per second sends call `number`: a whole number of milliseconds
+/// after its start (see [`Driver::start_ticks`]).
+pub fn scheduled(number: u64, rate: f64) -> Duration {
+    Duration::from_millis(1 + (number as f64 * 1000.0 / rate) as u64)
+}
+
 /// Runs an open-loop load of `rate` calls per second, in one burst per millisecond. Latency is measured from each
 /// call's scheduled time. At most `clients` calls are in flight; further calls are delayed.
 pub fn open_loop(
@@ -257,21 +292,20 @@ pub fn open_loop(
     next: Next,
 ) -> io::Result<Measurement> {
     let mut body = Vec::new();
-    let first = Instant::now();
+    let first = driver.start_ticks()?;
     let mut in_flight = vec![(first, Request { path: 0, response_bytes_min: 0 }); clients];
     let mut free: Vec<usize> = (0..clients).collect();
     let mut issued: u64 = 0;
     loop {
-        let now = driver.turn(Duration::from_millis(1), &mut |_, _| {})?;
+        let now = driver.turn(STALL_TIMEOUT, &mut |_, _| {})?;
         for (_, done) in &driver.done {
             let (due, request) = in_flight[done.tag as usize];
             meter.record(now - due, 1, done.ok && done.bytes >= request.response_bytes_min);
             free.push(done.tag as usize);
         }
-        let elapsed_ms = u64::try_from((now - first).as_millis()).expect("a short run");
-        while issued < elapsed_ms * u64::from(rate) / 1000 {
-            let Some(client) = free.pop() else { break };
-            let due = first + Duration::from_micros(issued * 1_000_000 / u64::from(rate) / 1000 * 1000);
+        loop {
+            let due = first + scheduled(issued, f64::from(rate));
+            let Some(client) = free.pop_if(|_| due <= now) else { break };
             let connection = client % driver.connections.len();
             in_flight[client] = (due, start(driver, connection, client, &mut body, next));
             issued += 1;

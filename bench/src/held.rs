@@ -3,7 +3,7 @@
 use crate::cluster::Cluster;
 use crate::driver::{self, Driver, Measurement, Request};
 use crate::load::WRITE_KEYS;
-use crate::report::{Better, Figure, Figures};
+use crate::report::{Better, Figure, Figures, MIB};
 use crate::request::{self, path};
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -29,7 +29,6 @@ const RELEASE_WAIT: Duration = Duration::from_secs(10);
 const SAMPLE: Duration = Duration::from_millis(10);
 /// The longest that one call of [`Driver::turn`] waits for network events.
 const TURN: Duration = Duration::from_secs(1);
-const MIB: f64 = 1024.0 * 1024.0;
 
 /// Runs the load. The callback `puts` must measure puts to the first [`WRITE_KEYS`] keys.
 pub fn run(server: &Cluster, puts: &dyn Fn() -> io::Result<Measurement>) -> io::Result<Figures> {

@@ -10,12 +10,14 @@ mod driver;
 mod headers;
 mod held;
 mod histogram;
+mod kubernetes;
 mod load;
 mod logins;
 mod pauses;
 mod process;
 mod report;
 mod request;
+mod response;
 mod run;
 mod secure;
 mod storm;
@@ -23,7 +25,9 @@ mod streams;
 
 use load::Load;
 use process::Setup;
+use report::Figures;
 use secure::TlsSetup;
+use std::io;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -31,6 +35,7 @@ use std::time::Duration;
 const HELP: &str = "\
 bench --ours ETCD --go ETCD [options]   compares two servers
 bench --one ETCD [options]              runs one alone, e.g. beside a profiler (its process ID is printed)
+bench kubernetes ...                    either form, with the load of Kubernetes API servers in place of --loads
 
   --loads A,B,...   NAME-CONNECTIONS-CLIENTS with NAME one of
                       put   8-byte keys, 256-byte values     get   linearizable   sget  serializable
@@ -50,6 +55,12 @@ bench --one ETCD [options]              runs one alone, e.g. beside a profiler (
   --dir D           where data directories go (target/bench)
   --tls             use mutual TLS; changes the default of --loads
   --flag F          one more server flag for both sides; repeatable
+
+bench kubernetes runs one pair of 1200 seconds by default, and measures all members. Its own options:
+  --nodes N         nodes of the Kubernetes cluster; all rates are proportional to it (5000)
+  --scale F         multiplies the sizes of objects and the rates by F, from 0.05 to 1 (1)
+  --node-bytes B    size of a node object (55000)
+  --compact-seconds S  time between compactions, and the history that each keeps (300)
 ";
 
 #[derive(Debug)]
@@ -58,6 +69,8 @@ struct Arguments {
     /// The Go etcd binary to compare with, or `None` when only one server is measured.
     go: Option<PathBuf>,
     loads: Vec<Load>,
+    /// Set for `bench kubernetes`, which has no `loads`.
+    kubernetes: Option<kubernetes::Model>,
     pairs: usize,
     length: Duration,
     port: u16,
@@ -76,20 +89,33 @@ fn main() -> ExitCode {
         }
     };
     let mut failed = false;
-    for load in &arguments.loads {
-        match measure(&arguments, *load) {
-            Ok(text) => println!("{text}"),
-            Err(text) => {
-                eprintln!("{load}: {text}");
-                failed = true;
-            }
+    let mut print = |name: String, run: Run| match measure(&arguments, &name, run) {
+        Ok(text) => println!("{text}"),
+        Err(text) => {
+            eprintln!("{name}: {text}");
+            failed = true;
         }
+    };
+    for load in &arguments.loads {
+        print(load.to_string(), &mut |setup| run::run(setup, *load, arguments.length));
     }
-    ExitCode::from(u8::from(failed))
+    let mut correct = true;
+    if let Some(model) = &arguments.kubernetes {
+        print(model.to_string(), &mut |setup| {
+            let is_ours = setup.binary == arguments.ours;
+            let outcome = kubernetes::run(setup, model, arguments.length, is_ours)?;
+            correct &= outcome.is_correct || !is_ours;
+            Ok(outcome.figures)
+        });
+    }
+    ExitCode::from(u8::from(failed || !correct))
 }
 
-fn measure(arguments: &Arguments, load: Load) -> Result<String, String> {
-    let run = |binary: &PathBuf| {
+/// One run of a load against one server.
+type Run<'a> = &'a mut dyn FnMut(&Setup) -> io::Result<Figures>;
+
+fn measure(arguments: &Arguments, name: &str, run: Run) -> Result<String, String> {
+    let mut run = |binary: &PathBuf| {
         let setup = Setup {
             binary: binary.clone(),
             directory: arguments.directory.clone(),
@@ -98,7 +124,7 @@ fn measure(arguments: &Arguments, load: Load) -> Result<String, String> {
             flags: arguments.flags.clone(),
             secure: arguments.secure.clone(),
         };
-        run::run(&setup, load, arguments.length).map_err(|e| format!("{}: {e}", binary.display()))
+        run(&setup).map_err(|e| format!("{}: {e}", binary.display()))
     };
     let (mut ours, mut theirs) = (Vec::new(), Vec::new());
     for pair in 0..arguments.pairs {
@@ -114,18 +140,19 @@ fn measure(arguments: &Arguments, load: Load) -> Result<String, String> {
             }
         }
     }
-    let name = load.to_string();
     Ok(if arguments.go.is_none() {
-        report::alone(&name, &ours)
+        report::alone(name, &ours)
     } else {
-        report::compare(&name, &ours, &theirs)
+        report::compare(name, &ours, &theirs)
     })
 }
 
-fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Arguments, String> {
+fn parse(arguments: impl Iterator<Item = String>) -> Result<Arguments, String> {
     let (mut ours, mut one, mut go) = (None, None, None);
-    let (mut loads, mut pairs, mut seconds) = (None, 5, 5.0);
-    let mut members = 1;
+    let mut arguments = arguments.peekable();
+    let mut kubernetes = arguments.next_if_eq("kubernetes").map(|_| kubernetes::Model::default());
+    let (mut pairs, mut seconds) = if kubernetes.is_some() { (1, 1200.0) } else { (5, 5.0) };
+    let (mut loads, mut members) = (None, 1);
     let (mut port, mut directory, mut flags) = (21_300, PathBuf::from("target/bench"), Vec::new());
     let mut tls = false;
     while let Some(name) = arguments.next() {
@@ -139,14 +166,17 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Arguments, Strin
             "--ours" => ours = Some(PathBuf::from(value)),
             "--go" => go = Some(PathBuf::from(value)),
             "--one" => one = Some(PathBuf::from(value)),
-            "--loads" => loads = Some(value),
+            "--loads" if kubernetes.is_none() => loads = Some(value),
             "--pairs" => pairs = value.parse().map_err(|e| wrong(&e))?,
             "--seconds" => seconds = value.parse().map_err(|e| wrong(&e))?,
             "--members" => members = value.parse().map_err(|e| wrong(&e))?,
             "--port" => port = value.parse().map_err(|e| wrong(&e))?,
             "--dir" => directory = PathBuf::from(value),
             "--flag" => flags.push(value),
-            _ => return Err(format!("{name} is not an option")),
+            _ => match &mut kubernetes {
+                Some(model) => model.set(&name, &value).map_err(|e| wrong(&e))?,
+                None => return Err(format!("{name} is not an option")),
+            },
         }
     }
     if ![1, 3].contains(&members) {
@@ -161,8 +191,11 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Arguments, Strin
         _ => return Err("want --ours and --go, or --one".into()),
     };
     let default = if tls { load::DEFAULT_SECURE } else { load::DEFAULT };
-    let loads = loads.as_deref().unwrap_or(default).split(',').map(str::parse).collect::<Result<_, _>>()?;
+    let loads = match kubernetes {
+        Some(_) => Vec::new(),
+        None => loads.as_deref().unwrap_or(default).split(',').map(str::parse).collect::<Result<_, _>>()?,
+    };
     let length = Duration::try_from_secs_f64(seconds).map_err(|e| e.to_string())?;
     let secure = tls.then(|| TlsSetup::make(&directory)).transpose().map_err(|e| e.to_string())?;
-    Ok(Arguments { ours, go, loads, pairs, length, port, members, directory, flags, secure })
+    Ok(Arguments { ours, go, loads, kubernetes, pairs, length, port, members, directory, flags, secure })
 }

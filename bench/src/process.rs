@@ -80,13 +80,18 @@ impl Setup {
         self.directory.join(format!("data-{}-{member}", std::process::id()))
     }
 
+    /// The file with a member's output since its last start.
+    pub fn log(&self, member: u16) -> PathBuf {
+        self.data(member).with_extension("log")
+    }
+
     /// Starts a member on its data directory, which may exist. Does not wait until the member serves.
     pub fn start(&self, member: u16) -> io::Result<Server> {
         let port = self.client_port(member);
         assert!(port < EPHEMERAL_PORT - 1, "ports from {EPHEMERAL_PORT} on may be taken by connections");
         fs::create_dir_all(&self.directory)?;
         let data = self.data(member);
-        let log = fs::File::create(data.with_extension("log"))?;
+        let log = fs::File::create(self.log(member))?;
         let (mut client, peer) = (format!("http://127.0.0.1:{port}"), self.peer_url(member));
         if self.secure.is_some() {
             // The port also serves plain HTTP, over which the metrics are read.

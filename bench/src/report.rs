@@ -4,6 +4,8 @@
 
 use std::fmt::Write;
 
+pub const MIB: f64 = 1024.0 * 1024.0;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Better {
     Higher,
@@ -28,7 +30,7 @@ pub fn compare(load: &str, ours: &[Figures], theirs: &[Figures]) -> String {
     assert!(!ours.is_empty() && ours.len() == theirs.len(), "runs come in pairs");
     let mut text = format!("\n{load}\n");
     let head = ["", "ours", "go", "times better", "range"];
-    let _ = writeln!(text, "  {:<28}{:>12}{:>12}{:>14}   {}", head[0], head[1], head[2], head[3], head[4]);
+    let _ = writeln!(text, "  {:<36}{:>12}{:>12}{:>14}   {}", head[0], head[1], head[2], head[3], head[4]);
     for (index, figure) in ours[0].iter().enumerate() {
         let column = |runs: &[Figures]| runs.iter().map(|run| run[index].value).collect::<Vec<_>>();
         let (first, second) = (column(ours), column(theirs));
@@ -40,7 +42,7 @@ pub fn compare(load: &str, ours: &[Figures], theirs: &[Figures]) -> String {
             .filter(|ratio| ratio.is_finite())
             .collect();
         let _ =
-            write!(text, "  {:<28}{:>12}{:>12}", figure.name, short(median(&first)), short(median(&second)));
+            write!(text, "  {:<36}{:>12}{:>12}", figure.name, short(median(&first)), short(median(&second)));
         let (low, high) = ratios.iter().fold((f64::MAX, f64::MIN), |(l, h), r| (l.min(*r), h.max(*r)));
         if figure.better == Better::Neither || ratios.is_empty() {
             text.push('\n');
@@ -59,7 +61,7 @@ pub fn alone(load: &str, runs: &[Figures]) -> String {
         let (low, high) = values.iter().fold((f64::MAX, f64::MIN), |(l, h), v| (l.min(*v), h.max(*v)));
         let _ = writeln!(
             text,
-            "  {:<28}{:>12}   {} to {}",
+            "  {:<36}{:>12}   {} to {}",
             figure.name,
             short(median(&values)),
             short(low),

@@ -1,6 +1,7 @@
 //! Encodes the requests of the loads. Keys have 8 bytes and values 256 by default. A generator with a fixed seed picks
 //! the keys, so both servers see the same sequence.
 
+use crate::response::{WATCH_CREATED, WATCH_EVENTS, fields};
 use prost::Message;
 use prost::bytes::Bytes;
 use proto::etcdserverpb::{self as pb, compare, request_op, watch_request};
@@ -21,6 +22,7 @@ pub const PATHS: &[&str] = &[
     "/etcdserverpb.Auth/RoleAdd",
     "/etcdserverpb.Auth/UserGrantRole",
     "/etcdserverpb.Auth/AuthEnable",
+    "/etcdserverpb.KV/RangeStream",
 ];
 
 pub mod path {
@@ -38,6 +40,7 @@ pub mod path {
     pub const ROLE_ADD: usize = 11;
     pub const USER_GRANT_ROLE: usize = 12;
     pub const AUTH_ENABLE: usize = 13;
+    pub const RANGE_STREAM: usize = 14;
 }
 
 pub const VALUE_BYTES: usize = 256;
@@ -146,25 +149,10 @@ pub fn watch_range(first: u64, end: u64, revision: i64) -> Vec<u8> {
 }
 
 /// Returns a watch response's `created` flag and its number of events, without decoding the events.
-pub fn watch_response(mut body: &[u8]) -> (bool, u64) {
-    const CREATED: u64 = 3 << 3;
-    const EVENTS: u64 = 11 << 3 | 2;
-    let (mut created, mut events) = (false, 0);
-    while !body.is_empty() {
-        let tag = varint(&mut body);
-        events += u64::from(tag == EVENTS);
-        let value = varint(&mut body);
-        match tag & 7 {
-            0 => created |= tag == CREATED && value == 1,
-            2 => body = &body[usize::try_from(value).expect("a length")..],
-            other => panic!("a watch response has no field of wire type {other}"),
-        }
-    }
-    (created, events)
-}
-
-fn varint(body: &mut &[u8]) -> u64 {
-    prost::encoding::decode_varint(body).expect("the server sends valid messages")
+pub fn watch_response(body: &[u8]) -> (bool, u64) {
+    fields(body).fold((false, 0), |(created, events), field| {
+        (created || field.number == WATCH_CREATED, events + u64::from(field.number == WATCH_EVENTS))
+    })
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use crate::load::{Kind, Load, READ_KEYS, Unary, WRITE_KEYS};
 use crate::logins;
 use crate::pauses;
 use crate::process::{Server, Setup, Target};
-use crate::report::{Better, Figure, Figures};
+use crate::report::{Better, Figure, Figures, MIB};
 use crate::request::{self, RANGE_KEYS, VALUE_BYTES, path};
 use crate::storm::{self, Storm};
 use crate::streams;
@@ -20,7 +20,6 @@ use std::time::{Duration, Instant};
 /// The put load that the `held` and `memory` loads use for their measurements.
 const PUTS: Load = Load { kind: Kind::Unary(Unary::Put), connections: 100, clients: 1000 };
 const READY_TIMEOUT: Duration = Duration::from_secs(120);
-const MIB: f64 = 1024.0 * 1024.0;
 
 /// Runs `load` for `length` and removes the data directory.
 pub fn run(setup: &Setup, load: Load, length: Duration) -> io::Result<Figures> {
@@ -66,7 +65,7 @@ pub fn run(setup: &Setup, load: Load, length: Duration) -> io::Result<Figures> {
 }
 
 /// Waits for the first successful serializable get.
-fn ready(server: &mut Server) -> io::Result<()> {
+pub fn ready(server: &mut Server) -> io::Result<()> {
     let start_time = Instant::now();
     loop {
         let response = Driver::connect(&server.target(), 1).and_then(|mut driver| {

@@ -127,7 +127,7 @@ const LAYERS: [Layer; 37] = [
     layer("e2e", "tests/e2e", &["call", "seeded", "client", "tls", "proto", "history"]),
     layer("cluster", "tests/cluster", &["seeded", "client", "proto", "history"]),
     layer("hostile", "tests/hostile", &["link", "tls", "proto"]),
-    layer("bench", "bench", &["seeded", "link", "tls", "proto"]),
+    layer("bench", "bench", &["notation", "seeded", "link", "tls", "proto"]),
     layer("tidy", "tests/tidy", &[]),
 ];
 

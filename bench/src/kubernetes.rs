@@ -1,0 +1,89 @@
+//! The load that Kubernetes API servers put on etcd, with one API server for each member.
+//!
+//! A run creates the objects, lists and watches them, and then measures an open-loop load. A server that falls behind,
+//! returns errors or exits during the measurement still gets a report.
+
+mod generator;
+mod model;
+mod monitor;
+mod resource;
+mod slow;
+mod tally;
+mod watcher;
+
+pub use model::Model;
+
+use crate::cluster::{self, Cluster};
+use crate::process::{Server, Setup};
+use crate::report::{Better, Figure, Figures};
+use generator::Generator;
+use monitor::Monitor;
+use std::time::{Duration, Instant};
+use std::{fs, io};
+
+/// How long a run waits after its end for outstanding responses and events.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
+
+#[derive(Debug)]
+pub struct Outcome {
+    pub figures: Figures,
+    /// True if every call succeeded and every watcher received every event.
+    pub is_correct: bool,
+}
+
+/// Runs the load for `length` and removes the data directories. `logs_steps` makes the server log the requests that may
+/// explain a slow write. Go's log has no steps, so logging them would only add to its CPU time.
+pub fn run(setup: &Setup, model: &Model, length: Duration, logs_steps: bool) -> io::Result<Outcome> {
+    fs::create_dir_all(&setup.directory)?;
+    let each = model.disk_bytes(length) / 1e9;
+    let (needed, free) = (each * f64::from(setup.members), monitor::free_bytes(setup)? as f64 / 1e9);
+    eprintln!(
+        "  {model}: needs {needed:.1} GB of disk ({each:.1} GB for each member); {free:.1} GB are free"
+    );
+    if needed > free {
+        return Err(io::Error::other("not enough disk space: lower --scale, or choose another --dir"));
+    }
+    let mut setup = setup.clone();
+    // kubeadm sets this interval.
+    setup.flags.insert(0, "--watch-progress-notify-interval=5s".into());
+    if logs_steps {
+        setup.flags.insert(0, format!("--warning-unary-request-duration={}ms", slow::LIMIT.as_millis() / 2));
+    }
+    let outcome = Cluster::start(&setup, crate::run::ready)
+        .and_then(|cluster| measure(&setup, &cluster, model, length));
+    cluster::remove(&setup)?;
+    outcome
+}
+
+fn measure(setup: &Setup, cluster: &Cluster, model: &Model, length: Duration) -> io::Result<Outcome> {
+    let mut generator = Generator::connect(cluster, model, length)?;
+    generator.create_objects()?;
+    let list_start = Instant::now();
+    generator.list_and_watch()?;
+    let listing = list_start.elapsed();
+    let pids: Vec<u32> = cluster.members().iter().map(Server::pid).collect();
+    eprintln!("  measuring {}: processes {pids:?}, leader {}", setup.binary.display(), cluster.pid());
+
+    let mut monitor = Monitor::start(setup, cluster)?;
+    let start = generator.start()?;
+    let mut drive = || loop {
+        let elapsed = generator.turn()?;
+        if elapsed > length && (generator.is_drained() || elapsed > length + DRAIN_TIMEOUT) {
+            return monitor.sample(elapsed);
+        }
+        monitor.tick(elapsed, generator.tally())?;
+    };
+    let ended = drive().inspect_err(|error| eprintln!("  the run ended early: {error}"));
+
+    let tally = generator.finish();
+    let mut explained = 0;
+    for (member, writes) in (0..).zip(&tally.slow_writes) {
+        let log = io::BufReader::new(fs::File::open(setup.log(member))?);
+        explained += slow::SyncWaits::read(log, start)?.explain(writes);
+    }
+    let mut figures = tally.figures(explained);
+    figures.push(Figure { name: "first lists s", value: listing.as_secs_f64(), better: Better::Lower });
+    figures.extend(monitor.figures());
+    eprintln!("  {tally}; the log's sync took over half of the time of {explained} slower writes");
+    Ok(Outcome { figures, is_correct: ended.is_ok() && tally.is_correct() })
+}

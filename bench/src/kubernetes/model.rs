@@ -1,0 +1,154 @@
+//! The objects of a Kubernetes cluster, and the rates at which its API servers write and read them.
+
+use super::resource::Resource;
+use std::{fmt, ops::RangeInclusive, str::FromStr, time::Duration};
+
+/// The number of resources. An API server has a connection and a watch for each.
+pub const RESOURCES: usize = 60;
+/// Indexes of the resources that change.
+pub const LEASES: usize = 0;
+pub const NODES: usize = 1;
+pub const PODS: usize = 2;
+pub const EVENTS: usize = 3;
+
+/// The cluster size for which [`Model::flows`] states its rates.
+const REFERENCE_NODES: f64 = 25_000.0;
+/// A new pod is created, bound and updated three times, with one second between these writes.
+const POD_WRITES: u64 = 5;
+/// The database file's size for each byte of values. Pages are partly filled, and rows also hold keys.
+const FILE_OVERHEAD: f64 = 1.2;
+/// Disk space for the log: five old segments, the open one and the spare.
+const WAL_BYTES: f64 = 7.0 * 64e6;
+/// Older segments stay until the next purge, for at most this many seconds.
+const PURGE_SECONDS: f64 = 30.0;
+
+#[derive(Clone, Debug)]
+pub struct Model {
+    nodes: usize,
+    scale: f64,
+    node_bytes: usize,
+    pub compaction_interval: Duration,
+}
+
+/// The classes of calls whose latencies are reported.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    LeaseUpdate,
+    NodeStatus,
+    PodStatus,
+    NewPod,
+    Event,
+    Get,
+}
+
+/// Calls of one kind on one resource, at a fixed rate.
+#[derive(Clone, Copy, Debug)]
+pub struct Flow {
+    pub kind: Kind,
+    pub resource: usize,
+    /// Calls per second.
+    pub rate: f64,
+    /// The time of the first call.
+    pub delay: Duration,
+}
+
+impl Default for Model {
+    fn default() -> Model {
+        Model { nodes: 5000, scale: 1.0, node_bytes: 55_000, compaction_interval: Duration::from_secs(300) }
+    }
+}
+
+impl fmt::Display for Model {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "kubernetes, {} nodes, scale {}", self.nodes, self.scale)
+    }
+}
+
+impl Model {
+    /// Applies a command-line option.
+    pub fn set(&mut self, name: &str, value: &str) -> Result<(), String> {
+        match name {
+            "--nodes" => self.nodes = within(value, 1..=1_000_000)?,
+            "--scale" => self.scale = within(value, 0.05..=1.0)?,
+            "--node-bytes" => self.node_bytes = within(value, 200..=1_000_000)?,
+            "--compact-seconds" => self.compaction_interval = Duration::from_secs(within(value, 1..=86_400)?),
+            _ => return Err("not an option of bench kubernetes".into()),
+        }
+        Ok(())
+    }
+
+    pub fn resources(&self) -> Vec<Resource> {
+        let resource = |name: &str, objects, bytes: usize| {
+            Resource::new(name, objects, (bytes as f64 * self.scale) as usize)
+        };
+        let mut all = vec![
+            resource("leases/kube-node-lease", self.nodes, 870),
+            resource("minions", self.nodes, self.node_bytes),
+            resource("pods/default", self.nodes, 10_000),
+            resource("events/default", 0, 950),
+        ];
+        all.extend((all.len()..RESOURCES).map(|n| resource(&format!("example.com/kind{n}"), 100, 1000)));
+        all
+    }
+
+    pub fn flows(&self) -> Vec<Flow> {
+        let factor = self.scale * self.nodes as f64 / REFERENCE_NODES;
+        let flow = |kind, resource, rate: f64, delay_ms| Flow {
+            kind,
+            resource,
+            rate: rate * factor,
+            delay: Duration::from_millis(delay_ms),
+        };
+        let mut all = vec![
+            flow(Kind::LeaseUpdate, LEASES, 2500.0, 0),
+            flow(Kind::NodeStatus, NODES, 110.0, 0),
+            flow(Kind::PodStatus, PODS, 42.0, 0),
+            flow(Kind::Event, EVENTS, 25.0, 0),
+            // 10,000 gets, divided among the resources roughly as the writes are.
+            flow(Kind::Get, LEASES, 7950.0, 0),
+            flow(Kind::Get, NODES, 350.0, 0),
+            flow(Kind::Get, PODS, 1700.0, 0),
+        ];
+        // The extra 2 ms keep the steps of different pods from falling into one burst.
+        all.extend((0..POD_WRITES).map(|step| flow(Kind::NewPod, PODS, 100.0, step * 1002)));
+        all
+    }
+
+    /// Estimates the disk space that one member needs for a run of `length`.
+    pub fn disk_bytes(&self, length: Duration) -> f64 {
+        let resources = self.resources();
+        // Just before a compaction, the history spans two intervals.
+        let history = length.min(2 * self.compaction_interval);
+        let mut values: f64 = resources.iter().map(|r| (r.initial_objects * r.value_bytes()) as f64).sum();
+        let mut log = WAL_BYTES;
+        for flow in self.flows().iter().filter(|flow| flow.kind != Kind::Get) {
+            let creates = matches!(flow.kind, Kind::NewPod | Kind::Event) && flow.delay.is_zero();
+            let per_second = flow.rate * resources[flow.resource].value_bytes() as f64;
+            values += per_second * if creates { length } else { history }.as_secs_f64();
+            log += per_second * PURGE_SECONDS;
+        }
+        values * FILE_OVERHEAD + log
+    }
+}
+
+fn within<T: FromStr + PartialOrd + fmt::Display>(text: &str, range: RangeInclusive<T>) -> Result<T, String> {
+    let number = text.parse().ok().filter(|number| range.contains(number));
+    number.ok_or_else(|| format!("want a number from {} to {}", range.start(), range.end()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn scale_shrinks_sizes_and_rates() {
+        let mut model = Model::default();
+        model.set("--nodes", "25000").unwrap();
+        let calls = |model: &Model| model.flows().iter().map(|flow| flow.rate).sum::<f64>();
+        assert_eq!(calls(&model), 13_177.0);
+        assert_eq!((model.disk_bytes(Duration::from_secs(1200)) / 1e9).round(), 13.0);
+        model.set("--scale", "0.5").unwrap();
+        assert_eq!((calls(&model), model.resources()[NODES].value_bytes()), (6588.5, 27_500));
+        assert!(model.set("--scale", "NaN").is_err() && model.set("--nodes", "0").is_err());
+    }
+}

@@ -1,0 +1,115 @@
+//! Samples the CPU time, memory and disk use of all members during a run, and prints its progress.
+
+use super::tally::Tally;
+use crate::cluster::Cluster;
+use crate::process::{self, Setup};
+use crate::report::{Better, Figure, Figures, MIB};
+use std::{fs, io, time::Duration};
+
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
+/// A run ends early when fewer bytes are free, so that it does not fill the disk.
+const FREE_BYTES_MIN: u64 = 256 << 20;
+
+/// Totals over all members.
+#[derive(Clone, Copy, Debug, Default)]
+struct Sample {
+    cpu: Duration,
+    generator_cpu: Duration,
+    written: u64,
+    /// Bytes of resident memory, of its anonymous part, and of the database files.
+    sizes: [u64; 3],
+}
+
+#[derive(Debug)]
+pub struct Monitor<'a> {
+    setup: &'a Setup,
+    cluster: &'a Cluster,
+    first: Sample,
+    last: Sample,
+    /// The time of `last`, from the start of the run.
+    elapsed: Duration,
+    peak_sizes: [u64; 3],
+    printed_minutes: u64,
+}
+
+impl<'a> Monitor<'a> {
+    pub fn start(setup: &'a Setup, cluster: &'a Cluster) -> io::Result<Monitor<'a>> {
+        let first = read(cluster)?;
+        Ok(Monitor {
+            setup,
+            cluster,
+            first,
+            last: first,
+            elapsed: Duration::ZERO,
+            peak_sizes: first.sizes,
+            printed_minutes: 0,
+        })
+    }
+
+    /// Takes a sample if one is due, and prints a line each minute.
+    pub fn tick(&mut self, elapsed: Duration, tally: &Tally) -> io::Result<()> {
+        let minutes = elapsed.as_secs() / 60;
+        if elapsed >= self.elapsed + SAMPLE_INTERVAL {
+            self.sample(elapsed)?;
+        }
+        if minutes > self.printed_minutes {
+            self.printed_minutes = minutes;
+            let cores = (self.last.cpu - self.first.cpu).div_duration_f64(self.elapsed);
+            let [resident, _, file] = self.last.sizes.map(|bytes| self.mib_per_member(bytes));
+            eprintln!(
+                "  {minutes:>2} min: {tally}; {cores:.2} cores; resident {resident:.0} MiB, file {file:.0} MiB"
+            );
+        }
+        Ok(())
+    }
+
+    pub fn sample(&mut self, elapsed: Duration) -> io::Result<()> {
+        (self.last, self.elapsed) = (read(self.cluster)?, elapsed);
+        self.peak_sizes = std::array::from_fn(|n| self.peak_sizes[n].max(self.last.sizes[n]));
+        if free_bytes(self.setup)? < FREE_BYTES_MIN {
+            return Err(io::Error::other("the disk is almost full"));
+        }
+        Ok(())
+    }
+
+    fn mib_per_member(&self, bytes: u64) -> f64 {
+        bytes as f64 / MIB / f64::from(self.setup.members)
+    }
+
+    pub fn figures(&self) -> Figures {
+        let (cpu, generator) =
+            (self.last.cpu - self.first.cpu, self.last.generator_cpu - self.first.generator_cpu);
+        let figure = |name, value, better| Figure { name, value, better };
+        let size = |name, bytes| figure(name, self.mib_per_member(bytes), Better::Lower);
+        vec![
+            figure("seconds measured", self.elapsed.as_secs_f64(), Better::Neither),
+            figure("CPU s, all members", cpu.as_secs_f64(), Better::Lower),
+            figure("cores used, all members", cpu.div_duration_f64(self.elapsed), Better::Lower),
+            figure("cores used, generator", generator.div_duration_f64(self.elapsed), Better::Neither),
+            size("peak resident MiB/member", self.peak_sizes[0]),
+            size("peak anonymous MiB/member", self.peak_sizes[1]),
+            size("written MiB/member", self.last.written - self.first.written),
+            size("peak database file MiB/member", self.peak_sizes[2]),
+            size("final database file MiB/member", self.last.sizes[2]),
+        ]
+    }
+}
+
+fn read(cluster: &Cluster) -> io::Result<Sample> {
+    let mut sample = Sample { generator_cpu: process::usage(std::process::id())?.cpu, ..Sample::default() };
+    for member in cluster.members() {
+        let usage = member.usage()?;
+        sample.cpu += usage.cpu;
+        sample.written += usage.written;
+        sample.sizes[0] += usage.resident;
+        sample.sizes[1] += usage.resident_anonymous;
+        sample.sizes[2] += fs::metadata(member.data().join("member/snap/db"))?.len();
+    }
+    Ok(sample)
+}
+
+/// The free space on the disk of the data directories.
+pub fn free_bytes(setup: &Setup) -> io::Result<u64> {
+    let file_system = nix::sys::statvfs::statvfs(&setup.directory)?;
+    Ok(file_system.blocks_available() * file_system.fragment_size())
+}
