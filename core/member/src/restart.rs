@@ -7,6 +7,8 @@
 
 mod force_new_cluster;
 mod received;
+pub mod recover;
+pub mod restored;
 
 pub use force_new_cluster::Forced;
 pub(crate) use received::of_snapshot;
@@ -202,6 +204,7 @@ fn open_with(
     beginning: impl FnOnce() -> Result<Bootstrap, Error>,
     resumed: impl FnOnce(&mut Opened) -> Result<(), Error>,
 ) -> Result<Opened, Error> {
+    recover::finish(&**disk, layout)?;
     disk.create_dir_all(&layout.snap_dir)?;
     for name in disk.list(&layout.snap_dir)?.iter().filter(|name| is_stray(name)) {
         disk.remove_file(&layout.snap_dir.join(name))?;

@@ -1,4 +1,4 @@
-//! Fetches a member's `/metrics`, which hold information that the gRPC API lacks.
+//! Fetches a member's `/metrics` and other plain HTTP pages, which hold information that the gRPC API lacks.
 
 use std::io;
 
@@ -19,11 +19,37 @@ const RESPONSE_BYTES_MAX: u64 = 32 << 20;
 /// # Errors
 /// The endpoint cannot be reached in time, or serves no metrics.
 pub async fn fetch(client: &Client, endpoint: &str, call: CallOptions) -> Result<String, Error> {
-    let fetched = call.bound(get(client, Endpoint::parse(endpoint))).await?;
-    fetched.map_err(|error| Error::Plain(format!("metrics of {endpoint}: {}", notation::os_error(&error))))
+    let fetched = call.bound(get(client, Endpoint::parse(endpoint), "/metrics")).await?;
+    fetched
+        .and_then(|page| match page.status {
+            200 => Ok(page.body),
+            _ => Err(unexpected(&page.status_line)),
+        })
+        .map_err(|error| Error::Plain(format!("metrics of {endpoint}: {}", notation::os_error(&error))))
 }
 
-async fn get(client: &Client, endpoint: Endpoint) -> io::Result<String> {
+/// An HTTP response.
+#[derive(Debug)]
+pub struct Page {
+    pub status: u16,
+    status_line: String,
+    pub body: String,
+}
+
+/// Requests `path` from `endpoint` with the client's TLS settings.
+///
+/// # Errors
+/// No HTTP response arrives in time.
+pub async fn page(client: &Client, endpoint: &str, path: &str, call: CallOptions) -> Result<Page, Error> {
+    let fetched = call.bound(get(client, Endpoint::parse(endpoint), path)).await?;
+    fetched.map_err(|error| Error::Plain(notation::os_error(&error)))
+}
+
+fn unexpected(status_line: &str) -> io::Error {
+    io::Error::other(format!("unexpected response {status_line:?}"))
+}
+
+async fn get(client: &Client, endpoint: Endpoint, path: &str) -> io::Result<Page> {
     let tls = client.config().tls.clone().filter(|_| endpoint.security != Security::Disabled);
     let proxy = match (&endpoint.address, &tls) {
         (Address::Tcp(target), None) => HttpProxy::from_environment("HTTP_PROXY", target),
@@ -36,16 +62,15 @@ async fn get(client: &Client, endpoint: Endpoint) -> io::Result<String> {
     };
     let mut stream = open(address, endpoint.host().to_owned(), tls, Protocol::Http1).await?;
     // An HTTP/1.0 response has no chunked encoding, and ends when the connection closes.
-    let request = format!("GET {origin}/metrics HTTP/1.0\r\nHost: {host}\r\n{authorization}\r\n");
+    let request = format!("GET {origin}{path} HTTP/1.0\r\nHost: {host}\r\n{authorization}\r\n");
     stream.write_all(request.as_bytes()).await?;
     stream.flush().await?;
     let mut response = String::new();
     stream.take(RESPONSE_BYTES_MAX).read_to_string(&mut response).await.map_err(tls::with_go_error_text)?;
-    match response.split_once("\r\n\r\n") {
-        Some((head, body)) if head.split(' ').nth(1) == Some("200") => Ok(body.to_owned()),
-        _ => Err(io::Error::other(format!(
-            "unexpected response {:?}",
-            response.lines().next().unwrap_or_default()
-        ))),
+    let status_line = response.lines().next().unwrap_or_default().to_owned();
+    let status = status_line.split(' ').nth(1).and_then(|code| code.parse().ok());
+    match (status, response.split_once("\r\n\r\n")) {
+        (Some(status), Some((_, body))) => Ok(Page { status, status_line, body: body.to_owned() }),
+        _ => Err(unexpected(&status_line)),
     }
 }

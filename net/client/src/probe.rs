@@ -1,5 +1,5 @@
-//! Finds out whether an endpoint expects TLS. This needs a probe, because Go etcd closes a plaintext connection to a
-//! TLS port without saying why.
+//! Finds out whether an endpoint accepts connections, and whether it expects TLS. The latter needs a probe, because Go
+//! etcd closes a plaintext connection to a TLS port without saying why.
 
 use tokio_rustls::rustls;
 
@@ -7,6 +7,12 @@ use crate::client::Client;
 use crate::config::Tls;
 use crate::connect::{Protocol, open};
 use crate::endpoint::Endpoint;
+
+/// Returns true if `endpoint` accepts a connection. The probe sends nothing.
+pub async fn is_listening(endpoint: &str) -> bool {
+    let endpoint = Endpoint::parse(endpoint);
+    open(endpoint.address.clone(), endpoint.host().to_owned(), None, Protocol::Http1).await.is_ok()
+}
 
 /// Returns true if the client is configured without TLS, but `endpoint` answers a TLS handshake. The probe does not
 /// verify the server's certificate, which is safe because it sends nothing after the handshake.

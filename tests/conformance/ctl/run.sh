@@ -107,8 +107,8 @@ run_table() {
             timeout -k 1 20 bash -c "$line" >out 2>err </dev/null
             code=$?
             printf '$ %s\n' "$line"
-            # Go's help has no `member replace`.
-            mask <out | order | sed -E '/^  replace  +~$/d; s/^/out| /'
+            # Go's help has no `cluster`, `member replace` or `member stoppable`.
+            mask <out | order | sed -E '/^  (cluster|replace|stoppable) +~$/d; s/^/out| /'
             mask <err | sed 's/^/err| /'
             echo "exit $code"
         )

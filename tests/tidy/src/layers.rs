@@ -76,7 +76,11 @@ const LAYERS: [Layer; 37] = [
             "zap",
         ],
     ),
-    layer("etcdctl", "bin/etcdctl", &["client", "tls", "proto", "notation", "cobra", "zap"]),
+    layer(
+        "etcdctl",
+        "bin/etcdctl",
+        &["member", "state", "wal", "disk", "client", "tls", "proto", "notation", "cobra", "zap"],
+    ),
     layer("proxy", "bin/proxy", &["cobra", "client", "link", "tls", "proto", "notation"]),
     layer(
         "etcd",

@@ -14,10 +14,13 @@ use crate::{
 };
 use ::rpc::{ListenOptions, Server};
 use api::{Api, Context, Probe};
-use call::{CallId, HttpRequest, Origin};
-use member::{Member, raft::Role};
+use call::{
+    CallId, HttpRequest, Origin,
+    http::{json, with_headers},
+};
+use member::{Member, raft::Role, restart::recover::Survivor};
 use proto::etcdserverpb::AlarmType;
-use std::{collections::HashMap, sync::Arc};
+use std::{collections::HashMap, path::Path, sync::Arc};
 
 /// The tag that marks requests from a metrics listener. Client listeners have tag 0.
 const METRICS_LISTENER_TAG: u8 = 1;
@@ -81,6 +84,10 @@ impl Web {
                 api.probe(call, !plan.needs_linearizable(), cx);
                 self.plans.insert(call, plan);
             }
+            Handled::Survivor(headers) => {
+                let report = survivor(cx.member, config, port(origin.listener_tag));
+                cx.outbox.http(call, with_headers(json(&report), headers));
+            }
             Handled::Deferred(what, headers) => return Some((what, headers)),
         }
         None
@@ -96,6 +103,25 @@ impl Web {
             });
             cx.outbox.http(call, response);
         }
+    }
+}
+
+/// Describes the member for `etcdctl cluster recover`. Only the client port, which also shows the command line, names the
+/// directories.
+fn survivor(member: &Member, config: &Config, port: Port) -> Survivor {
+    let shown = |dir: &Path| {
+        std::path::absolute(dir).ok().filter(|_| port == Port::Client).map(|dir| dir.display().to_string())
+    };
+    let settings = member.settings();
+    Survivor {
+        data_dir: shown(&config.member.data_dir),
+        wal_dir: config.member.wal_dir.as_deref().and_then(shown),
+        ..Survivor::running(
+            settings.cluster_id,
+            settings.member_id,
+            member.consensus().node(),
+            member.state(),
+        )
     }
 }
 

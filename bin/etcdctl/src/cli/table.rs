@@ -2,6 +2,8 @@
 //!
 //! The order of sibling commands affects only the suggestions for a mistyped command.
 
+mod membership;
+
 use cobra::completion;
 use cobra::flag::{Flag, Kind, Values};
 use cobra::format::WRITE_OUT;
@@ -70,7 +72,6 @@ pub static GLOBAL: [Flag; 21] = [
 const CONSISTENCY: Flag = Flag::string("consistency", "l", "linearizable (l) or serializable (s) read")
     .values(Values::OneOf(&["l", "s"]));
 const CLUSTER: Flag = Flag::bool("cluster", "use the client URLs of all members instead of --endpoints");
-const PEER_URLS: Flag = Flag::string("peer-urls", "", "peer URLs of the member, separated by commas");
 
 pub static GET_FLAGS: [Flag; 15] = [
     CONSISTENCY,
@@ -247,53 +248,6 @@ const ENDPOINT: Command = Command {
 const MOVE_LEADER: Command = Command {
     group: group::MAINTENANCE,
     ..leaf("move-leader <transferee-member-id>", "Makes another member the leader", &[], Action::MoveLeader)
-};
-
-const MEMBER: Command = Command {
-    usage: "member <subcommand>",
-    short: "Commands for members (see `etcdctl member --help`)",
-    long: "Commands for members",
-    group: group::MAINTENANCE,
-    children: &[
-        leaf(
-            "add <memberName> [options]",
-            "Adds a member",
-            &[PEER_URLS, Flag::bool("learner", "add the member as a non-voting learner")],
-            Action::MemberAdd,
-        ),
-        leaf("remove <memberID>", "Removes a member", &[], Action::MemberRemove),
-        leaf(
-            "update <memberID> [options]",
-            "Changes a member's peer URLs",
-            &[PEER_URLS],
-            Action::MemberUpdate,
-        ),
-        Command {
-            long: "Lists the members. In the simple format a line holds ID, status, name, peer addresses, client\n\
-                   addresses and whether the member is a learner, separated by commas.\n",
-            ..leaf("list", "Lists the members", &[CONSISTENCY], Action::MemberList)
-        },
-        leaf("promote <memberID>", "Promotes a learner to a voting member", &[], Action::MemberPromote),
-        Command {
-            long: "Replaces a lost member (not in Go's etcdctl): removes the member, adds its successor as a\n\
-                   learner, prints the command to start it, and promotes it once it has caught up.\n\
-                   To resume an interrupted replacement, run the same command again.\n",
-            ..leaf(
-                "replace <memberID|name> [options]",
-                "Replaces a lost member with a new one",
-                &[
-                    PEER_URLS,
-                    Flag::string("name", "", "name of the new member; by default that of the lost one"),
-                    Flag::bool(
-                        "force",
-                        "proceed even if the member is not found, its state is unknown, or a learner exists",
-                    ),
-                ],
-                Action::MemberReplace,
-            )
-        },
-    ],
-    ..Command::NONE
 };
 
 const SNAPSHOT_EXAMPLE: &str = "  etcdctl snapshot save /backup/etcd.db\n  etcdctl snapshot save \
@@ -537,7 +491,8 @@ pub static ROOT: Command = Command {
         WATCH_ROW,
         VERSION,
         LEASE,
-        MEMBER,
+        membership::MEMBER,
+        membership::CLUSTER,
         SNAPSHOT,
         MAKE_MIRROR,
         LOCK,

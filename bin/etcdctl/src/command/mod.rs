@@ -21,6 +21,7 @@ mod member;
 mod move_leader;
 mod put;
 mod quorum;
+mod recover;
 mod replace;
 mod role;
 mod snapshot;
@@ -94,6 +95,7 @@ async fn dispatch(mut run: Invocation, argv: &[Arg]) -> Outcome {
         Action::MemberList => member::list(run).await,
         Action::MemberReplace => replace::run(run).await,
         Action::MemberPromote => member::promote(run).await,
+        Action::ClusterRecover => recover::run(run).await,
         Action::SnapshotSave => snapshot::save(run).await,
         Action::DowngradeValidate => downgrade::run(run, downgrade::Step::Validate).await,
         Action::DowngradeEnable => downgrade::run(run, downgrade::Step::Enable).await,

@@ -7,7 +7,6 @@
 //! The snapshot file is opened read-only and is copied in chunks, not loaded into memory.
 
 mod image;
-mod records;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -16,11 +15,11 @@ use cobra::exit::{self, Failure, Outcome};
 use disk::{Disk, RealDisk};
 use initial_cluster::{InitialMembers, resolver};
 use member::restart::NewCluster;
+use member::restart::restored::{self, EntryId, Log};
 use notation::{parse_urls, quote};
 
 use crate::table::Invocation;
 use crate::{files, verify};
-use records::Log;
 
 /// The number of ancestor directories that are synced after a rename, because the restore may have created them. For
 /// `member`, they are the data directory and the two above it.
@@ -151,13 +150,18 @@ impl Restore {
         image::check(&**disk, &database)
             .map_err(|cause| format!("{} is not an etcd database: {cause}", self.snapshot.display()))?;
         let members = self.cluster.members();
-        records::write_database(disk, &database, &members, self.bump)?;
+        restored::write_database(disk, &database, &members, EntryId::FIRST, self.bump)?;
         let id = self.cluster.local_id().map_err(|error| error.to_string())?;
         if disk.exists(wal_dir).map_err(|error| error.to_string())? {
             // Remove the WAL of an interrupted restore.
             disk.remove_dir_all(wal_dir).map_err(|error| error.to_string())?;
         }
-        let log = Log { dir: wal_dir, snap_dir: &snap_dir, segment_bytes: self.segment_bytes };
+        let log = Log {
+            dir: wal_dir,
+            snap_dir: &snap_dir,
+            segment_bytes: self.segment_bytes,
+            first: EntryId::FIRST,
+        };
         log.write(disk, &members, id).map_err(|error| error.to_string())?;
         for dir in [&snap_dir, member_dir] {
             disk.sync_dir(dir).map_err(|error| error.to_string())?;

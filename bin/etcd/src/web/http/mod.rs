@@ -24,6 +24,7 @@ use call::{
     http::{json, method_not_allowed, plain, redirect, with_headers},
     peer::Versions,
 };
+use member::restart::recover::Survivor;
 use proto::etcdserverpb::AlarmMember;
 
 /// The port on which a request arrived.
@@ -54,6 +55,8 @@ pub enum Handled {
     HealthCheck(HealthCheck),
     /// A worker thread must respond, adding these headers.
     Deferred(Deferred, Headers),
+    /// The caller must respond with the member's [`Survivor`] report, adding these headers.
+    Survivor(Headers),
 }
 
 /// A request that is too slow for the main loop.
@@ -91,6 +94,7 @@ pub fn handle(
         Handled::Response(response) => Handled::Response(with_headers(response, added)),
         Handled::HealthCheck(plan) => Handled::HealthCheck(plan.with_headers(added)),
         Handled::Deferred(what, _) => Handled::Deferred(what, added),
+        Handled::Survivor(_) => Handled::Survivor(added),
     }
 }
 
@@ -109,6 +113,8 @@ fn route(
     Handled::Response(match clean.as_str() {
         "/health" => return health::health(request, facts, metrics),
         "/metrics" => return later(Deferred::Scrape),
+        Survivor::PATH if request.method == "GET" => return Handled::Survivor(Headers::new()),
+        Survivor::PATH => method_not_allowed("GET"),
         "/version" if client => get(request, || json(&facts.versions)),
         "/debug/vars" if client => get(request, || vars::variables(facts)),
         "/debug/requests" if client && rules.requests => return later(Deferred::Requests),

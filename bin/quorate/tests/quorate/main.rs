@@ -1,5 +1,8 @@
 //! Runs the multi-call binary under each of its names, and checks the hints that `etcdctl` derives from a real member.
 
+mod cluster;
+mod recover;
+
 use std::{
     fs,
     os::unix::{fs::symlink, process::CommandExt},

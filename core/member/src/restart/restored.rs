@@ -1,26 +1,44 @@
-//! Writes the initial state of a restored member: the membership and consistent index in the database, and a WAL whose
-//! entries are identical on all members of the new cluster.
+//! Writes the initial state of a restored or recovered member: the membership and consistent index in the database,
+//! and a WAL whose entries are identical on all members of the new cluster.
 
 use std::path::Path;
 use std::sync::Arc;
 
+use super::change_entry;
 use backend::{Bucket, Buffer, Committer, ReadTx, meta, row_key::RowKey};
 use bytes::Bytes;
 use disk::Disk;
-use member::restart::change_entry;
 use notation::hex;
 use proto::{etcdserverpb, raftpb, walpb};
 use state::member::{Member, Membership, add_context, cluster_id};
 use wal::{Wal, snap};
 
-/// The raft term of the new log.
-const TERM: u64 = 1;
+/// The term and index of a log entry. A log is more up to date than another if its last entry has a greater ID.
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize,
+)]
+pub struct EntryId {
+    pub term: u64,
+    pub index: u64,
+}
+
+impl EntryId {
+    /// The first entry of a new cluster's log.
+    pub const FIRST: EntryId = EntryId { term: 1, index: 1 };
+
+    /// Returns the index of the last entry, if the entries that add `members` begin with this one.
+    fn last_index(self, members: &[Member]) -> u64 {
+        self.index + members.len() as u64 - 1
+    }
+}
 
 /// Replaces the membership, resets the consistent index and term, and bumps the revision, in one transaction.
+/// `first` is the first entry of the new log.
 pub fn write_database(
     disk: &Arc<dyn Disk>,
     path: &Path,
     members: &[Member],
+    first: EntryId,
     bump: i64,
 ) -> Result<(), String> {
     let text = |error: backend::Error| error.to_string();
@@ -41,7 +59,7 @@ pub fn write_database(
             "added member"
         );
     }
-    for (key, number) in [(meta::CONSISTENT_INDEX, members.len() as u64), (meta::TERM, TERM)] {
+    for (key, number) in [(meta::CONSISTENT_INDEX, first.last_index(members)), (meta::TERM, first.term)] {
         let value = Bytes::copy_from_slice(&number.to_be_bytes());
         buffer.put(Bucket::Meta, Bytes::from_static(key), value);
     }
@@ -65,7 +83,7 @@ fn bump_revision(root: &ReadTx, buffer: &mut Buffer, by: i64) -> Result<(), Stri
 }
 
 /// Returns the revision of the last row in the key bucket, or 0 if the bucket is empty.
-fn latest_revision(root: &ReadTx) -> backend::Result<i64> {
+pub(super) fn latest_revision(root: &ReadTx) -> backend::Result<i64> {
     let mut rows = root.cursor(Bucket::Key.name())?;
     rows.seek_last()?;
     Ok(match rows.next()? {
@@ -74,11 +92,13 @@ fn latest_revision(root: &ReadTx) -> backend::Result<i64> {
     })
 }
 
-/// The directories and segment size for a new WAL and its raft snapshot.
+/// The directories, segment size and first entry for a new WAL and its raft snapshot.
+#[derive(Debug)]
 pub struct Log<'a> {
     pub dir: &'a Path,
     pub snap_dir: &'a Path,
     pub segment_bytes: u64,
+    pub first: EntryId,
 }
 
 impl Log<'_> {
@@ -86,19 +106,19 @@ impl Log<'_> {
     /// a raft snapshot at the last entry.
     pub fn write(&self, disk: &Arc<dyn Disk>, members: &[Member], id: u64) -> wal::Result<()> {
         let ids = ids(members);
-        let last = members.len() as u64;
+        let (term, last) = (self.first.term, self.first.last_index(members));
         let metadata = etcdserverpb::Metadata { node_id: Some(id), cluster_id: Some(cluster_id(&ids)) };
         let mut log = Wal::create_sized(disk.clone(), self.dir, &metadata, self.segment_bytes)?;
-        for (index, member) in (1..).zip(members) {
+        for (index, member) in (self.first.index..).zip(members) {
             let change = raftpb::ConfChange {
                 id: None,
                 r#type: Some(raftpb::ConfChangeType::ConfChangeAddNode as i32),
                 node_id: Some(member.id),
                 context: Some(add_context(member)),
             };
-            log.append_entry(&change_entry(TERM, index, &change));
+            log.append_entry(&change_entry(term, index, &change));
         }
-        log.append_state(&raftpb::HardState::new(TERM, ids[0], last));
+        log.append_state(&raftpb::HardState::new(term, ids[0], last));
         log.sync()?;
 
         let conf_state = raftpb::ConfState { voters: ids, ..raftpb::ConfState::default() };
@@ -107,13 +127,13 @@ impl Log<'_> {
             metadata: Some(raftpb::SnapshotMetadata {
                 conf_state: Some(conf_state.clone()),
                 index: Some(last),
-                term: Some(TERM),
+                term: Some(term),
             }),
         };
         snap::save(&**disk, self.snap_dir, &snapshot)?;
         log.append_snapshot(&walpb::Snapshot {
             index: Some(last),
-            term: Some(TERM),
+            term: Some(term),
             conf_state: Some(conf_state),
         });
         log.close()

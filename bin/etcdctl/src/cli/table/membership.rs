@@ -1,0 +1,95 @@
+//! The commands `member` and `cluster`.
+
+use cobra::flag::{Flag, Kind};
+
+use super::{Action, CONSISTENCY, Command, group, leaf};
+
+const PEER_URLS: Flag = Flag::string("peer-urls", "", "peer URLs of the member, separated by commas");
+
+pub const MEMBER: Command = Command {
+    usage: "member <subcommand>",
+    short: "Commands for members (see `etcdctl member --help`)",
+    long: "Commands for members",
+    group: group::MAINTENANCE,
+    children: &[
+        leaf(
+            "add <memberName> [options]",
+            "Adds a member",
+            &[PEER_URLS, Flag::bool("learner", "add the member as a non-voting learner")],
+            Action::MemberAdd,
+        ),
+        leaf("remove <memberID>", "Removes a member", &[], Action::MemberRemove),
+        leaf(
+            "update <memberID> [options]",
+            "Changes a member's peer URLs",
+            &[PEER_URLS],
+            Action::MemberUpdate,
+        ),
+        Command {
+            long: "Lists the members. In the simple format a line holds ID, status, name, peer addresses, client\n\
+                   addresses and whether the member is a learner, separated by commas.\n",
+            ..leaf("list", "Lists the members", &[CONSISTENCY], Action::MemberList)
+        },
+        leaf("promote <memberID>", "Promotes a learner to a voting member", &[], Action::MemberPromote),
+        Command {
+            long: "Replaces a lost member (not in Go's etcdctl): removes the member, adds its successor as a\n\
+                   learner, prints the command to start it, and promotes it once it has caught up.\n\
+                   To resume an interrupted replacement, run the same command again.\n",
+            ..leaf(
+                "replace <memberID|name> [options]",
+                "Replaces a lost member with a new one",
+                &[
+                    PEER_URLS,
+                    Flag::string("name", "", "name of the new member; by default that of the lost one"),
+                    Flag::bool(
+                        "force",
+                        "proceed even if the member is not found, its state is unknown, or a learner exists",
+                    ),
+                ],
+                Action::MemberReplace,
+            )
+        },
+    ],
+    ..Command::NONE
+};
+
+const RECOVER_FLAGS: [Flag; 7] = [
+    Flag::bool("dry-run", "change nothing; print the comparison and the commands to run"),
+    Flag::new(
+        "data-dir",
+        Kind::Strings,
+        "",
+        "data directories of stopped survivors; the first one is recovered",
+    ),
+    Flag::new("wal-dir", Kind::Strings, "", "separate WAL directories, one for each --data-dir"),
+    Flag::new(
+        "survivor",
+        Kind::Strings,
+        "",
+        "survivors on other hosts, as NAME=TERM:INDEX from a dry run there",
+    ),
+    Flag::new("lost", Kind::Strings, "", "names or IDs of the members whose data will never return"),
+    Flag::new("bump-revision", Kind::Int, "1000000000", "amount by which the revision is raised"),
+    Flag::bool("force", "proceed even if an unidentified process listens at a lost member's peer URL"),
+];
+
+pub const CLUSTER: Command = Command {
+    usage: "cluster <subcommand>",
+    short: "Commands for the whole cluster (see `etcdctl cluster --help`)",
+    long: "Commands for the whole cluster",
+    group: group::MAINTENANCE,
+    children: &[Command {
+        long: "Re-forms a cluster whose majority is lost for good (not in Go's etcdctl). Compares the survivors'\n\
+               logs, and turns the most up-to-date one into a new cluster with one member. The old data is kept.\n\
+               Begin with --dry-run, which prints the next commands.\n",
+        example: "  etcdctl cluster recover --dry-run --endpoints 10.0.0.1:2379,10.0.0.2:2379\n  \
+                  etcdctl cluster recover --dry-run --data-dir /var/lib/etcd",
+        ..leaf(
+            "recover [options]",
+            "Re-forms a cluster that has lost its majority",
+            &RECOVER_FLAGS,
+            Action::ClusterRecover,
+        )
+    }],
+    ..Command::NONE
+};

@@ -1,0 +1,116 @@
+//! Reads and recovers a data directory on this host.
+
+use disk::{Disk, RealDisk};
+use member::restart::Layout;
+use member::restart::recover::{self, Error, Recovered, Survivor};
+use std::hash::{BuildHasher, RandomState};
+use std::os::unix::fs::{MetadataExt, lchown};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::{fs, io, thread};
+
+use super::plan::Source;
+
+/// A `--data-dir` and its `--wal-dir`.
+#[derive(Debug)]
+pub struct Directory {
+    pub data: String,
+    pub wal: Option<String>,
+}
+
+impl Directory {
+    fn layout(&self) -> Layout {
+        let member = Path::new(&self.data).join("member");
+        Layout {
+            wal_dir: self.wal.as_ref().map_or_else(|| member.join("wal"), PathBuf::from),
+            snap_dir: member.join("snap"),
+            segment_bytes: wal::SEGMENT_BYTES,
+        }
+    }
+
+    pub fn inspect(&self) -> Result<(Source, Survivor), String> {
+        let survivor = self.with_large_stack(recover::inspect).map_err(|error| {
+            self.explain(
+                &error,
+                "Check that you may read it. If it is damaged, name its member in --lost instead; if no other member \
+                 survives, restore a backup (docs/recovery.md).",
+            )
+        })?;
+        Ok((
+            Source::Directory,
+            Survivor { data_dir: Some(self.data.clone()), wal_dir: self.wal.clone(), ..survivor },
+        ))
+    }
+
+    pub fn recover(&self, bump: i64) -> Result<Recovered, String> {
+        // The standard library seeds its hash keys from the operating system.
+        let random = RandomState::new().hash_one(());
+        let prepared = self.with_large_stack(|disk, layout| {
+            let prepared = recover::prepare(disk, layout, random, bump)?;
+            let owner = fs::metadata(layout.backend())?;
+            prepared.directories().into_iter().try_for_each(|dir| set_owner(dir, &owner))?;
+            Ok(prepared)
+        });
+        let advice = "Correct that, and run the same command again. It must run as root or as the owner of the data, \
+                      and needs free space for a copy of the database and the log.";
+        let prepared =
+            prepared.map_err(|error| format!("nothing was changed: {}", self.explain(&error, advice)))?;
+        prepared.commit(&RealDisk).map_err(|error| interrupted(&error))
+    }
+
+    /// An unreadable directory gives false here, and an error in [`Directory::inspect`].
+    pub fn is_unfinished(&self) -> bool {
+        recover::is_unfinished(&RealDisk, &self.layout()).unwrap_or(false)
+    }
+
+    pub fn finish(&self) -> Result<(), String> {
+        recover::finish(&RealDisk, &self.layout()).map_err(|error| interrupted(&error))
+    }
+
+    /// Runs `work` on a thread whose stack suffices for the most deeply nested transaction.
+    fn with_large_stack<T: Send>(
+        &self,
+        work: impl FnOnce(&Arc<dyn Disk>, &Layout) -> Result<T, Error> + Send,
+    ) -> Result<T, Error> {
+        let disk: Arc<dyn Disk> = Arc::new(RealDisk);
+        thread::scope(|scope| {
+            let builder = thread::Builder::new().stack_size(state::STACK_BYTES);
+            let worker = builder.spawn_scoped(scope, || work(&disk, &self.layout()))?;
+            worker.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+        })
+    }
+
+    fn explain(&self, error: &Error, general_advice: &str) -> String {
+        let advice = match error {
+            Error::InUse => {
+                "Stop the member, and keep its service manager from restarting it. To compare a running member, give \
+                 its client URL in --endpoints instead."
+            }
+            Error::NoLog(_) => "Give the member's own --data-dir, and its --wal-dir if it has one.",
+            Error::Unfinished => {
+                "To finish it, run this command with only that directory and without --dry-run."
+            }
+            Error::NotMember => "Recover another survivor.",
+            Error::Database(_) | Error::Data(_) => general_advice,
+        };
+        format!("{}: {error}.\n{advice}", self.data)
+    }
+}
+
+fn interrupted(error: &io::Error) -> String {
+    format!(
+        "the recovery was interrupted: {error}.\nNo data is lost. Correct that, and run the same command again."
+    )
+}
+
+/// Gives a tree to the owner of the old data, so that the member can open the files that root has written.
+fn set_owner(path: &Path, owner: &fs::Metadata) -> io::Result<()> {
+    let found = fs::symlink_metadata(path)?;
+    if found.uid() == owner.uid() {
+        return Ok(());
+    }
+    if found.is_dir() {
+        fs::read_dir(path)?.try_for_each(|entry| set_owner(&entry?.path(), owner))?;
+    }
+    lchown(path, Some(owner.uid()), Some(owner.gid()))
+}

@@ -1,0 +1,82 @@
+//! `etcdctl cluster recover` on real members.
+
+use std::fs;
+
+use super::cluster::Cluster;
+
+/// Returns the arguments of the command with which a dry run ends.
+fn printed_command(text: &str) -> &str {
+    text.lines().find_map(|line| line.trim().strip_prefix("etcdctl ")).expect("a command")
+}
+
+#[test]
+fn the_better_of_two_survivors_is_recovered_while_the_other_runs() {
+    let mut cluster = Cluster::new("recover-five", 5, "");
+    cluster.until("cluster recover --dry-run @1", 1, "has a leader");
+    cluster.kill(&[1]);
+    cluster.until("put key newest @2", 0, "OK");
+    cluster.expect("cluster recover --data-dir m1 --lost m2,m3,m4,m5 --force", 1, "m2 is not lost");
+    cluster.kill(&[3, 4, 5]);
+
+    let plan =
+        cluster.until("cluster recover --dry-run --data-dir m1 @2 @3", 0, "m2 has the most up-to-date log");
+    assert!(plan.contains("that reached only m3,m4,m5"), "{plan}");
+    cluster.expect("cluster recover --dry-run --data-dir m1", 1, "m2 is not lost");
+    cluster.expect("cluster recover --data-dir m1 @2 --lost m3,m4,m5", 1, "m2 has a more up-to-date log");
+    cluster.expect(printed_command(&plan), 1, "in use");
+    cluster.kill(&[2]);
+    for (flags, refusal) in [
+        ("--data-dir m1 --data-dir m3 --lost m4,m5", "the survivors are a majority"),
+        ("--lost m3,m4,m5", "--lost does not name m1"),
+        ("--survivor m1=999:1 --lost m3,m4,m5", "m1 has a more up-to-date log"),
+        ("--lost m2", "m2 is given twice"),
+        ("--lost m6", "there is no member \"m6\""),
+    ] {
+        cluster.expect(&format!("cluster recover --data-dir m2 {flags}"), 1, refusal);
+    }
+    assert!(!cluster.dir.join("m2/aside").exists());
+
+    cluster.start(1, "--listen-metrics-urls unix://localhost:19");
+    cluster.until("cluster recover --dry-run --data-dir m2 @9", 0, "running at");
+    cluster.expect(printed_command(&plan), 0, "Recovered: m2");
+    cluster.expect("cluster recover --data-dir m2 @9", 1, "belongs to cluster");
+    cluster.start(2, "");
+    cluster.until("get key @2", 0, "newest");
+    assert_eq!(cluster.expect("member list @2", 0, "m2").lines().count(), 1);
+    cluster.kill(&[1]);
+    cluster.expect("cluster recover --data-dir m1 --lost m2,m3,m4,m5", 1, "recovered already");
+
+    fs::rename(cluster.dir.join("m1"), cluster.dir.join("m1.old")).expect("moved");
+    cluster.expect("member add m1 --learner --peer-urls unix://localhost:21 @2", 0, "added");
+    cluster.start(
+        1,
+        "--initial-cluster-state existing --initial-cluster m1=unix://localhost:21,m2=unix://localhost:22",
+    );
+    cluster.until("get key --consistency s @1", 0, "newest");
+}
+
+#[test]
+fn users_and_leases_are_kept_and_watchers_notice() {
+    let flags = "--wal-dir wal# --snapshot-count 5 --bcrypt-cost 4";
+    let mut cluster = Cluster::new("recover-two", 2, flags);
+    let granted = cluster.until("lease grant 9000 @1", 0, "granted");
+    let lease = granted.split(' ').nth(1).expect("an ID");
+    cluster.until(&format!("put leased value --lease {lease} @1"), 0, "OK");
+    cluster.expect("user add root:secret @1", 0, "created");
+    cluster.expect("auth enable @1", 0, "Enabled");
+    cluster.kill(&[2]);
+    let plan =
+        cluster.until("cluster recover --dry-run --user root:secret @1", 0, "No acknowledged write is lost");
+    cluster.kill(&[1]);
+    cluster.expect("cluster recover --data-dir m1 --lost m2", 1, "its --wal-dir");
+    cluster.expect(printed_command(&plan), 0, "Recovered: m1");
+    let former = fs::read_to_string(cluster.dir.join("m1/member/recovered-from")).expect("written");
+    assert!(plan.starts_with(&format!("Cluster {}:", former.trim_end())), "{former} {plan}");
+    cluster.expect(printed_command(&plan), 1, "the recovery is complete");
+
+    cluster.start(1, flags);
+    cluster.until("get leased -w fields --user root:secret @1", 0, "\"Revision\" : 100000000");
+    cluster.expect("get leased @1", 1, "user name is empty");
+    cluster.expect(&format!("lease timetolive {lease} --keys --user root:secret @1"), 0, "[leased]");
+    cluster.expect("watch leased --rev 3 --user root:secret @1", 5, "has been compacted");
+}

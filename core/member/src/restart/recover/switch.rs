@@ -1,0 +1,198 @@
+//! Replaces a member's database and log atomically, although they may be on different file systems.
+//!
+//! The new files are written to two staging directories, which a starting member ignores. One rename commits them: the
+//! staging directory in the WAL directory becomes the *fence*. [`finish`] then moves the files into place and removes the
+//! fence. It can be repeated after a crash at any step, and every start of a member calls it.
+//!
+//! The fence is a directory with the name of a log segment. The member therefore never looks empty, and a program that
+//! does not call [`finish`], such as Go etcd, fails to open the log instead of mixing old and new files.
+
+use crate::restart::Layout;
+use disk::{Disk, File, LockKind, OpenMode};
+use std::{
+    io,
+    path::{Path, PathBuf},
+};
+
+const STAGING: &str = "recovering.tmp";
+/// Sorts after all segments and claims to begin at index 0, so every reader of the log opens it.
+const FENCE: &str = "ffffffffffffffff-0000000000000000.wal";
+/// The file in the fence that names the directory for the old data. [`finish`] locks it.
+const ASIDE_NAME: &str = "aside-name";
+/// The file in `member/` that lists the former cluster IDs in hexadecimal, one per line.
+const RECOVERED_FROM: &str = "recovered-from";
+/// Bytes copied at a time.
+const CHUNK_BYTES: usize = 1 << 20;
+
+/// The directories that a recovery touches.
+#[derive(Debug)]
+pub(super) struct Paths {
+    layout: Layout,
+    member: PathBuf,
+    /// The parent of all directories with old data.
+    pub aside: PathBuf,
+    /// Holds the new `snap` and [`RECOVERED_FROM`], and a copy of the old log under `old`.
+    pub staging: PathBuf,
+    /// Holds the new `wal` and [`ASIDE_NAME`].
+    pub wal_staging: PathBuf,
+    fence: PathBuf,
+}
+
+/// True if a recovery is committed, but its files are not all in place.
+pub fn is_unfinished(disk: &dyn Disk, layout: &Layout) -> io::Result<bool> {
+    disk.exists(&layout.wal_dir.join(FENCE))
+}
+
+/// Completes a committed recovery, if there is one. Call this before reading a member's files.
+pub fn finish(disk: &dyn Disk, layout: &Layout) -> io::Result<()> {
+    if is_unfinished(disk, layout)? { Paths::new(layout).finish(disk) } else { Ok(()) }
+}
+
+impl Paths {
+    pub fn new(layout: &Layout) -> Paths {
+        let member = parent(&layout.snap_dir);
+        Paths {
+            layout: layout.clone(),
+            member: member.to_owned(),
+            aside: parent(member).join("aside"),
+            staging: member.join(STAGING),
+            wal_staging: layout.wal_dir.join(STAGING),
+            fence: layout.wal_dir.join(FENCE),
+        }
+    }
+
+    /// Creates empty staging directories, and returns the places for the new database and log.
+    pub fn begin(&self, disk: &dyn Disk) -> io::Result<Layout> {
+        self.remove_staging(disk)?;
+        // This rename proves before the commit that directories can be moved between `member` and `aside`.
+        disk.create_dir_all(&self.aside.join(STAGING))?;
+        rename(disk, &self.aside.join(STAGING), &self.staging)?;
+        let (wal_dir, snap_dir) = (self.wal_staging.join("wal"), self.staging.join("snap"));
+        disk.create_dir_all(&snap_dir)?;
+        disk.create_dir_all(&self.wal_staging)?;
+        Ok(Layout { wal_dir, snap_dir, segment_bytes: self.layout.segment_bytes })
+    }
+
+    pub fn remove_staging(&self, disk: &dyn Disk) -> io::Result<()> {
+        remove(disk, &self.staging)?;
+        remove(disk, &self.wal_staging)
+    }
+
+    /// Copies the old log, records the old cluster's ID, and makes the staging directories durable. Returns the
+    /// directory that will keep the old data.
+    pub fn seal(&self, disk: &dyn Disk, old_cluster: u64, new_cluster: u64) -> io::Result<PathBuf> {
+        let old_wal = self.staging.join("old/member/wal");
+        disk.create_dir_all(&old_wal)?;
+        for name in segments(disk, &self.layout.wal_dir)? {
+            copy(disk, &self.layout.wal_dir.join(&name), &old_wal.join(&name))?;
+        }
+        let mut former = String::new();
+        if disk.exists(&self.member.join(RECOVERED_FROM))? {
+            former = read(&*disk.open(&self.member.join(RECOVERED_FROM), OpenMode::Read)?)?;
+            write(disk, &old_wal.with_file_name(RECOVERED_FROM), &former)?;
+        }
+        let id = notation::hex(old_cluster);
+        let ids: Vec<&str> = former.lines().chain([id.as_str()]).collect();
+        write(disk, &self.staging.join(RECOVERED_FROM), &(ids.join("\n") + "\n"))?;
+        let name = format!("before-recovery-{new_cluster:x}");
+        write(disk, &self.wal_staging.join(ASIDE_NAME), &name)?;
+        let staged = old_wal.ancestors().take_while(|dir| dir.starts_with(&self.staging));
+        for dir in staged.chain([&self.wal_staging, &self.layout.wal_dir, parent(&self.aside)]) {
+            disk.sync_dir(dir)?;
+        }
+        Ok(self.aside.join(name))
+    }
+
+    pub fn commit(&self, disk: &dyn Disk) -> io::Result<()> {
+        disk.rename(&self.wal_staging, &self.fence)?;
+        self.finish(disk)
+    }
+
+    fn finish(&self, disk: &dyn Disk) -> io::Result<()> {
+        let Layout { wal_dir, snap_dir, .. } = &self.layout;
+        let name = disk.open(&self.fence.join(ASIDE_NAME), OpenMode::ReadWrite)?;
+        if !name.try_lock(LockKind::Flock)? {
+            return Err(io::Error::other(
+                "another process is finishing the recovery of this member; try again",
+            ));
+        }
+        // Make the commit durable, and any step that a killed process has left unsynced.
+        for dir in [wal_dir, &self.member, &self.staging, &self.aside] {
+            disk.sync_dir(dir)?;
+        }
+        let aside = self.aside.join(read(&*name)?);
+        if disk.exists(&self.staging.join("old"))? {
+            rename(disk, &self.staging.join("old"), &aside)?;
+        }
+        if disk.exists(&self.staging.join("snap"))? {
+            if !disk.exists(&aside.join("member/snap"))? {
+                rename(disk, snap_dir, &aside.join("member/snap"))?;
+            }
+            // A member that was started in between has created the directory again.
+            remove(disk, snap_dir)?;
+            rename(disk, &self.staging.join("snap"), snap_dir)?;
+        }
+        if disk.exists(&self.staging.join(RECOVERED_FROM))? {
+            rename(disk, &self.staging.join(RECOVERED_FROM), &self.member.join(RECOVERED_FROM))?;
+        }
+        // The new log has a single segment.
+        if let Some(new) = segments(disk, &self.fence.join("wal"))?.pop() {
+            for copied in segments(disk, wal_dir)? {
+                disk.remove_file(&wal_dir.join(copied))?;
+            }
+            disk.sync_dir(wal_dir)?;
+            rename(disk, &self.fence.join("wal").join(&new), &wal_dir.join(&new))?;
+        }
+        rename(disk, &self.fence, &self.wal_staging)?;
+        // NFS cannot remove a directory that holds an open file.
+        drop(name);
+        self.remove_staging(disk)
+    }
+}
+
+/// Returns the names of the log segments in `dir`, oldest first.
+pub(super) fn segments(disk: &dyn Disk, dir: &Path) -> io::Result<Vec<String>> {
+    Ok(disk.list(dir)?.into_iter().filter(|name| name.ends_with(".wal") && name != FENCE).collect())
+}
+
+/// Copies a file and syncs the copy. Chunks of zeroes, such as the unused end of a segment, take no space.
+pub(super) fn copy(disk: &dyn Disk, from: &Path, to: &Path) -> io::Result<()> {
+    let (from, to) = (disk.open(from, OpenMode::Read)?, disk.open(to, OpenMode::Truncate)?);
+    let (len, mut chunk, zeroes) = (from.len()?, vec![0; CHUNK_BYTES], vec![0; CHUNK_BYTES]);
+    to.set_len(len)?;
+    for offset in (0..len).step_by(CHUNK_BYTES) {
+        let count = from.read_at(&mut chunk, offset)?;
+        if chunk[..count] != zeroes[..count] {
+            to.write_at(&chunk[..count], offset)?;
+        }
+    }
+    to.sync_data()
+}
+
+pub(super) fn read(file: &dyn File) -> io::Result<String> {
+    let mut bytes = vec![0; file.len()? as usize];
+    file.read_at(&mut bytes, 0)?;
+    String::from_utf8(bytes).map_err(io::Error::other)
+}
+
+fn write(disk: &dyn Disk, path: &Path, text: &str) -> io::Result<()> {
+    let file = disk.open(path, OpenMode::Truncate)?;
+    file.write_at(text.as_bytes(), 0)?;
+    file.sync_data()
+}
+
+/// Renames durably.
+fn rename(disk: &dyn Disk, from: &Path, to: &Path) -> io::Result<()> {
+    disk.rename(from, to)?;
+    disk.sync_dir(parent(to))?;
+    disk.sync_dir(parent(from))
+}
+
+/// Removes a directory if it exists.
+fn remove(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
+    if disk.exists(dir)? { disk.remove_dir_all(dir) } else { Ok(()) }
+}
+
+fn parent(path: &Path) -> &Path {
+    path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}

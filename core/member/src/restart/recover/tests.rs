@@ -1,0 +1,137 @@
+//! Tests recovery on a simulated disk, with a crash or a full disk at every disk operation.
+
+use super::*;
+use crate::restart::{self, Bootstrap, InitialMember, NewCluster, Opened};
+use disk::sim::{Crash, Fault, FaultOn, SimDisk};
+use proto::{Message, etcdserverpb as pb};
+
+const BUMP: i64 = 1000;
+
+fn layout(data_dir: &Path, wal_dir: &str) -> Layout {
+    Layout {
+        wal_dir: data_dir.join(wal_dir),
+        snap_dir: data_dir.join("member/snap"),
+        segment_bytes: 16 << 10,
+    }
+}
+
+fn open(disk: &Arc<dyn Disk>, layout: &Layout, start: Option<Bootstrap>) -> Result<Opened, restart::Error> {
+    restart::open(disk, layout, Default::default(), Default::default(), || {
+        Ok(start.expect("the member has a log"))
+    })
+}
+
+/// Creates a member of three. Its log ends with the puts 4 to 9, of which it knows two to be committed.
+fn survivor(wal_dir: &str) -> (Arc<SimDisk>, Arc<dyn Disk>, Layout) {
+    let (sim, layout) = (Arc::new(SimDisk::new()), layout(Path::new("/d"), wal_dir));
+    let disk: Arc<dyn Disk> = sim.clone();
+    let member =
+        |name: &str| InitialMember { name: name.into(), peer_urls: vec![format!("http://{name}:2380")] };
+    let cluster =
+        NewCluster { token: "t".into(), name: "a".into(), members: ["a", "b", "c"].map(member).into() };
+    let mut wal = open(&disk, &layout, Some(Bootstrap::NewCluster(cluster))).unwrap().wal;
+    for index in 4..=9 {
+        let put = pb::PutRequest {
+            key: vec![index as u8].into(),
+            value: vec![1; 4000].into(),
+            ..Default::default()
+        };
+        let request = pb::InternalRaftRequest { id: index, put: Some(put), ..Default::default() };
+        wal.append_entry(&raftpb::Entry::new(
+            raftpb::EntryType::EntryNormal,
+            2,
+            index,
+            request.encode_to_vec().into(),
+        ));
+        wal.append_state(&raftpb::HardState::new(7, 0, index.min(5)));
+        wal.sync().unwrap();
+    }
+    (sim, disk, layout)
+}
+
+fn recover(disk: &Arc<dyn Disk>, layout: &Layout) -> Result<Recovered, Error> {
+    Ok(prepare(disk, layout, 1, BUMP)?.commit(&**disk)?)
+}
+
+fn former_ids(disk: &dyn Disk) -> Option<String> {
+    switch::read(&*disk.open(Path::new("/d/member/recovered-from"), OpenMode::Read).ok()?).ok()
+}
+
+/// Starts the member, and repeats the recovery if it has the old data. Then checks the new data and the data set aside.
+fn check(disk: &Arc<dyn Disk>, dirs: &Layout, old: &Survivor, new: &Recovered) {
+    if open(disk, dirs, None).unwrap().cluster_id == old.cluster_id {
+        assert_eq!((&inspect(disk, dirs).unwrap(), former_ids(&**disk)), (old, None));
+        recover(disk, dirs).unwrap();
+    }
+    let opened = open(disk, dirs, None).unwrap();
+    assert_eq!((opened.cluster_id, opened.state.revision()), (new.cluster_id, 7 + BUMP));
+    assert_eq!(opened.log.conf_state.voters, [new.member_id]);
+    assert_eq!(former_ids(&**disk), Some(format!("{:x}\n", old.cluster_id)));
+    assert_eq!(&inspect(disk, &layout(&new.aside, "member/wal")).unwrap(), old);
+}
+
+#[test]
+fn uncommitted_entries_and_former_cluster_ids_are_kept() {
+    let (_, disk, layout) = survivor("member/wal");
+    let old = inspect(&disk, &layout).unwrap();
+    assert_eq!((old.last, old.commit, old.revision), (EntryId { term: 2, index: 9 }, 5, 3));
+    let first = recover(&disk, &layout).unwrap();
+    assert_eq!(first.old_revision, 7);
+    let second = recover(&disk, &layout).unwrap();
+    assert_eq!(second.revision, 7 + 2 * BUMP);
+    assert_eq!(former_ids(&*disk), Some(format!("{:x}\n{:x}\n", old.cluster_id, first.cluster_id)));
+    let root = read_database(&*disk, &layout.backend()).unwrap();
+    let mut rows = root.cursor(backend::Bucket::Key.name()).unwrap();
+    assert_eq!(
+        std::iter::from_fn(|| rows.next().unwrap()).filter(|(_, value)| value.len() > 4000).count(),
+        6
+    );
+}
+
+#[test]
+fn a_recovery_excludes_the_member_and_other_recoveries() {
+    let (_, disk, layout) = survivor("member/wal");
+    let running = open(&disk, &layout, None).unwrap();
+    assert!(matches!(inspect(&disk, &layout), Err(Error::InUse)));
+    assert!(matches!(recover(&disk, &layout), Err(Error::InUse)));
+    drop(running);
+    let prepared = prepare(&disk, &layout, 2, BUMP).unwrap();
+    assert!(open(&disk, &layout, None).is_err());
+    assert!(matches!(recover(&disk, &layout), Err(Error::InUse)));
+    prepared.commit(&*disk).unwrap();
+}
+
+#[test]
+fn a_crash_leaves_the_old_or_the_new_data() {
+    for wal_dir in ["member/wal", "/log"] {
+        let (sim, disk, layout) = survivor(wal_dir);
+        let old = inspect(&disk, &layout).unwrap();
+        sim.record_crash_points(1000);
+        let new = recover(&disk, &layout).unwrap();
+        for (seed, point) in sim.take_crash_points() {
+            for crash in [Crash::Killed, Crash::DropUnsynced, Crash::Torn { seed }] {
+                let crashed = point.fork();
+                crashed.crash(crash);
+                assert!(Wal::exists(&crashed, &layout.wal_dir).unwrap());
+                crashed.create_dir_all(&layout.snap_dir).unwrap();
+                check(&(Arc::new(crashed) as _), &layout, &old, &new);
+            }
+        }
+        sim.crash(Crash::DropUnsynced);
+        assert_eq!(inspect(&disk, &layout).unwrap().cluster_id, new.cluster_id);
+    }
+}
+
+#[test]
+fn a_full_disk_leaves_the_old_or_the_new_data() {
+    let (sim, disk, layout) = survivor("member/wal");
+    let (old, original, before) = (inspect(&disk, &layout).unwrap(), sim.fork(), sim.changes());
+    let new = recover(&disk, &layout).unwrap();
+    for after in 0..sim.changes() - before {
+        let full = Arc::new(original.fork());
+        full.inject(Fault { on: FaultOn::Change, after, error: io::ErrorKind::StorageFull, lasting: false });
+        _ = recover(&(full.clone() as _), &layout);
+        full.clear_faults();
+        check(&(full as _), &layout, &old, &new);
+    }
+}
