@@ -9,6 +9,7 @@ mod batches;
 mod compaction;
 mod expiry;
 mod internal;
+mod leader_entries;
 mod long_entry;
 mod markers;
 mod snapshots;

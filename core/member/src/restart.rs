@@ -63,6 +63,8 @@ pub struct InitialMember {
 pub enum Bootstrap {
     /// Starts a new cluster. All initial members write the same log.
     NewCluster(NewCluster),
+    /// Like `NewCluster`, but marks all members as started with `auto`. A founder that never starts can then be replaced.
+    NewAutoCluster(NewCluster),
     /// Joins a cluster that has added this member. The configuration is empty until entries or a snapshot arrive.
     Join { member_id: u64, cluster_id: u64 },
 }
@@ -83,7 +85,7 @@ impl NewCluster {
             id: state::member::member_id(&initial.peer_urls, &self.token, None),
             peer_urls: initial.peer_urls.clone(),
             is_learner: false,
-            attributes: state::member::Attributes { name: initial.name.clone(), client_urls: Vec::new() },
+            attributes: state::member::Attributes { name: initial.name.clone(), ..Default::default() },
         };
         let mut members: Vec<_> = self.members.iter().map(member).collect();
         members.sort_by_key(|member| member.id);
@@ -215,7 +217,10 @@ fn open_with(
     let had_backend = disk.exists(&layout.backend())?;
     let (committer, rows) = open_backend(disk, layout, bolt.clone(), options.spawn_thread)?;
     match beginning {
-        Some(Bootstrap::NewCluster(cluster)) => bootstrap(disk, layout, committer, options, &cluster),
+        Some(Bootstrap::NewCluster(cluster)) => bootstrap(disk, layout, committer, options, &cluster, false),
+        Some(Bootstrap::NewAutoCluster(cluster)) => {
+            bootstrap(disk, layout, committer, options, &cluster, true)
+        }
         Some(Bootstrap::Join { member_id, cluster_id }) => create(
             disk,
             layout,
@@ -261,8 +266,10 @@ fn bootstrap(
     committer: Committer,
     options: state::Options,
     cluster: &NewCluster,
+    is_auto: bool,
 ) -> Result<Opened, Error> {
-    let members = cluster.members();
+    let mut members = cluster.members();
+    members.iter_mut().for_each(|member| member.attributes.is_auto = is_auto);
     let ids: Vec<u64> = members.iter().map(|member| member.id).collect();
     let cluster_id = state::member::cluster_id(&ids);
     let member_id = cluster.local_id()?;

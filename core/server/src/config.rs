@@ -7,6 +7,7 @@ use member::{Settings, auto_compaction::Policy, corruption::Intervals, raft::Nod
 pub struct Config {
     pub member: Settings,
     pub api: api::Config,
+    pub assembly: assembly::Config,
     pub raft: NodeConfig,
     pub auto_compaction: Option<Policy>,
     pub corruption_checks: Intervals,
@@ -66,6 +67,7 @@ impl Config {
         Config {
             member,
             api,
+            assembly: assembly::Config::default(),
             raft: NodeConfig { id: member_id, election_ticks: 10, pre_vote: true, seed: member_id },
             auto_compaction: None,
             corruption_checks: Intervals::default(),

@@ -46,6 +46,8 @@ pub enum Output {
     Response(RequestId, HttpResponse),
     /// A raft message was dropped because a correct member would not send it.
     MessageRefused(Refused),
+    /// [`assembly::Event::LookUp`] is reported with [`PeerEvent::Addresses`].
+    Assembly(assembly::Event),
 }
 
 /// The result of a job.
@@ -86,6 +88,7 @@ pub enum PeerEvent {
     Disconnected(u64),
     /// A peer reports that the cluster has removed the local member.
     Removed,
+    Addresses(assembly::Addresses),
     /// An HTTP request on the peer port that is not part of raft.
     Request {
         id: RequestId,
@@ -119,4 +122,6 @@ pub enum Phase {
 pub enum Exit {
     ShutDown,
     Removed,
+    /// The member runs under `auto`, and must start over as a newcomer. See [`assembly::set_aside`].
+    Rejoin(assembly::Rejoin),
 }

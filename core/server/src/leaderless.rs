@@ -1,8 +1,9 @@
 //! Decides when to tell the operator that there is no leader, and finds out which voters are *silent*, that is, not
 //! connected to this member.
 
+use api::connected::Connected;
 use state::Membership;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// Number of election timeouts without a leader before the first report. The delay allows for a split vote or for
 /// members that are still starting. A member that had a leader and is now cut off from a quorum waits only one timeout.
@@ -50,9 +51,9 @@ pub enum LeaderNotice {
 pub struct LeaderMonitor {
     election_ms: u64,
     unix_origin_ms: u64,
-    /// The IDs of the connected members, including the local member.
-    connected: BTreeSet<u64>,
-    lost_at_unix_ms: BTreeMap<u64, u64>,
+    member_id: u64,
+    /// The last tick at which each peer was connected.
+    connected_at_unix_ms: BTreeMap<u64, u64>,
     had_leader: bool,
     leaderless_since_ms: Option<u64>,
     last_report: Option<(u64, NoLeader)>,
@@ -60,32 +61,25 @@ pub struct LeaderMonitor {
 
 impl LeaderMonitor {
     pub fn new(member_id: u64, election_ms: u64, unix_origin_ms: u64) -> LeaderMonitor {
-        LeaderMonitor {
-            election_ms,
-            unix_origin_ms,
-            connected: [member_id].into(),
-            ..LeaderMonitor::default()
-        }
+        LeaderMonitor { election_ms, unix_origin_ms, member_id, ..LeaderMonitor::default() }
     }
 
-    pub fn on_connected(&mut self, id: u64) {
-        self.connected.insert(id);
-    }
-
-    pub fn on_disconnected(&mut self, id: u64, now_ms: u64) {
-        if self.connected.remove(&id) {
-            self.lost_at_unix_ms.insert(id, self.unix_origin_ms + now_ms);
-        }
-    }
-
-    pub fn tick(&mut self, has_leader: bool, members: &Membership, now_ms: u64) -> Option<LeaderNotice> {
-        self.lost_at_unix_ms.retain(|id, _| !members.is_removed(*id));
+    pub fn tick(
+        &mut self,
+        has_leader: bool,
+        members: &Membership,
+        connected: &Connected,
+        now_ms: u64,
+    ) -> Option<LeaderNotice> {
+        self.connected_at_unix_ms.retain(|id, _| !members.is_removed(*id));
+        let active = members.iter().filter(|member| connected.is_active(member.id));
+        self.connected_at_unix_ms.extend(active.map(|member| (member.id, self.unix_origin_ms + now_ms)));
         if has_leader {
             (self.had_leader, self.leaderless_since_ms) = (true, None);
             return self.last_report.take().map(|_| LeaderNotice::Found);
         }
         let since_ms = *self.leaderless_since_ms.get_or_insert(now_ms);
-        let report = self.report(members);
+        let report = self.report(members, connected);
         let due_ms = match &self.last_report {
             Some((at_ms, last)) if *last == report => at_ms + REPEAT_MS,
             Some((at_ms, _)) => at_ms + self.election_ms,
@@ -99,16 +93,13 @@ impl LeaderMonitor {
         Some(LeaderNotice::Missing(report))
     }
 
-    fn report(&self, members: &Membership) -> NoLeader {
+    fn report(&self, members: &Membership, connected: &Connected) -> NoLeader {
         let silent =
-            members.voters().filter(|voter| !self.connected.contains(&voter.id)).map(|voter| SilentVoter {
-                name: if voter.is_started() {
-                    voter.attributes.name.clone()
-                } else {
-                    notation::hex(voter.id)
-                },
-                since_unix_ms: self.lost_at_unix_ms.get(&voter.id).copied(),
-            });
+            members.voters().filter(|voter| voter.id != self.member_id && !connected.is_active(voter.id));
+        let silent = silent.map(|voter| SilentVoter {
+            name: voter.name_or_id(),
+            since_unix_ms: self.connected_at_unix_ms.get(&voter.id).copied(),
+        });
         let mut silent: Vec<_> = silent.collect();
         silent.sort();
         NoLeader { voters: members.voters().count(), silent }
@@ -125,34 +116,43 @@ mod tests {
         Membership::initial((1..=4).map(|id| Member { id, is_learner: id == 4, ..Member::default() }))
     }
 
-    fn report_times(monitor: &mut LeaderMonitor, times_ms: std::ops::Range<u64>) -> Vec<u64> {
-        times_ms.step_by(100).filter(|now_ms| monitor.tick(false, &members(), *now_ms).is_some()).collect()
+    fn report_times(
+        monitor: &mut LeaderMonitor,
+        connected: &Connected,
+        times_ms: std::ops::Range<u64>,
+    ) -> Vec<u64> {
+        times_ms
+            .step_by(100)
+            .filter(|now_ms| monitor.tick(false, &members(), connected, *now_ms).is_some())
+            .collect()
     }
 
     #[test]
     fn a_lost_quorum_is_reported_soon_then_on_changes_and_once_a_minute() {
+        let mut connected = Connected::default();
         let mut monitor = LeaderMonitor::new(1, 1000, 7000);
-        monitor.on_connected(2);
-        assert_eq!(monitor.tick(true, &members(), 0), None);
-        monitor.on_disconnected(2, 50);
-        assert_eq!(report_times(&mut monitor, 100..61_200), [1100, 61_100]);
+        connected.active(2, 0);
+        assert_eq!(monitor.tick(true, &members(), &connected, 50), None);
+        connected.inactive(2);
+        assert_eq!(report_times(&mut monitor, &connected, 100..61_200), [1100, 61_100]);
         let silent = [("2", Some(7050)), ("3", None)]
             .map(|(name, since_unix_ms)| SilentVoter { name: name.into(), since_unix_ms });
-        assert_eq!(monitor.report(&members()), NoLeader { voters: 3, silent: silent.into() });
-        monitor.on_connected(3);
-        assert_eq!(report_times(&mut monitor, 61_200..70_000), [62_100]);
+        assert_eq!(monitor.report(&members(), &connected), NoLeader { voters: 3, silent: silent.into() });
+        connected.active(3, 0);
+        assert_eq!(report_times(&mut monitor, &connected, 61_200..70_000), [62_100]);
         assert_eq!(
-            [70_000, 70_100].map(|now| monitor.tick(true, &members(), now)),
+            [70_000, 70_100].map(|now| monitor.tick(true, &members(), &connected, now)),
             [Some(LeaderNotice::Found), None]
         );
     }
 
     #[test]
     fn a_start_and_an_ordinary_election_get_more_time() {
+        let mut connected = Connected::default();
         let mut monitor = LeaderMonitor::new(1, 1000, 0);
-        assert_eq!(report_times(&mut monitor, 0..9000), [5000]);
-        monitor.on_connected(2);
-        monitor.tick(true, &members(), 9000);
-        assert_eq!(report_times(&mut monitor, 10_000..20_000), [15_000]);
+        assert_eq!(report_times(&mut monitor, &connected, 0..9000), [5000]);
+        connected.active(2, 0);
+        monitor.tick(true, &members(), &connected, 9000);
+        assert_eq!(report_times(&mut monitor, &connected, 10_000..20_000), [15_000]);
     }
 }

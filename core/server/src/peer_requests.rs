@@ -28,6 +28,7 @@ enum Topic {
 enum Purpose {
     Survey { topic: Topic, peer: u64 },
     Api { token: u64 },
+    Caretaker { token: u64 },
 }
 
 impl Purpose {
@@ -36,13 +37,14 @@ impl Purpose {
     }
 }
 
-/// A complete survey, or the response to a request of the API. In a survey, `None` stands for a peer without a usable
+/// A complete survey, or the response to a single request. In a survey, `None` stands for a peer without a usable
 /// response.
 #[derive(Debug)]
 pub enum Completed {
     Versions(BTreeMap<u64, Option<Version>>),
     Hashes(PeerHashes),
     Api { token: u64, result: Result<ReceivedResponse, RequestError> },
+    Caretaker { token: u64, result: Result<ReceivedResponse, RequestError> },
 }
 
 #[derive(Debug, Default)]
@@ -95,6 +97,10 @@ impl PeerRequests {
         self.queue(Purpose::Api { token: request.token }, request);
     }
 
+    pub fn queue_for_caretaker(&mut self, request: Request) {
+        self.queue(Purpose::Caretaker { token: request.token }, request);
+    }
+
     fn queue(&mut self, purpose: Purpose, request: Request) {
         self.last_token += 1;
         self.pending.insert(self.last_token, purpose);
@@ -117,6 +123,7 @@ impl PeerRequests {
     ) -> Option<Completed> {
         let (topic, peer) = match self.pending.remove(&token)? {
             Purpose::Api { token } => return Some(Completed::Api { token, result }),
+            Purpose::Caretaker { token } => return Some(Completed::Caretaker { token, result }),
             Purpose::Survey { topic, peer } => (topic, peer),
         };
         let body = result.ok().filter(|response| response.status == 200).map(|response| response.body);

@@ -17,6 +17,7 @@ use crate::{
     timers::Timers,
 };
 use api::{Api, Context};
+use assembly::{Caretaker, MemberNote, Rejoin};
 use call::Outbox;
 use member::{
     Member, Outputs,
@@ -38,11 +39,12 @@ pub struct Server {
     leader_monitor: LeaderMonitor,
     requests: PeerRequests,
     corruption: Corruption,
+    caretaker: Caretaker,
     now_ms: u64,
     /// True if the last turn reached its limit of job results.
     has_more_results: bool,
-    /// The time at which the server will exit. Set once the cluster has removed this member.
-    removal_exit_ms: Option<u64>,
+    /// The time at which the server will exit. Set, with the reason, once this member no longer belongs to its cluster.
+    departure: Option<(u64, Rejoin)>,
     shutdown: Option<Shutdown>,
 }
 
@@ -59,6 +61,9 @@ impl Server {
         if is_only_voter {
             member.campaign_once_applied();
         }
+        if config.assembly.auto.is_some() {
+            member.publish_as_auto();
+        }
         Ok(Server {
             member,
             api: Api::new(config.api, config.budget, unix_ms ^ id),
@@ -70,7 +75,8 @@ impl Server {
             corruption: Corruption::new(id, config.corruption_checks, now_ms),
             now_ms,
             has_more_results: false,
-            removal_exit_ms: None,
+            caretaker: Caretaker::new(config.assembly),
+            departure: None,
             shutdown: None,
         })
     }
@@ -132,6 +138,21 @@ impl Server {
         self.shutdown.is_some()
     }
 
+    /// Asks whether a member is safe to stop. `name` is a name or an ID in hex; `None` means this member. Exactly one
+    /// [`assembly::Event::Verdict`] with this token follows.
+    pub fn ask_stoppable(&mut self, token: u64, name: Option<&str>) {
+        self.caretaker.ask_stoppable(token, name, &self.member, self.now_ms);
+    }
+
+    /// Describes the members and newcomers that are being replaced, admitted or stopped.
+    pub fn member_notes(&self) -> Vec<MemberNote> {
+        self.caretaker.member_notes(&self.member, self.now_ms)
+    }
+
+    pub fn caretaker(&self) -> &Caretaker {
+        &self.caretaker
+    }
+
     pub fn member(&self) -> &Member {
         &self.member
     }
@@ -183,8 +204,14 @@ impl Server {
         if self.timers.take_leaderless_timeout(has_leader, now_ms) {
             self.with_api(Api::no_leader);
         }
-        if let Some(notice) = self.leader_monitor.tick(has_leader, self.member.state().members(), now_ms) {
+        let connected = self.api.connected_mut();
+        if let Some(notice) =
+            self.leader_monitor.tick(has_leader, self.member.state().members(), connected, now_ms)
+        {
             driver.notify_leader(notice);
+        }
+        if let Some(reason) = self.caretaker.tick(&mut self.member, connected, now_ms) {
+            self.departure.get_or_insert((now_ms, reason));
         }
         self.corruption_checks().tick(now_ms);
         let connected = self.api.connected_mut().active_count();
@@ -226,7 +253,8 @@ impl Server {
     fn exit(&mut self, driver: &mut impl Driver) -> Option<Exit> {
         let Some(shutdown) = &mut self.shutdown else {
             // A removed member does not wait for its open calls: no cluster will complete them.
-            return self.removal_exit_ms.is_some_and(|at_ms| self.now_ms >= at_ms).then_some(Exit::Removed);
+            let (_, reason) = self.departure.filter(|(at_ms, _)| self.now_ms >= *at_ms)?;
+            return Some(if self.caretaker.is_auto() { Exit::Rejoin(reason) } else { Exit::Removed });
         };
         let drained = driver.drain_connections() && self.api.is_idle();
         let complete = shutdown.advance(drained, &mut self.member, self.api.connected_mut(), self.now_ms);

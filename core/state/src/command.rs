@@ -209,7 +209,12 @@ fn payload<'a>(tag: u32, body: &'a [u8], data: &'a Bytes) -> Result<Option<Comma
             let attributes = request.member_attributes.unwrap_or_default();
             Command::MemberAttributes {
                 member: request.member_id,
-                attributes: Attributes { name: attributes.name, client_urls: attributes.client_urls },
+                attributes: Attributes {
+                    name: attributes.name,
+                    client_urls: attributes.client_urls,
+                    is_auto: attributes.quorate_auto,
+                    stop_reservation: attributes.quorate_stop_reservation,
+                },
             }
         }
         1302 => Command::Downgrade(membershippb::DowngradeInfoSetRequest::decode(body).map_err(text)?),
@@ -373,7 +378,8 @@ mod tests {
         let request = read(&data).unwrap();
         assert_eq!((request.id, request.command), (9, Command::ClusterVersion("3.5.0".into())));
         let json = r#"{"name":"m1","clientURLs":["http://a:1"]}"#;
-        let attributes = Attributes { name: "m1".into(), client_urls: vec!["http://a:1".into()] };
+        let attributes =
+            Attributes { name: "m1".into(), client_urls: vec!["http://a:1".into()], ..Attributes::default() };
         assert_eq!(
             read(&v2("PUT", "/0/members/1f/attributes", json)).unwrap().command,
             Command::MemberAttributes { member: 0x1f, attributes }

@@ -21,7 +21,7 @@ const fn layer(name: &'static str, dir: &'static str, imports: &'static [&'stati
 }
 
 /// All crates, lowest layer first. No crate may import a later one, not even for its tests.
-const LAYERS: [Layer; 37] = [
+const LAYERS: [Layer; 38] = [
     layer("allocator", "bin/allocator", &[]),
     layer("call", "core/call", &[]),
     layer("notation", "core/notation", &[]),
@@ -44,9 +44,14 @@ const LAYERS: [Layer; 37] = [
         &["seeded", "member", "state", "mvcc", "backend", "bolt", "wal", "disk", "proto", "notation", "call"],
     ),
     layer(
+        "assembly",
+        "core/assembly",
+        &["seeded", "api", "member", "state", "wal", "disk", "proto", "notation", "call"],
+    ),
+    layer(
         "server",
         "core/server",
-        &["api", "member", "state", "mvcc", "backend", "proto", "notation", "call"],
+        &["assembly", "api", "member", "state", "mvcc", "backend", "proto", "notation", "call"],
     ),
     layer("dns", "net/dns", &["notation"]),
     layer("tls", "net/tls", &["dns", "notation"]),

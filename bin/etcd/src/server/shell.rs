@@ -235,6 +235,7 @@ impl Driver for Shell {
             Output::Snapshot(job) => self.peers.send_snapshot(job),
             Output::Request(request) => self.peers.request(request),
             Output::Response(id, response) => self.peers.respond(id, response),
+            Output::Assembly(event) => log::debug!(event:?; "assembly"),
             Output::MessageRefused(error) => log::warn!(error:% = error; "failed to process Raft message"),
         }
     }

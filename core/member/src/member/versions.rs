@@ -33,6 +33,7 @@ pub(super) struct Versions {
     /// True while a poll of the peers' versions is in flight.
     asking: bool,
     published: bool,
+    publishes_auto: bool,
     publish_again_ms: u64,
 }
 
@@ -56,6 +57,16 @@ impl Versions {
 }
 
 impl Member {
+    /// Makes the member tell the cluster that it was started with `auto`. Call this before the first turn.
+    pub fn publish_as_auto(&mut self) {
+        self.versions.publishes_auto = true;
+    }
+
+    /// True once the attributes that this process has published are applied. The state is then newer than the start.
+    pub fn is_published(&self) -> bool {
+        self.versions.published
+    }
+
     pub(super) fn version_duties(&mut self, out: &mut Outputs) {
         let due = self.now_ms >= self.versions.next_ms;
         if due {
@@ -117,7 +128,7 @@ impl Member {
 
     /// Whether member attributes and the cluster version must be proposed as v2 requests, because a member below 3.5
     /// may read them; `None` while that is not known.
-    fn speaks_v2(&self) -> Option<bool> {
+    pub(super) fn speaks_v2(&self) -> Option<bool> {
         match self.state.members().version() {
             Some(cluster) if cluster >= V3_5 => Some(false),
             Some(cluster) if cluster > UNDECIDED => Some(true),
@@ -134,15 +145,14 @@ impl Member {
         self.versions.publish_again_ms = self.now_ms + self.settings.request_timeout_ms;
         let member_id = self.settings.member_id;
         let (name, client_urls) = (self.settings.name.clone(), self.settings.client_urls.clone());
+        let attributes =
+            Attributes { name, client_urls, is_auto: self.versions.publishes_auto, stop_reservation: 0 };
         if v2 {
-            let attributes = Attributes { name, client_urls };
             self.propose_v2(InternalProposal::Publish, |id| {
                 RequestV2::attributes(id, member_id, &attributes)
             });
         } else {
-            let attributes = membershippb::Attributes { name, client_urls };
-            let request =
-                membershippb::ClusterMemberAttrSetRequest { member_id, member_attributes: Some(attributes) };
+            let request = attributes.into_request(member_id);
             self.propose_internal(InternalProposal::Publish, Payload::MemberAttributes(&request));
         }
     }

@@ -12,6 +12,11 @@ pub struct Attributes {
     pub name: ::prost::alloc::string::String,
     #[prost(string, repeated, tag = "2")]
     pub client_urls: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Quorate's own fields, which Go etcd ignores.
+    #[prost(bool, tag = "1001")]
+    pub quorate_auto: bool,
+    #[prost(uint64, tag = "1002")]
+    pub quorate_stop_reservation: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Member {

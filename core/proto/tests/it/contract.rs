@@ -46,6 +46,7 @@ fn messages() {
             message_rows(file, "", message, &mut ours);
         }
     }
+    ours.retain(|row| !row.contains("\tquorate_"));
     compare("messages", contract, ours);
 }
 

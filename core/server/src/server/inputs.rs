@@ -7,6 +7,7 @@ use crate::{
     peer_requests::Completed,
 };
 use api::Api;
+use assembly::{Caretaker, Rejoin};
 use call::{
     CallId, Event, HttpRequest, Origin,
     http::{json, method_not_allowed, plain, redirect},
@@ -84,6 +85,7 @@ impl Server {
     pub(super) fn on_peer_event(&mut self, event: PeerEvent, driver: &mut impl Driver) {
         match event {
             PeerEvent::Messages(messages) => {
+                messages.iter().for_each(|message| self.caretaker.on_heard(message.from(), self.now_ms));
                 for refused in messages.iter().filter_map(|message| self.member.step(message).err()) {
                     driver.execute(Output::MessageRefused(refused));
                 }
@@ -97,15 +99,10 @@ impl Server {
             }
             PeerEvent::SnapshotSent { to, delivered } => self.member.snapshot_sent(to, delivered),
             PeerEvent::Unreachable(id) => self.member.report_unreachable(id),
-            PeerEvent::Connected(id) => {
-                self.api.connected_mut().active(id, self.now_ms);
-                self.leader_monitor.on_connected(id);
-            }
-            PeerEvent::Disconnected(id) => {
-                self.api.connected_mut().inactive(id);
-                self.leader_monitor.on_disconnected(id, self.now_ms);
-            }
-            PeerEvent::Removed => self.removal_exit_ms = self.removal_exit_ms.or(Some(self.now_ms)),
+            PeerEvent::Connected(id) => self.api.connected_mut().active(id, self.now_ms),
+            PeerEvent::Disconnected(id) => self.api.connected_mut().inactive(id),
+            PeerEvent::Removed => self.departure = self.departure.or(Some((self.now_ms, Rejoin::Removed))),
+            PeerEvent::Addresses(addresses) => self.caretaker.on_addresses(addresses),
             PeerEvent::Request { id, request } => self.on_peer_request(id, &request),
             PeerEvent::Response { token, result } => match self.requests.complete(token, result) {
                 Some(Completed::Versions(versions)) => self.member.versions_known(versions),
@@ -113,6 +110,7 @@ impl Server {
                 Some(Completed::Api { token, result }) => {
                     self.with_api(|api, cx| api.peer_response(token, result, cx))
                 }
+                Some(Completed::Caretaker { token, result }) => self.caretaker.on_response(token, &result),
                 None => {}
             },
         }
@@ -123,6 +121,9 @@ impl Server {
             path if path != request.path => redirect(request, path),
             "/version" if request.method == "GET" => json(&versions(&self.member)),
             "/version" => method_not_allowed("GET"),
+            path if Caretaker::serves(path) => {
+                return self.caretaker.on_request(id, request, &self.member, self.now_ms);
+            }
             _ => return self.with_api(|api, cx| api.peer_request(id, request, cx)),
         };
         self.outbox.respond(id, response);

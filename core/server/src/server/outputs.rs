@@ -5,6 +5,7 @@ use super::{
     driver::{Driver, dispatch_raft},
 };
 use crate::io::Output;
+use assembly::Rejoin;
 use member::Notice;
 use std::{collections::BTreeMap, mem::take};
 
@@ -32,7 +33,7 @@ impl Server {
             if matches!(notice, Notice::MembersChanged(_) | Notice::SnapshotInstalled { .. })
                 && self.member.state().members().is_removed(self.member.settings().member_id)
             {
-                self.removal_exit_ms.get_or_insert(self.now_ms + EXIT_AFTER_REMOVAL_MS);
+                self.departure.get_or_insert((self.now_ms + EXIT_AFTER_REMOVAL_MS, Rejoin::Removed));
             }
             driver.notify(notice, &self.member);
         }
@@ -41,6 +42,11 @@ impl Server {
     fn dispatch_peer_http(&mut self, driver: &mut impl Driver) {
         if take(&mut self.out.ask_versions) && !self.requests.survey_versions(&self.member) {
             self.member.versions_known(BTreeMap::new());
+        }
+        if let Some((requests, responses, events)) = self.caretaker.take_outputs() {
+            requests.into_iter().for_each(|request| self.requests.queue_for_caretaker(request));
+            self.outbox.responses.extend(responses);
+            events.into_iter().for_each(|event| driver.execute(Output::Assembly(event)));
         }
         for (id, response) in self.outbox.responses.drain(..) {
             driver.execute(Output::Response(id, response));

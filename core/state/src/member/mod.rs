@@ -21,17 +21,35 @@ pub use urls::{BadUrls, peer_urls};
 use crate::{Error, Version, rows};
 use backend::{Bucket, Buffer, ReadTx};
 use bytes::Bytes;
-use proto::{etcdserverpb as pb, raftpb};
+use proto::{etcdserverpb as pb, membershippb, raftpb};
 use std::collections::{BTreeMap, BTreeSet};
 
 const VERSION_KEY: &[u8] = b"clusterVersion";
 const DOWNGRADE_KEY: &[u8] = b"downgrade";
 
-/// The name and client URLs of a member. Both are empty until the member has published them.
+/// The data that a member publishes at every start. The name and the client URLs are empty until then. Go etcd does not
+/// know the other fields: it ignores them, and its own publication resets them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Attributes {
     pub name: String,
     pub client_urls: Vec<String>,
+    /// True if the member was last started with `--initial-cluster-state=auto`, so that it may be replaced.
+    pub is_auto: bool,
+    /// Not 0 while the member holds the reservation to stop. Each renewal has a new number.
+    pub stop_reservation: u64,
+}
+
+impl Attributes {
+    /// Builds the request that sets these attributes of a member.
+    pub fn into_request(self, member_id: u64) -> membershippb::ClusterMemberAttrSetRequest {
+        let attributes = membershippb::Attributes {
+            name: self.name,
+            client_urls: self.client_urls,
+            quorate_auto: self.is_auto,
+            quorate_stop_reservation: self.stop_reservation,
+        };
+        membershippb::ClusterMemberAttrSetRequest { member_id, member_attributes: Some(attributes) }
+    }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -46,6 +64,15 @@ impl Member {
     /// Whether the member has published its name.
     pub fn is_started(&self) -> bool {
         !self.attributes.name.is_empty()
+    }
+
+    pub fn is_reserved(&self) -> bool {
+        self.attributes.stop_reservation != 0
+    }
+
+    /// The member's name, or its ID in hex if it has not published a name.
+    pub fn name_or_id(&self) -> String {
+        if self.is_started() { self.attributes.name.clone() } else { notation::hex(self.id) }
     }
 
     pub fn to_proto(&self) -> pb::Member {

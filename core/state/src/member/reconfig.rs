@@ -44,7 +44,7 @@ mod tests {
         let mut membership = Membership::default();
         for (id, kind) in (1..).zip(members.chars()) {
             let name = if kind == 'S' { "started" } else { "" };
-            let attributes = Attributes { name: name.into(), client_urls: vec![] };
+            let attributes = Attributes { name: name.into(), ..Attributes::default() };
             let member = Member { id, is_learner: kind == 'l', attributes, ..Member::default() };
             membership.members.insert(id, member);
         }

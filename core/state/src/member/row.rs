@@ -1,4 +1,5 @@
-//! Encodes the membership rows, with JSON that matches Go's byte for byte.
+//! Encodes the membership rows, with JSON that matches Go's byte for byte. Quorate's own attributes appear only
+//! when they are set.
 
 use super::{Attributes, Downgrade, Member, json};
 use crate::{Error, rows};
@@ -31,14 +32,7 @@ impl Member {
         if self.is_learner {
             out.push_str(",\"isLearner\":true");
         }
-        if !self.attributes.name.is_empty() {
-            out.push_str(",\"name\":");
-            json::push_str(&mut out, &self.attributes.name);
-        }
-        if !self.attributes.client_urls.is_empty() {
-            out.push_str(",\"clientURLs\":");
-            json::push_strs(&mut out, &self.attributes.client_urls);
-        }
+        self.attributes.push_fields(&mut out);
         out.push_str(more);
         out.push('}');
         out
@@ -50,10 +44,7 @@ impl Member {
             id: object.u64("id")?,
             peer_urls: object.strings("peerURLs")?,
             is_learner: object.bool("isLearner")?,
-            attributes: Attributes {
-                name: object.string("name")?,
-                client_urls: object.strings("clientURLs")?,
-            },
+            attributes: Attributes::from_object(&object)?,
         })
     }
 }
@@ -61,23 +52,41 @@ impl Member {
 impl Attributes {
     /// `{"name":"…","clientURLs":[…]}`, as members up to 3.5 publish it and v2 stores hold it.
     pub fn from_json(bytes: &[u8]) -> Result<Attributes, String> {
-        let object = json::Object::parse(bytes)?;
-        Ok(Attributes { name: object.string("name")?, client_urls: object.strings("clientURLs")? })
+        Attributes::from_object(&json::Object::parse(bytes)?)
+    }
+
+    fn from_object(object: &json::Object) -> Result<Attributes, String> {
+        Ok(Attributes {
+            name: object.string("name")?,
+            client_urls: object.strings("clientURLs")?,
+            is_auto: object.bool("quorateAuto")?,
+            stop_reservation: object.u64("quorateStopReservation")?,
+        })
     }
 
     /// The inverse of [`Attributes::from_json`]; also the value of a v2 publish request.
     pub fn to_json(&self) -> String {
-        let mut out = String::from("{");
+        let mut fields = String::new();
+        self.push_fields(&mut fields);
+        format!("{{{}}}", fields.trim_start_matches(','))
+    }
+
+    /// Appends the fields that are set, each after a comma.
+    fn push_fields(&self, out: &mut String) {
         if !self.name.is_empty() {
-            out.push_str("\"name\":");
-            json::push_str(&mut out, &self.name);
+            out.push_str(",\"name\":");
+            json::push_str(out, &self.name);
         }
         if !self.client_urls.is_empty() {
-            out.push_str(if out.len() > 1 { ",\"clientURLs\":" } else { "\"clientURLs\":" });
-            json::push_strs(&mut out, &self.client_urls);
+            out.push_str(",\"clientURLs\":");
+            json::push_strs(out, &self.client_urls);
         }
-        out.push('}');
-        out
+        if self.is_auto {
+            out.push_str(",\"quorateAuto\":true");
+        }
+        if self.stop_reservation != 0 {
+            out.push_str(&format!(",\"quorateStopReservation\":{}", self.stop_reservation));
+        }
     }
 }
 
@@ -135,8 +144,15 @@ mod tests {
         assert_eq!(Downgrade::from_json(&downgrade.to_json()), Ok(downgrade));
         let conf = ConfState::simple(vec![1, u64::MAX], vec![]);
         assert_eq!(conf_state(&conf), r#"{"voters":[1,18446744073709551615],"auto_leave":false}"#.as_bytes());
-        let attributes = Attributes { name: "a".into(), client_urls: vec!["u".into(), "v".into()] };
+        let attributes = Attributes {
+            name: "a".into(),
+            client_urls: vec!["u".into(), "v".into()],
+            ..Attributes::default()
+        };
         assert_eq!(attributes.to_json(), r#"{"name":"a","clientURLs":["u","v"]}"#);
         assert_eq!(Attributes::default().to_json(), "{}");
+        let own = Attributes { is_auto: true, stop_reservation: 7, ..Attributes::default() };
+        assert_eq!(own.to_json(), r#"{"quorateAuto":true,"quorateStopReservation":7}"#);
+        assert_eq!(Attributes::from_json(own.to_json().as_bytes()), Ok(own));
     }
 }

@@ -151,7 +151,11 @@ mod tests {
     fn a_store_round_trips() {
         let mut membership =
             Membership { learners_max: 1, version: Some(Version::new(3, 5)), ..Membership::default() };
-        let attributes = Attributes { name: "m<1>".into(), client_urls: vec!["http://a:1".into()] };
+        let attributes = Attributes {
+            name: "m<1>".into(),
+            client_urls: vec!["http://a:1".into()],
+            ..Attributes::default()
+        };
         let voter = Member { id: 0x1f, peer_urls: vec!["http://a:2".into()], attributes, is_learner: false };
         let learner = Member {
             id: u64::MAX,

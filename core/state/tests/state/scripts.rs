@@ -233,6 +233,7 @@ fn attributes(rest: &str) -> membershippb::ClusterMemberAttrSetRequest {
         member_attributes: Some(membershippb::Attributes {
             name: words.word(1).into(),
             client_urls: vec![words.word(2).into()],
+            ..Default::default()
         }),
     }
 }

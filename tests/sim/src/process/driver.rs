@@ -58,6 +58,7 @@ impl Driver for SimDriver<'_, '_> {
             Output::Response(id, response) => cx.effects.push(Effect::Respond(id, response)),
             // The leader refuses a new member's proposals until it has applied that member's addition. This is
             // harmless, because the member proposes again.
+            Output::Assembly(event) => panic!("{event:?} without auto"),
             Output::MessageRefused(Refused::Proposal { .. }) => {}
             Output::MessageRefused(refused) => panic!("a correct peer's message was refused: {refused:?}"),
         }

@@ -1,0 +1,266 @@
+//! The part of a running member that looks after the membership.
+//!
+//! Every member reports what it sees, whether or not it was started with `auto`. Only the [`leader`] acts on the reports.
+//! It keeps no durable state of its own, so the next leader continues from the membership as it finds it.
+
+mod leader;
+mod lookout;
+mod notes;
+mod observations;
+mod policy;
+mod relocation;
+mod step;
+
+pub use lookout::Rejoin;
+pub use notes::MemberNote;
+pub use step::{Step, StepKind};
+
+use crate::{
+    Addresses, Config,
+    protocol::{self, MemberReport, Query, REPORT_PATH, Report, STOPPABLE_PATH, StopQuery, Verdict},
+    round::{Requests, Response, failure_text},
+};
+use api::connected::Connected;
+use call::{
+    HttpRequest,
+    http::json,
+    peer::{self, Request, RequestId},
+};
+use leader::Leader;
+use lookout::Lookout;
+use member::Member;
+use observations::Observations;
+use relocation::Relocation;
+use std::{collections::BTreeMap, mem::take};
+
+/// Maximum number of open questions whether a member is safe to stop. Only one of them can get a yes.
+const STOP_REQUESTS_MAX: usize = 64;
+
+/// Work and news for the driver.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Event {
+    /// Ask the source where the hosts are. Reported with [`Caretaker::on_addresses`].
+    LookUp,
+    /// These members belong to the cluster, although the local state does not list them yet. The transport must exchange
+    /// messages with them.
+    Introduce(Vec<peer::Member>),
+    /// A change that this member proposed has been applied.
+    Step(Step),
+    /// The answer to [`Caretaker::ask_stoppable`].
+    Verdict { token: u64, verdict: Verdict },
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Requester {
+    Local { token: u64 },
+    Peer(RequestId),
+}
+
+#[derive(Debug, Default)]
+struct Outputs {
+    requests: Requests,
+    responses: Vec<peer::Response>,
+    events: Vec<Event>,
+}
+
+impl Outputs {
+    fn answer(&mut self, requester: Requester, verdict: Verdict) {
+        match requester {
+            Requester::Local { token } => self.events.push(Event::Verdict { token, verdict }),
+            Requester::Peer(id) => self.responses.push((id, json(&verdict))),
+        }
+    }
+}
+
+/// The surroundings that the parts of a caretaker share during a tick.
+struct Context<'a> {
+    config: &'a Config,
+    member: &'a mut Member,
+    seen: &'a Observations,
+    out: &'a mut Outputs,
+    now_ms: u64,
+}
+
+impl Context<'_> {
+    fn election_ms(&self) -> u64 {
+        self.member.settings().election_ms
+    }
+
+    fn query(&self) -> Query {
+        let settings = self.member.settings();
+        Query { cluster_id: settings.cluster_id, member_id: settings.member_id, ..Query::default() }
+    }
+}
+
+#[derive(Debug, Default)]
+pub struct Caretaker {
+    config: Config,
+    seen: Observations,
+    /// Set while this member leads.
+    leader: Option<Leader>,
+    lookout: Lookout,
+    relocation: Relocation,
+    /// The stop requests that were forwarded to the leader, by the token of the peer request.
+    forwarded: BTreeMap<u64, Requester>,
+    out: Outputs,
+}
+
+impl Caretaker {
+    pub fn new(config: Config) -> Caretaker {
+        Caretaker { config, ..Caretaker::default() }
+    }
+
+    pub fn is_auto(&self) -> bool {
+        self.config.auto.is_some()
+    }
+
+    /// Call this once per heartbeat interval. Returns a reason if the member must give up its data.
+    pub fn tick(&mut self, member: &mut Member, connected: &Connected, now_ms: u64) -> Option<Rejoin> {
+        self.seen.tick(member, connected, now_ms);
+        let term = member.consensus().is_leader().then(|| member.consensus().status().term);
+        if let Some(deposed) = self.leader.take_if(|leader| Some(leader.term()) != term) {
+            deposed.resign(&mut self.out);
+        }
+        let mut cx = Context { config: &self.config, member, seen: &self.seen, out: &mut self.out, now_ms };
+        if let Some(term) = term {
+            self.leader.get_or_insert_with(|| Leader::new(term, now_ms)).tick(&mut cx);
+        }
+        self.relocation.tick(self.config.auto.as_ref()?, &mut cx);
+        self.lookout.tick(&mut cx)
+    }
+
+    /// Records that a raft message of this peer has arrived.
+    pub fn on_heard(&mut self, peer: u64, now_ms: u64) {
+        self.seen.on_heard(peer, now_ms);
+    }
+
+    pub fn on_addresses(&mut self, addresses: Addresses) {
+        self.lookout.on_addresses(addresses);
+    }
+
+    pub fn on_response(&mut self, token: u64, response: &Response) {
+        if let Some(requester) = self.forwarded.remove(&token) {
+            return self.out.answer(requester, forwarded_verdict(response));
+        }
+        let leader_round = self.leader.as_mut().and_then(Leader::round_mut);
+        for round in
+            [leader_round, self.lookout.round_mut(), self.relocation.round_mut()].into_iter().flatten()
+        {
+            round.on_response(token, response);
+        }
+    }
+
+    pub fn serves(path: &str) -> bool {
+        [REPORT_PATH, STOPPABLE_PATH].contains(&path)
+    }
+
+    /// Handles a request on the peer port whose path it [`serves`](Caretaker::serves).
+    pub fn on_request(&mut self, id: RequestId, request: &HttpRequest, member: &Member, now_ms: u64) {
+        let response = match request.path.as_str() {
+            REPORT_PATH => protocol::parse(request).map(|query| json(&self.report(query, member, now_ms))),
+            _ => match (protocol::parse::<StopQuery>(request), &mut self.leader) {
+                (Ok(query), Some(leader)) if query.cluster_id == member.settings().cluster_id => {
+                    return leader.ask_stoppable(Requester::Peer(id), query.member, now_ms, &mut self.out);
+                }
+                (query, _) => query.map(|_| json(&Verdict::No("the leader has changed".into()))),
+            },
+        };
+        self.out.responses.push((id, response.unwrap_or_else(|refusal| refusal)));
+    }
+
+    /// Asks the leader to reserve a member for stopping. `name` is a name or an ID in hex; `None` means the local member.
+    pub fn ask_stoppable(&mut self, token: u64, name: Option<&str>, member: &Member, now_ms: u64) {
+        let (requester, settings) = (Requester::Local { token }, member.settings());
+        let name = name.map_or_else(|| notation::hex(settings.member_id), str::to_owned);
+        if let Some(leader) = &mut self.leader {
+            return leader.ask_stoppable(requester, name, now_ms, &mut self.out);
+        }
+        match member.state().members().get(member.consensus().status().leader) {
+            None => self.out.answer(requester, Verdict::No("the cluster has no leader".into())),
+            Some(_) if self.forwarded.len() >= STOP_REQUESTS_MAX => {
+                self.out.answer(requester, Verdict::No("too many requests".into()))
+            }
+            Some(leader) => {
+                let query = StopQuery { cluster_id: settings.cluster_id, member: name };
+                let token = self.out.requests.post(
+                    &leader.peer_urls,
+                    STOPPABLE_PATH,
+                    &query,
+                    settings.request_timeout_ms,
+                );
+                self.forwarded.insert(token, requester);
+            }
+        }
+    }
+
+    /// Describes the members and newcomers that are not in their ordinary state, as this member sees them.
+    pub fn member_notes(&self, member: &Member, now_ms: u64) -> Vec<MemberNote> {
+        notes::list(&self.config, member, &self.seen, now_ms)
+    }
+
+    /// The number of newcomers that wait for a place.
+    pub fn applicant_count(&self) -> usize {
+        self.seen.applicants().count()
+    }
+
+    /// Returns the requests to send, the responses to send, and the events, if there are any.
+    #[inline]
+    pub fn take_outputs(&mut self) -> Option<(Vec<Request>, Vec<peer::Response>, Vec<Event>)> {
+        let Outputs { requests, responses, events } = &mut self.out;
+        let has_any = !(requests.unsent.is_empty() && responses.is_empty() && events.is_empty());
+        has_any.then(|| (take(&mut requests.unsent), take(responses), take(events)))
+    }
+
+    fn report(&mut self, query: Query, member: &Member, now_ms: u64) -> Report {
+        let (settings, members) = (member.settings(), member.state().members());
+        let is_own_cluster = query.cluster_id == settings.cluster_id;
+        let obstacle = match (query.applicant.filter(|_| is_own_cluster), &self.config.auto) {
+            (None, _) => None,
+            (_, None) => Some(format!(
+                "its leader {} was not started with --initial-cluster-state=auto, so it admits and replaces no member",
+                settings.name
+            )),
+            (_, Some(auto)) if auto.token != query.token => {
+                Some("it has another --initial-cluster-token".into())
+            }
+            (Some(host), _) => {
+                self.seen.on_application(host, now_ms).err().or_else(|| self.leader.as_ref()?.obstacle())
+            }
+        };
+        Report::Member(MemberReport {
+            cluster_id: settings.cluster_id,
+            former_cluster_ids: self.config.former_cluster_ids.clone(),
+            cluster_version: members.version().map(|version| version.to_string()),
+            member_id: settings.member_id,
+            leader: member.consensus().status().leader,
+            applied_index: member.applied_index(),
+            members: list_members(member),
+            is_unused: lookout::is_unused(member),
+            silent_ms: members.iter().map(|peer| (peer.id, self.seen.silent_ms(peer.id))).collect(),
+            sender_is_removed: is_own_cluster && members.is_removed(query.member_id),
+            obstacle,
+        })
+    }
+}
+
+fn list_members(member: &Member) -> Vec<peer::Member> {
+    let entry = |member: &state::member::Member| peer::Member {
+        id: member.id,
+        peer_urls: member.peer_urls.clone(),
+        is_learner: member.is_learner,
+        name: member.attributes.name.clone(),
+        client_urls: member.attributes.client_urls.clone(),
+    };
+    member.state().members().iter().map(entry).collect()
+}
+
+fn forwarded_verdict(response: &Response) -> Verdict {
+    match response {
+        Ok(response) if response.status == 404 => Verdict::No(
+            "the leader is Go etcd or an older Quorate, which makes no reservations; use `etcdctl move-leader`".into(),
+        ),
+        _ => response.as_ref().ok().and_then(|response| serde_json::from_slice(&response.body).ok()).unwrap_or_else(
+            || Verdict::No(format!("the leader does not answer ({})", failure_text(response))),
+        ),
+    }
+}

@@ -1,0 +1,265 @@
+//! The leader's cycle: inspect the cluster, take at most one step, and wait until that step is applied.
+//!
+//! An inspection is void if the membership changes before it ends. A step goes straight into the leader's own log, so it
+//! is never forwarded to a later leader that has decided otherwise. A healthy cluster is not inspected.
+
+use super::{
+    Context, Event, Outputs, Requester, STOP_REQUESTS_MAX, list_members,
+    policy::{self, Finding, Findings, UNREACHABLE_TIMEOUTS},
+    step::{Step, StepKind},
+};
+use crate::{
+    Auto,
+    protocol::{Host, Verdict},
+    quorum,
+    round::{Answer, Round},
+};
+use call::peer;
+use notation::GoDuration;
+use state::member::Member;
+use std::time::Duration;
+
+/// A member that has stored all entries still counts as behind if it has more than this many left to apply. It refuses
+/// writes from that number on.
+const UNAPPLIED_ENTRIES_MAX: u64 = 5000;
+/// A silent learner is removed after this many election timeouts if another newcomer waits for its place.
+const CONTESTED_LEARNER_TIMEOUTS: u64 = 3;
+/// That time doubles with each removal, up to this many times. Otherwise hosts that start slowly would displace each other
+/// for ever.
+const CONTESTED_DOUBLINGS_MAX: u32 = 3;
+/// The time after which a silent learner is removed if voters are never replaced.
+const SILENT_LEARNER_MS: u64 = 300_000;
+
+#[derive(Debug)]
+struct Inspection {
+    round: Round,
+    started_ms: u64,
+    /// The commit index and the members at the start.
+    commit: u64,
+    members: Vec<peer::Member>,
+}
+
+#[derive(Debug)]
+struct StopRequest {
+    requester: Requester,
+    name: String,
+    arrived_ms: u64,
+    /// Set once its reservation is in the log.
+    is_reserving: bool,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Leader {
+    term: u64,
+    elected_ms: u64,
+    inspection: Option<Inspection>,
+    /// The step that is in the log but not applied, with its index.
+    pending: Option<(u64, Step)>,
+    stop_requests: Vec<StopRequest>,
+    /// Why no applicant was admitted last time.
+    obstacle: Option<String>,
+    /// The number of learners removed since the last promotion.
+    cleared: u32,
+}
+
+impl Leader {
+    pub fn new(term: u64, now_ms: u64) -> Leader {
+        Leader { term, elected_ms: now_ms, ..Leader::default() }
+    }
+
+    pub fn term(&self) -> u64 {
+        self.term
+    }
+
+    pub fn obstacle(&self) -> Option<String> {
+        self.obstacle.clone()
+    }
+
+    pub fn round_mut(&mut self) -> Option<&mut Round> {
+        self.inspection.as_mut().map(|inspection| &mut inspection.round)
+    }
+
+    pub fn ask_stoppable(&mut self, requester: Requester, name: String, now_ms: u64, out: &mut Outputs) {
+        if self.stop_requests.len() >= STOP_REQUESTS_MAX {
+            return out.answer(requester, Verdict::No("too many requests".into()));
+        }
+        self.stop_requests.push(StopRequest { requester, name, arrived_ms: now_ms, is_reserving: false });
+    }
+
+    pub fn resign(mut self, out: &mut Outputs) {
+        self.answer(|_| true, &Verdict::No("the leader has changed".into()), out);
+    }
+
+    fn answer(&mut self, which: impl Fn(&mut StopRequest) -> bool, verdict: &Verdict, out: &mut Outputs) {
+        self.stop_requests
+            .extract_if(.., which)
+            .for_each(|request| out.answer(request.requester, verdict.clone()));
+    }
+
+    pub fn tick(&mut self, cx: &mut Context<'_>) {
+        let (now_ms, timeout_ms) = (cx.now_ms, cx.member.settings().request_timeout_ms);
+        let is_late = |request: &mut StopRequest| now_ms >= request.arrived_ms + timeout_ms;
+        self.answer(is_late, &Verdict::No("the leader could not decide in time".into()), cx.out);
+        if let Some((_, step)) = self.pending.take_if(|(index, _)| *index <= cx.member.applied_index()) {
+            self.finish(step, cx);
+        }
+        // The steps of earlier leaders are known to be applied only once an entry of this term is.
+        if self.pending.is_some() || cx.member.state().applied_term() != self.term {
+            return;
+        }
+        // Half an election timeout gives every live member the time to answer a heartbeat.
+        let is_over = |inspection: &mut Inspection| {
+            inspection.round.is_complete() && now_ms >= inspection.started_ms + cx.election_ms() / 2
+        };
+        let inspection =
+            self.inspection.take_if(is_over).filter(|done| done.members == list_members(cx.member));
+        if let Some(step) = expired_reservation(cx).or_else(|| self.decide(&inspection?, cx)) {
+            self.pending = step.append(cx.member).map(|index| (index, step));
+            if self.pending.is_none() {
+                self.answer(
+                    |request| request.is_reserving,
+                    &Verdict::No("the leader is changing".into()),
+                    cx.out,
+                );
+            }
+        } else if self.inspection.is_none() && (self.needs_repair(cx) || !self.stop_requests.is_empty()) {
+            self.inspection = Some(Inspection::start(cx));
+        }
+    }
+
+    fn finish(&mut self, step: Step, cx: &mut Context<'_>) {
+        let mut verdict = Verdict::No(format!("{} has restarted or left meanwhile", step.name));
+        if step.has_taken_effect(cx.member.state().members()) {
+            let lifetime = GoDuration::from(Duration::from_millis(cx.config.stop_reservation_ms));
+            verdict = Verdict::Yes(format!(
+                "{} is safe to stop; no other member will be until it is back or replaced, or {lifetime} has passed",
+                step.name
+            ));
+            match step.kind {
+                StepKind::Clear => self.cleared = CONTESTED_DOUBLINGS_MAX.min(self.cleared + 1),
+                StepKind::Promote => self.cleared = 0,
+                _ => {}
+            }
+            cx.out.events.push(Event::Step(step));
+        }
+        self.answer(|request| request.is_reserving, &verdict, cx.out);
+    }
+
+    fn needs_repair(&mut self, cx: &Context<'_>) -> bool {
+        let Some(auto) = &cx.config.auto else { return false };
+        let members = cx.member.state().members();
+        let has_candidate = cx.seen.applicants().next().is_some()
+            || members.iter().any(|member| member.is_learner && member.attributes.is_auto);
+        let is_whole = members.voters().count() >= auto.size
+            && members.voters().all(|voter| cx.seen.silent_ms(voter.id) == 0);
+        if is_whole || !has_candidate {
+            self.obstacle = (is_whole && has_candidate).then(|| policy::full_text(auto));
+        }
+        has_candidate && !is_whole || self.overdue_learner(auto, cx).is_some()
+    }
+
+    fn overdue_learner<'a>(&self, auto: &Auto, cx: &'a Context<'_>) -> Option<&'a Member> {
+        let contested_ms = (CONTESTED_LEARNER_TIMEOUTS * auto.election_ms) << self.cleared;
+        let patience_ms = match cx.seen.applicants().next() {
+            Some(_) => contested_ms,
+            None => auto.replace_after_ms.unwrap_or(SILENT_LEARNER_MS).max(contested_ms),
+        };
+        cx.member.state().members().iter().find(|member| {
+            let unheard_ms = cx.now_ms - cx.seen.heard_ms(member.id).max(self.elected_ms);
+            member.is_learner && member.attributes.is_auto && unheard_ms >= patience_ms
+        })
+    }
+
+    /// Returns the next step. A repair goes before a reservation. Refuses the stop requests that are not safe.
+    fn decide(&mut self, inspection: &Inspection, cx: &mut Context<'_>) -> Option<Step> {
+        // After an outage of the whole network, the members that reconnect last must not count as dead.
+        let is_settled = cx.now_ms >= self.elected_ms + UNREACHABLE_TIMEOUTS * cx.election_ms();
+        let findings = inspection.findings(is_settled, cx);
+        if let Some(auto) = &cx.config.auto {
+            let repair = findings.next_repair(auto, self.overdue_learner(auto, cx));
+            self.obstacle = repair.as_ref().err().cloned();
+            if let Ok(step) = repair {
+                return Some(step);
+            }
+        }
+        let (mut step, mut refusals) = (None, Vec::new());
+        self.stop_requests.retain_mut(|request| {
+            if request.arrived_ms > inspection.started_ms || step.is_some() {
+                return true;
+            }
+            match findings.reserve(&request.name) {
+                Ok(reservation) => (step, request.is_reserving) = (Some(reservation), true),
+                Err(verdict) => refusals.push((request.requester, verdict)),
+            }
+            request.is_reserving
+        });
+        refusals.into_iter().for_each(|(requester, verdict)| cx.out.answer(requester, verdict));
+        step
+    }
+}
+
+fn expired_reservation(cx: &Context<'_>) -> Option<Step> {
+    let has_expired = |member: &&Member| {
+        member.is_reserved()
+            && cx.seen.reservation_age_ms(member.id, cx.now_ms) >= cx.config.stop_reservation_ms
+    };
+    cx.member.state().members().iter().find(has_expired).map(|member| Step::new(StepKind::Expire, member))
+}
+
+impl Inspection {
+    /// Asks the applicants, and the peers that are not known to be down.
+    fn start(cx: &mut Context<'_>) -> Inspection {
+        let (members, query, timeout_ms) = (list_members(cx.member), cx.query(), cx.election_ms());
+        let peers = members
+            .iter()
+            .filter(|peer| peer.id != query.member_id && cx.seen.silent_ms(peer.id) < timeout_ms);
+        let hosts = peers.map(|peer| &peer.peer_urls).chain(cx.seen.applicants().map(|host| &host.peer_urls));
+        let round = cx.out.requests.start_round(hosts.collect(), &query, timeout_ms);
+        Inspection { round, started_ms: cx.now_ms, commit: cx.member.consensus().status().commit, members }
+    }
+
+    fn findings<'a>(&self, is_settled: bool, cx: &'a Context<'_>) -> Findings<'a> {
+        let state = cx.member.state();
+        let finding = |member: &'a Member| Finding {
+            member,
+            is_current: self.is_current(member, cx),
+            unreachable_ms: if is_settled { self.unreachable_ms(member.id, cx) } else { 0 },
+        };
+        let has_answered = |host: &&Host| matches!(self.round.answers.get(&host.peer_urls), Some(Answer::Empty(report)) if report.host == **host);
+        Findings {
+            members: state.members().iter().map(finding).collect(),
+            applicants: cx.seen.applicants().filter(has_answered).collect(),
+            learners_max: state.options().learners_max,
+        }
+    }
+
+    fn is_current(&self, member: &Member, cx: &Context<'_>) -> bool {
+        let progress = cx.member.consensus().node().progress();
+        let has_stored = progress.iter().any(|peer| peer.id == member.id && peer.matched >= self.commit);
+        if member.id == cx.member.settings().member_id {
+            return has_stored;
+        }
+        let has_applied = match self.round.answers.get(&member.peer_urls) {
+            Some(Answer::Member(report)) => {
+                (report.member_id, &report.members) == (member.id, &self.members)
+                    && self.commit.saturating_sub(report.applied_index) <= UNAPPLIED_ENTRIES_MAX
+            }
+            // Go etcd does not say what it has applied.
+            Some(Answer::Foreign) => true,
+            _ => false,
+        };
+        has_stored && has_applied && cx.seen.heard_ms(member.id) > self.started_ms
+    }
+
+    fn unreachable_ms(&self, id: u64, cx: &Context<'_>) -> u64 {
+        let (members, cluster_id) = (cx.member.state().members(), cx.member.settings().cluster_id);
+        let own_ms = cx.seen.silent_ms(id);
+        let reports = members.voters().filter_map(|voter| self.round.member(cluster_id, voter.id));
+        let reports = reports.filter(|report| report.member_id != cx.member.settings().member_id);
+        let mut silences: Vec<u64> =
+            reports.filter_map(|report| report.silent_ms.get(&id).copied()).collect();
+        silences.push(own_ms);
+        silences.sort_unstable();
+        silences.into_iter().nth_back(quorum(members.voters().count()) - 1).map_or(0, |ms| ms.min(own_ms))
+    }
+}

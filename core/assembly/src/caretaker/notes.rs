@@ -1,0 +1,62 @@
+//! The notes of `etcdctl member list -w table`.
+
+use super::{observations::Observations, policy::UNREACHABLE_TIMEOUTS, step::placeholder_urls};
+use crate::{Config, Urls};
+use member::Member;
+use notation::GoDuration;
+use serde::Serialize;
+use std::time::Duration;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct MemberNote {
+    /// `None` for a newcomer that is not a member yet.
+    pub id: Option<u64>,
+    pub name: String,
+    pub peer_urls: Urls,
+    pub note: String,
+}
+
+pub(super) fn list(config: &Config, local: &Member, seen: &Observations, now_ms: u64) -> Vec<MemberNote> {
+    let members = local.state().members();
+    let is_unreachable = |id: u64| seen.silent_ms(id) >= UNREACHABLE_TIMEOUTS * local.settings().election_ms;
+    let mut notes = Vec::new();
+    for member in members.iter() {
+        let mut parts = Vec::new();
+        if member.is_reserved() {
+            let left_ms =
+                config.stop_reservation_ms.saturating_sub(seen.reservation_age_ms(member.id, now_ms));
+            parts.push(format!("may stop, reserved for another {}", seconds(left_ms)));
+        }
+        let auto = config.auto.as_ref().filter(|_| member.attributes.is_auto);
+        if let Some(auto) = auto.filter(|_| is_unreachable(member.id) && member.is_started()) {
+            parts.push(format!("unreachable for {}", seconds(seen.silent_ms(member.id))));
+            parts.extend(auto.replace_after_ms.map(|ms| format!("replaceable after {}", seconds(ms))));
+        } else if let Some(auto) = auto.filter(|_| member.is_learner) {
+            let dead = members.voters().find(|voter| voter.attributes.is_auto && is_unreachable(voter.id));
+            parts.push(match dead {
+                _ if !member.is_started() => "admitted, catching up".into(),
+                _ if members.voters().count() < auto.size => "waits for its promotion".into(),
+                Some(dead) => format!("ready to replace {}", dead.name_or_id()),
+                None => "spare".into(),
+            });
+        }
+        if member.peer_urls == placeholder_urls(member.id) {
+            parts.push("its successor has its address".into());
+        }
+        if !parts.is_empty() {
+            let (name, peer_urls) = (member.attributes.name.clone(), member.peer_urls.clone());
+            notes.push(MemberNote { id: Some(member.id), name, peer_urls, note: parts.join("; ") });
+        }
+    }
+    notes.extend(seen.applicants().map(|host| MemberNote {
+        id: None,
+        name: host.name.clone(),
+        peer_urls: host.peer_urls.clone(),
+        note: "waits for a place".into(),
+    }));
+    notes
+}
+
+fn seconds(ms: u64) -> GoDuration {
+    Duration::from_secs(ms / 1000).into()
+}

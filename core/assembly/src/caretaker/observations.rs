@@ -1,0 +1,92 @@
+//! Records when this member last had contact with each peer, which newcomers have applied, and the age of reservations.
+//!
+//! All times start again with the process. That can only delay a replacement or an expiry.
+
+use crate::protocol::Host;
+use api::connected::Connected;
+use member::Member;
+use std::collections::BTreeMap;
+
+/// Maximum number of applicants that a member remembers. Only one at a time is admitted.
+const APPLICANTS_MAX: usize = 16;
+/// An applicant is forgotten after this many election timeouts without a request. It asks at least every second one.
+const APPLICATION_TIMEOUTS: u64 = 4;
+
+#[derive(Debug)]
+struct Peer {
+    /// When the peer was last connected or heard, or else when it first appeared in the membership.
+    contact_ms: u64,
+    /// When its last raft message arrived, or else when it first appeared in the membership.
+    heard_ms: u64,
+    /// The number of its reservation, and when that number was first seen.
+    reservation: (u64, u64),
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Observations {
+    /// All members, including the local one.
+    peers: BTreeMap<u64, Peer>,
+    /// The applicants in the order of their arrival, each with the time of its last request.
+    applicants: Vec<(Host, u64)>,
+    /// The time of the last tick. Silence is measured up to here, so that a stall of this process does not count as one.
+    ticked_ms: u64,
+}
+
+impl Observations {
+    pub fn tick(&mut self, member: &Member, connected: &Connected, now_ms: u64) {
+        let (settings, members) = (member.settings(), member.state().members());
+        self.ticked_ms = now_ms;
+        self.peers.retain(|id, _| members.get(*id).is_some());
+        for listed in members.iter() {
+            let fresh = Peer { contact_ms: now_ms, heard_ms: now_ms, reservation: (0, now_ms) };
+            let peer = self.peers.entry(listed.id).or_insert(fresh);
+            if listed.id == settings.member_id || connected.is_active(listed.id) {
+                peer.contact_ms = now_ms;
+            }
+            if peer.reservation.0 != listed.attributes.stop_reservation {
+                peer.reservation = (listed.attributes.stop_reservation, now_ms);
+            }
+        }
+        self.applicants.retain(|(host, asked_ms)| {
+            let id = host.learner_id();
+            let is_fresh = now_ms < asked_ms + APPLICATION_TIMEOUTS * settings.election_ms;
+            is_fresh && members.get(id).is_none() && !members.is_removed(id)
+        });
+    }
+
+    pub fn on_heard(&mut self, id: u64, now_ms: u64) {
+        if let Some(peer) = self.peers.get_mut(&id) {
+            (peer.contact_ms, peer.heard_ms) = (now_ms, now_ms);
+        }
+    }
+
+    /// Records an application, or returns the reason for refusing it.
+    pub fn on_application(&mut self, host: Host, now_ms: u64) -> Result<(), String> {
+        if state::member::peer_urls(&host.peer_urls).as_ref() != Ok(&host.peer_urls) {
+            return Err("the advertised peer URLs are invalid".into());
+        }
+        match self.applicants.iter().position(|(other, _)| other.peer_urls == host.peer_urls) {
+            Some(at) => self.applicants[at] = (host, now_ms),
+            None if self.applicants.len() < APPLICANTS_MAX => self.applicants.push((host, now_ms)),
+            None => return Err(format!("{APPLICANTS_MAX} other hosts are waiting already")),
+        }
+        Ok(())
+    }
+
+    pub fn applicants(&self) -> impl Iterator<Item = &Host> {
+        self.applicants.iter().map(|(host, _)| host)
+    }
+
+    /// How long there has been neither a connection to the member nor a message from it.
+    pub fn silent_ms(&self, id: u64) -> u64 {
+        self.peers.get(&id).map_or(0, |peer| self.ticked_ms.saturating_sub(peer.contact_ms))
+    }
+
+    pub fn heard_ms(&self, id: u64) -> u64 {
+        self.peers.get(&id).map_or(self.ticked_ms, |peer| peer.heard_ms)
+    }
+
+    pub fn reservation_age_ms(&self, id: u64, now_ms: u64) -> u64 {
+        self.peers.get(&id).map_or(0, |peer| now_ms.saturating_sub(peer.reservation.1))
+    }
+}

@@ -1,0 +1,186 @@
+//! The leader's decisions, as functions of one inspection of the cluster.
+//!
+//! A replacement admits a learner, waits until it has caught up, removes the dead voter, and only then promotes the
+//! learner. In the other order, a cluster of three would briefly need three of four votes, and would stop for good if the
+//! successor died. In this order no quorum ever depends on the successor, except when a single voter gets its second.
+
+use super::step::{Step, StepKind, placeholder_urls};
+use crate::{
+    Auto,
+    protocol::{Host, Verdict},
+    quorum,
+};
+use state::member::Member;
+
+/// A voter counts as unreachable, and a successor may start to catch up, after this many election timeouts.
+pub(super) const UNREACHABLE_TIMEOUTS: u64 = 2;
+
+/// The result of an inspection for one member.
+#[derive(Debug)]
+pub(super) struct Finding<'a> {
+    pub member: &'a Member,
+    /// True if the member has responded during the inspection, has stored all entries that were committed before it, and
+    /// has applied the last change of membership.
+    pub is_current: bool,
+    /// How long a majority of the voters, including the leader, has had no contact with the member.
+    pub unreachable_ms: u64,
+}
+
+#[derive(Debug)]
+pub(super) struct Findings<'a> {
+    pub members: Vec<Finding<'a>>,
+    /// The applicants that have answered at their advertised URLs, in the order of their arrival.
+    pub applicants: Vec<&'a Host>,
+    pub learners_max: usize,
+}
+
+pub(super) fn full_text(auto: &Auto) -> String {
+    format!("it has its {} voters; this host stays ready as a spare", auto.size)
+}
+
+impl Findings<'_> {
+    fn voters(&self) -> impl Iterator<Item = &Finding<'_>> {
+        self.members.iter().filter(|found| !found.member.is_learner)
+    }
+
+    /// The number of voters that are current and not about to stop.
+    fn dependable(&self) -> usize {
+        self.voters().filter(|found| found.is_current && !found.member.is_reserved()).count()
+    }
+
+    fn may_grow(&self, auto: &Auto) -> bool {
+        let voters = self.voters().count();
+        voters < auto.size && (voters == 1 || self.dependable() >= quorum(voters + 1))
+    }
+
+    /// The voters that were started with `auto` and have been unreachable for at least `for_ms`.
+    fn replaceable(&self, auto: &Auto, for_ms: u64) -> impl Iterator<Item = &Finding<'_>> {
+        let for_ms =
+            auto.replace_after_ms.map_or(u64::MAX, |_| for_ms.max(UNREACHABLE_TIMEOUTS * auto.election_ms));
+        self.voters().filter(move |found| found.member.attributes.is_auto && found.unreachable_ms >= for_ms)
+    }
+
+    /// Returns the next change of membership, or the reason why there is none. `overdue` is a learner that has been silent
+    /// for too long.
+    pub fn next_repair(&self, auto: &Auto, overdue: Option<&Member>) -> Result<Step, String> {
+        if self.dependable() < quorum(self.voters().count()) {
+            return Err("too few of its voters are up to date and staying".into());
+        }
+        if let Some(learner) = overdue {
+            return Ok(Step::new(StepKind::Clear, learner));
+        }
+        match self.members.iter().find(|found| found.member.is_learner && found.member.attributes.is_auto) {
+            Some(learner) => self
+                .advance_learner(learner, auto)
+                .ok_or_else(|| format!("{} is joining first", learner.member.name_or_id())),
+            None => self.admit(auto),
+        }
+    }
+
+    fn advance_learner(&self, learner: &Finding<'_>, auto: &Auto) -> Option<Step> {
+        let successor = learner.member;
+        if !learner.is_current || !successor.is_started() || successor.is_reserved() {
+            return None;
+        }
+        // Growing comes first. Otherwise successors that die before their promotion would shrink the cluster step by step.
+        if self.may_grow(auto) {
+            return Some(Step::new(StepKind::Promote, successor));
+        }
+        let dead = self.replaceable(auto, auto.replace_after_ms?).max_by_key(
+            |Finding { member, unreachable_ms, .. }| {
+                let is_namesake = member.attributes.name == successor.attributes.name;
+                (is_namesake, member.peer_urls == placeholder_urls(member.id), *unreachable_ms)
+            },
+        )?;
+        Some(Step { successor: Some(successor.id), ..Step::new(StepKind::Remove, dead.member) })
+    }
+
+    fn admit(&self, auto: &Auto) -> Result<Step, String> {
+        let dead = || self.replaceable(auto, 0).map(|found| found.member);
+        if !self.may_grow(auto) && dead().next().is_none() {
+            return Err(self.no_place_text(auto));
+        }
+        if self.members.len() - self.voters().count() >= self.learners_max {
+            return Err("--max-learners allows no further learner".into());
+        }
+        let has_address =
+            |member: &Member, host: &Host| member.peer_urls.iter().any(|url| host.peer_urls.contains(url));
+        let mut applicants = self.applicants.clone();
+        applicants.sort_by_key(|host| {
+            !dead().any(|dead| dead.attributes.name == host.name || has_address(dead, host))
+        });
+        let mut obstacle = "its leader cannot reach this host at --initial-advertise-peer-urls".to_owned();
+        for host in applicants {
+            match self.members.iter().map(|found| found.member).find(|member| has_address(member, host)) {
+                None => {
+                    let (member_id, name, peer_urls) =
+                        (host.learner_id(), host.name.clone(), host.peer_urls.clone());
+                    return Ok(Step { kind: StepKind::Admit, member_id, name, peer_urls, successor: None });
+                }
+                Some(owner) if dead().any(|dead| dead.id == owner.id) => {
+                    return Ok(Step::new(StepKind::Vacate, owner));
+                }
+                Some(owner) => obstacle = kept_text(owner, auto),
+            }
+        }
+        Err(obstacle)
+    }
+
+    fn no_place_text(&self, auto: &Auto) -> String {
+        match self.voters().find(|found| !found.is_current) {
+            Some(found) => kept_text(found.member, auto),
+            None if self.voters().count() < auto.size => "a member is about to stop".into(),
+            None => full_text(auto),
+        }
+    }
+
+    /// Returns the step that reserves the member with this name or ID, or the refusal.
+    pub fn reserve(&self, name: &str) -> Result<Step, Verdict> {
+        let members = || self.members.iter().map(|found| found.member);
+        let id = u64::from_str_radix(name, 16).ok();
+        let named: Vec<_> =
+            members().filter(|member| Some(member.id) == id || member.name_or_id() == name).collect();
+        let target = match named[..] {
+            [] => return Err(Verdict::UnknownMember(format!("the cluster has no member {name:?}"))),
+            [target] => target,
+            _ => return Err(Verdict::No(format!("several members are named {name:?}; wait, or give an ID"))),
+        };
+        if let Some(other) = members().find(|other| other.id != target.id && other.is_reserved()) {
+            return Err(Verdict::No(format!(
+                "{} was allowed to stop and is not back yet",
+                other.name_or_id()
+            )));
+        }
+        let others = || self.voters().filter(|found| found.member.id != target.id);
+        let (left, needed) =
+            (others().filter(|found| found.is_current).count(), quorum(self.voters().count()));
+        if left >= needed {
+            return Ok(Step::new(StepKind::Reserve, target));
+        }
+        let lagging = others().filter(|found| !found.is_current);
+        let lagging: Vec<_> =
+            lagging.map(|found| format!("; {} is down or behind", found.member.name_or_id())).collect();
+        Err(Verdict::No(format!(
+            "without {}, {left} of {} voters would work, and a quorum needs {needed}{}",
+            target.name_or_id(),
+            self.voters().count(),
+            lagging.concat()
+        )))
+    }
+}
+
+/// Explains why a member that is in a newcomer's way is not replaced.
+fn kept_text(member: &Member, auto: &Auto) -> String {
+    let (name, id) = (member.name_or_id(), member.id);
+    let by_hand = format!("if it is gone for good, run `etcdctl member remove {id:x}`");
+    if !member.attributes.is_auto {
+        format!("{name} was not started with auto and is never replaced; {by_hand}")
+    } else if auto.replace_after_ms.is_none() {
+        format!("{name} is not replaced, because --quorate-replace-after is 0; {by_hand}")
+    } else {
+        format!("no majority reports {name} as unreachable yet (Go members do not report); {by_hand}")
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,118 @@
+//! The changes that a caretaker makes. Each is one log entry that Go etcd can apply too.
+
+use crate::Urls;
+use member::Member;
+use proto::raftpb::{ConfChange, ConfChangeType};
+use state::{
+    Membership,
+    member::{self as membership, Attributes},
+};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum StepKind {
+    /// Gives a dead voter a placeholder URL, because two members cannot have the same address.
+    Vacate,
+    /// Adds a newcomer as a learner.
+    Admit,
+    /// Removes a dead voter whose successor has caught up.
+    Remove,
+    Promote,
+    /// Removes a learner that has fallen silent.
+    Clear,
+    /// Reserves a member for stopping.
+    Reserve,
+    /// Ends a reservation whose time is up.
+    Expire,
+    /// Updates the peer URLs of a member that has started at a new address.
+    Relocate,
+}
+
+impl StepKind {
+    pub const ALL: [StepKind; 8] = {
+        use StepKind::*;
+        [Vacate, Admit, Remove, Promote, Clear, Reserve, Expire, Relocate]
+    };
+
+    /// Returns the label for metrics and the message for the log.
+    pub fn texts(self) -> (&'static str, &'static str) {
+        match self {
+            StepKind::Vacate => ("vacate", "released the address of an unreachable member for its successor"),
+            StepKind::Admit => ("admit", "admitted a newcomer as a learner"),
+            StepKind::Remove => ("remove", "removed an unreachable member in favor of its successor"),
+            StepKind::Promote => ("promote", "promoted a learner that has caught up"),
+            StepKind::Clear => ("clear", "removed a learner that has fallen silent"),
+            StepKind::Reserve => ("reserve", "reserved a member for stopping"),
+            StepKind::Expire => ("expire", "ended an expired reservation for stopping"),
+            StepKind::Relocate => ("relocate", "updated the peer URLs of this member"),
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Step {
+    pub kind: StepKind,
+    pub member_id: u64,
+    /// The member's name, or its ID if it has none.
+    pub name: String,
+    pub peer_urls: Urls,
+    /// For [`StepKind::Remove`], the ID of the learner that takes the member's place.
+    pub successor: Option<u64>,
+}
+
+/// The URL of a member that has given up its address. Dialling it fails locally, without a DNS lookup.
+pub(super) fn placeholder_urls(id: u64) -> Urls {
+    vec![format!("unix://replaced-{id:x}:0")]
+}
+
+impl Step {
+    pub(super) fn new(kind: StepKind, member: &membership::Member) -> Step {
+        let (name, peer_urls) = (member.name_or_id(), member.peer_urls.clone());
+        Step { kind, member_id: member.id, name, peer_urls, successor: None }
+    }
+
+    /// Returns `None` for the steps that change only attributes.
+    pub(super) fn conf_change(&self) -> Option<ConfChange> {
+        use ConfChangeType::*;
+        let (id, peer_urls) = (self.member_id, self.peer_urls.clone());
+        let (kind, context) = match self.kind {
+            StepKind::Vacate => {
+                (ConfChangeUpdateNode, Some(membership::update_context(id, placeholder_urls(id))))
+            }
+            StepKind::Relocate => (ConfChangeUpdateNode, Some(membership::update_context(id, peer_urls))),
+            StepKind::Admit => {
+                let attributes = Attributes { is_auto: true, ..Attributes::default() };
+                let learner = membership::Member { id, peer_urls, is_learner: true, attributes };
+                (ConfChangeAddLearnerNode, Some(membership::add_context(&learner)))
+            }
+            StepKind::Promote => (ConfChangeAddNode, Some(membership::promote_context(id))),
+            StepKind::Remove | StepKind::Clear => (ConfChangeRemoveNode, None),
+            StepKind::Reserve | StepKind::Expire => return None,
+        };
+        Some(ConfChange { id: None, r#type: Some(kind as i32), node_id: Some(id), context })
+    }
+
+    /// Appends the step to the leader's log and returns its index, unless raft refuses it.
+    pub(super) fn append(&self, leader: &mut Member) -> Option<u64> {
+        if let Some(change) = self.conf_change() {
+            return leader.append_change(change);
+        }
+        let mut attributes = leader.state().members().get(self.member_id)?.attributes.clone();
+        attributes.stop_reservation = if self.kind == StepKind::Reserve { leader.applied_index() } else { 0 };
+        leader.append_attributes(self.member_id, attributes)
+    }
+
+    /// True if the membership shows the step's effect. A concurrent change by an operator can void a step.
+    pub(super) fn has_taken_effect(&self, members: &Membership) -> bool {
+        let Some(member) = members.get(self.member_id) else {
+            return matches!(self.kind, StepKind::Remove | StepKind::Clear);
+        };
+        match self.kind {
+            StepKind::Vacate => member.peer_urls == placeholder_urls(member.id),
+            StepKind::Admit | StepKind::Relocate => member.peer_urls == self.peer_urls,
+            StepKind::Promote => !member.is_learner,
+            StepKind::Remove | StepKind::Clear => false,
+            StepKind::Reserve => member.is_reserved(),
+            StepKind::Expire => !member.is_reserved(),
+        }
+    }
+}

@@ -1,0 +1,142 @@
+//! The files of a host under `auto`: a newcomer's ticket, and old data that is set aside.
+//!
+//! A crash may interrupt any function here. The next start then either finds the old log whole, or becomes a newcomer.
+
+use crate::protocol::{Host, Plan};
+use disk::{Disk, OpenMode};
+use member::restart::{Error, Layout};
+use serde::{Deserialize, Serialize};
+use std::{
+    io,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+use wal::Wal;
+
+/// The name of the ticket in the data directory.
+pub const TICKET_FILE: &str = "newcomer.json";
+
+#[derive(Clone, Debug)]
+pub struct DataDir {
+    pub disk: Arc<dyn Disk>,
+    /// The directory that holds `member`.
+    pub path: PathBuf,
+    pub layout: Layout,
+}
+
+/// The durable state of a newcomer.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Ticket {
+    pub host: Option<Host>,
+    /// The plans that this host has endorsed, in ascending order of their ballots.
+    pub plans: Vec<Plan>,
+    /// True if the host knows that a cluster has existed. It must not found a second one while the first is unreachable.
+    pub joins_only: bool,
+}
+
+impl DataDir {
+    pub(crate) fn ticket_path(&self) -> PathBuf {
+        self.path.join(TICKET_FILE)
+    }
+
+    pub(crate) fn read_ticket(&self) -> io::Result<Option<Ticket>> {
+        let path = self.ticket_path();
+        if !self.disk.exists(&path)? {
+            return Ok(None);
+        }
+        let file = self.disk.open(&path, OpenMode::Read)?;
+        let mut bytes = vec![0; file.len()? as usize];
+        file.read_at(&mut bytes, 0)?;
+        let damaged =
+            |error| format!("{} is damaged ({error}); it holds no keys, so delete it", path.display());
+        serde_json::from_slice(&bytes).map(Some).map_err(|error| io::Error::other(damaged(error)))
+    }
+
+    pub(crate) fn write_ticket(&self, ticket: &Ticket) -> io::Result<()> {
+        self.disk.create_dir_all(&self.path)?;
+        let temporary = self.ticket_path().with_extension("tmp");
+        let file = self.disk.open(&temporary, OpenMode::Truncate)?;
+        file.write_at(&serde_json::to_vec(ticket)?, 0)?;
+        file.sync_data()?;
+        self.rename(&temporary, &self.ticket_path())?;
+        self.sync_parent(&self.path)
+    }
+
+    fn sync_parent(&self, path: &Path) -> io::Result<()> {
+        let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
+        self.disk.sync_dir(parent.unwrap_or(Path::new(".")))
+    }
+
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.disk.rename(from, to)?;
+        self.sync_parent(to)?;
+        self.sync_parent(from)
+    }
+
+    /// Moves the member's files to `aside/N`, which is then a data directory of its own. A separate log directory may be
+    /// on another file system, so it is renamed in place. It goes first, because a log must never lose its database.
+    fn move_aside(&self) -> io::Result<PathBuf> {
+        let (member, wal_dir) = (self.path.join("member"), &self.layout.wal_dir);
+        let targets = |number: u32| {
+            let wal_name = wal_dir.file_name().unwrap_or_default().display();
+            (
+                self.path.join(format!("aside/{number}")),
+                wal_dir.with_file_name(format!("{wal_name}.aside-{number}")),
+            )
+        };
+        let mut number = 1;
+        while self.disk.exists(&targets(number).0)? || self.disk.exists(&targets(number).1)? {
+            number += 1;
+        }
+        let (target, wal_target) = targets(number);
+        self.disk.create_dir_all(&target)?;
+        self.sync_parent(&target)?;
+        self.disk.sync_dir(&self.path)?;
+        if !wal_dir.starts_with(&member) && self.disk.exists(wal_dir)? {
+            self.rename(wal_dir, &wal_target)?;
+        }
+        self.rename(&member, &target.join("member"))?;
+        Ok(target)
+    }
+
+    /// True if the log records no term. Its member has then never voted or acknowledged an entry.
+    fn is_log_blank(&self) -> wal::Result<bool> {
+        let Layout { wal_dir, segment_bytes, .. } = &self.layout;
+        let snapshot = Wal::newest_snapshot(&*self.disk, wal_dir)?.unwrap_or_default();
+        let (_, replay) = Wal::open_sized(self.disk.clone(), wal_dir, &snapshot, *segment_bytes)?;
+        Ok(snapshot.index() == 0 && replay.hard_state.term() == 0)
+    }
+}
+
+/// Returns true if the host has a log to go on with. Otherwise sets aside any remains: a database whose log is lost, or
+/// the files of an interrupted first start.
+pub fn has_data(dir: &DataDir) -> Result<bool, Error> {
+    let has_ticket = dir.disk.exists(&dir.ticket_path())?;
+    let has_log = Wal::exists(&*dir.disk, &dir.layout.wal_dir)?;
+    if has_log && !(has_ticket && dir.is_log_blank()?) {
+        return Ok(true);
+    }
+    if has_log || dir.disk.exists(&dir.layout.backend())? {
+        if !has_ticket {
+            dir.write_ticket(&Ticket { joins_only: true, ..Ticket::default() })?;
+        }
+        let path = dir.move_aside()?;
+        log::warn!(path:% = path.display(); "moved aside a database that has no usable log");
+    }
+    Ok(false)
+}
+
+/// Deletes the ticket, so that the member's ID cannot be taken again if its log is lost.
+pub fn finish_start(dir: &DataDir) -> io::Result<()> {
+    if dir.disk.exists(&dir.ticket_path())? {
+        dir.disk.remove_file(&dir.ticket_path())?;
+    }
+    dir.disk.sync_dir(&dir.path)
+}
+
+/// Turns a stopped member into a newcomer. Returns the directory that now holds its old data.
+pub fn set_aside(dir: &DataDir, reason: crate::Rejoin) -> io::Result<PathBuf> {
+    dir.write_ticket(&Ticket { joins_only: reason != crate::Rejoin::FoundingFailed, ..Ticket::default() })?;
+    dir.move_aside()
+}

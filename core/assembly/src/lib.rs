@@ -1,0 +1,69 @@
+//! Founds and repairs a cluster under `--initial-cluster-state=auto`, and decides whether a member is safe to stop.
+//!
+//! A host without data is a [`Newcomer`]. It founds a cluster with the other listed hosts, or applies to a running one.
+//! A running member has a [`Caretaker`], which answers newcomers and, on the leader, changes the membership. Both are
+//! deterministic, and talk through one JSON request on the peer port ([`protocol`]).
+//!
+//! Under `auto`, a driver must:
+//!
+//! 1. Call [`has_data`]. If it returns false, run a [`Newcomer`] until it returns a [`Beginning`].
+//! 2. Open the data with [`member::restart`], and call [`finish_start`] before the server's first turn.
+//! 3. If the server exits with a [`Rejoin`], close its files, call [`set_aside`] and go back to step 1.
+
+mod caretaker;
+mod data_dir;
+mod newcomer;
+pub mod protocol;
+mod round;
+
+pub use caretaker::{Caretaker, Event, MemberNote, Rejoin, Step, StepKind};
+pub use data_dir::{DataDir, TICKET_FILE, finish_start, has_data, set_aside};
+pub use newcomer::{Action, Beginning, Newcomer};
+pub use protocol::Verdict;
+
+/// The peer URLs of one host.
+pub type Urls = Vec<String>;
+
+/// The result of asking the configured source (a list, DNS, a file or a command) where the hosts are.
+pub type Addresses = Result<Vec<Urls>, String>;
+
+/// Election timeouts between two lookups in the source, which may be a cloud's API with a rate limit.
+const LOOKUP_TIMEOUTS: u64 = 3;
+
+/// The settings of a [`Caretaker`].
+#[derive(Clone, Debug)]
+pub struct Config {
+    /// `None` unless the member was started with `auto`.
+    pub auto: Option<Auto>,
+    /// The lifetime of a reservation to stop.
+    pub stop_reservation_ms: u64,
+    /// The IDs that this cluster had before `etcdctl cluster recover`.
+    pub former_cluster_ids: Vec<u64>,
+}
+
+impl Default for Config {
+    fn default() -> Config {
+        Config { auto: None, stop_reservation_ms: 600_000, former_cluster_ids: Vec::new() }
+    }
+}
+
+/// The settings of a host under `auto`.
+#[derive(Clone, Debug)]
+pub struct Auto {
+    pub name: String,
+    /// The advertised peer URLs, normalized and sorted.
+    pub peer_urls: Urls,
+    /// `--initial-cluster-token`. Hosts with different tokens never form a cluster.
+    pub token: String,
+    /// The number of voters that the cluster should have.
+    pub size: usize,
+    /// How long a voter must be unreachable before it is replaced. `None` means never.
+    pub replace_after_ms: Option<u64>,
+    pub election_ms: u64,
+    /// The release that this host reports.
+    pub release: state::Version,
+}
+
+fn quorum(voters: usize) -> usize {
+    voters / 2 + 1
+}

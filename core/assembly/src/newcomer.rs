@@ -1,0 +1,243 @@
+//! A host without data. It asks the other hosts in rounds, until it can found a cluster or has been admitted to one.
+
+mod founding;
+mod joining;
+
+use crate::{
+    Addresses, Auto, LOOKUP_TIMEOUTS, Urls,
+    data_dir::{DataDir, Ticket},
+    protocol::{self, EmptyReport, Host, Plan, Query, REPORT_PATH, Report},
+    round::{Requests, Response, Round},
+};
+use call::{
+    HttpRequest, HttpResponse,
+    http::{json, text_error},
+    peer::{Member, Request},
+};
+use founding::Progress;
+use member::restart::Bootstrap;
+use seeded::Rng;
+use std::io;
+
+/// After this many election timeouts without any change, a newcomer asks only once per election timeout.
+const EAGER_TIMEOUTS: u64 = 10;
+
+/// Work for the driver of a [`Newcomer`].
+#[derive(Debug)]
+pub enum Action {
+    /// Ask the source where the hosts are. Reported with [`Newcomer::on_addresses`].
+    LookUp,
+    /// Reported with [`Newcomer::on_response`], also if it fails or times out.
+    Request(Request),
+    /// The reason for waiting has changed.
+    Waiting(String),
+    /// Drop the newcomer and start the member.
+    Begin(Beginning),
+}
+
+#[derive(Clone, Debug)]
+pub struct Beginning {
+    pub bootstrap: Bootstrap,
+    /// The other members of the cluster, if it is already running.
+    pub remotes: Vec<Member>,
+}
+
+#[derive(Debug)]
+pub struct Newcomer {
+    auto: Auto,
+    dir: DataDir,
+    rng: Rng,
+    /// Every change is durable before a request or report shows it.
+    ticket: Ticket,
+    lookup: Lookup,
+    requests: Requests,
+    /// The round in flight, with the source's answer at its start.
+    round: Option<(Round, Addresses)>,
+    next_round_ms: u64,
+    /// See [`EmptyReport::listed`].
+    listed: Vec<Host>,
+    /// The ID of the cluster to which this host applies; 0 if there is none.
+    target: u64,
+    /// The addresses that running members have named. They may be missing in the source.
+    member_urls: Vec<Urls>,
+    /// The last reason for waiting, and when it first applied.
+    waiting: (String, u64),
+}
+
+#[derive(Debug, Default)]
+struct Lookup {
+    latest: Option<Addresses>,
+    in_flight: bool,
+    next_ms: u64,
+}
+
+impl Newcomer {
+    /// `seed` must be random, and different at every start.
+    pub fn open(dir: DataDir, auto: Auto, seed: u64) -> io::Result<Newcomer> {
+        let mut newcomer = Newcomer {
+            ticket: dir.read_ticket()?.unwrap_or_default(),
+            auto,
+            dir,
+            rng: Rng::new(seed),
+            lookup: Lookup::default(),
+            requests: Requests::default(),
+            round: None,
+            next_round_ms: 0,
+            listed: Vec::new(),
+            target: 0,
+            member_urls: Vec::new(),
+            waiting: (String::new(), 0),
+        };
+        // A ticket with another name or address may have been copied with a machine image.
+        let Newcomer { ticket, auto, .. } = &newcomer;
+        if !ticket
+            .host
+            .as_ref()
+            .is_some_and(|host| host.name == auto.name && host.peer_urls == auto.peer_urls)
+        {
+            newcomer.renew_identity();
+        }
+        newcomer.dir.write_ticket(&newcomer.ticket)?;
+        Ok(newcomer)
+    }
+
+    pub fn on_addresses(&mut self, addresses: Addresses) {
+        (self.lookup.latest, self.lookup.in_flight) = (Some(addresses), false);
+    }
+
+    pub fn on_response(&mut self, token: u64, response: Response) {
+        if let Some((round, _)) = &mut self.round {
+            round.on_response(token, &response);
+        }
+    }
+
+    /// Answers any request on the peer port.
+    pub fn on_request(&self, request: &HttpRequest) -> HttpResponse {
+        if request.path != REPORT_PATH {
+            return text_error(503, "this host is not a member of a cluster yet");
+        }
+        let report = Report::Empty(EmptyReport {
+            host: self.host().clone(),
+            token: self.auto.token.clone(),
+            size: self.auto.size,
+            listed: self.listed.clone(),
+            plan: self.ticket.plans.last().cloned(),
+        });
+        protocol::parse::<Query>(request).map_or_else(|refusal| refusal, |_| json(&report))
+    }
+
+    /// Call this after every input, and once per heartbeat interval. It may write the ticket; an error ends the process.
+    pub fn turn(&mut self, now_ms: u64) -> io::Result<Vec<Action>> {
+        let (mut actions, election_ms) = (Vec::new(), self.auto.election_ms);
+        if let Some((round, addresses)) = self.round.take_if(|(round, _)| round.is_complete()) {
+            let before = self.ticket.clone();
+            let decision = self.decide(&round, addresses);
+            if self.ticket != before {
+                self.dir.write_ticket(&self.ticket)?;
+            }
+            match decision {
+                Ok(beginning) => return Ok(vec![Action::Begin(beginning)]),
+                Err(reason) if reason == self.waiting.0 => {}
+                Err(reason) => {
+                    self.waiting = (reason.clone(), now_ms);
+                    actions.push(Action::Waiting(reason));
+                }
+            }
+            let is_eager = now_ms < self.waiting.1 + EAGER_TIMEOUTS * election_ms;
+            self.next_round_ms = now_ms + if is_eager { election_ms / 5 } else { election_ms };
+        }
+        // A cluster with a leader names its own members, so the source is not needed then.
+        if self.target == 0 && !self.lookup.in_flight && now_ms >= self.lookup.next_ms {
+            (self.lookup.in_flight, self.lookup.next_ms) = (true, now_ms + LOOKUP_TIMEOUTS * election_ms);
+            actions.push(Action::LookUp);
+        }
+        if self.round.is_none() && now_ms >= self.next_round_ms {
+            self.round =
+                self.lookup.latest.clone().map(|addresses| (self.start_round(&addresses), addresses));
+        }
+        actions.extend(self.requests.unsent.drain(..).map(Action::Request));
+        Ok(actions)
+    }
+
+    fn host(&self) -> &Host {
+        self.ticket.host.as_ref().expect("an open newcomer has an identity")
+    }
+
+    fn renew_identity(&mut self) {
+        let (name, peer_urls) = (self.auto.name.clone(), self.auto.peer_urls.clone());
+        self.ticket.host = Some(Host { peer_urls, name, nonce: self.rng.number() });
+        self.ticket.plans.clear();
+    }
+
+    fn start_round(&mut self, addresses: &Addresses) -> Round {
+        let query = Query {
+            cluster_id: self.target,
+            member_id: self.host().learner_id(),
+            applicant: Some(self.host().clone()),
+            token: self.auto.token.clone(),
+        };
+        // The source's last answer gets old while there is a target, and may then name hosts that others have taken over.
+        let listed = addresses.iter().flatten().filter(|_| self.target == 0);
+        let planned = self.ticket.plans.iter().flat_map(Plan::founders).filter(|_| self.target == 0);
+        let others = planned.chain(&self.listed).map(|host| &host.peer_urls).chain(&self.member_urls);
+        self.requests.start_round(listed.chain(others).collect(), &query, self.auto.election_ms)
+    }
+
+    /// Evaluates a complete round. Returns how to start, or the reason for waiting.
+    fn decide(&mut self, round: &Round, addresses: Addresses) -> Result<Beginning, String> {
+        let host = self.host().clone();
+        (self.listed, self.target) = (Vec::new(), 0);
+        if let Some(plan) = founding::started_plan(&host, &self.ticket.plans, round) {
+            return Ok(found(plan, &host, round));
+        }
+        if round.members().any(|report| !report.is_unused) {
+            self.ticket.joins_only = true;
+            return self.apply_to_cluster(round);
+        }
+        if self.ticket.joins_only {
+            return Err(format!(
+                "this host has seen a cluster, but none of its members answers; if all their data is lost, restore a \
+                 backup (docs/recovery.md), or delete {} on every host and restart them to found an empty cluster",
+                self.dir.ticket_path().display()
+            ));
+        }
+        let addresses =
+            addresses.map_err(|error| format!("cannot find out where the other hosts are: {error}"))?;
+        let reports = founding::listed_reports(&host, &self.auto, &addresses, round)?;
+        self.listed = reports.iter().map(|report| report.host.clone()).collect();
+        match founding::advance(&self.ticket.plans, &reports, round)? {
+            Progress::Endorse(plan) => self.ticket.plans.push(plan),
+            Progress::Agreed(plan) if plan.founders().contains(&host) => {
+                return Ok(found(&plan, &host, round));
+            }
+            Progress::Agreed(_) | Progress::Pending => {}
+        }
+        Err("all listed hosts are present; agreeing with them on a new cluster".into())
+    }
+
+    fn apply_to_cluster(&mut self, round: &Round) -> Result<Beginning, String> {
+        self.member_urls =
+            round.members().flat_map(|report| &report.members).map(|m| m.peer_urls.clone()).collect();
+        let report = joining::choose_cluster(round, self.auto.release)?;
+        let cluster_id = report.cluster_id;
+        self.target = cluster_id;
+        if round.members().any(|report| report.sender_is_removed) {
+            self.renew_identity();
+        }
+        let member_id = self.host().learner_id();
+        if !report.members.iter().any(|member| member.id == member_id) {
+            return Err(joining::obstacle(report, round));
+        }
+        let remotes = report.members.iter().filter(|member| member.id != member_id).cloned().collect();
+        Ok(Beginning { bootstrap: Bootstrap::Join { member_id, cluster_id }, remotes })
+    }
+}
+
+fn found(plan: &Plan, host: &Host, round: &Round) -> Beginning {
+    let running = round.members().find(|report| report.cluster_id == plan.cluster_id());
+    let members = running.iter().flat_map(|report| &report.members);
+    Beginning {
+        bootstrap: Bootstrap::NewAutoCluster(plan.new_cluster(host)),
+        remotes: members.filter(|member| member.id != plan.member_id(host)).cloned().collect(),
+    }
+}

@@ -1,0 +1,66 @@
+//! Chooses the running cluster to which a newcomer applies, and explains why it has to wait.
+
+use crate::{
+    protocol::MemberReport,
+    quorum,
+    round::{Answer, Round},
+};
+use state::Version;
+
+/// Returns the most recent report of the one cluster that has a leader. At least one member must have answered.
+pub(super) fn choose_cluster(round: &Round, release: Version) -> Result<&MemberReport, String> {
+    let with_leader = || round.members().filter(|report| report.leader != 0);
+    let Some(report) = with_leader().max_by_key(|report| report.applied_index) else {
+        return Err(no_quorum(round));
+    };
+    if let Some(other) = with_leader().find(|other| other.cluster_id != report.cluster_id) {
+        let (low, high) = (report.cluster_id.min(other.cluster_id), report.cluster_id.max(other.cluster_id));
+        return Err(format!(
+            "the listed hosts run two clusters, {low:x} and {high:x}; list the hosts of only one"
+        ));
+    }
+    match report.cluster_version.as_deref().and_then(|text| Version::parse(text).ok()) {
+        Some(version) if version > release.minor_only() => {
+            Err(format!("the cluster has version {version}, which release {release} cannot join"))
+        }
+        _ => Ok(report),
+    }
+}
+
+fn no_quorum(round: &Round) -> String {
+    let latest = round.members().max_by_key(|report| report.applied_index).expect("a member has answered");
+    let voters = || latest.members.iter().filter(|member| !member.is_learner);
+    let survivors = || voters().filter(|voter| round.member(latest.cluster_id, voter.id).is_some());
+    let (answering, needed) = (survivors().count(), quorum(voters().count()));
+    if answering >= needed {
+        return format!("cluster {:x} is electing a leader", latest.cluster_id);
+    }
+    let endpoints: Vec<&str> = survivors().flat_map(|voter| &voter.client_urls).map(String::as_str).collect();
+    let survivors = match endpoints.is_empty() {
+        true => "--data-dir=SURVIVOR_DIR".to_owned(),
+        false => format!("--endpoints={}", endpoints.join(",")),
+    };
+    format!(
+        "cluster {:x} has data but no quorum (voters that answer: {answering} of {}, needed: {needed}), so this host \
+         founds nothing; bring the missing members back, or if they are gone for good, begin with `etcdctl cluster \
+         recover {survivors} --dry-run` (docs/recovery.md)",
+        latest.cluster_id,
+        voters().count()
+    )
+}
+
+/// Explains why the cluster of `report` has not admitted the local host.
+pub(super) fn obstacle(report: &MemberReport, round: &Round) -> String {
+    let leader = report.members.iter().find(|member| member.id == report.leader);
+    let name = leader.map_or("", |leader| &leader.name);
+    let reason = match leader.and_then(|leader| round.answers.get(&leader.peer_urls)) {
+        Some(Answer::Member(MemberReport { obstacle: Some(obstacle), .. })) => obstacle.clone(),
+        Some(Answer::Foreign) => format!(
+            "its leader {name} is Go etcd or an older Quorate, which admits and replaces no member; run `etcdctl \
+             move-leader` to a member that was started with auto"
+        ),
+        Some(Answer::Failed(error)) => format!("its leader {name} does not answer ({error})"),
+        _ => "asking its leader".into(),
+    };
+    format!("waiting for a place in cluster {:x}: {reason}", report.cluster_id)
+}

@@ -1,0 +1,150 @@
+//! The JSON messages on the peer port. Later releases may add fields, which readers ignore.
+
+use crate::Urls;
+use call::{
+    HttpRequest, HttpResponse,
+    http::{method_not_allowed, text_error},
+    peer::Member,
+};
+use member::restart::{InitialMember, NewCluster};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use state::member::{cluster_id, member_id};
+use std::collections::BTreeMap;
+
+/// Takes a [`Query`] and returns a [`Report`].
+pub const REPORT_PATH: &str = "/quorate/assembly";
+/// Takes a [`StopQuery`] and returns the leader's [`Verdict`].
+pub const STOPPABLE_PATH: &str = "/quorate/stoppable";
+
+/// A host without data.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Host {
+    pub peer_urls: Urls,
+    pub name: String,
+    /// A random number that is stored on the host's disk, and deleted before the host acts as a member. Member IDs derive
+    /// from it, so a host that has lost its disk can never take its former ID.
+    pub nonce: u64,
+}
+
+impl Host {
+    /// The ID under which a running cluster admits this host.
+    pub fn learner_id(&self) -> u64 {
+        member_id(&self.peer_urls, &format!("{:x}", self.nonce), None)
+    }
+}
+
+/// A proposal to found a cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Plan {
+    /// A host endorses plans only in ascending order of this number.
+    pub ballot: u64,
+    /// All listed hosts, sorted. The first `size` of them are the founders; the others become spares.
+    pub hosts: Vec<Host>,
+    pub size: usize,
+}
+
+impl Plan {
+    pub fn founders(&self) -> &[Host] {
+        &self.hosts[..self.size.min(self.hosts.len())]
+    }
+
+    /// The random value that all founders mix into their IDs.
+    fn token(&self) -> String {
+        self.hosts.iter().fold(self.ballot.to_string(), |token, host| format!("{token}-{:x}", host.nonce))
+    }
+
+    pub fn member_id(&self, founder: &Host) -> u64 {
+        member_id(&founder.peer_urls, &self.token(), None)
+    }
+
+    pub fn cluster_id(&self) -> u64 {
+        cluster_id(&self.founders().iter().map(|founder| self.member_id(founder)).collect::<Vec<_>>())
+    }
+
+    pub fn new_cluster(&self, local: &Host) -> NewCluster {
+        let initial =
+            |host: &Host| InitialMember { name: host.name.clone(), peer_urls: host.peer_urls.clone() };
+        let members = self.founders().iter().map(initial).collect();
+        NewCluster { token: self.token(), name: local.name.clone(), members }
+    }
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Query {
+    /// The cluster that the sender belongs or applies to; 0 if there is none.
+    pub cluster_id: u64,
+    /// The ID that the sender has, or would have, in that cluster.
+    pub member_id: u64,
+    /// Set if the sender asks to be admitted.
+    pub applicant: Option<Host>,
+    /// The applicant's `--initial-cluster-token`.
+    pub token: String,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Report {
+    Empty(EmptyReport),
+    Member(MemberReport),
+}
+
+/// The report of a host without data.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct EmptyReport {
+    pub host: Host,
+    pub token: String,
+    pub size: usize,
+    /// The hosts with which it is ready to found a cluster, sorted. Empty if it is not ready.
+    pub listed: Vec<Host>,
+    /// The last plan that it has endorsed.
+    pub plan: Option<Plan>,
+}
+
+/// The report of a running member.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct MemberReport {
+    pub cluster_id: u64,
+    pub former_cluster_ids: Vec<u64>,
+    pub cluster_version: Option<String>,
+    pub member_id: u64,
+    /// 0 if the member knows no leader.
+    pub leader: u64,
+    pub applied_index: u64,
+    pub members: Vec<Member>,
+    /// True for a founder whose log has received nothing from any leader.
+    pub is_unused: bool,
+    /// For each peer, the time since this member last had contact with it.
+    pub silent_ms: BTreeMap<u64, u64>,
+    /// True if the cluster has removed the ID in the query.
+    pub sender_is_removed: bool,
+    /// Why the leader has not admitted the applicant yet.
+    pub obstacle: Option<String>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct StopQuery {
+    pub cluster_id: u64,
+    /// A name, or an ID in hex.
+    pub member: String,
+}
+
+/// Whether a member is safe to stop, with a reason for the operator.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Verdict {
+    /// The member holds the reservation.
+    Yes(String),
+    No(String),
+    UnknownMember(String),
+}
+
+/// Decodes the body of a request, or returns the response that refuses it.
+pub(crate) fn parse<T: DeserializeOwned>(request: &HttpRequest) -> Result<T, HttpResponse> {
+    if request.method != "POST" {
+        return Err(method_not_allowed("POST"));
+    }
+    serde_json::from_slice(&request.body)
+        .map_err(|error| text_error(400, &format!("invalid request: {error}")))
+}

@@ -1,0 +1,114 @@
+//! A round sends one query to several hosts and collects their answers.
+
+use crate::{
+    Urls,
+    protocol::{EmptyReport, MemberReport, Query, REPORT_PATH, Report},
+};
+use call::{
+    http::json_text,
+    peer::{ReceivedResponse, Request, RequestError},
+};
+use serde::Serialize;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+/// Maximum bytes of a response. A report takes a few hundred bytes per host.
+const RESPONSE_BYTES_MAX: usize = 256 << 10;
+
+pub(crate) type Response = Result<ReceivedResponse, RequestError>;
+
+#[derive(Clone, Debug)]
+pub(crate) enum Answer {
+    Empty(EmptyReport),
+    Member(MemberReport),
+    /// The server does not know the request. Go etcd answers this way.
+    Foreign,
+    Failed(String),
+}
+
+impl Answer {
+    fn parse(response: &Response) -> Answer {
+        match response {
+            Ok(response) if response.status == 404 => Answer::Foreign,
+            Ok(response) if response.status == 200 => match serde_json::from_slice(&response.body) {
+                Ok(Report::Empty(report)) => Answer::Empty(report),
+                Ok(Report::Member(report)) => Answer::Member(report),
+                Err(error) => Answer::Failed(format!("invalid response: {error}")),
+            },
+            failed => Answer::Failed(failure_text(failed)),
+        }
+    }
+}
+
+pub(crate) fn failure_text(response: &Response) -> String {
+    match response {
+        Ok(response) => format!("HTTP status {}", response.status),
+        Err(RequestError::Failed(error)) => error.clone(),
+        Err(RequestError::TimedOut) => "timed out".into(),
+        Err(RequestError::TooLarge) => "the response is too large".into(),
+        Err(RequestError::TooMany) => "too many requests in flight".into(),
+    }
+}
+
+/// Numbers outgoing requests and queues them for the driver.
+#[derive(Debug, Default)]
+pub(crate) struct Requests {
+    last_token: u64,
+    pub unsent: Vec<Request>,
+}
+
+impl Requests {
+    /// Queues a request and returns its token.
+    pub fn post(&mut self, urls: &Urls, path: &str, body: &impl Serialize, timeout_ms: u64) -> u64 {
+        self.last_token += 1;
+        self.unsent.push(Request {
+            token: self.last_token,
+            urls: urls.clone(),
+            method: "POST",
+            path: path.to_owned(),
+            headers: vec![("Content-Type", "application/json".into())],
+            body: json_text(body).into(),
+            timeout: Duration::from_millis(timeout_ms),
+            response_bytes_max: RESPONSE_BYTES_MAX,
+        });
+        self.last_token
+    }
+
+    pub fn start_round(&mut self, hosts: BTreeSet<&Urls>, query: &Query, timeout_ms: u64) -> Round {
+        let post = |urls: &Urls| (self.post(urls, REPORT_PATH, query, timeout_ms), urls.clone());
+        Round { pending: hosts.into_iter().map(post).collect(), answers: BTreeMap::new() }
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Round {
+    /// The hosts that have not answered, by the token of their request.
+    pending: BTreeMap<u64, Urls>,
+    pub answers: BTreeMap<Urls, Answer>,
+}
+
+impl Round {
+    /// Records a response. Ignores the tokens of other rounds.
+    pub fn on_response(&mut self, token: u64, response: &Response) {
+        if let Some(urls) = self.pending.remove(&token) {
+            self.answers.insert(urls, Answer::parse(response));
+        }
+    }
+
+    pub fn is_complete(&self) -> bool {
+        self.pending.is_empty()
+    }
+
+    pub fn members(&self) -> impl Iterator<Item = &MemberReport> {
+        self.answers.values().filter_map(|answer| match answer {
+            Answer::Member(report) => Some(report),
+            _ => None,
+        })
+    }
+
+    pub fn member(&self, cluster_id: u64, member_id: u64) -> Option<&MemberReport> {
+        self.members().find(|report| (report.cluster_id, report.member_id) == (cluster_id, member_id))
+    }
+}

@@ -1,0 +1,32 @@
+//! Entries that a leader appends to its own log at once. Unlike proposals, they are never queued or forwarded, so a
+//! decision cannot outlive the term in which it was made. Each function returns the entry's index, or `None` if raft refuses.
+
+use super::Member;
+use crate::{proposal::Payload, raft::Node};
+use proto::{Message, raftpb::ConfChange};
+use state::{command::RequestV2, member::Attributes};
+
+impl Member {
+    /// Raft turns the change into an empty entry if an earlier change is not applied yet.
+    pub fn append_change(&mut self, mut change: ConfChange) -> Option<u64> {
+        change.id = Some(self.next_id());
+        self.append(|node| node.propose_conf_change(&change))
+    }
+
+    pub fn append_attributes(&mut self, member_id: u64, attributes: Attributes) -> Option<u64> {
+        let data = match self.speaks_v2()? {
+            true => RequestV2::attributes(self.next_id(), member_id, &attributes).encode_to_vec().into(),
+            false => {
+                let (caller, request) =
+                    (self.state.auth().internal_caller(), attributes.into_request(member_id));
+                self.proposer.encode(&caller, Payload::MemberAttributes(&request)).1
+            }
+        };
+        self.append(|node| node.propose(vec![data]))
+    }
+
+    fn append(&mut self, propose: impl FnOnce(&mut Node) -> bool) -> Option<u64> {
+        let is_appended = self.consensus.is_leader() && propose(self.consensus.node_mut());
+        is_appended.then(|| self.consensus.node().last_index())
+    }
+}
