@@ -12,7 +12,7 @@ target=${CARGO_TARGET_DIR:-$root/target}
 go=${1:-${QUORATE_ORACLE:-$target/oracle}}
 
 # The default commit for --roll. Before changing a format or the peer protocol, set it to the last commit of `main`.
-PREVIOUS=ad6a5493aa738d59aae8dcdb72da9f9b9f2e72b2
+PREVIOUS=b8fa62963d8df5b4cb2209cdd200b84279d61925
 
 say() { echo "cluster: $*"; }
 

@@ -211,7 +211,7 @@ fn write(
     let member_id =
         state::member::member_id(&peer_urls, &format!("{:x} {random:x}", old.survivor.cluster_id), None);
     let cluster_id = state::member::cluster_id(&[member_id]);
-    let attributes = Attributes { name, client_urls: Vec::new() };
+    let attributes = Attributes { name, ..Attributes::default() };
     let members = [Member { id: member_id, peer_urls, is_learner: false, attributes }];
     let old_revision = old.state.revision();
     let revision =
