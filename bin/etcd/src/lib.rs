@@ -4,6 +4,7 @@
 //! Replicated state and all decisions about it are in `core`. Messages, their order and exit codes match etcd 3.7.4: 0
 //! for success, otherwise [`EXIT_FAILURE`] or [`EXIT_USAGE`].
 
+mod auto;
 pub mod config;
 mod failpoints;
 mod host;
@@ -117,6 +118,7 @@ fn configure(arguments: &[String], variables: &[(String, String)]) -> Result<Con
 
 /// Prepares the process and runs the server.
 fn start(mut config: Config) -> ExitCode {
+    auto::rejoin::restore_process_name();
     config.apply_default_host(&config::detect_default_host());
     if config.member.data_dir_is_default {
         let data_dir = config.member.data_dir.display().to_string();

@@ -89,11 +89,18 @@ impl Listener {
 
     /// Registers for edge-triggered readiness events.
     pub fn register(&mut self, registry: &Registry, token: Token) -> io::Result<()> {
-        let source: &mut dyn Source = match &mut self.socket {
+        self.source().register(registry, token, Interest::READABLE)
+    }
+
+    pub fn deregister(&mut self, registry: &Registry) -> io::Result<()> {
+        self.source().deregister(registry)
+    }
+
+    fn source(&mut self) -> &mut dyn Source {
+        match &mut self.socket {
             Listening::Tcp(socket) => socket,
             Listening::Unix(socket) => socket,
-        };
-        source.register(registry, token, Interest::READABLE)
+        }
     }
 
     /// Returns the next connection and its remote address, which is `None` for a Unix socket.

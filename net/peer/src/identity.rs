@@ -182,6 +182,7 @@ mod tests {
             dial_timeout: Duration::from_secs(1),
             snap_dir: "snap".into(),
             sync_snap_dir: |_| Ok(()),
+            mode: crate::Mode::Manual,
             seed_urls: Vec::new(),
             non_member_connections_max: 1,
             dialer: crate::Dialer {

@@ -54,6 +54,7 @@ use std::{
 pub struct Config {
     pub member_id: u64,
     pub cluster_id: u64,
+    pub mode: Mode,
     /// The `X.Y.Z` version announced to other members. It must be an etcd version, or they refuse to open streams.
     pub server_version: String,
     /// Our advertised peer URLs.
@@ -72,6 +73,18 @@ pub struct Config {
     pub read_timeout: Duration,
     /// etcd's write deadline: a connection is closed if writing its output makes no progress for this long.
     pub write_timeout: Duration,
+}
+
+/// How the local host becomes a member. This decides how the transport refuses raft requests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mode {
+    /// An operator manages the membership. All responses are etcd's.
+    Manual,
+    /// The member may have the address of a dead member. A message for another member gets 503 instead of etcd's 403,
+    /// which a Go sender would take for its own removal.
+    Auto,
+    /// The host is not a member yet, and the IDs in [`Config`] are unused. All of raft's paths get 503.
+    Newcomer,
 }
 
 /// A bound peer port. Without an acceptor, it serves plaintext.

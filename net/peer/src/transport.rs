@@ -19,7 +19,7 @@ pub struct Transport {
     mailbox: Arc<Mailbox>,
     counts: Arc<Counts>,
     /// `None` once stopped.
-    thread: Option<JoinHandle<()>>,
+    thread: Option<JoinHandle<io::Result<Vec<Listener>>>>,
 }
 
 impl Transport {
@@ -95,22 +95,26 @@ impl Transport {
 
     /// Flushes as much as the sockets accept without blocking, closes them and joins the peer thread. Snapshot threads
     /// are told to stop but are not joined.
-    pub fn stop(mut self) {
-        self.end();
+    pub fn stop(self) {
+        drop(self);
     }
 
-    fn end(&mut self) {
-        if let Some(thread) = self.thread.take() {
-            self.mailbox.post(Command::Stop);
-            if thread.join().is_err() {
-                log::error!("the peer thread has panicked");
-            }
-        }
+    /// Like [`Transport::stop`], but keeps the ports bound, so that another transport can take them over.
+    pub fn into_listeners(mut self) -> io::Result<Vec<Listener>> {
+        self.end()
+    }
+
+    fn end(&mut self) -> io::Result<Vec<Listener>> {
+        let Some(thread) = self.thread.take() else { return Ok(Vec::new()) };
+        self.mailbox.post(Command::Stop);
+        thread.join().map_err(|_| io::Error::other("the peer thread has panicked"))?
     }
 }
 
 impl Drop for Transport {
     fn drop(&mut self) {
-        self.end();
+        if let Err(error) = self.end() {
+            log::error!("{error}");
+        }
     }
 }

@@ -91,6 +91,7 @@ const LAYERS: [Layer; 38] = [
         "etcd",
         "bin/etcd",
         &[
+            "assembly",
             "member",
             "state",
             "mvcc",

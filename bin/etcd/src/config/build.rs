@@ -13,13 +13,19 @@ const TOKEN_TTL_SECONDS_DEFAULT: u64 = 300;
 /// The longest token lifetime (136 years), so that a deadline cannot overflow.
 const TOKEN_TTL_SECONDS_MAX: u64 = u32::MAX as u64;
 
-pub(super) fn build(flags: Flags, logging: Settings, mode: Mode, release: Version) -> Config {
+pub(super) fn build(
+    flags: Flags,
+    logging: Settings,
+    mode: Mode,
+    release: Version,
+    auto: Option<Auto>,
+) -> Config {
     Config {
         member: member(&flags),
         listen: listen(&flags),
         security: Security::new(&flags),
         advertise: advertise(&flags),
-        cluster: cluster(&flags, release),
+        cluster: cluster(&flags, release, auto),
         timing: timing(&flags),
         limits: limits(&flags),
         keepalive: keepalive(&flags),
@@ -70,19 +76,20 @@ fn advertise(flags: &Flags) -> Advertise {
     }
 }
 
-fn cluster(flags: &Flags, release: Version) -> Cluster {
+fn cluster(flags: &Flags, release: Version, auto: Option<Auto>) -> Cluster {
     Cluster {
         initial: flags.text("initial-cluster").to_string(),
         discovery: Discovery::new(flags),
         state: match flags.text("initial-cluster-state") {
             "existing" => ClusterState::Existing,
-            _ => ClusterState::New,
+            _ => auto.map_or(ClusterState::New, ClusterState::Auto),
         },
         token: flags.text("initial-cluster-token").to_string(),
         strict_reconfig_check: flags.bool("strict-reconfig-check"),
         learners_max: flags.int("max-learners"),
         force_new: flags.bool("force-new-cluster"),
         release,
+        stop_reservation: flags.duration("quorate-stop-reservation").to_std(),
         downgrade_check: Some(flags.duration("downgrade-check-time"))
             .filter(|interval| interval.0 != 0)
             .map(GoDuration::to_std),

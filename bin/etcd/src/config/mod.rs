@@ -7,6 +7,7 @@
 //! [`Compaction::auto`]), so that startup fails at the same step as in etcd.
 
 mod advertise;
+mod auto;
 mod build;
 mod compaction;
 mod discovery;
@@ -18,6 +19,7 @@ mod summary;
 mod validate;
 
 pub use advertise::detect_default_host;
+pub use auto::{Auto, PeerSource, bracketed};
 pub use compaction::AutoCompaction;
 pub use discovery::{Discovery, Service};
 pub use invalid::Invalid;
@@ -120,17 +122,19 @@ pub struct Advertise {
     pub local_address: Option<IpAddr>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClusterState {
     New,
     Existing,
+    Auto(Auto),
 }
 
 impl ClusterState {
-    pub fn as_str(self) -> &'static str {
+    pub fn as_str(&self) -> &'static str {
         match self {
             ClusterState::New => "new",
             ClusterState::Existing => "existing",
+            ClusterState::Auto(_) => "auto",
         }
     }
 }
@@ -151,9 +155,18 @@ pub struct Cluster {
     pub release: state::Version,
     /// How often the leader checks whether a downgrade has finished; `None` disables the check.
     pub downgrade_check: Option<Duration>,
+    /// How long a member's permission to stop stays reserved.
+    pub stop_reservation: Duration,
 }
 
 impl Cluster {
+    pub fn auto(&self) -> Option<&Auto> {
+        match &self.state {
+            ClusterState::Auto(auto) => Some(auto),
+            ClusterState::New | ClusterState::Existing => None,
+        }
+    }
+
     /// Parses the initial cluster, for a member without a WAL. The error text matches etcd's.
     pub fn initial_members(&self) -> Result<InitialMembers, String> {
         InitialMembers::parse(&self.initial)

@@ -11,9 +11,9 @@ const LOG_DEFAULT: &str = "default";
 const RELEASES_BELOW: [Version; 3] = [Version::new(3, 4), Version::new(3, 5), Version::new(3, 6)];
 const SAMPLING_RATE_MAX: i64 = 1_000_000;
 /// The shortest interval of a periodic check: one millisecond, the resolution of the member's clock.
-const INTERVAL_MIN: GoDuration = GoDuration(1_000_000);
+pub(super) const INTERVAL_MIN: GoDuration = GoDuration(1_000_000);
 
-fn refuse<T>(text: impl Into<String>) -> Result<T, Invalid> {
+pub(super) fn refuse<T>(text: impl Into<String>) -> Result<T, Invalid> {
     Err(Invalid::Flag(text.into()))
 }
 
@@ -23,8 +23,10 @@ pub(super) fn set_up_log(flags: &Flags) -> Result<Settings, Invalid> {
     Ok(settings)
 }
 
-pub(super) fn validate(flags: Flags, logging: Settings) -> Result<Config, Invalid> {
+pub(super) fn validate(mut flags: Flags, logging: Settings) -> Result<Config, Invalid> {
+    auto::apply_defaults(&mut flags, detect_default_host)?;
     check_urls(&flags)?;
+    let auto = Auto::new(&flags)?;
     check_bootstrap(&flags)?;
     check_timing(&flags)?;
     if flags.urls("advertise-client-urls").is_empty() {
@@ -34,10 +36,11 @@ pub(super) fn validate(flags: Flags, logging: Settings) -> Result<Config, Invali
     check_tracing(&flags)?;
     check_features(&flags)?;
     check_intervals(&flags)?;
+    check_stop_reservation(&flags)?;
     warn_default_name(&flags);
     security::check(&flags)?;
     let release = release(&flags)?;
-    Ok(build(flags, logging, mode, release))
+    Ok(build(flags, logging, mode, release, auto))
 }
 
 pub(super) fn warn(flags: &Flags) {
@@ -151,7 +154,7 @@ fn check_bootstrap(flags: &Flags) -> Result<(), Invalid> {
         ["initial-cluster", "discovery-srv"].iter().filter(|flag| !flags.text(flag).is_empty()).count()
             + usize::from(!endpoints.is_empty());
     let state = flags.text("initial-cluster-state");
-    if !["new", "existing"].contains(&state) {
+    if !["new", "existing", "auto"].contains(&state) {
         return refuse(format!("unexpected clusterState {}", quote(state)));
     }
     if ways > 1 {
@@ -241,6 +244,16 @@ fn check_intervals(flags: &Flags) -> Result<(), Invalid> {
         if is_used && given.0 != 0 && given < INTERVAL_MIN {
             return refuse(format!("--{flag} must be at least {INTERVAL_MIN} (set to {given})"));
         }
+    }
+    Ok(())
+}
+
+fn check_stop_reservation(flags: &Flags) -> Result<(), Invalid> {
+    let given = flags.duration("quorate-stop-reservation");
+    if given < INTERVAL_MIN {
+        return refuse(format!(
+            "--quorate-stop-reservation must be at least {INTERVAL_MIN} (set to {given})"
+        ));
     }
     Ok(())
 }

@@ -56,6 +56,15 @@ impl Init {
         }
     }
 
+    /// Sets the line that `systemctl status` shows. An empty text removes it.
+    pub fn status(&self, text: &str) {
+        // A line break would begin another notification.
+        if let Err(error) = self.notify(format!("STATUS={}", text.replace(char::is_control, " ")).as_bytes())
+        {
+            log::debug!(error:% = error; "failed to notify systemd of the status");
+        }
+    }
+
     /// Sends the notifications that are due. Only the main loop calls this, so that the watchdog detects a stalled
     /// loop.
     pub fn turn(&mut self, now_ms: u64) {

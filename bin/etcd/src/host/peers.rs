@@ -2,7 +2,8 @@
 
 use super::{heartbeats::Heartbeats, observe};
 use crate::{
-    config::Config,
+    auto::source::Lookups,
+    config::{Auto, Config},
     host::descriptors,
     metrics::Metrics,
     startup::{self, Remote, settings},
@@ -11,7 +12,7 @@ use ::server::PeerEvent;
 use disk::{Disk, RealDisk};
 use member::{Member, SnapshotJob, restart};
 use notation::hex;
-use peer::{Dialer, Event, Image, Listener, Request, RequestId, Socket, Transport};
+use peer::{Dialer, Event, Image, Listener, Mode, Request, RequestId, Socket, Transport};
 use proto::raftpb::{Message, MessageType};
 use state::Membership;
 use std::{
@@ -25,6 +26,9 @@ pub struct Peers {
     transport: Transport,
     pub heartbeats: Heartbeats,
     inbox: mpsc::Receiver<Vec<Event>>,
+    /// `None` without `auto`.
+    lookups: Option<Lookups>,
+    addresses: mpsc::Receiver<assembly::Addresses>,
     /// Events that [`Peers::messages`] has set aside.
     deferred: Vec<Event>,
     /// The local member's ID.
@@ -50,6 +54,36 @@ fn introducers(config: &Config) -> Vec<String> {
     members.map(|members| members.urls_without(&config.member.name)).unwrap_or_default()
 }
 
+pub fn transport_config(config: &Config, member_id: u64, cluster_id: u64, dialer: Dialer) -> peer::Config {
+    peer::Config {
+        member_id,
+        cluster_id,
+        mode: if config.cluster.auto().is_some() { Mode::Auto } else { Mode::Manual },
+        server_version: config.cluster.release.to_string(),
+        peer_urls: config.advertise.peer_urls.iter().map(|url| url.as_str().to_owned()).collect(),
+        dial_timeout: Duration::from_secs(1) + config.timing.election_timeout(),
+        snap_dir: config.member.snap_dir(),
+        sync_snap_dir: crate::failpoints::sync_snap_dir,
+        seed_urls: introducers(config),
+        non_member_connections_max: descriptors::for_non_members(),
+        dialer,
+        read_timeout: config.timing.peer_read_timeout,
+        write_timeout: config.timing.peer_write_timeout,
+    }
+}
+
+/// Returns a function that queues a value for the main loop and wakes it.
+fn to_main_loop<T>(sink: mpsc::Sender<T>, waker: Arc<mio::Waker>) -> impl FnMut(T) {
+    move |value| {
+        // Sending fails only after the main loop has ended.
+        if sink.send(value).is_ok()
+            && let Err(error) = waker.wake()
+        {
+            super::fault::die(&error);
+        }
+    }
+}
+
 fn database_check(config: &Config, member: &Member) -> peer::DatabaseCheck {
     let disk: Arc<dyn Disk> = Arc::new(RealDisk);
     let (bolt, options) = (settings::bolt_options(config), member.state().options().clone());
@@ -72,28 +106,12 @@ impl Peers {
     ) -> io::Result<Peers> {
         let settings = member.settings();
         let (sink, inbox) = mpsc::channel();
-        let transport_config = peer::Config {
-            member_id: settings.member_id,
-            cluster_id: settings.cluster_id,
-            server_version: settings.release.to_string(),
-            peer_urls: config.advertise.peer_urls.iter().map(|url| url.as_str().to_owned()).collect(),
-            dial_timeout: Duration::from_secs(1) + config.timing.election_timeout(),
-            snap_dir: config.member.snap_dir(),
-            sync_snap_dir: crate::failpoints::sync_snap_dir,
-            seed_urls: introducers(config),
-            non_member_connections_max: descriptors::for_non_members(),
-            dialer,
-            read_timeout: config.timing.peer_read_timeout,
-            write_timeout: config.timing.peer_write_timeout,
-        };
-        let events = Box::new(move |events| {
-            // Sending fails only after the main loop has ended.
-            if sink.send(events).is_ok()
-                && let Err(error) = waker.wake()
-            {
-                super::fault::die(&error);
-            }
-        });
+        let transport_config = transport_config(config, settings.member_id, settings.cluster_id, dialer);
+        let (found, addresses) = mpsc::channel();
+        let start_lookups =
+            |auto: &Auto| Lookups::start(auto.source.clone(), to_main_loop(found, waker.clone()));
+        let lookups = config.cluster.auto().map(start_lookups).transpose()?;
+        let events = Box::new(to_main_loop(sink, waker));
         let transport =
             Transport::start(transport_config, listeners, events, database_check(config, member))?;
         for remote in remotes {
@@ -102,6 +120,8 @@ impl Peers {
         let mut peers = Peers {
             transport,
             inbox,
+            lookups,
+            addresses,
             deferred: Vec::new(),
             own: settings.member_id,
             known: BTreeMap::new(),
@@ -117,7 +137,20 @@ impl Peers {
         // Collect all events before translating any. Translating a batch of messages frees room in the transport's
         // backlog, so the transport queues more events. A single loop that did both might never end.
         let events: Vec<Event> = events.collect();
-        events.into_iter().filter_map(|event| self.translate(event, metrics)).collect()
+        let events = events.into_iter().filter_map(|event| self.translate(event, metrics));
+        events.chain(self.addresses.try_recv().map(PeerEvent::Addresses)).collect()
+    }
+
+    /// Asks the configured source where the hosts are. The result is a [`PeerEvent::Addresses`].
+    pub fn look_up(&self) {
+        if let Some(lookups) = &self.lookups {
+            lookups.request();
+        }
+    }
+
+    /// Lets the transport exchange messages with members that the local state does not list yet.
+    pub fn introduce(&self, members: Vec<call::peer::Member>) {
+        members.into_iter().for_each(|member| self.transport.add_remote(member.id, member.peer_urls));
     }
 
     fn translate(&self, event: Event, metrics: &Metrics) -> Option<PeerEvent> {

@@ -148,6 +148,8 @@ families! {
     slow_watchers: One<Gauge> = gauge("etcd_debugging_mvcc_slow_watcher_total", "Watchers that are behind."),
 
     // Metrics that etcd does not have.
+    auto_newcomers: Labelled<Gauge, 0> = labelled("quorate_auto_newcomers_waiting", "Hosts without data that wait for a place in the cluster.", []),
+    auto_steps: Labelled<Counter, 1> = labelled("quorate_auto_steps_total", "Automatic changes of the membership that this member has made.", ["step"]),
     certificate_days_left: Labelled<Gauge, 1> = labelled("quorate_certificate_days_left", "Whole days until the first certificate in a file expires; negative afterwards.", ["file"]),
     no_leader: Labelled<Gauge, 1> = labelled("quorate_no_leader_info", "1 while this member reports that it has no leader.", ["reason"]),
     rounds: Labelled<Histogram, 1> = labelled_histogram("quorate_loop_cpu_seconds", "CPU time of one round of a thread's loop.", ["thread"], [1e-4, 2e-4, 5e-4, 1e-3, 2e-3, 5e-3, 1e-2, 2e-2, 5e-2, 1e-1].into()),

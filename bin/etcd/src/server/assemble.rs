@@ -4,6 +4,7 @@
 
 use super::shell::{self, Shell, Workers};
 use crate::{
+    auto,
     config::Config,
     failpoints,
     host::{
@@ -24,7 +25,7 @@ use crate::{
     },
     metrics::Metrics,
     startup::{
-        self, Remote, discovery,
+        self, Remote, Start, discovery,
         force_new_cluster::{self, DroppedMembers},
         security::{self, Clients},
         settings,
@@ -52,14 +53,15 @@ pub(super) fn assemble(
     let clock = Clock::start();
     discovery::prepare(&mut config)?;
     let members = security::for_peers(&config)?;
-    let peer_sockets = peers::listen(&config, members.acceptor.as_ref())?;
+    let mut peer_sockets = peers::listen(&config, members.acceptor.as_ref())?;
+    let start = auto::newcomer::wait_for_cluster(&config, &mut peer_sockets, &members.dialer)?;
     let budget = Budget::new(memory::for_clients(config.limits.client_memory_bytes));
     let limits = settings::limits(&config, connections_max, &budget);
     let gateway_limits = gateway::limits(&limits);
     let (mut rpc, clients) = listen(&config, limits)?;
     let certificates = security::expiry_monitor(&members, &clients);
     let disk = failpoints::disk();
-    let (opened, remotes) = open(&mut config, &members.dialer, &disk)?;
+    let (opened, remotes) = open(&mut config, start, &members.dialer, &disk)?;
     let dropped_members = DroppedMembers::find(&opened);
 
     let (sender, results) = mpsc::channel();
@@ -126,18 +128,24 @@ fn listen(config: &Config, limits: Limits) -> Result<(rpc::Server, Clients), Str
 }
 
 /// Opens the data directory or bootstraps a new member. When joining a cluster, also returns its other members.
-fn open(config: &mut Config, dialer: &Dialer, disk: &Arc<dyn Disk>) -> Result<(Opened, Vec<Remote>), String> {
+fn open(
+    config: &mut Config,
+    start: Option<Start>,
+    dialer: &Dialer,
+    disk: &Arc<dyn Disk>,
+) -> Result<(Opened, Vec<Remote>), String> {
     crate::config::log_summary(config, startup::is_initialized(&config.member))?;
     config.log_limits();
     startup::prepare_directories(&config.member)?;
     startup::wait_for_database(&config.member.backend_path());
     force_new_cluster::check_marker(config, &**disk).map_err(|error| error.to_string())?;
-    let (mut opened, remotes) = settings::open(config, dialer, disk).map_err(|error| {
+    let (mut opened, remotes) = settings::open(config, start, dialer, disk).map_err(|error| {
         log::error!(error:err = error; "bootstrap failed");
         advice::unusable_data(&error, config);
         error.to_string()
     })?;
     force_new_cluster::write_marker(config, &**disk).map_err(|error| error.to_string())?;
+    assembly::finish_start(&auto::data_dir(config)).map_err(|error| error.to_string())?;
     defragment::at_start(config, &mut opened)?;
     config.log_quota();
     notices::opened(config, &opened);

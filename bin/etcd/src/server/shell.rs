@@ -5,6 +5,7 @@ mod long_entry;
 mod results;
 
 use crate::{
+    auto::{self, rejoin},
     config::Config,
     failpoints::ON as FAILPOINTS,
     host::{
@@ -113,7 +114,7 @@ impl Shell {
     }
 
     /// Waits for the queued disk jobs and stops the threads. If a signal caused the exit, raises it again, as etcd
-    /// does.
+    /// does. Otherwise [`Exit::Rejoin`] restarts the program.
     pub fn close(mut self, exit: Exit, outbox: &mut Outbox) {
         if exit == Exit::Removed {
             notices::removed();
@@ -133,6 +134,12 @@ impl Shell {
         }
         // Closing the listeners removes their Unix socket files.
         drop(self.clients.rpc);
+        if let Exit::Rejoin(reason) = exit {
+            rejoin::set_aside(&self.config, reason);
+            if self.signals.received().is_none() {
+                rejoin::start_over();
+            }
+        }
         self.signals.raise_again();
     }
 
@@ -193,6 +200,7 @@ impl Driver for Shell {
         }
         observe::peers(metrics, server.member(), &peers.totals(), peers.heartbeats.late);
         observe::gauges(metrics, server.member(), &clients.rpc, config);
+        auto::observe(server.caretaker(), metrics);
         observe::calls(metrics, server.api(), self.timer.slow_applies);
         for (call, origin, request) in clients.http.drain(..) {
             let web = &mut clients.web;
@@ -235,6 +243,9 @@ impl Driver for Shell {
             Output::Snapshot(job) => self.peers.send_snapshot(job),
             Output::Request(request) => self.peers.request(request),
             Output::Response(id, response) => self.peers.respond(id, response),
+            Output::Assembly(assembly::Event::LookUp) => self.peers.look_up(),
+            Output::Assembly(assembly::Event::Introduce(members)) => self.peers.introduce(members),
+            Output::Assembly(assembly::Event::Step(step)) => auto::record_step(&step, &self.metrics),
             Output::Assembly(event) => log::debug!(event:?; "assembly"),
             Output::MessageRefused(error) => log::warn!(error:% = error; "failed to process Raft message"),
         }

@@ -27,6 +27,8 @@ pub fn begin(config: &Config, dialer: &Dialer) -> Result<Start, String> {
             let beginning = restart::Bootstrap::NewCluster(new_cluster::bootstrap(config, dialer, &members)?);
             Ok(Start { beginning, remotes: Vec::new() })
         }
+        // A newcomer brings its own `Start`, so this host had a log a moment ago.
+        ClusterState::Auto(_) => Err("the WAL has disappeared during the start".to_owned()),
         ClusterState::Existing => {
             let (beginning, remotes) = joining::join(config, dialer, &members)?;
             Ok(Start { beginning, remotes })

@@ -15,6 +15,8 @@ const DIR_MODE: u32 = 0o700;
 const FILE_MODE: u32 = 0o600;
 /// The file that is created and removed to test whether a directory is writable.
 const PROBE: &str = ".touch";
+/// Any other entry of the data directory is logged as invalid.
+const KNOWN_NAMES: [&str; 4] = ["member", "proxy", "aside", assembly::TICKET_FILE];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DirType {
@@ -42,7 +44,7 @@ pub fn identify_data_dir(dir: &Path) -> Result<DirType, ExitCode> {
         fatal!(dir:% = shown, error:% = format!("{call} {shown}: {}", os_error(&error)); "failed to list data directory");
         ExitCode::from(EXIT_FAILURE)
     })?;
-    for filename in names.iter().filter(|name| !["member", "proxy"].contains(&name.as_str())) {
+    for filename in names.iter().filter(|name| !KNOWN_NAMES.contains(&name.as_str())) {
         log::warn!(filename:%, "data-dir":% = shown; "found invalid file under data directory");
     }
     let holds = |name: &str| names.iter().any(|found| found == name);

@@ -2,7 +2,7 @@
 
 use crate::{
     config::{AutoCompaction, Config},
-    startup::{self, Remote},
+    startup::{self, Remote, Start},
 };
 use ::rpc::Limits;
 use api::auth::tokens::Kind;
@@ -62,9 +62,11 @@ pub fn bolt_options(config: &Config) -> bolt::Options {
     bolt::Options { cache_bytes, no_sync: config.storage.no_fsync, ..usual }
 }
 
-/// Opens the data directory. When joining a cluster, also returns its other members.
+/// Opens the data directory. When joining a cluster, also returns its other members. `start` is the result
+/// of the newcomer phase, if there was one.
 pub fn open(
     config: &Config,
+    start: Option<Start>,
     dialer: &Dialer,
     disk: &Arc<dyn Disk>,
 ) -> Result<(Opened, Vec<Remote>), restart::Error> {
@@ -79,7 +81,8 @@ pub fn open(
     };
     let mut remotes = Vec::new();
     let beginning = || {
-        let start = startup::begin(config, dialer).map_err(restart::Error::Flags)?;
+        let start =
+            start.map_or_else(|| startup::begin(config, dialer), Ok).map_err(restart::Error::Flags)?;
         remotes = start.remotes;
         Ok(start.beginning)
     };
@@ -100,7 +103,7 @@ pub fn server_config(
 ) -> Result<::server::Config, String> {
     let positive_ms = |interval: Duration| Some(interval.as_millis() as u64).filter(|ms| *ms > 0);
     Ok(::server::Config {
-        assembly: Default::default(),
+        assembly: crate::auto::caretaker_settings(config),
         member: member_settings(config, member_id, cluster_id, budget.limit()),
         raft: NodeConfig {
             id: member_id,

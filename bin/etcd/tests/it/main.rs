@@ -1,6 +1,7 @@
 //! Tests of the `etcd` program as a process.
 
 mod advice;
+mod auto;
 mod call_errors;
 mod command_line;
 mod descriptors;

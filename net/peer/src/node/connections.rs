@@ -110,6 +110,10 @@ impl Connections {
         }
     }
 
+    pub(super) fn registry(&self) -> &mio::Registry {
+        self.poll.registry()
+    }
+
     pub(super) fn readable_count(&self) -> usize {
         self.readable.len()
     }

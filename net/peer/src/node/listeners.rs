@@ -34,6 +34,12 @@ impl Listeners {
         Ok(Listeners { listeners, handshakes, handshakes_in_flight: 0, handshakes_max, needs_retry: false })
     }
 
+    /// Returns the sockets, ready to be registered with another poll instance.
+    pub(super) fn release(mut self, registry: &Registry) -> io::Result<Vec<Listener>> {
+        self.listeners.iter_mut().try_for_each(|listener| listener.socket.deregister(registry))?;
+        Ok(self.listeners)
+    }
+
     /// Returns the index of the listener with this token, or `None` for a connection's token. `token` must not be the
     /// waker's.
     pub(super) fn index_of(&self, token: Token) -> Option<usize> {

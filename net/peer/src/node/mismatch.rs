@@ -5,7 +5,7 @@
 //! not count towards that majority, because anyone can send them.
 
 use super::context::Context;
-use crate::identity::hex;
+use crate::{Mode, identity::hex};
 use std::time::Duration;
 
 /// How long advice is delayed after a peer's first rejection. The other peers can respond in this time, so that one
@@ -80,10 +80,11 @@ fn advise(cx: &Context, side: WrongSide, remote: &str, cluster_id: u64) {
                  stop the other, move its data directory"
         ),
     };
+    let state = if cx.config.mode == Mode::Manual { "existing" } else { "auto" };
     log::error!(
         "local-member-cluster-id" = cx.identity.cluster_id, "remote-peer-cluster-id":% = hex(cluster_id),
         "likely-cause" = CAUSES,
-        action:% = format!("{steps} (and any --wal-dir) aside, start it with --initial-cluster-state existing"),
+        action:% = format!("{steps} (and any --wal-dir) aside, start it with --initial-cluster-state {state}"),
         see = "docs/errors.md"; "{message}"
     );
 }

@@ -111,8 +111,8 @@ impl Node {
         self.cx.mailbox.clone()
     }
 
-    /// Runs until [`Command::Stop`] arrives.
-    pub(crate) fn run(mut self) {
+    /// Runs until [`Command::Stop`] arrives, and returns the listeners.
+    pub(crate) fn run(mut self) -> io::Result<Vec<Listener>> {
         let mut readiness = Events::with_capacity(EVENTS_PER_POLL);
         let (mut running, mut more_to_write) = (true, false);
         while running {
@@ -139,6 +139,7 @@ impl Node {
         }
         self.snapshots.cancel_all();
         self.cx.connections.discard_if(|_| true);
+        self.listeners.release(self.cx.connections.registry())
     }
 
     fn on_readiness(&mut self, event: &mio::event::Event) {

@@ -11,7 +11,7 @@ use super::{
     slots::NON_MEMBERS,
 };
 use crate::{
-    BODY_BYTES_MAX, Event, RequestId,
+    BODY_BYTES_MAX, Event, Mode, RequestId,
     batch::Batch,
     identity::{Incompatible, hex, parse_id},
     snapshot::Saved,
@@ -163,7 +163,7 @@ impl Server {
     pub(super) fn on_snapshot_saved(&mut self, cx: &mut Context, saved: Saved) {
         let Saved { message, responder } = saved;
         if let Err(rejected) = inbound::check_members(cx, &message) {
-            return respond_to_snapshot(&responder, rejection(rejected));
+            return respond_to_snapshot(&responder, rejection(rejected, cx.config.mode));
         }
         let id = self.add_pending(Responder::SnapshotThread(responder));
         cx.outbox.push(Event::SnapshotReceived { message: Box::new(message), request_id: RequestId(id) });
@@ -227,6 +227,12 @@ fn assign_slot(cx: &mut Context, key: usize, pool: u64) {
 
 /// Routes a request by its head.
 fn on_head(cx: &mut Context, key: usize, head: RequestHead) -> ControlFlow<Handover, Serving> {
+    if cx.config.mode == Mode::Newcomer && (head.path == MESSAGES || head.path.starts_with("/raft/")) {
+        // Without the version, a peer would conclude that streams are unsupported, and not that the member is down.
+        let version = vec![("X-Server-Version", cx.identity.version.clone())];
+        let response = with_headers(text_error(503, "not a member yet"), version);
+        return Continue(queue_response(cx, key, &response, head.response_mode.with_close()));
+    }
     if head.path.starts_with(STREAMS) {
         return on_stream_request(cx, key, &head);
     }
@@ -279,7 +285,7 @@ fn check_sender(cx: &mut Context, head: &RequestHead) -> Result<u64, HttpRespons
             path = head.path; "rejected request of a removed or unknown member"
         )
     );
-    Err(with_headers(rejection(rejected), cluster_header(cx)))
+    Err(with_headers(rejection(rejected, cx.config.mode), cluster_header(cx)))
 }
 
 /// Returns a 412 response if the request comes from another cluster or an incompatible version.
@@ -404,7 +410,7 @@ fn receive_message(cx: &mut Context, key: usize, head: &RequestHead, body: Bytes
     cx.outbox.push_messages(batch);
     match rejected {
         None => HttpResponse { status: 204, headers: Vec::new(), body: Bytes::new() },
-        Some(rejected) => rejection(rejected),
+        Some(rejected) => rejection(rejected, cx.config.mode),
     }
 }
 
@@ -460,7 +466,7 @@ fn next_timeout(serving: &mut Serving, has_input: bool, read_timeout: Duration) 
 }
 
 /// Returns the response to a rejected message.
-fn rejection(rejected: Rejected) -> HttpResponse {
+fn rejection(rejected: Rejected, mode: Mode) -> HttpResponse {
     let forbidden = |message: &str| HttpResponse {
         status: 403,
         headers: vec![("Content-Type", "application/json".to_owned())],
@@ -468,6 +474,7 @@ fn rejection(rejected: Rejected) -> HttpResponse {
     };
     match rejected {
         Rejected::Removed => forbidden("cannot process message from removed member"),
+        Rejected::Mismatch if mode != Mode::Manual => text_error(503, "another member has this address"),
         Rejected::Mismatch => forbidden("cannot process message to mismatch member"),
         Rejected::Unknown => text_error(404, "error sender not found"),
         // Report success, because raft itself would silently drop a message of such a type.

@@ -6,4 +6,5 @@ mod raw;
 mod requests;
 mod snapshots;
 mod streams;
+mod successors;
 mod unix;

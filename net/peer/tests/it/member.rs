@@ -66,6 +66,7 @@ impl Member {
             dial_timeout: Duration::from_secs(2),
             snap_dir: directory.clone(),
             sync_snap_dir: |directory| std::fs::File::open(directory)?.sync_all(),
+            mode: peer::Mode::Manual,
             seed_urls: Vec::new(),
             non_member_connections_max: NON_MEMBERS_MAX,
             dialer: Dialer {

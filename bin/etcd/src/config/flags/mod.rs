@@ -45,7 +45,7 @@ impl Flags {
     }
 
     /// Sets a flag to an already parsed value, which must have the type `row.kind`.
-    fn put(&mut self, row: &'static Row, value: Value) {
+    pub(super) fn put(&mut self, row: &'static Row, value: Value) {
         self.values[Flags::index(row.name)] = value;
         self.given.insert(row.name);
     }

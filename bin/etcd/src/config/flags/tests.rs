@@ -70,7 +70,8 @@ fn the_table_is_that_of_etcd() {
     assert_eq!(names, known.keys().copied().collect());
     for row in ours {
         let (name, known) = (row.name, &known[row.name]);
-        assert_eq!(contract_kind(row.kind), known.kind, "{name}");
+        let added = if name == "initial-cluster-state" { "|auto" } else { "" };
+        assert_eq!(contract_kind(row.kind), format!("{}{added}", known.kind), "{name}");
         assert!(known.variable.starts_with(&row.variable()), "{name}");
         assert_eq!(row.yaml, Some(known.yaml).filter(|yaml| !yaml.starts_with('(')), "{name}");
         let default = match known.default.split(" (").next().unwrap_or_default() {

@@ -5,16 +5,32 @@
 mod records;
 mod service;
 
+pub use records::SERVICES;
+
 use crate::{
-    config::{Config, Discovery},
+    config::{Config, Discovery, PeerSource},
     startup,
 };
 use initial_cluster::InitialMembers;
 
 /// Sets `config.cluster.initial`. With DNS discovery, it lists all members in the SRV records; this member must be
 /// among them. With a discovery service, it lists only this member, and [`register`] finds the others later.
+///
+/// Under `auto`, the lookups come later, and this only chooses the name against which peers are verified.
 pub fn prepare(config: &mut Config) -> Result<(), String> {
     let initialized = startup::is_initialized(&config.member);
+    if let Some(auto) = config.cluster.auto() {
+        let settings = &mut config.security.members.settings;
+        settings.server_name = match &auto.source {
+            PeerSource::Records { domain, .. } if !initialized && settings.ca_file.is_none() => {
+                Some(domain.clone())
+            }
+            // The hosts are dialled by their addresses, which a certificate cannot know in advance.
+            PeerSource::Name(url) => Some(url.host().trim_end_matches('.').to_owned()),
+            _ => None,
+        };
+        return Ok(());
+    }
     match &config.cluster.discovery {
         Discovery::Nothing => {}
         Discovery::Service(service) if initialized => log::warn!(

@@ -8,13 +8,16 @@ use std::{
     net::{SocketAddr, ToSocketAddrs},
 };
 
+/// The URL scheme and the name of each SRV service that lists peers.
+pub const SERVICES: [(&str, &str); 2] = [("https", "etcd-server-ssl"), ("http", "etcd-server")];
+
 /// Returns the initial cluster as `name=URL,…`. The other members are named `0`, `1` and so on. Fails if no record
 /// matches this member.
 pub(super) fn initial_members(config: &Config, domain: &str, suffix: &str) -> Result<String, String> {
     let suffix = if suffix.is_empty() { String::new() } else { format!("-{suffix}") };
     let (name, urls) = (&config.member.name, &config.advertise.peer_urls);
     let (mut found, mut errors) = (Vec::new(), Vec::new());
-    for (scheme, service) in [("https", "etcd-server-ssl"), ("http", "etcd-server")] {
+    for (scheme, service) in SERVICES {
         let service = format!("{service}{suffix}");
         let result = srv::look_up(&service, domain)
             .and_then(|targets| entries(&targets, scheme, &service, name, urls, resolve))

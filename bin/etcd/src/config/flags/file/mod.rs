@@ -93,7 +93,8 @@ pub fn parse(text: &str) -> Result<Flags, Invalid> {
 /// Applies the rules for defaults that are specific to the configuration file.
 fn complete(flags: &mut Flags) {
     let discovery = !flags.text("discovery-srv").is_empty() || !flags.texts("discovery-endpoints").is_empty();
-    if discovery && flags.text("initial-cluster") == table::find("initial-cluster").default {
+    let auto = flags.text("initial-cluster-state") == "auto";
+    if (discovery || auto) && flags.text("initial-cluster") == table::find("initial-cluster").default {
         flags.clear("initial-cluster");
     }
     if flags.text("initial-cluster-state").is_empty() {

@@ -2,7 +2,7 @@
 
 use super::{Group::Clustering, Kind, Row, row};
 
-const STATES: &[&str] = &["new", "existing"];
+const STATES: &[&str] = &["new", "existing", "auto"];
 const FALLBACKS: &[&str] = &["exit", "proxy"];
 const V2_STAGES: &[&str] = &["write-only", "write-only-drop-data", "write-only-skip-check", "gone"];
 
@@ -28,7 +28,8 @@ pub const ROWS: &[Row] = &[
         Kind::Choice(STATES),
         "new",
         Clustering,
-        "Bootstrap a cluster (new) or join one (existing); ignored once the member has data.",
+        "Bootstrap a cluster (new) or join one (existing); ignored once the member has data. With auto, \
+         the hosts found, join and repair their cluster themselves.",
     ),
     row(
         "initial-cluster-token",

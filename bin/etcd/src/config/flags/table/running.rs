@@ -119,6 +119,12 @@ pub const ROWS: &[Row] = &[
         "Threads for client connections, at most 8. 0 for a quarter of the cores; on one or two cores the main \
          loop then serves the connections itself.",
     ),
+    row("quorate-cluster-size", Kind::Uint, "", Quorate, "With --initial-cluster-state=auto: the number of voters. Required without --initial-cluster."),
+    row("quorate-peers-dns", Kind::Text, "", Quorate, "With auto: a peer URL whose name has the addresses of all hosts.").unit("URL"),
+    row("quorate-peers-file", Kind::Text, "", Quorate, "With auto: a file that lists the hosts, one name=URL a line.").unit("path"),
+    row("quorate-peers-command", Kind::Text, "", Quorate, "With auto: a shell command that prints the hosts, one name=URL a line."),
+    row("quorate-replace-after", Kind::Duration, "5m", Quorate, "With auto: how long a member must be unreachable before it is replaced; 0 for never.").unit("duration"),
+    row("quorate-stop-reservation", Kind::Duration, "10m", Quorate, "How long a yes from `etcdctl member stoppable` stays reserved for its member.").unit("duration"),
     row("config-file", Kind::Text, "", Hidden, "").unit("path").no_yaml(),
     row("version", Kind::Bool, "false", Hidden, "").no_yaml(),
     ignored("cluster-active-size"),

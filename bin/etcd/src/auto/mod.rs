@@ -1,0 +1,87 @@
+//! The I/O of `--initial-cluster-state=auto`. `core/assembly` makes the decisions.
+
+mod command;
+pub mod newcomer;
+pub mod rejoin;
+pub mod source;
+
+use crate::{
+    config::{Auto, Config},
+    metrics::Metrics,
+    startup::settings,
+};
+use assembly::{Caretaker, DataDir, Step, StepKind};
+use disk::RealDisk;
+use notation::{Url, hex};
+use std::{fs, io, sync::Arc};
+
+pub fn data_dir(config: &Config) -> DataDir {
+    DataDir {
+        disk: Arc::new(RealDisk),
+        path: config.member.data_dir.clone(),
+        layout: settings::layout(config),
+    }
+}
+
+fn host_settings(config: &Config, auto: &Auto) -> assembly::Auto {
+    let mut peer_urls: Vec<String> = config.advertise.peer_urls.iter().map(Url::to_string).collect();
+    peer_urls.dedup();
+    assembly::Auto {
+        name: config.member.name.clone(),
+        peer_urls,
+        token: config.cluster.token.clone(),
+        size: auto.size,
+        replace_after_ms: auto.replace_after.map(|after| after.as_millis() as u64),
+        election_ms: config.timing.election_timeout().as_millis() as u64,
+        release: config.cluster.release,
+    }
+}
+
+/// Builds the caretaker's settings, also for a member without `auto`. Call this after the data directory is opened.
+pub fn caretaker_settings(config: &Config) -> assembly::Config {
+    assembly::Config {
+        auto: config.cluster.auto().map(|auto| host_settings(config, auto)),
+        stop_reservation_ms: config.cluster.stop_reservation.as_millis() as u64,
+        former_cluster_ids: former_cluster_ids(config),
+    }
+}
+
+/// Reads the IDs that `etcdctl cluster recover` has recorded. The member itself works without them.
+fn former_cluster_ids(config: &Config) -> Vec<u64> {
+    let path = config.member.member_dir().join("recovered-from");
+    let parse = |id: &str| u64::from_str_radix(id, 16).map_err(io::Error::other);
+    let ids = fs::read_to_string(&path).and_then(|text| text.split_whitespace().map(parse).collect());
+    ids.unwrap_or_else(|error| {
+        if error.kind() != io::ErrorKind::NotFound {
+            log::warn!(
+                path:% = path.display(), error:%;
+                "failed to read the former cluster IDs; members from before the recovery will not rejoin by themselves"
+            );
+        }
+        Vec::new()
+    })
+}
+
+pub fn record_step(step: &Step, metrics: &Metrics) {
+    let ((label, message), id) = (step.kind.texts(), hex(step.member_id));
+    metrics.auto_steps.with([label]).increment();
+    match step.successor {
+        Some(successor) => log::info!(
+            "member-id" = id, name = step.name, "peer-urls":serde = step.peer_urls, "successor-id" = hex(successor);
+            "{message}"
+        ),
+        None => {
+            log::info!("member-id" = id, name = step.name, "peer-urls":serde = step.peer_urls; "{message}")
+        }
+    }
+}
+
+/// Updates the gauge before a scrape, and creates the counters, so that a rate includes their first increment.
+pub fn observe(caretaker: &Caretaker, metrics: &Metrics) {
+    if caretaker.is_auto() {
+        metrics.auto_newcomers.with([]).set(caretaker.applicant_count() as i64);
+        for kind in StepKind::ALL {
+            metrics.auto_steps.with([kind.texts().0]);
+        }
+    }
+}

@@ -1,0 +1,132 @@
+//! Drives a host without data until it can found a cluster or has been admitted to one.
+//!
+//! Only the peer port is open meanwhile, so clients are refused and try another endpoint. A stop signal ends the process
+//! at once, which is safe because a newcomer's state is always durable.
+
+use super::source::Lookups;
+use crate::{
+    config::{Auto, Config},
+    host::{advice, clock::Clock, init::Init, peers},
+    startup::{self, Remote, Start, security},
+};
+use assembly::{Action, Addresses, Beginning, Newcomer};
+use peer::{Dialer, Event, Listener, Mode, Socket, Transport};
+use std::{
+    io,
+    sync::{Arc, mpsc},
+    time::Duration,
+};
+
+/// An unchanged reason for waiting is logged again after this long.
+const REMINDER_MS: u64 = 60_000;
+
+enum Input {
+    Peer(Vec<Event>),
+    Addresses(Addresses),
+}
+
+/// Blocks until the host can start as a member. Returns `None` at once if it has data or does not run under `auto`.
+pub fn wait_for_cluster(
+    config: &Config,
+    listeners: &mut Vec<Listener>,
+    dialer: &Dialer,
+) -> Result<Option<Start>, String> {
+    let Some(auto) = config.cluster.auto() else { return Ok(None) };
+    startup::wait_for_database(&config.member.backend_path());
+    let has_data = assembly::has_data(&super::data_dir(config))
+        .inspect_err(|error| advice::unusable_data(error, config));
+    if has_data.map_err(|error| error.to_string())? {
+        return Ok(None);
+    }
+    check_settings(config)?;
+    let Beginning { bootstrap, remotes } =
+        run(config, auto, listeners, dialer).map_err(|error| error.to_string())?;
+    let remotes = remotes.into_iter().map(|member| Remote { id: member.id, peer_urls: member.peer_urls });
+    Ok(Some(Start { beginning: bootstrap, remotes: remotes.collect() }))
+}
+
+/// Finds the mistakes that would stop the member's start. A spare must not fail only when it is needed.
+fn check_settings(config: &Config) -> Result<(), String> {
+    startup::prepare_directory(&config.member.data_dir)
+        .map_err(|error| format!("cannot access data directory: {error}"))?;
+    config.compaction.auto()?;
+    security::for_clients(config)?;
+    startup::tokens(config)?;
+    for listener in
+        [startup::client_listeners(&config.listen)?, startup::metrics_listeners(&config.listen)?].concat()
+    {
+        Socket::bind(&listener.address, config.listen.reuse_port)
+            .map_err(|error| listener.bind_error(&error))?;
+    }
+    Ok(())
+}
+
+fn run(
+    config: &Config,
+    auto: &Auto,
+    listeners: &mut Vec<Listener>,
+    dialer: &Dialer,
+) -> io::Result<Beginning> {
+    let mut seed = [0; 8];
+    aws_lc_rs::rand::fill(&mut seed).map_err(|_| io::Error::other("the system has no random numbers"))?;
+    let mut newcomer = Newcomer::open(
+        super::data_dir(config),
+        super::host_settings(config, auto),
+        u64::from_le_bytes(seed),
+    )?;
+    log::info!(
+        name = config.member.name, "advertise-peer-urls":serde = config.advertise.peer_urls, "cluster-size" = auto.size;
+        "this host has no data; looking for its cluster"
+    );
+    let (sender, inputs) = mpsc::channel();
+    let from_source = sender.clone();
+    let lookups =
+        Lookups::start(auto.source.clone(), move |found| _ = from_source.send(Input::Addresses(found)))?;
+    let transport = Transport::start(
+        peer::Config { mode: Mode::Newcomer, ..peers::transport_config(config, 0, 0, dialer.clone()) },
+        std::mem::take(listeners),
+        Box::new(move |events| _ = sender.send(Input::Peer(events))),
+        Arc::new(|_, _| Err("a newcomer accepts no snapshot".to_owned())),
+    )?;
+    let (clock, mut init) = (Clock::start(), Init::from_environment());
+    let (mut reason, mut report_ms) = ("looking up the other hosts".to_owned(), REMINDER_MS);
+    init.status(&reason);
+    loop {
+        let now_ms = clock.now_ms();
+        for action in newcomer.turn(now_ms)? {
+            match action {
+                Action::LookUp => lookups.request(),
+                Action::Request(request) => transport.request(request),
+                Action::Waiting(text) => (reason, report_ms) = (text, now_ms),
+                Action::Begin(beginning) => {
+                    init.status("");
+                    *listeners = transport.into_listeners()?;
+                    return Ok(beginning);
+                }
+            }
+        }
+        if now_ms >= report_ms {
+            report_ms = now_ms + REMINDER_MS;
+            log::warn!(reason, see = "docs/errors.md"; "waiting to found or join a cluster");
+            init.status(&reason);
+        }
+        init.turn(now_ms);
+        let watchdog_ms = init.wake_ms().filter(|due_ms| *due_ms > now_ms).unwrap_or(u64::MAX) - now_ms;
+        match inputs.recv_timeout(config.timing.heartbeat.min(Duration::from_millis(watchdog_ms))) {
+            Ok(Input::Addresses(addresses)) => newcomer.on_addresses(addresses),
+            Ok(Input::Peer(events)) => {
+                events.into_iter().for_each(|event| on_event(event, &mut newcomer, &transport))
+            }
+            Err(_) => {}
+        }
+    }
+}
+
+fn on_event(event: Event, newcomer: &mut Newcomer, transport: &Transport) {
+    match event {
+        Event::Http { id, request } => transport.respond(id, newcomer.on_request(&request)),
+        Event::Response { token, result } => newcomer.on_response(token, result),
+        // The other events concern peers, and a newcomer has none.
+        _ => {}
+    }
+}
