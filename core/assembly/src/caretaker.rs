@@ -214,15 +214,15 @@ impl Caretaker {
     fn report(&mut self, query: Query, member: &Member, now_ms: u64) -> Report {
         let (settings, members) = (member.settings(), member.state().members());
         let is_own_cluster = query.cluster_id == settings.cluster_id;
-        let obstacle = match (query.applicant.filter(|_| is_own_cluster), &self.config.auto) {
+        let auto = self.config.auto.as_ref();
+        let token_differs = query.applicant.is_some() && auto.is_some_and(|auto| auto.token != query.token);
+        let obstacle = match (query.applicant.filter(|_| is_own_cluster), auto) {
             (None, _) => None,
             (_, None) => Some(format!(
                 "its leader {} was not started with --initial-cluster-state=auto, so it admits and replaces no member",
                 settings.name
             )),
-            (_, Some(auto)) if auto.token != query.token => {
-                Some("it has another --initial-cluster-token".into())
-            }
+            _ if token_differs => None,
             (Some(host), _) => {
                 self.seen.on_application(host, now_ms).err().or_else(|| self.leader.as_ref()?.obstacle())
             }
@@ -232,7 +232,10 @@ impl Caretaker {
             former_cluster_ids: self.config.former_cluster_ids.clone(),
             cluster_version: members.version().map(|version| version.to_string()),
             member_id: settings.member_id,
-            leader: member.consensus().status().leader,
+            advertised_urls: auto.map(|auto| auto.peer_urls.clone()),
+            is_starting: !member.is_published(),
+            token_differs,
+            leader: self.seen.live_leader(member).unwrap_or(0),
             applied_index: member.applied_index(),
             members: list_members(member),
             is_unused: lookout::is_unused(member),

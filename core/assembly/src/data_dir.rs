@@ -100,6 +100,15 @@ impl DataDir {
         Ok(target)
     }
 
+    /// Sets aside a database whose log is lost, before a new member starts in the directory.
+    pub(crate) fn clear_remains(&self) -> io::Result<()> {
+        if self.disk.exists(&self.layout.backend())? {
+            let path = self.move_aside()?;
+            log::warn!(path:% = path.display(); "moved aside a database that has no log");
+        }
+        Ok(())
+    }
+
     /// True if the log records no term. Its member has then never voted or acknowledged an entry.
     fn is_log_blank(&self) -> wal::Result<bool> {
         let Layout { wal_dir, segment_bytes, .. } = &self.layout;
@@ -109,20 +118,20 @@ impl DataDir {
     }
 }
 
-/// Returns true if the host has a log to go on with. Otherwise sets aside any remains: a database whose log is lost, or
-/// the files of an interrupted first start.
+/// Returns true if the host has a log to go on with. Sets aside the files of an interrupted first start.
+///
+/// A database without a log stays until a cluster has admitted the host. The cause may be only a wrong `--wal-dir`.
 pub fn has_data(dir: &DataDir) -> Result<bool, Error> {
     let has_ticket = dir.disk.exists(&dir.ticket_path())?;
     let has_log = Wal::exists(&*dir.disk, &dir.layout.wal_dir)?;
     if has_log && !(has_ticket && dir.is_log_blank()?) {
         return Ok(true);
     }
-    if has_log || dir.disk.exists(&dir.layout.backend())? {
-        if !has_ticket {
-            dir.write_ticket(&Ticket { joins_only: true, ..Ticket::default() })?;
-        }
-        let path = dir.move_aside()?;
-        log::warn!(path:% = path.display(); "moved aside a database that has no usable log");
+    if has_log {
+        dir.move_aside()?;
+    } else if !has_ticket && dir.disk.exists(&dir.layout.backend())? {
+        log::warn!("wal-dir":% = dir.layout.wal_dir.display(); "found a database but no log; if the log is elsewhere, correct --wal-dir");
+        dir.write_ticket(&Ticket { joins_only: true, ..Ticket::default() })?;
     }
     Ok(false)
 }

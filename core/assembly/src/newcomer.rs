@@ -7,7 +7,7 @@ use crate::{
     Addresses, Auto, LOOKUP_TIMEOUTS, Urls,
     data_dir::{DataDir, Ticket},
     protocol::{self, EmptyReport, Host, Plan, Query, REPORT_PATH, Report},
-    round::{Requests, Response, Round},
+    round::{Answer, Requests, Response, Round},
 };
 use call::{
     HttpRequest, HttpResponse,
@@ -21,6 +21,9 @@ use std::io;
 
 /// After this many election timeouts without any change, a newcomer asks only once per election timeout.
 const EAGER_TIMEOUTS: u64 = 10;
+
+/// Election timeouts between two lookups while the host applies to a cluster, which names its members itself.
+const APPLICANT_LOOKUP_TIMEOUTS: u64 = 30;
 
 /// Work for the driver of a [`Newcomer`].
 #[derive(Debug)]
@@ -68,7 +71,7 @@ pub struct Newcomer {
 struct Lookup {
     latest: Option<Addresses>,
     in_flight: bool,
-    next_ms: u64,
+    started_ms: Option<u64>,
 }
 
 impl Newcomer {
@@ -129,14 +132,15 @@ impl Newcomer {
     /// Call this after every input, and once per heartbeat interval. It may write the ticket; an error ends the process.
     pub fn turn(&mut self, now_ms: u64) -> io::Result<Vec<Action>> {
         let (mut actions, election_ms) = (Vec::new(), self.auto.election_ms);
-        if let Some((round, addresses)) = self.round.take_if(|(round, _)| round.is_complete()) {
+        if let Some((mut round, addresses)) = self.round.take_if(|(round, _)| round.is_complete()) {
+            joining::ignore_unlisted_clusters(&mut round, &addresses);
             let before = self.ticket.clone();
             let decision = self.decide(&round, addresses);
             if self.ticket != before {
                 self.dir.write_ticket(&self.ticket)?;
             }
             match decision {
-                Ok(beginning) => return Ok(vec![Action::Begin(beginning)]),
+                Ok(beginning) => return self.dir.clear_remains().map(|()| vec![Action::Begin(beginning)]),
                 Err(reason) if reason == self.waiting.0 => {}
                 Err(reason) => {
                     self.waiting = (reason.clone(), now_ms);
@@ -146,9 +150,12 @@ impl Newcomer {
             let is_eager = now_ms < self.waiting.1 + EAGER_TIMEOUTS * election_ms;
             self.next_round_ms = now_ms + if is_eager { election_ms / 5 } else { election_ms };
         }
-        // A cluster with a leader names its own members, so the source is not needed then.
-        if self.target == 0 && !self.lookup.in_flight && now_ms >= self.lookup.next_ms {
-            (self.lookup.in_flight, self.lookup.next_ms) = (true, now_ms + LOOKUP_TIMEOUTS * election_ms);
+        let pause_ms =
+            election_ms * if self.target == 0 { LOOKUP_TIMEOUTS } else { APPLICANT_LOOKUP_TIMEOUTS };
+        if !self.lookup.in_flight
+            && self.lookup.started_ms.is_none_or(|started_ms| now_ms >= started_ms + pause_ms)
+        {
+            (self.lookup.in_flight, self.lookup.started_ms) = (true, Some(now_ms));
             actions.push(Action::LookUp);
         }
         if self.round.is_none() && now_ms >= self.next_round_ms {
@@ -176,8 +183,7 @@ impl Newcomer {
             applicant: Some(self.host().clone()),
             token: self.auto.token.clone(),
         };
-        // The source's last answer gets old while there is a target, and may then name hosts that others have taken over.
-        let listed = addresses.iter().flatten().filter(|_| self.target == 0);
+        let listed = addresses.iter().flatten();
         let planned = self.ticket.plans.iter().flat_map(Plan::founders).filter(|_| self.target == 0);
         let others = planned.chain(&self.listed).map(|host| &host.peer_urls).chain(&self.member_urls);
         self.requests.start_round(listed.chain(others).collect(), &query, self.auto.election_ms)
@@ -193,6 +199,14 @@ impl Newcomer {
         if round.members().any(|report| !report.is_unused) {
             self.ticket.joins_only = true;
             return self.apply_to_cluster(round);
+        }
+        if let Some((urls, _)) = round.answers.iter().find(|(_, answer)| matches!(answer, Answer::Foreign)) {
+            self.ticket.joins_only = true;
+            return Err(format!(
+                "{} is Go etcd or an older Quorate, which admits and replaces no member; to join it, run `etcdctl member \
+                 add` and start with --initial-cluster-state=existing",
+                urls.join(",")
+            ));
         }
         if self.ticket.joins_only {
             return Err(format!(

@@ -109,7 +109,13 @@ pub struct MemberReport {
     pub former_cluster_ids: Vec<u64>,
     pub cluster_version: Option<String>,
     pub member_id: u64,
-    /// 0 if the member knows no leader.
+    /// The peer URLs that the member advertises under `auto`. They can be newer than those in `members`.
+    pub advertised_urls: Option<Urls>,
+    /// True until the attributes that the member publishes at its start are applied.
+    pub is_starting: bool,
+    /// True if the applicant has another `--initial-cluster-token` than this member.
+    pub token_differs: bool,
+    /// 0 unless the member leads, or has just heard from its leader.
     pub leader: u64,
     pub applied_index: u64,
     pub members: Vec<Member>,

@@ -25,6 +25,8 @@ pub(crate) enum Answer {
     Member(MemberReport),
     /// The server does not know the request. Go etcd answers this way.
     Foreign,
+    /// A member whose `--initial-cluster-token` differs from that of the asking newcomer.
+    OtherToken,
     Failed(String),
 }
 
@@ -34,6 +36,7 @@ impl Answer {
             Ok(response) if response.status == 404 => Answer::Foreign,
             Ok(response) if response.status == 200 => match serde_json::from_slice(&response.body) {
                 Ok(Report::Empty(report)) => Answer::Empty(report),
+                Ok(Report::Member(report)) if report.token_differs => Answer::OtherToken,
                 Ok(Report::Member(report)) => Answer::Member(report),
                 Err(error) => Answer::Failed(format!("invalid response: {error}")),
             },
@@ -76,9 +79,13 @@ impl Requests {
         self.last_token
     }
 
+    /// Asks each host at all its URLs at once, so that a dead URL does not use up the time of the others.
     pub fn start_round(&mut self, hosts: BTreeSet<&Urls>, query: &Query, timeout_ms: u64) -> Round {
-        let post = |urls: &Urls| (self.post(urls, REPORT_PATH, query, timeout_ms), urls.clone());
-        Round { pending: hosts.into_iter().map(post).collect(), answers: BTreeMap::new() }
+        let targets =
+            hosts.into_iter().flat_map(|urls| urls.iter().map(move |url| (vec![url.clone()], urls)));
+        let pending =
+            targets.map(|(url, urls)| (self.post(&url, REPORT_PATH, query, timeout_ms), urls.clone()));
+        Round { pending: pending.collect(), answers: BTreeMap::new() }
     }
 }
 
@@ -93,6 +100,9 @@ impl Round {
     /// Records a response. Ignores the tokens of other rounds.
     pub fn on_response(&mut self, token: u64, response: &Response) {
         if let Some(urls) = self.pending.remove(&token) {
+            if response.is_ok() {
+                self.pending.retain(|_, other| *other != urls);
+            }
             self.answers.insert(urls, Answer::parse(response));
         }
     }

@@ -16,6 +16,7 @@ use crate::{
 };
 use call::peer;
 use notation::GoDuration;
+use proto::etcdserverpb::AlarmType;
 use state::member::Member;
 use std::time::Duration;
 
@@ -24,7 +25,10 @@ use std::time::Duration;
 const UNAPPLIED_ENTRIES_MAX: u64 = 5000;
 /// A silent learner is removed after this many election timeouts if another newcomer waits for its place.
 const CONTESTED_LEARNER_TIMEOUTS: u64 = 3;
-/// That time doubles with each removal, up to this many times. Otherwise hosts that start slowly would displace each other
+/// A learner that answers, but stores no further entry, is removed after this many election timeouts if another newcomer
+/// waits. The time must suffice for copying a snapshot.
+const STUCK_LEARNER_TIMEOUTS: u64 = 600;
+/// Both times double with each removal, up to this many times. Otherwise hosts that start slowly would displace each other
 /// for ever.
 const CONTESTED_DOUBLINGS_MAX: u32 = 3;
 /// The time after which a silent learner is removed if voters are never replaced.
@@ -60,6 +64,8 @@ pub(super) struct Leader {
     obstacle: Option<String>,
     /// The number of learners removed since the last promotion.
     cleared: u32,
+    /// The ID and the last stored index of a lagging learner, and the time since which they are unchanged.
+    lagging: Option<((u64, u64), u64)>,
 }
 
 impl Leader {
@@ -107,6 +113,7 @@ impl Leader {
         if self.pending.is_some() || cx.member.state().applied_term() != self.term {
             return;
         }
+        self.watch_learner(cx);
         // Half an election timeout gives every live member the time to answer a heartbeat.
         let is_over = |inspection: &mut Inspection| {
             inspection.round.is_complete() && now_ms >= inspection.started_ms + cx.election_ms() / 2
@@ -158,12 +165,32 @@ impl Leader {
         has_candidate && !is_whole || self.overdue_learner(auto, cx).is_some()
     }
 
+    fn watch_learner(&mut self, cx: &Context<'_>) {
+        let (members, consensus) = (cx.member.state().members(), cx.member.consensus());
+        let learner = members.iter().find(|member| member.is_learner && member.attributes.is_auto);
+        let progress = learner
+            .and_then(|learner| consensus.node().progress().into_iter().find(|peer| peer.id == learner.id));
+        let position = progress
+            .filter(|peer| peer.matched < consensus.status().commit)
+            .map(|peer| (peer.id, peer.matched));
+        if position != self.lagging.map(|(position, _)| position) {
+            self.lagging = position.map(|position| (position, cx.now_ms));
+        }
+    }
+
     fn overdue_learner<'a>(&self, auto: &Auto, cx: &'a Context<'_>) -> Option<&'a Member> {
         let contested_ms = (CONTESTED_LEARNER_TIMEOUTS * auto.election_ms) << self.cleared;
         let patience_ms = match cx.seen.applicants().next() {
             Some(_) => contested_ms,
             None => auto.replace_after_ms.unwrap_or(SILENT_LEARNER_MS).max(contested_ms),
         };
+        let stuck_ms = (STUCK_LEARNER_TIMEOUTS * auto.election_ms) << self.cleared;
+        if let Some(((id, _), since_ms)) = self.lagging
+            && cx.now_ms >= since_ms + stuck_ms
+            && cx.seen.applicants().next().is_some()
+        {
+            return cx.member.state().members().get(id);
+        }
         cx.member.state().members().iter().find(|member| {
             let unheard_ms = cx.now_ms - cx.seen.heard_ms(member.id).max(self.elected_ms);
             member.is_learner && member.attributes.is_auto && unheard_ms >= patience_ms
@@ -219,10 +246,16 @@ impl Inspection {
     }
 
     fn findings<'a>(&self, is_settled: bool, cx: &'a Context<'_>) -> Findings<'a> {
-        let state = cx.member.state();
+        let (state, settings) = (cx.member.state(), cx.member.settings());
         let finding = |member: &'a Member| Finding {
             member,
             is_current: self.is_current(member, cx),
+            is_starting: match member.id == settings.member_id {
+                true => !cx.member.is_published(),
+                false => {
+                    self.round.member(settings.cluster_id, member.id).is_some_and(|report| report.is_starting)
+                }
+            },
             unreachable_ms: if is_settled { self.unreachable_ms(member.id, cx) } else { 0 },
         };
         let has_answered = |host: &&Host| matches!(self.round.answers.get(&host.peer_urls), Some(Answer::Empty(report)) if report.host == **host);
@@ -230,6 +263,7 @@ impl Inspection {
             members: state.members().iter().map(finding).collect(),
             applicants: cx.seen.applicants().filter(has_answered).collect(),
             learners_max: state.options().learners_max,
+            is_corrupt: state.alarms().any(AlarmType::Corrupt),
         }
     }
 

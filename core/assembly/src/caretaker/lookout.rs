@@ -1,5 +1,7 @@
 //! Finds out why a member under `auto` has no leader. All the peers that it knows may be gone, so it also asks the hosts
 //! that the source lists now.
+//!
+//! A member with a leader asks too while a voter is missing. An operator may have recovered the cluster from that voter.
 
 use super::{Context, Event};
 use crate::{
@@ -12,7 +14,7 @@ use member::Member;
 use std::fmt;
 
 /// A founding has failed once this many rounds in a row say so. Until then, the other founders may still follow.
-const FAILED_FOUNDING_ROUNDS: u32 = 3;
+const FAILED_FOUNDING_ROUNDS: u32 = 4;
 
 /// The reason why a member under `auto` sets its data aside and becomes a newcomer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,8 +40,7 @@ pub(super) struct Lookout {
     is_looking_up: bool,
     next_lookup_ms: u64,
     round: Option<Round>,
-    /// `None` while the member has a leader.
-    next_round_ms: Option<u64>,
+    next_round_ms: u64,
     failed_founding_rounds: u32,
 }
 
@@ -58,14 +59,13 @@ impl Lookout {
 
     pub fn tick(&mut self, cx: &mut Context<'_>) -> Option<Rejoin> {
         let (now_ms, election_ms) = (cx.now_ms, cx.election_ms());
-        // A learner never campaigns, so it keeps its last leader for ever.
-        let leader = cx.member.consensus().status().leader;
-        let is_known = cx.member.state().members().get(leader).is_some();
-        if cx.member.consensus().is_leader() || is_known && now_ms < cx.seen.heard_ms(leader) + election_ms {
-            *self = Lookout { is_looking_up: self.is_looking_up, ..Lookout::default() };
-            return None;
+        let has_leader = cx.seen.live_leader(cx.member).is_some();
+        if has_leader {
+            // The addresses will be out of date at the next loss of the leader. An ordinary election needs no lookup.
+            (self.addresses, self.next_lookup_ms) = (Vec::new(), now_ms + election_ms);
         }
-        if now_ms < *self.next_round_ms.get_or_insert(now_ms + election_ms) && self.round.is_none() {
+        let misses_voter = cx.member.state().members().voters().any(|voter| cx.seen.silent_ms(voter.id) > 0);
+        if self.round.is_none() && (now_ms < self.next_round_ms || has_leader && !misses_voter) {
             return None;
         }
         if !self.is_looking_up && now_ms >= self.next_lookup_ms {
@@ -80,7 +80,7 @@ impl Lookout {
                 &query,
                 election_ms,
             ));
-            self.next_round_ms = Some(now_ms + election_ms);
+            self.next_round_ms = now_ms + election_ms;
         }
         let round = self.round.take_if(|round| round.is_complete())?;
         self.evaluate(&round, cx)

@@ -82,6 +82,15 @@ impl Observations {
         self.peers.get(&id).map_or(0, |peer| self.ticked_ms.saturating_sub(peer.contact_ms))
     }
 
+    /// Returns the leader, if it has been heard within an election timeout. Raft's own status is not enough: a learner
+    /// never campaigns, so it keeps its last leader for ever.
+    pub fn live_leader(&self, member: &Member) -> Option<u64> {
+        let (leader, election_ms) = (member.consensus().status().leader, member.settings().election_ms);
+        let is_heard =
+            self.peers.get(&leader).is_some_and(|peer| self.ticked_ms < peer.heard_ms + election_ms);
+        (is_heard || member.consensus().is_leader()).then_some(leader)
+    }
+
     pub fn heard_ms(&self, id: u64) -> u64 {
         self.peers.get(&id).map_or(self.ticked_ms, |peer| peer.heard_ms)
     }

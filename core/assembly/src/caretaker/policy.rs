@@ -22,6 +22,8 @@ pub(super) struct Finding<'a> {
     /// True if the member has responded during the inspection, has stored all entries that were committed before it, and
     /// has applied the last change of membership.
     pub is_current: bool,
+    /// True if the member has yet to publish its attributes, which would erase a reservation.
+    pub is_starting: bool,
     /// How long a majority of the voters, including the leader, has had no contact with the member.
     pub unreachable_ms: u64,
 }
@@ -32,6 +34,8 @@ pub(super) struct Findings<'a> {
     /// The applicants that have answered at their advertised URLs, in the order of their arrival.
     pub applicants: Vec<&'a Host>,
     pub learners_max: usize,
+    /// True while the CORRUPT alarm is active. The damaged data may be the leader's, which a successor would copy.
+    pub is_corrupt: bool,
 }
 
 pub(super) fn full_text(auto: &Auto) -> String {
@@ -61,13 +65,16 @@ impl Findings<'_> {
     }
 
     /// Returns the next change of membership, or the reason why there is none. `overdue` is a learner that has been silent
-    /// for too long.
+    /// or stuck for too long.
     pub fn next_repair(&self, auto: &Auto, overdue: Option<&Member>) -> Result<Step, String> {
         if self.dependable() < quorum(self.voters().count()) {
             return Err("too few of its voters are up to date and staying".into());
         }
         if let Some(learner) = overdue {
             return Ok(Step::new(StepKind::Clear, learner));
+        }
+        if self.is_corrupt {
+            return Err("the CORRUPT alarm is active; see docs/recovery.md".into());
         }
         match self.members.iter().find(|found| found.member.is_learner && found.member.attributes.is_auto) {
             Some(learner) => self
@@ -145,6 +152,9 @@ impl Findings<'_> {
             [target] => target,
             _ => return Err(Verdict::No(format!("several members are named {name:?}; wait, or give an ID"))),
         };
+        if self.members.iter().any(|found| found.member.id == target.id && found.is_starting) {
+            return Err(Verdict::No(format!("{} is still starting", target.name_or_id())));
+        }
         if let Some(other) = members().find(|other| other.id != target.id && other.is_reserved()) {
             return Err(Verdict::No(format!(
                 "{} was allowed to stop and is not back yet",

@@ -17,7 +17,7 @@ pub enum StepKind {
     /// Removes a dead voter whose successor has caught up.
     Remove,
     Promote,
-    /// Removes a learner that has fallen silent.
+    /// Removes a learner that has fallen silent or does not catch up.
     Clear,
     /// Reserves a member for stopping.
     Reserve,

@@ -89,11 +89,8 @@ fn empty_report<'a>(auto: &Auto, answer: Option<&'a Answer>) -> Result<&'a Empty
         }
         Some(Answer::Empty(report)) => Ok(report),
         Some(Answer::Member(_)) => Err("has founded a cluster that has no leader yet".into()),
-        Some(Answer::Foreign) => {
-            Err("does not support auto (to join Go etcd, run `etcdctl member add` and start with \
-                                      --initial-cluster-state=existing)"
-                .into())
-        }
+        Some(Answer::OtherToken) => Err("runs a cluster that has another --initial-cluster-token".into()),
+        Some(Answer::Foreign) => Err("does not support auto".into()),
         Some(Answer::Failed(error)) => Err(format!("does not answer ({error})")),
         None => Err("has not been asked yet".into()),
     }

@@ -1,11 +1,26 @@
 //! Chooses the running cluster to which a newcomer applies, and explains why it has to wait.
 
 use crate::{
+    Addresses,
     protocol::MemberReport,
     quorum,
     round::{Answer, Round},
 };
 use state::Version;
+
+/// If listed hosts run a cluster with a leader, drops the reports of other clusters. A wrong entry that has since left the
+/// list may have led to those.
+pub(super) fn ignore_unlisted_clusters(round: &mut Round, addresses: &Addresses) {
+    let cluster_id = |urls| match round.answers.get(urls) {
+        Some(Answer::Member(report)) if report.leader != 0 => Some(report.cluster_id),
+        _ => None,
+    };
+    let listed: Vec<u64> = addresses.iter().flatten().filter_map(cluster_id).collect();
+    round.answers.retain(|_, answer| match answer {
+        Answer::Member(report) => listed.is_empty() || listed.contains(&report.cluster_id),
+        _ => true,
+    });
+}
 
 /// Returns the most recent report of the one cluster that has a leader. At least one member must have answered.
 pub(super) fn choose_cluster(round: &Round, release: Version) -> Result<&MemberReport, String> {
@@ -55,6 +70,7 @@ pub(super) fn obstacle(report: &MemberReport, round: &Round) -> String {
     let name = leader.map_or("", |leader| &leader.name);
     let reason = match leader.and_then(|leader| round.answers.get(&leader.peer_urls)) {
         Some(Answer::Member(MemberReport { obstacle: Some(obstacle), .. })) => obstacle.clone(),
+        Some(Answer::OtherToken) => "it has another --initial-cluster-token".into(),
         Some(Answer::Foreign) => format!(
             "its leader {name} is Go etcd or an older Quorate, which admits and replaces no member; run `etcdctl \
              move-leader` to a member that was started with auto"

@@ -29,6 +29,7 @@ fn inspect<R>(cluster: &str, applicant: u64, decide: impl FnOnce(Findings<'_>) -
     let members = members.iter().zip(cluster.chars()).map(|(member, kind)| Finding {
         member,
         is_current: kind.is_uppercase(),
+        is_starting: kind == 'l',
         unreachable_ms: match kind {
             's' => 10_000,
             'd' | 'g' => 300_000,
@@ -36,7 +37,12 @@ fn inspect<R>(cluster: &str, applicant: u64, decide: impl FnOnce(Findings<'_>) -
         },
     });
     let host = Host { peer_urls: urls(applicant), name: "new".into(), nonce: 7 };
-    decide(Findings { members: members.collect(), applicants: vec![&host], learners_max: 1 })
+    decide(Findings {
+        members: members.collect(),
+        applicants: vec![&host],
+        learners_max: 1,
+        is_corrupt: false,
+    })
 }
 
 #[test]
@@ -65,6 +71,16 @@ fn repairs() {
 }
 
 #[test]
+fn possibly_damaged_data_is_not_copied() {
+    for cluster in ["VVd", "VVdL", "VVL"] {
+        let step = inspect(cluster, 9, |findings| {
+            Findings { is_corrupt: true, ..findings }.next_repair(&auto(3), None)
+        });
+        assert!(step.is_err_and(|reason| reason.contains("CORRUPT")), "{cluster}");
+    }
+}
+
+#[test]
 fn without_replacement_a_cluster_still_grows() {
     let never = Auto { replace_after_ms: None, ..auto(3) };
     let next = |cluster| {
@@ -77,6 +93,6 @@ fn without_replacement_a_cluster_still_grows() {
 fn the_first_member_may_stop_only_if_a_quorum_of_voters_stays() {
     let may_stop = |cluster| inspect(cluster, 9, |findings| findings.reserve("m1").is_ok());
     assert_eq!(["VVV", "RVV", "dVV", "VVVVd", "LVV"].map(may_stop), [true; 5]);
-    assert_eq!(["V", "VVs", "VVsL", "VVL", "VVVVR"].map(may_stop), [false; 5]);
+    assert_eq!(["V", "VVs", "VVsL", "VVL", "VVVVR", "lVV"].map(may_stop), [false; 6]);
     assert!(matches!(inspect("VVV", 9, |findings| findings.reserve("x")), Err(Verdict::UnknownMember(_))));
 }
