@@ -255,7 +255,7 @@ impl Driver for Shell {
         match notice {
             Notice::Published => {
                 if let Some(dropped) = self.dropped_members.take() {
-                    dropped.log(member.state().revision());
+                    dropped.log(member.state().revision(), &self.config);
                 }
                 self.accept_clients();
             }

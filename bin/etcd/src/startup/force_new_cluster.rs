@@ -84,13 +84,20 @@ impl DroppedMembers {
 
     /// Logs the dropped members and the recovered `revision`. Call this after the WAL is replayed and before any client
     /// is served, because only then is the current revision the recovered one.
-    pub fn log(&self, revision: i64) {
+    pub fn log(&self, revision: i64, config: &Config) {
+        let advice = match config.cluster.auto() {
+            None => {
+                "remove the flag; never start a dropped member with its old data; add members with `etcdctl member add`"
+            }
+            Some(_) => {
+                "remove the flag; never start a dropped member with its old data; hosts without data join by themselves"
+            }
+        };
         let (outcome, action) = match self.0.as_slice() {
             [] => ("there were no other members".to_owned(), "remove the flag"),
-            names => (
-                format!("dropped {}; what they acknowledged later is lost", names.join(" and ")),
-                "remove the flag; never start a dropped member with its old data; add members with `etcdctl member add`",
-            ),
+            names => {
+                (format!("dropped {}; what they acknowledged later is lost", names.join(" and ")), advice)
+            }
         };
         log::warn!(action, see = "docs/recovery.md"; "--force-new-cluster: going on alone at revision {revision}; {outcome}");
     }

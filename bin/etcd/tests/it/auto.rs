@@ -20,7 +20,7 @@ fn host(scheme: &str, [client, peer]: [u16; 2], all: &[[u16; 2]], more: &[&str])
     let line = format!(
         "--initial-cluster-state=auto --quorate-cluster-size=3 --quorate-replace-after=1s --data-dir=d --log-outputs=log \
          --heartbeat-interval=50 --election-timeout=500 --listen-client-urls=http://127.0.0.1:{client} \
-         --listen-peer-urls={scheme}://127.0.0.1:{peer}"
+         --listen-peer-urls={scheme}://127.0.0.1:{peer} --name=h{peer}"
     );
     let mut call = Invocation::new(&format!("auto-{peer}"), &line);
     call.command.args(more);
@@ -80,7 +80,7 @@ fn a_host_that_lost_its_disk_replaces_its_member_over_tls() {
     let before = await_voter(&c);
     restart_empty(&mut c);
     assert_ne!(await_voter(&c), before);
-    await_metric([&a, &b], "quorate_auto_steps_total{step=\"promote\"}");
+    await_metric([&a, &b], "quorate_auto_steps_total{step=\"promote\"} 1");
 }
 
 #[test]

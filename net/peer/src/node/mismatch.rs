@@ -80,7 +80,12 @@ fn advise(cx: &Context, side: WrongSide, remote: &str, cluster_id: u64) {
                  stop the other, move its data directory"
         ),
     };
-    let state = if cx.config.mode == Mode::Manual { "existing" } else { "auto" };
+    let state = match cx.config.mode {
+        Mode::Manual => "existing",
+        Mode::Auto | Mode::Newcomer => {
+            "auto; after `etcdctl cluster recover`, the old members do this themselves"
+        }
+    };
     log::error!(
         "local-member-cluster-id" = cx.identity.cluster_id, "remote-peer-cluster-id":% = hex(cluster_id),
         "likely-cause" = CAUSES,
