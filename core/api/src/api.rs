@@ -3,14 +3,18 @@
 
 use crate::{
     ClientCalls, Config, Probe, Promotions, ProposalCounts,
-    auth::secret::{SecretJob, SecretResult},
+    auth::{
+        access,
+        credentials::Credentials,
+        secret::{SecretJob, SecretResult},
+    },
     connected::Connected,
     dispatch::Services,
     env::{Context, Shared},
     slow::SlowCall,
 };
 use call::{
-    Budget, CallId, Event, HttpRequest, Origin,
+    Budget, CallId, Event, HttpRequest, Origin, Status,
     peer::{ReceivedResponse, RequestError, RequestId},
 };
 use member::reader::ReadDone;
@@ -37,6 +41,26 @@ impl Api {
         let env = &mut self.shared.env(cx);
         let event = self.services.auth.defer_until_login(event, env)?;
         self.services.on_event(event, env)
+    }
+
+    /// Refuses a plain HTTP request without a valid user, if authentication is enabled.
+    pub fn require_user(
+        &mut self,
+        origin: &Origin,
+        request: &HttpRequest,
+        cx: &mut Context<'_>,
+    ) -> Result<(), Status> {
+        access::require_user(&Credentials::from_http(origin, request), &mut self.shared.env(cx))
+    }
+
+    /// Like [`Api::require_user`], for a user with the role `root`.
+    pub fn require_root(
+        &mut self,
+        origin: &Origin,
+        request: &HttpRequest,
+        cx: &mut Context<'_>,
+    ) -> Result<(), Status> {
+        access::require_root(&Credentials::from_http(origin, request), &mut self.shared.env(cx))
     }
 
     /// Handles an HTTP request from the peer port. The request's path must already be normalized. The response goes to

@@ -109,6 +109,11 @@ impl Client {
         &self.inner.config.endpoints
     }
 
+    /// The token that calls through this client carry.
+    pub(crate) fn token(&self) -> Option<AsciiMetadataValue> {
+        self.token.clone().or_else(|| lock(&self.inner.token).clone())
+    }
+
     pub(crate) fn config(&self) -> &Config {
         &self.inner.config
     }
@@ -282,7 +287,7 @@ impl Client {
         if call.require_leader {
             metadata.insert("hasleader", AsciiMetadataValue::from_static("true"));
         }
-        if let Some(token) = self.token.clone().or_else(|| lock(&self.inner.token).clone()) {
+        if let Some(token) = self.token() {
             metadata.insert("token", token);
         }
         request

@@ -6,6 +6,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use crate::call::CallOptions;
 use crate::client::Client;
+use crate::config::Tls;
 use crate::connect::{Protocol, open};
 use crate::endpoint::{Address, Endpoint, Security};
 use crate::error::Error;
@@ -19,7 +20,7 @@ const RESPONSE_BYTES_MAX: u64 = 32 << 20;
 /// # Errors
 /// The endpoint cannot be reached in time, or serves no metrics.
 pub async fn fetch(client: &Client, endpoint: &str, call: CallOptions) -> Result<String, Error> {
-    let fetched = call.bound(get(client, Endpoint::parse(endpoint), "/metrics")).await?;
+    let fetched = call.bound(scrape(client, Endpoint::parse(endpoint))).await?;
     fetched
         .and_then(|page| match page.status {
             200 => Ok(page.body),
@@ -36,12 +37,24 @@ pub struct Page {
     pub body: String,
 }
 
-/// Requests `path` from `endpoint` with the client's TLS settings.
+/// Sends a request without a body to `endpoint`, with the client's TLS settings and token. Like a gRPC call, it ignores
+/// `HTTP_PROXY`.
 ///
 /// # Errors
 /// No HTTP response arrives in time.
-pub async fn page(client: &Client, endpoint: &str, path: &str, call: CallOptions) -> Result<Page, Error> {
-    let fetched = call.bound(get(client, Endpoint::parse(endpoint), path)).await?;
+pub async fn request(
+    client: &Client,
+    method: &str,
+    endpoint: &str,
+    path: &str,
+    call: CallOptions,
+) -> Result<Page, Error> {
+    let endpoint = Endpoint::parse(endpoint);
+    let mut head = format!("{method} {path} HTTP/1.0\r\nContent-Length: 0\r\n");
+    head.extend(
+        client.token().and_then(|token| Some(format!("Authorization: {}\r\n", token.to_str().ok()?))),
+    );
+    let fetched = call.bound(exchange(client, &endpoint, endpoint.address.clone(), &head)).await?;
     fetched.map_err(|error| Error::Plain(notation::os_error(&error)))
 }
 
@@ -49,9 +62,12 @@ fn unexpected(status_line: &str) -> io::Error {
     io::Error::other(format!("unexpected response {status_line:?}"))
 }
 
-async fn get(client: &Client, endpoint: Endpoint, path: &str) -> io::Result<Page> {
-    let tls = client.config().tls.clone().filter(|_| endpoint.security != Security::Disabled);
-    let proxy = match (&endpoint.address, &tls) {
+fn tls_for(client: &Client, endpoint: &Endpoint) -> Option<Tls> {
+    client.config().tls.clone().filter(|_| endpoint.security != Security::Disabled)
+}
+
+async fn scrape(client: &Client, endpoint: Endpoint) -> io::Result<Page> {
+    let proxy = match (&endpoint.address, tls_for(client, &endpoint)) {
         (Address::Tcp(target), None) => HttpProxy::from_environment("HTTP_PROXY", target),
         _ => None,
     };
@@ -60,9 +76,15 @@ async fn get(client: &Client, endpoint: Endpoint, path: &str) -> io::Result<Page
         Some(proxy) => (Address::Tcp(proxy.address), format!("http://{host}"), proxy.authorization),
         None => (endpoint.address.clone(), String::new(), String::new()),
     };
-    let mut stream = open(address, endpoint.host().to_owned(), tls, Protocol::Http1).await?;
+    exchange(client, &endpoint, address, &format!("GET {origin}/metrics HTTP/1.0\r\n{authorization}")).await
+}
+
+/// Sends `head`, a request line and headers, to `address`: the endpoint itself or a proxy. Reads the whole response.
+async fn exchange(client: &Client, endpoint: &Endpoint, address: Address, head: &str) -> io::Result<Page> {
+    let mut stream =
+        open(address, endpoint.host().to_owned(), tls_for(client, endpoint), Protocol::Http1).await?;
     // An HTTP/1.0 response has no chunked encoding, and ends when the connection closes.
-    let request = format!("GET {origin}{path} HTTP/1.0\r\nHost: {host}\r\n{authorization}\r\n");
+    let request = format!("{head}Host: {}\r\n\r\n", endpoint.server_name);
     stream.write_all(request.as_bytes()).await?;
     stream.flush().await?;
     let mut response = String::new();

@@ -203,9 +203,7 @@ impl Driver for Shell {
         auto::observe(server.caretaker(), metrics);
         observe::calls(metrics, server.api(), self.timer.slow_applies);
         for (call, origin, request) in clients.http.drain(..) {
-            let web = &mut clients.web;
-            let later =
-                server.with_api(|api, cx| web.request((call, &origin), &request, config, metrics, api, cx));
+            let later = clients.web.request((call, &origin), &request, config, metrics, server);
             match (later, &mut clients.traces) {
                 (Some((Deferred::Scrape, headers)), _) => workers.scraper.scrape(call, headers),
                 (Some((Deferred::Profile(wanted), headers)), _) => {
@@ -246,7 +244,9 @@ impl Driver for Shell {
             Output::Assembly(assembly::Event::LookUp) => self.peers.look_up(),
             Output::Assembly(assembly::Event::Introduce(members)) => self.peers.introduce(members),
             Output::Assembly(assembly::Event::Step(step)) => auto::record_step(&step, &self.metrics),
-            Output::Assembly(event) => log::debug!(event:?; "assembly"),
+            Output::Assembly(assembly::Event::Verdict { token, verdict }) => {
+                self.clients.web.operator.answer(token, verdict)
+            }
             Output::MessageRefused(error) => log::warn!(error:% = error; "failed to process Raft message"),
         }
     }
@@ -273,6 +273,7 @@ impl Driver for Shell {
     }
 
     fn deliver(&mut self, outbox: &mut Outbox) {
+        self.clients.web.operator.deliver(outbox);
         if FAILPOINTS {
             failpoints::before_delivery(outbox);
         }

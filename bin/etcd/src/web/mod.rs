@@ -3,6 +3,7 @@
 //! A linearizable health read joins the API's ReadIndex rounds like a client's read.
 
 pub mod http;
+mod operator;
 
 use self::http::{
     Deferred, Handled, Headers, HealthCheck, MemberStatus, Port, Progress, RaftStatus, ReadResults,
@@ -13,14 +14,11 @@ use crate::{
     startup,
 };
 use ::rpc::{ListenOptions, Server};
-use api::{Api, Context, Probe};
-use call::{
-    CallId, HttpRequest, Origin,
-    http::{json, with_headers},
-};
-use member::{Member, raft::Role, restart::recover::Survivor};
+use api::{Context, Probe};
+use call::{CallId, HttpRequest, Origin};
+use member::{Member, raft::Role};
 use proto::etcdserverpb::AlarmType;
-use std::{collections::HashMap, path::Path, sync::Arc};
+use std::{collections::HashMap, sync::Arc};
 
 /// The tag that marks requests from a metrics listener. Client listeners have tag 0.
 const METRICS_LISTENER_TAG: u8 = 1;
@@ -57,12 +55,13 @@ pub struct Web {
     /// The health checks whose reads have not completed.
     plans: HashMap<CallId, HealthCheck>,
     arguments: Vec<String>,
+    pub operator: operator::Operator,
 }
 
 impl Web {
     pub fn new() -> Web {
         let arguments = std::env::args_os().map(|a| a.to_string_lossy().into_owned()).collect();
-        Web { plans: HashMap::new(), arguments }
+        Web { arguments, ..Web::default() }
     }
 
     /// Responds at once, starts a health read, or returns the work for a worker thread.
@@ -72,21 +71,19 @@ impl Web {
         request: &HttpRequest,
         config: &Config,
         metrics: &Metrics,
-        api: &mut Api,
-        cx: &mut Context<'_>,
+        server: &mut ::server::Server,
     ) -> Option<(Deferred, Headers)> {
-        let handled = with_member_status(cx.member, &self.arguments, |facts| {
+        let handled = with_member_status(server.member(), &self.arguments, |facts| {
             http::handle(port(origin.listener_tag), origin, request, facts, &config.http, metrics)
         });
         match handled {
-            Handled::Response(response) => cx.outbox.http(call, response),
+            Handled::Response(response) => server.outbox().http(call, response),
             Handled::HealthCheck(plan) => {
-                api.probe(call, !plan.needs_linearizable(), cx);
+                server.with_api(|api, cx| api.probe(call, !plan.needs_linearizable(), cx));
                 self.plans.insert(call, plan);
             }
-            Handled::Survivor(headers) => {
-                let report = survivor(cx.member, config, port(origin.listener_tag));
-                cx.outbox.http(call, with_headers(json(&report), headers));
+            Handled::Operator(route, headers) => {
+                self.operator.request((route, headers), (call, origin), request, config, server)
             }
             Handled::Deferred(what, headers) => return Some((what, headers)),
         }
@@ -103,25 +100,6 @@ impl Web {
             });
             cx.outbox.http(call, response);
         }
-    }
-}
-
-/// Describes the member for `etcdctl cluster recover`. Only the client port, which also shows the command line, names the
-/// directories.
-fn survivor(member: &Member, config: &Config, port: Port) -> Survivor {
-    let shown = |dir: &Path| {
-        std::path::absolute(dir).ok().filter(|_| port == Port::Client).map(|dir| dir.display().to_string())
-    };
-    let settings = member.settings();
-    Survivor {
-        data_dir: shown(&config.member.data_dir),
-        wal_dir: config.member.wal_dir.as_deref().and_then(shown),
-        ..Survivor::running(
-            settings.cluster_id,
-            settings.member_id,
-            member.consensus().node(),
-            member.state(),
-        )
     }
 }
 

@@ -27,6 +27,7 @@ pub enum Action {
     MemberList,
     MemberPromote,
     MemberReplace,
+    MemberStoppable,
     ClusterRecover,
     SnapshotSave,
     DowngradeValidate,

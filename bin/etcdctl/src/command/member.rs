@@ -5,9 +5,9 @@ use notation::quote;
 use proto::etcdserverpb as pb;
 
 use super::quorum::{self, Change};
-use super::{bad_args, hex_u64, is_serializable, text};
+use super::{bad_args, hex_u64, is_serializable, member_notes, text};
 use crate::cli::Invocation;
-use crate::print::MemberChange;
+use crate::print::{MemberChange, Printable};
 use crate::session::Session;
 use cobra::exit::{self, Failure, Outcome, write_out};
 use cobra::format::Format;
@@ -15,8 +15,15 @@ use cobra::format::Format;
 pub async fn list(run: &mut Invocation) -> Outcome {
     let linearizable = !is_serializable(run.flags.string("consistency"))?;
     let request = pb::MemberListRequest { linearizable };
-    let (session, response) = super::call(run, &method::MEMBER_LIST, true, request).await?;
-    session.printer.show(&response)
+    let session = Session::open(run)?;
+    let client = session.client().await?;
+    let response =
+        client.call(&method::MEMBER_LIST, session.call(), request).await.map_err(exit::with(exit::ERROR))?;
+    let Some(mut table) = response.table().filter(|_| session.printer.format == Format::Table) else {
+        return session.printer.show(&response);
+    };
+    member_notes::annotate(&mut table, &member_notes::fetch(&client).await);
+    write_out(table.draw().as_bytes())
 }
 
 pub async fn add(run: &mut Invocation) -> Outcome {

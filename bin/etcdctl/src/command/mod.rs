@@ -18,6 +18,7 @@ mod lease;
 mod lock;
 mod make_mirror;
 mod member;
+mod member_notes;
 mod move_leader;
 mod put;
 mod quorum;
@@ -25,6 +26,7 @@ mod recover;
 mod replace;
 mod role;
 mod snapshot;
+mod stoppable;
 mod txn;
 mod user;
 pub mod watch;
@@ -95,6 +97,7 @@ async fn dispatch(mut run: Invocation, argv: &[Arg]) -> Outcome {
         Action::MemberList => member::list(run).await,
         Action::MemberReplace => replace::run(run).await,
         Action::MemberPromote => member::promote(run).await,
+        Action::MemberStoppable => stoppable::run(run).await,
         Action::ClusterRecover => recover::run(run).await,
         Action::SnapshotSave => snapshot::save(run).await,
         Action::DowngradeValidate => downgrade::run(run, downgrade::Step::Validate).await,

@@ -2,6 +2,7 @@
 
 mod cluster;
 mod recover;
+mod stoppable;
 
 use std::{
     fs,

@@ -3,7 +3,7 @@
 use super::tokens::Tokens;
 use crate::metadata;
 use bytes::Bytes;
-use call::Metadata;
+use call::{HttpRequest, Metadata, Origin};
 use state::auth::{Auth, Caller, Refusal};
 use std::sync::Arc;
 
@@ -26,6 +26,14 @@ impl Credentials {
             metadata.common_name.clone().filter(|_| is_direct).map(Proof::Certificate)
         });
         Credentials(proof.map(Box::new))
+    }
+
+    /// Reads a plain HTTP request by the same rules as a gRPC call.
+    pub fn from_http(origin: &Origin, request: &HttpRequest) -> Credentials {
+        let headers =
+            request.headers.iter().map(|(name, value)| (name.to_ascii_lowercase().into(), value.clone()));
+        let (headers, common_name) = (headers.collect::<Vec<_>>().into(), origin.common_name.clone());
+        Credentials::from_metadata(&Metadata { headers, common_name, ..Metadata::default() })
     }
 
     pub fn from_token(token: Option<String>) -> Credentials {

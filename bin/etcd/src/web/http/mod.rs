@@ -55,8 +55,16 @@ pub enum Handled {
     HealthCheck(HealthCheck),
     /// A worker thread must respond, adding these headers.
     Deferred(Deferred, Headers),
-    /// The caller must respond with the member's [`Survivor`] report, adding these headers.
-    Survivor(Headers),
+    /// The caller must check permissions and respond, adding these headers.
+    Operator(OperatorRoute, Headers),
+}
+
+/// An endpoint under `/quorate/`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OperatorRoute {
+    Log,
+    Members,
+    Stoppable,
 }
 
 /// A request that is too slow for the main loop.
@@ -94,7 +102,7 @@ pub fn handle(
         Handled::Response(response) => Handled::Response(with_headers(response, added)),
         Handled::HealthCheck(plan) => Handled::HealthCheck(plan.with_headers(added)),
         Handled::Deferred(what, _) => Handled::Deferred(what, added),
-        Handled::Survivor(_) => Handled::Survivor(added),
+        Handled::Operator(route, _) => Handled::Operator(route, added),
     }
 }
 
@@ -113,8 +121,9 @@ fn route(
     Handled::Response(match clean.as_str() {
         "/health" => return health::health(request, facts, metrics),
         "/metrics" => return later(Deferred::Scrape),
-        Survivor::PATH if request.method == "GET" => return Handled::Survivor(Headers::new()),
-        Survivor::PATH => method_not_allowed("GET"),
+        Survivor::PATH => return operator(request, "GET", OperatorRoute::Log),
+        "/quorate/members" if client => return operator(request, "GET", OperatorRoute::Members),
+        "/quorate/stoppable" if client => return operator(request, "POST", OperatorRoute::Stoppable),
         "/version" if client => get(request, || json(&facts.versions)),
         "/debug/vars" if client => get(request, || vars::variables(facts)),
         "/debug/requests" if client && rules.requests => return later(Deferred::Requests),
@@ -128,6 +137,14 @@ fn route(
         }
         _ => return health::checks(request, facts, metrics),
     })
+}
+
+fn operator(request: &HttpRequest, method: &str, route: OperatorRoute) -> Handled {
+    if request.method == method {
+        Handled::Operator(route, Headers::new())
+    } else {
+        Handled::Response(method_not_allowed(method))
+    }
 }
 
 fn later(what: Deferred) -> Handled {

@@ -49,6 +49,22 @@ pub const MEMBER: Command = Command {
                 Action::MemberReplace,
             )
         },
+        Command {
+            long: "Asks whether a member is safe to stop (not in Go's etcdctl). The exit code is 0 only for yes.\n\
+                   A yes is a reservation: no other member gets one until this member has restarted, or the\n\
+                   reservation has expired.\n",
+            ..leaf(
+                "stoppable <memberID|name> [options]",
+                "Asks whether a member is safe to stop",
+                &[Flag::new(
+                    "wait",
+                    Kind::Duration,
+                    "0s",
+                    "ask every second for this long, until the answer is yes",
+                )],
+                Action::MemberStoppable,
+            )
+        },
     ],
     ..Command::NONE
 };

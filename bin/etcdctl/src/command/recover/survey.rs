@@ -13,7 +13,7 @@ use crate::session::Session;
 
 async fn get(session: &Session, url: &str, path: &str) -> Result<Page, client::Error> {
     let client = Client::connect(Config { login: Login::Anonymous, ..session.config_for(url) }).await?;
-    metrics::page(&client, url, path, session.call()).await
+    metrics::request(&client, "GET", url, path, session.call()).await
 }
 
 /// Returns the reports of the endpoints that respond. A silent endpoint only causes a warning: the plan requires that its

@@ -89,6 +89,16 @@ fn uncommitted_entries_and_former_cluster_ids_are_kept() {
 }
 
 #[test]
+fn a_received_database_counts_before_it_is_installed() {
+    let (_, disk, layout) = survivor("member/wal");
+    let first = recover(&disk, &layout).unwrap();
+    // The log now ends with a snapshot at index 10. Put an older database beside that snapshot's.
+    disk.rename(&layout.backend(), &layout.snap_dir.join("000000000000000a.snap.db")).unwrap();
+    disk.rename(&first.aside.join("member/snap/db"), &layout.backend()).unwrap();
+    assert_eq!(recover(&disk, &layout).unwrap().old_revision, first.revision);
+}
+
+#[test]
 fn a_recovery_excludes_the_member_and_other_recoveries() {
     let (_, disk, layout) = survivor("member/wal");
     let running = open(&disk, &layout, None).unwrap();

@@ -1,0 +1,99 @@
+//! Serves the endpoints under `/quorate/`, which etcd lacks: stop reservations, notes on members, and the end of the log.
+
+use super::http::{Headers, OperatorRoute, Port};
+use crate::config::Config;
+use ::server::Server;
+use assembly::Verdict;
+use call::{
+    CallId, HttpRequest, HttpResponse, Origin, Outbox, code,
+    http::{json, text_error, with_headers},
+};
+use member::{Member, restart::recover::Survivor};
+use notation::path::query_values;
+use std::{collections::HashMap, path::Path};
+
+/// Tracks the requests that wait for the leader's verdict. The server limits their number, and answers each exactly once.
+#[derive(Debug, Default)]
+pub struct Operator {
+    waiting: HashMap<u64, (CallId, Headers)>,
+    last_token: u64,
+    /// Responses to deliver at the end of the turn.
+    answered: Vec<(CallId, HttpResponse)>,
+}
+
+impl Operator {
+    pub(super) fn request(
+        &mut self,
+        (route, headers): (OperatorRoute, Headers),
+        (call, origin): (CallId, &Origin),
+        request: &HttpRequest,
+        config: &Config,
+        server: &mut Server,
+    ) {
+        let allowed = server.with_api(|api, cx| match route {
+            // Recovery needs this when there is no leader, and then no user can log in.
+            OperatorRoute::Log => Ok(()),
+            OperatorRoute::Members => api.require_user(origin, request, cx),
+            OperatorRoute::Stoppable => api.require_root(origin, request, cx),
+        });
+        let response = match (allowed, route) {
+            (Err(status), _) => {
+                text_error(if status.code == code::PERMISSION_DENIED { 403 } else { 401 }, &status.message)
+            }
+            (Ok(()), OperatorRoute::Log) => {
+                json(&survivor(server.member(), config, super::port(origin.listener_tag)))
+            }
+            (Ok(()), OperatorRoute::Members) => json(&server.member_notes()),
+            (Ok(()), OperatorRoute::Stoppable) => match query_values(&request.query, "member").pop() {
+                // A mistyped query must not get a yes that is meant for the local member.
+                name if !request.query.is_empty()
+                    && (request.query.contains('&') || name.as_ref().is_none_or(String::is_empty)) =>
+                {
+                    text_error(400, "the only parameter is member=NAME-or-ID")
+                }
+                name => {
+                    self.last_token += 1;
+                    self.waiting.insert(self.last_token, (call, headers));
+                    return server.ask_stoppable(self.last_token, name.as_deref());
+                }
+            },
+        };
+        server.outbox().http(call, with_headers(response, headers));
+    }
+
+    /// Queues the response to the request that waits for this verdict.
+    pub fn answer(&mut self, token: u64, verdict: Verdict) {
+        let (status, reason) = match verdict {
+            Verdict::Yes(reason) => (200, reason),
+            Verdict::No(reason) => (503, reason),
+            Verdict::UnknownMember(reason) => (404, reason),
+        };
+        if let Some((call, headers)) = self.waiting.remove(&token) {
+            let body = serde_json::json!({ "stoppable": status == 200, "reason": reason });
+            self.answered.push((call, with_headers(HttpResponse { status, ..json(&body) }, headers)));
+        }
+    }
+
+    pub fn deliver(&mut self, outbox: &mut Outbox) {
+        self.answered.drain(..).for_each(|(call, response)| outbox.http(call, response));
+    }
+}
+
+/// Describes the member for `etcdctl cluster recover`. Only the client port, which also shows the command line, names the
+/// directories.
+fn survivor(member: &Member, config: &Config, port: Port) -> Survivor {
+    let shown = |dir: &Path| {
+        std::path::absolute(dir).ok().filter(|_| port == Port::Client).map(|dir| dir.display().to_string())
+    };
+    let settings = member.settings();
+    Survivor {
+        data_dir: shown(&config.member.data_dir),
+        wal_dir: config.member.wal_dir.as_deref().and_then(shown),
+        ..Survivor::running(
+            settings.cluster_id,
+            settings.member_id,
+            member.consensus().node(),
+            member.state(),
+        )
+    }
+}

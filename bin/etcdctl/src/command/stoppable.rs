@@ -1,0 +1,82 @@
+//! `member stoppable`: asks the leader whether a member is safe to stop. Only a yes, which reserves the stop, exits with 0.
+
+use client::{Client, metrics};
+use std::time::{Duration, Instant};
+
+use super::{bad_args, text};
+use crate::cli::Invocation;
+use crate::session::Session;
+use cobra::complain;
+use cobra::exit::{self, Failure, Outcome, write_line};
+
+/// The pause between two rounds of requests with `--wait`.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The kinds of failure, from the least to the most informative.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Refusal {
+    /// The endpoint does not know the request.
+    Unsupported,
+    Unreachable,
+    NotNow,
+    /// The name or the credentials are wrong, so waiting does not help.
+    Invalid,
+}
+
+pub async fn run(run: &mut Invocation) -> Outcome {
+    let name = match run.args.as_slice() {
+        [name] if !name.is_empty() => text(name),
+        _ => return Err(bad_args("one member ID or name is needed")),
+    };
+    let (wait, started) = (run.flags.duration("wait").to_std(), Instant::now());
+    let session = Session::open(run)?;
+    let mut reported = String::new();
+    loop {
+        let mut refusals = Vec::new();
+        // Go on after a no, because that endpoint may be cut off from the leader.
+        for endpoint in &session.config.endpoints {
+            match ask(&session, endpoint, &name).await {
+                Ok(reason) => return write_line(&reason),
+                Err(refusal) => refusals.push(refusal),
+            }
+        }
+        let (kind, reason) = refusals.into_iter().max().ok_or_else(|| bad_args("--endpoints is empty"))?;
+        if matches!(kind, Refusal::Unsupported | Refusal::Invalid) || started.elapsed() >= wait {
+            return Err(Failure::new(exit::ERROR, format!("do not stop {name}: {reason}")));
+        }
+        if reason != reported {
+            complain!("Waiting: {reason}");
+            reported = reason;
+        }
+        tokio::time::sleep(RETRY_INTERVAL).await;
+    }
+}
+
+/// Asks one endpoint, and returns the reason for its answer.
+async fn ask(session: &Session, endpoint: &str, name: &str) -> Result<String, (Refusal, String)> {
+    let failed = |error: client::Error| {
+        let is_invalid = error.is("etcdserver: authentication failed, invalid user ID or password");
+        (if is_invalid { Refusal::Invalid } else { Refusal::Unreachable }, format!("{endpoint}: {error}"))
+    };
+    // Log in at the same endpoint, so that it knows the token.
+    let client = Client::connect(session.config_for(endpoint)).await.map_err(failed)?;
+    let mut path = "/quorate/stoppable?member=".to_owned();
+    path.extend(name.bytes().map(|byte| format!("%{byte:02X}")));
+    let page = metrics::request(&client, "POST", endpoint, &path, session.call()).await.map_err(failed)?;
+    let body: serde_json::Value = serde_json::from_str(&page.body).unwrap_or_default();
+    match (page.status, body["reason"].as_str().map(str::to_owned)) {
+        (200, Some(reason)) if body["stoppable"] == true => Ok(reason),
+        (404, Some(reason)) => Err((Refusal::Invalid, format!("{reason}; see `etcdctl member list`"))),
+        (_, Some(reason)) => Err((Refusal::NotNow, reason)),
+        (401 | 403, None) => {
+            Err((Refusal::Invalid, format!("{}; this command needs the role root", page.body.trim())))
+        }
+        (404, None) => Err((
+            Refusal::Unsupported,
+            format!(
+                "{endpoint} is Go etcd, a proxy or an older Quorate, which cannot tell; add a Quorate member to --endpoints"
+            ),
+        )),
+        (status, None) => Err((Refusal::Unreachable, format!("{endpoint}: unexpected HTTP status {status}"))),
+    }
+}
