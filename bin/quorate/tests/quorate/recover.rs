@@ -80,3 +80,25 @@ fn users_and_leases_are_kept_and_watchers_notice() {
     cluster.expect(&format!("lease timetolive {lease} --keys --user root:secret @1"), 0, "[leased]");
     cluster.expect("watch leased --rev 3 --user root:secret @1", 5, "has been compacted");
 }
+
+#[test]
+fn under_auto_the_others_join_the_recovered_member() {
+    let flags = "--initial-cluster-state auto";
+    let mut cluster = Cluster::new("recover-auto", 4, flags);
+    cluster.until("put key kept @1", 0, "OK");
+    cluster.kill(&[1, 2, 3, 4]);
+    for lost in ["m3", "m4"] {
+        fs::remove_dir_all(cluster.dir.join(lost)).expect("removed");
+    }
+    let plan =
+        cluster.expect("cluster recover --dry-run --data-dir m1 --data-dir m2", 0, "No acknowledged write");
+    let (best, other) = if plan.contains("m1 has the most") { (1, 2) } else { (2, 1) };
+    [other, 3, 4].into_iter().for_each(|n| cluster.start(n, flags));
+    cluster.until(&format!("{} --dry-run", printed_command(&plan)), 1, "add --force");
+    cluster.expect(&format!("{} --force", printed_command(&plan)), 0, "Recovered");
+    cluster.start(best, flags);
+    for n in 1..=4 {
+        cluster.until(&format!("get key @{n}"), 0, "kept");
+    }
+    assert!(cluster.dir.join(format!("m{other}/aside")).exists());
+}
