@@ -66,6 +66,7 @@ impl World {
     fn ask(&self, port: Port, request: &HttpRequest) -> String {
         let response =
             match handle(port, &Origin::default(), request, &self.facts(), &self.rules, &self.metrics) {
+                Handled::Operator(route, _) => panic!("{route:?} needs a server"),
                 Handled::Response(response) => response,
                 Handled::HealthCheck(plan) => plan.answer(&self.outcomes, &self.facts(), &self.metrics),
                 Handled::Deferred(Deferred::Scrape, _) => scrape(&self.metrics),
