@@ -2,7 +2,7 @@
 
 use super::{
     flags::{Flags, Value, table},
-    validate::refuse,
+    invalid::refuse,
     *,
 };
 
@@ -129,10 +129,10 @@ impl Auto {
             ));
         }
         let after = flags.duration("quorate-replace-after");
-        if after.0 != 0 && after < validate::INTERVAL_MIN {
+        if after.0 != 0 && after < INTERVAL_MIN {
             return refuse(format!(
                 "--quorate-replace-after must be 0 or at least {} (set to {after})",
-                validate::INTERVAL_MIN
+                INTERVAL_MIN
             ));
         }
         Ok(Some(Auto { size, replace_after: (after.0 != 0).then(|| after.to_std()), source }))

@@ -17,3 +17,7 @@ pub enum Invalid {
     #[error("{0}")]
     Panic(String),
 }
+
+pub(super) fn refuse<T>(text: impl Into<String>) -> Result<T, Invalid> {
+    Err(Invalid::Flag(text.into()))
+}

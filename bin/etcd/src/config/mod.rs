@@ -46,6 +46,8 @@ const COMPACTION_SLEEP_DEFAULT: Duration = Duration::from_millis(10);
 const PROGRESS_INTERVAL_DEFAULT: Duration = Duration::from_secs(600);
 const PROGRESS_INTERVAL_MIN: Duration = Duration::from_millis(100);
 const SLOW_REQUEST_DEFAULT: Duration = Duration::from_millis(300);
+/// The shortest interval that a flag may give: one millisecond, the resolution of the member's clock.
+const INTERVAL_MIN: GoDuration = GoDuration(1_000_000);
 /// The request timeout is this plus two election timeouts.
 const REQUEST_TIMEOUT_BASE: Duration = Duration::from_secs(5);
 

@@ -1,6 +1,6 @@
 //! Validates the flags, in etcd's order and with its error texts.
 
-use super::{build::build, compaction::Mode, *};
+use super::{build::build, compaction::Mode, invalid::refuse, *};
 use crate::logging::{Format, JOURNAL, Level, Rotation, Settings};
 use notation::{quote, quote_list};
 use state::{Version, version::SERVER};
@@ -10,12 +10,6 @@ const LOG_DEFAULT: &str = "default";
 /// The older releases that a member can report as its version.
 const RELEASES_BELOW: [Version; 3] = [Version::new(3, 4), Version::new(3, 5), Version::new(3, 6)];
 const SAMPLING_RATE_MAX: i64 = 1_000_000;
-/// The shortest interval of a periodic check: one millisecond, the resolution of the member's clock.
-pub(super) const INTERVAL_MIN: GoDuration = GoDuration(1_000_000);
-
-pub(super) fn refuse<T>(text: impl Into<String>) -> Result<T, Invalid> {
-    Err(Invalid::Flag(text.into()))
-}
 
 pub(super) fn set_up_log(flags: &Flags) -> Result<Settings, Invalid> {
     let settings = logging_settings(flags)?;

@@ -84,7 +84,9 @@ pub(super) fn assemble(
 
     let (id, alone) = (opened.member_id, opened.log.conf_state.voters == [opened.member_id]);
     let api = settings::api_config(&config, tokens, clock.unix_ms().saturating_sub(clock.now_ms()));
-    let settings = settings::server_config(&config, (id, opened.cluster_id), api, budget, rpc.workers())?;
+    let caretaker = auto::caretaker_settings(&config);
+    let settings =
+        settings::server_config(&config, (id, opened.cluster_id), api, caretaker, budget, rpc.workers())?;
     let server =
         Server::new(settings, opened.log, opened.state, clock.now_ms()).map_err(|e| e.to_string())?;
     let peers = Peers::start(&config, server.member(), &remotes, peer_sockets, members.dialer, waker)

@@ -98,12 +98,13 @@ pub fn server_config(
     config: &Config,
     (member_id, cluster_id): (u64, u64),
     api: api::Config,
+    assembly: assembly::Config,
     budget: Budget,
     outbox_batches: usize,
 ) -> Result<::server::Config, String> {
     let positive_ms = |interval: Duration| Some(interval.as_millis() as u64).filter(|ms| *ms > 0);
     Ok(::server::Config {
-        assembly: crate::auto::caretaker_settings(config),
+        assembly,
         member: member_settings(config, member_id, cluster_id, budget.limit()),
         raft: NodeConfig {
             id: member_id,
