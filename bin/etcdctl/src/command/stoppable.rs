@@ -25,24 +25,32 @@ enum Refusal {
 
 pub async fn run(run: &mut Invocation) -> Outcome {
     let name = match run.args.as_slice() {
-        [name] if !name.is_empty() => text(name),
+        [] => None,
+        [name] if !name.is_empty() => Some(text(name)),
         _ => return Err(bad_args("one member ID or name is needed")),
     };
     let (wait, started) = (run.flags.duration("wait").to_std(), Instant::now());
     let session = Session::open(run)?;
+    let subject = match (&name, session.config.endpoints.as_slice()) {
+        (Some(name), _) => name.clone(),
+        (None, [endpoint]) => format!("the member at {endpoint}"),
+        (None, _) => {
+            return Err(bad_args("a member ID or name is needed unless there is exactly one endpoint"));
+        }
+    };
     let mut reported = String::new();
     loop {
         let mut refusals = Vec::new();
         // Go on after a no, because that endpoint may be cut off from the leader.
         for endpoint in &session.config.endpoints {
-            match ask(&session, endpoint, &name).await {
+            match ask(&session, endpoint, name.as_deref()).await {
                 Ok(reason) => return write_line(&reason),
                 Err(refusal) => refusals.push(refusal),
             }
         }
         let (kind, reason) = refusals.into_iter().max().ok_or_else(|| bad_args("--endpoints is empty"))?;
         if matches!(kind, Refusal::Unsupported | Refusal::Invalid) || started.elapsed() >= wait {
-            return Err(Failure::new(exit::ERROR, format!("do not stop {name}: {reason}")));
+            return Err(Failure::new(exit::ERROR, format!("do not stop {subject}: {reason}")));
         }
         if reason != reported {
             complain!("Waiting: {reason}");
@@ -52,16 +60,19 @@ pub async fn run(run: &mut Invocation) -> Outcome {
     }
 }
 
-/// Asks one endpoint, and returns the reason for its answer.
-async fn ask(session: &Session, endpoint: &str, name: &str) -> Result<String, (Refusal, String)> {
+/// Asks one endpoint, and returns the reason for its answer. Without a name, the question is about the endpoint's member.
+async fn ask(session: &Session, endpoint: &str, name: Option<&str>) -> Result<String, (Refusal, String)> {
     let failed = |error: client::Error| {
         let is_invalid = error.is("etcdserver: authentication failed, invalid user ID or password");
         (if is_invalid { Refusal::Invalid } else { Refusal::Unreachable }, format!("{endpoint}: {error}"))
     };
     // Log in at the same endpoint, so that it knows the token.
     let client = Client::connect(session.config_for(endpoint)).await.map_err(failed)?;
-    let mut path = "/quorate/stoppable?member=".to_owned();
-    path.extend(name.bytes().map(|byte| format!("%{byte:02X}")));
+    let mut path = "/quorate/stoppable".to_owned();
+    if let Some(name) = name {
+        path += "?member=";
+        path.extend(name.bytes().map(|byte| format!("%{byte:02X}")));
+    }
     let page = metrics::request(&client, "POST", endpoint, &path, session.call()).await.map_err(failed)?;
     let body: serde_json::Value = serde_json::from_str(&page.body).unwrap_or_default();
     match (page.status, body["reason"].as_str().map(str::to_owned)) {

@@ -35,6 +35,8 @@ fn one_member_at_a_time_may_stop() {
     cluster.expect("member stoppable m2 @1 @2", 1, "do not stop m2");
     cluster.start(1, "");
     cluster.expect("member stoppable m2 --wait 2m @2", 0, "m2 is safe to stop");
+    cluster.expect("member stoppable --wait 2m @2", 0, "m2 is safe to stop");
+    cluster.expect("member stoppable @1 @2", 128, "exactly one endpoint");
 }
 
 #[test]

@@ -52,9 +52,9 @@ pub const MEMBER: Command = Command {
         Command {
             long: "Asks whether a member is safe to stop (not in Go's etcdctl). The exit code is 0 only for yes.\n\
                    A yes is a reservation: no other member gets one until this member has restarted, or the\n\
-                   reservation has expired.\n",
+                   reservation has expired. The default is the member at the endpoint, if there is only one endpoint.\n",
             ..leaf(
-                "stoppable <memberID|name> [options]",
+                "stoppable [memberID|name] [options]",
                 "Asks whether a member is safe to stop",
                 &[Flag::new(
                     "wait",
