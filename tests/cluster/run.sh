@@ -5,11 +5,13 @@
 #
 #   run.sh [DIR]              DIR holds the Go etcd releases, as tests/conformance/oracles.sh creates it
 #   run.sh --roll [COMMIT]    only a rolling upgrade under load from an earlier build to this one, and back
+#   run.sh --auto             only the clusters that repair themselves; builds Go's etcd and etcdctl if they are missing
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 root=$(cd "$here/../.." && pwd)
 target=${CARGO_TARGET_DIR:-$root/target}
-go=${1:-${QUORATE_ORACLE:-$target/oracle}}
+oracle=${QUORATE_ORACLE:-$target/oracle}
+go=${1:-$oracle}
 
 # The default commit for --roll. Before changing a format or the peer protocol, set it to the last commit of `main`.
 PREVIOUS=b8fa62963d8df5b4cb2209cdd200b84279d61925
@@ -56,6 +58,13 @@ if [ "${1:-}" = --roll ]; then
         (cd "$old" && CARGO_PROFILE_DEV_OPT_LEVEL=0 CARGO_PROFILE_DEV_DEBUG=0 cargo build --locked --target-dir target --package etcd)
     fi
     plan roll --from "$old/target/debug/etcd" --to "$bin/etcd"
+    exit $status
+fi
+if [ "${1:-}" = --auto ]; then
+    "$here/../conformance/oracles.sh" --current
+    for name in auto auto-mixed; do
+        plan $name --server "$bin/etcd" --etcdctl "$bin/etcdctl" --go "$oracle"
+    done
     exit $status
 fi
 plan runbook --server "$bin/etcd" --etcdctl "$bin/etcdctl"

@@ -2,7 +2,7 @@
 # Builds the oracles (the Go programs that Quorate is compared with) into target/oracle: the etcd release that go.mod
 # pins, its tools, and the neighbouring releases. `oracles.sh common` builds only the named test suites of etcd.
 # NAME.release records the release that NAME was built from, and a program of another release is rebuilt. Without Go,
-# missing programs are skipped with a message and exit code 3.
+# missing programs are skipped with a message and exit code 3. `oracles.sh --current` builds only etcd and etcdctl.
 #
 #   target/oracle/{etcd,etcdctl,etcdutl,etcd-dump-db} built from the module cache, versions pinned by go.mod and go.sum
 #   target/oracle/{3.4,3.5}/{etcd,etcdctl[,etcdutl]} Debian bookworm, trixie
@@ -81,6 +81,11 @@ debian() {
     say "Debian $version from $release: $(ls "$dir" | tr '\n' ' ')"
 }
 
+if [ "$*" = --current ]; then
+    build etcd go.etcd.io/etcd/server/v3
+    build etcdctl go.etcd.io/etcd/etcdctl/v3
+    exit $status
+fi
 build last-release/etcd go.etcd.io/etcd/server/v3 last-release
 if [ $# != 0 ]; then
     for name in "$@"; do

@@ -1,7 +1,7 @@
 #!/bin/bash
-# Tests the packages as an operator uses them: the image alone, the package and the image as systemd units, and the
-# runbook for a cluster of three containers. It runs in a throwaway machine (machine.sh), needs root, and installs
-# missing Debian packages. Exit code 3: skipped.
+# Tests the packages as an operator uses them: the image alone, the package and the image as systemd units, the
+# runbook for a cluster of three containers, the units for an Auto Scaling group, and the StatefulSet's commands. It runs
+# in a throwaway machine (machine.sh), needs root, and installs missing Debian packages. Exit code 3: skipped.
 #
 #   run.sh [DIRECTORY]        the output of packaging/build.sh; without it, the packages are built first
 set -euo pipefail
@@ -20,7 +20,7 @@ say() { echo "packaging: $*"; }
 step() { say "== $*"; "$@"; }
 fail() { say "FAILED: $*" >&2; exit 1; }
 
-"$here/require.sh" runc systemd dbus iproute2 openssl dnsmasq-base
+"$here/require.sh" runc systemd dbus iproute2 openssl dnsmasq-base curl
 [ $# -gt 0 ] || packaging/build.sh "$packages"
 
 inside() { "$here/machine.sh" run "$dir/machine" "$@"; }
@@ -169,6 +169,7 @@ three_hosts() {
     local n
     inside ip link add hosts type bridge
     inside ip link set hosts up
+    inside ip address add 10.1.0.254/24 dev hosts
     for n in 1 2 3; do
         inside ip netns add "host-$n"
         inside ip link add "to-$n" type veth peer name eth0 netns "host-$n"
@@ -252,6 +253,89 @@ the_run_book() {
     podman rm --force --time 0 host-1 host-2 host-3
 }
 
+# The machine and two of its namespaces run etcd-aws.service, over a mock of the AWS CLI.
+the_aws_units_assemble() {
+    local n endpoint=https://10.1.0.254:2379
+    local -x ETCDCTL_INSECURE_SKIP_TLS_VERIFY=true
+    write /srv/mock/aws <"$here/mock/aws"
+    inside chmod +x /srv/mock/aws
+    for n in 1 2 254; do write /srv/instances/i-$n <<<"10.1.0.$n InService"; done
+    write /srv/instances/i-pending <<<'None Pending'
+    inside chown etcd /srv/instances
+    write /etc/default/etcd <<'CONF'
+PATH=/srv/mock:/usr/bin:/bin
+MOCK_INSTANCES=/srv/instances
+QUORATE_AWS_GROUP=my-asg
+QUORATE_AWS_POLL_SECONDS=1
+ETCD_INITIAL_CLUSTER_TOKEN=my-asg
+ETCD_AUTO_TLS=true
+ETCD_PEER_AUTO_TLS=true
+ETCDCTL_INSECURE_SKIP_TLS_VERIFY=true
+CONF
+    inside rm -rf /var/lib/etcd/default
+    inside ip route add default dev hosts src 10.1.0.254
+    for n in 1 2; do
+        inside ip -n host-$n route add default dev eth0
+        inside cp /usr/lib/systemd/system/etcd-aws.service /etc/systemd/system/aws-$n.service
+        write /etc/systemd/system/aws-$n.service.d/host.conf <<CONF
+[Service]
+NetworkNamespacePath=/run/netns/host-$n
+Environment=ETCD_NAME=host-$n ETCD_DATA_DIR=/var/lib/etcd/host-$n
+CONF
+    done
+    inside systemctl daemon-reload
+    inside timeout 120 systemctl start etcd-aws aws-1 aws-2
+    is "$(ask member list | grep -c ', started, .*, https://10.*, https://10.*, false$')" 3 "started voters"
+
+    say "the termination hook waits while another member is down"
+    inside systemctl stop aws-1
+    write /srv/instances/i-254 <<<'10.1.0.254 Terminating:Wait'
+    eventually inside grep -q i-254 /srv/instances/heartbeats
+    inside timeout 120 systemctl start aws-1
+    eventually inside grep -q Terminating:Proceed /srv/instances/i-254
+    inside systemctl stop etcd-aws etcd-aws-lifecycle aws-1 aws-2
+    is "$(property etcd-aws Result)" success "the end of etcd-aws.service"
+}
+
+# Runs the StatefulSet's command, probes and preStop hook with the image, under the pod's user and restrictions. dnsmasq
+# stands in for the headless service.
+the_pods_assemble() {
+    local n manifest hook service=etcd-peers.test.svc
+    manifest=$(inside cat /usr/share/quorate/kubernetes/etcd.yaml)
+    read -ra hook < <(sed -n 's/^ *command: \[\(.*\)\]$/\1/p' <<<"$manifest" | tr -d ,)
+    for n in 1 2 3; do echo "10.1.0.$n etcd-$n.$service $service"; done | write /srv/pods
+    inside systemd-run --quiet --unit=pod-names dnsmasq --keep-in-foreground --no-hosts --no-resolv --bind-interfaces \
+        --listen-address=10.1.0.254 --local=/svc/ --addn-hosts=/srv/pods
+    pod() {
+        local command
+        mapfile -t command < <(sed -n -e "s/\$(POD)/etcd-$1/; s/\$(NAMESPACE)/test/" -e 's|^ *- \([-/].*\)|\1|p' <<<"$manifest")
+        inside install -d -m 2770 -g 65532 "/srv/pod-$1"
+        podman run --detach --name "etcd-$1" --hostname "etcd-$1" --network "ns:/run/netns/host-$1" --dns 10.1.0.254 \
+            --user 65532:65532 --cap-drop ALL --read-only --read-only-tmpfs=false --http-proxy=false \
+            --env ETCD_QUORATE_REPLACE_AFTER=3s --volume "/srv/pod-$1:/var/lib/etcd" "$image" "${command[@]}"
+    }
+    is_live() { inside bash -c ": </dev/tcp/10.1.0.$1/2380"; }
+    is_ready() { inside curl --silent --fail --noproxy '*' --max-time 5 "http://10.1.0.$1:2381/readyz"; }
+    pod 1
+    eventually is_live 1
+    ! is_ready 1 || fail "a waiting newcomer is ready"
+    for n in 2 3; do pod $n; done
+    for n in 1 2 3; do eventually is_ready $n; done
+    podman exec etcd-1 etcdctl put stays here
+
+    say "a rolling update, in which the second pod loses its volume"
+    for n in 3 2 1; do
+        podman exec etcd-$n "${hook[@]}"
+        podman rm --force --time 60 etcd-$n
+        [ $n != 2 ] || inside rm -r /srv/pod-$n
+        pod $n
+        eventually is_ready $n
+    done
+    is "$(podman exec etcd-2 etcdctl member list | grep -c ', started, etcd-., .*, false$')" 3 "started voters"
+    is "$(podman exec etcd-2 etcdctl get --print-value-only stays)" here "what was stored before the update"
+    podman rm --force --time 0 etcd-1 etcd-2 etcd-3
+}
+
 step the_image_runs
 step the_sbom_is_included
 write /etc/systemd/system/etcd-container.service <packaging/systemd/etcd-container.service
@@ -280,4 +364,6 @@ step the_run_book automatic --auto-tls --peer-auto-tls
 step the_run_book given --cert-file /tls/member.pem --key-file /tls/member.key --trusted-ca-file /tls/ca.pem \
     --peer-cert-file /tls/member.pem --peer-key-file /tls/member.key --peer-trusted-ca-file /tls/ca.pem \
     --client-cert-auth --peer-client-cert-auth
+step the_aws_units_assemble
+step the_pods_assemble
 say "all passed"

@@ -8,6 +8,7 @@ mod api;
 mod arguments;
 mod audit;
 mod cluster;
+mod group;
 mod load;
 mod member;
 mod network;
@@ -28,6 +29,9 @@ cluster corruption --server ETCD                    a value changed in one membe
 cluster roll     --from ETCD --to ETCD              an upgrade under load, member by member, and back
 cluster failover --server ETCD... [--rounds 20]     write downtime after the leader is killed, for each server
 cluster lagging  --server ETCD [--writes 1000000]   a member misses that many writes and catches up by snapshot
+cluster auto     --server ETCD --etcdctl ETCDCTL    hosts with the packaged units are destroyed and replaced, without
+                 --go DIR [--rounds 20]             a command; DIR has Go's etcd and etcdctl
+cluster auto-mixed --server ETCD --etcdctl ETCDCTL --go DIR    likewise, with a Go member among five
 
 [--dir D] (target/cluster) holds data and logs, which are kept when a plan fails. Needs root, ip, tc, nft, unshare, setpriv;
 without them nothing is run, and the exit code is 3.

@@ -1,6 +1,8 @@
 //! The plans: the test scenarios of this program, one for each subcommand. A plan runs inside the namespaces that
 //! [`crate::sandbox`] creates, and returns a one-line summary if it passes.
 
+mod auto;
+mod auto_mixed;
 mod corruption;
 mod failover;
 mod faults;
@@ -25,6 +27,8 @@ pub fn check(plan: &str, arguments: &Arguments) -> Result<(), Failure> {
         "roll" => arguments.only(&["dir", "from", "to"]),
         "failover" => arguments.only(&["dir", "server", "rounds"]),
         "lagging" => arguments.only(&["dir", "server", "writes"]),
+        "auto" => arguments.only(&["dir", "server", "etcdctl", "go", "rounds"]),
+        "auto-mixed" => arguments.only(&["dir", "server", "etcdctl", "go"]),
         _ => Err(format!("there is no plan {plan}")),
     }
 }
@@ -41,6 +45,8 @@ pub async fn run(plan: &str, arguments: &Arguments) -> Result<String, Failure> {
         "roll" => roll::run(arguments, &directory).await,
         "failover" => failover::run(arguments, &directory).await,
         "lagging" => lagging::run(arguments, &directory).await,
+        "auto" => auto::run(arguments, &directory).await,
+        "auto-mixed" => auto_mixed::run(arguments, &directory).await,
         _ => Err(format!("there is no plan {plan}")),
     }
 }
