@@ -125,8 +125,9 @@ impl Caretaker {
         if let Some(term) = term {
             self.leader.get_or_insert_with(|| Leader::new(term, now_ms)).tick(&mut cx);
         }
-        self.relocation.tick(self.config.auto.as_ref()?, &mut cx);
-        self.lookout.tick(&mut cx)
+        let auto = self.config.auto.as_ref()?;
+        self.relocation.tick(auto, &mut cx);
+        self.lookout.tick(auto, &mut cx)
     }
 
     /// Records that a raft message of this peer has arrived.
@@ -215,6 +216,10 @@ impl Caretaker {
         let (settings, members) = (member.settings(), member.state().members());
         let is_own_cluster = query.cluster_id == settings.cluster_id;
         let auto = self.config.auto.as_ref();
+        let has_token = auto.is_some_and(|auto| auto.token == query.token);
+        if let Some(urls) = query.peer_urls.filter(|_| is_own_cluster && has_token && self.leader.is_some()) {
+            self.relocation.on_claim(query.member_id, urls, members);
+        }
         let token_differs = query.applicant.is_some() && auto.is_some_and(|auto| auto.token != query.token);
         let obstacle = match (query.applicant.filter(|_| is_own_cluster), auto) {
             (None, _) => None,

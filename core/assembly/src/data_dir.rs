@@ -4,7 +4,7 @@
 
 use crate::protocol::{Host, Plan};
 use disk::{Disk, OpenMode};
-use member::restart::{Error, Layout};
+use member::restart::{Error, Layout, recover};
 use serde::{Deserialize, Serialize};
 use std::{
     io,
@@ -40,14 +40,26 @@ impl DataDir {
         self.path.join(TICKET_FILE)
     }
 
-    pub(crate) fn read_ticket(&self) -> io::Result<Option<Ticket>> {
-        let path = self.ticket_path();
-        if !self.disk.exists(&path)? {
+    /// Reads the IDs that the cluster had before `etcdctl cluster recover`.
+    pub fn former_cluster_ids(&self) -> io::Result<Vec<u64>> {
+        let bytes = self.read(&self.path.join("member/recovered-from"))?.unwrap_or_default();
+        let parse = |id| u64::from_str_radix(id, 16).map_err(io::Error::other);
+        String::from_utf8_lossy(&bytes).split_whitespace().map(parse).collect()
+    }
+
+    fn read(&self, path: &Path) -> io::Result<Option<Vec<u8>>> {
+        if !self.disk.exists(path)? {
             return Ok(None);
         }
-        let file = self.disk.open(&path, OpenMode::Read)?;
+        let file = self.disk.open(path, OpenMode::Read)?;
         let mut bytes = vec![0; file.len()? as usize];
         file.read_at(&mut bytes, 0)?;
+        Ok(Some(bytes))
+    }
+
+    pub(crate) fn read_ticket(&self) -> io::Result<Option<Ticket>> {
+        let path = self.ticket_path();
+        let Some(bytes) = self.read(&path)? else { return Ok(None) };
         let damaged =
             |error| format!("{} is damaged ({error}); it holds no keys, so delete it", path.display());
         serde_json::from_slice(&bytes).map(Some).map_err(|error| io::Error::other(damaged(error)))
@@ -122,6 +134,7 @@ impl DataDir {
 ///
 /// A database without a log stays until a cluster has admitted the host. The cause may be only a wrong `--wal-dir`.
 pub fn has_data(dir: &DataDir) -> Result<bool, Error> {
+    recover::finish(&*dir.disk, &dir.layout)?;
     let has_ticket = dir.disk.exists(&dir.ticket_path())?;
     let has_log = Wal::exists(&*dir.disk, &dir.layout.wal_dir)?;
     if has_log && !(has_ticket && dir.is_log_blank()?) {

@@ -180,6 +180,7 @@ impl Newcomer {
         let query = Query {
             cluster_id: self.target,
             member_id: self.host().learner_id(),
+            peer_urls: None,
             applicant: Some(self.host().clone()),
             token: self.auto.token.clone(),
         };

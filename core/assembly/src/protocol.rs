@@ -78,7 +78,9 @@ pub struct Query {
     pub member_id: u64,
     /// Set if the sender asks to be admitted.
     pub applicant: Option<Host>,
-    /// The applicant's `--initial-cluster-token`.
+    /// The advertised URLs of a member that is starting, and may have a new address.
+    pub peer_urls: Option<Urls>,
+    /// The sender's `--initial-cluster-token`.
     pub token: String,
 }
 

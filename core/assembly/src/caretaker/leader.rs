@@ -23,6 +23,8 @@ use std::time::Duration;
 /// A member that has stored all entries still counts as behind if it has more than this many left to apply. It refuses
 /// writes from that number on.
 const UNAPPLIED_ENTRIES_MAX: u64 = 5000;
+/// An inspection that takes more election timeouts than this is void: the leader has stalled, and the answers are old.
+const INSPECTION_TIMEOUTS_MAX: u64 = 2;
 /// A silent learner is removed after this many election timeouts if another newcomer waits for its place.
 const CONTESTED_LEARNER_TIMEOUTS: u64 = 3;
 /// A learner that answers, but stores no further entry, is removed after this many election timeouts if another newcomer
@@ -118,8 +120,10 @@ impl Leader {
         let is_over = |inspection: &mut Inspection| {
             inspection.round.is_complete() && now_ms >= inspection.started_ms + cx.election_ms() / 2
         };
-        let inspection =
-            self.inspection.take_if(is_over).filter(|done| done.members == list_members(cx.member));
+        let inspection = self.inspection.take_if(is_over).filter(|done| {
+            now_ms <= done.started_ms + INSPECTION_TIMEOUTS_MAX * cx.election_ms()
+                && done.members == list_members(cx.member)
+        });
         if let Some(step) = expired_reservation(cx).or_else(|| self.decide(&inspection?, cx)) {
             self.pending = step.append(cx.member).map(|index| (index, step));
             if self.pending.is_none() {
@@ -225,6 +229,11 @@ impl Leader {
     }
 }
 
+/// The part of a member that changes of membership set. Members may disagree on the name of one that has never started.
+fn configuration(member: &peer::Member) -> (u64, bool, &[String]) {
+    (member.id, member.is_learner, &member.peer_urls)
+}
+
 fn expired_reservation(cx: &Context<'_>) -> Option<Step> {
     let has_expired = |member: &&Member| {
         member.is_reserved()
@@ -275,7 +284,8 @@ impl Inspection {
         }
         let has_applied = match self.round.answers.get(&member.peer_urls) {
             Some(Answer::Member(report)) => {
-                (report.member_id, &report.members) == (member.id, &self.members)
+                report.member_id == member.id
+                    && report.members.iter().map(configuration).eq(self.members.iter().map(configuration))
                     && self.commit.saturating_sub(report.applied_index) <= UNAPPLIED_ENTRIES_MAX
             }
             // Go etcd does not say what it has applied.

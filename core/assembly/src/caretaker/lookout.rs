@@ -5,8 +5,8 @@
 
 use super::{Context, Event};
 use crate::{
-    Addresses, LOOKUP_TIMEOUTS, Urls,
-    protocol::Plan,
+    Addresses, Auto, LOOKUP_TIMEOUTS, Urls,
+    protocol::{Plan, Query},
     quorum,
     round::{Answer, Round},
 };
@@ -57,9 +57,11 @@ impl Lookout {
         }
     }
 
-    pub fn tick(&mut self, cx: &mut Context<'_>) -> Option<Rejoin> {
+    pub fn tick(&mut self, auto: &Auto, cx: &mut Context<'_>) -> Option<Rejoin> {
         let (now_ms, election_ms) = (cx.now_ms, cx.election_ms());
-        let has_leader = cx.seen.live_leader(cx.member).is_some();
+        // A member that has moved may hear the leader, but get no snapshot until the leader learns its address.
+        let is_published = cx.member.is_published();
+        let has_leader = is_published && cx.seen.live_leader(cx.member).is_some();
         if has_leader {
             // The addresses will be out of date at the next loss of the leader. An ordinary election needs no lookup.
             (self.addresses, self.next_lookup_ms) = (Vec::new(), now_ms + election_ms);
@@ -73,7 +75,8 @@ impl Lookout {
             cx.out.events.push(Event::LookUp);
         }
         if self.round.is_none() {
-            let query = cx.query();
+            let peer_urls = (!is_published).then(|| auto.peer_urls.clone());
+            let query = Query { peer_urls, token: auto.token.clone(), ..cx.query() };
             let known = cx.member.state().members().iter().map(|member| &member.peer_urls);
             self.round = Some(cx.out.requests.start_round(
                 known.chain(&self.addresses).collect(),

@@ -2,6 +2,9 @@
 //!
 //! The registered URLs stay if the member still answers there. They are also left alone after they have matched once,
 //! because an operator may run `member update` ahead of a restart.
+//!
+//! A member proposes the update itself once it has caught up. That may never happen, because snapshots go to the
+//! registered URLs. So a starting member also states its URLs to the leader, which makes the same checks for it.
 
 use super::{
     Context, Event,
@@ -11,11 +14,18 @@ use crate::{
     Auto, LOOKUP_TIMEOUTS, Urls,
     round::{Answer, Round},
 };
-use state::member::Change;
+use state::{
+    Membership,
+    member::{Change, peer_urls},
+};
+use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]
 pub(super) struct Relocation {
+    /// True once the local member's registered URLs are known to be right.
     is_settled: bool,
+    /// The URLs that members advertise in place of their registered ones, by member ID.
+    claims: BTreeMap<u64, Urls>,
     round: Option<Round>,
     next_round_ms: u64,
     proposed: Option<Step>,
@@ -26,31 +36,49 @@ impl Relocation {
         self.round.as_mut()
     }
 
+    /// Records the URLs that a member advertises, if they are valid and new.
+    pub fn on_claim(&mut self, id: u64, urls: Urls, members: &Membership) {
+        // The default of --initial-advertise-peer-urls is no address for peers.
+        if members.get(id).is_some_and(|member| member.attributes.is_auto && member.peer_urls != urls)
+            && urls != ["http://localhost:2380"]
+            && peer_urls(&urls).as_ref() == Ok(&urls)
+        {
+            self.claims.insert(id, urls);
+        }
+    }
+
     pub fn tick(&mut self, auto: &Auto, cx: &mut Context<'_>) {
         let (query, members) = (cx.query(), cx.member.state().members());
         let Some(own) = members.get(query.member_id).filter(|_| cx.member.is_published()) else { return };
         cx.out.events.extend(self.proposed.take_if(|step| step.has_taken_effect(members)).map(Event::Step));
         self.is_settled |= own.peer_urls == auto.peer_urls;
-        if self.is_settled && own.peer_urls != placeholder_urls(own.id) {
-            return;
+        if !self.is_settled || own.peer_urls == placeholder_urls(own.id) {
+            self.on_claim(own.id, auto.peer_urls.clone(), members);
         }
-        if self.round.is_none() && cx.now_ms >= self.next_round_ms {
+        if self.round.is_none() && !self.claims.is_empty() && cx.now_ms >= self.next_round_ms {
             self.next_round_ms = cx.now_ms + LOOKUP_TIMEOUTS * auto.election_ms;
-            let hosts = [&own.peer_urls, &auto.peer_urls].into();
+            let registered = self.claims.keys().filter_map(|id| Some(&members.get(*id)?.peer_urls));
+            let hosts = registered.chain(self.claims.values()).collect();
             self.round = Some(cx.out.requests.start_round(hosts, &query, auto.election_ms));
         }
         let Some(round) = self.round.take_if(|round| round.is_complete()) else { return };
-        let answers_at = |urls: &Urls| matches!(round.answers.get(urls), Some(Answer::Member(report)) if report.member_id == own.id);
-        let is_free =
-            members.validate(&Change::Update { id: own.id, peer_urls: auto.peer_urls.clone() }).is_ok();
-        // The default of --initial-advertise-peer-urls is no address for peers.
-        let is_default = auto.peer_urls == ["http://localhost:2380"];
-        self.is_settled = is_default || answers_at(&own.peer_urls);
-        if !self.is_settled && is_free && answers_at(&auto.peer_urls) {
-            let step = Step { peer_urls: auto.peer_urls.clone(), ..Step::new(StepKind::Relocate, own) };
-            if step.conf_change().is_some_and(|change| cx.member.propose_change(change).is_ok()) {
-                self.proposed = Some(step);
-            }
+        // `None` if the round has not asked at these URLs.
+        let answers_at = |id: u64, urls: &Urls| {
+            Some(matches!(round.answers.get(urls)?, Answer::Member(report) if report.member_id == id))
+        };
+        self.is_settled |= answers_at(own.id, &own.peer_urls) == Some(true);
+        let step = std::mem::take(&mut self.claims).into_iter().find_map(|(id, peer_urls)| {
+            let member = members.get(id)?;
+            let has_moved = answers_at(id, &peer_urls)? && !answers_at(id, &member.peer_urls)?;
+            let is_free = members.validate(&Change::Update { id, peer_urls: peer_urls.clone() }).is_ok();
+            (has_moved && is_free).then(|| Step { peer_urls, ..Step::new(StepKind::Relocate, member) })
+        });
+        if step
+            .as_ref()
+            .and_then(Step::conf_change)
+            .is_some_and(|change| cx.member.propose_change(change).is_ok())
+        {
+            self.proposed = step;
         }
     }
 }

@@ -43,7 +43,7 @@ impl StepKind {
             StepKind::Clear => ("clear", "removed a learner that has fallen silent"),
             StepKind::Reserve => ("reserve", "reserved a member for stopping"),
             StepKind::Expire => ("expire", "ended an expired reservation for stopping"),
-            StepKind::Relocate => ("relocate", "updated the peer URLs of this member"),
+            StepKind::Relocate => ("relocate", "updated the peer URLs of a member that has moved"),
         }
     }
 }

@@ -4,7 +4,8 @@
 //! This module writes the minimum that the older releases accept: the tree, without statistics or event history.
 //!
 //! - `/0/members/<hex id>/raftAttributes` holds `{"peerURLs":[…]}`, with `"isLearner":true` for a learner.
-//! - `/0/members/<hex id>/attributes` holds `{"name":"…","clientURLs":[…]}`, once the member has published them.
+//! - `/0/members/<hex id>/attributes` holds `{"name":"…","clientURLs":[…]}`, once the member has published them or
+//!   has one of Quorate's own attributes.
 //! - `/0/removed_members/<hex id>` has an empty value.
 //! - `/0/version` holds the cluster version, such as `3.5.0`, once it is decided.
 //! - `/1` is the directory for v2 user keys, and is empty.
@@ -28,7 +29,8 @@ impl Membership {
             json::push_strs(&mut raft, &member.peer_urls);
             raft.push_str(if member.is_learner { ",\"isLearner\":true}" } else { "}" });
             one.file("raftAttributes", raft);
-            if !member.attributes.client_urls.is_empty() {
+            if !member.attributes.client_urls.is_empty() || member.attributes.is_auto || member.is_reserved()
+            {
                 one.file("attributes", member.attributes.to_json());
             }
             members.dir(&format!("{:x}", member.id), one);
