@@ -1,7 +1,10 @@
 #!/bin/bash
-# Thousands of seeds of the simulation, on two threads: tests/sim/run.sh [FROM..TO]. Prints the number of each seed that
+# Thousands of seeds of both simulations, on two threads: tests/sim/run.sh [FROM..TO]. Prints the number of each seed that
 # fails and how to replay it, and ends with status 1 then.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 programs=$("$here/../programs.sh")
-exec "$programs/sim" --seeds "${1:-0..10000}" --jobs 2
+status=0
+"$programs/sim" --seeds "${1:-0..10000}" --jobs 2 || status=1
+"$programs/sim" --assembly --seeds "${1:-0..20000}" --jobs 2 || status=1
+exit "$status"

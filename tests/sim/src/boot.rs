@@ -17,6 +17,7 @@ pub struct Boot {
     pub name: String,
     /// Whether the member creates a new cluster or joins one, when it starts with an empty disk.
     pub beginning: Bootstrap,
+    pub assembly: assembly::Config,
     /// How much faster than simulated time the clock runs, in parts per million.
     pub fast_ppm: i64,
     pub snapshot_entries: u64,
@@ -50,6 +51,7 @@ impl Boot {
                 renews_before_apply: member_id.is_multiple_of(2),
                 ..defaults.api
             },
+            assembly: self.assembly.clone(),
             raft: member::raft::NodeConfig { seed, ..defaults.raft },
             corruption_checks: self.corruption_checks,
             purge_interval_ms: 4000,

@@ -6,11 +6,14 @@
 //!
 //! `world` is the event loop, `process` is one run of a member, and [`plan`] holds a seed's parameters. The actors are
 //! `client`, `watcher`, `keeper` and `operator`. [`plant`] injects bugs that the simulation must find.
+//!
+//! [`fleet`] is a second event loop over the same processes, for clusters that assemble and repair themselves.
 
 mod backup;
 mod boot;
 mod client;
 mod evidence;
+pub mod fleet;
 mod form;
 mod keeper;
 mod machine;

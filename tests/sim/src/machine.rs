@@ -7,7 +7,11 @@ use crate::{
     schedule::Micros,
     unsynced::Unsynced,
 };
-use disk::{Disk, sim::SimDisk};
+use disk::{
+    Disk,
+    sim::{Crash, SimDisk},
+};
+use seeded::Rng;
 use std::sync::Arc;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,5 +71,14 @@ impl Machine {
             Some(Bug::SkippedSync) => Arc::new(Unsynced(self.disk.clone())),
             _ => Arc::new(self.disk.clone()),
         }
+    }
+}
+
+/// Draws the effect of a power loss on unsynced writes.
+pub fn power_loss(draw: &mut Rng) -> Crash {
+    match draw.below(10) {
+        0..=3 => Crash::DropUnsynced,
+        4 => Crash::KeepUnsynced,
+        _ => Crash::Torn { seed: draw.number() },
     }
 }

@@ -1,11 +1,13 @@
 //! Runs seeds: a range of them on several threads, or one with its trace.
 //!
 //! `sim --seeds FROM..TO [--jobs N]`, `sim --seed N [--story | --trace] [--bug NAME]`. Ends with status 1 when a seed
-//! fails.
+//! fails. `--assembly` simulates hosts that found and repair their cluster themselves, and takes `--scenario NAME`.
 
-use sim::{Print, Report, plan::FaultKind, plant::Bug};
+use sim::{Print, Report, fleet, plan::FaultKind, plant::Bug};
 use std::{
     collections::BTreeMap,
+    fmt::Debug,
+    panic::{self, AssertUnwindSafe},
     process::ExitCode,
     sync::{
         Mutex,
@@ -22,11 +24,21 @@ struct Arguments {
     to: u64,
     jobs: usize,
     print: Print,
-    bug: Option<Bug>,
+    is_assembly: bool,
+    bug: Option<String>,
+    scenario: Option<String>,
 }
 
 fn arguments() -> Result<Arguments, String> {
-    let mut parsed = Arguments { from: 0, to: 100, jobs: 2, print: Print::Nothing, bug: None };
+    let mut parsed = Arguments {
+        from: 0,
+        to: 100,
+        jobs: 2,
+        print: Print::Nothing,
+        is_assembly: false,
+        bug: None,
+        scenario: None,
+    };
     let mut words = std::env::args().skip(1);
     while let Some(flag) = words.next() {
         let mut value = || words.next().ok_or(format!("{flag} needs a value"));
@@ -43,11 +55,9 @@ fn arguments() -> Result<Arguments, String> {
                 let (from, to) = range.split_once("..").ok_or(format!("{range} is no range"))?;
                 (parsed.from, parsed.to) = (number(from)?, number(to)?);
             }
-            "--bug" => {
-                let name = value()?;
-                let bug = Bug::ALL.into_iter().find(|bug| format!("{bug:?}") == name);
-                parsed.bug = Some(bug.ok_or(format!("{name} is none of {:?}", Bug::ALL))?);
-            }
+            "--assembly" => parsed.is_assembly = true,
+            "--bug" => parsed.bug = Some(value()?),
+            "--scenario" => (parsed.is_assembly, parsed.scenario) = (true, Some(value()?)),
             _ => return Err(format!("unknown flag {flag}")),
         }
     }
@@ -58,27 +68,23 @@ fn number(text: &str) -> Result<u64, String> {
     text.parse().map_err(|_| format!("{text} is no number"))
 }
 
+/// Finds the variant with this name.
+fn named<T: Copy + Debug>(name: Option<&str>, all: &[T]) -> Result<Option<T>, String> {
+    let find = |name| {
+        all.iter().copied().find(|one| format!("{one:?}") == name).ok_or(format!("{name} is none of {all:?}"))
+    };
+    name.map(find).transpose()
+}
+
 thread_local! {
     /// The seed that this thread is running. The panic hook prints it, because a release build aborts on a panic before
     /// the failed seed can be reported.
     static SEED: std::cell::Cell<u64> = const { std::cell::Cell::new(0) };
 }
 
-/// Runs one seed and returns its report. A panic during the run is reported as a violation.
-fn run(seed: u64, arguments: &Arguments) -> Report {
-    SEED.set(seed);
-    let run = || sim::run(seed, arguments.bug, arguments.print);
-    std::panic::catch_unwind(run).unwrap_or_else(|_| Report {
-        violation: Some("a panic, printed above".to_owned()),
-        ..Report::default()
-    })
-}
-
 /// Totals over all seeds, which show how much the runs exercised.
 #[derive(Debug, Default)]
 struct Totals {
-    seeds: u64,
-    failed: Vec<u64>,
     steps: u64,
     operations: u64,
     answered: u64,
@@ -96,12 +102,7 @@ struct Totals {
 }
 
 impl Totals {
-    fn add(&mut self, seed: u64, report: &Report) {
-        self.seeds += 1;
-        if let Some(violation) = &report.violation {
-            println!("seed {seed} failed: {violation}\n  replay: {REPLAY} --seed {seed} --trace");
-            self.failed.push(seed);
-        }
+    fn add(&mut self, report: &Report) {
         self.steps += report.steps;
         self.operations += report.operations;
         self.answered += report.answered;
@@ -121,38 +122,83 @@ impl Totals {
     }
 }
 
-fn main() -> ExitCode {
-    let arguments = match arguments() {
-        Ok(arguments) => arguments,
-        Err(error) => {
-            eprintln!("{error}");
-            return ExitCode::from(2);
+/// The totals of `--assembly`.
+#[derive(Debug, Default)]
+struct FleetTotals {
+    writable_after_ms_max: u64,
+    whole_after_ms_max: u64,
+    counts: BTreeMap<fleet::Count, u64>,
+}
+
+impl FleetTotals {
+    fn add(&mut self, report: &fleet::Report) {
+        self.writable_after_ms_max = self.writable_after_ms_max.max(report.writable_after_ms);
+        self.whole_after_ms_max = self.whole_after_ms_max.max(report.whole_after_ms);
+        for (kind, count) in &report.counts {
+            *self.counts.entry(*kind).or_default() += count;
         }
-    };
-    let print = std::panic::take_hook();
-    std::panic::set_hook(Box::new(move |info| {
-        println!("seed {} panics; replay: {REPLAY} --seed {} --trace", SEED.get(), SEED.get());
+    }
+}
+
+/// Runs all seeds, and returns true if none fails. `run` adds to the totals and returns the violation, if any.
+fn run_seeds<T: Debug + Default + Send>(
+    arguments: &Arguments,
+    run: impl Fn(u64, &Mutex<T>) -> Option<String> + Sync,
+) -> bool {
+    let mut replay = format!("{REPLAY}{}", if arguments.is_assembly { " --assembly" } else { "" });
+    replay.extend(arguments.scenario.iter().map(|name| format!(" --scenario {name}")));
+    replay.extend(arguments.bug.iter().map(|name| format!(" --bug {name}")));
+    let (print, command) = (panic::take_hook(), replay.clone());
+    panic::set_hook(Box::new(move |info| {
+        println!("seed {0} panics; replay: {command} --seed {0} --trace", SEED.get());
         print(info);
     }));
-    let next = AtomicU64::new(arguments.from);
-    let totals = Mutex::new(Totals::default());
-    thread::scope(|scope| {
-        for _ in 0..arguments.jobs.max(1) {
-            scope.spawn(|| {
-                loop {
-                    let seed = next.fetch_add(1, Ordering::Relaxed);
-                    if seed >= arguments.to {
-                        return;
-                    }
-                    let report = run(seed, &arguments);
-                    totals.lock().expect("no panic while held").add(seed, &report);
-                }
-            });
+    let (next, totals, failed) = (AtomicU64::new(arguments.from), Mutex::default(), AtomicU64::new(0));
+    let work = || {
+        while let seed = next.fetch_add(1, Ordering::Relaxed)
+            && seed < arguments.to
+        {
+            SEED.set(seed);
+            let result = panic::catch_unwind(AssertUnwindSafe(|| run(seed, &totals)));
+            if let Some(violation) = result.unwrap_or_else(|_| Some("a panic, printed above".to_owned())) {
+                println!("seed {seed} failed: {violation}\n  replay: {replay} --seed {seed} --trace");
+                failed.fetch_add(1, Ordering::Relaxed);
+            }
         }
-    });
-    let totals = totals.into_inner().expect("no panic while held");
+    };
+    thread::scope(|scope| (0..arguments.jobs.max(1)).for_each(|_| _ = scope.spawn(work)));
+    let (totals, failed) = (totals.into_inner().expect("no panic while held"), failed.into_inner());
     if arguments.print == Print::Nothing {
-        println!("{totals:?}");
+        println!("{} seeds, {failed} failed. {totals:?}", arguments.to.saturating_sub(arguments.from));
     }
-    if totals.failed.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    failed == 0
+}
+
+fn simulate(arguments: &Arguments) -> Result<bool, String> {
+    if arguments.is_assembly {
+        let bug = named(arguments.bug.as_deref(), &fleet::Bug::ALL)?;
+        let scenario = named(arguments.scenario.as_deref(), &fleet::Scenario::ALL)?;
+        return Ok(run_seeds(arguments, |seed, totals: &Mutex<FleetTotals>| {
+            let report = fleet::run(seed, scenario, bug, arguments.print);
+            totals.lock().expect("no panic while held").add(&report);
+            report.violation
+        }));
+    }
+    let bug = named(arguments.bug.as_deref(), &Bug::ALL)?;
+    Ok(run_seeds(arguments, |seed, totals: &Mutex<Totals>| {
+        let report = sim::run(seed, bug, arguments.print);
+        totals.lock().expect("no panic while held").add(&report);
+        report.violation
+    }))
+}
+
+fn main() -> ExitCode {
+    match arguments().and_then(|arguments| simulate(&arguments)) {
+        Ok(true) => ExitCode::SUCCESS,
+        Ok(false) => ExitCode::FAILURE,
+        Err(error) => {
+            eprintln!("{error}");
+            ExitCode::from(2)
+        }
+    }
 }

@@ -67,6 +67,7 @@ pub enum Effect {
     PeerRequest(peer::Request),
     Respond(RequestId, HttpResponse),
     Notice(Notice),
+    Assembly(assembly::Event),
     /// The server has exited. This is always the last effect of a process.
     Exit(Exit),
 }

@@ -1,7 +1,7 @@
 //! Requests and responses of the client API, and their gRPC paths.
 
 use bytes::Bytes;
-use call::{Status, code};
+use call::{HttpRequest, HttpResponse, Status, code, peer};
 use proto::{
     Message, etcdserverpb as pb,
     v3lockpb::{LockRequest, UnlockRequest},
@@ -126,4 +126,21 @@ impl fmt::Display for CallResult {
             CallResult::Lost => write!(f, "lost"),
         }
     }
+}
+
+/// Converts a request between members to the form in which it arrives.
+pub fn received_request(request: peer::Request) -> HttpRequest {
+    let headers = request.headers.into_iter();
+    HttpRequest {
+        method: request.method.to_owned(),
+        path: request.path,
+        query: String::new(),
+        headers: headers.map(|(name, value)| (name.to_owned(), value.into())).collect(),
+        body: request.body,
+    }
+}
+
+pub fn received_response(response: HttpResponse) -> peer::ReceivedResponse {
+    let headers = response.headers.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
+    peer::ReceivedResponse { status: response.status, headers, body: response.body }
 }

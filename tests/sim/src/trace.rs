@@ -3,6 +3,7 @@
 //! Steps are hashed as a few numbers. Text is formatted only if it is printed.
 
 use crate::schedule::Micros;
+use proto::raftpb;
 
 /// The amount of text that a run prints.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,4 +52,19 @@ impl Trace {
     pub fn steps(&self) -> u64 {
         self.steps
     }
+}
+
+/// Formats a raft message as one line for the trace.
+pub fn brief(message: &raftpb::Message) -> String {
+    format!(
+        "{:?} from {:x} term {} log {}@{} +{} commit {} reject {}",
+        message.r#type(),
+        message.from(),
+        message.term(),
+        message.index(),
+        message.log_term(),
+        message.entries.len(),
+        message.commit(),
+        message.reject(),
+    )
 }

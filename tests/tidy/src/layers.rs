@@ -122,7 +122,7 @@ const LAYERS: [Layer; 38] = [
         "sim",
         "tests/sim",
         &[
-            "seeded", "server", "api", "call", "member", "state", "mvcc", "backend", "bolt", "wal", "disk",
+            "seeded", "server", "assembly", "api", "call", "member", "state", "mvcc", "backend", "bolt", "wal", "disk",
             "proto", "history",
         ],
     ),

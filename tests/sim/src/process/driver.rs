@@ -56,9 +56,9 @@ impl Driver for SimDriver<'_, '_> {
             Output::Snapshot(job) => cx.effects.push(Effect::SendSnapshot(job)),
             Output::Request(request) => cx.effects.push(Effect::PeerRequest(cx.plant.request(request))),
             Output::Response(id, response) => cx.effects.push(Effect::Respond(id, response)),
+            Output::Assembly(event) => cx.effects.push(Effect::Assembly(event)),
             // The leader refuses a new member's proposals until it has applied that member's addition. This is
             // harmless, because the member proposes again.
-            Output::Assembly(event) => panic!("{event:?} without auto"),
             Output::MessageRefused(Refused::Proposal { .. }) => {}
             Output::MessageRefused(refused) => panic!("a correct peer's message was refused: {refused:?}"),
         }

@@ -2,7 +2,7 @@
 
 use super::{Event, World};
 use crate::{
-    machine::DiskFault,
+    machine::{DiskFault, power_loss},
     network::Slow,
     plan::{FaultKind, Plan},
     schedule::{MS, SECOND},
@@ -39,12 +39,12 @@ impl World {
             FaultKind::Kill => self.stop_if_up(slot, Crash::Killed, down),
             FaultKind::Shutdown => self.shut_down(slot),
             FaultKind::PowerLoss => {
-                let crash = self.power_loss();
+                let crash = power_loss(&mut self.draw);
                 self.stop_if_up(slot, crash, down);
             }
             FaultKind::PowerLossEverywhere => {
                 for slot in 0..self.machines.len() {
-                    let (crash, down) = (self.power_loss(), self.draw.between(1, 1000) * MS);
+                    let (crash, down) = (power_loss(&mut self.draw), self.draw.between(1, 1000) * MS);
                     self.stop_if_up(slot, crash, down);
                 }
             }
@@ -126,15 +126,6 @@ impl World {
     fn stop_if_up(&mut self, slot: usize, crash: Crash, down: u64) {
         if self.machines[slot].process.is_some() {
             self.stop(slot, crash, Some(down));
-        }
-    }
-
-    /// Draws the effect of a power loss on unsynced writes.
-    pub(super) fn power_loss(&mut self) -> Crash {
-        match self.draw.below(10) {
-            0..=3 => Crash::DropUnsynced,
-            4 => Crash::KeepUnsynced,
-            _ => Crash::Torn { seed: self.draw.number() },
         }
     }
 

@@ -4,9 +4,10 @@ use super::{Event, SoleLeader, World};
 use crate::{
     boot::{self, Boot},
     evidence,
-    machine::{DiskFault, Machine},
+    machine::{DiskFault, Machine, power_loss},
     process::{Cx, Due, Effect, Process},
     schedule::{MS, Micros},
+    trace::brief,
     transfer::{self, Transfer},
 };
 use call::peer::RequestId;
@@ -34,6 +35,7 @@ impl World {
         let boot = Boot {
             name: name.clone(),
             beginning,
+            assembly: assembly::Config::default(),
             fast_ppm: 0,
             snapshot_entries: self.plan.snapshot_entries,
             catchup_entries: self.plan.catchup_entries,
@@ -123,7 +125,7 @@ impl World {
         let crash = match machine.disk_fault {
             None => return self.evidence.report_violation(format!("{} stopped: {why}", machine.name)),
             Some(DiskFault::Full) if self.draw.percent(70) => Crash::Killed,
-            Some(_) => self.power_loss(),
+            Some(_) => power_loss(&mut self.draw),
         };
         self.trace.tell(self.now, format_args!("m{slot} cannot use its disk ({why})."));
         let down = self.draw.between(10, 2000) * MS;
@@ -237,6 +239,7 @@ impl World {
                 Effect::Transmit(call, frame) => self.answer(slot, call, frame),
                 Effect::PeerRequest(request) => self.send_peer_request(slot, request),
                 Effect::Respond(id, response) => self.respond(slot, id, response),
+                Effect::Assembly(event) => panic!("{event:?} without auto"),
                 Effect::Notice(notice) => self.notice(slot, &notice),
             }
         }
@@ -251,7 +254,7 @@ impl World {
         self.machines[from].plant.sent(&message);
         let granted = message.r#type() == MessageType::MsgVoteResp && !message.reject();
         if granted && self.plan.voters_die && !self.closing && self.draw.percent(40) {
-            let crash = self.power_loss();
+            let crash = power_loss(&mut self.draw);
             let longest = if self.draw.percent(50) { 60 } else { 1500 };
             let (incarnation, down) = (self.machines[from].incarnation, self.draw.between(1, longest) * MS);
             let at = self.now + self.draw.between(100, 3 * MS);
@@ -373,19 +376,4 @@ impl World {
             other => self.trace.step(self.now, &[23, slot as u64], || format!("m{slot} {other:?}")),
         }
     }
-}
-
-/// Formats a raft message as one line for the trace.
-fn brief(message: &raftpb::Message) -> String {
-    format!(
-        "{:?} from {:x} term {} log {}@{} +{} commit {} reject {}",
-        message.r#type(),
-        message.from(),
-        message.term(),
-        message.index(),
-        message.log_term(),
-        message.entries.len(),
-        message.commit(),
-        message.reject(),
-    )
 }

@@ -3,10 +3,11 @@
 use super::{Event, World};
 use crate::{
     process::Due,
+    rpc,
     schedule::{MS, Micros},
 };
 use call::{
-    HttpRequest, HttpResponse,
+    HttpResponse,
     peer::{ReceivedResponse, Request, RequestError, RequestId},
 };
 use server::PeerEvent;
@@ -55,14 +56,7 @@ impl World {
         if self.machines[to].process.is_none() {
             return self.fail_peer_request(id);
         }
-        let headers = request.headers.into_iter();
-        let request = HttpRequest {
-            method: request.method.to_owned(),
-            path: request.path,
-            query: String::new(),
-            headers: headers.map(|(name, value)| (name.to_owned(), value.into())).collect(),
-            body: request.body,
-        };
+        let request = rpc::received_request(request);
         self.peer_event(to, PeerEvent::Request { id, request });
     }
 
@@ -71,8 +65,7 @@ impl World {
         let Some(send_peer_request) = self.peer_requests.get(&id) else { return };
         let arrivals = self.network.send((slot, send_peer_request.from), self.now, false, &mut self.draw);
         let Some(at) = arrivals.first() else { return };
-        let headers = response.headers.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
-        let answer = ReceivedResponse { status: response.status, headers, body: response.body };
+        let answer = rpc::received_response(response);
         self.schedule.at(*at, Event::PeerResponse { id, result: Ok(answer) });
     }
 

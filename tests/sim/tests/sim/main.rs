@@ -1,5 +1,7 @@
 //! Runs a few hundred seeds, checks determinism, and checks that every planted bug is found.
 
+mod fleet;
+
 use sim::{Print, Report, plan::FaultKind, plant::Bug, run};
 use std::{collections::BTreeSet, panic, thread};
 

@@ -1,0 +1,186 @@
+//! The clients of a fleet: they write distinct keys, read them back, and ask whether members are safe to stop.
+
+use super::{
+    Count, Event, Fault, Fleet, quorum,
+    safety::{ensure, shortest},
+};
+use crate::{
+    rpc::{CallId, Frame, Request, call_id},
+    schedule::{MS, Micros},
+};
+use assembly::Verdict;
+use bytes::Bytes;
+use proto::{Message, etcdserverpb as pb};
+use std::{collections::BTreeMap, sync::LazyLock};
+
+static METHODS: LazyLock<Vec<call::Method>> = LazyLock::new(api::table);
+
+#[derive(Debug)]
+enum Call {
+    Write {
+        key: Bytes,
+        sent: Micros,
+    },
+    /// A linearizable read, which must return these keys.
+    Read {
+        slot: usize,
+        expected: Vec<Bytes>,
+    },
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct StopRequest {
+    cluster: u64,
+    member: u64,
+    asked: Micros,
+    /// The member's host and its incarnation, if the member was up and had announced itself.
+    process: Option<(usize, u64)>,
+    pub is_allowed: Option<bool>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Clients {
+    calls: BTreeMap<CallId, Call>,
+    calls_made: u64,
+    /// The keys of acknowledged writes, with their revisions.
+    pub acknowledged: Vec<(Bytes, i64)>,
+    /// When the newest acknowledged write was sent.
+    pub last_written: Micros,
+    /// The hosts that have answered a read.
+    pub read_from: Vec<usize>,
+    /// Indexed by token.
+    pub stop_requests: Vec<StopRequest>,
+}
+
+impl Fleet {
+    /// Picks a member that serves clients. It may belong to any cluster.
+    fn endpoint(&mut self) -> Option<usize> {
+        let serves = |slot: &usize| {
+            let host = &self.hosts[*slot];
+            host.paused_until <= self.now && host.member().is_some_and(|member| member.is_published())
+        };
+        let serving: Vec<usize> = self.present().filter(serves).collect();
+        self.draw.try_pick(&serving).copied()
+    }
+
+    fn call(&mut self, slot: usize, request: &Request, call: Call) {
+        self.clients.calls_made += 1;
+        let id = call_id(self.clients.calls_made);
+        self.clients.calls.insert(id, call);
+        let method =
+            METHODS.iter().position(|method| method.path == request.path()).expect("a method of the API");
+        let event = call::Event::Call { id, method, metadata: Default::default(), body: request.body() };
+        self.with_process(slot, |process, cx| process.on_client_event(event, cx));
+    }
+
+    pub(super) fn write(&mut self) {
+        self.after(MS, 1500 * MS, Event::Write);
+        let Some(slot) = self.endpoint() else { return };
+        let key = Bytes::from(format!("k{}", self.clients.calls_made));
+        let request = Request::Put(pb::PutRequest { key: key.clone(), ..Default::default() });
+        self.call(slot, &request, Call::Write { key, sent: self.now });
+    }
+
+    pub(super) fn read(&mut self, slot: usize) {
+        let request =
+            Request::Range(pb::RangeRequest { key: "k".into(), range_end: "l".into(), ..Default::default() });
+        self.call(
+            slot,
+            &request,
+            Call::Read {
+                slot,
+                expected: self.clients.acknowledged.iter().map(|(key, _)| key.clone()).collect(),
+            },
+        );
+    }
+
+    pub(super) fn on_frame(&mut self, id: CallId, frame: Frame) {
+        let (Some(call), Frame::Reply(body)) = (self.clients.calls.remove(&id), frame) else { return };
+        match call {
+            Call::Write { key, sent } => {
+                let header = pb::PutResponse::decode(body).expect("a response").header.unwrap_or_default();
+                self.clients.acknowledged.push((key, header.revision));
+                self.clients.last_written = self.clients.last_written.max(sent);
+                self.count(Count::Write);
+            }
+            Call::Read { slot, expected } => {
+                let found = pb::RangeResponse::decode(body).expect("a response").kvs;
+                let lost: Vec<_> =
+                    expected.iter().filter(|key| !found.iter().any(|kv| kv.key == **key)).collect();
+                self.check(ensure(lost.is_empty(), || {
+                    format!("h{slot} lacks the acknowledged writes {lost:?}")
+                }));
+                self.clients.read_from.push(slot);
+            }
+        }
+    }
+
+    /// Asks any member whether `member` is safe to stop, and returns the token of the request.
+    pub(super) fn ask_stoppable(&mut self, member: u64) -> Option<usize> {
+        let (slot, token) = (self.endpoint()?, self.clients.stop_requests.len());
+        let is_up = |slot: &usize| self.hosts[*slot].member().is_some_and(|member| member.is_published());
+        let process = self.host_of(member).filter(is_up).map(|slot| (slot, self.hosts[slot].incarnation));
+        let cluster = self.hosts[slot].identity.cluster;
+        self.clients.stop_requests.push(StopRequest {
+            cluster,
+            member,
+            asked: self.now,
+            process,
+            is_allowed: None,
+        });
+        self.tell(format_args!("h{slot} is asked whether {member:x} is safe to stop."));
+        self.with_process(slot, |process, _| {
+            process.server.ask_stoppable(token as u64, Some(&format!("{member:x}")))
+        });
+        Some(token)
+    }
+
+    pub(super) fn on_verdict(&mut self, token: u64, verdict: Verdict) {
+        let (request, is_allowed) =
+            (self.clients.stop_requests[token as usize], matches!(verdict, Verdict::Yes(_)));
+        self.tell(format_args!("The verdict on stopping {:x} is {verdict:?}.", request.member));
+        self.check(ensure(request.is_allowed.is_none(), || "a request has two verdicts".into()));
+        self.clients.stop_requests[token as usize].is_allowed = Some(is_allowed);
+        self.count(if is_allowed { Count::StopAllowed } else { Count::StopRefused });
+        if !is_allowed {
+            return;
+        }
+        self.check(self.check_permission(&request));
+        // Some clients never use their reservation. A scenario stops the member itself.
+        if let Some((slot, _)) =
+            request.process.filter(|_| !self.plan.faults.is_empty() && self.draw.percent(70))
+        {
+            let fault = *self.draw.pick(&[Fault::Crash, Fault::LostHost]);
+            self.after(MS, 2000 * MS, Event::Fault(fault, slot));
+        }
+    }
+
+    fn check_permission(&self, request: &StopRequest) -> Result<(), String> {
+        let (cluster, id) = (&self.clusters[&request.cluster], request.member);
+        let index = cluster.applied_at(request.asked);
+        let keeps_quorum = cluster.memberships_from(index).any(|members| {
+            let left = members
+                .voters()
+                .filter(|voter| voter.id != id && cluster.has_caught_up(voter.id, index, request.asked));
+            left.count() >= quorum(members.voters().count())
+        });
+        ensure(keeps_quorum, || format!("{id:x} may stop although the other voters are no quorum"))?;
+        let mut others = self.clients.stop_requests.iter().filter(|other| other.member != id);
+        match others.find(|other| self.is_reserved(other) && self.is_reserved(request)) {
+            Some(other) => Err(format!("{id:x} and {:x} may stop at the same time", other.member)),
+            None => Ok(()),
+        }
+    }
+
+    /// True if the request was granted, has not expired, and its member is neither back nor removed.
+    fn is_reserved(&self, request: &StopRequest) -> bool {
+        let has_not_restarted = |(slot, incarnation): (usize, u64)| {
+            let host = &self.hosts[slot];
+            host.incarnation == incarnation + u64::from(host.is_down())
+        };
+        request.is_allowed == Some(true)
+            && self.now < request.asked + shortest(self.plan.stop_reservation)
+            && request.process.is_some_and(has_not_restarted)
+            && self.members().any(|member| member.id == request.member)
+    }
+}

@@ -1,0 +1,117 @@
+//! The end of a run: all faults end, and the cluster must take writes, regain its size and still have every write.
+
+use super::{ELECTION, Exemption, Fleet, hosts::Presence, quorum, recovery::Recovery, safety::ensure};
+use crate::{
+    network::LinkQuality,
+    schedule::{MS, Micros},
+};
+
+/// The time after the last fault within which a write must succeed. Like all limits, it excludes copying snapshots.
+const WRITABLE_WITHIN: Micros = 20 * ELECTION;
+/// The time that each missing voter may take after the first write, in addition to `--quorate-replace-after`.
+const REPAIR_WITHIN: Micros = 15 * ELECTION;
+
+impl Fleet {
+    pub(super) fn close(&mut self) {
+        self.end_faults();
+        let result = self.check_liveness().and_then(|()| self.read_everywhere());
+        self.check(result);
+    }
+
+    fn end_faults(&mut self) {
+        self.closing = true;
+        while self.recovery == Recovery::Pending && !self.is_over {
+            self.step();
+        }
+        if self.is_over {
+            return;
+        }
+        self.tell(format_args!("All faults end."));
+        self.network.heal();
+        self.network.set_link_quality(LinkQuality::RELIABLE);
+        for slot in 0..self.hosts.len() {
+            let host = &mut self.hosts[slot];
+            host.wrong_list = None;
+            if host.presence == Presence::Absent && self.draw.percent(30) {
+                host.presence = Presence::Destroyed;
+            }
+            // A leader without `auto` repairs nothing.
+            if std::mem::take(&mut host.lacks_auto) || host.has_disk_fault {
+                self.stop(slot);
+            }
+            self.bring_back(slot);
+            self.start(slot);
+        }
+        let end =
+            self.hosts.iter().map(|host| host.paused_until).fold(self.network.delayed_until, Micros::max);
+        self.run_for(end.saturating_sub(self.now));
+    }
+
+    fn check_liveness(&mut self) -> Result<(), String> {
+        let healed = self.now;
+        let writable = self.await_write();
+        if writable.is_err() && self.founders_lost >= quorum(self.plan.size) && self.clients.last_written == 0
+        {
+            self.exempt(Exemption::FoundersLost);
+        }
+        writable?;
+        self.report.writable_after_ms = (self.now - healed) / MS;
+        self.await_whole()?;
+        self.report.whole_after_ms = (self.now - healed) / MS;
+        Ok(())
+    }
+
+    pub(super) fn await_write(&mut self) -> Result<(), String> {
+        let since = self.now;
+        self.until(WRITABLE_WITHIN, |fleet| {
+            ensure(fleet.clients.last_written > since, || "no write succeeds".into())
+        })
+    }
+
+    /// Waits for the repairs. An unused reservation may delay them by its lifetime.
+    pub(super) fn await_whole(&mut self) -> Result<(), String> {
+        let missing = self.plan.size.saturating_sub(self.voters().len()).max(1) as u64;
+        let may_be_reserved = self.members().any(|member| member.is_reserved())
+            || self.clients.stop_requests.iter().any(|request| request.is_allowed.is_none());
+        let reserved = if may_be_reserved { self.plan.stop_reservation } else { 0 };
+        self.until(reserved + self.plan.replace_after + missing * REPAIR_WITHIN, |fleet| {
+            fleet.wipe_stranded();
+            fleet.check_whole()
+        })
+    }
+
+    /// Succeeds if all voters run at their registered addresses, and no host runs a former member.
+    fn check_whole(&self) -> Result<(), String> {
+        let (voters, size) = (self.voters().len(), self.plan.size);
+        ensure(voters == size, || format!("the cluster has {voters} of {size} voters"))?;
+        let leader = self.leader().and_then(|slot| self.hosts[slot].member()).ok_or("there is no leader")?;
+        ensure(leader.applied_index() == leader.consensus().node().last_index(), || {
+            "the leader has unapplied entries".into()
+        })?;
+        ensure(self.members().all(|member| self.host_of(member.id).is_some()), || {
+            "a dead learner remains".into()
+        })?;
+        for slot in self.present() {
+            let host = &self.hosts[slot];
+            ensure(!host.is_down(), || format!("h{slot} is down"))?;
+            let Some(member) = host.member() else { continue };
+            let registered = self.members().find(|member| member.id == host.identity.member);
+            let registered =
+                registered.ok_or_else(|| format!("h{slot} runs a member that the cluster does not have"))?;
+            ensure(registered.peer_urls[0] == host.url, || {
+                format!("h{slot} is registered at another address")
+            })?;
+            ensure(member.is_published(), || format!("h{slot} does not serve clients"))?;
+        }
+        Ok(())
+    }
+
+    fn read_everywhere(&mut self) -> Result<(), String> {
+        self.until(WRITABLE_WITHIN, |fleet| {
+            let mut unread = fleet.voters();
+            unread.retain(|slot| !fleet.clients.read_from.contains(slot));
+            unread.iter().for_each(|slot| fleet.read(*slot));
+            ensure(unread.is_empty(), || format!("the hosts {unread:?} answer no read"))
+        })
+    }
+}

@@ -1,0 +1,150 @@
+//! Failures from the public trackers of other systems, as scripts. The seed still decides all timing, names and addresses,
+//! and all checks of a random run apply.
+
+use super::{Count, ELECTION, Fault, Fleet, hosts::Presence, recovery::Recovery, safety::ensure};
+use crate::schedule::Micros;
+use assembly::StepKind;
+
+/// The time that a script waits for its next cue.
+const CUE_WITHIN: Micros = 60 * ELECTION;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scenario {
+    /// A newcomer dies before its promotion, and must not block the next (k3s#2329, talos#13710).
+    NewcomerDies,
+    /// Voters die one by one, and the cluster must not shrink until the rest has a quorum (consul#5922).
+    StepwiseShrinking,
+    /// Each member reboots as soon as it is allowed to (consul#8118).
+    FastRollingReboot,
+    /// Old hosts are destroyed as soon as that is allowed, while the new ones have no vote yet (consul#3472).
+    EarlyScaleIn,
+    /// Hosts that see only themselves found nothing, even with an expected size of zero (nomad#9672).
+    FoundingAlone,
+    /// All hosts reboot at once, during the founding and after it, beside as many empty hosts (nomad#5917).
+    SimultaneousReboots,
+    /// Old members and newcomers connect while a survivor is being recovered (k3s#5693).
+    ContactDuringRecovery,
+}
+
+impl Scenario {
+    pub const ALL: [Scenario; 7] = {
+        use Scenario::*;
+        [
+            NewcomerDies,
+            StepwiseShrinking,
+            FastRollingReboot,
+            EarlyScaleIn,
+            FoundingAlone,
+            SimultaneousReboots,
+            ContactDuringRecovery,
+        ]
+    };
+}
+
+impl Fleet {
+    pub(super) fn play(&mut self, scenario: Scenario) {
+        let result = match scenario {
+            Scenario::NewcomerDies => self.newcomer_dies(),
+            Scenario::StepwiseShrinking => self.stepwise_shrinking(),
+            Scenario::FastRollingReboot => self.roll(0, |fleet, slot| fleet.restart(slot, 3 * ELECTION)),
+            Scenario::EarlyScaleIn => self.roll(3, Fleet::destroy),
+            Scenario::FoundingAlone => self.founding_alone(),
+            Scenario::SimultaneousReboots => self.simultaneous_reboots(),
+            Scenario::ContactDuringRecovery => self.contact_during_recovery(),
+        };
+        self.check(result);
+    }
+
+    fn cue(&mut self, name: &str, has_come: impl Fn(&Fleet) -> bool) -> Result<(), String> {
+        self.until(CUE_WITHIN, |fleet| {
+            ensure(has_come(fleet), || format!("the script still waits for {name}"))
+        })
+    }
+
+    /// Founds a cluster and returns the hosts of its voters.
+    fn assemble(&mut self, size: usize, spares: usize) -> Result<Vec<usize>, String> {
+        (self.plan.size, self.plan.spares) = (size, spares);
+        self.launch();
+        self.cue("the first write", |fleet| fleet.counted(Count::Write) > 0)?;
+        self.await_whole()?;
+        Ok(self.voters())
+    }
+
+    fn destroy(&mut self, slot: usize) {
+        self.withdraw(slot, Presence::Destroyed);
+    }
+
+    fn newcomer_dies(&mut self) -> Result<(), String> {
+        self.assemble(3, 0)?;
+        let first = self.replace(0, Presence::Destroyed);
+        self.cue("the admission", |fleet| fleet.counted(Count::Step(StepKind::Admit)) == 1)?;
+        let second = self.replace(first, Presence::Destroyed);
+        self.cue("the removal", |fleet| fleet.counted(Count::Step(StepKind::Remove)) == 1)?;
+        self.replace(second, Presence::Destroyed);
+        self.await_write()
+    }
+
+    fn stepwise_shrinking(&mut self) -> Result<(), String> {
+        for slot in self.assemble(5, 0)?.into_iter().skip(1) {
+            self.stop(slot);
+            self.run_for(3 * self.plan.replace_after);
+        }
+        ensure(self.voters().len() == 5 && self.leader().is_none(), || "the cluster has shrunk".into())
+    }
+
+    /// Asks for all original voters at once, again and again, and calls `stop` on each as soon as it gets a yes.
+    fn roll(&mut self, spares: usize, stop: fn(&mut Fleet, usize)) -> Result<(), String> {
+        let mut waiting: Vec<_> = self.assemble(3, spares)?.into_iter().map(|slot| (slot, None, 0)).collect();
+        self.until(3 * CUE_WITHIN, |fleet| {
+            waiting.retain_mut(|(slot, token, deadline)| {
+                let verdict = token.and_then(|token: usize| fleet.clients.stop_requests[token].is_allowed);
+                if verdict == Some(true) {
+                    stop(fleet, *slot);
+                    let running =
+                        fleet.voters().into_iter().filter(|slot| !fleet.hosts[*slot].is_down()).count();
+                    fleet.check(ensure(running >= 2, || format!("stopping h{slot} has cost the quorum")));
+                } else if verdict.is_some() || fleet.now >= *deadline {
+                    *token = fleet.ask_stoppable(fleet.hosts[*slot].identity.member);
+                    *deadline = fleet.now + 8 * ELECTION;
+                }
+                verdict != Some(true)
+            });
+            ensure(waiting.is_empty(), || format!("{} members may not stop", waiting.len()))
+        })?;
+        ensure(self.counted(Count::StopRefused) > 0, || "no request had to wait".into())
+    }
+
+    fn founding_alone(&mut self) -> Result<(), String> {
+        self.launch();
+        for host in &mut self.hosts {
+            host.wrong_list = Some((Micros::MAX, Ok(vec![vec![host.url.clone()]])));
+        }
+        for size in [0, 3] {
+            self.plan.size = size;
+            (0..3).for_each(|slot| self.restart(slot, ELECTION));
+            self.run_for(15 * ELECTION);
+        }
+        ensure(self.clusters.is_empty(), || "a host has founded a cluster alone".into())
+    }
+
+    fn simultaneous_reboots(&mut self) -> Result<(), String> {
+        self.launch();
+        self.cue("the first founder", |fleet| !fleet.clusters.is_empty())?;
+        self.inject(Fault::CrashEverywhere, 0);
+        self.cue("the first write", |fleet| fleet.counted(Count::Write) > 0)?;
+        for slot in 0..3 {
+            self.stop(slot);
+            let empty = self.add_host(None, None);
+            self.start(empty);
+        }
+        self.run_for(10 * ELECTION);
+        ensure(self.clusters.len() == 1, || "a second cluster was founded".into())
+    }
+
+    fn contact_during_recovery(&mut self) -> Result<(), String> {
+        self.assemble(5, 0)?;
+        self.lose_majority();
+        self.cue("the recovery", |fleet| fleet.recovery != Recovery::Pending)?;
+        self.cue("the other survivor to give up its data", |fleet| fleet.counted(Count::SetAside) == 1)
+    }
+}

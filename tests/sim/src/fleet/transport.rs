@@ -1,0 +1,223 @@
+//! A model of `net/peer`, which routes raft messages by address.
+//!
+//! A message travels on a stream that its recipient has dialled, or else is posted to the recipient's registered URL. A
+//! snapshot is always posted. The receiver checks the cluster ID, the sender and the recipient. A peer counts as connected
+//! while the stream that the local member has dialled works.
+
+use super::{
+    Event, Fleet, Input,
+    hosts::{Host, Identity, Program},
+};
+use crate::{
+    boot,
+    process::Due,
+    schedule::{MS, Micros, SECOND},
+    trace::brief,
+    transfer::{self, Transfer},
+};
+use assembly::Urls;
+use call::peer::RequestId;
+use member::SnapshotJob;
+use proto::raftpb::{Message, MessageType};
+use server::PeerEvent;
+use std::collections::BTreeMap;
+
+#[derive(Debug, Default)]
+struct Peer {
+    url: String,
+    /// False for a peer that was only introduced. Such a peer has no streams.
+    is_listed: bool,
+    /// While the peer counts as connected, the last time at which its stream worked.
+    connected_at: Option<Micros>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Transport {
+    peers: BTreeMap<u64, Peer>,
+    next_lookup: Micros,
+    /// The peer that was last asked for the member list.
+    last_asked: u64,
+}
+
+impl Transport {
+    /// Adds the members that are not known yet.
+    pub fn introduce<'a>(&mut self, members: impl Iterator<Item = (u64, &'a Urls)>) {
+        for (id, urls) in members {
+            self.peers.entry(id).or_insert_with(|| Peer { url: urls[0].clone(), ..Peer::default() });
+        }
+    }
+
+    fn listed(&self, id: u64) -> Option<&Peer> {
+        self.peers.get(&id).filter(|peer| peer.is_listed)
+    }
+}
+
+/// The process that has sent a message.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Sender {
+    slot: usize,
+    incarnation: u64,
+    identity: Identity,
+}
+
+impl Fleet {
+    fn sender(&self, slot: usize) -> Sender {
+        Sender { slot, incarnation: self.hosts[slot].incarnation, identity: self.hosts[slot].identity }
+    }
+
+    fn notify(&mut self, Sender { slot, incarnation, .. }: Sender, event: PeerEvent) {
+        self.after(100, 5 * MS, Event::Input { slot, incarnation, input: Input::Due(Due::Peer(event)) });
+    }
+
+    /// Updates the transport's peers to match the membership.
+    pub(super) fn update_peers(&mut self, slot: usize) {
+        let Host { program: Program::Member(process), transport, identity, .. } = &mut self.hosts[slot]
+        else {
+            return;
+        };
+        let members = process.member().state().members();
+        for member in members.iter().filter(|member| member.id != identity.member) {
+            let peer = transport.peers.entry(member.id).or_default();
+            (peer.url, peer.is_listed) = (member.peer_urls[0].clone(), true);
+        }
+        let gone: Vec<u64> = members.removed().filter(|id| transport.peers.remove(id).is_some()).collect();
+        gone.into_iter().for_each(|id| self.peer_event(slot, PeerEvent::Disconnected(id)));
+    }
+
+    /// The host at the URL that the member on `slot` knows for a peer.
+    fn addressee(&self, slot: usize, peer: u64) -> Option<usize> {
+        self.host_at(&self.hosts[slot].transport.peers.get(&peer)?.url)
+    }
+
+    fn can_connect(&self, from: usize, to: usize) -> bool {
+        let is_awake = |slot: usize| self.hosts[slot].paused_until <= self.now;
+        is_awake(from) && is_awake(to) && !self.network.is_cut((from, to)) && !self.network.is_cut((to, from))
+    }
+
+    /// Makes the checks of the receiver on `slot`, and tells a removed sender so.
+    fn accepts(&mut self, slot: usize, sender: Sender, recipient: u64) -> bool {
+        let host = &self.hosts[slot];
+        let Some(member) = host.member().filter(|_| host.identity.cluster == sender.identity.cluster) else {
+            return false;
+        };
+        if member.state().members().is_removed(sender.identity.member) {
+            if self.can_connect(slot, sender.slot) {
+                self.notify(sender, PeerEvent::Removed);
+            }
+            return false;
+        }
+        if !host.transport.peers.contains_key(&sender.identity.member) {
+            self.look_up_members(slot);
+            return false;
+        }
+        host.identity.member == recipient
+    }
+
+    /// Fetches the member list from the next known peer, at most once a second.
+    fn look_up_members(&mut self, slot: usize) {
+        let Transport { peers, next_lookup, last_asked } = &mut self.hosts[slot].transport;
+        let next = peers.keys().find(|id| *id > last_asked).or(peers.keys().next());
+        let Some(&peer) = next.filter(|_| self.now >= *next_lookup) else { return };
+        (*next_lookup, *last_asked) = (self.now + SECOND, peer);
+        let Some(to) = self.addressee(slot, peer).filter(|to| self.can_connect(slot, *to)) else { return };
+        if let Ok([host, asked]) = self.hosts.get_disjoint_mut([slot, to])
+            && let Some(member) = asked.member().filter(|_| asked.identity.cluster == host.identity.cluster)
+        {
+            let others = member.state().members().iter().filter(|other| other.id != host.identity.member);
+            host.transport.introduce(others.map(|other| (other.id, &other.peer_urls)));
+        }
+    }
+
+    pub(super) fn dial_all(&mut self) {
+        self.after(150 * MS, 300 * MS, Event::Dial);
+        for slot in 0..self.hosts.len() {
+            let listed = self.hosts[slot].transport.peers.iter().filter(|(_, peer)| peer.is_listed);
+            for id in listed.map(|(id, _)| *id).collect::<Vec<_>>() {
+                self.dial(self.sender(slot), id);
+            }
+        }
+    }
+
+    fn dial(&mut self, sender: Sender, id: u64) {
+        let reached = self.addressee(sender.slot, id).filter(|to| self.can_connect(sender.slot, *to));
+        let works = reached.is_some_and(|to| {
+            self.accepts(to, sender, id) && self.hosts[to].transport.listed(sender.identity.member).is_some()
+        });
+        let peer = self.hosts[sender.slot].transport.peers.get_mut(&id).expect("a listed peer");
+        if works {
+            if peer.connected_at.replace(self.now).is_none() {
+                self.notify(sender, PeerEvent::Connected(id));
+            }
+            self.note_contact(sender.slot, id);
+        } else if peer
+            .connected_at
+            .take_if(|at| reached.is_some() || self.now >= *at + self.plan.read_timeout)
+            .is_some()
+        {
+            self.notify(sender, PeerEvent::Disconnected(id));
+        }
+    }
+
+    pub(super) fn send(&mut self, slot: usize, message: Message) {
+        let (sender, id) = (self.sender(slot), message.to());
+        if !self.hosts[slot].transport.peers.contains_key(&id) {
+            return;
+        }
+        let has_dialled = |to: &usize| {
+            let peer = self.hosts[*to].transport.listed(sender.identity.member);
+            peer.is_some_and(|peer| peer.connected_at.is_some() && peer.url == self.hosts[slot].url)
+        };
+        let to = self.host_of(id).filter(has_dialled).or_else(|| self.addressee(slot, id));
+        let Some(to) = to.filter(|to| self.hosts[*to].member().is_some()) else {
+            return self.peer_event(slot, PeerEvent::Unreachable(id));
+        };
+        let is_repeatable = message.r#type() != MessageType::MsgProp;
+        for at in self.network.send((slot, to), self.now, is_repeatable, &mut self.draw) {
+            self.input_at(at, to, Input::Message(sender, Box::new(message.clone())));
+        }
+    }
+
+    pub(super) fn receive(&mut self, sender: Sender, slot: usize, message: Message) {
+        let numbers = [12, slot as u64, message.r#type() as u64, message.term(), message.index()];
+        self.trace.step(self.now, &numbers, || format!("h{slot} <- {}", brief(&message)));
+        if self.network.is_cut((sender.slot, slot)) || !self.accepts(slot, sender, message.to()) {
+            return self.notify(sender, PeerEvent::Unreachable(message.to()));
+        }
+        // A forwarded message does not name the member that has forwarded it.
+        if message.term() != 0 {
+            self.note_contact(slot, message.from());
+        }
+        self.peer_event(slot, PeerEvent::Messages(vec![message]));
+    }
+
+    pub(super) fn send_snapshot(&mut self, slot: usize, job: SnapshotJob) {
+        let (sender, id) = (self.sender(slot), job.message.to());
+        let to = self
+            .addressee(slot, id)
+            .filter(|to| self.can_connect(slot, *to) && self.accepts(*to, sender, id));
+        let duration = to.map_or(0, |_| self.draw.between(MS, self.plan.snapshot_time_max));
+        match Transfer::begin(job.message, &job.root).map(Box::new) {
+            Ok(transfer) => {
+                self.schedule.at(self.now + duration + MS, Event::Snapshot { sender, to, transfer })
+            }
+            Err(error) => self.failed(slot, &error),
+        }
+        self.copying += duration;
+    }
+
+    pub(super) fn end_snapshot(&mut self, sender: Sender, to: Option<usize>, transfer: Transfer) {
+        let (id, is_sending) =
+            (transfer.message.to(), self.hosts[sender.slot].incarnation == sender.incarnation);
+        let to =
+            to.filter(|to| is_sending && self.can_connect(sender.slot, *to) && self.accepts(*to, sender, id));
+        let arrived = to.and_then(|to| Some((to, transfer.end().ok()?)));
+        self.notify(sender, PeerEvent::SnapshotSent { to: id, delivered: arrived.is_some() });
+        let Some((to, (message, image))) = arrived else { return };
+        match transfer::save(&self.hosts[to].disk, &boot::layout(), &message, &image) {
+            // No request has the ID 0, so the server's response is dropped.
+            Ok(()) => self
+                .peer_event(to, PeerEvent::SnapshotReceived { id: RequestId(0), message: Box::new(message) }),
+            Err(error) => self.failed(to, &error),
+        }
+    }
+}
