@@ -105,8 +105,12 @@ impl Lookout {
             });
             cx.out.events.extend((!unknown.is_empty()).then_some(Event::Introduce(unknown)));
         }
-        let has_failed =
-            is_unused(cx.member) && peers().all(|report| report.is_unused) && !may_elect(cx.member, round);
+        // The other hosts may have founded a cluster without this one, and have lost its fellow founders since.
+        let is_overtaken =
+            round.members().any(|report| report.cluster_id != settings.cluster_id && report.leader != 0);
+        let has_failed = is_unused(cx.member)
+            && peers().all(|report| report.is_unused)
+            && (is_overtaken || !may_elect(cx.member, round));
         self.failed_founding_rounds = if has_failed { self.failed_founding_rounds + 1 } else { 0 };
         (self.failed_founding_rounds >= FAILED_FOUNDING_ROUNDS).then_some(Rejoin::FoundingFailed)
     }

@@ -1,14 +1,15 @@
 //! The end of a run: all faults end, and the cluster must take writes, regain its size and still have every write.
 
-use super::{ELECTION, Exemption, Fleet, hosts::Presence, quorum, recovery::Recovery, safety::ensure};
+use super::{Count, ELECTION, Exemption, Fleet, hosts::Presence, quorum, recovery::Recovery, safety::ensure};
 use crate::{
     network::LinkQuality,
     schedule::{MS, Micros},
 };
+use assembly::StepKind;
 
 /// The time after the last fault within which a write must succeed. Like all limits, it excludes copying snapshots.
 const WRITABLE_WITHIN: Micros = 20 * ELECTION;
-/// The time that each missing voter may take after the first write, in addition to `--quorate-replace-after`.
+/// The time that each missing voter may take after the first write. `--quorate-replace-after` is added once.
 const REPAIR_WITHIN: Micros = 15 * ELECTION;
 
 impl Fleet {
@@ -68,13 +69,16 @@ impl Fleet {
         })
     }
 
-    /// Waits for the repairs. An unused reservation may delay them by its lifetime.
+    /// Waits for the repairs. An unused reservation may delay them by its lifetime. After clearing learners, the leader
+    /// waits 6, 12 or 24 election timeouts for the next silent one.
     pub(super) fn await_whole(&mut self) -> Result<(), String> {
         let missing = self.plan.size.saturating_sub(self.voters().len()).max(1) as u64;
         let may_be_reserved = self.members().any(|member| member.is_reserved())
             || self.clients.stop_requests.iter().any(|request| request.is_allowed.is_none());
         let reserved = if may_be_reserved { self.plan.stop_reservation } else { 0 };
-        self.until(reserved + self.plan.replace_after + missing * REPAIR_WITHIN, |fleet| {
+        let cleared = self.counted(Count::Step(StepKind::Clear));
+        let backoff = if cleared == 0 { 0 } else { (3 * ELECTION) << cleared.min(3) };
+        self.until(reserved + backoff + self.plan.replace_after + missing * REPAIR_WITHIN, |fleet| {
             fleet.wipe_stranded();
             fleet.check_whole()
         })
