@@ -83,7 +83,7 @@ fn measure(setup: &Setup, cluster: &Cluster, model: &Model, length: Duration) ->
     }
     let mut figures = tally.figures(explained);
     figures.push(Figure { name: "first lists s", value: listing.as_secs_f64(), better: Better::Lower });
-    figures.extend(monitor.figures());
+    figures.extend(monitor.figures(tally.answered()));
     eprintln!("  {tally}; the log's sync took over half of the time of {explained} slower writes");
     Ok(Outcome { figures, is_correct: ended.is_ok() && tally.is_correct() })
 }

@@ -76,7 +76,8 @@ impl<'a> Monitor<'a> {
         bytes as f64 / MIB / f64::from(self.setup.members)
     }
 
-    pub fn figures(&self) -> Figures {
+    /// `calls` is the number of answered calls. It is lower for a server that falls behind.
+    pub fn figures(&self, calls: u64) -> Figures {
         let (cpu, generator) =
             (self.last.cpu - self.first.cpu, self.last.generator_cpu - self.first.generator_cpu);
         let figure = |name, value, better| Figure { name, value, better };
@@ -84,6 +85,11 @@ impl<'a> Monitor<'a> {
         vec![
             figure("seconds measured", self.elapsed.as_secs_f64(), Better::Neither),
             figure("CPU s, all members", cpu.as_secs_f64(), Better::Lower),
+            figure(
+                "CPU µs/answered call, all members",
+                cpu.as_secs_f64() * 1e6 / calls as f64,
+                Better::Lower,
+            ),
             figure("cores used, all members", cpu.div_duration_f64(self.elapsed), Better::Lower),
             figure("cores used, generator", generator.div_duration_f64(self.elapsed), Better::Neither),
             size("peak resident MiB/member", self.peak_sizes[0]),

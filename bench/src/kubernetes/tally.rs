@@ -80,6 +80,10 @@ impl Tally {
         self.latencies[LABELS.len() - 1].record(delay, 1);
     }
 
+    pub fn answered(&self) -> u64 {
+        self.writes + self.gets - self.unanswered
+    }
+
     pub fn is_correct(&self) -> bool {
         self.failures + self.unanswered + self.watch_faults == 0
     }
