@@ -92,6 +92,16 @@ impl Buffer {
         }
     }
 
+    /// Like [`Buffer::row`], but returns `None` also if the read would wait for the disk or fail.
+    pub fn row_without_waiting(&self, at: RowKey) -> Option<Bytes> {
+        match self.rows.get(at) {
+            Some(value) => Some(value.clone()),
+            None => {
+                self.root.get_without_waiting(Bucket::Key.name(), at.encode(&mut [0; TOMBSTONE_BYTES]))?
+            }
+        }
+    }
+
     /// Main revision of the oldest uncommitted row of the `key` bucket.
     pub fn first_uncommitted(&self) -> Option<i64> {
         self.rows.first_main()

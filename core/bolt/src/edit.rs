@@ -7,7 +7,7 @@ mod spill;
 use self::node::{Branch, Child, Item, Leaf, Node, Sources};
 use crate::{
     Error, Result,
-    file::corrupt,
+    file::{LARGE_BYTES, corrupt},
     freelist::Extent,
     page::{KEY_MAX, Page, VALUE_MAX},
     root::Root,
@@ -134,17 +134,17 @@ impl Edit {
             return Ok(None);
         }
         let full = |append_at| leaf.size + put.item.size() > append_at;
-        let right =
-            if index == leaf.items.len() && index >= KEYS_PER_PAGE_MIN && put.append_at.is_some_and(full) {
-                Leaf::new(vec![put.item])
-            } else {
-                leaf.items.insert(index, put.item);
-                leaf.size += put.item.size();
-                if leaf.items.len() <= LEAF_ITEMS_MAX {
-                    return Ok(None);
-                }
-                leaf.split_off(leaf.items.len() / 2)
-            };
+        let keys_min = if leaf.size.max(put.item.size()) > LARGE_BYTES { 1 } else { KEYS_PER_PAGE_MIN };
+        let right = if index == leaf.items.len() && index >= keys_min && put.append_at.is_some_and(full) {
+            Leaf::new(vec![put.item])
+        } else {
+            leaf.items.insert(index, put.item);
+            leaf.size += put.item.size();
+            if leaf.items.len() <= LEAF_ITEMS_MAX {
+                return Ok(None);
+            }
+            leaf.split_off(leaf.items.len() / 2)
+        };
         let (at, key_len) = (right.items[0].at, right.items[0].key_len);
         Ok(Some(Child { at, key_len, node: Node::Leaf(Box::new(right)) }))
     }

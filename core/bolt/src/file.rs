@@ -5,12 +5,16 @@ use crate::{
     cache::PageCache,
     page::{Header, PAGE_BYTES_MAX, PAGE_HEADER, Page},
 };
-use bytes::Bytes;
 use disk::File;
-use std::sync::Arc;
+use std::{io::ErrorKind, sync::Arc};
 
 /// Approximate maximum bytes of adjacent pages in one write call.
 const WRITE_RUN_BYTES: usize = 1 << 20;
+/// A value or page is *large* above this many bytes. A large value gets a leaf of its own, so that reading its
+/// neighbours stays cheap. The unused end of that leaf is a small share of it.
+pub const LARGE_BYTES: usize = 16 << 10;
+/// Maximum bytes of a page that [`PagedFile::page_without_waiting`] reads, which bounds the time spent copying.
+const WITHOUT_WAITING_BYTES_MAX: usize = 128 << 10;
 
 /// Whether a page that is read from the file is added to the cache.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,24 +42,56 @@ impl PagedFile {
         if let Some(page) = self.cache.get(id) {
             return Ok(page);
         }
-        let bytes = self.read_whole(id, high_water)?;
-        let page = Page::parse(bytes, id).map_err(|reason| corrupt(id, reason))?;
+        let page = self.read_page(id, high_water, |bytes, len| {
+            let skip = bytes.len();
+            bytes.resize(len, 0);
+            self.read_exact(&mut bytes[skip..], id, skip)
+        })?;
         if keep == Keep::Yes {
             self.cache.insert_read(id, &page);
         }
         Ok(page)
     }
 
-    fn read_whole(&self, id: u64, high_water: u64) -> Result<Bytes> {
-        let mut bytes = vec![0; self.page_size];
-        self.read_exact(&mut bytes, id, 0)?;
+    /// Like [`PagedFile::page`], but returns `None` unless the page is valid and in this cache or the kernel's. A large
+    /// page is left to the kernel's cache, because it would evict many small ones here.
+    pub fn page_without_waiting(&self, id: u64, high_water: u64) -> Option<Page> {
+        if let Some(page) = self.cache.get(id) {
+            return Some(page);
+        }
+        check_number(id, high_water).ok()?;
+        let extend = |bytes: &mut Vec<u8>, len| {
+            if len <= WITHOUT_WAITING_BYTES_MAX {
+                let skip = bytes.len();
+                bytes.resize(len, 0);
+                if self.file.read_cached_at(&mut bytes[skip..], id * self.page_size as u64 + skip as u64) {
+                    return Ok(());
+                }
+            }
+            Err(Error::Io(ErrorKind::WouldBlock.into()))
+        };
+        let page = self.read_page(id, high_water, extend).ok()?;
+        if page.bytes().len() <= LARGE_BYTES {
+            self.cache.insert_read(id, &page);
+        }
+        Some(page)
+    }
+
+    /// Reads and parses a page. `extend` must append the page's next bytes to a buffer, up to the given length.
+    fn read_page(
+        &self,
+        id: u64,
+        high_water: u64,
+        extend: impl Fn(&mut Vec<u8>, usize) -> Result<()>,
+    ) -> Result<Page> {
+        let mut bytes = Vec::new();
+        extend(&mut bytes, self.page_size)?;
         let header = Header::decode(&bytes);
         self.check_span(id, header, high_water)?;
         if header.overflow > 0 {
-            bytes.resize(header.pages() as usize * self.page_size, 0);
-            self.read_exact(&mut bytes[self.page_size..], id, self.page_size)?;
+            extend(&mut bytes, header.pages() as usize * self.page_size)?;
         }
-        Ok(bytes.into())
+        Page::parse(bytes.into(), id).map_err(|reason| corrupt(id, reason))
     }
 
     /// Fails unless the page and its overflow pages are below `high_water` and within `PAGE_BYTES_MAX`.

@@ -5,7 +5,7 @@
 use crate::{
     Error, Result, check,
     page::{Element, Page},
-    root::{Bucket, Root, Seek, Walk},
+    root::{Bucket, Root, Seek, Walk, try_lookup},
     runs::Sweep,
 };
 use bytes::Bytes;
@@ -37,7 +37,21 @@ impl ReadTx {
     /// Like [`ReadTx::get`], without I/O. The outer `None` means that the bucket or a page is not cached; the inner
     /// `None` means that the key is absent.
     pub fn get_in_memory(&self, bucket: &[u8], key: &[u8]) -> Option<Option<Bytes>> {
-        let found = self.root.lookup_in_memory(&self.root.cached(bucket)?.page, key)?;
+        self.try_get(bucket, key, |id| self.root.file.cache.get(id))
+    }
+
+    /// Like [`ReadTx::get_in_memory`], but also reads pages that are in the kernel's page cache.
+    pub fn get_without_waiting(&self, bucket: &[u8], key: &[u8]) -> Option<Option<Bytes>> {
+        self.try_get(bucket, key, |id| self.root.file.page_without_waiting(id, self.root.meta.high_water))
+    }
+
+    fn try_get(
+        &self,
+        bucket: &[u8],
+        key: &[u8],
+        load: impl Fn(u64) -> Option<Page>,
+    ) -> Option<Option<Bytes>> {
+        let found = try_lookup(&self.root.cached(bucket)?.page, key, load)?;
         Some(
             found
                 .filter(|(_, element)| !element.is_bucket())

@@ -118,18 +118,22 @@ impl Root {
         }
         Err(corrupt(self.meta.root, "the tree is too deep"))
     }
+}
 
-    /// Like [`Root::lookup`], without I/O. The outer `None` means that a page is not cached.
-    pub fn lookup_in_memory(&self, top: &Page, key: &[u8]) -> Option<Option<(Page, Element)>> {
-        let mut page = top.clone();
-        for _ in 0..DEPTH_MAX {
-            if page.is_leaf() {
-                return Some(find_in_leaf(&page, key).map(|element| (page, element)));
-            }
-            page = self.file.cache.get(page.child(page.child_for(key)).1)?;
+/// Like [`Root::lookup`], but takes pages from `load`. The outer `None` means that `load` lacked a page.
+pub fn try_lookup(
+    top: &Page,
+    key: &[u8],
+    load: impl Fn(u64) -> Option<Page>,
+) -> Option<Option<(Page, Element)>> {
+    let mut page = top.clone();
+    for _ in 0..DEPTH_MAX {
+        if page.is_leaf() {
+            return Some(find_in_leaf(&page, key).map(|element| (page, element)));
         }
-        None
+        page = load(page.child(page.child_for(key)).1)?;
     }
+    None
 }
 
 fn find_in_leaf(page: &Page, key: &[u8]) -> Option<Element> {

@@ -13,6 +13,9 @@ use std::{fmt::Debug, io, path::Path, sync::Arc};
 
 pub use real::RealDisk;
 
+/// Bytes that background work writes or frees at a time. A sync of the log may have to wait for one such step.
+pub const BACKGROUND_STEP_BYTES: u64 = 4 << 20;
+
 /// How [`Disk::open`] treats an existing or a missing file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OpenMode {
@@ -61,6 +64,11 @@ pub trait Disk: Send + Sync + Debug {
 pub trait File: Send + Sync + Debug {
     /// Fills `buf` from `offset`; returns fewer bytes only at the end of the file.
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize>;
+    /// Fills `buf` from the kernel's page cache. Returns false if that would wait for the disk, or fails for any other
+    /// reason; [`File::read_at`] then reports the error.
+    fn read_cached_at(&self, _buf: &mut [u8], _offset: u64) -> bool {
+        false
+    }
     /// Writes all of `buf` at `offset`, growing the file (zero-filled) if needed.
     fn write_at(&self, buf: &[u8], offset: u64) -> io::Result<()>;
     /// `fdatasync`: data and length durable on return.
@@ -74,6 +82,10 @@ pub trait File: Send + Sync + Debug {
     /// Reserves blocks up to `len` and extends the file to it (`fallocate` mode 0; `set_len` where unsupported). The
     /// real disk also returns `StorageFull` if that would take more than half of the free space.
     fn allocate(&self, len: u64) -> io::Result<()>;
+    /// For a file that was removed or replaced: true if it may still have another name, such as a backup's hard link.
+    fn has_other_name(&self) -> bool {
+        false
+    }
     /// Advises the kernel that the whole file will be read, in any order.
     fn expect_reads(&self) {}
     /// Advises the kernel to evict the file from its page cache. Unsynced pages stay.

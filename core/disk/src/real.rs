@@ -11,6 +11,7 @@ use nix::{
     libc,
     sys::statvfs::fstatvfs,
 };
+use rustix::io::{ReadWriteFlags, preadv2};
 use std::{
     fs,
     os::fd::AsRawFd,
@@ -118,6 +119,10 @@ impl File for RealFile {
         Ok(done)
     }
 
+    fn read_cached_at(&self, buf: &mut [u8], offset: u64) -> bool {
+        preadv2(&self.file, &mut [io::IoSliceMut::new(buf)], offset, ReadWriteFlags::NOWAIT) == Ok(buf.len())
+    }
+
     fn write_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
         self.file.write_all_at(buf, offset).map_err(|error| self.error("write", error))
     }
@@ -154,6 +159,10 @@ impl File for RealFile {
             }
         }
         if self.len()? < len { self.set_len(len) } else { Ok(()) }
+    }
+
+    fn has_other_name(&self) -> bool {
+        !self.metadata().is_ok_and(|metadata| metadata.nlink() == 0)
     }
 
     fn expect_reads(&self) {

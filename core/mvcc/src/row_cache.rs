@@ -19,6 +19,10 @@ const PREFETCH_BYTES: usize = 320;
 const CACHE_LINE_BYTES: usize = 64;
 /// A row of more bytes than this is not cached, because it would evict too many others.
 const ROW_BYTES_MAX: usize = 64 << 10;
+/// Only one in [`LARGE_ROW_ODDS`] rows above this many bytes is cached. A large row that is read often still enters
+/// soon, but reads of many different large rows do not evict the small ones.
+const LARGE_ROW_BYTES: usize = 4 << 10;
+const LARGE_ROW_ODDS: u64 = 16;
 
 /// An entry of the hash table: `[position, hash]`. The position is the value of `RowCache::written` when the row was
 /// added. The hash is that of the user key, or 0 in an empty slot.
@@ -33,6 +37,8 @@ pub(crate) struct RowCache {
     written: u64,
     /// Where in the ring the next row begins, if there is room for it.
     end: usize,
+    /// The number of large rows that were offered.
+    large_rows: u64,
 }
 
 impl Default for RowCache {
@@ -47,7 +53,13 @@ const LENGTH_BYTES: usize = 4;
 impl RowCache {
     /// Creates an empty cache. `sets` must be a power of two.
     fn new(sets: usize, ring_bytes: usize) -> RowCache {
-        RowCache { sets: vec![[[0; 2]; WAYS]; sets], ring: vec![0; ring_bytes], written: 0, end: 0 }
+        RowCache {
+            sets: vec![[[0; 2]; WAYS]; sets],
+            ring: vec![0; ring_bytes],
+            written: 0,
+            end: 0,
+            large_rows: 0,
+        }
     }
 
     /// Prefetches a key's row into the CPU cache, ahead of a [`RowCache::get`].
@@ -74,6 +86,12 @@ impl RowCache {
         let bytes = LENGTH_BYTES + row.len();
         if row.len() > ROW_BYTES_MAX || bytes > self.ring.len() {
             return;
+        }
+        if row.len() > LARGE_ROW_BYTES {
+            self.large_rows += 1;
+            if self.large_rows % LARGE_ROW_ODDS != 1 {
+                return;
+            }
         }
         let left = self.ring.len() - self.end;
         if left < bytes {

@@ -85,6 +85,11 @@ impl Encoder {
         &self.pending
     }
 
+    /// Appends zeroes, which belong to no record. The caller must write and clear the buffer next.
+    pub(crate) fn pad(&mut self, bytes: usize) {
+        self.pending.resize(self.pending.len() + bytes, 0);
+    }
+
     /// Discards the pending bytes, and shrinks the buffer after an unusually large batch.
     pub(crate) fn clear(&mut self) {
         self.pending.clear();

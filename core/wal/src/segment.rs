@@ -1,7 +1,7 @@
 //! Names, selects and preallocates segment files.
 
 use crate::{Error, Result};
-use disk::{Disk, File, OpenMode};
+use disk::{BACKGROUND_STEP_BYTES, Disk, File, OpenMode};
 use std::{fmt, io, path::Path};
 
 /// The size in bytes to which a segment is preallocated. Once a segment holds this much, the log starts a new one.
@@ -123,8 +123,11 @@ fn fill_with_zeroes(file: &dyn File, bytes: u64) -> io::Result<()> {
         let count = (bytes - offset).min(CHUNK_BYTES as u64);
         file.write_at(&zeroes[..count as usize], offset)?;
         offset += count;
+        // Sync in steps, so that the log's own syncs never queue behind a whole segment of zeroes.
+        if offset % BACKGROUND_STEP_BYTES == 0 || offset == bytes {
+            file.sync_data()?;
+        }
     }
-    file.sync_data()?;
     // Evict the zeroes from the page cache. The kernel caches them in units of up to a megabyte, and would count a
     // whole unit as written each time a small append is synced.
     file.uncache()

@@ -22,6 +22,9 @@ use std::{
     sync::Arc,
 };
 
+/// The usual size of a page of the kernel's page cache, in bytes.
+const PAGE_BYTES: u64 = 4096;
+
 /// An open log, positioned for appending.
 #[derive(Debug)]
 pub struct Wal {
@@ -362,9 +365,14 @@ impl Wal {
         if pending.is_empty() {
             return Ok(());
         }
-        let count = pending.len() as u64;
-        self.tail().file.write_at(pending, self.offset)?;
-        self.offset += count;
+        let end = self.offset + pending.len() as u64;
+        // Write a new page whole. For a partial write, the kernel would first read the page's zeroes from the disk.
+        if end > self.offset.next_multiple_of(PAGE_BYTES) {
+            let page_end = end.next_multiple_of(PAGE_BYTES).min(self.segment_bytes);
+            self.encoder.pad(page_end.saturating_sub(end) as usize);
+        }
+        self.tail().file.write_at(self.encoder.pending(), self.offset)?;
+        self.offset = end;
         self.unsynced = true;
         self.encoder.clear();
         Ok(())

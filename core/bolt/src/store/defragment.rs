@@ -47,7 +47,7 @@ pub struct Copied {
 pub struct ReplacedFile(ReadTx);
 
 impl ReplacedFile {
-    /// Truncates the file by `SHRINK_BYTES`, unless a reader still uses it. Returns true once the file is empty.
+    /// Truncates the file by `SHRINK_BYTES`, unless a reader still uses it. Returns true once nothing is left to free.
     /// Freeing all of its space at once would stall concurrent syncs of other files.
     pub fn shrink(&self) -> Result<bool> {
         let root = &self.0.root;
@@ -55,6 +55,9 @@ impl ReplacedFile {
             return Ok(false);
         }
         let file = &root.file.file;
+        if file.has_other_name() {
+            return Ok(true);
+        }
         let rest = file.len()?.saturating_sub(SHRINK_BYTES);
         file.set_len(rest)?;
         Ok(rest == 0)

@@ -164,3 +164,38 @@ fn a_commit_makes_few_disk_calls() {
     put(&mut store, 1..5000, true);
     assert!(disk.changes() - changes <= 6, "{} calls", disk.changes() - changes);
 }
+
+/// Appends small values and values of 55 kB in turns, and reopens the file with an empty cache.
+fn mixed_sizes(disk: Arc<dyn Disk>, path: &Path) -> bolt::ReadTx {
+    let mut store = Store::open(disk.clone(), path, Options::default()).unwrap();
+    let mut tx = store.begin();
+    tx.create_bucket_if_missing(b"key").unwrap();
+    for (number, bytes) in (0..6).zip([100, 55_000].into_iter().cycle()) {
+        tx.put(b"key", &key(number), &vec![number as u8; bytes], true).unwrap();
+    }
+    tx.commit().unwrap();
+    drop(store);
+    Store::read(&*disk, path, 16 << 20).unwrap()
+}
+
+#[test]
+fn reading_a_small_value_does_not_load_its_large_neighbours() {
+    let reader = mixed_sizes(Arc::new(SimDisk::new()), Path::new("db"));
+    reader.get(b"key", &key(2)).unwrap();
+    assert_eq!([1, 2, 3].map(|n| reader.get_in_memory(b"key", &key(n)).is_some()), [false, true, false]);
+    assert_eq!(reader.check().unwrap(), [""; 0]);
+}
+
+#[test]
+fn values_in_the_kernels_cache_are_read_without_waiting() {
+    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join("without-waiting.db");
+    let file = disk::RealDisk.open(&path, OpenMode::Truncate).unwrap();
+    let reader = mixed_sizes(Arc::new(disk::RealDisk), &path);
+    // Some file systems do not support such reads.
+    let supported = file.read_cached_at(&mut [0], 0);
+    for (number, is_small) in [(2, true), (3, false)] {
+        let value = reader.get_without_waiting(b"key", &key(number));
+        assert_eq!(reader.get_in_memory(b"key", &key(number)).is_some(), supported && is_small);
+        assert_eq!(value, supported.then(|| reader.get(b"key", &key(number)).unwrap()));
+    }
+}

@@ -1,7 +1,7 @@
-//! A watch event, encoded once and shared by all watchers that receive it.
+//! A watch event, which shares the stored rows with all watchers that receive it.
 //!
-//! The bytes are the body of an `mvccpb.Event`: the type (field 1, absent for PUT) and the stored `KeyValue` (field 2).
-//! The previous `KeyValue` (field 3) is kept separately, because only some watchers request it.
+//! It encodes as an `mvccpb.Event`: the type (field 1, absent for PUT), the stored `KeyValue` (field 2), and for some
+//! watchers the previous `KeyValue` (field 3). Rows are already encoded, and are copied only into the response.
 
 use crate::Change;
 use bytes::{BufMut, Bytes, BytesMut};
@@ -18,52 +18,54 @@ const KV_FIELD_MOD_REVISION: u32 = 3;
 /// An encoded event. Cloning shares the bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
-    /// The encoded type and `KeyValue` fields.
-    head: Bytes,
+    is_delete: bool,
+    kv: Bytes,
     prev: Option<Bytes>,
 }
 
 impl Event {
-    /// Encodes the event of a change. A tombstone's row stores only the key, so the mod revision is added here.
+    /// The event of a change. A tombstone's row stores only the key, so the mod revision is added here.
     pub fn new(change: &Change) -> Event {
-        let mut head = BytesMut::with_capacity(change.kv.len() + 24);
-        if change.tombstone {
-            encode_key(FIELD_TYPE, WireType::Varint, &mut head);
-            encode_varint(TYPE_DELETE, &mut head);
+        let kv = if change.tombstone {
             let revision = change.revision.main as u64;
-            let len = change.kv.len() + 1 + encoded_len_varint(revision);
-            encode_key(FIELD_KV, WireType::LengthDelimited, &mut head);
-            encode_varint(len as u64, &mut head);
-            head.put_slice(&change.kv);
-            encode_key(KV_FIELD_MOD_REVISION, WireType::Varint, &mut head);
-            encode_varint(revision, &mut head);
+            let mut kv = Vec::with_capacity(change.kv.len() + 1 + encoded_len_varint(revision));
+            kv.put_slice(&change.kv);
+            encode_key(KV_FIELD_MOD_REVISION, WireType::Varint, &mut kv);
+            encode_varint(revision, &mut kv);
+            kv.into()
         } else {
-            encode_key(FIELD_KV, WireType::LengthDelimited, &mut head);
-            encode_varint(change.kv.len() as u64, &mut head);
-            head.put_slice(&change.kv);
-        }
-        Event { head: head.freeze(), prev: None }
+            change.kv.clone()
+        };
+        Event { is_delete: change.tombstone, kv, prev: None }
     }
 
     /// A copy of the event with the key's previous `KeyValue`, which is already encoded.
     pub fn with_prev(&self, prev: Option<Bytes>) -> Event {
-        Event { head: self.head.clone(), prev }
+        Event { is_delete: self.is_delete, kv: self.kv.clone(), prev }
     }
 
     pub fn encoded_len(&self) -> usize {
-        let prev = self.prev.as_ref().map_or(0, |p| 1 + encoded_len_varint(p.len() as u64) + p.len());
-        self.head.len() + prev
+        let field_len = |row: &Bytes| 1 + encoded_len_varint(row.len() as u64) + row.len();
+        2 * usize::from(self.is_delete) + field_len(&self.kv) + self.prev.as_ref().map_or(0, field_len)
     }
 
     /// Appends the body of the `mvccpb.Event`.
     pub fn encode(&self, out: &mut BytesMut) {
-        out.put_slice(&self.head);
+        if self.is_delete {
+            encode_key(FIELD_TYPE, WireType::Varint, out);
+            encode_varint(TYPE_DELETE, out);
+        }
+        put_row(FIELD_KV, &self.kv, out);
         if let Some(prev) = &self.prev {
-            encode_key(FIELD_PREV_KV, WireType::LengthDelimited, out);
-            encode_varint(prev.len() as u64, out);
-            out.put_slice(prev);
+            put_row(FIELD_PREV_KV, prev, out);
         }
     }
+}
+
+fn put_row(field: u32, row: &[u8], out: &mut BytesMut) {
+    encode_key(field, WireType::LengthDelimited, out);
+    encode_varint(row.len() as u64, out);
+    out.put_slice(row);
 }
 
 #[cfg(test)]

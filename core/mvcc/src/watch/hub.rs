@@ -586,5 +586,7 @@ fn previous(change: &Change, mvcc: &Mvcc, buffer: &Buffer) -> Result<Option<Byte
     if revision < mvcc.compact_revision() {
         return Ok(None);
     }
-    mvcc.row(change.key(), revision).map(|at| mvcc.value(buffer, at)).transpose()
+    let Some(at) = mvcc.row(change.key(), revision) else { return Ok(None) };
+    // The first way keeps a large value, which is obsolete now, out of the page cache.
+    buffer.row_without_waiting(at.into()).map_or_else(|| mvcc.value(buffer, at), Ok).map(Some)
 }

@@ -85,7 +85,7 @@ impl KvStore {
         Ok(RangeStart::Task(Box::new(task)))
     }
 
-    /// Serves a single-key range, unless its row is not in memory.
+    /// Serves a single-key range, unless reading its row would wait for the disk.
     fn range_one(&mut self, request: &RangeRequest) -> Result<Option<KvReply>, Failure> {
         if !select::is_one_row(request) {
             return Ok(None);
@@ -95,7 +95,7 @@ impl KvStore {
         let Some(row) = self.mvcc.row(&request.key, at) else {
             return Ok(Some(KvReply::new(revision, Vec::new())));
         };
-        let row = self.row_in_memory(row)?;
+        let row = self.buffer.row_without_waiting(row.into());
         if at == revision
             && let Some(row) = &row
         {

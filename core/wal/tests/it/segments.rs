@@ -226,3 +226,14 @@ fn overwritten_entries_are_not_replayed() {
     drop(wal);
     assert_eq!(replayed(&own, 15, 1), (16..=20).map(|index| (index, 1)).collect::<Vec<_>>());
 }
+
+#[test]
+fn purging_frees_a_file_in_steps_unless_it_has_a_hard_link() {
+    let (dir, step) = (scratch("purge-steps"), disk::BACKGROUND_STEP_BYTES);
+    RealDisk.create_dir_all(&dir).unwrap();
+    let files = ["a.wal", "b.wal"].map(|name| RealDisk.open(&dir.join(name), OpenMode::Create).unwrap());
+    files.iter().for_each(|file| file.set_len(3 * step).unwrap());
+    std::fs::hard_link(dir.join("b.wal"), dir.join("backup")).unwrap();
+    assert_eq!(purge(&RealDisk, &dir, "wal", 0).unwrap(), ["a.wal", "b.wal"]);
+    assert_eq!(files.map(|file| file.len().unwrap()), [step, 3 * step]);
+}
