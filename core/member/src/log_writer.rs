@@ -33,7 +33,6 @@ pub struct Pending {
     persisted: Option<u64>,
     /// The index of a snapshot file that these jobs saved.
     pub saved: Option<u64>,
-    pub sync: bool,
 }
 
 #[derive(Debug)]
@@ -88,32 +87,27 @@ impl LogWriter {
         encode: &mut dyn FnMut(&raftpb::Snapshot) -> Vec<u8>,
     ) -> wal::Result<Pending> {
         let mut persisted = None;
-        let mut sync = false;
         let mut saved = None;
         for job in jobs {
             match job {
                 LogJob::Persist(job) => {
-                    sync |= job.sync;
                     persisted = Some(job.number);
                     self.append(job)?;
                 }
                 LogJob::Snapshot(snapshot) => {
                     let index = self.append_snapshot(&snapshot, &encode(&snapshot))?;
                     saved = Some(index);
-                    sync = true;
                 }
             }
         }
-        Ok(Pending { persisted, saved, sync })
+        Ok(Pending { persisted, saved })
     }
 
     /// The second half of [`LogWriter::handle`]: syncs, and returns the completed jobs.
     pub fn finish(&mut self, pending: Pending) -> wal::Result<Vec<LogDone>> {
-        let Pending { persisted, saved, sync } = pending;
+        let Pending { persisted, saved } = pending;
         let mut done = Vec::new();
-        if sync {
-            self.wal.sync()?;
-        }
+        self.wal.sync()?;
         if let Some(index) = saved {
             self.wal.release_to(index)?;
             done.push(LogDone::SnapshotSaved { index });

@@ -73,9 +73,7 @@ pub fn calls(metrics: &Metrics, api: &Api, slow_applies: u64) {
 /// Records the timing of one batch of the log writer.
 pub fn logged(metrics: &Metrics, took: &LogTiming) {
     metrics.wal_write_bytes.set(took.bytes as i64);
-    if let Some(sync) = took.sync {
-        metrics.wal_fsync.observe_time(sync);
-    }
+    metrics.wal_fsync.observe_time(took.sync);
     if took.saved {
         metrics.snap_marshal.observe_time(took.encode);
         metrics.snap_save.observe_time(took.write);

@@ -74,8 +74,8 @@ pub struct LogTiming {
     pub bytes: u64,
     /// The time to write the batch, without the WAL sync.
     pub write: Duration,
-    /// The duration of the WAL sync; `None` if the batch needed no sync.
-    pub sync: Option<Duration>,
+    /// The duration of the WAL sync.
+    pub sync: Duration,
     /// True if a snapshot file was written and synced, which then accounts for most of `write`.
     pub saved: bool,
     /// The part of `write` spent encoding the snapshot file.
@@ -277,9 +277,9 @@ fn handle(writer: &mut LogWriter, jobs: Vec<LogJob>) -> wal::Result<(Vec<LogDone
         encode += started.elapsed();
         file
     })?;
-    let (write, saved, syncs) = (started.elapsed(), pending.saved.is_some(), pending.sync);
+    let (write, saved) = (started.elapsed(), pending.saved.is_some());
     let done = writer.finish(pending)?;
-    let sync = syncs.then(|| started.elapsed() - write);
+    let sync = started.elapsed() - write;
     let now = writer.written();
     Ok((
         done,

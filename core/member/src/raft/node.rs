@@ -4,6 +4,8 @@
 //! first. A follower sends votes and append responses only after its disk has synced. It sends heartbeat responses and
 //! forwarded requests at once, so a ReadIndex round never waits for a follower's disk.
 
+mod shortcuts;
+
 use super::{convert, guard, log_window::LogWindow, slog_bridge};
 use bytes::Bytes;
 use proto::raftpb;
@@ -68,7 +70,7 @@ pub struct ReadIndex {
     pub index: u64,
 }
 
-/// A write to the log. Job numbers increase, and confirming a job confirms all earlier ones.
+/// A write to the log, which must be synced. Job numbers increase, and confirming a job confirms all earlier ones.
 #[derive(Debug, Default)]
 pub struct Persist {
     pub number: u64,
@@ -76,8 +78,6 @@ pub struct Persist {
     pub hard_state: Option<raftpb::HardState>,
     /// A snapshot received from the leader, to be recorded before the entries.
     pub snapshot: Option<raftpb::Snapshot>,
-    /// Whether the job needs an fdatasync. False if, for example, only the commit index changed.
-    pub sync: bool,
 }
 
 #[derive(Debug, Default)]
@@ -258,8 +258,7 @@ impl Node {
             return Ok(());
         }
         self.adopt_commit_of_candidate(&mut message);
-        // Ignore errors, which mean an unknown peer or a dropped proposal. The sender simply gets no response.
-        let _ = self.raw.step(message);
+        self.step_with_shortcuts(message);
         self.redraw_election_timeout();
         Ok(())
     }
@@ -438,26 +437,23 @@ impl Node {
         self.raw.mut_store().append(fresh);
         self.raw.advance_append_async(ready);
 
-        if !sync && self.outstanding.is_empty() {
-            // Nothing needs a sync, so the commit index is written with the next job.
-            self.lazy_state = hard_state.or(self.lazy_state.take());
-            if !self.leads_as_removed() {
-                self.raw.on_persist_ready(number);
+        // A change of only the commit index needs no sync, and is written with the next job.
+        self.lazy_state = hard_state.or(self.lazy_state);
+        if sync {
+            self.outstanding.push_back(number);
+            let snapshot = snapshot.as_ref().map(convert::snapshot_out);
+            output.persist = Some(Persist { number, entries, hard_state: self.lazy_state.take(), snapshot });
+        }
+        match self.outstanding.back() {
+            Some(_) if after_sync.is_empty() => {}
+            Some(last_job) => self.held.push_back((*last_job, after_sync)),
+            None => {
+                if !self.leads_as_removed() {
+                    self.raw.on_persist_ready(number);
+                }
+                output.messages.extend(after_sync);
             }
-            output.messages.extend(after_sync);
-            return;
         }
-        if !after_sync.is_empty() {
-            self.held.push_back((number, after_sync));
-        }
-        self.outstanding.push_back(number);
-        output.persist = Some(Persist {
-            number,
-            entries,
-            hard_state: hard_state.or(self.lazy_state.take()),
-            snapshot: snapshot.as_ref().map(convert::snapshot_out),
-            sync,
-        });
     }
 
     pub fn status(&self) -> RaftStatus {

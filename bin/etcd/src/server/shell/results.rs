@@ -54,6 +54,6 @@ impl Shell {
 
     pub(super) fn record_log_write(&self, took: &LogTiming) {
         observe::logged(&self.metrics, took);
-        took.sync.into_iter().for_each(notices::synced);
+        notices::synced(took.sync);
     }
 }

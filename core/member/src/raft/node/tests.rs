@@ -250,3 +250,75 @@ fn a_learner_with_a_longer_log_learns_the_commit_index_from_a_candidate() {
     assert_eq!(commit_after_request(2), 3);
     assert_eq!(commit_after_request(1), 1, "the logs differ");
 }
+
+/// Voters 1 to `voters`, of which 1 leads, and one learner after them.
+fn cluster(voters: u64) -> Vec<Node> {
+    let node = |id| {
+        let config = NodeConfig { id, election_ticks: 10, pre_vote: true, seed: id };
+        let conf_state = raftpb::ConfState::simple((1..=voters).collect(), vec![voters + 1]);
+        Node::new(&config, NodeLog { conf_state, ..NodeLog::default() }).unwrap()
+    };
+    let mut nodes: Vec<Node> = (1..=voters + 1).map(node).collect();
+    nodes[0].campaign();
+    exchange(&mut nodes);
+    nodes
+}
+
+/// Persists the output of node `from`, delivers its messages for node `to`, and returns their types. Its other messages
+/// are lost.
+fn deliver(nodes: &mut [Node], from: usize, to: usize) -> Vec<raftpb::MessageType> {
+    let mut types = Vec::new();
+    while let Some(output) = nodes[from - 1].poll() {
+        output.persist.into_iter().for_each(|job| nodes[from - 1].persisted(job.number));
+        for message in output.messages.iter().filter(|message| message.to() == to as u64) {
+            nodes[to - 1].step(message).unwrap();
+            types.push(message.r#type());
+        }
+    }
+    types
+}
+
+#[test]
+fn a_read_needs_no_heartbeats_if_its_member_and_the_leader_are_a_majority() {
+    use raftpb::MessageType::{MsgHeartbeat, MsgReadIndexResp};
+    for (voters, reader, response) in [(3, 2, MsgReadIndexResp), (3, 4, MsgHeartbeat), (4, 2, MsgHeartbeat)] {
+        let mut nodes = cluster(voters);
+        nodes[reader - 1].read_index(7);
+        deliver(&mut nodes, reader, 1);
+        assert_eq!(deliver(&mut nodes, 1, reader), [response]);
+        let confirmed = (response == MsgReadIndexResp).then_some(ReadIndex { context: 7, index: 1 });
+        assert_eq!(drive(&mut nodes[reader - 1]).1, confirmed.as_slice());
+    }
+}
+
+#[test]
+fn a_deposed_leader_cannot_confirm_a_read() {
+    let mut nodes = cluster(3);
+    nodes[0].transfer_leader(3);
+    for (from, to) in [(1, 3), (3, 2), (2, 3), (3, 2), (2, 3)] {
+        deliver(&mut nodes, from, to);
+    }
+    assert_eq!((nodes[0].status().leader, nodes[1].status().leader), (1, 3));
+    nodes[1].read_index(7);
+    let request = nodes[1].poll().unwrap().messages.remove(0);
+    nodes[0].step(&raftpb::Message { to: Some(1), ..request }).unwrap();
+    assert_eq!(deliver(&mut nodes, 1, 2), [raftpb::MessageType::MsgReadIndexResp]);
+    assert_eq!(drive(&mut nodes[1]).1, []);
+}
+
+#[test]
+fn a_new_commit_index_is_not_acknowledged_but_a_lost_acknowledgement_is_repeated() {
+    let mut nodes = cluster(3);
+    assert!(nodes[0].propose(vec![Bytes::from_static(b"x")]));
+    let output = nodes[0].poll().unwrap();
+    nodes[0].persisted(output.persist.unwrap().number);
+    output.messages.iter().for_each(|message| nodes[message.to() as usize - 1].step(message).unwrap());
+    drive(&mut nodes[2]);
+    deliver(&mut nodes, 2, 1);
+    deliver(&mut nodes, 1, 3);
+    assert_eq!(deliver(&mut nodes, 3, 1), []);
+    assert_eq!((nodes[2].status().commit, nodes[0].progress()[2].matched), (2, 1));
+    nodes[0].tick();
+    exchange(&mut nodes);
+    assert_eq!(nodes[0].progress()[2].matched, 2);
+}
