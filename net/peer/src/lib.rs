@@ -2,7 +2,7 @@
 //!
 //! The main loop sends messages through [`Transport`] and receives [`Event`]s. One thread, `peer`, runs all sockets in
 //! a poll loop. The exception is a snapshot transfer, which gets its own thread and connection so that it cannot delay
-//! heartbeats.
+//! heartbeats. On a small machine, the main loop does most of the thread's work itself ([`Transport::run_inline`]).
 //!
 //! Two members share four streams, which are long-lived HTTP responses: each member dials two (`msgapp` and `message`)
 //! and reads from them. While no stream is open, each message is sent as a POST request (the pipeline). All message
@@ -25,6 +25,7 @@ mod identity;
 mod mailbox;
 mod node;
 mod post_error;
+mod runner;
 mod snapshot;
 mod throttle;
 mod totals;

@@ -104,7 +104,7 @@ impl Mailbox {
         std::mem::take(&mut *self.lock())
     }
 
-    fn wake(&self) {
+    pub(crate) fn wake(&self) {
         if let Err(error) = self.waker.wake() {
             // The eventfd is open, so the write fails only if its counter is full. A wake-up is then pending anyway.
             debug_assert_eq!(error.kind(), io::ErrorKind::WouldBlock);

@@ -4,12 +4,14 @@ use crate::{
     Config, DatabaseCheck, EventSink, Image, Listener, Request, RequestId, Totals,
     mailbox::{Command, Mailbox},
     node::Node,
+    runner::Runner,
     totals::Counts,
 };
 use call::HttpResponse;
 use proto::raftpb::Message;
 use std::{
     io,
+    os::fd::RawFd,
     sync::Arc,
     thread::{self, JoinHandle},
 };
@@ -17,6 +19,7 @@ use std::{
 /// A handle to the peer thread. Dropping it stops the thread.
 pub struct Transport {
     mailbox: Arc<Mailbox>,
+    runner: Arc<Runner>,
     counts: Arc<Counts>,
     /// `None` once stopped.
     thread: Option<JoinHandle<io::Result<Vec<Listener>>>>,
@@ -39,14 +42,35 @@ impl Transport {
         let counts = Arc::new(Counts::default());
         let node = Node::new(config, listeners, events, check, counts.clone())?;
         let mailbox = node.mailbox();
-        let thread = thread::Builder::new().name("peer".into()).spawn(move || node.run())?;
-        Ok(Transport { mailbox, counts, thread: Some(thread) })
+        let runner = Arc::new(Runner::new(node));
+        let for_thread = runner.clone();
+        let thread = thread::Builder::new().name("peer".into()).spawn(move || for_thread.run())?;
+        Ok(Transport { mailbox, runner, counts, thread: Some(thread) })
+    }
+
+    /// Moves socket I/O to the caller's thread. The caller must call [`Transport::poll`] each time the returned
+    /// descriptor becomes readable. The descriptor is open as long as the transport exists.
+    pub fn run_inline(&self) -> RawFd {
+        let descriptor = self.runner.set_inline();
+        self.mailbox.wake();
+        descriptor
+    }
+
+    /// After [`Transport::run_inline`], handles pending input and commands without waiting. Otherwise does nothing.
+    pub fn poll(&self) {
+        if self.runner.is_inline() {
+            self.runner.poll();
+        }
     }
 
     /// Sends each message to the member in its `to` field, and discards it if that is 0. Use
     /// [`Transport::send_snapshot`] for snapshots.
     pub fn send(&self, messages: Vec<Message>) {
-        self.mailbox.post(Command::Send(messages));
+        if self.runner.is_inline() {
+            self.runner.send(messages);
+        } else {
+            self.mailbox.post(Command::Send(messages));
+        }
     }
 
     /// Sends a `MsgSnap` with its database. [`crate::Event::SnapshotSent`] reports the result.
@@ -107,6 +131,7 @@ impl Transport {
     fn end(&mut self) -> io::Result<Vec<Listener>> {
         let Some(thread) = self.thread.take() else { return Ok(Vec::new()) };
         self.mailbox.post(Command::Stop);
+        thread.thread().unpark();
         thread.join().map_err(|_| io::Error::other("the peer thread has panicked"))?
     }
 }

@@ -13,9 +13,10 @@ use crate::{
 };
 use call::Outbox;
 use link::Address;
-use mio::{Token, Waker};
+use mio::{Interest, Token, Waker, unix::SourceFd};
 use std::{
     io,
+    os::fd::RawFd,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -24,6 +25,7 @@ use std::{
 const ACCEPTS_PER_TURN: usize = 128;
 
 const WAKER: Token = Token(usize::MAX);
+const EXTERNAL: Token = Token(usize::MAX - 1);
 
 /// All client connections, driven by [`Server::poll`].
 #[derive(Debug)]
@@ -38,6 +40,7 @@ pub struct Server {
     listeners: Vec<Listener>,
     accepting: bool,
     draining: bool,
+    external_ready: bool,
 }
 
 impl Server {
@@ -54,7 +57,18 @@ impl Server {
         let pool = WorkerPool::start(threads, &service, &waker)?;
         let admission = Admission::new(service.clone(), waker.clone());
         let (counts, listeners, accepting, draining) = (Vec::new(), Vec::new(), false, false);
-        Ok(Server { worker, pool, counts, admission, service, waker, listeners, accepting, draining })
+        Ok(Server {
+            worker,
+            pool,
+            counts,
+            admission,
+            service,
+            waker,
+            listeners,
+            accepting,
+            draining,
+            external_ready: false,
+        })
     }
 
     /// The number of workers, external ones included, for [`Outbox::new`].
@@ -105,6 +119,21 @@ impl Server {
         Ok(self.waker.clone())
     }
 
+    /// Makes [`Server::poll`] also return when `descriptor` becomes readable (edge-triggered).
+    pub fn register_external(&self, descriptor: RawFd) -> io::Result<()> {
+        self.worker.registry().register(&mut SourceFd(&descriptor), EXTERNAL, Interest::READABLE)
+    }
+
+    /// True if the descriptor of [`Server::register_external`] has become readable since the last call.
+    pub fn take_external_ready(&mut self) -> bool {
+        std::mem::take(&mut self.external_ready)
+    }
+
+    /// True if other threads serve the connections.
+    pub fn has_worker_threads(&self) -> bool {
+        self.connection_workers() > 1
+    }
+
     /// The number of open connections of any protocol.
     pub fn connections(&self) -> usize {
         self.service.open()
@@ -127,6 +156,7 @@ impl Server {
         let (listeners, mut woken) = (&mut self.listeners, false);
         let now = self.worker.poll(timeout, true, |token| match token {
             WAKER => woken = true,
+            EXTERNAL => self.external_ready = true,
             Token(token) => {
                 if let Some(listener) = listeners.get_mut(token - OTHER_TOKENS) {
                     listener.ready = true;

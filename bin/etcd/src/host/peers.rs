@@ -18,7 +18,11 @@ use state::Membership;
 use std::{
     collections::BTreeMap,
     io::{self, Read},
-    sync::{Arc, mpsc},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::SeqCst},
+        mpsc,
+    },
     time::Duration,
 };
 
@@ -29,6 +33,8 @@ pub struct Peers {
     /// `None` without `auto`.
     lookups: Option<Lookups>,
     addresses: mpsc::Receiver<assembly::Addresses>,
+    /// True during [`Peers::poll`], whose events need not wake the main loop.
+    polling: Arc<AtomicBool>,
     /// Events that [`Peers::messages`] has set aside.
     deferred: Vec<Event>,
     /// The local member's ID.
@@ -73,7 +79,7 @@ pub fn transport_config(config: &Config, member_id: u64, cluster_id: u64, dialer
 }
 
 /// Returns a function that queues a value for the main loop and wakes it.
-fn to_main_loop<T>(sink: mpsc::Sender<T>, waker: Arc<mio::Waker>) -> impl FnMut(T) {
+fn to_main_loop<T>(sink: mpsc::Sender<T>, waker: Arc<mio::Waker>) -> impl Fn(T) {
     move |value| {
         // Sending fails only after the main loop has ended.
         if sink.send(value).is_ok()
@@ -102,18 +108,27 @@ impl Peers {
         remotes: &[Remote],
         listeners: Vec<Listener>,
         dialer: Dialer,
-        waker: Arc<mio::Waker>,
+        rpc: &::rpc::Server,
     ) -> io::Result<Peers> {
         let settings = member.settings();
         let (sink, inbox) = mpsc::channel();
         let transport_config = transport_config(config, settings.member_id, settings.cluster_id, dialer);
+        let (waker, polling) = (rpc.waker()?, Arc::new(AtomicBool::new(false)));
         let (found, addresses) = mpsc::channel();
         let start_lookups =
             |auto: &Auto| Lookups::start(auto.source.clone(), to_main_loop(found, waker.clone()));
         let lookups = config.cluster.auto().map(start_lookups).transpose()?;
-        let events = Box::new(to_main_loop(sink, waker));
+        let (main_loop_polls, send_and_wake) = (polling.clone(), to_main_loop(sink.clone(), waker));
+        let events = Box::new(move |events| match main_loop_polls.load(SeqCst) {
+            true => drop(sink.send(events)),
+            false => send_and_wake(events),
+        });
         let transport =
             Transport::start(transport_config, listeners, events, database_check(config, member))?;
+        // A main loop that serves the client connections itself also serves the peers.
+        if !rpc.has_worker_threads() {
+            rpc.register_external(transport.run_inline())?;
+        }
         for remote in remotes {
             transport.add_remote(remote.id, remote.peer_urls.clone());
         }
@@ -122,6 +137,7 @@ impl Peers {
             inbox,
             lookups,
             addresses,
+            polling,
             deferred: Vec::new(),
             own: settings.member_id,
             known: BTreeMap::new(),
@@ -129,6 +145,13 @@ impl Peers {
         };
         peers.set_members(member.state().members());
         Ok(peers)
+    }
+
+    /// Reads the peers' input if the transport runs on this thread. The caller must take the events next.
+    pub fn poll(&self) {
+        self.polling.store(true, SeqCst);
+        self.transport.poll();
+        self.polling.store(false, SeqCst);
     }
 
     /// Returns the events for the server, oldest first, and records the transport's timings.
@@ -184,6 +207,7 @@ impl Peers {
 
     /// Returns the raft messages of the `wanted` types, and keeps all other events for [`Peers::events`].
     pub fn messages(&mut self, wanted: impl Fn(MessageType) -> bool) -> Vec<Message> {
+        self.transport.poll();
         let mut messages = Vec::new();
         for mut event in self.inbox.try_iter().flatten() {
             if let Event::Messages(batch) = &mut event {

@@ -66,7 +66,7 @@ pub(super) fn assemble(
 
     let (sender, results) = mpsc::channel();
     let waker = rpc.waker().map_err(text)?;
-    let to_main = ResultSender::new(sender, waker.clone());
+    let to_main = ResultSender::new(sender, waker);
     let readers = Readers::start(&to_main).map_err(text)?;
     let (tokens, secret_settings) = startup::tokens(&config)?;
     let secrets = Secrets::start(&secret_settings, &to_main).map_err(text)?;
@@ -89,8 +89,8 @@ pub(super) fn assemble(
         settings::server_config(&config, (id, opened.cluster_id), api, caretaker, budget, rpc.workers())?;
     let server =
         Server::new(settings, opened.log, opened.state, clock.now_ms()).map_err(|e| e.to_string())?;
-    let peers = Peers::start(&config, server.member(), &remotes, peer_sockets, members.dialer, waker)
-        .map_err(text)?;
+    let peers =
+        Peers::start(&config, server.member(), &remotes, peer_sockets, members.dialer, &rpc).map_err(text)?;
     notices::started(&config, id, alone);
     web::listen_for_metrics(&mut rpc, &config.listen, clients.scrapes.as_ref())?;
     let extensive = config.observe.extensive_metrics;

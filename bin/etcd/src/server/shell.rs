@@ -171,6 +171,9 @@ impl Driver for Shell {
     }
 
     fn peer_events(&mut self) -> Vec<PeerEvent> {
+        if self.clients.rpc.take_external_ready() {
+            self.peers.poll();
+        }
         self.peers.events(&self.metrics)
     }
 

@@ -14,6 +14,7 @@ use std::{
     io,
     net::SocketAddr,
     ops::{Index, IndexMut},
+    os::fd::{AsRawFd, RawFd},
     time::{Duration, Instant},
 };
 
@@ -41,6 +42,10 @@ impl Connections {
             readable: VecDeque::new(),
             scratch: vec![0; READ_BYTES].into_boxed_slice(),
         }
+    }
+
+    pub(super) fn descriptor(&self) -> RawFd {
+        self.poll.as_raw_fd()
     }
 
     pub(super) fn poll(&mut self, events: &mut Events, timeout: Duration) -> io::Result<()> {

@@ -35,9 +35,9 @@ impl Listeners {
     }
 
     /// Returns the sockets, ready to be registered with another poll instance.
-    pub(super) fn release(mut self, registry: &Registry) -> io::Result<Vec<Listener>> {
+    pub(super) fn release(&mut self, registry: &Registry) -> io::Result<Vec<Listener>> {
         self.listeners.iter_mut().try_for_each(|listener| listener.socket.deregister(registry))?;
-        Ok(self.listeners)
+        Ok(std::mem::take(&mut self.listeners))
     }
 
     /// Returns the index of the listener with this token, or `None` for a connection's token. `token` must not be the

@@ -1,4 +1,4 @@
-//! The peer thread: one poll loop for all peer connections. It blocks only in the poll.
+//! The poll loop for all peer connections, which `runner.rs` drives. It blocks only in the poll.
 //!
 //! Each iteration handles socket events, executes queued commands, reads, runs due timers, writes, and finally delivers
 //! all events to the main loop in one batch.
@@ -53,11 +53,16 @@ use request::Requests;
 use role::{CloseReason, Role, Serving};
 use server::{Handover, Server};
 use snapshot::Snapshots;
-use std::{io, sync::Arc, time::Duration};
+use std::{
+    io,
+    os::fd::RawFd,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 use writer::Writers;
 
 /// Limit on readiness events returned by one poll.
-const EVENTS_PER_POLL: usize = 256;
+pub(crate) const EVENTS_PER_POLL: usize = 256;
 /// Limit on reads from one connection per iteration, so that a busy connection does not starve the others.
 const READS_PER_ITERATION: usize = 4;
 /// The poll token of the mailbox's waker. Listener tokens count down from just below it; connection tokens count up
@@ -77,6 +82,9 @@ pub(crate) struct Node {
     probes: Probes,
     requests: Requests,
     member_lookup: MemberLookup,
+    /// True if the last iteration reached a limit on events or writes.
+    has_more: bool,
+    stopped: bool,
 }
 
 impl Node {
@@ -103,6 +111,8 @@ impl Node {
             probes: Probes::default(),
             requests: Requests::default(),
             member_lookup: MemberLookup::new(&cx.config.seed_urls, cx.now),
+            has_more: false,
+            stopped: false,
             cx,
         })
     }
@@ -111,35 +121,61 @@ impl Node {
         self.cx.mailbox.clone()
     }
 
-    /// Runs until [`Command::Stop`] arrives, and returns the listeners.
-    pub(crate) fn run(mut self) -> io::Result<Vec<Listener>> {
-        let mut readiness = Events::with_capacity(EVENTS_PER_POLL);
-        let (mut running, mut more_to_write) = (true, false);
-        while running {
-            let busy =
-                more_to_write || self.listeners.needs_retry() || self.cx.connections.readable_count() > 0;
-            let timeout = if busy { Duration::ZERO } else { self.cx.time_until_timers() };
-            match self.cx.poll(&mut readiness, timeout) {
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
-                result => result.expect("poll failed despite valid arguments"),
-            }
-            for event in &readiness {
-                self.on_readiness(event);
-                self.run_tasks();
-            }
-            self.listeners.retry(&mut self.cx);
-            self.run_tasks();
-            running = self.execute_all(self.cx.mailbox.take());
-            self.read_all();
-            if self.cx.take_timers_due() {
-                self.run_timers();
-            }
-            more_to_write = self.write_all();
-            self.cx.outbox.deliver();
+    /// A descriptor that becomes readable when a socket or the mailbox has an event.
+    pub(crate) fn descriptor(&self) -> RawFd {
+        self.cx.connections.descriptor()
+    }
+
+    /// True once [`Command::Stop`] has been executed.
+    pub(crate) fn is_stopped(&self) -> bool {
+        self.stopped
+    }
+
+    /// True if the next iteration has work even without an event.
+    pub(crate) fn is_busy(&self) -> bool {
+        self.has_more || self.listeners.needs_retry() || self.cx.connections.readable_count() > 0
+    }
+
+    /// The time until the next iteration is due if no event arrives.
+    pub(crate) fn timeout(&self) -> Duration {
+        if self.is_busy() { Duration::ZERO } else { self.cx.time_until_timers() }
+    }
+
+    /// Waits for events for at most `timeout`, and runs one iteration.
+    pub(crate) fn iterate(&mut self, readiness: &mut Events, timeout: Duration) {
+        match self.cx.poll(readiness, timeout) {
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => return self.has_more = true,
+            result => result.expect("poll failed despite valid arguments"),
         }
+        for event in &*readiness {
+            self.on_readiness(event);
+            self.run_tasks();
+        }
+        self.listeners.retry(&mut self.cx);
+        self.run_tasks();
+        self.execute_all(self.cx.mailbox.take());
+        self.read_all();
+        if self.cx.take_timers_due() {
+            self.run_timers();
+        }
+        self.has_more = self.write_all() || readiness.iter().count() == EVENTS_PER_POLL;
+        self.cx.outbox.deliver();
+    }
+
+    /// Closes all connections, and returns the listeners.
+    pub(crate) fn close(&mut self) -> io::Result<Vec<Listener>> {
         self.snapshots.cancel_all();
         self.cx.connections.discard_if(|_| true);
         self.listeners.release(self.cx.connections.registry())
+    }
+
+    /// Writes messages between two iterations, after the commands that were queued before them.
+    pub(crate) fn send_now(&mut self, messages: Vec<Message>) {
+        self.cx.now = Instant::now();
+        self.execute_all(self.cx.mailbox.take());
+        messages.into_iter().for_each(|message| self.send(message));
+        self.has_more |= self.write_all();
+        self.cx.outbox.deliver();
     }
 
     fn on_readiness(&mut self, event: &mio::event::Event) {
@@ -172,18 +208,14 @@ impl Node {
         }
     }
 
-    /// Returns false if the thread must stop after this iteration.
-    fn execute_all(&mut self, inbox: Inbox) -> bool {
+    fn execute_all(&mut self, inbox: Inbox) {
         for to in inbox.dropped {
             self.cx.outbox.send_failed(to, 1);
         }
-        let mut running = true;
         for command in inbox.commands {
-            running &= !matches!(command, Command::Stop);
             self.execute(command);
             self.run_tasks();
         }
-        running
     }
 
     fn execute(&mut self, command: Command) {
@@ -218,7 +250,7 @@ impl Node {
             Command::SnapshotReceiverEnded { thread, from, took } => {
                 self.snapshots.on_receiver_ended(cx, thread, from, took)
             }
-            Command::Stop => {}
+            Command::Stop => self.stopped = true,
         }
     }
 

@@ -238,3 +238,31 @@ fn messages_not_taken_are_dropped() {
         }
     }
 }
+
+#[test]
+fn an_inline_transport_works_whether_or_not_its_owner_polls() {
+    let (polled, stalled) = (Member::start(1), Member::start(2));
+    let mut poll = mio::Poll::new().unwrap();
+    let source = &mut mio::unix::SourceFd(&polled.transport.run_inline());
+    poll.registry().register(source, mio::Token(0), mio::Interest::READABLE).unwrap();
+    stalled.transport.run_inline();
+    polled.add_peer(&stalled);
+    stalled.add_peer(&polled);
+    stalled.wait_active(1);
+    polled.transport.send(vec![heartbeat(1, 2)]);
+    assert_eq!(stalled.messages(1), [heartbeat(1, 2)]);
+
+    // The message is longer than one iteration reads.
+    let long = Message { context: Some(vec![7; 3 << 20].into()), ..heartbeat(2, 1) };
+    stalled.transport.send(vec![long.clone()]);
+    let deadline = Instant::now() + TIMEOUT;
+    let batch = loop {
+        match polled.events.try_recv() {
+            Ok(Event::Messages(batch)) => break batch,
+            _ => assert!(Instant::now() < deadline, "no message"),
+        }
+        poll.poll(&mut mio::Events::with_capacity(1), Some(Duration::from_millis(10))).unwrap();
+        polled.transport.poll();
+    };
+    assert!(batch.take() == [long]);
+}
