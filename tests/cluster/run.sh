@@ -5,7 +5,7 @@
 #
 #   run.sh [DIR]              DIR holds the Go etcd releases, as tests/conformance/oracles.sh creates it
 #   run.sh --roll [COMMIT]    only a rolling upgrade under load from an earlier build to this one, and back
-#   run.sh --auto             only the clusters that repair themselves; builds Go's etcd and etcdctl if they are missing
+#   run.sh --auto [ROUNDS]    only the clusters that repair themselves; builds Go's etcd and etcdctl if they are missing
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 root=$(cd "$here/../.." && pwd)
@@ -62,9 +62,12 @@ if [ "${1:-}" = --roll ]; then
 fi
 if [ "${1:-}" = --auto ]; then
     "$here/../conformance/oracles.sh" --current
-    for name in auto auto-mixed; do
-        plan $name --server "$bin/etcd" --etcdctl "$bin/etcdctl" --go "$oracle"
-    done
+    programs=(--server "$bin/etcd" --etcdctl "$bin/etcdctl" --go "$oracle")
+    # Both plans mostly wait for timeouts, so they run side by side.
+    trap wait EXIT
+    plan auto-mixed "${programs[@]}" &
+    plan auto "${programs[@]}" --rounds "${2:-20}"
+    wait $!
     exit $status
 fi
 plan runbook --server "$bin/etcd" --etcdctl "$bin/etcdctl"
