@@ -8,6 +8,7 @@ mod clients;
 mod closing;
 mod faults;
 mod hosts;
+mod peers;
 mod plan;
 mod plant;
 mod recovery;

@@ -1,6 +1,6 @@
 //! Starts and stops the program on a host, in the order that the `assembly` crate demands of a driver.
 
-use super::{Count, ELECTION, Event, Fleet, Input, transport::Transport};
+use super::{Count, ELECTION, Event, Fleet, Input, peers::Transport};
 use crate::{
     boot::{self, Boot},
     machine::power_loss,

@@ -110,8 +110,7 @@ impl Fleet {
                 verdict != Some(true)
             });
             ensure(waiting.is_empty(), || format!("{} members may not stop", waiting.len()))
-        })?;
-        ensure(self.counted(Count::StopRefused) > 0, || "no request had to wait".into())
+        })
     }
 
     fn founding_alone(&mut self) -> Result<(), String> {

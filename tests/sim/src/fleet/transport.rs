@@ -7,50 +7,19 @@
 use super::{
     Event, Fleet, Input,
     hosts::{Host, Identity, Program},
+    peers::Transport,
 };
 use crate::{
     boot,
     process::Due,
-    schedule::{MS, Micros, SECOND},
+    schedule::{MS, SECOND},
     trace::brief,
     transfer::{self, Transfer},
 };
-use assembly::Urls;
 use call::peer::RequestId;
 use member::SnapshotJob;
 use proto::raftpb::{Message, MessageType};
 use server::PeerEvent;
-use std::collections::BTreeMap;
-
-#[derive(Debug, Default)]
-struct Peer {
-    url: String,
-    /// False for a peer that was only introduced. Such a peer has no streams.
-    is_listed: bool,
-    /// While the peer counts as connected, the last time at which its stream worked.
-    connected_at: Option<Micros>,
-}
-
-#[derive(Debug, Default)]
-pub(super) struct Transport {
-    peers: BTreeMap<u64, Peer>,
-    next_lookup: Micros,
-    /// The peer that was last asked for the member list.
-    last_asked: u64,
-}
-
-impl Transport {
-    /// Adds the members that are not known yet.
-    pub fn introduce<'a>(&mut self, members: impl Iterator<Item = (u64, &'a Urls)>) {
-        for (id, urls) in members {
-            self.peers.entry(id).or_insert_with(|| Peer { url: urls[0].clone(), ..Peer::default() });
-        }
-    }
-
-    fn listed(&self, id: u64) -> Option<&Peer> {
-        self.peers.get(&id).filter(|peer| peer.is_listed)
-    }
-}
 
 /// The process that has sent a message.
 #[derive(Clone, Copy, Debug)]

@@ -43,11 +43,12 @@ fn the_same_seed_is_the_same_run() {
 #[test]
 fn the_failures_of_other_systems_do_not_happen() {
     for scenario in Scenario::ALL {
-        for seed in 0..4 {
-            let counts = sound(seed, Some(scenario)).counts;
-            let ends_early = [Exemption::BlindFounding, Exemption::FoundersLost].map(Count::Exempt);
-            assert!(!ends_early.iter().any(|count| counts.contains_key(count)), "{scenario:?}, seed {seed}");
-        }
+        let counts: Vec<Count> =
+            (0..4).flat_map(|seed| sound(seed, Some(scenario)).counts.into_keys()).collect();
+        let ends_early = [Exemption::BlindFounding, Exemption::FoundersLost].map(Count::Exempt);
+        assert!(!ends_early.iter().any(|count| counts.contains(count)), "{scenario:?} ends early");
+        let rolls = matches!(scenario, Scenario::FastRollingReboot | Scenario::EarlyScaleIn);
+        assert_eq!(counts.contains(&Count::StopRefused), rolls, "{scenario:?}");
     }
 }
 

@@ -1,0 +1,35 @@
+//! The peers that one member's transport knows.
+
+use crate::schedule::Micros;
+use assembly::Urls;
+use std::collections::BTreeMap;
+
+#[derive(Debug, Default)]
+pub(super) struct Peer {
+    pub url: String,
+    /// False for a peer that was only introduced. Such a peer has no streams.
+    pub is_listed: bool,
+    /// While the peer counts as connected, the last time at which its stream worked.
+    pub connected_at: Option<Micros>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Transport {
+    pub peers: BTreeMap<u64, Peer>,
+    pub next_lookup: Micros,
+    /// The peer that was last asked for the member list.
+    pub last_asked: u64,
+}
+
+impl Transport {
+    /// Adds the members that are not known yet.
+    pub fn introduce<'a>(&mut self, members: impl Iterator<Item = (u64, &'a Urls)>) {
+        for (id, urls) in members {
+            self.peers.entry(id).or_insert_with(|| Peer { url: urls[0].clone(), ..Peer::default() });
+        }
+    }
+
+    pub fn listed(&self, id: u64) -> Option<&Peer> {
+        self.peers.get(&id).filter(|peer| peer.is_listed)
+    }
+}
