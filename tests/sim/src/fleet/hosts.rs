@@ -307,6 +307,8 @@ impl Fleet {
             self.plant_removal(slot);
         }
         match self.with_process(slot, |process, cx| process.due(due, cx)) {
+            // An effect of the same turn has already hit the disk fault and stopped the process.
+            Some(Err(_)) if self.hosts[slot].is_down() => {}
             Some(Err(error)) => self.failed(slot, &error),
             _ if is_turn => self.observe(slot),
             _ => {}
