@@ -13,7 +13,7 @@ use std::{fmt::Debug, io, path::Path, sync::Arc};
 
 pub use real::RealDisk;
 
-/// Bytes that background work writes or frees at a time. A sync of the log may have to wait for one such step.
+/// Bytes that background work frees at a time. A sync of the log may have to wait for one such step.
 pub const BACKGROUND_STEP_BYTES: u64 = 4 << 20;
 
 /// How [`Disk::open`] treats an existing or a missing file.

@@ -122,8 +122,8 @@ const LAYERS: [Layer; 38] = [
         "sim",
         "tests/sim",
         &[
-            "seeded", "server", "assembly", "api", "call", "member", "state", "mvcc", "backend", "bolt", "wal", "disk",
-            "proto", "history",
+            "seeded", "server", "assembly", "api", "call", "member", "state", "mvcc", "backend", "bolt",
+            "wal", "disk", "proto", "history",
         ],
     ),
     layer(

@@ -23,10 +23,20 @@ use state::State;
 use std::{
     io,
     path::PathBuf,
-    sync::{Arc, mpsc},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+        mpsc,
+    },
     thread::{self, JoinHandle},
     time::{Duration, Instant},
 };
+
+/// The pauses in zeroing a segment add up to the time that the log took to fill the last one, divided by this. The disk
+/// then has no burst of writes, and the segment is ready in time unless the write rate multiplies.
+const ZEROING_PAUSE_DIVISOR: u32 = 4;
+/// Upper bound on the sum of those pauses.
+const ZEROING_PAUSE_MAX: Duration = Duration::from_secs(2);
 
 /// A result that a worker thread sends to the main loop.
 #[derive(Debug)]
@@ -137,6 +147,8 @@ pub struct Stages {
     log: mpsc::Sender<LogWork>,
     commit: mpsc::Sender<commit::Work>,
     file_jobs: mpsc::Sender<FileJob>,
+    /// Makes a running preallocation skip its pauses.
+    stopping: Arc<AtomicBool>,
     threads: Vec<JoinHandle<()>>,
 }
 
@@ -151,11 +163,13 @@ impl Stages {
         let (commit, commit_queue) = mpsc::channel();
         let (file_jobs, file_queue) = mpsc::channel();
         let (prepared, layout, file_sender) = (log.clone(), backend.layout.clone(), to_main.clone());
+        let stopping = Arc::new(AtomicBool::new(false));
+        let hurry = stopping.clone();
         // `Stages::stop` does not join `wal-prepare`. A running preallocation (64 MB of zeroes) still finishes first,
         // because the thread `wal` waits for it in `close_log`.
         thread::Builder::new()
             .name("wal-prepare".into())
-            .spawn(move || run_file_jobs(&*disk, &layout, &file_queue, &prepared, &file_sender))?;
+            .spawn(move || run_file_jobs(&*disk, &layout, &file_queue, &prepared, &file_sender, &hurry))?;
         let segments = file_jobs.clone();
         let (log_sender, commit_sender) = (to_main.clone(), to_main.clone());
         let log_thread = thread::Builder::new()
@@ -164,7 +178,7 @@ impl Stages {
         let commit_thread = thread::Builder::new()
             .name("commit".into())
             .spawn(move || commit::run(backend, &commit_queue, &commit_sender))?;
-        Ok(Stages { log, commit, file_jobs, threads: vec![log_thread, commit_thread] })
+        Ok(Stages { log, commit, file_jobs, stopping, threads: vec![log_thread, commit_thread] })
     }
 
     pub fn log(&self, job: LogJob) {
@@ -192,6 +206,7 @@ impl Stages {
 
     /// Lets the threads finish what is queued and waits for them.
     pub fn stop(self) {
+        self.stopping.store(true, Relaxed);
         let _ = self.log.send(LogWork::Stop);
         let _ = self.commit.send(commit::Work::Stop);
         for thread in self.threads {
@@ -206,11 +221,19 @@ fn run_file_jobs(
     queue: &mpsc::Receiver<FileJob>,
     prepared: &mpsc::Sender<LogWork>,
     to_main: &ResultSender,
+    stopping: &AtomicBool,
 ) {
+    let mut last_segment = Instant::now();
     while let Ok(file_job) = queue.recv() {
         match file_job {
             FileJob::Segment(path) => {
-                let outcome = wal::prepare_segment(disk, &path);
+                let pauses = (last_segment.elapsed() / ZEROING_PAUSE_DIVISOR).min(ZEROING_PAUSE_MAX);
+                last_segment = Instant::now();
+                let outcome = wal::prepare_segment(disk, &path, |share| {
+                    if !stopping.load(Relaxed) {
+                        thread::sleep(pauses.mul_f64(share));
+                    }
+                });
                 if let Err(error) = &outcome {
                     log::error!(
                         size = wal::SEGMENT_BYTES, error:% = error;
