@@ -1,8 +1,10 @@
 #!/bin/bash
-# Builds our programs for those who test them from outside, and prints the directory that they are in; further words go to
-# cargo. QUORATE_PROFILE=dev gives the ones that `cargo test` has built: after it there is nothing to build, and they find
-# overflows and broken assertions. Without it they are as they are handed out.
+# Builds our programs for the test suites, and prints their directory. Arguments go to cargo.
+#
+#   QUORATE_PROFILE    release by default; dev reuses the programs of `cargo test`, which check assertions and overflows
+#   QUORATE_PROGRAMS   a directory with this commit's programs, to use instead of building them
 set -euo pipefail
+[ -z "${QUORATE_PROGRAMS:-}" ] || exec realpath "$QUORATE_PROGRAMS"
 cd "$(dirname "$0")/.."
 profile=${QUORATE_PROFILE:-release}
 cargo build --workspace --bins --locked --profile "$profile" "$@" >&2
