@@ -16,7 +16,7 @@ pub use notes::MemberNote;
 pub use step::{Step, StepKind};
 
 use crate::{
-    Addresses, Config,
+    Addresses, Config, Urls,
     protocol::{self, MemberReport, Query, REPORT_PATH, Report, STOPPABLE_PATH, StopQuery, Verdict},
     round::{Requests, Response, failure_text},
 };
@@ -44,6 +44,8 @@ pub enum Event {
     /// These members belong to the cluster, although the local state does not list them yet. The transport must exchange
     /// messages with them.
     Introduce(Vec<peer::Member>),
+    /// The transport must dial this listed member at these URLs, until the membership gives it new ones.
+    Redirect { id: u64, urls: Urls },
     /// A change that this member proposed has been applied.
     Step(Step),
     /// The answer to [`Caretaker::ask_stoppable`].
@@ -237,7 +239,7 @@ impl Caretaker {
             former_cluster_ids: self.config.former_cluster_ids.clone(),
             cluster_version: members.version().map(|version| version.to_string()),
             member_id: settings.member_id,
-            advertised_urls: auto.map(|auto| auto.peer_urls.clone()),
+            size: auto.map(|auto| auto.size),
             is_starting: !member.is_published(),
             token_differs,
             leader: self.seen.live_leader(member).unwrap_or(0),

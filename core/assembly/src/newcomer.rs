@@ -15,7 +15,7 @@ use call::{
     peer::{Member, Request},
 };
 use founding::Progress;
-use member::restart::Bootstrap;
+use member::restart::{Bootstrap, recover};
 use seeded::Rng;
 use std::io;
 
@@ -117,7 +117,7 @@ impl Newcomer {
     /// Answers any request on the peer port.
     pub fn on_request(&self, request: &HttpRequest) -> HttpResponse {
         if request.path != REPORT_PATH {
-            return text_error(503, "this host is not a member of a cluster yet");
+            return text_error(503, recover::EMPTY_HOST);
         }
         let report = Report::Empty(EmptyReport {
             host: self.host().clone(),
@@ -242,6 +242,11 @@ impl Newcomer {
         let member_id = self.host().learner_id();
         if !report.members.iter().any(|member| member.id == member_id) {
             return Err(joining::obstacle(report, round));
+        }
+        if let Some(size) = round.member(cluster_id, report.leader).and_then(|leader| leader.size)
+            && size != self.auto.size
+        {
+            log::warn!("local-size" = self.auto.size, "leader-size" = size; "the leader has another --quorate-cluster-size; the size of whichever member leads applies");
         }
         let remotes = report.members.iter().filter(|member| member.id != member_id).cloned().collect();
         Ok(Beginning { bootstrap: Bootstrap::Join { member_id, cluster_id }, remotes })

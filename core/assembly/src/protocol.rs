@@ -111,8 +111,8 @@ pub struct MemberReport {
     pub former_cluster_ids: Vec<u64>,
     pub cluster_version: Option<String>,
     pub member_id: u64,
-    /// The peer URLs that the member advertises under `auto`. They can be newer than those in `members`.
-    pub advertised_urls: Option<Urls>,
+    /// The member's `--quorate-cluster-size`; `None` without `auto`.
+    pub size: Option<usize>,
     /// True until the attributes that the member publishes at its start are applied.
     pub is_starting: bool,
     /// True if the applicant has another `--initial-cluster-token` than this member.

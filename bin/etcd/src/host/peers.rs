@@ -171,6 +171,11 @@ impl Peers {
         }
     }
 
+    /// Dials a member at other URLs than the local state lists.
+    pub fn redirect(&self, id: u64, urls: Vec<String>) {
+        self.transport.update_peer(id, urls);
+    }
+
     /// Lets the transport exchange messages with members that the local state does not list yet.
     pub fn introduce(&self, members: Vec<call::peer::Member>) {
         members.into_iter().for_each(|member| self.transport.add_remote(member.id, member.peer_urls));

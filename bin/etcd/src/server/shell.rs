@@ -246,6 +246,7 @@ impl Driver for Shell {
             Output::Response(id, response) => self.peers.respond(id, response),
             Output::Assembly(assembly::Event::LookUp) => self.peers.look_up(),
             Output::Assembly(assembly::Event::Introduce(members)) => self.peers.introduce(members),
+            Output::Assembly(assembly::Event::Redirect { id, urls }) => self.peers.redirect(id, urls),
             Output::Assembly(assembly::Event::Step(step)) => auto::record_step(&step, &self.metrics),
             Output::Assembly(assembly::Event::Verdict { token, verdict }) => {
                 self.clients.web.operator.answer(token, verdict)

@@ -106,6 +106,35 @@ fn a_replaced_member_sets_its_data_aside_and_becomes_a_spare() {
 }
 
 #[test]
+fn all_members_return_with_their_data_at_other_addresses() {
+    let mut nodes = found("http", &[FILE]);
+    nodes.iter_mut().for_each(kill);
+    // Two members swap their addresses, and the third gets a new one.
+    let peer_ports = [nodes[1].ports[1], nodes[0].ports[1], free_ports::<1>()[0]];
+    let urls = peer_ports.map(|port| format!("http://127.0.0.1:{port}"));
+    for (node, url) in nodes.iter_mut().zip(&urls) {
+        fs::write(node.call.dir.join("hosts"), format!("a={}\nb={}\nc={}", urls[0], urls[1], urls[2]))
+            .expect("written");
+        node.call.command.arg(format!("--listen-peer-urls={url}"));
+        node.member = node.call.start();
+    }
+    for (node, url) in nodes.iter().zip(urls) {
+        let id = await_voter(node);
+        eventually(|| {
+            let list = node.try_post("cluster/member/list", "{}")?;
+            let is_registered = |member: &Value| member["ID"] == id && member["peerURLs"][0] == url;
+            list["members"]
+                .as_array()
+                .expect("a list")
+                .iter()
+                .any(is_registered)
+                .then_some(())
+                .ok_or(list.to_string())
+        });
+    }
+}
+
+#[test]
 fn without_a_quorum_empty_hosts_wait_and_name_the_command() {
     let [_survivor, mut b, mut c] = found("http", &[FILE]);
     c.member.signal("-STOP");

@@ -94,8 +94,7 @@ fn under_auto_the_others_join_the_recovered_member() {
         cluster.expect("cluster recover --dry-run --data-dir m1 --data-dir m2", 0, "No acknowledged write");
     let (best, other) = if plan.contains("m1 has the most") { (1, 2) } else { (2, 1) };
     [other, 3, 4].into_iter().for_each(|n| cluster.start(n, flags));
-    cluster.until(&format!("{} --dry-run", printed_command(&plan)), 1, "add --force");
-    cluster.expect(&format!("{} --force", printed_command(&plan)), 0, "Recovered");
+    cluster.until(printed_command(&plan), 0, "Recovered");
     cluster.start(best, flags);
     for n in 1..=4 {
         cluster.until(&format!("get key @{n}"), 0, "kept");

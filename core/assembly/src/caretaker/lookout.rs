@@ -11,7 +11,7 @@ use crate::{
     round::{Answer, Round},
 };
 use member::Member;
-use std::fmt;
+use std::{collections::BTreeSet, fmt};
 
 /// A founding has failed once this many rounds in a row say so. Until then, the other founders may still follow.
 const FAILED_FOUNDING_ROUNDS: u32 = 4;
@@ -42,6 +42,8 @@ pub(super) struct Lookout {
     round: Option<Round>,
     next_round_ms: u64,
     failed_founding_rounds: u32,
+    /// The peers that the transport dials at other URLs than their registered ones.
+    redirected: BTreeSet<u64>,
 }
 
 impl Lookout {
@@ -86,7 +88,30 @@ impl Lookout {
             self.next_round_ms = now_ms + election_ms;
         }
         let round = self.round.take_if(|round| round.is_complete())?;
+        if !has_leader {
+            self.follow_moved_peers(&round, cx);
+        }
         self.evaluate(&round, cx)
+    }
+
+    /// If a majority has new addresses, only this lets it elect the leader that can register them.
+    fn follow_moved_peers(&mut self, round: &Round, cx: &mut Context<'_>) {
+        let settings = cx.member.settings();
+        for peer in cx.member.state().members().iter().filter(|peer| peer.id != settings.member_id) {
+            let is_peer = |answer: &Answer| match answer {
+                Answer::Member(report) => {
+                    (report.cluster_id, report.member_id) == (settings.cluster_id, peer.id)
+                }
+                _ => false,
+            };
+            let found = round.answers.iter().filter(|(_, answer)| is_peer(answer)).map(|(urls, _)| urls);
+            let Some(urls) = found.max_by_key(|urls| **urls == peer.peer_urls) else { continue };
+            let has_moved = *urls != peer.peer_urls;
+            if self.redirected.remove(&peer.id) || has_moved {
+                cx.out.events.push(Event::Redirect { id: peer.id, urls: urls.clone() });
+            }
+            self.redirected.extend(has_moved.then_some(peer.id));
+        }
     }
 
     fn evaluate(&mut self, round: &Round, cx: &mut Context<'_>) -> Option<Rejoin> {

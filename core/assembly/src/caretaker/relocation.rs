@@ -16,7 +16,7 @@ use crate::{
 };
 use state::{
     Membership,
-    member::{Change, peer_urls},
+    member::{Member, peer_urls},
 };
 use std::collections::BTreeMap;
 
@@ -70,8 +70,14 @@ impl Relocation {
         let step = std::mem::take(&mut self.claims).into_iter().find_map(|(id, peer_urls)| {
             let member = members.get(id)?;
             let has_moved = answers_at(id, &peer_urls)? && !answers_at(id, &member.peer_urls)?;
-            let is_free = members.validate(&Change::Update { id, peer_urls: peer_urls.clone() }).is_ok();
-            (has_moved && is_free).then(|| Step { peer_urls, ..Step::new(StepKind::Relocate, member) })
+            let has_address =
+                |other: &&Member| other.id != id && other.peer_urls.iter().any(|url| peer_urls.contains(url));
+            match members.iter().find(has_address) {
+                _ if !has_moved => None,
+                // The registered owner of the address has died or moved too.
+                Some(owner) => owner.attributes.is_auto.then(|| Step::new(StepKind::Vacate, owner)),
+                None => Some(Step { peer_urls, ..Step::new(StepKind::Relocate, member) }),
+            }
         });
         if step
             .as_ref()

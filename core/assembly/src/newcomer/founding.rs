@@ -108,7 +108,7 @@ pub(super) fn advance(plans: &[Plan], reports: &[&EmptyReport], round: &Round) -
     for EmptyReport { host, listed, .. } in reports {
         if *listed != hosts {
             return Err(format!(
-                "{} does not see the same {} hosts yet; its log says why",
+                "{} has not confirmed the same {} hosts yet; if this lasts, its log says why",
                 host.name,
                 hosts.len()
             ));

@@ -31,6 +31,9 @@ use std::{
 use switch::Paths;
 use wal::Wal;
 
+/// The text with which a host without data answers on its peer port. It proves that the member at that address is lost.
+pub const EMPTY_HOST: &str = "this host is not a member of a cluster yet";
+
 /// Bytes of the old database's pages that are cached. Most pages are read once.
 const CACHE_BYTES: usize = 16 << 20;
 

@@ -341,6 +341,7 @@ impl Fleet {
             assembly::Event::Introduce(members) => self.hosts[slot]
                 .transport
                 .introduce(members.iter().map(|member| (member.id, &member.peer_urls))),
+            assembly::Event::Redirect { id, urls } => self.hosts[slot].transport.redirect(id, &urls),
             assembly::Event::Step(step) => {
                 self.tell(format_args!(
                     "h{slot} has {}: {} ({:x}).",

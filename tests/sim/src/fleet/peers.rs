@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 #[derive(Debug, Default)]
 pub(super) struct Peer {
     pub url: String,
+    /// The URL in the membership. It differs from `url` after a redirection.
+    pub registered_url: String,
     /// False for a peer that was only introduced. Such a peer has no streams.
     pub is_listed: bool,
     /// While the peer counts as connected, the last time at which its stream worked.
@@ -27,6 +29,10 @@ impl Transport {
         for (id, urls) in members {
             self.peers.entry(id).or_insert_with(|| Peer { url: urls[0].clone(), ..Peer::default() });
         }
+    }
+
+    pub fn redirect(&mut self, id: u64, urls: &Urls) {
+        self.peers.entry(id).and_modify(|peer| peer.url = urls[0].clone());
     }
 
     pub fn listed(&self, id: u64) -> Option<&Peer> {

@@ -47,7 +47,10 @@ impl Fleet {
         let members = process.member().state().members();
         for member in members.iter().filter(|member| member.id != identity.member) {
             let peer = transport.peers.entry(member.id).or_default();
-            (peer.url, peer.is_listed) = (member.peer_urls[0].clone(), true);
+            if peer.registered_url != member.peer_urls[0] {
+                peer.registered_url = member.peer_urls[0].clone();
+                (peer.url, peer.is_listed) = (peer.registered_url.clone(), true);
+            }
         }
         let gone: Vec<u64> = members.removed().filter(|id| transport.peers.remove(id).is_some()).collect();
         gone.into_iter().for_each(|id| self.peer_event(slot, PeerEvent::Disconnected(id)));

@@ -5,7 +5,7 @@
 use client::metrics::{self, Page};
 use client::{Client, Config, Login, probe};
 use cobra::complain;
-use member::restart::recover::{Peer, Survivor};
+use member::restart::recover::{EMPTY_HOST, Peer, Survivor};
 use tokio::task::JoinSet;
 
 use super::plan::{HAS_LEADER, Listener, Occupant, Source};
@@ -55,7 +55,7 @@ async fn explain_missing_report(session: &Session, endpoint: &str) -> String {
     )
 }
 
-/// Returns the peer URLs of `members` that accept a connection.
+/// Returns the peer URLs of `members` that accept a connection, except those where a host without data waits.
 pub async fn listeners(session: &Session, members: &[Peer]) -> Vec<Listener> {
     let urls = members.iter().flat_map(|peer| peer.peer_urls.iter().map(|url| (peer.id, url.clone())));
     let probes: JoinSet<_> = urls.map(|(id, url)| listener(session.clone(), id, url)).collect();
@@ -69,6 +69,9 @@ async fn listener(session: Session, id: u64, url: String) -> Option<Listener> {
     let timeout = session.config.dial_timeout.max(std::time::Duration::from_secs(1));
     tokio::time::timeout(timeout, probe::is_listening(&url)).await.ok().filter(|listening| *listening)?;
     let page = get(&session, &url, "/members").await.ok();
+    if page.as_ref().is_some_and(|page| page.body.trim_end() == EMPTY_HOST) {
+        return None;
+    }
     let members: Vec<serde_json::Value> =
         page.and_then(|page| serde_json::from_str(&page.body).ok()).unwrap_or_default();
     let occupant = if members.iter().any(|member| member["id"] == id) {
