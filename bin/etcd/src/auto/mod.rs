@@ -13,7 +13,7 @@ use crate::{
 use assembly::{Caretaker, DataDir, Step, StepKind};
 use disk::RealDisk;
 use notation::{Url, hex};
-use std::{fs, io, sync::Arc};
+use std::sync::Arc;
 
 pub fn data_dir(config: &Config) -> DataDir {
     DataDir {
@@ -48,16 +48,8 @@ pub fn caretaker_settings(config: &Config) -> assembly::Config {
 
 /// Reads the IDs that `etcdctl cluster recover` has recorded. The member itself works without them.
 fn former_cluster_ids(config: &Config) -> Vec<u64> {
-    let path = config.member.member_dir().join("recovered-from");
-    let parse = |id: &str| u64::from_str_radix(id, 16).map_err(io::Error::other);
-    let ids = fs::read_to_string(&path).and_then(|text| text.split_whitespace().map(parse).collect());
-    ids.unwrap_or_else(|error| {
-        if error.kind() != io::ErrorKind::NotFound {
-            log::warn!(
-                path:% = path.display(), error:%;
-                "failed to read the former cluster IDs; members from before the recovery will not rejoin by themselves"
-            );
-        }
+    data_dir(config).former_cluster_ids().unwrap_or_else(|error| {
+        log::warn!(error:%; "failed to read member/recovered-from; members from before the recovery will not rejoin by themselves");
         Vec::new()
     })
 }
