@@ -4,6 +4,9 @@
 //! and each shard evicts with the CLOCK algorithm. A page that was just written starts with its `referenced` bit set. A
 //! page that was read starts with the bit clear, so that one long scan cannot evict pages in regular use.
 //!
+//! The cache starts at a fraction of its maximum size and grows with each miss. Pages that are written and never read
+//! therefore occupy little memory.
+//!
 //! Invariant: if any reader can reach a page, its cached copy equals the page in the file. A commit overwrites only
 //! pages that no reader can reach, and it replaces their cached copies too.
 
@@ -17,6 +20,12 @@ const SHARDS_MAX: usize = 16;
 const SHARD_BYTES_MIN: usize = 1 << 20;
 /// Bookkeeping bytes charged to each entry in addition to its page.
 const ENTRY_BYTES: usize = 96;
+/// A shard's initial capacity is its maximum capacity divided by this, but at least [`INITIAL_BYTES_MIN`].
+const INITIAL_DIVISOR: usize = 16;
+const INITIAL_BYTES_MIN: usize = 256 << 10;
+/// A miss raises a shard's capacity by this multiple of the page's size. The default cache reaches its maximum after
+/// about 2,000 misses.
+const GROWTH_PER_MISS: usize = 8;
 
 #[derive(Debug)]
 pub struct PageCache {
@@ -34,6 +43,8 @@ struct Shard {
     /// The CLOCK hand: the index in `slots` of the next candidate for eviction.
     hand: usize,
     bytes: usize,
+    /// The current limit on `bytes`, which a single large page may exceed. It grows up to `bytes_max`.
+    capacity: usize,
     bytes_max: usize,
 }
 
@@ -51,7 +62,8 @@ impl PageCache {
         let shards = (bytes / SHARD_BYTES_MIN).clamp(1, SHARDS_MAX);
         let shards = 1 << shards.ilog2();
         let bytes_max = bytes / shards;
-        let shard = || Mutex::new(Shard { bytes_max, ..Shard::default() });
+        let capacity = (bytes_max / INITIAL_DIVISOR).max(INITIAL_BYTES_MIN).min(bytes_max);
+        let shard = || Mutex::new(Shard { capacity, bytes_max, ..Shard::default() });
         PageCache { shards: (0..shards).map(|_| shard()).collect() }
     }
 
@@ -65,7 +77,9 @@ impl PageCache {
 
     /// Caches a page that was read from the file.
     pub fn insert_read(&self, id: u64, page: &Page) {
-        self.shard(id).insert(id, page, false);
+        let mut shard = self.shard(id);
+        shard.capacity = shard.capacity.saturating_add(GROWTH_PER_MISS * cost(page)).min(shard.bytes_max);
+        shard.insert(id, page, false);
     }
 
     /// Caches a page that a commit wrote, replacing any older version.
@@ -99,7 +113,7 @@ impl Shard {
         if cost(page) > self.bytes_max / 2 {
             return;
         }
-        while self.bytes + cost(page) > self.bytes_max {
+        while self.bytes > 0 && self.bytes + cost(page) > self.capacity {
             self.evict();
         }
         self.bytes += cost(page);
@@ -179,5 +193,18 @@ mod tests {
         let cache = PageCache::new(0);
         cache.insert_written(1, &page(1, 1));
         assert!(cache.get(1).is_none());
+    }
+
+    #[test]
+    fn only_misses_grow_the_cache() {
+        let cache = PageCache::new(SHARD_BYTES_MIN);
+        let write = || (0..2000).for_each(|id| cache.insert_written(id, &page(id, 1)));
+        write();
+        assert!(cache.bytes() <= INITIAL_BYTES_MIN);
+        cache.insert_written(5000, &page(5000, 400));
+        assert!(cache.get(5000).is_some(), "a page above the current capacity is cached");
+        (0..200).for_each(|id| cache.insert_read(id, &page(id, 1)));
+        write();
+        assert!((SHARD_BYTES_MIN / 2..=SHARD_BYTES_MIN).contains(&cache.bytes()));
     }
 }
