@@ -8,7 +8,7 @@ const CHUNK: usize = 4096;
 
 #[derive(Debug)]
 pub(crate) struct Lists<T> {
-    chunks: Vec<Slab<Vec<T>>>,
+    chunks: Vec<Slab<T>>,
     /// Indexes of the chunks that are not full.
     open: Vec<usize>,
 }
@@ -19,7 +19,7 @@ impl<T> Default for Lists<T> {
     }
 }
 
-impl<T> Lists<T> {
+impl<T: Default> Lists<T> {
     /// Adds an empty list and returns its number.
     pub fn insert(&mut self) -> usize {
         let at = match self.open.last() {
@@ -31,18 +31,18 @@ impl<T> Lists<T> {
             }
         };
         let chunk = &mut self.chunks[at];
-        let index = chunk.insert(Vec::new());
+        let index = chunk.insert(T::default());
         if chunk.len() == CHUNK {
             self.open.pop();
         }
         at * CHUNK + index
     }
 
-    pub fn get(&self, number: usize) -> Option<&Vec<T>> {
+    pub fn get(&self, number: usize) -> Option<&T> {
         self.chunks.get(number / CHUNK)?.get(number % CHUNK)
     }
 
-    pub fn get_mut(&mut self, number: usize) -> Option<&mut Vec<T>> {
+    pub fn get_mut(&mut self, number: usize) -> Option<&mut T> {
         self.chunks.get_mut(number / CHUNK)?.get_mut(number % CHUNK)
     }
 
@@ -70,7 +70,7 @@ mod tests {
 
     #[test]
     fn numbers_are_reused_and_other_lists_are_unaffected() {
-        let mut lists = Lists::default();
+        let mut lists = Lists::<Vec<usize>>::default();
         let numbers: Vec<usize> = (0..3 * CHUNK).map(|_| lists.insert()).collect();
         assert_eq!(numbers, (0..3 * CHUNK).collect::<Vec<_>>());
         for number in &numbers {

@@ -3,9 +3,11 @@
 //! The current version is stored in the index itself. Earlier versions are in separate lists, which only historical
 //! reads and compaction access. Invariant: the revisions of a key ascend.
 
+mod list;
+
+use self::list::VersionList;
 use crate::{Error, Revision, error::corrupt, lists::Lists};
 use backend::row_key::RowKey;
-use prefetch_index::prefetch_index;
 
 /// Number of replaced states that are buffered before they are appended to their lists. The lists are scattered in
 /// memory, and a batch lets their cache misses overlap.
@@ -97,7 +99,7 @@ fn sub(at: Revision) -> u32 {
 /// The earlier versions of all keys, one list per key, oldest first.
 #[derive(Debug, Default)]
 pub(crate) struct EarlierVersions {
-    lists: Lists<KeyState>,
+    lists: Lists<VersionList>,
     /// States not yet appended to their lists; they are newer than the listed ones.
     pending: Vec<KeyState>,
 }
@@ -126,7 +128,7 @@ impl EarlierVersions {
 
     fn flush_pending(&mut self) {
         for list in self.pending.iter().filter_map(|state| self.lists.get(state.list as usize)) {
-            prefetch_index(list, list.len());
+            list.prefetch_end();
         }
         for state in self.pending.drain(..) {
             self.lists.get_mut(state.list as usize).expect("a key has its list").push(state);
@@ -143,7 +145,7 @@ impl EarlierVersions {
         if let Some(state) = self.pending.iter().rfind(is_it) {
             return state.found();
         }
-        list[list.partition_point(|state| state.is_before(before)).checked_sub(1)?].found()
+        list.get(list.count_before(before).checked_sub(1)?).found()
     }
 
     /// Drops the key's versions that a compaction at `revision` makes unreachable. Calls `keep` with each surviving
@@ -169,16 +171,13 @@ impl EarlierVersions {
             }
             return false;
         };
-        list.push(*now);
-        let gone = unreachable(list, revision);
-        if gone > 0 {
-            list.drain(..gone);
-            list.shrink_to_fit();
-        }
-        list.iter().take_while(|state| state.main <= revision).for_each(|state| keep(state.at()));
-        list.pop();
-        if list.is_empty() {
+        let (gone, len) = (unreachable(list, now, revision), list.len());
+        let kept = (gone..len).map(|index| list.get(index)).chain([*now]);
+        kept.take_while(|state| state.main <= revision).for_each(|state| keep(state.at()));
+        if gone == len {
             self.forget(now);
+        } else {
+            list.remove_oldest(gone);
         }
         false
     }
@@ -191,13 +190,16 @@ impl EarlierVersions {
     }
 }
 
-/// The number of leading states that no read at `revision` or later can see.
-fn unreachable(states: &[KeyState], revision: i64) -> usize {
-    let before = states.partition_point(|state| state.main < revision);
-    let until = states.partition_point(|state| state.main <= revision);
-    let tombstone = states[before..until].iter().position(|state| !state.is_live());
-    let newest_is_put = states[..until].last().is_some_and(KeyState::is_live);
-    tombstone.map_or(until - usize::from(newest_is_put), |at| before + at)
+/// The number of leading states of `list` that no read at `revision` or later can see. `now` follows the list, and is
+/// not older than `revision`.
+fn unreachable(list: &VersionList, now: &KeyState, revision: i64) -> usize {
+    let before = list.count_before(Revision { main: revision, sub: 0 });
+    let until = list.count_before(Revision::after(revision));
+    match (before..until).find(|index| !list.get(*index).is_live()) {
+        Some(tombstone) => tombstone,
+        None if now.main == revision => until,
+        None => until - usize::from(until > 0 && list.get(until - 1).is_live()),
+    }
 }
 
 #[cfg(test)]
@@ -231,9 +233,9 @@ mod tests {
     }
 
     fn show(now: &KeyState, earlier: &EarlierVersions) -> String {
-        let list = earlier.lists.get(now.list as usize).into_iter().flatten();
-        let one = |state: &KeyState| name(state.at()) + if state.is_live() { "" } else { "t" };
-        list.chain([now]).map(one).collect::<Vec<_>>().join(" ")
+        let list = earlier.lists.get(now.list as usize).into_iter().flat_map(VersionList::iter);
+        let one = |state: KeyState| name(state.at()) + if state.is_live() { "" } else { "t" };
+        list.chain([*now]).map(one).collect::<Vec<_>>().join(" ")
     }
 
     #[test]
