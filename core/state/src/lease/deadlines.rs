@@ -4,11 +4,12 @@
 //! `by_time` has exactly one item per deadline.
 
 use super::{Event, Lease, Leases};
-use rustc_hash::FxHashMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 
 /// Maximum number of leases that one call of [`Deadlines::expired`] returns.
 pub const EXPIRED_MAX: usize = 500;
+/// Maximum number of leases that one call of [`Deadlines::expired`] examines, a few milliseconds of work.
+const EXAMINED_MAX: usize = 10_000;
 /// Maximum number of leases in one checkpoint entry.
 pub const CHECKPOINTS_PER_ENTRY_MAX: usize = 1000;
 /// With at least this many leases, a new leader spreads their deadlines out.
@@ -53,9 +54,11 @@ pub type CheckpointPlan = Vec<(i64, i64)>;
 
 #[derive(Clone, Copy, Debug)]
 struct Deadline {
+    /// Seconds granted.
+    ttl: i64,
     /// When the lease expires.
     at_ms: u64,
-    /// When `expired` next reports the lease: at its expiry, then at each retry.
+    /// When `expired` next examines the lease: at or before its expiry, then at each retry.
     wake_ms: u64,
     /// When its next checkpoint is due.
     checkpoint_ms: Option<u64>,
@@ -66,7 +69,8 @@ pub struct Deadlines {
     timing: Timing,
     /// True while this member is the leader, and so tracks expiry.
     primary: bool,
-    by_id: FxHashMap<i64, Deadline>,
+    /// Clients choose the IDs, so the hasher is randomly keyed. Iterating over this map would break determinism.
+    by_id: HashMap<i64, Deadline>,
     /// Pairs of `wake_ms` and lease ID, earliest first.
     by_time: BTreeSet<(u64, i64)>,
     /// Pairs of `checkpoint_ms` and lease ID, earliest first.
@@ -127,17 +131,23 @@ impl Deadlines {
         if !self.primary {
             return Renewal::NotPrimary;
         }
-        let (Some(lease), Some(deadline)) = (leases.get(id), self.by_id.get(&id)) else {
+        let Some(deadline) = self.by_id.get_mut(&id) else {
             return Renewal::NotFound;
         };
         if deadline.at_ms <= now_ms {
             return Renewal::Expired;
         }
-        if self.timing.checkpoint_ms.is_some() && lease.remaining_ttl > 0 {
+        if self.timing.checkpoint_ms.is_some() && leases.get(id).is_some_and(|lease| lease.remaining_ttl > 0)
+        {
             return Renewal::ClearCheckpoint;
         }
-        self.move_end(id, now_ms.saturating_add(ms(lease.ttl)));
-        Renewal::Renewed { ttl: lease.ttl }
+        let (ttl, at_ms) = (deadline.ttl, now_ms.saturating_add(ms(deadline.ttl)));
+        deadline.at_ms = at_ms;
+        // Reordering `by_time` is the main cost of a renewal. Skip it while the lease's item is at most half a TTL early.
+        if !(at_ms - ms(ttl) / 2..=at_ms).contains(&deadline.wake_ms) {
+            self.move_end(id, at_ms);
+        }
+        Renewal::Renewed { ttl }
     }
 
     /// Seconds left, truncated toward zero and negative after expiry. `None` for an unknown lease or on a non-leader.
@@ -155,16 +165,20 @@ impl Deadlines {
     /// Up to [`EXPIRED_MAX`] expired leases to revoke. Each is reported again after the retry period.
     pub fn expired(&mut self, now_ms: u64) -> Vec<i64> {
         let mut ids = Vec::new();
-        while ids.len() < EXPIRED_MAX {
+        for _ in 0..EXAMINED_MAX {
             let Some(&(wake_ms, id)) = self.by_time.first() else { break };
-            if wake_ms > now_ms {
+            if wake_ms > now_ms || ids.len() == EXPIRED_MAX {
                 break;
             }
             self.by_time.pop_first();
             let deadline = self.by_id.get_mut(&id).expect("only known leases are waited for");
-            deadline.wake_ms = now_ms.saturating_add(self.timing.retry_ms.max(1));
+            if wake_ms < deadline.at_ms {
+                deadline.wake_ms = deadline.at_ms;
+            } else {
+                deadline.wake_ms = now_ms.saturating_add(self.timing.retry_ms.max(1));
+                ids.push(id);
+            }
             self.by_time.insert((deadline.wake_ms, id));
-            ids.push(id);
         }
         ids
     }
@@ -200,7 +214,7 @@ impl Deadlines {
 
     fn set(&mut self, lease: &Lease, now_ms: u64, at_ms: u64) {
         self.remove(lease.id);
-        self.by_id.insert(lease.id, Deadline { at_ms, wake_ms: at_ms, checkpoint_ms: None });
+        self.by_id.insert(lease.id, Deadline { ttl: lease.ttl, at_ms, wake_ms: at_ms, checkpoint_ms: None });
         self.by_time.insert((at_ms, lease.id));
         self.plan_checkpoint(lease, now_ms);
     }

@@ -12,8 +12,7 @@ use crate::{Error, Reject, rows};
 use backend::{Bucket, Buffer, ReadTx};
 use bytes::Bytes;
 use proto::{Message, leasepb};
-use rustc_hash::FxHashMap;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// Maximum TTL of a lease in seconds.
 pub const TTL_MAX_S: i64 = 9_000_000_000;
@@ -54,7 +53,8 @@ impl Lease {
 #[derive(Clone, Debug, Default)]
 pub struct Leases {
     by_id: BTreeMap<i64, Lease>,
-    by_key: FxHashMap<Bytes, i64>,
+    /// Clients choose the keys, so the hasher is randomly keyed. Iterating over this map would break determinism.
+    by_key: HashMap<Bytes, i64>,
     /// Minimum TTL in seconds; shorter TTLs are raised to it.
     ttl_min_s: i64,
 }

@@ -60,6 +60,20 @@ fn renewal_restarts_the_ttl() {
 }
 
 #[test]
+fn a_lease_expires_one_ttl_after_its_last_renewal() {
+    let leases = leases(&[(1, 10)]);
+    // A new leader extends the deadline by a second, so the earliest renewal shortens it.
+    for renewed_ms in [500, 1000, 2000, 6000, 6001, 10_999] {
+        let mut deadlines = Deadlines::new(Timing::default());
+        deadlines.promote(&leases, 0, 1000);
+        assert_eq!(deadlines.renew(&leases, 1, renewed_ms), Renewal::Renewed { ttl: 10 });
+        assert_eq!(deadlines.clone().expired(renewed_ms + 10_000), [1]);
+        assert!(deadlines.expired(renewed_ms + 9999).is_empty());
+        assert_eq!(deadlines.expired(renewed_ms + 10_000), [1]);
+    }
+}
+
+#[test]
 fn at_most_500_leases_expire_per_call() {
     let all: Vec<(i64, i64)> = (1..=900).map(|id| (id, 2)).collect();
     let leases = leases(&all);
