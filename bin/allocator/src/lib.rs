@@ -17,6 +17,9 @@ use std::{
 /// How often free pages are returned to the system. A shorter interval would cause page faults on a busy member.
 const RELEASE_INTERVAL: Duration = Duration::from_secs(3);
 
+/// Every block of mimalloc has at least this alignment, in bytes, without its slower aligned allocation.
+const BLOCK_ALIGNMENT: usize = size_of::<usize>();
+
 /// The allocator. A program selects it by declaring a static of this type with `#[global_allocator]`.
 #[derive(Debug)]
 pub struct Allocator;
@@ -26,8 +29,13 @@ pub struct Allocator;
 unsafe impl GlobalAlloc for Allocator {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        // SAFETY: mimalloc has the same `GlobalAlloc` requirements that our caller must meet.
-        let block = unsafe { MiMalloc.alloc(layout) };
+        let block = if layout.align() <= BLOCK_ALIGNMENT {
+            // SAFETY: any size is valid, and mimalloc frees and resizes this block like an aligned one.
+            unsafe { libmimalloc_sys::mi_malloc(layout.size()).cast::<u8>() }
+        } else {
+            // SAFETY: mimalloc has the same `GlobalAlloc` requirements that our caller must meet.
+            unsafe { MiMalloc.alloc(layout) }
+        };
         samples::allocated(block.addr(), layout.size());
         block
     }

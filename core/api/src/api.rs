@@ -39,6 +39,9 @@ impl Api {
     /// Handles an event of a gRPC call. A plain HTTP request is returned to the caller.
     pub fn event(&mut self, event: Event, cx: &mut Context<'_>) -> Option<(CallId, Origin, HttpRequest)> {
         let env = &mut self.shared.env(cx);
+        if !self.services.auth.may_defer(env) {
+            return self.services.on_event(event, env);
+        }
         let event = self.services.auth.defer_until_login(event, env)?;
         self.services.on_event(event, env)
     }

@@ -7,6 +7,7 @@
 use crate::{continuation::Continuation, slow::CallTiming};
 use call::{CallId, peer::RequestId};
 use rustc_hash::FxHashMap;
+use slab::Slab;
 use std::{
     cmp::Reverse,
     collections::{BinaryHeap, VecDeque},
@@ -116,7 +117,10 @@ const TIMER_QUEUES: usize = 4;
 
 #[derive(Debug, Default)]
 pub struct Waits {
-    calls: FxHashMap<Ticket, Wait>,
+    /// The position of each wait in `slots`. Waits are large, and a hash table would scatter them over more memory than
+    /// the CPU cache holds.
+    calls: FxHashMap<Ticket, usize>,
+    slots: Slab<Wait>,
     /// The waits without a server deadline, which must end when their call is canceled.
     unbounded: FxHashMap<CallId, Ticket>,
     server_timers: [VecDeque<(u64, Ticket)>; TIMER_QUEUES],
@@ -136,7 +140,14 @@ pub struct Waits {
 }
 
 impl Waits {
+    #[inline]
     pub fn add(&mut self, ticket: Ticket, deadline: Deadline, wait: Wait) {
+        let slot = self.slots.insert(wait);
+        self.register(ticket, deadline, slot);
+    }
+
+    fn register(&mut self, ticket: Ticket, deadline: Deadline, slot: usize) {
+        let wait = &self.slots[slot];
         match wait.reason {
             WaitFor::Applied(index) => self.applied.push_back((index, ticket)),
             WaitFor::Commit(batch) => self.committed.push_back((batch, ticket)),
@@ -156,12 +167,24 @@ impl Waits {
         if let Some(at) = deadline.client_ms.filter(|at| *at < deadline.server_ms) {
             self.client_timers.push(Reverse((at, ticket)));
         }
-        self.calls.insert(ticket, wait);
+        self.calls.insert(ticket, slot);
     }
 
     /// Ends a wait. Returns `None` if it has already ended.
+    #[inline]
     pub fn take(&mut self, ticket: Ticket) -> Option<Wait> {
-        let wait = self.calls.remove(&ticket)?;
+        let slot = self.unregister(ticket)?;
+        self.slots.try_remove(slot)
+    }
+
+    fn unregister(&mut self, ticket: Ticket) -> Option<usize> {
+        let slot = self.calls.remove(&ticket)?;
+        let wait = &self.slots[slot];
+        // Waits mostly end in order. `shrink` drops the timers of the others.
+        let timers = &mut self.server_timers[timer_queue(wait.reason)];
+        if timers.front().is_some_and(|(_, first)| *first == ticket) {
+            timers.pop_front();
+        }
         if wait.reason == WaitFor::Proposal {
             self.proposals.pending -= 1;
         }
@@ -170,11 +193,11 @@ impl Waits {
         {
             self.unbounded.remove(&call);
         }
-        Some(wait)
+        Some(slot)
     }
 
     pub fn get(&self, ticket: Ticket) -> Option<&Wait> {
-        self.calls.get(&ticket)
+        self.calls.get(&ticket).map(|slot| &self.slots[*slot])
     }
 
     /// Keeps the proposal `request_id` in the member's queue for as long as the wait `ticket` exists.

@@ -15,11 +15,9 @@ use prost::{
     Message,
     encoding::{WireType, encode_key, encode_varint, encoded_len_varint},
 };
-use proto::etcdserverpb::{
-    self as pb, ResponseHeader, watch_create_request::FilterType, watch_request::RequestUnion,
-};
+use proto::etcdserverpb::{self as pb, watch_create_request::FilterType, watch_request::RequestUnion};
 use rustc_hash::FxHashMap;
-use state::auth::Refusal;
+use state::{auth::Refusal, kv::HeaderFields};
 
 /// Responses are fragmented at the request size limit plus this many bytes, as in etcd.
 const FRAGMENT_OVERHEAD_BYTES: usize = 512 * 1024;
@@ -224,12 +222,12 @@ impl Watches {
                 (stream, pb::WatchResponse { header: at(revision), watch_id, ..Default::default() })
             }
             Delivery::Events { stream, watch_id, revision, fragment, events } => {
-                let header = headers::fields(env.member).with_revision(revision);
+                let header = (headers::fields(env.member), revision);
                 let Some(stream_state) = self.streams.get_mut(&stream) else { return };
                 let call = stream_state.call;
                 let limit = if fragment { fragment_bytes } else { usize::MAX };
                 env.member.times_mut().watched(events.len());
-                env.backlogs.add(call, send_events(env.outbox, call, &header, watch_id, &events, limit));
+                env.backlogs.add(call, send_events(env.outbox, call, header, watch_id, &events, limit));
                 if env.backlogs.has_room(call) {
                     return;
                 }
@@ -303,7 +301,7 @@ fn field_len(event: &Event) -> usize {
 fn send_events(
     outbox: &mut Outbox,
     call: CallId,
-    header: &ResponseHeader,
+    (header, revision): (HeaderFields, i64),
     watch_id: i64,
     events: &[Event],
     limit: usize,
@@ -319,14 +317,10 @@ fn send_events(
         }
         let (fragment, left) = rest.split_at(count);
         rest = left;
-        let head = pb::WatchResponse {
-            header: Some(*header),
-            watch_id,
-            fragment: !left.is_empty(),
-            ..Default::default()
-        };
+        let head = pb::WatchResponse { watch_id, fragment: !left.is_empty(), ..Default::default() };
         sent += outbox.send(call, |out| {
-            head.encode(out).expect("BytesMut grows");
+            header.encode(revision, out);
+            head.encode_raw(out);
             fragment.iter().for_each(|event| put_event(event, out));
         });
     }

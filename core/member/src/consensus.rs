@@ -316,14 +316,13 @@ impl Consensus {
                 // Invalid messages are dropped silently. If this member no longer leads, raft forwards the others.
                 let _ = self.node.step(&message);
             }
-            let mut queued = std::mem::take(&mut self.proposals);
-            while !queued.is_empty() {
-                let rest = if self.is_leader() { Vec::new() } else { queued.split_off(one_message(&queued)) };
-                let (ids, batch): (Vec<u64>, Vec<Bytes>) = queued.into_iter().unzip();
+            while !self.proposals.is_empty() {
+                let count =
+                    if self.is_leader() { self.proposals.len() } else { one_message(&self.proposals) };
+                let (ids, batch): (Vec<u64>, Vec<Bytes>) = self.proposals.drain(..count).unzip();
                 if !self.node.propose(batch) {
                     turn.dropped.extend(ids);
                 }
-                queued = rest;
             }
         }
         for change in std::mem::take(&mut self.changes) {

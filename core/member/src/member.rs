@@ -491,6 +491,7 @@ impl Member {
         self.seal_if_full(entry.data().len(), out);
     }
 
+    #[inline]
     fn respond(&mut self, applied: Applied, waits_for_compaction: bool, out: &mut Outputs) {
         match self.proposer.internal.remove(&applied.request_id) {
             Some((internal, since_ms)) => {

@@ -382,9 +382,7 @@ fn head(key: &[u8], shared: usize) -> u32 {
     if let Some(head) = rest.first_chunk() {
         return u32::from_be_bytes(*head);
     }
-    let mut head = [0; 4];
-    head[..rest.len()].copy_from_slice(rest);
-    u32::from_be_bytes(head)
+    rest.iter().zip([24, 16, 8]).map(|(byte, shift)| u32::from(*byte) << shift).sum()
 }
 
 fn common_prefix_len(a: &[u8], b: &[u8]) -> usize {

@@ -17,6 +17,8 @@ const WAYS: usize = 4;
 /// Bytes of a row to prefetch; the hardware prefetcher handles the rest.
 const PREFETCH_BYTES: usize = 320;
 const CACHE_LINE_BYTES: usize = 64;
+/// Maximum number of rows that are prefetched together. They must fit in the CPU cache.
+const EXPECTED_MAX: usize = 512;
 /// A row of more bytes than this is not cached, because it would evict too many others.
 const ROW_BYTES_MAX: usize = 64 << 10;
 /// Only one in [`LARGE_ROW_ODDS`] rows above this many bytes is cached. A large row that is read often still enters
@@ -39,6 +41,8 @@ pub(crate) struct RowCache {
     end: usize,
     /// The number of large rows that were offered.
     large_rows: u64,
+    /// The hashes of keys that are about to be read.
+    expected: Vec<u64>,
 }
 
 impl Default for RowCache {
@@ -59,16 +63,30 @@ impl RowCache {
             written: 0,
             end: 0,
             large_rows: 0,
+            expected: Vec::new(),
         }
     }
 
-    /// Prefetches a key's row into the CPU cache, ahead of a [`RowCache::get`].
-    pub fn prefetch(&self, key: &[u8]) {
-        if let Some(row) = self.slot(hash(key)).and_then(|slot| self.offset(slot[0])) {
-            (row..row + PREFETCH_BYTES)
-                .step_by(CACHE_LINE_BYTES)
-                .for_each(|at| prefetch_index(&self.ring, at));
+    /// Adds a key to the next [`RowCache::prefetch_expected`].
+    pub fn expect(&mut self, key: &[u8]) {
+        if self.expected.len() < EXPECTED_MAX {
+            self.expected.push(hash(key));
         }
+    }
+
+    /// Prefetches the rows of the expected keys into the CPU cache, in a batch, so that their cache misses overlap.
+    pub fn prefetch_expected(&mut self) {
+        if self.expected.is_empty() {
+            return;
+        }
+        self.expected.iter().for_each(|hash| prefetch_index(&self.sets, self.set(*hash)));
+        let rows: Vec<_> =
+            self.expected.iter().filter_map(|hash| self.offset(self.slot(*hash)?[0])).collect();
+        for row in rows {
+            (0..=PREFETCH_BYTES / CACHE_LINE_BYTES)
+                .for_each(|line| prefetch_index(&self.ring, row + line * CACHE_LINE_BYTES));
+        }
+        self.expected.clear();
     }
 
     fn slot(&self, hash: u64) -> Option<&Slot> {

@@ -5,6 +5,7 @@ use bytes::Bytes;
 
 impl Entry {
     /// An entry as etcd writes it: all scalars present, data absent when empty (a leader's no-op).
+    #[inline]
     pub fn new(kind: EntryType, term: u64, index: u64, data: Bytes) -> Self {
         Entry {
             r#type: Some(kind as i32),

@@ -8,10 +8,16 @@ const MORE: u64 = 0x8080_8080_8080_8080;
 
 /// Appends a varint, writing up to eight bytes at once. prost writes byte by byte, which is slow for 64-bit IDs of up
 /// to ten bytes.
+#[inline]
 pub fn put_varint(number: u64, out: &mut impl BufMut) {
-    if number < 0x80 {
-        return out.put_u8(number as u8);
+    match number {
+        ..0x80 => out.put_u8(number as u8),
+        0x80..0x4000 => out.put_slice(&[number as u8 | 0x80, (number >> 7) as u8]),
+        _ => put_long_varint(number, out),
     }
+}
+
+fn put_long_varint(number: u64, out: &mut impl BufMut) {
     let bytes = spread(number) | MORE;
     match encoded_len_varint(number) {
         len @ ..=8 => {

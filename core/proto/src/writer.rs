@@ -2,11 +2,15 @@
 //! count.
 
 use bytes::{Bytes, BytesMut};
+use prefetch_index::prefetch_index;
 
 /// Bytes of a shared buffer. It is freed when the last message in it is dropped.
 const CHUNK_BYTES: usize = 64 << 10;
 /// A message of more bytes than this gets its own allocation, so that little of a shared buffer is wasted.
 const SHARED_BYTES_MAX: usize = 8 << 10;
+/// Maximum bytes to prefetch for the next message; the hardware prefetcher handles the rest.
+const PREFETCH_BYTES_MAX: usize = 1024;
+const CACHE_LINE_BYTES: usize = 64;
 
 #[derive(Debug, Default)]
 pub struct SharedWriter {
@@ -28,6 +32,12 @@ impl SharedWriter {
         };
         encode(buffer);
         debug_assert!(buffer.len() <= len, "{} bytes instead of {len}", buffer.len());
-        buffer.split().freeze()
+        let message = buffer.split().freeze();
+        // Splitting updates an atomic reference count, which waits for all earlier writes. Prefetch the space for the
+        // next message, so that its writes do not miss the cache.
+        for line in 0..=len.min(PREFETCH_BYTES_MAX) / CACHE_LINE_BYTES {
+            prefetch_index(&self.chunk, (line + 1) * CACHE_LINE_BYTES);
+        }
+        message
     }
 }

@@ -13,7 +13,7 @@ use crate::{
     member::Attributes,
 };
 use bytes::Bytes;
-use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
+use prost::encoding::{DecodeContext, WireType, skip_field};
 use proto::{Message, etcdserverpb as pb, membershippb, txn};
 
 /// A command, with its caller and the request ID that its proposer waits for.
@@ -52,6 +52,7 @@ impl<'a> From<&'a pb::PutRequest> for Put<'a> {
 
 impl<'a> Put<'a> {
     /// Reads an encoded [`pb::PutRequest`].
+    #[inline]
     pub fn read(mut rest: &'a [u8]) -> Result<Put<'a>, Unreadable> {
         let mut put = Put::default();
         while !rest.is_empty() {
@@ -223,7 +224,32 @@ fn payload<'a>(tag: u32, body: &'a [u8], data: &'a Bytes) -> Result<Option<Comma
     }))
 }
 
+/// Like prost's function, with an inlined path for the tag of a length-delimited field whose number is below 16.
+#[inline(always)]
+fn decode_key(data: &mut &[u8]) -> Result<(u32, WireType), prost::DecodeError> {
+    match **data {
+        [tag @ 8..0x80, ref rest @ ..] if tag & 7 == WireType::LengthDelimited as u8 => {
+            *data = rest;
+            Ok((u32::from(tag >> 3), WireType::LengthDelimited))
+        }
+        _ => prost::encoding::decode_key(data),
+    }
+}
+
+/// Like prost's function, with an inlined path for one or two bytes.
+#[inline(always)]
+fn decode_varint(data: &mut &[u8]) -> Result<u64, prost::DecodeError> {
+    let number;
+    (number, *data) = match **data {
+        [low @ ..0x80, ref rest @ ..] => (u64::from(low), rest),
+        [low, high @ ..0x80, ref rest @ ..] => (u64::from(low & 0x7f) | u64::from(high) << 7, rest),
+        _ => return prost::encoding::decode_varint(data),
+    };
+    Ok(number)
+}
+
 /// Splits a length-delimited field off the front.
+#[inline(always)]
 fn take<'a>(data: &mut &'a [u8]) -> Result<&'a [u8], Unreadable> {
     let len = decode_varint(data).map_err(text)?;
     let (field, rest) = usize::try_from(len)
@@ -234,6 +260,7 @@ fn take<'a>(data: &mut &'a [u8]) -> Result<&'a [u8], Unreadable> {
     Ok(field)
 }
 
+#[cold]
 fn text(error: prost::DecodeError) -> Unreadable {
     error.to_string()
 }
@@ -402,6 +429,16 @@ mod tests {
             Bytes::from_static(b"\x82\x7d\x00"),
         ] {
             assert!(read(&data).is_err(), "{data:?}");
+        }
+    }
+
+    #[test]
+    fn tags_and_varints_decode_as_with_prost() {
+        for [low, high] in (0..=u16::MAX).map(u16::to_le_bytes) {
+            let bytes = [low, high, 1];
+            let [mut a, mut b, mut c, mut d] = [&bytes[..]; 4];
+            assert_eq!((decode_key(&mut a), a), (prost::encoding::decode_key(&mut b), b));
+            assert_eq!((decode_varint(&mut c), c), (prost::encoding::decode_varint(&mut d), d));
         }
     }
 }

@@ -147,12 +147,18 @@ impl Shell {
         if let Some(traces) = &mut self.clients.traces {
             traces.record_event(&event);
         }
-        let auth = server.member().state().auth().is_enabled();
-        let event = match &mut self.clients.gateway {
-            Some(gateway) => gateway.event(event, &self.config.http, auth, server.outbox()),
-            None => Some(event),
+        let http = match &mut self.clients.gateway {
+            // The gateway takes no gRPC requests, and passing them through it would copy them.
+            Some(gateway) if !matches!(event, Event::Call { .. } | Event::Message { .. }) => {
+                let auth = server.member().state().auth().is_enabled();
+                let event = gateway.event(event, &self.config.http, auth, server.outbox());
+                event.and_then(|event| server.on_client_event(event))
+            }
+            _ => server.on_client_event(event),
         };
-        self.clients.http.extend(event.and_then(|event| server.on_client_event(event)));
+        if let Some(request) = http {
+            self.clients.http.push(request);
+        }
     }
 
     /// Starts to accept clients, once the cluster knows this member's name and URLs.

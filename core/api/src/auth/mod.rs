@@ -48,12 +48,14 @@ pub(crate) struct Auth {
 }
 
 impl Auth {
+    /// False if [`Auth::defer_until_login`] would return every event. Checking this first avoids copying the event.
+    pub fn may_defer(&self, env: &Env<'_>) -> bool {
+        env.is_auth_enabled() || !self.deferred.is_empty()
+    }
+
     /// Returns the event if it can be handled now. If this member has not yet applied the login that issued the call's
     /// token, queues the event and returns `None`.
     pub fn defer_until_login(&mut self, event: Event, env: &mut Env<'_>) -> Option<Event> {
-        if !env.is_auth_enabled() && self.deferred.is_empty() {
-            return Some(event);
-        }
         if let Event::Call { id, method, metadata, .. } | Event::Open { id, method, metadata } = &event {
             let credentials = Credentials::from_metadata(metadata);
             return match credentials.token().and_then(|token| env.tokens.required_index(token)) {

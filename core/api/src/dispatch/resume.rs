@@ -43,9 +43,13 @@ impl Services {
     }
 
     fn resume_unblocked(&mut self, env: &mut Env<'_>) {
-        for (request_id, result) in mem::take(&mut env.out.replies) {
+        let mut replies = mem::take(&mut env.out.replies);
+        for (request_id, result) in replies.drain(..) {
             self.on_proposal_result(request_id, result, env);
         }
+        // Keep the allocation for the next turn.
+        replies.append(&mut env.out.replies);
+        env.out.replies = replies;
         for request_id in mem::take(&mut env.out.dropped) {
             if let Some(wait) = env.waits.take(request_id) {
                 self.abandon(&wait, &status::proposal_dropped(), env);

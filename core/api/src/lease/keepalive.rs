@@ -14,7 +14,7 @@ use bytes::Bytes;
 use call::{CallId, Status};
 use prost::Message;
 use proto::etcdserverpb as pb;
-use state::{auth::Access, lease::Renewal};
+use state::{auth::Access, kv::HeaderFields, lease::Renewal};
 use std::{collections::VecDeque, mem};
 
 /// Maximum number of unanswered requests per stream. The stream fails if its client sends more.
@@ -26,7 +26,7 @@ pub struct Stream {
     credentials: Credentials,
     requires_leader: bool,
     is_half_closed: bool,
-    /// The lease IDs of the unanswered requests.
+    /// The lease IDs of the unanswered requests after the oldest. It is usually empty and unallocated.
     queue: VecDeque<i64>,
     oldest: Progress,
 }
@@ -34,9 +34,11 @@ pub struct Stream {
 /// The progress of a stream's oldest request.
 #[derive(Debug, Default)]
 struct Progress {
+    /// `None` if all requests are answered.
+    lease: Option<i64>,
     is_waiting: bool,
-    /// The response's header. It is built first, so that its revision is never newer than the renewal.
-    header: Option<pb::ResponseHeader>,
+    /// The response's header and revision. They are read first, so that the revision is never newer than the renewal.
+    header: Option<(HeaderFields, i64)>,
     has_waited_for_apply: bool,
     has_read_index: bool,
 }
@@ -68,12 +70,15 @@ impl Stream {
     }
 
     pub fn enqueue(&mut self, body: Bytes) -> Result<(), Status> {
-        let request =
-            pb::LeaseKeepAliveRequest::decode(body).map_err(|error| status::undecodable_in_stream(&error))?;
-        if self.queue.len() >= QUEUED_MAX {
+        let request = pb::LeaseKeepAliveRequest::decode(&body[..])
+            .map_err(|error| status::undecodable_in_stream(&error))?;
+        if 1 + self.queue.len() >= QUEUED_MAX {
             return Err(status::too_many_requests());
         }
-        self.queue.push_back(request.id);
+        match self.oldest.lease {
+            None => self.oldest.lease = Some(request.id),
+            Some(_) => self.queue.push_back(request.id),
+        }
         Ok(())
     }
 
@@ -94,19 +99,27 @@ impl Stream {
 
     /// Answers the oldest request. A `ttl` of 0 means that the lease does not exist.
     pub fn respond(&mut self, ttl: i64, env: &mut Env<'_>) {
-        let Some(lease) = self.queue.pop_front() else { return };
+        let Some(lease) = self.oldest.lease else { return };
         let header = mem::take(&mut self.oldest).header;
-        env.outbox.send_message(self.id, &pb::LeaseKeepAliveResponse { header, id: lease, ttl });
+        self.oldest.lease = self.queue.pop_front();
+        env.outbox.send(self.id, |out| {
+            if let Some((fields, revision)) = header {
+                fields.encode(revision, out);
+            }
+            pb::LeaseKeepAliveResponse { header: None, id: lease, ttl }.encode_raw(out);
+        });
     }
 
     /// Answers requests in order until a request has to wait. `has_stalled` is true if this member has missed several
     /// ticks, so that another leader may have been elected without its knowledge.
     pub fn serve(&mut self, has_stalled: bool, env: &mut Env<'_>) -> Result<StreamState, Status> {
         while !self.oldest.is_waiting {
-            let Some(lease) = self.queue.front().copied() else {
+            let Some(lease) = self.oldest.lease else {
                 return Ok(if self.is_half_closed { StreamState::Finished } else { StreamState::Open });
             };
-            self.oldest.header = self.oldest.header.or_else(|| headers::current(env.member));
+            self.oldest
+                .header
+                .get_or_insert_with(|| (headers::fields(env.member), env.member.state().revision()));
             self.oldest.is_waiting = true;
             if self.wait_if_stale(lease, has_stalled, env) {
                 break;

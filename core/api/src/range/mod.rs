@@ -81,7 +81,7 @@ impl Ranges {
         check::range(&request).map_err(status::of_invalid)?;
         let serializable = request.serializable;
         if !serializable {
-            env.member.state().mvcc().prefetch_cached(&request.key);
+            env.member.state_mut().expect_read(&request.key);
         }
         self.schedule(call.id, ReadStep::Range(request, call.credentials), serializable, call.deadline, env);
         Ok(())

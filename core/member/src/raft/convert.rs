@@ -79,6 +79,13 @@ pub fn entry_out(entry: eraftpb::Entry) -> raftpb::Entry {
     raftpb::Entry::new(kind, entry.term, entry.index, data)
 }
 
+/// Clones an entry without protobuf's cached size and unknown fields, which cost more to clone than the rest.
+pub fn clone_entry(entry: &eraftpb::Entry) -> eraftpb::Entry {
+    let eraftpb::Entry { entry_type, term, index, .. } = *entry;
+    let (data, context) = (entry.data.clone(), entry.context.clone());
+    eraftpb::Entry { entry_type, term, index, data, context, ..Default::default() }
+}
+
 pub fn message_in(message: &raftpb::Message) -> Result<eraftpb::Message, Refused> {
     let kind = message.r#type.unwrap_or(0);
     if kind > NETWORK_TYPE_MAX || LOCAL_TYPES.contains(&kind) {

@@ -167,7 +167,7 @@ impl Storage for LogWindow {
             return Err(StorageError::Unavailable.into());
         }
         let range = self.entries.range((low - self.first) as usize..(high - self.first) as usize);
-        let Some(max) = max_size.into() else { return Ok(range.cloned().collect()) };
+        let Some(max) = max_size.into() else { return Ok(range.map(convert::clone_entry).collect()) };
         // Estimate sizes, because computing an entry's encoded size costs more than cloning it.
         let (mut size, mut count) = (0, 0);
         for entry in range.clone() {
@@ -177,7 +177,7 @@ impl Storage for LogWindow {
             size += bytes(entry);
             count += 1;
         }
-        let mut entries: Vec<_> = range.take(count).cloned().collect();
+        let mut entries: Vec<_> = range.take(count).map(convert::clone_entry).collect();
         if size + count as u64 * ENTRY_OVERHEAD_MAX > max {
             // Near the limit, let the raft crate truncate by exact sizes.
             limit_size(&mut entries, Some(max));

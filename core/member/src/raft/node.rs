@@ -433,7 +433,7 @@ impl Node {
             self.raw.mut_store().restore(snapshot);
         }
         let fresh = ready.take_entries();
-        let entries: Vec<_> = fresh.iter().cloned().map(convert::entry_out).collect();
+        let entries: Vec<_> = fresh.iter().map(convert::clone_entry).map(convert::entry_out).collect();
         self.raw.mut_store().append(fresh);
         self.raw.advance_append_async(ready);
 

@@ -147,14 +147,15 @@ impl Mvcc {
 
     /// The key's current row, if it is in the row cache. A hit counts as a read in the metrics.
     pub fn read_cached(&mut self, key: &[u8]) -> Option<&[u8]> {
+        self.row_cache.prefetch_expected();
         let row = self.row_cache.get(key)?;
         self.operations.count_read(1);
         Some(row)
     }
 
-    /// Prefetches the key's cached row, ahead of a [`Mvcc::read_cached`].
-    pub fn prefetch_cached(&self, key: &[u8]) {
-        self.row_cache.prefetch(key);
+    /// Announces a [`Mvcc::read_cached`], so that the key's row can be prefetched.
+    pub fn expect_read(&mut self, key: &[u8]) {
+        self.row_cache.expect(key);
     }
 
     /// Adds a row to the row cache. It must be the current version of its key.

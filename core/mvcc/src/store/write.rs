@@ -173,8 +173,9 @@ impl Write<'_> {
         self.next_sub > 0
     }
 
-    pub fn find(&self, key: &[u8]) -> Option<KeyInfo> {
-        self.mvcc.find(key, self.revision())
+    pub fn find(&self, key: &Bytes) -> Option<KeyInfo> {
+        let found = self.mvcc.index.find(key, self.revision())?;
+        Some(KeyInfo::new(key.clone(), found))
     }
 
     /// The revision of the row that holds the key's value. Cheaper than [`Write::find`].

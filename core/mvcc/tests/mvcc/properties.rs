@@ -162,7 +162,7 @@ impl Pair {
                     }
                 }
             }
-            let seen = write.find(KEYS[0].as_bytes()).map(|info| info.modified);
+            let seen = write.find(&KEYS[0].into()).map(|info| info.modified);
             assert_eq!(seen, self.model.at(KEYS[0], self.model.current + 1).map(|row| row.at));
         }
         write.end();

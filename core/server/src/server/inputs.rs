@@ -34,7 +34,9 @@ impl Server {
     /// Takes an event during [`Driver::client_events`]. A plain HTTP request is returned for the driver to serve.
     #[inline]
     pub fn on_client_event(&mut self, event: Event) -> Option<(CallId, Origin, HttpRequest)> {
-        self.with_api(|api, cx| api.event(event, cx))
+        // Not `with_api`: its closure would copy the event, which is large.
+        let Server { api, member, out, outbox, now_ms, .. } = self;
+        api.event(event, &mut api::Context { member, out, outbox, now_ms: *now_ms })
     }
 
     pub(super) fn take_job_results(&mut self, driver: &mut impl Driver) -> Result<(), Fault> {

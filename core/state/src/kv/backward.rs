@@ -2,8 +2,8 @@
 //!
 //! Written bytes are never moved: they are stored in chunks whose size grows with the message.
 
-use bytes::Bytes;
-use prost::encoding::encode_varint;
+use bytes::{Buf, Bytes};
+use proto::put_varint;
 
 /// Minimum bytes of a chunk.
 const CHUNK_BYTES_MIN: usize = 512;
@@ -76,8 +76,7 @@ impl Backward {
     /// Prepends a varint field, unless it is zero.
     pub fn number(&mut self, tag: Tag, number: u64) {
         if number != 0 {
-            self.varint(number);
-            self.put(&[tag.0]);
+            self.tagged_varint(tag, number);
         }
     }
 
@@ -90,8 +89,7 @@ impl Backward {
     /// Prepends a tag and a length, which turns the latest writes into one length-delimited field. `end` is the value
     /// that [`Backward::len`] had before those writes.
     pub fn wrap(&mut self, tag: Tag, end: usize) {
-        self.varint((self.len - end) as u64);
-        self.put(&[tag.0]);
+        self.tagged_varint(tag, (self.len - end) as u64);
     }
 
     /// Returns the stored bytes as chunks, in message order.
@@ -101,11 +99,11 @@ impl Backward {
         self.full
     }
 
-    fn varint(&mut self, number: u64) {
-        let mut bytes = [0; VARINT_BYTES_MAX];
-        let mut rest = &mut bytes[..];
-        encode_varint(number, &mut rest);
-        let len = VARINT_BYTES_MAX - rest.len();
+    fn tagged_varint(&mut self, tag: Tag, number: u64) {
+        let mut bytes = [tag.0; 1 + VARINT_BYTES_MAX];
+        let mut rest = &mut bytes[1..];
+        put_varint(number, &mut rest);
+        let len = 1 + VARINT_BYTES_MAX - rest.len();
         self.put(&bytes[..len]);
     }
 
@@ -119,9 +117,10 @@ impl Backward {
     }
 
     fn end_chunk(&mut self) {
-        let chunk = Bytes::from(std::mem::take(&mut self.chunk));
-        if self.free < chunk.len() {
-            self.full.push(chunk.slice(self.free..));
+        if self.free < self.chunk.len() {
+            let mut chunk = Bytes::from(std::mem::take(&mut self.chunk));
+            chunk.advance(self.free);
+            self.full.push(chunk);
         }
         self.free = 0;
     }

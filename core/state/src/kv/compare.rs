@@ -14,9 +14,17 @@ use std::cmp::Ordering;
 /// True if all compares hold, or if there are none.
 pub(super) fn all(write: &Write<'_>, compares: &[Compare]) -> Result<bool, Error> {
     for compare in compares {
-        let keys = write.range(range(compare), 0, Collect::Keys(usize::MAX)).keys;
+        let (one, many);
+        let keys = if compare.range_end.is_empty() {
+            write.count_range();
+            one = write.find(&compare.key);
+            one.as_slice()
+        } else {
+            many = write.range(range(compare), 0, Collect::Keys(usize::MAX)).keys;
+            &many
+        };
         let row = |at| write.value(at).map_err(Error::from_mvcc);
-        if !(if keys.is_empty() { absent_holds(compare) } else { keys_hold(compare, &keys, &row)? }) {
+        if !(if keys.is_empty() { absent_holds(compare) } else { keys_hold(compare, keys, &row)? }) {
             return Ok(false);
         }
     }

@@ -34,6 +34,7 @@ pub(super) fn check(
 }
 
 /// Executes a put that passed [`check`].
+#[inline(always)]
 pub(super) fn execute(write: &mut Write<'_>, leases: &mut Leases, request: Put<'_>) -> Result<Draft, Error> {
     let Put { key, mut value, mut lease, prev_kv, ignore_value, ignore_lease } = request;
     let previous = if prev_kv || ignore_value || ignore_lease {

@@ -21,6 +21,21 @@ impl HeaderFields {
         let HeaderFields { cluster_id, member_id, raft_term } = self;
         ResponseHeader { cluster_id, member_id, revision, raft_term }
     }
+
+    /// Appends the `header` field of a response, several times faster than prost. The other fields follow it.
+    pub fn encode(self, revision: i64, out: &mut BytesMut) {
+        let HeaderFields { cluster_id, member_id, raft_term } = self;
+        out.put_slice(&[HEADER_TAG, 0]);
+        let start = out.len();
+        for (tag, number) in [(8, cluster_id), (16, member_id), (24, revision as u64), (32, raft_term)] {
+            if number != 0 {
+                out.put_u8(tag);
+                put_varint(number, out);
+            }
+        }
+        // The four fields have at most 44 bytes, so their length fits in one.
+        out[start - 1] = (out.len() - start) as u8;
+    }
 }
 
 /// A KV response, encoded except for its header.
@@ -49,7 +64,7 @@ pub struct CachedRow<'a> {
 impl CachedRow<'_> {
     /// Appends the response.
     pub fn encode(self, header: HeaderFields, out: &mut BytesMut) {
-        begin(header.with_revision(self.revision), row_len(self.row) + TAIL_OF_ONE, out);
+        header.encode(self.revision, out);
         put_row(self.row, out);
         put_tail(false, 1, out);
     }
@@ -76,7 +91,8 @@ impl KvReply {
 
     /// Appends the response.
     pub fn encode(&self, header: HeaderFields, out: &mut BytesMut) {
-        begin(header.with_revision(self.revision), self.body_len(), out);
+        header.encode(self.revision, out);
+        out.reserve(self.body_len());
         self.encode_body(out);
     }
 
@@ -154,21 +170,6 @@ pub(super) enum EncodeError {
 impl From<Error> for EncodeError {
     fn from(fault: Error) -> EncodeError {
         EncodeError::Fault(fault)
-    }
-}
-
-/// Appends the header, and reserves `body_len` more bytes.
-fn begin(header: ResponseHeader, body_len: usize, out: &mut BytesMut) {
-    let len = header.encoded_len();
-    out.reserve(1 + encoded_len_varint(len as u64) + len + body_len);
-    out.put_u8(HEADER_TAG);
-    put_varint(len as u64, out);
-    let ResponseHeader { cluster_id, member_id, revision, raft_term } = header;
-    for (tag, number) in [(8, cluster_id), (16, member_id), (24, revision as u64), (32, raft_term)] {
-        if number != 0 {
-            out.put_u8(tag);
-            put_varint(number, out);
-        }
     }
 }
 

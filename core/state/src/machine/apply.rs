@@ -260,6 +260,7 @@ impl State {
 
     /// If a successful write exceeds the quota, replaces its result with `NoSpace`. Also requests the NOSPACE alarm,
     /// unless that alarm is already active.
+    #[inline]
     fn within_quota(&mut self, cost: u64, context: &Context, mut outcome: Outcome) -> Outcome {
         if outcome.result.is_ok() && !space::available(cost, context.backend_bytes, context.quota_bytes) {
             if let Ok(Reply::Deferred(deferred)) = &outcome.result {

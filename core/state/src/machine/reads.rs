@@ -8,6 +8,11 @@ use crate::{
 use proto::etcdserverpb::{RangeRequest, TxnRequest};
 
 impl State {
+    /// Announces a [`State::range_cached`], so that the key's row can be prefetched.
+    pub fn expect_read(&mut self, key: &[u8]) {
+        self.store.mvcc.expect_read(key);
+    }
+
     /// The hot path of a read: serves one key from the row cache. On `None`, use [`State::range`].
     pub fn range_cached(&mut self, request: &RangeRequest) -> Option<CachedRow<'_>> {
         self.store.range_cached(request)

@@ -34,6 +34,9 @@ pub(super) fn next(
         if fresh.len() - PREFIX_BYTES >= length {
             let mut message = fresh.split_to(PREFIX_BYTES + length);
             message.advance(PREFIX_BYTES);
+            if flags == 0 {
+                return Ok(Some(message));
+            }
             return decoded(flags, message, encoding, bytes_max).map(Some);
         }
     }

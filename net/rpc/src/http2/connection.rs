@@ -55,7 +55,7 @@ pub(crate) enum Event<T> {
     /// A stream was reset before the application finished it.
     Reset {
         stream: u32,
-        state: T,
+        state: Box<T>,
     },
 }
 

@@ -178,6 +178,7 @@ impl<T> Connection<T> {
     }
 
     /// Opens the stream of the latest [`Event::Request`].
+    #[inline]
     pub(crate) fn open(&mut self, stream: u32, end: bool, state: T) -> Key {
         assert_eq!(stream, self.last_stream);
         self.streams.insert(Stream {
@@ -299,7 +300,7 @@ impl<T> Connection<T> {
             let streams = &mut self.streams;
             self.backlog.ready.retain(|&id| streams.find(id).is_some());
         }
-        stream.state.map(|state| Event::Reset { stream: stream.id, state })
+        stream.state.map(|state| Event::Reset { stream: stream.id, state: Box::new(state) })
     }
 
     fn window_update(
