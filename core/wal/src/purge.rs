@@ -1,8 +1,8 @@
 //! Purges old segments and snapshot files, in the order of their names.
 
 use crate::Result;
-use disk::{BACKGROUND_STEP_BYTES, Disk, File, LockKind, OpenMode};
-use std::{io, path::Path};
+use disk::{Disk, LockKind, OpenMode};
+use std::path::Path;
 
 /// Deletes all but the newest `keep` files with `suffix` in `dir`, oldest first, stopping at the first locked one.
 /// Returns the deleted names.
@@ -22,22 +22,7 @@ pub fn purge(disk: &dyn Disk, dir: &Path, suffix: &str, keep: usize) -> Result<V
         // Sync after each removal, so that a power loss cannot undo an earlier removal and keep a later one: a log with
         // a missing segment cannot be opened.
         disk.sync_dir(dir)?;
-        // After an error, closing the file frees the rest.
-        let _ = free_in_steps(&*file);
         deleted.push(name);
     }
     Ok(deleted)
-}
-
-/// Frees most blocks of a removed file. Freeing a whole segment at once stalls the log's syncs for up to hundreds of
-/// milliseconds on a file system that discards freed blocks.
-fn free_in_steps(file: &dyn File) -> io::Result<()> {
-    if file.has_other_name() {
-        return Ok(());
-    }
-    for steps in (1..file.len()?.div_ceil(BACKGROUND_STEP_BYTES)).rev() {
-        file.set_len(steps * BACKGROUND_STEP_BYTES)?;
-        file.sync_data()?;
-    }
-    Ok(())
 }

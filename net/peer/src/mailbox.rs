@@ -71,7 +71,7 @@ pub(crate) struct Inbox {
 }
 
 pub(crate) struct Mailbox {
-    /// Any thread may write; only the peer thread reads.
+    /// Any thread may write; only the thread that serves the peer connections reads.
     inbox: Mutex<Inbox>,
     waker: Waker,
 }

@@ -228,12 +228,12 @@ fn overwritten_entries_are_not_replayed() {
 }
 
 #[test]
-fn purging_frees_a_file_in_steps_unless_it_has_a_hard_link() {
+fn a_purged_file_stays_whole_for_a_backup_that_has_opened_or_linked_it() {
     let (dir, step) = (scratch("purge-steps"), disk::BACKGROUND_STEP_BYTES);
     RealDisk.create_dir_all(&dir).unwrap();
     let files = ["a.wal", "b.wal"].map(|name| RealDisk.open(&dir.join(name), OpenMode::Create).unwrap());
     files.iter().for_each(|file| file.set_len(3 * step).unwrap());
     std::fs::hard_link(dir.join("b.wal"), dir.join("backup")).unwrap();
     assert_eq!(purge(&RealDisk, &dir, "wal", 0).unwrap(), ["a.wal", "b.wal"]);
-    assert_eq!(files.map(|file| file.len().unwrap()), [step, 3 * step]);
+    assert_eq!(files.map(|file| file.len().unwrap()), [3 * step; 2]);
 }
