@@ -129,7 +129,7 @@ impl Leader {
             if self.pending.is_none() {
                 self.answer(
                     |request| request.is_reserving,
-                    &Verdict::No("the leader is changing".into()),
+                    &Verdict::No("the member is starting, or the leader is changing".into()),
                     cx.out,
                 );
             }

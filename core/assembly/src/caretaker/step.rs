@@ -2,9 +2,10 @@
 
 use crate::Urls;
 use member::Member;
-use proto::raftpb::{ConfChange, ConfChangeType};
+use proto::raftpb::{ConfChange, ConfChangeType, EntryType};
 use state::{
     Membership,
+    command::{self, Command},
     member::{self as membership, Attributes},
 };
 
@@ -64,6 +65,17 @@ pub(super) fn placeholder_urls(id: u64) -> Urls {
     vec![format!("unix://replaced-{id:x}:0")]
 }
 
+fn has_unapplied_attributes(leader: &Member, id: u64) -> bool {
+    let node = leader.consensus().node();
+    let entries = (leader.applied_index() + 1..=node.last_index()).filter_map(|index| node.entry(index));
+    entries.filter(|entry| entry.r#type() == EntryType::EntryNormal).filter_map(|entry| entry.data).any(
+        |data| match command::read(&data).map(|request| request.command) {
+            Ok(Command::MemberAttributes { member, .. }) => member == id,
+            _ => false,
+        },
+    )
+}
+
 impl Step {
     pub(super) fn new(kind: StepKind, member: &membership::Member) -> Step {
         let (name, peer_urls) = (member.name_or_id(), member.peer_urls.clone());
@@ -91,10 +103,14 @@ impl Step {
         Some(ConfChange { id: None, r#type: Some(kind as i32), node_id: Some(id), context })
     }
 
-    /// Appends the step to the leader's log and returns its index, unless raft refuses it.
+    /// Appends the step to the leader's log and returns its index, unless it cannot be taken now.
     pub(super) fn append(&self, leader: &mut Member) -> Option<u64> {
         if let Some(change) = self.conf_change() {
             return leader.append_change(change);
+        }
+        // The entry replaces all attributes, so it would undo a publication that is not applied yet.
+        if has_unapplied_attributes(leader, self.member_id) {
+            return None;
         }
         let mut attributes = leader.state().members().get(self.member_id)?.attributes.clone();
         attributes.stop_reservation = if self.kind == StepKind::Reserve { leader.applied_index() } else { 0 };
