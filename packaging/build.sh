@@ -43,7 +43,7 @@ programs() {
     mapfile -t optimized < <(sed -n "s/^\(.*\.opt-level\) = .*/--config=profile.release.package.\1=$level/p" Cargo.toml)
     # With --target, RUSTFLAGS does not apply to build scripts and macros. The linker strips the program, so that the
     # build ID does not depend on debug information.
-    RUSTFLAGS=$rustflags CFLAGS=$cflags CARGO_INCREMENTAL=0 \
+    RUSTFLAGS=$rustflags CFLAGS=$cflags CARGO_INCREMENTAL=0 CARGO_PROFILE_RELEASE_OPT_LEVEL=$level \
         CARGO_PROFILE_RELEASE_DEBUG=false CARGO_PROFILE_RELEASE_STRIP=symbols \
         CARGO_PROFILE_RELEASE_LTO=${CARGO_PROFILE_RELEASE_LTO:-fat} \
         CARGO_PROFILE_RELEASE_CODEGEN_UNITS=${CARGO_PROFILE_RELEASE_CODEGEN_UNITS:-1} \

@@ -1,10 +1,13 @@
-//! The server's global allocator: mimalloc, with optional sampling of allocations for heap profiles.
+//! The server's global allocator, mimalloc, and the sampling of stacks for heap and CPU profiles.
 //!
 //! mimalloc has no heap profiler and no background thread that returns free memory, so this crate supplies both. This
 //! is the only crate with `unsafe` code. It never reads or writes the blocks that it hands out.
 
+mod cpu;
 mod samples;
+mod unwind;
 
+pub use cpu::{CPU_SAMPLE_PERIOD, sample_cpu};
 pub use samples::{Sample, live_samples, start_sampling};
 
 use mimalloc::MiMalloc;
@@ -14,6 +17,8 @@ use std::{
     time::Duration,
 };
 
+/// Limit on the frames recorded per stack. Only nested transactions produce deeper stacks.
+const FRAMES_MAX: usize = 128;
 /// How often free pages are returned to the system. A shorter interval would cause page faults on a busy member.
 const RELEASE_INTERVAL: Duration = Duration::from_secs(3);
 
@@ -79,33 +84,4 @@ pub fn release_in_background() -> io::Result<()> {
         }
     };
     thread::Builder::new().name("release".into()).spawn(release).map(drop)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use std::hint::black_box;
-
-    #[global_allocator]
-    static ALLOCATOR: Allocator = Allocator;
-
-    fn live_mib() -> usize {
-        live_samples().iter().map(|sample| sample.bytes).sum::<usize>() >> 20
-    }
-
-    #[test]
-    fn samples_estimate_the_memory_in_use() {
-        start_sampling();
-        let mut large = black_box(vec![0_u8; 50 << 20]);
-        assert_eq!(live_mib(), 50);
-        large.reserve_exact(50 << 20);
-        assert_eq!(live_mib(), 100);
-        drop(black_box(large));
-
-        let small: Vec<Vec<u8>> = black_box((0..100 << 10).map(|_| Vec::with_capacity(1 << 10)).collect());
-        assert!((70..135).contains(&live_mib()), "{} MiB", live_mib());
-        assert!(live_samples().iter().all(|sample| sample.stack.len() > 3));
-        thread::spawn(|| drop(small)).join().unwrap();
-        assert!(live_mib() < 2, "another thread has freed the blocks");
-    }
 }

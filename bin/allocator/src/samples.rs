@@ -3,6 +3,7 @@
 //! Allocations that a thread makes while it holds the table's lock are not sampled, so the thread cannot deadlock on
 //! that lock. Until [`start_sampling`] is called, the overhead per allocation is one atomic load.
 
+use crate::FRAMES_MAX;
 use std::{
     cell::Cell,
     collections::BTreeMap,
@@ -14,8 +15,6 @@ use std::{
 
 /// Mean number of allocated bytes between two samples, as in Go.
 const MEAN_DISTANCE_BYTES: f64 = 512.0 * 1024.0;
-/// Limit on the frames recorded per stack. Only nested transactions produce deeper stacks.
-const FRAMES_MAX: usize = 128;
 /// Width in bits of the address hash that indexes [`COUNTS`]. With 4 GB in use, there are about 8,000 samples for
 /// 65,536 counts. Only about one deallocation in eight then finds a nonzero count and takes the table's lock.
 const HASH_BITS: u32 = 16;

@@ -1,21 +1,21 @@
-//! The `etcd` program: configuration, logging, HTTP endpoints, metrics and the production driver of a member. Start
+//! The `etcd` program: HTTP endpoints, metrics, traces, profiles and the production driver of a member. Start
 //! reading at [`run`].
 //!
 //! Replicated state and all decisions about it are in `core`. Messages, their order and exit codes match etcd 3.7.4: 0
 //! for success, otherwise [`EXIT_FAILURE`] or [`EXIT_USAGE`].
 
 mod auto;
-pub mod config;
 mod failpoints;
 mod host;
-pub mod logging;
 pub mod metrics;
 mod profiles;
 pub mod server;
-pub mod startup;
 pub mod traces;
-pub mod version;
 pub mod web;
+
+pub use config::{self, version};
+pub use logging::{self, EXIT_FAILURE, EXIT_USAGE, fatal, panic_line};
+pub use startup;
 
 use config::{
     Config, Invalid,
@@ -24,11 +24,6 @@ use config::{
 use logging::Level;
 use signal_hook::{consts::SIGPIPE, low_level::emulate_default_handler};
 use std::{ffi::OsString, io, panic::resume_unwind, process::ExitCode, thread};
-
-/// Exit code for an invalid configuration or a failed start.
-pub const EXIT_FAILURE: u8 = 1;
-/// Exit code for a command line that cannot be parsed, and for cases in which etcd panics.
-pub const EXIT_USAGE: u8 = 2;
 
 /// Runs the program on the thread `state`, because the initial thread's stack may be too small for deeply nested
 /// transactions.
@@ -119,7 +114,7 @@ fn configure(arguments: &[String], variables: &[(String, String)]) -> Result<Con
 /// Prepares the process and runs the server.
 fn start(mut config: Config) -> ExitCode {
     auto::rejoin::restore_process_name();
-    config.apply_default_host(&config::detect_default_host());
+    config::apply_default_host(&mut config, &config::detect_default_host());
     if config.member.data_dir_is_default {
         let data_dir = config.member.data_dir.display().to_string();
         log::warn!("data-dir":% = data_dir; "'data-dir' was empty; using default");
@@ -128,7 +123,7 @@ fn start(mut config: Config) -> ExitCode {
         return code;
     }
     config.repeat_warnings();
-    config.choose_local_address();
+    config::choose_local_address(&mut config);
     host::descriptors::raise_limit();
     if let Err(code) = host::memory::lock(&config) {
         return code;

@@ -10,6 +10,7 @@ mod l7;
 mod metrics;
 mod random;
 mod serve;
+mod task;
 
 pub use metrics::include_metrics;
 

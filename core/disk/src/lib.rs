@@ -1,12 +1,13 @@
 //! The storage abstraction: a [`Disk`] of named files, and [`File`]s with positional I/O. It does not cache or retry.
 //!
-//! [`real::RealDisk`] uses the operating system's files. [`sim::SimDisk`] is in memory and tracks *live* and *durable*
+//! [`real::RealDisk`] uses the operating system's files. `sim::SimDisk` is in memory and tracks *live* and *durable*
 //! bytes separately, so that a test can crash it between any two calls.
 //!
 //! An error from `sync_data` or `sync_dir` is fatal: earlier writes may or may not be durable, so the process must
 //! stop.
 
 pub mod real;
+#[cfg(feature = "sim")]
 pub mod sim;
 
 use std::{fmt::Debug, io, path::Path, sync::Arc};

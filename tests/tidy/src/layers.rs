@@ -21,7 +21,7 @@ const fn layer(name: &'static str, dir: &'static str, imports: &'static [&'stati
 }
 
 /// All crates, lowest layer first. No crate may import a later one, not even for its tests.
-const LAYERS: [Layer; 38] = [
+const LAYERS: [Layer; 42] = [
     layer("allocator", "bin/allocator", &[]),
     layer("call", "core/call", &[]),
     layer("notation", "core/notation", &[]),
@@ -86,6 +86,39 @@ const LAYERS: [Layer; 38] = [
         "bin/etcdctl",
         &["member", "state", "wal", "disk", "client", "tls", "proto", "notation", "cobra", "zap"],
     ),
+    layer("otlp", "net/otlp", &[]),
+    layer("logging", "bin/logging", &["notation", "zap"]),
+    layer(
+        "config",
+        "bin/config",
+        &["backend", "initial_cluster", "logging", "notation", "state", "tls", "zap"],
+    ),
+    layer(
+        "startup",
+        "bin/startup",
+        &[
+            "api",
+            "assembly",
+            "bolt",
+            "call",
+            "client",
+            "config",
+            "disk",
+            "gateway",
+            "initial_cluster",
+            "logging",
+            "member",
+            "mvcc",
+            "notation",
+            "peer",
+            "proto",
+            "rpc",
+            "server",
+            "state",
+            "tls",
+            "wal",
+        ],
+    ),
     layer("proxy", "bin/proxy", &["cobra", "client", "link", "tls", "proto", "notation"]),
     layer(
         "etcd",
@@ -107,12 +140,13 @@ const LAYERS: [Layer; 38] = [
             "rpc",
             "gateway",
             "peer",
-            "client",
             "link",
             "tls",
-            "initial_cluster",
-            "zap",
             "proxy",
+            "otlp",
+            "logging",
+            "config",
+            "startup",
             "allocator",
         ],
     ),
@@ -216,7 +250,8 @@ fn check_crate(path: &str, rank: usize, manifest: &Table, findings: &mut Vec<Str
         [("dependencies", false), ("build-dependencies", false), ("dev-dependencies", true)]
     {
         for (name, how) in dependencies(manifest, section) {
-            let below = LAYERS[..rank].iter().any(|lower| lower.name == name);
+            // A crate lists itself to enable a feature for its own tests.
+            let below = LAYERS[..=rank].iter().any(|lower| lower.name == name);
             let ours = LAYERS.iter().any(|other| other.name == name);
             if ours && !layer.imports.contains(&name) && !(test && below) {
                 findings.push(format!("{path}: {} may not import {name}", layer.name));

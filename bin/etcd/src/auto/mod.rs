@@ -1,9 +1,7 @@
 //! The I/O of `--initial-cluster-state=auto`. `core/assembly` makes the decisions.
 
-mod command;
 pub mod newcomer;
 pub mod rejoin;
-pub mod source;
 
 use crate::{
     config::{Auto, Config},

@@ -3,11 +3,10 @@
 //! Only the peer port is open meanwhile, so clients are refused and try another endpoint. A stop signal ends the process
 //! at once, which is safe because a newcomer's state is always durable.
 
-use super::source::Lookups;
 use crate::{
     config::{Auto, Config},
-    host::{advice, clock::Clock, init::Init, peers},
-    startup::{self, Remote, Start, security},
+    host::{advice, clock::Clock, init::Init, peers, tokens::tokens},
+    startup::{self, Remote, Start, discovery::source::Lookups, security},
 };
 use assembly::{Action, Addresses, Beginning, Newcomer};
 use peer::{Dialer, Event, Listener, Mode, Socket, Transport};
@@ -51,7 +50,7 @@ fn check_settings(config: &Config) -> Result<(), String> {
         .map_err(|error| format!("cannot access data directory: {error}"))?;
     config.compaction.auto()?;
     security::for_clients(config)?;
-    startup::tokens(config)?;
+    tokens(config)?;
     for listener in
         [startup::client_listeners(&config.listen)?, startup::metrics_listeners(&config.listen)?].concat()
     {

@@ -31,16 +31,18 @@ pub fn at_start(config: &Config, opened: &mut Opened) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{config::testing::config, startup::settings};
     use backend::{Batch, Bucket};
     use disk::{Disk, sim::SimDisk};
     use member::restart::{Bootstrap, open};
+    use startup::settings;
     use std::sync::Arc;
 
     #[test]
     fn a_database_with_enough_free_space_is_defragmented() {
         for (threshold, rewritten) in [("0", false), ("1", true), ("1000", false)] {
-            let config = config(&format!("--name m --bootstrap-defrag-threshold-megabytes {threshold}"));
+            let flag = format!("--bootstrap-defrag-threshold-megabytes={threshold}");
+            let flags = config::flags::parse(&[flag]).expect("readable").flags;
+            let config = config::configure(flags, &[]).expect("no variable is shadowed").expect("valid");
             let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
             let (layout, begin) =
                 (settings::layout(&config), || Ok(Bootstrap::Join { member_id: 1, cluster_id: 1 }));

@@ -5,7 +5,6 @@ pub mod advice;
 pub mod clock;
 pub mod defragment;
 pub mod descriptors;
-pub mod fault;
 pub mod gateway;
 pub mod heartbeats;
 pub mod init;
@@ -22,3 +21,6 @@ pub mod secrets;
 pub mod signals;
 pub mod slow;
 pub mod stages;
+pub mod tokens;
+
+pub use logging::fault;

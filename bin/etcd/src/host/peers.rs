@@ -2,10 +2,10 @@
 
 use super::{heartbeats::Heartbeats, observe};
 use crate::{
-    auto::source::Lookups,
     config::{Auto, Config},
     host::descriptors,
     metrics::Metrics,
+    startup::discovery::source::Lookups,
     startup::{self, Remote, settings},
 };
 use ::server::PeerEvent;

@@ -1,6 +1,6 @@
 //! Collects CPU and heap profiles.
 //!
-//! A signal samples the stack [`HERTZ`] times per CPU second; interrupted system calls resume or are retried. Symbols
+//! A signal samples the stack at fixed intervals of CPU time; interrupted system calls resume or are retried. Symbols
 //! are resolved afterwards, which takes seconds in an unoptimized build.
 
 use super::{ProfileKind, refusal, stacks::Stacks};
@@ -8,12 +8,9 @@ use call::{
     HttpResponse,
     http::{NO_SNIFF, plain, with_headers},
 };
-use rpprof::ProfilerGuardBuilder;
-use std::{collections::HashMap, ptr, thread, time::Duration};
+use std::{collections::HashMap, ptr, time::Duration};
 
-/// Samples per second of CPU time, as in Go.
-const HERTZ: i32 = 100;
-const SAMPLE_NS: f64 = 1e9 / HERTZ as f64;
+const SAMPLE_NS: f64 = allocator::CPU_SAMPLE_PERIOD.as_nanos() as f64;
 
 /// The number of innermost frames that are searched for allocator functions.
 const ALLOCATOR_DEPTH_MAX: usize = 12;
@@ -41,14 +38,11 @@ fn packed(name: &str, profile: Vec<u8>) -> HttpResponse {
 }
 
 fn cpu(time: Duration) -> Result<Vec<u8>, String> {
-    let profiler = ProfilerGuardBuilder::default().frequency(HERTZ).build().map_err(|e| e.to_string())?;
-    thread::sleep(time);
-    let report = profiler.report().build_unresolved().map_err(|e| e.to_string())?;
-    drop(profiler);
+    let stacks = allocator::sample_cpu(time).map_err(|e| e.to_string())?;
     let mut profile = Stacks::new("cpu", "nanoseconds");
     profile.sampled(time, SAMPLE_NS);
-    for (stack, count) in &report.data {
-        profile.add(calls(stack.frames.iter().map(|frame| frame.ip), 1), *count as f64 * SAMPLE_NS);
+    for (stack, count) in stacks {
+        profile.add(calls(stack.into_iter(), 1), count as f64 * SAMPLE_NS);
     }
     profile.finish().map_err(|e| e.to_string())
 }

@@ -2,7 +2,7 @@
 //!
 //! [`find`] returns either a response or the kind of profile to collect. A worker thread collects it with [`make`].
 //! Profiles specific to Go (goroutines, blocking, traces) return an error that `go tool pprof` displays. The CPU
-//! profiler's timer and signal handler are installed only while a profile is collected.
+//! profiler's timer runs only while a profile is collected.
 
 mod collect;
 mod stacks;

@@ -22,6 +22,7 @@ use crate::{
         signals::Signals,
         slow::TurnTimer,
         stages::{Backend, ResultSender, Stages},
+        tokens::tokens,
     },
     metrics::Metrics,
     startup::{
@@ -68,7 +69,7 @@ pub(super) fn assemble(
     let waker = rpc.waker().map_err(text)?;
     let to_main = ResultSender::new(sender, waker);
     let readers = Readers::start(&to_main).map_err(text)?;
-    let (tokens, secret_settings) = startup::tokens(&config)?;
+    let (tokens, secret_settings) = tokens(&config)?;
     let secrets = Secrets::start(&secret_settings, &to_main).map_err(text)?;
     let gateway = config.http.gateway.then(|| Gateway::start(&mut rpc, gateway_limits, &to_main));
     let gateway = gateway.transpose().map_err(text)?;

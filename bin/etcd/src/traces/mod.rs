@@ -4,9 +4,7 @@
 //! thread that does the work. While too many calls are traced or too many events are pending, new calls are not traced.
 //! If both the page and the export are disabled, there is no tracer and no thread.
 
-mod collector;
 mod context;
-pub mod messages;
 mod operation;
 mod pages;
 mod spans;

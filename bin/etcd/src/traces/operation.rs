@@ -1,6 +1,6 @@
 //! Describes the child span of a call, with etcd's names and attributes. Stored values are never included.
 
-use super::messages::KeyValue;
+use otlp::messages::KeyValue;
 use proto::{
     Message,
     etcdserverpb::{

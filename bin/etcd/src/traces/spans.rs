@@ -5,14 +5,13 @@
 use super::{
     EventKind, Started,
     context::{Context, Ids},
-    messages::{
-        Event, KIND_INTERNAL, KIND_SERVER, KeyValue, STATUS_ERROR, Scope, ScopeSpans, Span,
-        Status as SpanStatus,
-    },
     operation::{self, Operation},
 };
 use call::{CallId, Status, code};
 use notation::Url;
+use otlp::messages::{
+    Event, KIND_INTERNAL, KIND_SERVER, KeyValue, STATUS_ERROR, Scope, ScopeSpans, Span, Status as SpanStatus,
+};
 use proto::{Message, etcdserverpb::LeaseGrantResponse};
 use rustc_hash::FxHashMap;
 use std::{

@@ -1,13 +1,14 @@
 //! The thread that turns trace events into debug pages and spans. If it falls behind, the main loop traces fewer calls
 //! instead of waiting.
 
-use super::{EventKind, TraceEvent, collector::Collector, messages::ScopeSpans, pages::Pages, spans::Spans};
+use super::{EventKind, TraceEvent, pages::Pages, spans::Spans};
 use crate::{
     config::{Config, Tracing},
     host::stages::{Done, ResultSender},
 };
 use call::http::{plain, with_headers};
 use notation::Url;
+use otlp::{Collector, messages::ScopeSpans};
 use std::{
     io,
     sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel},
@@ -80,7 +81,7 @@ impl Export {
     fn start(tracing: &Tracing, client_urls: &[Url]) -> io::Result<Export> {
         Ok(Export {
             spans: Spans::new(client_urls),
-            collector: Collector::start(tracing)?,
+            collector: Collector::start(&tracing.address, &tracing.service_name, &tracing.instance_id)?,
             batched: Instant::now(),
             batch: None,
         })

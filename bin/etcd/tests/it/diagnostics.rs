@@ -3,7 +3,7 @@
 use crate::{Invocation, flags, free_ports, scrape::get, scrape::work, url};
 use call::{Budget, Event, Method, Outbox};
 use client::{Client, Config, method};
-use etcd::traces::messages::{ExportRequest, KeyValue, ScopeSpans, Span, Value};
+use otlp::messages::{ExportRequest, KeyValue, ScopeSpans, Span, Value};
 use prost::Message;
 use proto::etcdserverpb::PutRequest;
 use std::{

@@ -14,7 +14,7 @@ const BUFFER_BYTES: usize = 64 * 1024;
 pub async fn serve(listener: TcpListener, remotes: Arc<Remotes>) {
     loop {
         let stream = crate::serve::accept(&listener).await;
-        tokio::spawn(forward(stream, Arc::clone(&remotes)));
+        crate::task::spawn(forward(stream, Arc::clone(&remotes)));
     }
 }
 

@@ -40,7 +40,7 @@ pub async fn run(settings: Settings, ready: fn()) -> Result<(), Failure> {
     let retry_delay = if settings.retry_delay.0 == 0 { RETRY_DELAY } else { settings.retry_delay };
     let remotes = Arc::new(Remotes::new(targets.into_iter().map(Remote::new).collect(), retry_delay));
     log::info!(endpoints:serde = remotes.addresses(); "ready to proxy client requests");
-    tokio::spawn(Arc::clone(&remotes).retry_inactive());
+    crate::task::spawn(Arc::clone(&remotes).retry_inactive());
     forward::serve(listener, remotes).await;
     Ok(())
 }

@@ -103,7 +103,7 @@ impl Remotes {
             tokio::time::sleep(self.retry_delay.to_std()).await;
             for at in (0..self.all.len()).filter(|at| !self.all[*at].is_active()) {
                 let remotes = Arc::clone(&self);
-                tokio::spawn(async move { remotes.all[at].try_again(remotes.retry_delay).await });
+                crate::task::spawn(async move { remotes.all[at].try_again(remotes.retry_delay).await });
             }
         }
     }

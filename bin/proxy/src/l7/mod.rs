@@ -69,7 +69,8 @@ pub async fn run(settings: Settings, ready: fn()) -> Result<(), Failure> {
     }
     log::info!(address = settings.listen_addr.as_str(); "started gRPC proxy");
     ready();
-    serve::serve(listener, options, move |request| Arc::clone(&services).handle(request)).await;
+    serve::serve(listener, options, Arc::new(move |request| Box::pin(Arc::clone(&services).handle(request))))
+        .await;
     Ok(())
 }
 
@@ -90,7 +91,7 @@ async fn services(settings: &Settings, client_tls: Option<tls::Settings>) -> Res
     }
     let upstream = Upstream::new(config).await.map_err(Failure::error)?;
     if settings.auto_sync_interval.0 > 0 {
-        tokio::spawn(Arc::clone(&upstream).keep_in_sync(settings.auto_sync_interval.to_std()));
+        crate::task::spawn(Arc::clone(&upstream).keep_in_sync(settings.auto_sync_interval.to_std()));
     }
     let newest = match settings.serializable_ordering {
         true => Some(AtomicI64::new(newest_revision(&upstream).await)),
@@ -137,8 +138,8 @@ fn cluster(settings: &Settings, store: Arc<Store>) -> Option<Cluster> {
     let prefix = settings.resolver_prefix.clone();
     let registry = (!prefix.is_empty()).then(|| Arc::new(Registry::new(store, prefix)));
     if let Some(registry) = &registry {
-        tokio::spawn(Arc::clone(registry).register(advertised.clone(), settings.resolver_ttl));
-        tokio::spawn(Arc::clone(registry).follow());
+        crate::task::spawn(Arc::clone(registry).register(advertised.clone(), settings.resolver_ttl));
+        crate::task::spawn(Arc::clone(registry).follow());
     }
     Some(Cluster { advertised, registry })
 }
@@ -179,10 +180,10 @@ async fn serve_metrics(
     let listener = serve::listen(&parts.host)?;
     log::info!(address = url; "gRPC proxy listening for metrics");
     log::info!("gRPC proxy server metrics URL serving");
-    let handle = move |request: serve::Request| {
+    let handle: serve::Handler = Arc::new(move |request| {
         let services = Arc::clone(&services);
-        async move { services.web.handle(request.method(), request.uri().path()).await }
-    };
-    tokio::spawn(serve::serve(listener, ConnectionOptions { tls, ..options }, handle));
+        Box::pin(async move { services.web.handle(request.method(), request.uri().path()).await })
+    });
+    crate::task::spawn(serve::serve(listener, ConnectionOptions { tls, ..options }, handle));
     Ok(())
 }

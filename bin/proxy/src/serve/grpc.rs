@@ -135,7 +135,7 @@ where
         let caller = Caller::of(request.metadata());
         let requests = Requests { stream: request.into_inner(), call: Arc::clone(&call) };
         let work = work.take().expect("a service is called once");
-        tokio::spawn(run(work(caller, requests, outbox.clone()), outbox));
+        crate::task::spawn(run(work(caller, requests, outbox.clone()), outbox));
         let responses = ReceiverStream::new(responses).map(|(response, _)| response);
         async move { Ok::<_, Status>(tonic::Response::new(responses)) }
     });

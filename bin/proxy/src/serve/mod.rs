@@ -3,7 +3,10 @@
 pub mod grpc;
 pub mod http;
 
-use crate::failure::Failure;
+use crate::{
+    failure::Failure,
+    task::{self, BoxFuture},
+};
 use hyper::{body::Incoming, service::service_fn};
 use hyper_util::{
     rt::{TokioExecutor, TokioIo, TokioTimer},
@@ -27,6 +30,12 @@ use tonic::body::Body;
 
 pub type Request = ::http::Request<Incoming>;
 pub type Response = ::http::Response<Body>;
+
+/// Answers requests. Handlers and transports are trait objects, so that hyper's server is compiled only once.
+pub type Handler = Arc<dyn Fn(Request) -> BoxFuture<Response> + Send + Sync>;
+
+trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Transport for T {}
 
 /// The delay after a failed accept, which usually means that file descriptors are exhausted.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -76,21 +85,17 @@ pub async fn accept(listener: &TcpListener) -> TcpStream {
 }
 
 /// Serves connections until the process ends, calling `handler` for each request.
-pub async fn serve<A, F>(listener: TcpListener, options: ConnectionOptions, handler: A)
-where
-    A: Fn(Request) -> F + Clone + Send + Sync + 'static,
-    F: Future<Output = Response> + Send + 'static,
-{
+pub async fn serve(listener: TcpListener, options: ConnectionOptions, handler: Handler) {
     let options = Arc::new(options);
     loop {
         let stream = accept(&listener).await;
         let (options, handler) = (Arc::clone(&options), handler.clone());
-        tokio::spawn(async move {
+        task::spawn(async move {
             let _ = stream.set_nodelay(true);
             match &options.tls {
-                None => serve_connection(stream, &options, handler).await,
+                None => serve_connection(Box::new(stream), &options, handler).await,
                 Some(tls) => match timeout(HANDSHAKE_TIMEOUT, secure(stream, tls)).await {
-                    Ok(Ok(stream)) => serve_connection(stream, &options, handler).await,
+                    Ok(Ok(stream)) => serve_connection(Box::new(stream), &options, handler).await,
                     Ok(Err(error)) => log::debug!(error:% = error; "rejected connection"),
                     Err(_) => log::debug!("rejected connection: the handshake took too long"),
                 },
@@ -109,12 +114,7 @@ async fn secure(
     start.into_stream(config).await.map_err(tls::with_go_error_text)
 }
 
-async fn serve_connection<S, A, F>(stream: S, options: &ConnectionOptions, handler: A)
-where
-    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-    A: Fn(Request) -> F + Clone + Send + 'static,
-    F: Future<Output = Response> + Send + 'static,
-{
+async fn serve_connection(stream: Box<dyn Transport>, options: &ConnectionOptions, handler: Handler) {
     let mut builder = Builder::new(TokioExecutor::new());
     builder.http1().timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT);
     builder

@@ -27,7 +27,7 @@ impl Renewals {
     /// Starts the worker task, and must therefore be called within a tokio runtime.
     pub fn new(upstream: Arc<Upstream>, token: Option<AsciiMetadataValue>) -> Renewals {
         let (queue, incoming) = mpsc::channel(QUEUED_MAX);
-        tokio::spawn(Worker { upstream, token, incoming, pending: HashMap::new() }.run());
+        crate::task::spawn(Worker { upstream, token, incoming, pending: HashMap::new() }.run());
         Renewals { queue }
     }
 

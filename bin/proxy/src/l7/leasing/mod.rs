@@ -46,7 +46,7 @@ impl Leasing {
     pub fn start(store: Arc<Store>, prefix: Namespace) -> Arc<Leasing> {
         let leasing = Leasing { store, prefix, owned: Owned::default(), session: watch::channel(None).0 };
         let leasing = Arc::new(leasing);
-        tokio::spawn(session::maintain(Arc::clone(&leasing)));
+        crate::task::spawn(session::maintain(Arc::clone(&leasing)));
         leasing
     }
 

@@ -79,7 +79,7 @@ impl Broadcasts {
             let next_revision = watcher.next_revision;
             let client = self.upstream.client_of(caller);
             let run = Arc::clone(self).run(client, range, Arc::clone(&shared), number, next_revision);
-            let task = Some(tokio::spawn(run).abort_handle());
+            let task = Some(crate::task::spawn(run).abort_handle());
             group.broadcasts.push(Broadcast {
                 number,
                 next_revision,

@@ -93,7 +93,7 @@ impl Drop for Registrations {
     fn drop(&mut self) {
         let (broadcasts, stream) = (Arc::clone(&self.broadcasts), self.stream);
         let ranges = std::mem::take(&mut self.ranges);
-        tokio::spawn(async move {
+        crate::task::spawn(async move {
             for (id, range) in ranges {
                 broadcasts.remove(&range, stream, id).await;
             }

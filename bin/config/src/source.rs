@@ -1,0 +1,129 @@
+//! Reads the flags either from a configuration file alone, or from the command line and then the environment. Applies
+//! etcd's adjustments before validation.
+
+use super::{
+    Config, Invalid,
+    flags::{Flags, environment, file, table},
+    validate,
+};
+use notation::{GoDuration, os_error};
+use std::{
+    fs::File,
+    io::{self, Read},
+};
+
+/// Shorter timeouts for connections between members are raised to this.
+const RAFT_TIMEOUT_MIN: GoDuration = GoDuration::from_secs(5);
+const RAFT_TIMEOUTS: [&str; 2] = ["raft-read-timeout", "raft-write-timeout"];
+
+/// Deprecated flags and etcd's warning for each.
+const DEPRECATED: [(&str, &str); 2] = [
+    ("max-snapshots", "--max-snapshots is deprecated in 3.6 and will be decommissioned in 3.8."),
+    (
+        "v2-deprecation",
+        "--v2-deprecation is deprecated and scheduled for removal in v3.8. The default value is enforced, ignoring \
+         user input.",
+    ),
+];
+
+/// Builds the configuration from the configuration file, if one is named. Otherwise builds it from the command-line
+/// flags (`given`) and the environment. A `Shadowed` error is already logged; the caller must report an [`Invalid`]
+/// one.
+pub fn configure(
+    given: Flags,
+    variables: &environment::Variables,
+) -> Result<Result<Config, Invalid>, environment::Shadowed> {
+    let variable = table::find("config-file").variable();
+    let from_variable = || variables.iter().find(|(key, _)| *key == variable).map(|(_, path)| path.clone());
+    let path =
+        Some(given.text("config-file").to_string()).filter(|path| !path.is_empty()).or_else(from_variable);
+    match path.filter(|path| !path.is_empty()) {
+        Some(path) => Ok(from_file(&path, &given)),
+        None => from_command_line(given, variables),
+    }
+}
+
+/// Builds the configuration from a file. The command-line flags (`given`) are ignored, except for the two raft
+/// timeouts, which have no key in the file.
+fn from_file(path: &str, given: &Flags) -> Result<Config, Invalid> {
+    let mut flags = file::parse(&read(path).map_err(Invalid::Flag)?)?;
+    for name in RAFT_TIMEOUTS {
+        flags.take_from(given, name);
+    }
+    raise_raft_timeouts(&mut flags);
+    let config = validate::set_up_log(&flags).and_then(|logging| Config::new(flags, logging));
+    match &config {
+        Ok(config) => {
+            log::info!(
+                path;
+                "loaded server configuration, other configuration command line flags and environment variables will \
+                 be ignored if provided"
+            );
+            warn_deprecated(&config.flags);
+        }
+        // The invalid file's logging settings may be installed already. Restore the defaults.
+        Err(_) => logging::install(&logging::Settings::default()).unwrap_or_default(),
+    }
+    config
+}
+
+/// Reads the whole file. Errors use Go's wording.
+fn read(path: &str) -> Result<String, String> {
+    let failed = |call: &str, error: &io::Error| format!("{call} {path}: {}", os_error(error));
+    let file = File::open(path).map_err(|error| failed("open", &error))?;
+    let mut bytes = Vec::new();
+    let read = file.take(file::BYTES_MAX as u64 + 1).read_to_end(&mut bytes);
+    read.map_err(|error| failed("read", &error))?;
+    if bytes.len() > file::BYTES_MAX {
+        return Err(format!("read {path}: more than {} bytes", file::BYTES_MAX));
+    }
+    file::decode(&bytes)
+}
+
+/// Environment variables set the flags that the command line omits.
+fn from_command_line(
+    mut flags: Flags,
+    variables: &environment::Variables,
+) -> Result<Result<Config, Invalid>, environment::Shadowed> {
+    if let Err(error) = environment::apply(&mut flags, variables)? {
+        return Ok(Err(Invalid::Flag(error)));
+    }
+    raise_raft_timeouts(&mut flags);
+    // Clear defaults that would conflict with the given flags.
+    if flags.is_given("listen-client-urls") && !flags.is_given("advertise-client-urls") {
+        flags.clear("advertise-client-urls");
+    }
+    let discovery = !flags.text("discovery-srv").is_empty()
+        || !flags.text("discovery-srv-name").is_empty()
+        || !flags.texts("discovery-endpoints").is_empty();
+    if discovery && !flags.is_given("initial-cluster") {
+        flags.clear("initial-cluster");
+    }
+    if flags.text("discovery-fallback") == "proxy" {
+        let text = "v2 proxy is deprecated, and --discovery-fallback can't be configured as \"proxy\"";
+        return Ok(Err(Invalid::Flag(text.to_string())));
+    }
+    let logging = match validate::set_up_log(&flags) {
+        Ok(logging) => logging,
+        Err(error) => return Ok(Err(error)),
+    };
+    let deprecated = flags.clone();
+    let outcome = Config::new(flags, logging);
+    warn_deprecated(&deprecated);
+    Ok(outcome)
+}
+
+fn raise_raft_timeouts(flags: &mut Flags) {
+    for name in RAFT_TIMEOUTS {
+        if flags.duration(name) < RAFT_TIMEOUT_MIN {
+            flags.reset(name);
+            log::info!("{name} increased to minimum value: {RAFT_TIMEOUT_MIN}");
+        }
+    }
+}
+
+fn warn_deprecated(flags: &Flags) {
+    for (_, text) in DEPRECATED.iter().filter(|(flag, _)| flags.is_given(flag)) {
+        log::warn!("{text}");
+    }
+}

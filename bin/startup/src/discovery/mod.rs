@@ -1,0 +1,80 @@
+//! Discovers the initial cluster through another etcd cluster or DNS SRV records.
+//!
+//! Discovery runs only for a member without a WAL, and may block indefinitely.
+
+mod command;
+mod records;
+mod service;
+pub mod source;
+
+pub use records::SERVICES;
+
+use config::{Config, Discovery, PeerSource};
+use initial_cluster::InitialMembers;
+
+/// Sets `config.cluster.initial`. With DNS discovery, it lists all members in the SRV records; this member must be
+/// among them. With a discovery service, it lists only this member, and [`register`] finds the others later.
+///
+/// Under `auto`, the lookups come later, and this only chooses the name against which peers are verified.
+pub fn prepare(config: &mut Config) -> Result<(), String> {
+    let initialized = crate::is_initialized(&config.member);
+    if let Some(auto) = config.cluster.auto() {
+        let settings = &mut config.security.members.settings;
+        settings.server_name = match &auto.source {
+            PeerSource::Records { domain, .. } if !initialized && settings.ca_file.is_none() => {
+                Some(domain.clone())
+            }
+            // The hosts are dialled by their addresses, which a certificate cannot know in advance.
+            PeerSource::Name(url) => Some(url.host().trim_end_matches('.').to_owned()),
+            _ => None,
+        };
+        return Ok(());
+    }
+    match &config.cluster.discovery {
+        Discovery::Nothing => {}
+        Discovery::Service(service) if initialized => log::warn!(
+            "discovery-token" = service.token, "discovery-endpoints":serde = service.endpoints;
+            "discovery token is ignored since cluster already initialized; valid logs are found"
+        ),
+        Discovery::Service(service) => {
+            config.cluster.token = service.token.clone();
+            config.cluster.initial = own(config);
+        }
+        Discovery::Records { .. } if initialized => {}
+        Discovery::Records { domain, suffix } => {
+            let found = records::initial_members(config, domain, suffix)
+                .map_err(|error| format!("error setting up initial cluster: {error}"))?;
+            let settings = &mut config.security.members.settings;
+            if found.contains("https://") && settings.ca_file.is_none() {
+                settings.server_name = Some(domain.clone());
+            }
+            config.cluster.initial = found;
+        }
+    }
+    Ok(())
+}
+
+/// Registers with the discovery service, if one is configured, and returns all initial members. Fails if the cluster is
+/// full or the token is unknown.
+pub(super) fn register(config: &Config, id: u64) -> Result<Option<InitialMembers>, String> {
+    let Discovery::Service(service) = &config.cluster.discovery else { return Ok(None) };
+    log::info!("Bootstrapping cluster using v3 discovery.");
+    let joined = service::join(service, id, &own(config)).map_err(|error| {
+        log::warn!(
+            "discovery-token" = service.token, "discovery-endpoints":serde = service.endpoints, error = error;
+            "failed to bootstrap; discovery token was already used"
+        );
+        log::warn!("do not reuse discovery token; generate a new one to bootstrap a cluster");
+        format!("failed to join discovery cluster ({error})")
+    })?;
+    let members = InitialMembers::parse(&joined)?;
+    members.check_duplicates().map_err(|_| format!("discovery cluster {members} has duplicate url"))?;
+    Ok(Some(members))
+}
+
+/// Formats this member's part of `--initial-cluster`.
+fn own(config: &Config) -> String {
+    let name = &config.member.name;
+    let pairs: Vec<String> = config.advertise.peer_urls.iter().map(|url| format!("{name}={url}")).collect();
+    pairs.join(",")
+}

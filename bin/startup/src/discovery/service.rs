@@ -1,0 +1,209 @@
+//! The v3 discovery protocol. Another etcd cluster acts as a registry: under the discovery token, it stores the new
+//! cluster's expected size and the members that have registered.
+//!
+//! If the expected size is N, the first N members to register form the cluster. Failed requests are retried
+//! indefinitely.
+
+use client::{CallOptions, Client, Error, Login, Tls, method, prefix_range_end, watch::Watcher};
+use config::Service;
+use initial_cluster::InitialMembers;
+use proto::{
+    etcdserverpb::{PutRequest, RangeRequest, RangeResponse, WatchCreateRequest},
+    mvccpb::KeyValue,
+};
+use std::{collections::BTreeMap, time::Duration};
+
+const PREFIX: &str = "/_etcd/registry";
+/// Limit on the exponent of the retry backoff: the pause doubles after each failure, up to 2^8 = 256 seconds.
+const PAUSE_EXPONENT_MAX: u32 = 8;
+
+/// Registers this member (`name=URL,…`), waits for the others, and returns all of them in the same format. Error texts
+/// match etcd's.
+pub(super) fn join(service: &Service, id: u64, member_entry: &str) -> Result<String, String> {
+    let config = config(service)?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(|error| error.to_string())?;
+    let client = runtime.block_on(Client::connect(config)).map_err(|error| error.to_string())?;
+    let own = format!("{PREFIX}/{}/members/{id:x}", service.token);
+    let joined = runtime.block_on(Registry { client, service, own }.join(member_entry));
+    let endpoints = service.endpoints.join(",");
+    match &joined {
+        Ok(cluster) => log::info!(
+            "discovery-token" = service.token, "discovery-endpoints" = endpoints, cluster = cluster;
+            "discovery joined cluster successfully"
+        ),
+        Err(error) => log::error!(
+            "discovery-token" = service.token, "discovery-endpoints" = endpoints, error = error;
+            "discovery failed to join cluster"
+        ),
+    }
+    joined
+}
+
+fn config(service: &Service) -> Result<client::Config, String> {
+    let named = !(service.user.is_empty() && service.password.is_empty());
+    let login = match service.auth_token.as_str() {
+        "" if service.user.is_empty() => Login::Anonymous,
+        "" => Login::Password { user: service.user.clone(), password: service.password.clone() },
+        _ if named => {
+            return Err("Username/Password and Token configurations are mutually exclusive".to_owned());
+        }
+        token => Login::Token(token.to_owned()),
+    };
+    Ok(client::Config {
+        endpoints: service.endpoints.clone(),
+        dial_timeout: service.dial_timeout,
+        keepalive_time: service.keepalive_time,
+        keepalive_timeout: service.keepalive_timeout,
+        max_send_bytes: service.request_bytes_max,
+        max_recv_bytes: service.response_bytes_max,
+        login,
+        tls: service.tls.clone().map(Tls::new).transpose()?,
+        ..client::Config::default()
+    })
+}
+
+struct Registry<'a> {
+    client: Client,
+    service: &'a Service,
+    /// This member's registration key.
+    own: String,
+}
+
+/// The key and value of each registration, by its unique create revision.
+type Registrations = BTreeMap<i64, (String, String)>;
+
+impl Registry<'_> {
+    async fn join(&self, member_entry: &str) -> Result<String, String> {
+        self.read_registry().await?;
+        self.retry("register member itself", || self.register(member_entry)).await;
+        let (size, mut initial_members, revision) = self.read_registry().await?;
+        if initial_members.len() < size {
+            self.wait(size, &mut initial_members, revision).await;
+        }
+        let all: Vec<&str> = initial_members.values().take(size).map(|(_, value)| value.as_str()).collect();
+        let all = all.join(",");
+        InitialMembers::parse(&all).map_err(|_| "discovery: invalid peer URL".to_owned())?;
+        Ok(all)
+    }
+
+    fn key(&self, last: &str) -> String {
+        format!("{PREFIX}/{}/{last}", self.service.token)
+    }
+
+    /// Returns the expected cluster size, the registrations and the revision at which they were read.
+    async fn read_registry(&self) -> Result<(usize, Registrations, i64), String> {
+        let key = self.key("_config/size");
+        let found = self.retry("cluster status check", || self.range(&key, Vec::new())).await;
+        let size = found.kvs.first().ok_or("discovery: size key not found")?;
+        let size = std::str::from_utf8(&size.value).ok().and_then(|text| text.parse::<i64>().ok());
+        let size = size.and_then(|size| usize::try_from(size).ok()).filter(|size| *size > 0);
+        let size = size.ok_or("discovery: size key is bad")?;
+
+        let prefix = self.key("members");
+        let end = prefix_range_end(prefix.as_bytes());
+        let found = self.retry("cluster status check", || self.range(&prefix, end.clone())).await;
+        let mut initial_members = Registrations::new();
+        for pair in &found.kvs {
+            add(&mut initial_members, pair);
+        }
+        if !initial_members.values().take(size).any(|(key, _)| *key == self.own)
+            && initial_members.len() >= size
+        {
+            return Err("discovery: cluster is full".into());
+        }
+        Ok((size, initial_members, found.header.map_or(0, |header| header.revision)))
+    }
+
+    async fn range(&self, key: &str, range_end: Vec<u8>) -> Result<RangeResponse, Error> {
+        let request = RangeRequest {
+            key: key.as_bytes().to_vec().into(),
+            range_end: range_end.into(),
+            ..RangeRequest::default()
+        };
+        self.client
+            .call(&method::RANGE, CallOptions::with_timeout(self.service.request_timeout), request)
+            .await
+    }
+
+    async fn register(&self, member_entry: &str) -> Result<(), Error> {
+        let request = PutRequest {
+            key: self.own.as_bytes().to_vec().into(),
+            value: member_entry.as_bytes().to_vec().into(),
+            ..PutRequest::default()
+        };
+        self.client
+            .call(&method::PUT, CallOptions::with_timeout(self.service.request_timeout), request)
+            .await?;
+        log::info!(memberKey = self.own, memberInfo = member_entry; "register member itself successfully");
+        Ok(())
+    }
+
+    /// Retries with exponential backoff until `act` succeeds.
+    async fn retry<T>(&self, what: &str, act: impl AsyncFn() -> Result<T, Error>) -> T {
+        let mut failures = 0;
+        loop {
+            match act().await {
+                Ok(done) => return done,
+                Err(error) => {
+                    failures = PAUSE_EXPONENT_MAX.min(failures + 1);
+                    let pause = Duration::from_secs(1 << failures);
+                    log::warn!(
+                        reason = what, backoff:? = pause, error:% = error;
+                        "retry connecting to discovery service"
+                    );
+                    tokio::time::sleep(pause).await;
+                }
+            }
+        }
+    }
+
+    /// Watches until `size` members have registered.
+    async fn wait(&self, size: usize, initial_members: &mut Registrations, revision: i64) {
+        let prefix = self.key("members");
+        log::info!(
+            clusterSize = size, "found-peers" = initial_members.len(); "waiting for peers from discovery service"
+        );
+        while initial_members.len() < size {
+            let mut watcher = Watcher::new(&self.client);
+            let request = WatchCreateRequest {
+                range_end: prefix_range_end(prefix.as_bytes()).into(),
+                key: prefix.clone().into_bytes().into(),
+                start_revision: revision + 1,
+                ..WatchCreateRequest::default()
+            };
+            let created = watcher.create(request).await;
+            while created.is_ok()
+                && initial_members.len() < size
+                && let Some((_, notification)) = watcher.next().await
+                && !notification.canceled
+            {
+                for pair in notification.events.iter().filter_map(|event| event.kv.as_ref()) {
+                    add(initial_members, pair);
+                }
+            }
+            if initial_members.len() < size {
+                // The watch was lost. It restarts at the same revision, and known members are skipped.
+                tokio::time::sleep(Duration::from_secs(1)).await;
+            }
+        }
+        log::info!(
+            clusterSize = size, "found-peers" = initial_members.len(); "found all needed peers from discovery service"
+        );
+    }
+}
+
+fn add(initial_members: &mut Registrations, pair: &KeyValue) {
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
+    let (key, value) = (text(&pair.key), text(&pair.value));
+    let refused = if !value.contains('=') {
+        "invalid peer info returned from discovery service"
+    } else if initial_members.values().any(|(known, _)| *known == key) {
+        "found duplicate peer from discovery service"
+    } else {
+        log::info!(memberKey = key, memberInfo = value; "found peer from discovery service");
+        initial_members.insert(pair.create_revision, (key, value));
+        return;
+    };
+    log::warn!(memberKey = key, memberInfo = value; "{refused}");
+}

@@ -1,0 +1,177 @@
+//! Looks up the hosts' peer URLs on the thread `peer-source`, because DNS, files and commands can block.
+
+use super::command;
+use crate::discovery;
+use assembly::{Addresses, Urls};
+use client::srv;
+use config::{PeerSource, bracketed};
+use initial_cluster::InitialMembers;
+use notation::{Url, os_error, quote};
+use std::{
+    collections::BTreeSet,
+    fs::{self, File},
+    io::{self, Read},
+    net::{SocketAddr, ToSocketAddrs},
+    path::Path,
+    sync::mpsc,
+    thread,
+    time::Duration,
+};
+
+/// Time limit of a command. A cloud's command-line tool needs several seconds on a small machine.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
+/// Limit on the bytes of a file or of a command's output: about a thousand lines.
+const LIST_BYTES_MAX: usize = 64 << 10;
+/// An error quotes this many characters of an invalid line.
+const QUOTED_CHARS_MAX: usize = 200;
+
+/// A handle to the lookup thread, which ends after the handle is dropped.
+pub struct Lookups {
+    requests: mpsc::SyncSender<()>,
+}
+
+impl Lookups {
+    /// Starts the thread. It calls `deliver` with the result of each lookup.
+    pub fn start(
+        source: PeerSource,
+        mut deliver: impl FnMut(Addresses) + Send + 'static,
+    ) -> io::Result<Lookups> {
+        let (requests, inbox) = mpsc::sync_channel(1);
+        let serve = move || inbox.iter().for_each(|()| deliver(look_up(&source)));
+        thread::Builder::new().name("peer-source".into()).spawn(serve)?;
+        Ok(Lookups { requests })
+    }
+
+    /// Queues a lookup, unless one is queued already.
+    pub fn request(&self) {
+        _ = self.requests.try_send(());
+    }
+}
+
+fn look_up(source: &PeerSource) -> Addresses {
+    match source {
+        PeerSource::List(members) => Ok(grouped(members)),
+        PeerSource::Records { domain, suffix } => {
+            from_records(suffix, |service| srv::look_up(service, domain))
+                .map_err(|error| format!("--discovery-srv: {error}"))
+        }
+        PeerSource::Name(url) => match (url.host(), 0).to_socket_addrs() {
+            Ok(addresses) => Ok(from_addresses(url, addresses)),
+            Err(error) => Err(format!("--quorate-peers-dns {url}: {error}")),
+        },
+        PeerSource::File(path) => read(path)
+            .and_then(|bytes| parse(&bytes))
+            .map_err(|error| format!("--quorate-peers-file {}: {error}", path.display())),
+        PeerSource::Command(line) => command::run(line, COMMAND_TIMEOUT, LIST_BYTES_MAX)
+            .and_then(|bytes| parse(&bytes))
+            .map_err(|error| format!("--quorate-peers-command: {error}")),
+    }
+}
+
+fn grouped(members: &InitialMembers) -> Vec<Urls> {
+    sorted(members.0.values().map(|urls| sorted(urls.iter().map(Url::to_string))))
+}
+
+fn sorted<T: Ord>(items: impl IntoIterator<Item = T>) -> Vec<T> {
+    BTreeSet::from_iter(items).into_iter().collect()
+}
+
+/// As in etcd, it is enough that one of the two services has records.
+fn from_records(suffix: &str, look_up: impl Fn(&str) -> Result<Vec<srv::Target>, String>) -> Addresses {
+    let (mut hosts, mut errors) = (Vec::new(), Vec::new());
+    for (scheme, service) in discovery::SERVICES {
+        let service = if suffix.is_empty() { service.to_owned() } else { format!("{service}-{suffix}") };
+        let urls = |target: &srv::Target| {
+            vec![format!("{scheme}://{}:{}", target.host.trim_end_matches('.'), target.port)]
+        };
+        match look_up(&service) {
+            Ok(targets) => hosts.extend(targets.iter().map(urls)),
+            Err(error) => errors.push(error),
+        }
+    }
+    if hosts.is_empty() { Err(errors.join("; ")) } else { Ok(sorted(hosts)) }
+}
+
+/// Uses IPv6 addresses only if the name has no IPv4 address. A dual-stack host would otherwise be listed twice.
+fn from_addresses(url: &Url, addresses: impl Iterator<Item = SocketAddr>) -> Vec<Urls> {
+    let (v4, v6): (Vec<_>, Vec<_>) = addresses.partition(SocketAddr::is_ipv4);
+    let urls = |address: &SocketAddr| {
+        vec![url.with_host(&bracketed(&address.ip().to_string()), url.port()).to_string()]
+    };
+    sorted(if v4.is_empty() { v6 } else { v4 }.iter().map(urls))
+}
+
+fn read(path: &Path) -> Result<Vec<u8>, String> {
+    let text = |error: io::Error| os_error(&error);
+    // A pipe could block the thread forever, and cannot be read a second time.
+    if !fs::metadata(path).map_err(text)?.is_file() {
+        return Err("not a regular file".to_owned());
+    }
+    let mut bytes = Vec::new();
+    File::open(path)
+        .and_then(|file| file.take(LIST_BYTES_MAX as u64 + 1).read_to_end(&mut bytes))
+        .map_err(text)?;
+    if bytes.len() > LIST_BYTES_MAX { Err(format!("more than {LIST_BYTES_MAX} bytes")) } else { Ok(bytes) }
+}
+
+/// Parses lines of `name=URL`. One invalid line fails the whole list, because a partial list could hide a cluster.
+fn parse(bytes: &[u8]) -> Addresses {
+    let mut members = InitialMembers::default();
+    for (number, line) in (1..).zip(String::from_utf8_lossy(bytes).lines()) {
+        let line = line.split('#').next().unwrap_or_default().trim();
+        if line.is_empty() {
+            continue;
+        }
+        let Some((name, url)) = parse_line(line) else {
+            let shown: String = line.chars().take(QUOTED_CHARS_MAX).collect();
+            return Err(format!("line {number} is not of the form name=http://host:port: {}", quote(shown)));
+        };
+        members.0.entry(name.to_owned()).or_default().push(url);
+    }
+    Ok(grouped(&members))
+}
+
+fn parse_line(line: &str) -> Option<(&str, Url)> {
+    let (name, url) = line.split_once('=')?;
+    let url = Url::parse(url.trim()).ok()?;
+    let has_address = url.scheme().is_unix() || !url.host().is_empty() && url.port().parse::<u16>().is_ok();
+    (has_address && !name.is_empty()).then_some((name.trim(), url))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lines_are_grouped_by_name_and_an_invalid_one_is_named() {
+        let hosts = parse(b"# hosts\n\nx=http://b:1\r\ny = http://a:2 # new\ny=http://a:1\nx=http://b:1");
+        assert_eq!(hosts.expect("valid"), [vec!["http://a:1", "http://a:2"], vec!["http://b:1"]]);
+        for line in ["http://b:1", "=http://b:1", "b=http://:1", "b=http://b:", "b=http://b:1,c=http://c:1"] {
+            let error = parse(format!("a=http://a:1\n{line}\n").as_bytes()).expect_err(line);
+            assert!(error.starts_with("line 2 ") && error.contains(line), "{error}");
+        }
+    }
+
+    #[test]
+    fn each_srv_target_is_a_host() {
+        let target = |host: &str| srv::Target { priority: 0, weight: 0, host: host.into(), port: 1 };
+        let dns = |service: &str| match service {
+            "etcd-server-ssl-x" => Ok(vec![target("b."), target("a.")]),
+            _ => Err(format!("no {service}")),
+        };
+        assert_eq!(from_records("x", dns).expect("found"), [["https://a:1"], ["https://b:1"]]);
+        assert_eq!(from_records("", dns), Err("no etcd-server-ssl; no etcd-server".into()));
+    }
+
+    #[test]
+    fn each_address_of_one_family_is_a_host() {
+        let url = Url::parse("https://etcd:7").expect("valid");
+        let hosts =
+            |addresses: &str| from_addresses(&url, addresses.split(' ').map(|a| a.parse().expect("valid")));
+        assert_eq!(
+            hosts("10.0.0.2:0 [fd00::1]:0 10.0.0.1:0"),
+            [["https://10.0.0.1:7"], ["https://10.0.0.2:7"]]
+        );
+        assert_eq!(hosts("[fd00::1]:0"), [["https://[fd00::1]:7"]]);
+    }
+}

@@ -1,0 +1,105 @@
+//! Makes `--force-new-cluster` act only once, and reports what it did.
+//!
+//! If the flag were left in a systemd unit, the next restart would drop every member added in the meantime. To prevent
+//! that, a start with the flag creates a marker file, and the flag is ignored while the marker exists. A start without
+//! the flag deletes the marker.
+//!
+//! The marker is durable before any member can be added. If the process crashes earlier, the flag acts again, but has
+//! no members to drop.
+//!
+//! The marker does not disturb Go etcd: it is directly in `member/`, a directory that Go etcd never lists.
+
+use crate::data_dir::is_initialized;
+use config::Config;
+use disk::{Disk, OpenMode};
+use member::restart::Opened;
+use proto::{
+    Message,
+    raftpb::{ConfChange, EntryType},
+};
+use state::member::Change;
+use std::{collections::BTreeMap, io, path::PathBuf};
+
+fn marker(config: &Config) -> PathBuf {
+    config.member.member_dir().join("force-new-cluster-used")
+}
+
+/// Turns `--force-new-cluster` off in `config` if the marker shows that the flag has already acted. A start without the
+/// flag, or without a WAL, deletes the marker so that the flag can act again. Call this before the data directory is
+/// opened.
+pub fn check_marker(config: &mut Config, disk: &dyn Disk) -> io::Result<()> {
+    let marker = marker(config);
+    if !disk.exists(&marker)? {
+        return Ok(());
+    }
+    if !config.cluster.force_new || !is_initialized(&config.member) {
+        disk.remove_file(&marker)?;
+        return disk.sync_dir(&config.member.member_dir());
+    }
+    config.cluster.force_new = false;
+    log::warn!(
+        action = format!("remove the flag; to force again, first start once without it, or delete {}", marker.display()),
+        see = "docs/recovery.md";
+        "ignoring --force-new-cluster: it has been set since its last use, and would drop the members added since"
+    );
+    Ok(())
+}
+
+/// Durably creates the marker if the flag is in effect. Call this after the data directory is opened.
+pub fn write_marker(config: &Config, disk: &dyn Disk) -> io::Result<()> {
+    if !config.cluster.force_new {
+        return Ok(());
+    }
+    disk.open(&marker(config), OpenMode::Create)?.sync_data()?;
+    disk.sync_dir(&config.member.member_dir())
+}
+
+/// The names of the members that the flag has dropped at this start. A member without a name is listed by its ID.
+#[derive(Debug)]
+pub struct DroppedMembers(Vec<String>);
+
+impl DroppedMembers {
+    /// Returns `None` if the flag has not acted.
+    pub fn find(opened: &Opened) -> Option<DroppedMembers> {
+        let last_kept = opened.forced?.commit.max(opened.state.consistent_index());
+        let mut names: BTreeMap<_, _> =
+            opened.state.members().iter().map(|m| (m.id, m.attributes.name.clone())).collect();
+        let mut dropped = Vec::new();
+        for entry in opened.log.entries.iter().filter(|entry| entry.r#type() == EntryType::EntryConfChange) {
+            match ConfChange::decode(entry.data()).ok().and_then(|change| Change::read(&change).ok()) {
+                Some(Change::Add(member)) => _ = names.entry(member.id).or_insert(member.attributes.name),
+                Some(Change::Remove(id)) if entry.index() > last_kept => {
+                    dropped.push(
+                        names
+                            .remove(&id)
+                            .filter(|name| !name.is_empty())
+                            .unwrap_or_else(|| notation::hex(id)),
+                    );
+                }
+                _ => {}
+            }
+        }
+        dropped.sort();
+        Some(DroppedMembers(dropped))
+    }
+
+    /// Logs the dropped members and the recovered `revision`. Call this after the WAL is replayed and before any client
+    /// is served, because only then is the current revision the recovered one.
+    pub fn log(&self, revision: i64, config: &Config) {
+        let advice = match config.cluster.auto() {
+            None => {
+                "remove the flag; never start a dropped member with its old data; add members with `etcdctl member add`"
+            }
+            Some(_) => {
+                "remove the flag; never start a dropped member with its old data; hosts without data join by themselves"
+            }
+        };
+        let (outcome, action) = match self.0.as_slice() {
+            [] => ("there were no other members".to_owned(), "remove the flag"),
+            names => {
+                (format!("dropped {}; what they acknowledged later is lost", names.join(" and ")), advice)
+            }
+        };
+        log::warn!(action, see = "docs/recovery.md"; "--force-new-cluster: going on alone at revision {revision}; {outcome}");
+    }
+}

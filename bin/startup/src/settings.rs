@@ -1,0 +1,226 @@
+//! Translates the configuration into the settings of each component, and opens the data directory with them.
+
+use crate::{Remote, Start};
+use api::auth::tokens::Kind;
+use call::Budget;
+use config::{AutoCompaction, Config};
+use disk::Disk;
+use member::{
+    Settings,
+    auto_compaction::Policy,
+    corruption::Intervals,
+    raft::NodeConfig,
+    restart::{self, Layout, Opened},
+};
+use peer::Dialer;
+use rpc::Limits;
+use std::{sync::Arc, time::Duration};
+
+/// With the feature gate `LeaseCheckpoint`, how often the remaining TTL of long-lived leases is checkpointed.
+const LEASE_CHECKPOINT_MS: u64 = 5 * 60 * 1000;
+
+/// The number of entries between two trims of the in-memory raft log. A lower `--snapshot-catchup-entries` replaces it.
+const LOG_TRIM_ENTRIES: u64 = 1000;
+
+/// How long a peer must have been connected to count as healthy in a membership change: etcd's `HealthInterval`.
+const HEALTHY_AFTER_MS: u64 = 5000;
+
+/// When client memory is low, a client that has read nothing for this long is disconnected.
+const CLIENT_STALL_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// A log entry that touches this many keys is applied on a separate thread, because it would block the main loop for
+/// over a millisecond.
+const ENTRY_KEYS_MAX: usize = 5000;
+
+/// Limit on the unsent bytes of one watch stream, chunked response or backup, not counting the socket buffers (which
+/// hold a similar amount). A stream beyond the limit is paused. The watchers of a paused watch stream later catch up
+/// from history.
+const BACKLOG_BYTES_MAX: usize = 512 << 10;
+
+/// Limit on the threads that serve client connections. More would be idle, because the main loop saturates first.
+const WORKER_THREADS_MAX: usize = 8;
+
+/// When this many bytes of output are buffered for a connection, the server pauses reading from that connection.
+const OUTPUT_BYTES_MAX: usize = 1 << 20;
+
+/// Time between two purges of old log segments and snapshot files. The value is etcd's.
+const PURGE_INTERVAL_MS: u64 = 30_000;
+
+pub fn layout(config: &Config) -> Layout {
+    Layout {
+        wal_dir: config.member.wal_dir(),
+        snap_dir: config.member.snap_dir(),
+        segment_bytes: wal::SEGMENT_BYTES,
+    }
+}
+
+pub fn bolt_options(config: &Config) -> bolt::Options {
+    let usual = bolt::Options::default();
+    let cache_bytes = if config.storage.locked { usize::MAX } else { usual.cache_bytes };
+    bolt::Options { cache_bytes, no_sync: config.storage.no_fsync, ..usual }
+}
+
+/// Opens the data directory. When joining a cluster, also returns its other members. `start` is the result
+/// of the newcomer phase, if there was one.
+pub fn open(
+    config: &Config,
+    start: Option<Start>,
+    dialer: &Dialer,
+    disk: &Arc<dyn Disk>,
+) -> Result<(Opened, Vec<Remote>), restart::Error> {
+    let options = state::Options {
+        release: config.cluster.release,
+        checkpoint_persist: config.features.lease_checkpoint_persist,
+        lease_ttl_min_s: (config.timing.election_timeout().as_millis() as i64 * 3 / 2 + 999) / 1000,
+        learners_max: config.cluster.learners_max.max(0) as usize,
+        spawn_thread: Some(beside),
+        compaction_batch_rows: config.compaction.batch_limit,
+        ..state::Options::default()
+    };
+    let mut remotes = Vec::new();
+    let beginning = || {
+        let start = start.map_or_else(|| crate::begin(config, dialer), Ok).map_err(restart::Error::Flags)?;
+        remotes = start.remotes;
+        Ok(start.beginning)
+    };
+    let opened = match config.cluster.force_new {
+        true => restart::open_as_new_cluster(disk, &layout(config), bolt_options(config), options, beginning)
+            .inspect_err(log_not_forced)?,
+        false => restart::open(disk, &layout(config), bolt_options(config), options, beginning)?,
+    };
+    Ok((opened, remotes))
+}
+
+pub fn server_config(
+    config: &Config,
+    (member_id, cluster_id): (u64, u64),
+    api: api::Config,
+    assembly: assembly::Config,
+    budget: Budget,
+    outbox_batches: usize,
+) -> Result<server::Config, String> {
+    let positive_ms = |interval: Duration| Some(interval.as_millis() as u64).filter(|ms| *ms > 0);
+    Ok(server::Config {
+        assembly,
+        member: member_settings(config, member_id, cluster_id, budget.limit()),
+        raft: NodeConfig {
+            id: member_id,
+            election_ticks: config.timing.election_ticks as usize,
+            pre_vote: config.timing.pre_vote,
+            seed: api.unix_origin_ms ^ member_id.rotate_left(17),
+        },
+        api,
+        auto_compaction: match config.compaction.auto()? {
+            AutoCompaction::Off => None,
+            AutoCompaction::Periodic(retention) => {
+                Some(Policy::Periodic { retention_ms: retention.as_millis() as u64 })
+            }
+            AutoCompaction::Revision(retention) => Some(Policy::Revision { retention }),
+        },
+        corruption_checks: Intervals {
+            periodic_ms: positive_ms(config.corruption.periodic),
+            compaction_ms: config.corruption.compaction.and_then(positive_ms),
+        },
+        advance_first_election: config.timing.initial_election_tick_advance,
+        purge_interval_ms: PURGE_INTERVAL_MS,
+        budget,
+        outbox_batches,
+    })
+}
+
+/// Logs etcd's line for a `--force-new-cluster` that fails because the database is ahead of the log.
+fn log_not_forced(error: &restart::Error) {
+    if let restart::Error::LogEndsEarly { last, needed, .. } = *error {
+        log::error!(
+            "adjusted-commit-index" = needed, "last-wal-entry-index" = last;
+            "adjusted commit index is ahead of the last WAL entry"
+        );
+    }
+}
+
+pub fn limits(config: &Config, connections_max: usize, budget: &Budget) -> Limits {
+    let some = |d: Duration| if d.is_zero() { None } else { Some(d) };
+    Limits {
+        message_bytes_max: config.limits.request_bytes_max + 512 * 1024,
+        streams_max: config.limits.concurrent_streams_max,
+        keepalive_interval: some(config.keepalive.interval).unwrap_or(Duration::from_secs(7200)),
+        keepalive_timeout: some(config.keepalive.timeout).unwrap_or(Duration::from_secs(20)),
+        stall_timeout: CLIENT_STALL_TIMEOUT,
+        ping_interval_min: some(config.keepalive.ping_interval_min).unwrap_or(Duration::from_secs(300)),
+        output_bytes_max: OUTPUT_BYTES_MAX,
+        worker_threads: front_threads(config.limits.front_threads),
+        budget: budget.clone(),
+        connections_max,
+        certificates_name_clients: config.security.clients.settings.client_cert_auth,
+        timed: config.observe.extensive_metrics,
+        streaming_paths: if config.http.gateway { &gateway::STREAMING } else { &[] },
+    }
+}
+
+/// Returns the number of threads that serve client connections, at most [`WORKER_THREADS_MAX`]. If `given` is 0, uses a
+/// quarter of the cores. On one or two cores that default is 0, and the main loop serves the connections itself.
+fn front_threads(given: u64) -> usize {
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    match (given, cores) {
+        (0, 0..=2) => 0,
+        (0, _) => (cores / 4).clamp(1, WORKER_THREADS_MAX),
+        _ => usize::try_from(given).map_or(WORKER_THREADS_MAX, |given| given.min(WORKER_THREADS_MAX)),
+    }
+}
+
+/// `log_bytes_max` limits the memory of the log and pending proposals. It equals the client memory budget.
+fn member_settings(config: &Config, member_id: u64, cluster_id: u64, log_bytes_max: usize) -> Settings {
+    Settings {
+        member_id,
+        cluster_id,
+        name: config.member.name.clone(),
+        client_urls: config.advertise.client_urls.iter().map(|url| url.as_str().to_owned()).collect(),
+        election_ms: config.timing.election_timeout().as_millis() as u64,
+        request_timeout_ms: config.timing.request_timeout().as_millis() as u64,
+        snapshot_entries: config.storage.snapshot_count,
+        catchup_entries: config.storage.catchup_entries,
+        trim_entries: LOG_TRIM_ENTRIES.min(config.storage.catchup_entries).max(1),
+        log_bytes_max: log_bytes_max as u64,
+        quota_bytes: config.storage.quota_bytes,
+        request_bytes_max: config.limits.request_bytes_max,
+        entry_keys_max: ENTRY_KEYS_MAX,
+        compaction_pause_ms: config.compaction.sleep_interval.as_millis() as u64,
+        batch_interval_ms: config.storage.batch_interval.as_millis() as u64,
+        batch_changes_max: config.storage.batch_changes_max,
+        downgrade_check_ms: config.cluster.downgrade_check.map(|interval| interval.as_millis() as u64),
+        revokes_go_first: config.features.priority_request,
+        release: config.cluster.release,
+        lease_timing: state::lease::Timing {
+            retry_ms: config.timing.request_timeout().as_millis() as u64,
+            checkpoint_ms: config.features.lease_checkpoint.then_some(LEASE_CHECKPOINT_MS),
+        },
+        free_bytes_min: state::space::FREE_BYTES_MIN,
+    }
+}
+
+/// Builds the API's settings. `unix_origin_ms` is the wall-clock time at which the main loop's clock was 0.
+pub fn api_config(config: &Config, tokens: Kind, unix_origin_ms: u64) -> api::Config {
+    api::Config {
+        tokens,
+        unix_origin_ms,
+        txn_ops_max: config.limits.txn_ops_max,
+        request_bytes_max: config.limits.request_bytes_max,
+        heartbeat_ms: config.timing.heartbeat.as_millis() as u64,
+        slow_read_ms: config.observe.slow_apply.as_millis() as u64,
+        slow_request_ms: config.observe.slow_request.as_millis() as u64,
+        strict_reconfig_check: config.cluster.strict_reconfig_check,
+        healthy_after_ms: HEALTHY_AFTER_MS,
+        backlog_bytes_max: BACKLOG_BYTES_MAX,
+        progress_interval_ms: config.observe.progress_notify_interval.as_millis() as u64,
+        renews_before_apply: config.features.fast_lease_keep_alive,
+        serves_while_defragmenting: !config.features.stop_grpc_service_on_defrag,
+        reported_quota: config.storage.quota_reported,
+        version: config.cluster.release.to_string(),
+    }
+}
+
+/// Runs `work` on a new thread. At startup, that thread builds the key index while the caller reads the database.
+fn beside(work: Box<dyn FnOnce() + Send>) {
+    let thread = std::thread::Builder::new().name("index".into()).spawn(work);
+    thread.unwrap_or_else(|error| logging::fault::die(&error));
+}
