@@ -39,15 +39,23 @@ static SAMPLER: Mutex<Option<Sampler>> = Mutex::new(None);
 /// interrupted instruction, followed by return addresses. Fails if another call is in progress.
 pub fn sample_cpu(duration: Duration) -> io::Result<HashMap<Vec<usize>, u64>> {
     let sampler = Sampler { unwinder: Unwinder::new()?, pending: Vec::with_capacity(PENDING_MAX) };
-    match &mut *lock() {
+    let started = match &mut *lock() {
         Some(_) => return Err(io::Error::other("cpu profiling already in use")),
-        unused => *unused = Some(sampler),
-    }
-    let counts =
-        install_handler().and_then(|()| set_timer(CPU_SAMPLE_PERIOD)).map(|()| count_stacks(duration));
+        unused => {
+            *unused = Some(sampler);
+            set_handler(on_signal as *const () as usize).and_then(|()| set_timer(CPU_SAMPLE_PERIOD))
+        }
+    };
+    let counts = started.map(|()| count_stacks(duration));
     let stopped = set_timer(Duration::ZERO);
     *lock() = None;
     stopped.and(counts)
+}
+
+/// Stops sampling for good. The timer would survive an `exec`, and its next signal would end the new program.
+pub fn stop_before_exec() -> io::Result<()> {
+    mem::forget(lock());
+    set_timer(Duration::ZERO).and_then(|()| set_handler(libc::SIG_IGN))
 }
 
 fn lock() -> MutexGuard<'static, Option<Sampler>> {
@@ -66,13 +74,13 @@ fn count_stacks(duration: Duration) -> HashMap<Vec<usize>, u64> {
     counts
 }
 
-/// The handler is never removed, because a signal that is still pending would then end the process.
-fn install_handler() -> io::Result<()> {
+/// `handler` is [`on_signal`] or `SIG_IGN`. The default is never restored: a pending signal would then end the process.
+fn set_handler(handler: libc::sighandler_t) -> io::Result<()> {
     // SAFETY: zero is valid for every field, and gives an empty signal mask.
     let mut action: libc::sigaction = unsafe { mem::zeroed() };
-    action.sa_sigaction = on_signal as *const () as usize;
+    action.sa_sigaction = handler;
     action.sa_flags = libc::SA_SIGINFO | libc::SA_RESTART;
-    // SAFETY: the handler has the signature that `SA_SIGINFO` requires, and is async-signal-safe.
+    // SAFETY: `on_signal` has the signature that `SA_SIGINFO` requires, and is async-signal-safe.
     check(unsafe { libc::sigaction(libc::SIGPROF, &action, ptr::null_mut()) })
 }
 

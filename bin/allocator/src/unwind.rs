@@ -45,6 +45,12 @@ impl Registers {
     pub fn of(context: &libc::mcontext_t) -> Registers {
         Registers { pc: context.pc, sp: context.sp, fp: context.regs[29], lr: context.regs[30] }
     }
+
+    /// Never called, because [`Unwinder::new`] fails on these processors.
+    #[cfg(not(any(target_arch = "x86_64", target_arch = "aarch64")))]
+    pub fn of(_: &libc::mcontext_t) -> Registers {
+        Registers { pc: 0, sp: 0, fp: 0, lr: 0 }
+    }
 }
 
 pub struct Unwinder {
@@ -61,6 +67,9 @@ impl Unwinder {
             // a library.
             unsafe { (*modules.cast::<Vec<Module>>()).extend(Module::new(&*info)) };
             0
+        }
+        if !IS_ARM && !cfg!(target_arch = "x86_64") {
+            return Err(io::Error::other("cpu profiling needs an x86-64 or arm64 processor"));
         }
         let mut modules: Vec<Module> = Vec::new();
         // SAFETY: `add` uses the pointer with its real type, and only during this call.

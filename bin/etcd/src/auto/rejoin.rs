@@ -24,6 +24,7 @@ pub fn set_aside(config: &Config, reason: Rejoin) {
 
 /// Restarts the program with the same arguments and environment.
 pub fn start_over() -> ! {
+    allocator::stop_before_exec().unwrap_or_else(|error| fault::die(&error));
     log::logger().flush();
     let mut arguments = env::args_os();
     let error = Command::new(PROGRAM).arg0(arguments.next().unwrap_or_default()).args(arguments).exec();
