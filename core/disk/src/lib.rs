@@ -83,8 +83,8 @@ pub trait File: Send + Sync + Debug {
     /// Reserves blocks up to `len` and extends the file to it (`fallocate` mode 0; `set_len` where unsupported). The
     /// real disk also returns `StorageFull` if that would take more than half of the free space.
     fn allocate(&self, len: u64) -> io::Result<()>;
-    /// For a file that was removed or replaced: true if it may still have another name, such as a backup's hard link.
-    fn has_other_name(&self) -> bool {
+    /// For a file that was removed or replaced: true if a backup may still have it open, or have a hard link to it.
+    fn is_used_elsewhere(&self) -> bool {
         false
     }
     /// Advises the kernel that the whole file will be read, in any order.

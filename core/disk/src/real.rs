@@ -161,8 +161,8 @@ impl File for RealFile {
         if self.len()? < len { self.set_len(len) } else { Ok(()) }
     }
 
-    fn has_other_name(&self) -> bool {
-        !self.metadata().is_ok_and(|metadata| metadata.nlink() == 0)
+    fn is_used_elsewhere(&self) -> bool {
+        !self.metadata().is_ok_and(|metadata| metadata.nlink() == 0) || !self.is_open_only_here()
     }
 
     fn expect_reads(&self) {
@@ -195,6 +195,20 @@ impl RealFile {
 
     fn metadata(&self) -> io::Result<fs::Metadata> {
         self.file.metadata().map_err(|error| self.error("stat", error))
+    }
+
+    /// Takes a write lease and gives it up again. The kernel grants one only if nobody else has the file open or mapped.
+    /// Returns false on a file system without leases.
+    #[allow(unsafe_code, reason = "neither nix nor rustix offers leases")]
+    fn is_open_only_here(&self) -> bool {
+        const F_SETSIG: libc::c_int = 10;
+        // SAFETY: the descriptor is open, and the commands below take an integer and access no memory.
+        let set =
+            |command, value: libc::c_int| unsafe { libc::fcntl(self.file.as_raw_fd(), command, value) == 0 };
+        // Opening a leased file sends a signal to its holder. SIGIO would end the process, but SIGURG is ignored.
+        set(F_SETSIG, libc::SIGURG)
+            && set(libc::F_SETLEASE, libc::F_WRLCK)
+            && set(libc::F_SETLEASE, libc::F_UNLCK)
     }
 
     /// Bytes the file system has left.
@@ -233,5 +247,23 @@ impl RealFile {
             Err((_, Errno::EWOULDBLOCK)) => Ok(false),
             Err((_, errno)) => Err(self.error("flock", errno)),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_is_used_elsewhere_while_it_has_a_name_or_another_reader() {
+        let path = std::env::temp_dir().join(format!("quorate-used-elsewhere-{}", std::process::id()));
+        let file = RealDisk.open(&path, OpenMode::Create).unwrap();
+        assert!(file.try_lock(LockKind::Flock).unwrap());
+        assert!(file.is_used_elsewhere());
+        let backup = fs::File::open(&path).unwrap();
+        RealDisk.remove_file(&path).unwrap();
+        assert!(file.is_used_elsewhere());
+        drop(backup);
+        assert!(!file.is_used_elsewhere());
     }
 }

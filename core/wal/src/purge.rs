@@ -1,7 +1,7 @@
 //! Purges old segments and snapshot files, in the order of their names.
 
 use crate::Result;
-use disk::{Disk, LockKind, OpenMode};
+use disk::{BACKGROUND_STEP_BYTES, Disk, File, LockKind, OpenMode};
 use std::path::Path;
 
 /// Deletes all but the newest `keep` files with `suffix` in `dir`, oldest first, stopping at the first locked one.
@@ -22,7 +22,22 @@ pub fn purge(disk: &dyn Disk, dir: &Path, suffix: &str, keep: usize) -> Result<V
         // Sync after each removal, so that a power loss cannot undo an earlier removal and keep a later one: a log with
         // a missing segment cannot be opened.
         disk.sync_dir(dir)?;
+        shrink(&*file)?;
         deleted.push(name);
     }
     Ok(deleted)
+}
+
+/// Frees a removed file's space in steps. Freeing a segment at once can stall the log's syncs for 50 ms or more.
+fn shrink(file: &dyn File) -> Result<()> {
+    let mut len = file.len()?;
+    while len > BACKGROUND_STEP_BYTES && !file.is_used_elsewhere() {
+        len -= BACKGROUND_STEP_BYTES;
+        // Some file systems cannot truncate when they are full. Closing the file frees the rest.
+        if file.set_len(len).is_err() {
+            break;
+        }
+        file.sync_data()?;
+    }
+    Ok(())
 }

@@ -55,7 +55,7 @@ impl ReplacedFile {
             return Ok(false);
         }
         let file = &root.file.file;
-        if file.has_other_name() {
+        if file.is_used_elsewhere() {
             return Ok(true);
         }
         let rest = file.len()?.saturating_sub(SHRINK_BYTES);
