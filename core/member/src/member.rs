@@ -320,6 +320,9 @@ impl Member {
         self.queue.release_reads(&mut out.readable);
         self.compact(out);
         self.backend_duties(out);
+        if self.space.is_measuring_growth() {
+            self.consider_defragmentation(out);
+        }
         self.prepare_snapshots(out);
         self.watches.catch_up(&mut self.state, out);
         Ok(())

@@ -20,6 +20,13 @@ pub const FREE_BYTES_MIN: u64 = 16 << 20;
 const DEFRAGMENT_BYTES_PER_MS: u64 = 5000;
 /// The shortest time between two automatic defragmentations.
 const DEFRAGMENT_INTERVAL_MS: u64 = 30_000;
+/// A database with more bytes in use is not defragmented while writes are refilling its free space. Under Kubernetes,
+/// every compaction frees over a third of the file, and the next five minutes of writes reuse it.
+const LARGE_BYTES: u64 = 256 << 20;
+/// Free space counts as being refilled if the current growth would use it up within this time.
+const REFILL_MS: u64 = 15 * 60_000;
+/// The time over which growth is measured.
+const GROWTH_WINDOW_MS: u64 = 10_000;
 
 /// One member's space limits and the actions it has started. It is not replicated.
 #[derive(Debug)]
@@ -28,11 +35,19 @@ pub struct Space {
     free_bytes_min: u64,
     alarm_in_flight: bool,
     next_defragmentation_ms: u64,
+    /// The time and the bytes in use at the start of the current measurement of growth.
+    growth_from: Option<(u64, u64)>,
 }
 
 impl Space {
     pub fn new(quota_bytes: Option<u64>, free_bytes_min: u64) -> Space {
-        Space { quota_bytes, free_bytes_min, alarm_in_flight: false, next_defragmentation_ms: 0 }
+        Space {
+            quota_bytes,
+            free_bytes_min,
+            alarm_in_flight: false,
+            next_defragmentation_ms: 0,
+            growth_from: None,
+        }
     }
 
     /// True if a request of this cost may be proposed while the database has `size` bytes.
@@ -51,15 +66,40 @@ impl Space {
     }
 
     /// True if the caller must defragment now: more than a third of the file and more than `free_bytes_min` are free,
-    /// no compaction is about to free more, and enough time has passed since the last defragmentation.
+    /// no compaction is about to free more, enough time has passed since the last defragmentation, and the space is
+    /// not being refilled.
     pub fn begin_defragmentation(&mut self, size: u64, used: u64, compacting: bool, now_ms: u64) -> bool {
         let worthwhile = size - used > self.free_bytes_min.max(size / 3);
-        let due = worthwhile && !compacting && now_ms >= self.next_defragmentation_ms;
-        if due {
-            self.next_defragmentation_ms =
-                now_ms + DEFRAGMENT_INTERVAL_MS.max(used / DEFRAGMENT_BYTES_PER_MS);
+        if !worthwhile || compacting || now_ms < self.next_defragmentation_ms {
+            self.growth_from = None;
+            return false;
         }
-        due
+        // The quota applies to the file's size, so a file near the quota does not wait.
+        if used > LARGE_BYTES
+            && self.has_room(LARGE_BYTES, size)
+            && self.may_refill(size - used, used, now_ms)
+        {
+            return false;
+        }
+        self.growth_from = None;
+        self.next_defragmentation_ms = now_ms + DEFRAGMENT_INTERVAL_MS.max(used / DEFRAGMENT_BYTES_PER_MS);
+        true
+    }
+
+    /// True if [`Space::begin_defragmentation`] must be called again even if nothing is committed.
+    pub fn is_measuring_growth(&self) -> bool {
+        self.growth_from.is_some()
+    }
+
+    /// False once a whole window has shown too little growth to use up `free` bytes.
+    fn may_refill(&mut self, free: u64, used: u64, now_ms: u64) -> bool {
+        let (since_ms, used_before) = *self.growth_from.get_or_insert((now_ms, used));
+        let elapsed_ms = now_ms.saturating_sub(since_ms);
+        if elapsed_ms < GROWTH_WINDOW_MS {
+            return true;
+        }
+        self.growth_from = Some((now_ms, used));
+        used.saturating_sub(used_before) / elapsed_ms * REFILL_MS >= free
     }
 }
 
@@ -115,6 +155,8 @@ mod tests {
     use bytes::Bytes;
     use proto::etcdserverpb::PutRequest;
 
+    const GB: u64 = 1_000_000_000;
+
     fn put(key: &'static str, value: &'static str) -> RequestOp {
         let put = PutRequest { key: Bytes::from(key), value: Bytes::from(value), ..PutRequest::default() };
         RequestOp { request: Some(Request::RequestPut(put)) }
@@ -146,8 +188,7 @@ mod tests {
 
     #[test]
     fn defragmentation_needs_free_space_and_is_rate_limited() {
-        const GB: u64 = 1_000_000_000;
-        let mut space = Space::new(None, 100);
+        let mut space = Space::new(Some(2 * GB), 100);
         for (size, used, compacting, now_ms, due) in [
             (110, 10, false, 0, false),
             (900, 600, false, 0, false),
@@ -164,6 +205,19 @@ mod tests {
                 "{size} {used} {now_ms}"
             );
         }
+    }
+
+    #[test]
+    fn a_large_database_is_not_defragmented_while_writes_refill_it() {
+        let mut space = Space::new(None, 100);
+        for second in 0..=60 {
+            assert!(!space.begin_defragmentation(3 * GB, GB + second * 5_000_000, false, second * 1000));
+        }
+        // The writes slow down from 5 MB to 1 MB a second.
+        assert!(!space.begin_defragmentation(3 * GB, 1_309_000_000, false, 69_000));
+        assert!(space.is_measuring_growth());
+        assert!(space.begin_defragmentation(3 * GB, 1_310_000_000, false, 70_000));
+        assert!(!space.is_measuring_growth());
     }
 
     #[test]

@@ -59,6 +59,10 @@ impl Member {
         self.state.committed(root);
         self.write_marker(out);
         self.send_snapshots(out);
+        self.consider_defragmentation(out);
+    }
+
+    pub(super) fn consider_defragmentation(&mut self, out: &mut Outputs) {
         let (root, compacting) = (self.state.root(), self.compaction.is_active());
         out.return_space |=
             self.space.begin_defragmentation(root.size(), root.size_in_use(), compacting, self.now_ms);
