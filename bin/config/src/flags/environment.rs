@@ -32,9 +32,10 @@ pub fn apply(flags: &mut Flags, variables: &Variables) -> Result<Result<(), Stri
         let name = table::variable_of(row.name);
         let found = variables.iter().find(|(key, _)| *key == name && key != SPECIAL);
         let Some((_, value)) = found.filter(|(_, value)| !value.is_empty()) else { continue };
+        let logged = if row.name == "discovery-password" { "<hidden>" } else { value };
         match flags.set(row, value) {
             Ok(()) => log::info!(
-                "variable-name":% = name, "variable-value":% = value;
+                "variable-name":% = name, "variable-value":% = logged;
                 "recognized and used environment variable"
             ),
             Err(reason) => outcome = Err(format!("invalid value {} for {name}: {reason}", quote(value))),

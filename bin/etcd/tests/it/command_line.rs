@@ -92,6 +92,17 @@ fn an_invalid_configuration_is_logged() {
 }
 
 #[test]
+fn the_discovery_password_in_the_environment_is_not_logged() {
+    let ran = Invocation::new("env-password", "")
+        .env("ETCD_DISCOVERY_PASSWORD", "secret")
+        .env("ETCD_HEARTBEAT_INTERVAL", "x")
+        .run();
+    let expected =
+        serde_json::json!({"variable-name": "ETCD_DISCOVERY_PASSWORD", "variable-value": "<hidden>"});
+    assert_eq!(ran.lines()[0].2, expected);
+}
+
+#[test]
 fn variables_are_used_reported_or_refused() {
     let ran = Invocation::new("env", "")
         .env("ETCD_NAME", "zed")
