@@ -25,8 +25,9 @@ const QUEUED_MAX: usize = 4096;
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(5000 / 3);
 /// Once a chunk has this many bytes, no further message is added to it.
 const CHUNK_BYTES: usize = 1 << 20;
-/// Limit on chunks written to one stream per iteration, so that a busy stream does not starve other connections.
-const CHUNKS_PER_ITERATION: usize = 16;
+/// Limit on chunks written to one stream per iteration, so that a busy stream starves neither other connections nor the
+/// main loop.
+const CHUNKS_PER_ITERATION: usize = 2;
 /// A placeholder for a chunk's size line, wide enough for any chunk.
 const SIZE_LINE: &[u8; 10] = b"00000000\r\n";
 
