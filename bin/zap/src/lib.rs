@@ -108,7 +108,7 @@ impl<'a> Line<'a> {
         Line {
             level,
             logger: Some(record.target()).filter(|target| NAMED_LOGGERS.contains(target)),
-            caller: format!("{}:{number}", last_two_components(file)),
+            caller: format!("{}:{number}", short_path(file)),
             message: record.args().to_string(),
             fields: record.key_values(),
             stack,
@@ -116,11 +116,11 @@ impl<'a> Line<'a> {
     }
 }
 
-fn last_two_components(path: &str) -> &str {
-    match path.rmatch_indices('/').nth(1) {
-        Some((slash, _)) => &path[slash + 1..],
-        None => path,
-    }
+/// The file's name and its directory. For a file directly in `src`, the crate's directory stands in for `src`.
+fn short_path(path: &str) -> String {
+    let Some((directories, file)) = path.rsplit_once('/') else { return path.to_owned() };
+    let directories = directories.strip_suffix("/src").unwrap_or(directories);
+    format!("{}/{file}", directories.rsplit('/').next().unwrap_or_default())
 }
 
 /// Encodes fields as a JSON object.
@@ -154,8 +154,9 @@ mod tests {
 
     #[test]
     fn callers_show_one_directory() {
-        assert_eq!(last_two_components("bin/etcd/src/server.rs"), "src/server.rs");
-        assert_eq!(last_two_components("src/server.rs"), "src/server.rs");
-        assert_eq!(last_two_components("server.rs"), "server.rs");
+        assert_eq!(short_path("bin/etcd/src/server.rs"), "etcd/server.rs");
+        assert_eq!(short_path("bin/etcd/src/host/slow.rs"), "host/slow.rs");
+        assert_eq!(short_path("src/server.rs"), "src/server.rs");
+        assert_eq!(short_path("server.rs"), "server.rs");
     }
 }
