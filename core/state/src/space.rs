@@ -23,10 +23,10 @@ const DEFRAGMENT_INTERVAL_MS: u64 = 30_000;
 /// A database with more bytes in use is not defragmented while writes are refilling its free space. Under Kubernetes,
 /// every compaction frees over a third of the file, and the next five minutes of writes reuse it.
 const LARGE_BYTES: u64 = 256 << 20;
-/// Free space counts as being refilled if the current growth would use it up within this time.
+/// Free space counts as being refilled if writes at the current rate would use it up within this time.
 const REFILL_MS: u64 = 15 * 60_000;
-/// The time over which growth is measured.
-const GROWTH_WINDOW_MS: u64 = 10_000;
+/// The time over which that rate is measured.
+const REFILL_WINDOW_MS: u64 = 10_000;
 
 /// One member's space limits and the actions it has started. It is not replicated.
 #[derive(Debug)]
@@ -35,8 +35,8 @@ pub struct Space {
     free_bytes_min: u64,
     alarm_in_flight: bool,
     next_defragmentation_ms: u64,
-    /// The time and the bytes in use at the start of the current measurement of growth.
-    growth_from: Option<(u64, u64)>,
+    /// The time and the free bytes at the start of the current measurement.
+    refill_from: Option<(u64, u64)>,
 }
 
 impl Space {
@@ -46,7 +46,7 @@ impl Space {
             free_bytes_min,
             alarm_in_flight: false,
             next_defragmentation_ms: 0,
-            growth_from: None,
+            refill_from: None,
         }
     }
 
@@ -71,35 +71,32 @@ impl Space {
     pub fn begin_defragmentation(&mut self, size: u64, used: u64, compacting: bool, now_ms: u64) -> bool {
         let worthwhile = size - used > self.free_bytes_min.max(size / 3);
         if !worthwhile || compacting || now_ms < self.next_defragmentation_ms {
-            self.growth_from = None;
+            self.refill_from = None;
             return false;
         }
         // The quota applies to the file's size, so a file near the quota does not wait.
-        if used > LARGE_BYTES
-            && self.has_room(LARGE_BYTES, size)
-            && self.may_refill(size - used, used, now_ms)
-        {
+        if used > LARGE_BYTES && self.has_room(LARGE_BYTES, size) && self.may_refill(size - used, now_ms) {
             return false;
         }
-        self.growth_from = None;
+        self.refill_from = None;
         self.next_defragmentation_ms = now_ms + DEFRAGMENT_INTERVAL_MS.max(used / DEFRAGMENT_BYTES_PER_MS);
         true
     }
 
     /// True if [`Space::begin_defragmentation`] must be called again even if nothing is committed.
-    pub fn is_measuring_growth(&self) -> bool {
-        self.growth_from.is_some()
+    pub fn is_measuring_refill(&self) -> bool {
+        self.refill_from.is_some()
     }
 
-    /// False once a whole window has shown too little growth to use up `free` bytes.
-    fn may_refill(&mut self, free: u64, used: u64, now_ms: u64) -> bool {
-        let (since_ms, used_before) = *self.growth_from.get_or_insert((now_ms, used));
+    /// False once the free space has shrunk too slowly over a whole window.
+    fn may_refill(&mut self, free: u64, now_ms: u64) -> bool {
+        let (since_ms, free_before) = *self.refill_from.get_or_insert((now_ms, free));
         let elapsed_ms = now_ms.saturating_sub(since_ms);
-        if elapsed_ms < GROWTH_WINDOW_MS {
+        if elapsed_ms < REFILL_WINDOW_MS {
             return true;
         }
-        self.growth_from = Some((now_ms, used));
-        used.saturating_sub(used_before) / elapsed_ms * REFILL_MS >= free
+        self.refill_from = Some((now_ms, free));
+        free_before.saturating_sub(free) / elapsed_ms * REFILL_MS >= free
     }
 }
 
@@ -215,9 +212,14 @@ mod tests {
         }
         // The writes slow down from 5 MB to 1 MB a second.
         assert!(!space.begin_defragmentation(3 * GB, 1_309_000_000, false, 69_000));
-        assert!(space.is_measuring_growth());
+        assert!(space.is_measuring_refill());
         assert!(space.begin_defragmentation(3 * GB, 1_310_000_000, false, 70_000));
-        assert!(!space.is_measuring_growth());
+        assert!(!space.is_measuring_refill());
+
+        // Writes that extend the file, because the free pages are too scattered, refill nothing.
+        let mut space = Space::new(None, 100);
+        assert!(!space.begin_defragmentation(3 * GB, GB, false, 0));
+        assert!(space.begin_defragmentation(4 * GB, 2 * GB, false, 10_000));
     }
 
     #[test]
