@@ -41,6 +41,7 @@ programs() {
     # Cargo.toml lowers the optimization of some crates to shorten the first build. Undo that.
     local level=${CARGO_PROFILE_RELEASE_OPT_LEVEL:-3} optimized
     mapfile -t optimized < <(sed -n "s/^\(.*\.opt-level\) = .*/--config=profile.release.package.\1=$level/p" Cargo.toml)
+    optimized+=(--config=profile.release.package.etcd.debug=false)
     # With --target, RUSTFLAGS does not apply to build scripts and macros. The linker strips the program, so that the
     # build ID does not depend on debug information.
     RUSTFLAGS=$rustflags CFLAGS=$cflags CARGO_INCREMENTAL=0 CARGO_PROFILE_RELEASE_OPT_LEVEL=$level \

@@ -14,7 +14,7 @@ oracle=${QUORATE_ORACLE:-$target/oracle}
 go=${1:-$oracle}
 
 # The default commit for --roll. Before changing a format or the peer protocol, set it to the last commit of `main`.
-PREVIOUS=b8fa62963d8df5b4cb2209cdd200b84279d61925
+PREVIOUS=8bd11579140b12a746322e3b27323dea3b82edf4
 
 say() { echo "cluster: $*"; }
 

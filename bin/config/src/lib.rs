@@ -19,7 +19,7 @@ mod summary;
 mod validate;
 pub mod version;
 
-pub use advertise::{apply_default_host, choose_local_address, detect_default_host};
+pub use advertise::detect_default_host;
 pub use auto::{Auto, PeerSource, bracketed};
 pub use compaction::{AutoCompaction, Compaction};
 pub use discovery::{Discovery, Service};
@@ -316,6 +316,16 @@ pub struct Tracing {
 }
 
 impl Config {
+    /// Puts the `detected` host into the default advertised URLs. Returns the host if a URL now uses it.
+    pub fn apply_default_host(&mut self, detected: &Result<String, String>) -> Option<String> {
+        advertise::apply_default_host(self, detected)
+    }
+
+    /// Chooses the source address for connections to peers, under the feature gate `SetMemberLocalAddr`.
+    pub fn choose_local_address(&mut self) {
+        advertise::choose_local_address(self);
+    }
+
     /// Validates the flags in etcd's order and logs etcd's warnings. The caller has already installed a logger with the
     /// `logging` settings.
     fn new(flags: Flags, logging: logging::Settings) -> Result<Config, Invalid> {

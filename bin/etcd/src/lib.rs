@@ -15,7 +15,12 @@ pub mod web;
 
 pub use config::{self, version};
 pub use logging::{self, EXIT_FAILURE, EXIT_USAGE, fatal, panic_line};
-pub use startup;
+
+/// The steps before the main loop.
+pub mod startup {
+    pub use crate::host::tokens;
+    pub use ::startup::*;
+}
 
 use config::{
     Config, Invalid,
@@ -114,7 +119,7 @@ fn configure(arguments: &[String], variables: &[(String, String)]) -> Result<Con
 /// Prepares the process and runs the server.
 fn start(mut config: Config) -> ExitCode {
     auto::rejoin::restore_process_name();
-    config::apply_default_host(&mut config, &config::detect_default_host());
+    config.apply_default_host(&config::detect_default_host());
     if config.member.data_dir_is_default {
         let data_dir = config.member.data_dir.display().to_string();
         log::warn!("data-dir":% = data_dir; "'data-dir' was empty; using default");
@@ -123,7 +128,7 @@ fn start(mut config: Config) -> ExitCode {
         return code;
     }
     config.repeat_warnings();
-    config::choose_local_address(&mut config);
+    config.choose_local_address();
     host::descriptors::raise_limit();
     if let Err(code) = host::memory::lock(&config) {
         return code;

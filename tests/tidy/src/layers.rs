@@ -127,7 +127,6 @@ const LAYERS: [Layer; 42] = [
             "assembly",
             "member",
             "state",
-            "mvcc",
             "backend",
             "bolt",
             "wal",

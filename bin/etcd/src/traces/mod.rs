@@ -10,6 +10,8 @@ mod pages;
 mod spans;
 mod thread;
 
+pub use otlp::messages;
+
 use crate::{
     config::Config,
     host::stages::ResultSender,
