@@ -167,6 +167,10 @@ impl Watches {
 
     /// Reports that a watcher was not created. The stream stays open.
     fn refuse(&mut self, stream: StreamId, revision: i64, reason: &str, env: &mut Env<'_>) {
+        // Clients match responses to create requests by their order, so a refusal must not overtake held responses.
+        self.deliver(env);
+        env.member.hub().load_cold_rows(stream);
+        self.deliver(env);
         let Some(stream) = self.streams.get(&stream) else { return };
         let response = pb::WatchResponse {
             header: headers::at(env.member, revision),

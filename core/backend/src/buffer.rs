@@ -167,6 +167,11 @@ impl Buffer {
         View::new(self.root.clone(), self.rows.segments())
     }
 
+    /// A view of the last commit alone.
+    pub fn committed_view(&self) -> View {
+        View::new(self.root.clone(), Default::default())
+    }
+
     fn put_meta(&mut self, key: Bytes, value: Bytes) {
         for &index in &self.meta_ops {
             if let Op::Put { key: known, value: last, .. } = &mut self.open.ops[index]

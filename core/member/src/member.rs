@@ -298,6 +298,7 @@ impl Member {
                 self.queue.rows = Rows::Ready;
                 Ok(())
             }
+            ReadDone::Previous => Ok(()),
             other => unreachable!("the member did not ask for {other:?}"),
         }
     }
@@ -333,6 +334,7 @@ impl Member {
     pub fn wake_ms(&self) -> Option<u64> {
         let queued = self.consensus.has_queued()
             || self.expiry.has_more()
+            || self.watches.hub.has_cold_rows()
             || self.may_apply()
             || self.queue.may_read();
         let queued = queued.then_some(self.now_ms);

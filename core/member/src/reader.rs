@@ -7,10 +7,11 @@ use backend::{HashScope, ReadTx, View};
 use bytes::{Bytes, BytesMut};
 use mvcc::{
     Change, CompactionRead, HashKv, HashWork,
-    watch::{CatchUp, REVISIONS_PER_PASS_MAX},
+    watch::{CatchUp, ColdRow, REVISIONS_PER_PASS_MAX},
 };
 use sha2::{Digest, Sha256};
 use state::{Bounds, ChunkedResponse, ColdRows, Fetched, RangeFetch};
+use std::sync::Weak;
 
 /// Bytes of one chunk of a database image, as etcd sends them.
 pub const IMAGE_CHUNK_BYTES: usize = 32 * 1024;
@@ -24,6 +25,8 @@ pub enum ReadJob {
     Compaction(CompactionRead),
     /// Loads the rows that the next entry needs.
     Rows(ColdRows),
+    /// Loads the previous values that watch events need.
+    Previous(Vec<Weak<ColdRow>>),
     Range {
         tag: u64,
         fetch: Box<RangeFetch>,
@@ -69,6 +72,7 @@ impl ReadJob {
     pub fn waiter(&self) -> Waiter {
         match self {
             ReadJob::Rows(_) => Waiter::Entry,
+            ReadJob::Previous(_) => Waiter::Few,
             ReadJob::Range { fetch, .. } if fetch.len() < LARGE_ROWS => Waiter::Few,
             _ => Waiter::Many,
         }
@@ -92,6 +96,8 @@ pub enum ReadDone {
     Compaction(CompactionRead),
     /// The rows for the next entry are in memory.
     Rows,
+    /// The hub can release the events that waited for previous values.
+    Previous,
     Range {
         tag: u64,
         fetched: Fetched,
@@ -180,6 +186,10 @@ pub fn run(job: ReadJob) -> Result<ReadDone, state::Error> {
             ReadDone::History { pass, changes, next }
         }
         ReadJob::Compaction(read) => ReadDone::Compaction(read.run().map_err(fault)?),
+        ReadJob::Previous(rows) => {
+            rows.iter().filter_map(Weak::upgrade).try_for_each(|row| row.load())?;
+            ReadDone::Previous
+        }
         ReadJob::Rows(rows) => {
             rows.warm()?;
             ReadDone::Rows

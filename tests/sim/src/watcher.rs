@@ -87,6 +87,7 @@ impl Watcher {
             key,
             range_end,
             start_revision: self.next,
+            prev_kv: true,
             progress_notify: scene.draw.percent(50),
             ..Default::default()
         };
@@ -124,12 +125,24 @@ impl Watcher {
             self.next = self.next.max(revision + 1);
             self.watched.received.push(Received::Progress { revision });
         } else {
+            if let Some(event) = response.events.iter().find(|event| !follows_its_prev_kv(event)) {
+                scene
+                    .evidence
+                    .report_violation(format!("{} got a wrong prev_kv: {event:?}", self.watched.name));
+            }
             for (revision, change) in response.events.into_iter().map(evidence::of_event) {
                 self.next = self.next.max(revision + 1);
                 self.watched.received.push(Received::Event { revision, change });
             }
         }
     }
+}
+
+/// An event may lack its `prev_kv`, because the key is new or the previous revision is compacted.
+fn follows_its_prev_kv(event: &proto::mvccpb::Event) -> bool {
+    let (Some(kv), Some(prev)) = (&event.kv, &event.prev_kv) else { return true };
+    // A deletion has version 0.
+    prev.key == kv.key && prev.mod_revision < kv.mod_revision && [0, prev.version + 1].contains(&kv.version)
 }
 
 fn ask_progress(call: CallId, scene: &mut Scene<'_>) {

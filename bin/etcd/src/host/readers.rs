@@ -13,7 +13,7 @@ use std::{
 const MANY_THREADS: usize = 2;
 
 /// Sends jobs to the reader threads. The queues need no limit of their own: the server submits at most one job per call
-/// in flight, plus one scan of the history for lagging watchers.
+/// in flight, plus one scan of the history for lagging watchers and the reads of the watch events that are held back.
 #[derive(Debug)]
 pub struct Readers {
     /// The queue for reads that the next log entry needs before it can be applied.

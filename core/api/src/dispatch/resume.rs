@@ -154,7 +154,7 @@ impl Services {
             | ReadDone::Hash { tag, .. }
             | ReadDone::Chunk { tag, .. }
             | ReadDone::Image { tag, .. } => *tag,
-            ReadDone::History { .. } | ReadDone::Compaction(_) | ReadDone::Rows => {
+            ReadDone::History { .. } | ReadDone::Compaction(_) | ReadDone::Rows | ReadDone::Previous => {
                 unreachable!("the member started this job")
             }
         };

@@ -18,6 +18,9 @@ pub(super) struct Watches {
 
 impl Watches {
     pub fn catch_up(&mut self, state: &mut State, out: &mut Outputs) {
+        if self.hub.has_cold_rows() {
+            out.reads.push(ReadJob::Previous(self.hub.take_cold_rows()));
+        }
         if !self.history_in_flight
             && let Some(pass) = self.hub.catch_up(state.revision(), state.mvcc().compact_revision())
         {

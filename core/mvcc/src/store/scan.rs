@@ -177,6 +177,6 @@ impl Mvcc {
     }
 }
 
-fn missing(at: Revision) -> backend::Error {
+pub(crate) fn missing(at: Revision) -> backend::Error {
     corrupt(format!("the row of revision {}.{} is missing", at.main, at.sub))
 }

@@ -3,9 +3,11 @@
 //! It encodes as an `mvccpb.Event`: the type (field 1, absent for PUT), the stored `KeyValue` (field 2), and for some
 //! watchers the previous `KeyValue` (field 3). Rows are already encoded, and are copied only into the response.
 
-use crate::Change;
+use crate::{Change, Revision, store::scan::missing};
+use backend::View;
 use bytes::{BufMut, Bytes, BytesMut};
 use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint};
+use std::sync::{Arc, OnceLock};
 
 const FIELD_TYPE: u32 = 1;
 const FIELD_KV: u32 = 2;
@@ -20,7 +22,55 @@ const KV_FIELD_MOD_REVISION: u32 = 3;
 pub struct Event {
     is_delete: bool,
     kv: Bytes,
-    prev: Option<Bytes>,
+    prev: Previous,
+}
+
+#[derive(Clone, Debug)]
+enum Previous {
+    None,
+    Row(Bytes),
+    Cold(Arc<ColdRow>),
+}
+
+impl Previous {
+    fn row(&self) -> Option<&Bytes> {
+        match self {
+            Previous::None => None,
+            Previous::Row(row) => Some(row),
+            Previous::Cold(cold) => cold.row.get(),
+        }
+    }
+}
+
+impl PartialEq for Previous {
+    fn eq(&self, other: &Previous) -> bool {
+        self.row() == other.row()
+    }
+}
+
+impl Eq for Previous {}
+
+/// A previous value that has to be read from the file. Its view protects it from compaction.
+#[derive(Debug)]
+pub struct ColdRow {
+    view: View,
+    at: Revision,
+    row: OnceLock<Bytes>,
+}
+
+impl ColdRow {
+    pub(super) fn new(view: View, at: Revision) -> ColdRow {
+        ColdRow { view, at, row: OnceLock::new() }
+    }
+
+    /// Reads the row for all events that share it. Runs on any thread.
+    pub fn load(&self) -> backend::Result<()> {
+        if self.row.get().is_none() {
+            let row = self.view.row(self.at.into())?.ok_or_else(|| missing(self.at))?;
+            self.row.get_or_init(|| row);
+        }
+        Ok(())
+    }
 }
 
 impl Event {
@@ -36,27 +86,48 @@ impl Event {
         } else {
             change.kv.clone()
         };
-        Event { is_delete: change.tombstone, kv, prev: None }
+        Event { is_delete: change.tombstone, kv, prev: Previous::None }
     }
 
     /// A copy of the event with the key's previous `KeyValue`, which is already encoded.
     pub fn with_prev(&self, prev: Option<Bytes>) -> Event {
-        Event { is_delete: self.is_delete, kv: self.kv.clone(), prev }
+        Event {
+            is_delete: self.is_delete,
+            kv: self.kv.clone(),
+            prev: prev.map_or(Previous::None, Previous::Row),
+        }
+    }
+
+    pub(super) fn with_cold_prev(&self, row: Arc<ColdRow>) -> Event {
+        Event { is_delete: self.is_delete, kv: self.kv.clone(), prev: Previous::Cold(row) }
+    }
+
+    pub(super) fn has_cold_prev(&self) -> bool {
+        matches!(self.prev, Previous::Cold(_))
+    }
+
+    /// The previous value, if it must still be loaded before the event is encoded.
+    pub(super) fn unloaded_row(&self) -> Option<&ColdRow> {
+        match &self.prev {
+            Previous::Cold(cold) if cold.row.get().is_none() => Some(cold),
+            _ => None,
+        }
     }
 
     pub fn encoded_len(&self) -> usize {
         let field_len = |row: &Bytes| 1 + encoded_len_varint(row.len() as u64) + row.len();
-        2 * usize::from(self.is_delete) + field_len(&self.kv) + self.prev.as_ref().map_or(0, field_len)
+        2 * usize::from(self.is_delete) + field_len(&self.kv) + self.prev.row().map_or(0, field_len)
     }
 
     /// Appends the body of the `mvccpb.Event`.
     pub fn encode(&self, out: &mut BytesMut) {
+        debug_assert!(self.unloaded_row().is_none(), "the hub holds an event back until it is loaded");
         if self.is_delete {
             encode_key(FIELD_TYPE, WireType::Varint, out);
             encode_varint(TYPE_DELETE, out);
         }
         put_row(FIELD_KV, &self.kv, out);
-        if let Some(prev) = &self.prev {
+        if let Some(prev) = self.prev.row() {
             put_row(FIELD_PREV_KV, prev, out);
         }
     }

@@ -1,12 +1,14 @@
 //! The watch hub: tracks watchers and queues their responses. A *synced* watcher gets changes as they are applied. A
 //! watcher that has fallen behind gets them from a *pass over history*, which reads past changes from the backend.
 
-use super::{Event, ranges::Ranges};
+use super::{ColdRow, Delivery, Event, delivery, held::Held, ranges::Ranges};
 use crate::{Change, Error, KeyRange, Mvcc, RangeEnd};
 use backend::Buffer;
-use bytes::Bytes;
 use rustc_hash::FxHashMap;
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Weak,
+};
 
 /// Identifies a watch stream; assigned by the caller.
 pub type StreamId = u64;
@@ -31,9 +33,6 @@ pub const PASS_QUEUED_BYTES_MAX: usize = 2 << 20;
 
 /// Estimated bytes of memory per watcher, excluding its range.
 const WATCHER_BYTES: usize = 400;
-
-/// Estimated bytes of memory per delivery, excluding its events.
-const DELIVERY_BYTES: usize = 100;
 
 /// Which events a watcher does not want.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -63,40 +62,6 @@ pub enum Refused {
     EmptyRange,
     #[error("mvcc: duplicate watch ID provided on the WatchStream")]
     DuplicateId,
-}
-
-/// One response for a stream. Deliveries must be sent in the order in which [`Hub::take`] returns them.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Delivery {
-    Created {
-        stream: StreamId,
-        watch_id: i64,
-        revision: i64,
-    },
-    Canceled {
-        stream: StreamId,
-        watch_id: i64,
-        revision: i64,
-    },
-    /// The watcher's next revision was compacted. The watcher stays on the stream until the client cancels it.
-    Compacted {
-        stream: StreamId,
-        watch_id: i64,
-        compact_revision: i64,
-    },
-    Events {
-        stream: StreamId,
-        watch_id: i64,
-        revision: i64,
-        fragment: bool,
-        events: Vec<Event>,
-    },
-    /// A progress notification. A `watch_id` of -1 addresses the whole stream.
-    Progress {
-        stream: StreamId,
-        watch_id: i64,
-        revision: i64,
-    },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -169,7 +134,7 @@ impl Stream {
         if self.queued.0 != epoch {
             self.queued = (epoch, 0);
         }
-        let bytes = DELIVERY_BYTES + events.iter().map(Event::encoded_len).sum::<usize>();
+        let bytes = delivery::bytes(events);
         self.queued.1 += bytes;
         bytes
     }
@@ -227,6 +192,7 @@ pub struct Hub {
     next_key: usize,
     /// The deliveries that wait for [`Hub::take`].
     out: Vec<Delivery>,
+    held: Held,
     /// Number of [`Hub::take`] calls so far.
     epoch: u64,
     /// Bytes of events in `out`.
@@ -243,6 +209,7 @@ impl Hub {
 
     pub fn close(&mut self, stream: StreamId) {
         let Some(closed) = self.streams.remove(&stream) else { return };
+        self.held.close(stream);
         for key in closed.watchers.into_values() {
             self.drop_watcher(key, closed.blocked);
         }
@@ -286,11 +253,25 @@ impl Hub {
         self.streams.len()
     }
 
-    /// The deliveries queued since the last call, in order.
+    /// The deliveries that can be sent now, in order for each stream. Others wait for [`Hub::take_cold_rows`].
     pub fn take(&mut self) -> Vec<Delivery> {
         self.epoch += 1;
         self.queued = 0;
-        std::mem::take(&mut self.out)
+        self.held.release(std::mem::take(&mut self.out))
+    }
+
+    pub fn has_cold_rows(&self) -> bool {
+        !self.held.unread.is_empty()
+    }
+
+    /// The previous values that deliveries wait for. The caller loads them on another thread.
+    pub fn take_cold_rows(&mut self) -> Vec<Weak<ColdRow>> {
+        std::mem::take(&mut self.held.unread)
+    }
+
+    /// Reads the values for which [`Hub::take`] has held back this stream's deliveries. Waits for the disk.
+    pub fn load_cold_rows(&self, stream: StreamId) {
+        self.held.load(stream);
     }
 
     /// Adds a watcher; `revision` is the store's current one.
@@ -433,7 +414,7 @@ impl Hub {
             let change = &changes[*at];
             if watcher.wants(change) {
                 let slot = encoded[*at].get_or_insert_with(|| (Event::new(change), None));
-                events.push(event_for(watcher, change, slot, mvcc, buffer)?);
+                events.push(self.held.event(watcher.prev_kv, change, slot, mvcc, buffer)?);
             }
         }
         if events.is_empty() {
@@ -542,7 +523,7 @@ impl Hub {
             let mut events = Vec::with_capacity(wanted.len());
             for at in wanted {
                 let slot = encoded[at].get_or_insert_with(|| (Event::new(&changes[at]), None));
-                events.push(event_for(watcher, &changes[at], slot, mvcc, buffer)?);
+                events.push(self.held.event(watcher.prev_kv, &changes[at], slot, mvcc, buffer)?);
             }
             if !events.is_empty() {
                 watcher.sent = true;
@@ -561,32 +542,4 @@ impl Hub {
         }
         Ok(())
     }
-}
-
-/// Returns the change's event for this watcher. It includes the key's previous value, if any, when the watcher set
-/// `prev_kv`. `slot` caches both forms: `slot.0` is the plain event, and `slot.1` the event with the previous value.
-fn event_for(
-    watcher: &Watcher,
-    change: &Change,
-    slot: &mut (Event, Option<Event>),
-    mvcc: &Mvcc,
-    buffer: &Buffer,
-) -> Result<Event, Error> {
-    if !watcher.prev_kv || change.created {
-        return Ok(slot.0.clone());
-    }
-    if slot.1.is_none() {
-        slot.1 = Some(slot.0.with_prev(previous(change, mvcc, buffer)?));
-    }
-    Ok(slot.1.clone().expect("just set"))
-}
-
-fn previous(change: &Change, mvcc: &Mvcc, buffer: &Buffer) -> Result<Option<Bytes>, Error> {
-    let revision = change.revision.main - 1;
-    if revision < mvcc.compact_revision() {
-        return Ok(None);
-    }
-    let Some(at) = mvcc.row(change.key(), revision) else { return Ok(None) };
-    // The first way keeps a large value, which is obsolete now, out of the page cache.
-    buffer.row_without_waiting(at.into()).map_or_else(|| mvcc.value(buffer, at), Ok).map(Some)
 }

@@ -9,12 +9,15 @@
 //! Invariants: a watcher gets each revision at most once, in order; its events of one revision are in one delivery; a
 //! change is encoded once for all watchers that receive it together.
 
+mod delivery;
 mod event;
+mod held;
 mod hub;
 mod ranges;
 
-pub use event::Event;
+pub use delivery::Delivery;
+pub use event::{ColdRow, Event};
 pub use hub::{
-    ALL_QUEUED_BYTES_MAX, CatchUp, Create, Delivery, Filters, Hub, PASS_QUEUED_BYTES_MAX, QUEUED_BYTES_MAX,
+    ALL_QUEUED_BYTES_MAX, CatchUp, Create, Filters, Hub, PASS_QUEUED_BYTES_MAX, QUEUED_BYTES_MAX,
     REVISIONS_PER_PASS_MAX, Refused, StreamId,
 };

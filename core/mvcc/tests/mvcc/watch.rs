@@ -110,6 +110,58 @@ impl Watched {
     }
 }
 
+/// A store at revision 202 whose key `a` has a value that is too large for the page cache, with `prev_kv` watchers of it.
+fn with_cold_value(watchers: usize) -> Watched {
+    let mut watched = Watched::new();
+    watched.put("a", &"v".repeat(3 << 20));
+    (0..200).for_each(|_| watched.put("filler", &"v".repeat(100)));
+    watched.world.commit_all();
+    for _ in 0..watchers {
+        watched.hub.create(STREAM, Create { prev_kv: true, ..create("a", "", 0) }, 202).unwrap();
+    }
+    watched.sent();
+    watched
+}
+
+#[test]
+fn a_cold_previous_value_holds_back_its_own_stream_only() {
+    for on_reader in [true, false] {
+        let mut watched = with_cold_value(1);
+        watched.hub.open(STREAM + 1);
+        watched.hub.create(STREAM + 1, Create { watch_id: 7, ..create("a", "", 0) }, 202).unwrap();
+        watched.put("a", "1");
+        assert_eq!(watched.sent(), ["7 created r202", "7 r203: put a r203"]);
+        watched.put("a", "2");
+        watched.hub.progress(STREAM, 204);
+        assert_eq!(watched.sent(), ["7 r204: put a r204"]);
+
+        if on_reader {
+            watched.hub.take_cold_rows().iter().for_each(|row| row.upgrade().unwrap().load().unwrap());
+        } else {
+            watched.hub.load_cold_rows(STREAM);
+        }
+        assert_eq!(
+            watched.sent(),
+            ["0 r203: put a r203 was r2", "0 r204: put a r204 was r203", "-1 progress r204"]
+        );
+        assert!(!watched.hub.has_cold_rows());
+    }
+}
+
+#[test]
+fn too_many_held_events_or_bytes_are_sent_without_a_reader() {
+    let mut watched = with_cold_value(33);
+    watched.put("a", "1");
+    assert_eq!(watched.sent().iter().filter(|sent| sent.ends_with("was r2")).count(), 33);
+
+    let mut watched = with_cold_value(1);
+    let counts = [(); 3].map(|()| {
+        watched.put("a", &"v".repeat(1 << 20));
+        watched.sent().len()
+    });
+    assert_eq!(counts, [0, 0, 3]);
+}
+
 /// The memory estimate includes the watched keys, whose length is limited only by the size of a request.
 #[test]
 fn the_memory_of_watchers_is_known() {

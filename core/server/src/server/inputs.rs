@@ -69,7 +69,12 @@ impl Server {
                 let outcome = root.map(|root| self.member.defragmented(root));
                 self.with_api(|api, cx| api.defragmented(&outcome, cx));
             }
-            JobResult::Read(done @ (ReadDone::History { .. } | ReadDone::Compaction(_) | ReadDone::Rows)) => {
+            JobResult::Read(
+                done @ (ReadDone::History { .. }
+                | ReadDone::Compaction(_)
+                | ReadDone::Rows
+                | ReadDone::Previous),
+            ) => {
                 self.member.read_done(done, &mut self.out)?;
             }
             JobResult::Read(ReadDone::HashKv { tag: corruption_checks::TOKEN, hash }) => {
