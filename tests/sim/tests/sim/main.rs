@@ -123,7 +123,9 @@ fn a_truncated_response_is_found() {
 
 #[test]
 fn a_stream_that_outlives_the_leader_is_found() {
-    assert!(finds(Bug::UncutStream, 100).contains("keeps a stream"));
+    // The bug also drops the refusal of a new stream, which some seeds report as a watcher that never catches up.
+    let mut violations = (0..100).filter_map(|seed| report(seed, Some(Bug::UncutStream)).violation);
+    assert!(violations.any(|text| text.contains("keeps a stream")));
 }
 
 #[test]
