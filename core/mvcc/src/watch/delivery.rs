@@ -1,6 +1,9 @@
 //! The responses that the hub queues for watch streams.
 
-use super::{Event, StreamId};
+use super::Event;
+
+/// Identifies a watch stream; assigned by the caller.
+pub type StreamId = u64;
 
 /// Estimated bytes of memory per delivery, excluding its events.
 const DELIVERY_BYTES: usize = 100;

@@ -1,7 +1,7 @@
 //! The watch hub: tracks watchers and queues their responses. A *synced* watcher gets changes as they are applied. A
 //! watcher that has fallen behind gets them from a *pass over history*, which reads past changes from the backend.
 
-use super::{ColdRow, Delivery, Event, delivery, held::Held, ranges::Ranges};
+use super::{ColdRow, Delivery, Event, StreamId, delivery, held::Held, ranges::Ranges};
 use crate::{Change, Error, KeyRange, Mvcc, RangeEnd};
 use backend::Buffer;
 use rustc_hash::FxHashMap;
@@ -9,9 +9,6 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Weak,
 };
-
-/// Identifies a watch stream; assigned by the caller.
-pub type StreamId = u64;
 
 /// Maximum number of watchers that one pass over history serves.
 pub const WATCHERS_PER_PASS_MAX: usize = 512;

@@ -15,9 +15,9 @@ mod held;
 mod hub;
 mod ranges;
 
-pub use delivery::Delivery;
+pub use delivery::{Delivery, StreamId};
 pub use event::{ColdRow, Event};
 pub use hub::{
     ALL_QUEUED_BYTES_MAX, CatchUp, Create, Filters, Hub, PASS_QUEUED_BYTES_MAX, QUEUED_BYTES_MAX,
-    REVISIONS_PER_PASS_MAX, Refused, StreamId,
+    REVISIONS_PER_PASS_MAX, Refused,
 };
