@@ -172,6 +172,8 @@ impl World {
         self.trace
             .step(self.now, &[10, slot as u64, name.as_bytes()[0].into()], || format!("m{slot} {name}"));
         match self.with_process(slot, |process, cx| process.due(due, cx)) {
+            // One of the step's effects met the same disk fault, and has already stopped the process.
+            Some(Err(_)) if self.machines[slot].incarnation != incarnation => {}
             Some(Err(fault)) => self.failed(slot, fault),
             Some(Ok(())) if is_turn => {
                 self.observe(slot);
