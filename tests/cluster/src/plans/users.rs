@@ -75,7 +75,9 @@ async fn check_permissions(member: usize, token: &str) -> Result<(), Failure> {
     while let Err(error) = api.call(&method::PUT, put("alice/key")).await {
         let text = Failure::from(error);
         tries += 1;
-        if tries == TRIES_MAX || !text.contains("invalid auth token") {
+        // A lagging member of etcd 3.4 can also propose the put with the auth revision that it had before the login.
+        let is_lagging = text.contains("invalid auth token") || text.contains("auth store is old");
+        if tries == TRIES_MAX || !is_lagging {
             return Err(text);
         }
         tokio::time::sleep(PAUSE).await;
