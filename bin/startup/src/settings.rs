@@ -102,6 +102,7 @@ pub fn server_config(
     let positive_ms = |interval: Duration| Some(interval.as_millis() as u64).filter(|ms| *ms > 0);
     Ok(server::Config {
         assembly,
+        upkeep: upkeep::Config::default(),
         member: member_settings(config, member_id, cluster_id, budget.limit()),
         raft: NodeConfig {
             id: member_id,

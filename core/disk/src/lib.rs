@@ -6,6 +6,7 @@
 //! An error from `sync_data` or `sync_dir` is fatal: earlier writes may or may not be durable, so the process must
 //! stop.
 
+pub mod error;
 pub mod real;
 #[cfg(feature = "sim")]
 pub mod sim;

@@ -12,6 +12,7 @@
 pub mod auto_compaction;
 pub mod consensus;
 pub mod corruption;
+pub mod fault;
 pub mod log_writer;
 mod member;
 pub mod outputs;
@@ -23,5 +24,6 @@ pub mod restart;
 pub mod timeline;
 pub mod times;
 
+pub use fault::{Cause, Fault, Part};
 pub use member::{LongEntry, LongEntryApplied, Member, RaftHalf, Settings};
 pub use outputs::{InstallJob, Notice, Outputs, SnapshotJob, Totals};

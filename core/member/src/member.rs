@@ -285,10 +285,10 @@ impl Member {
     }
 
     /// Handles the result of a job from [`Outputs::reads`].
-    pub fn read_done(&mut self, done: ReadDone, out: &mut Outputs) -> Result<(), mvcc::Error> {
+    pub fn read_done(&mut self, done: ReadDone, out: &mut Outputs) -> Result<(), state::Error> {
         match done {
             ReadDone::History { pass, changes, next } => {
-                self.watches.history_read(pass, &changes, next, &self.state)
+                self.watches.history_read(pass, &changes, next, &self.state).map_err(state::Error::from_mvcc)
             }
             ReadDone::Compaction(read) => {
                 self.compaction_walked(read, out);
@@ -524,5 +524,5 @@ impl Member {
 /// Tells the watchers what the last entry has changed.
 fn notify(hub: &mut Hub, state: &State) -> Result<(), state::Error> {
     let told = hub.notify(state.changes(), state.mvcc(), state.buffer());
-    told.map_err(|e| state::Error::Inconsistent(e.to_string()))
+    told.map_err(state::Error::from_mvcc)
 }

@@ -178,7 +178,7 @@ impl ImageReader {
 
 /// Runs a job. An error means that the disk or the file is faulty, and is fatal.
 pub fn run(job: ReadJob) -> Result<ReadDone, state::Error> {
-    let fault = |e: mvcc::Error| state::Error::Inconsistent(e.to_string());
+    let fault = state::Error::from_mvcc;
     Ok(match job {
         ReadJob::History(HistoryJob { view, pass }) => {
             let (changes, next) =

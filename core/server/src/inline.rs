@@ -4,12 +4,13 @@
 //! The log is not written, so the server cannot be restarted.
 
 use crate::{
-    io::{Fault, JobResult, Output, PeerEvent},
+    io::{JobResult, Output, PeerEvent},
     server::{Driver, Server},
 };
 use backend::Committer;
 use call::{Batch, Event, Outbox};
 use member::{
+    Fault,
     log_writer::{LogDone, LogJob},
     raft::NodeLog,
     reader,

@@ -15,9 +15,6 @@ use member::{
 use proto::raftpb::Message;
 use state::State;
 
-/// An error after which the member's state cannot be trusted.
-pub type Fault = Box<dyn std::error::Error>;
-
 /// Work that the server hands to its driver.
 #[derive(Debug)]
 pub enum Output {
@@ -29,7 +26,10 @@ pub enum Output {
     Install(InstallJob),
     /// Reported with [`JobResult::Defragmented`]. `requested` is true if a client waits for it; `root` is a read
     /// transaction on the database before the defragmentation.
-    Defragment { requested: bool, root: ReadTx },
+    Defragment {
+        requested: bool,
+        root: ReadTx,
+    },
     /// Reported with [`JobResult::Read`].
     Read(ReadJob),
     /// Reported with [`JobResult::Secret`].
@@ -48,6 +48,9 @@ pub enum Output {
     MessageRefused(Refused),
     /// [`assembly::Event::LookUp`] is reported with [`PeerEvent::Addresses`].
     Assembly(assembly::Event),
+    Upkeep(upkeep::Event),
+    /// The cluster knows this member's name and URLs, and its data can be trusted. This is output once.
+    AcceptClients,
 }
 
 /// The result of a job.

@@ -24,6 +24,7 @@ mod shutdown;
 mod timers;
 
 pub use config::Config;
-pub use io::{Exit, Fault, JobResult, Output, PeerEvent, Phase};
+pub use io::{Exit, JobResult, Output, PeerEvent, Phase};
 pub use leaderless::{LeaderNotice, NoLeader, SilentVoter};
+pub use member::Fault;
 pub use server::{Driver, RaftOnly, Server, versions};

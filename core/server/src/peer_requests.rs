@@ -29,6 +29,7 @@ enum Purpose {
     Survey { topic: Topic, peer: u64 },
     Api { token: u64 },
     Caretaker { token: u64 },
+    Upkeep { token: u64 },
 }
 
 impl Purpose {
@@ -45,6 +46,7 @@ pub enum Completed {
     Hashes(PeerHashes),
     Api { token: u64, result: Result<ReceivedResponse, RequestError> },
     Caretaker { token: u64, result: Result<ReceivedResponse, RequestError> },
+    Upkeep { token: u64, result: Result<ReceivedResponse, RequestError> },
 }
 
 #[derive(Debug, Default)]
@@ -101,6 +103,10 @@ impl PeerRequests {
         self.queue(Purpose::Caretaker { token: request.token }, request);
     }
 
+    pub fn queue_for_upkeep(&mut self, request: Request) {
+        self.queue(Purpose::Upkeep { token: request.token }, request);
+    }
+
     fn queue(&mut self, purpose: Purpose, request: Request) {
         self.last_token += 1;
         self.pending.insert(self.last_token, purpose);
@@ -124,6 +130,7 @@ impl PeerRequests {
         let (topic, peer) = match self.pending.remove(&token)? {
             Purpose::Api { token } => return Some(Completed::Api { token, result }),
             Purpose::Caretaker { token } => return Some(Completed::Caretaker { token, result }),
+            Purpose::Upkeep { token } => return Some(Completed::Upkeep { token, result }),
             Purpose::Survey { topic, peer } => (topic, peer),
         };
         let body = result.ok().filter(|response| response.status == 200).map(|response| response.body);

@@ -10,7 +10,7 @@ pub use inputs::versions;
 use crate::{
     config::Config,
     corruption_checks::CorruptionChecks,
-    io::{Exit, Fault, Output, Phase},
+    io::{Exit, Output, Phase},
     leaderless::LeaderMonitor,
     peer_requests::PeerRequests,
     shutdown::Shutdown,
@@ -20,14 +20,16 @@ use api::{Api, Context};
 use assembly::{Caretaker, MemberNote, Rejoin};
 use call::Outbox;
 use member::{
-    Member, Outputs,
+    Fault, Member, Outputs,
     auto_compaction::AutoCompaction,
     consensus::Consensus,
     corruption::Corruption,
     raft::{Node, NodeLog},
     request_id::RequestIds,
+    restart,
 };
 use state::State;
+use upkeep::Upkeep;
 
 #[derive(Debug)]
 pub struct Server {
@@ -40,6 +42,9 @@ pub struct Server {
     requests: PeerRequests,
     corruption: Corruption,
     caretaker: Caretaker,
+    upkeep: Upkeep,
+    /// True once the driver has been told to accept clients.
+    is_serving: bool,
     now_ms: u64,
     /// True if the last turn reached its limit of job results.
     has_more_results: bool,
@@ -55,7 +60,8 @@ impl Server {
         let (snapshot_index, is_only_voter) = (log.index, log.conf_state.voters == [id]);
         let timers = Timers::new(&config, now_ms);
         let leader_monitor = LeaderMonitor::new(id, config.member.election_ms, config.api.unix_origin_ms);
-        let consensus = Consensus::new(Node::new(&config.raft, log)?, RequestIds::new(id, unix_ms));
+        let node = Node::new(&config.raft, log).map_err(restart::Error::from)?;
+        let consensus = Consensus::new(node, RequestIds::new(id, unix_ms));
         let compaction = config.auto_compaction.map(|policy| AutoCompaction::new(policy, now_ms));
         let mut member = Member::new(config.member, consensus, state, compaction, snapshot_index, unix_ms);
         if is_only_voter {
@@ -76,6 +82,8 @@ impl Server {
             now_ms,
             has_more_results: false,
             caretaker: Caretaker::new(config.assembly),
+            upkeep: Upkeep::new(config.upkeep),
+            is_serving: false,
             departure: None,
             shutdown: None,
         })
@@ -92,7 +100,7 @@ impl Server {
         self.take_job_results(driver)?;
         peer_events.into_iter().for_each(|event| self.on_peer_event(event, driver));
         driver.http_requests(self);
-        self.run_timers(driver);
+        self.run_timers(driver)?;
 
         self.apply(driver)?;
         // Dispatch before answering, so that the disk and the peers work while the responses are encoded.
@@ -153,6 +161,10 @@ impl Server {
         &self.caretaker
     }
 
+    pub fn upkeep(&self) -> &Upkeep {
+        &self.upkeep
+    }
+
     pub fn member(&self) -> &Member {
         &self.member
     }
@@ -182,6 +194,11 @@ impl Server {
         act(api, &mut Context { member, out, outbox, now_ms: *now_ms })
     }
 
+    fn with_upkeep<R>(&mut self, act: impl FnOnce(&mut Upkeep, &mut upkeep::Context<'_>) -> R) -> R {
+        let Server { upkeep, member, out, now_ms, .. } = self;
+        act(upkeep, &mut upkeep::Context { member, jobs: out, now_ms: *now_ms })
+    }
+
     fn corruption_checks(&mut self) -> CorruptionChecks<'_> {
         let Server { corruption, member, requests, out, .. } = self;
         CorruptionChecks { rounds: corruption, member, requests, out }
@@ -192,11 +209,11 @@ impl Server {
         self.member.set_time(self.now_ms);
     }
 
-    fn run_timers(&mut self, driver: &mut impl Driver) {
+    fn run_timers(&mut self, driver: &mut impl Driver) -> Result<(), Fault> {
         let now_ms = self.now_ms;
         let ticks = self.timers.take_ticks(now_ms);
         if ticks == 0 {
-            return;
+            return Ok(());
         }
         (0..ticks).for_each(|_| self.member.tick());
         self.with_api(Api::tick);
@@ -214,12 +231,14 @@ impl Server {
             self.departure.get_or_insert((now_ms, reason));
         }
         self.corruption_checks().tick(now_ms);
+        self.with_upkeep(Upkeep::tick)?;
         let connected = self.api.connected_mut().active_count();
         (0..self.timers.take_advance(connected, has_leader, now_ms)).for_each(|_| self.member.tick());
         if self.timers.take_purge(now_ms) {
             driver.execute(Output::Purge);
         }
         driver.observe(Phase::Ticked, self);
+        Ok(())
     }
 
     /// Runs raft and applies committed entries.

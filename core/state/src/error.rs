@@ -26,7 +26,7 @@ pub enum Error {
 
 impl Error {
     /// Converts the error of an operation that must not be rejected; a rejection becomes a fault.
-    pub(crate) fn from_mvcc(error: mvcc::Error) -> Error {
+    pub fn from_mvcc(error: mvcc::Error) -> Error {
         match error {
             mvcc::Error::Reject(reject) => Error::Inconsistent(reject.to_string()),
             mvcc::Error::Fault(fault) => Error::Backend(fault),

@@ -21,7 +21,7 @@ const fn layer(name: &'static str, dir: &'static str, imports: &'static [&'stati
 }
 
 /// All crates, lowest layer first. No crate may import a later one, not even for its tests.
-const LAYERS: [Layer; 42] = [
+const LAYERS: [Layer; 43] = [
     layer("allocator", "bin/allocator", &[]),
     layer("call", "core/call", &[]),
     layer("notation", "core/notation", &[]),
@@ -49,9 +49,14 @@ const LAYERS: [Layer; 42] = [
         &["seeded", "api", "member", "state", "wal", "disk", "proto", "notation", "call"],
     ),
     layer(
+        "upkeep",
+        "core/upkeep",
+        &["seeded", "member", "state", "mvcc", "backend", "bolt", "wal", "disk", "proto", "notation", "call"],
+    ),
+    layer(
         "server",
         "core/server",
-        &["assembly", "api", "member", "state", "mvcc", "backend", "proto", "notation", "call"],
+        &["upkeep", "assembly", "api", "member", "state", "mvcc", "backend", "proto", "notation", "call"],
     ),
     layer("dns", "net/dns", &["notation"]),
     layer("tls", "net/tls", &["dns", "notation"]),
@@ -99,6 +104,7 @@ const LAYERS: [Layer; 42] = [
         &[
             "api",
             "assembly",
+            "upkeep",
             "bolt",
             "call",
             "client",
@@ -125,6 +131,7 @@ const LAYERS: [Layer; 42] = [
         "bin/etcd",
         &[
             "assembly",
+            "upkeep",
             "member",
             "state",
             "backend",
@@ -155,8 +162,8 @@ const LAYERS: [Layer; 42] = [
         "sim",
         "tests/sim",
         &[
-            "seeded", "server", "assembly", "api", "call", "member", "state", "mvcc", "backend", "bolt",
-            "wal", "disk", "proto", "history",
+            "seeded", "server", "assembly", "upkeep", "api", "call", "member", "state", "mvcc", "backend",
+            "bolt", "wal", "disk", "proto", "history",
         ],
     ),
     layer(

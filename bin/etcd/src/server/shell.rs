@@ -161,7 +161,6 @@ impl Shell {
         }
     }
 
-    /// Starts to accept clients, once the cluster knows this member's name and URLs.
     fn accept_clients(&mut self) {
         let waker = self.clients.rpc.waker();
         let ready = self.clients.rpc.accept().and_then(|()| self.signals.take_over(waker?));
@@ -257,6 +256,8 @@ impl Driver for Shell {
             Output::Assembly(assembly::Event::Verdict { token, verdict }) => {
                 self.clients.web.operator.answer(token, verdict)
             }
+            Output::Upkeep(event) => match event {},
+            Output::AcceptClients => self.accept_clients(),
             Output::MessageRefused(error) => log::warn!(error:% = error; "failed to process Raft message"),
         }
     }
@@ -267,7 +268,6 @@ impl Driver for Shell {
                 if let Some(dropped) = self.dropped_members.take() {
                     dropped.log(member.state().revision(), &self.config);
                 }
-                self.accept_clients();
             }
             Notice::MembersChanged(_) | Notice::SnapshotInstalled { .. } => {
                 self.peers.set_members(member.state().members());

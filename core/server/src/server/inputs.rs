@@ -3,7 +3,7 @@
 use super::{Server, driver::Driver};
 use crate::{
     corruption_checks,
-    io::{Fault, JobResult, Output, PeerEvent},
+    io::{JobResult, Output, PeerEvent},
     peer_requests::Completed,
 };
 use api::Api;
@@ -13,7 +13,7 @@ use call::{
     http::{json, method_not_allowed, plain, redirect},
     peer::{RequestId, Versions},
 };
-use member::{Member, reader::ReadDone};
+use member::{Fault, Member, reader::ReadDone};
 
 /// Maximum number of job results that one turn handles, so that the turn takes only a millisecond or two.
 const RESULTS_PER_TURN_MAX: usize = 256;
@@ -118,12 +118,18 @@ impl Server {
                     self.with_api(|api, cx| api.peer_response(token, result, cx))
                 }
                 Some(Completed::Caretaker { token, result }) => self.caretaker.on_response(token, &result),
+                Some(Completed::Upkeep { token, result }) => {
+                    self.with_upkeep(|upkeep, cx| upkeep.on_response(token, &result, cx))
+                }
                 None => {}
             },
         }
     }
 
     fn on_peer_request(&mut self, id: RequestId, request: &HttpRequest) {
+        if self.with_upkeep(|upkeep, cx| upkeep.on_request(id, request, cx)) {
+            return;
+        }
         let response = match notation::path::clean(&request.path).as_str() {
             path if path != request.path => redirect(request, path),
             "/version" if request.method == "GET" => json(&versions(&self.member)),

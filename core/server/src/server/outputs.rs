@@ -37,6 +37,10 @@ impl Server {
             }
             driver.notify(notice, &self.member);
         }
+        if !self.is_serving && self.member.is_published() && self.upkeep.may_serve() {
+            self.is_serving = true;
+            driver.execute(Output::AcceptClients);
+        }
     }
 
     fn dispatch_peer_http(&mut self, driver: &mut impl Driver) {
@@ -47,6 +51,12 @@ impl Server {
             requests.into_iter().for_each(|request| self.requests.queue_for_caretaker(request));
             self.outbox.responses.extend(responses);
             events.into_iter().for_each(|event| driver.execute(Output::Assembly(event)));
+        }
+        let upkeep = self.upkeep.outputs();
+        if !upkeep.is_empty() {
+            upkeep.requests.drain(..).for_each(|request| self.requests.queue_for_upkeep(request));
+            self.outbox.responses.append(&mut upkeep.responses);
+            upkeep.events.drain(..).for_each(|event| driver.execute(Output::Upkeep(event)));
         }
         for (id, response) in self.outbox.responses.drain(..) {
             driver.execute(Output::Response(id, response));

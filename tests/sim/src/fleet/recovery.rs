@@ -4,7 +4,6 @@ use super::{Count, Event, Exemption, Fleet, hosts::Presence, quorum};
 use crate::{boot, schedule::SECOND};
 use disk::Disk;
 use member::restart::recover;
-use server::Fault;
 use std::sync::Arc;
 
 /// Exceeds the number of writes in a run.
@@ -40,7 +39,7 @@ impl Fleet {
         self.check(result);
     }
 
-    fn try_recover(&mut self) -> Result<(), Fault> {
+    fn try_recover(&mut self) -> Result<(), Box<dyn std::error::Error>> {
         let layout = boot::layout();
         let mut logs = Vec::new();
         for slot in self.voters() {

@@ -57,6 +57,8 @@ impl Driver for SimDriver<'_, '_> {
             Output::Request(request) => cx.effects.push(Effect::PeerRequest(cx.plant.request(request))),
             Output::Response(id, response) => cx.effects.push(Effect::Respond(id, response)),
             Output::Assembly(event) => cx.effects.push(Effect::Assembly(event)),
+            Output::Upkeep(event) => match event {},
+            Output::AcceptClients => {}
             // The leader refuses a new member's proposals until it has applied that member's addition. This is
             // harmless, because the member proposes again.
             Output::MessageRefused(Refused::Proposal { .. }) => {}

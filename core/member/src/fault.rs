@@ -1,0 +1,113 @@
+//! Errors after which a member cannot go on, sorted by their cause.
+//!
+//! The cause decides what follows. Damage can be repaired from the other members. A failure of the environment or a
+//! bug ends the process, and must never make a member give up its files.
+
+use crate::restart;
+use disk::error::is_unreadable;
+use std::{fmt, io};
+
+/// The two copies of the data that a member keeps.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Part {
+    /// The write-ahead log. Its member may have forgotten entries, a term or a vote.
+    Log,
+    /// The database file. Its member has forgotten nothing that raft relies on.
+    Database,
+}
+
+impl fmt::Display for Part {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Part::Log => "log",
+            Part::Database => "database",
+        })
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cause {
+    /// Stored data is wrong, missing or unreadable.
+    Damage(Part),
+    /// The host or the settings are at fault: a full disk, a failed write, a lock, a permission, a flag.
+    Environment,
+    /// Every member would fail in the same way, so a copy from another member would not help.
+    Bug,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum Fault {
+    #[error(transparent)]
+    Log(#[from] wal::Error),
+    #[error(transparent)]
+    State(#[from] state::Error),
+    #[error(transparent)]
+    Start(#[from] restart::Error),
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    /// Damage that no file shows by itself, such as a hash that differs from the majority's.
+    #[error("{evidence}")]
+    Damage { part: Part, evidence: String },
+}
+
+impl From<backend::Error> for Fault {
+    fn from(error: backend::Error) -> Fault {
+        Fault::State(error.into())
+    }
+}
+
+impl Fault {
+    pub fn cause(&self) -> Cause {
+        match self {
+            Fault::Log(error) => of_log(error),
+            Fault::State(error) => of_state(error),
+            Fault::Start(error) => of_start(error),
+            Fault::Io(_) => Cause::Environment,
+            Fault::Damage { part, .. } => Cause::Damage(*part),
+        }
+    }
+}
+
+fn of_io(error: &io::Error, part: Part) -> Cause {
+    if is_unreadable(error) { Cause::Damage(part) } else { Cause::Environment }
+}
+
+fn of_log(error: &wal::Error) -> Cause {
+    match error {
+        wal::Error::Io(error) => of_io(error, Part::Log),
+        wal::Error::Locked => Cause::Environment,
+        _ => Cause::Damage(Part::Log),
+    }
+}
+
+fn of_backend(error: &backend::Error) -> Cause {
+    match error {
+        backend::Error::Io(error) => of_io(error, Part::Database),
+        backend::Error::Locked(_) => Cause::Environment,
+        _ => Cause::Damage(Part::Database),
+    }
+}
+
+fn of_state(error: &state::Error) -> Cause {
+    match error {
+        state::Error::Backend(error) => of_backend(error),
+        state::Error::Row { .. } | state::Error::Inconsistent(_) => Cause::Damage(Part::Database),
+        state::Error::Entry { .. } => Cause::Bug,
+        state::Error::ClusterNewer { .. } => Cause::Environment,
+    }
+}
+
+fn of_start(error: &restart::Error) -> Cause {
+    use restart::Error as E;
+    match error {
+        E::Wal(error) => of_log(error),
+        E::Backend(error) => of_backend(error),
+        E::State(error) => of_state(error),
+        E::NoSnapshotDatabase | E::BackendMissing(_) | E::BackendMismatch { .. } => {
+            Cause::Damage(Part::Database)
+        }
+        E::LogEndsEarly { .. } | E::ConfChange { .. } | E::Raft(_) => Cause::Damage(Part::Log),
+        _ => Cause::Environment,
+    }
+}

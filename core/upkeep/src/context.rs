@@ -1,0 +1,55 @@
+//! The surroundings that all policies share: the member, the time, and the way to peers and to the driver.
+
+use crate::Event;
+use call::peer::{self, ReceivedResponse, Request, RequestError};
+use member::Member;
+use std::time::Duration;
+
+/// Maximum bytes of a peer's response. The longest is a list of members.
+const RESPONSE_BYTES_MAX: usize = 1 << 20;
+
+pub type Response = Result<ReceivedResponse, RequestError>;
+
+#[derive(Debug)]
+pub struct Context<'a> {
+    pub member: &'a mut Member,
+    /// The member's jobs for the driver.
+    pub jobs: &'a mut member::Outputs,
+    pub now_ms: u64,
+}
+
+#[derive(Debug, Default)]
+pub struct Outputs {
+    pub requests: Vec<Request>,
+    pub responses: Vec<peer::Response>,
+    pub events: Vec<Event>,
+    last_token: u64,
+}
+
+impl Outputs {
+    pub fn is_empty(&self) -> bool {
+        self.requests.is_empty() && self.responses.is_empty() && self.events.is_empty()
+    }
+
+    /// Queues a request to a peer, and returns the token that its response will carry.
+    pub fn request(
+        &mut self,
+        urls: &[String],
+        (method, path): (&'static str, &str),
+        body: String,
+        timeout_ms: u64,
+    ) -> u64 {
+        self.last_token += 1;
+        self.requests.push(Request {
+            token: self.last_token,
+            urls: urls.to_vec(),
+            method,
+            path: path.to_owned(),
+            headers: Vec::new(),
+            body: body.into(),
+            timeout: Duration::from_millis(timeout_ms),
+            response_bytes_max: RESPONSE_BYTES_MAX,
+        });
+        self.last_token
+    }
+}
