@@ -6,6 +6,7 @@
 //! An error from `sync_data` or `sync_dir` is fatal: earlier writes may or may not be durable, so the process must
 //! stop.
 
+pub mod ancestors;
 pub mod error;
 pub mod real;
 #[cfg(feature = "sim")]
@@ -60,6 +61,11 @@ pub trait Disk: Send + Sync + Debug {
     fn remove_dir_all(&self, path: &Path) -> io::Result<()>;
     /// Makes creations, renames and removals in `dir` durable.
     fn sync_dir(&self, dir: &Path) -> io::Result<()>;
+    /// Gives the file `to` the owner and the mode of the file `from`, which it is going to replace. Changes nothing if
+    /// this process may not set that owner.
+    fn copy_access(&self, _from: &Path, _to: &Path) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 /// An open file. All methods take `&self`: positional I/O needs no cursor.

@@ -5,6 +5,7 @@
 //! operation and the path, as Go does: `write /var/lib/etcd/member/snap/db: no space left on device`.
 
 use super::*;
+use crate::error::READ;
 use nix::{
     errno::Errno,
     fcntl::{FallocateFlags, FcntlArg, Flock, FlockArg, PosixFadviseAdvice, fallocate, fcntl, posix_fadvise},
@@ -17,7 +18,7 @@ use std::{
     os::fd::AsRawFd,
     os::unix::{
         ffi::OsStrExt,
-        fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt},
+        fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt, fchown},
     },
     path::PathBuf,
     sync::Mutex,
@@ -72,7 +73,9 @@ impl Disk for RealDisk {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        fs::rename(from, to).map_err(failed(&format!("rename {}", from.display()), to))
+        fs::rename(from, to).map_err(|error| {
+            failed("rename", Path::new(&format!("{} {}", from.display(), to.display())))(error)
+        })
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
@@ -86,15 +89,29 @@ impl Disk for RealDisk {
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
         fs::File::open(dir).map_err(failed("open", dir))?.sync_all().map_err(failed("sync", dir))
     }
+
+    fn copy_access(&self, from: &Path, to: &Path) -> io::Result<()> {
+        let model = fs::metadata(from).map_err(failed("stat", from))?;
+        // Root may be working in another user's directory, so it must not follow a link there.
+        let file = fs::OpenOptions::new().read(true).custom_flags(libc::O_NOFOLLOW).open(to);
+        let file = file.map_err(failed("open", to))?;
+        match fchown(&file, Some(model.uid()), Some(model.gid())) {
+            Ok(()) => {
+                file.set_permissions(model.permissions()).or_else(ignore_refusal).map_err(failed("chmod", to))
+            }
+            Err(error) => ignore_refusal(error).map_err(failed("chown", to)),
+        }
+    }
 }
 
-fn failed(operation: &str, path: &Path) -> impl FnOnce(io::Error) -> io::Error {
-    move |error| {
-        io::Error::new(
-            error.kind(),
-            format!("{operation} {}: {}", path.display(), notation::os_error(&error)),
-        )
-    }
+/// Only root may give a file away, a user namespace maps only some owners, and some file systems have none.
+fn ignore_refusal(error: io::Error) -> io::Result<()> {
+    use io::ErrorKind::{InvalidInput, PermissionDenied, Unsupported};
+    if matches!(error.kind(), PermissionDenied | InvalidInput | Unsupported) { Ok(()) } else { Err(error) }
+}
+
+fn failed(operation: &'static str, path: &Path) -> impl FnOnce(io::Error) -> io::Error {
+    move |source| error::failed(operation, path, source)
 }
 
 #[derive(Debug)]
@@ -113,7 +130,7 @@ impl File for RealFile {
                 Ok(0) => break,
                 Ok(n) => done += n,
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Err(error) => return Err(self.error("read", error)),
+                Err(error) => return Err(self.error(READ, error)),
             }
         }
         Ok(done)
@@ -188,7 +205,7 @@ impl RealFile {
     /// Builds an error that names the operation and the file. The path comes from the kernel, because WAL segments and
     /// defragmented databases are renamed while they are open.
     #[cold]
-    fn error(&self, operation: &str, cause: impl Into<io::Error>) -> io::Error {
+    fn error(&self, operation: &'static str, cause: impl Into<io::Error>) -> io::Error {
         let current = fs::read_link(format!("/proc/self/fd/{}", self.file.as_raw_fd()));
         failed(operation, current.as_ref().unwrap_or(&self.opened_as))(cause.into())
     }
@@ -265,5 +282,15 @@ mod tests {
         assert!(file.is_used_elsewhere());
         drop(backup);
         assert!(!file.is_used_elsewhere());
+    }
+
+    /// The kernel answers a read of a process's unmapped memory with `EIO`, as it does for a bad sector.
+    #[test]
+    fn only_a_failed_read_counts_as_unreadable() {
+        let file = RealDisk.open(Path::new("/proc/self/mem"), OpenMode::Read).unwrap();
+        let failed_read = file.read_at(&mut [0], 0).unwrap_err();
+        assert!(error::is_unreadable(&failed_read), "{failed_read}");
+        assert!(failed_read.to_string().starts_with("read /proc/"), "{failed_read}");
+        assert!(!error::is_unreadable(&file.write_at(&[0], 0).unwrap_err()));
     }
 }

@@ -166,6 +166,7 @@ fn create(store: &Store, target: &Path, reserve_space: bool) -> Result<Store> {
         return Err(Error::Locked(target.display().to_string()));
     }
     drop(emptied);
+    store.disk.copy_access(&store.path, target)?;
     // The copy's commits skip their syncs; `copy_chunk` syncs once per chunk instead.
     let options =
         crate::Options { no_sync: true, page_size: store.root().meta.page_size, ..store.options.clone() };

@@ -1,6 +1,10 @@
 //! The real disk: names, permissions, short reads, locks.
 use disk::{Disk, LockKind, OpenMode, RealDisk};
-use std::{fs, io, os::unix::fs::PermissionsExt, path::PathBuf};
+use std::{
+    fs, io,
+    os::unix::fs::{MetadataExt, PermissionsExt},
+    path::PathBuf,
+};
 
 /// A fresh directory that is removed on drop.
 struct Scratch(PathBuf);
@@ -122,4 +126,22 @@ fn errors_keep_their_kind_and_name_the_current_path() {
     let too_large = writable.allocate(u64::MAX).unwrap_err();
     assert_eq!(too_large.kind(), io::ErrorKind::FileTooLarge);
     assert_eq!(too_large.to_string(), format!("fallocate {}: file too large", new.display()));
+}
+
+#[test]
+fn a_replacement_gets_the_owner_and_mode_but_a_link_does_not() {
+    let scratch = Scratch::new("access");
+    let [old, new, link] = ["old", "new", "link"].map(|name| scratch.0.join(name));
+    for path in [&old, &new] {
+        RealDisk.open(path, OpenMode::Create).unwrap();
+    }
+    fs::set_permissions(&old, fs::Permissions::from_mode(0o660)).unwrap();
+    // Only root can give the file away. For other users, both files have one owner anyway.
+    let _refused = std::os::unix::fs::chown(&old, Some(54321), Some(54322));
+    std::os::unix::fs::symlink(&new, &link).unwrap();
+    assert!(RealDisk.copy_access(&old, &link).is_err());
+    assert_eq!(mode(&new), 0o600);
+    RealDisk.copy_access(&old, &new).unwrap();
+    let [old, new] = [old, new].map(|path| fs::metadata(path).unwrap());
+    assert_eq!((new.uid(), new.gid(), new.mode()), (old.uid(), old.gid(), old.mode()));
 }
