@@ -162,7 +162,7 @@ mod tests {
     use crate::page::Encoder;
 
     fn page(id: u64, pages: u64) -> Page {
-        Page::trusted(Encoder::page(id, true, 0, pages, 1024).finish().into())
+        Page::trusted(Encoder::page(id, true, 0, pages, 1024, 0).finish([]).into())
     }
 
     #[test]

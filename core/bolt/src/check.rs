@@ -4,7 +4,7 @@
 
 use crate::{
     Error, Result,
-    file::{Keep, check_number},
+    file::Keep,
     meta::NO_FREELIST,
     page::{BucketRoot, BucketValue, Header, PAGE_HEADER, Page},
     root::{DEPTH_MAX, Root},
@@ -62,8 +62,7 @@ impl Check<'_> {
 
     /// Reads and marks a page. Reports a problem and returns `None` if the page is unusable.
     fn page(&mut self, id: u64) -> Result<Option<Page>> {
-        let high_water = self.root.meta.high_water;
-        match check_number(id, high_water).and_then(|()| self.root.file.page(id, high_water, Keep::No)) {
+        match self.root.file.page(id, &self.root.meta, Keep::No) {
             Ok(page) => {
                 let pages = (page.bytes().len() / self.root.meta.page_size) as u64;
                 Ok(self.mark(id, pages).then_some(page))

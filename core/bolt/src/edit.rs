@@ -30,6 +30,8 @@ pub struct Edit {
     pub sources: Sources,
     /// Pages of the base root that the transaction replaces.
     pub freed: Vec<Extent>,
+    /// Number of the replaced pages that lack a checksum.
+    pub freed_unchecked: u64,
 }
 
 /// The arguments of an insertion.
@@ -48,7 +50,7 @@ pub enum Opened<'a> {
 
 impl Edit {
     pub fn new(base: Arc<Root>) -> Edit {
-        Edit { base, sources: Sources::default(), freed: Vec::new() }
+        Edit { base, sources: Sources::default(), freed: Vec::new(), freed_unchecked: 0 }
     }
 
     pub fn page_size(&self) -> usize {
@@ -67,12 +69,22 @@ impl Edit {
             *node = self.sources.node(&page);
             let len = (page.bytes().len() / self.page_size()) as u64;
             self.freed.push(Extent { start: id, len });
+            self.freed_unchecked += u64::from(page.lacks_checksum());
         }
         match node {
             Node::Leaf(leaf) => Ok(Opened::Leaf(leaf)),
             Node::Branch(branch) => Ok(Opened::Branch(branch)),
             Node::Page(_) => unreachable!("it was opened above"),
         }
+    }
+
+    /// Opens every node on the way to `key`, so that the commit writes them again.
+    pub fn open_path(&mut self, mut node: &mut Node, key: &[u8]) -> Result<()> {
+        while let Opened::Branch(branch) = self.open(node)? {
+            let index = self.child_for(branch, key);
+            node = &mut branch.children[index].node;
+        }
+        Ok(())
     }
 
     /// The node of an inline bucket's page.

@@ -3,6 +3,7 @@
 use crate::{
     Error, Result,
     cache::PageCache,
+    meta::Meta,
     page::{Header, PAGE_BYTES_MAX, PAGE_HEADER, Page},
 };
 use disk::File;
@@ -36,13 +37,13 @@ pub fn corrupt(page: u64, reason: impl Into<String>) -> Error {
 }
 
 impl PagedFile {
-    /// Reads a branch or leaf page with its overflow pages. `high_water` is the first page ID beyond the database.
-    pub fn page(&self, id: u64, high_water: u64, keep: Keep) -> Result<Page> {
-        check_number(id, high_water)?;
+    /// Reads a branch or leaf page with its overflow pages. The page belongs to the commit `meta`.
+    pub fn page(&self, id: u64, meta: &Meta, keep: Keep) -> Result<Page> {
+        check_number(id, meta.high_water)?;
         if let Some(page) = self.cache.get(id) {
             return Ok(page);
         }
-        let page = self.read_page(id, high_water, |bytes, len| {
+        let page = self.read_page(id, meta, |bytes, len| {
             let skip = bytes.len();
             bytes.resize(len, 0);
             self.read_exact(&mut bytes[skip..], id, skip)
@@ -55,11 +56,11 @@ impl PagedFile {
 
     /// Like [`PagedFile::page`], but returns `None` unless the page is valid and in this cache or the kernel's. A large
     /// page is left to the kernel's cache, because it would evict many small ones here.
-    pub fn page_without_waiting(&self, id: u64, high_water: u64) -> Option<Page> {
+    pub fn page_without_waiting(&self, id: u64, meta: &Meta) -> Option<Page> {
         if let Some(page) = self.cache.get(id) {
             return Some(page);
         }
-        check_number(id, high_water).ok()?;
+        check_number(id, meta.high_water).ok()?;
         let extend = |bytes: &mut Vec<u8>, len| {
             if len <= WITHOUT_WAITING_BYTES_MAX {
                 let skip = bytes.len();
@@ -70,7 +71,7 @@ impl PagedFile {
             }
             Err(Error::Io(ErrorKind::WouldBlock.into()))
         };
-        let page = self.read_page(id, high_water, extend).ok()?;
+        let page = self.read_page(id, meta, extend).ok()?;
         if page.bytes().len() <= LARGE_BYTES {
             self.cache.insert_read(id, &page);
         }
@@ -81,17 +82,17 @@ impl PagedFile {
     fn read_page(
         &self,
         id: u64,
-        high_water: u64,
+        meta: &Meta,
         extend: impl Fn(&mut Vec<u8>, usize) -> Result<()>,
     ) -> Result<Page> {
         let mut bytes = Vec::new();
         extend(&mut bytes, self.page_size)?;
         let header = Header::decode(&bytes);
-        self.check_span(id, header, high_water)?;
+        self.check_span(id, header, meta.high_water)?;
         if header.overflow > 0 {
             extend(&mut bytes, header.pages() as usize * self.page_size)?;
         }
-        Page::parse(bytes.into(), id).map_err(|reason| corrupt(id, reason))
+        Page::parse(bytes.into(), id, meta.txid).map_err(|reason| corrupt(id, reason))
     }
 
     /// Fails unless the page and its overflow pages are below `high_water` and within `PAGE_BYTES_MAX`.

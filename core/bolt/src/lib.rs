@@ -5,13 +5,14 @@
 //! last root committed before it began.
 //!
 //! Invariants: a page that an open [`ReadTx`] can reach is never overwritten; the meta page is written only after every
-//! other dirty page is durable.
+//! other dirty page is durable; a page is verified whenever it is read from the file (`page/checksum.rs`).
 
 mod cache;
 mod check;
 mod edit;
 mod file;
 mod freelist;
+mod image;
 mod meta;
 mod page;
 mod placement;
@@ -19,11 +20,14 @@ mod read;
 mod root;
 mod runs;
 mod scan;
+mod scrub;
 mod store;
 
 pub use check::PROBLEMS_MAX;
+pub use image::Image;
 pub use page::KEY_MAX;
-pub use read::{Cursor, Image, ReadTx};
+pub use read::{Cursor, ReadTx};
+pub use scrub::{Place, Slice};
 pub use store::{
     Store,
     defragment::{Copied, Defragmentation, Progress, ReplacedFile},

@@ -4,11 +4,13 @@
 //! memory, so that the accessors cannot leave the page afterwards. All integers are little-endian.
 //!
 //! ```text
-//! page     id u64 | flags u16 | count u16 | overflow u32 | elements | data      spans (overflow + 1) * page size
+//! page     id u64 | flags u16 | count u16 | overflow u32 | elements | [checksum] | data     spans (overflow + 1) * page size
 //! branch   pos u32 | ksize u32 | child page u64                                 pos counts from the element itself
 //! leaf     flags u32 | pos u32 | ksize u32 | vsize u32                          key, then value
 //! bucket   root page u64 | sequence u64 [| inline page, when root is 0]         a leaf value with flag 1
 //! ```
+
+mod checksum;
 
 use bytes::Bytes;
 use std::{cmp::Ordering, ops::Range};
@@ -16,6 +18,8 @@ use std::{cmp::Ordering, ops::Range};
 pub const PAGE_HEADER: usize = 16;
 /// Bytes of one element, branch or leaf, without its key and value.
 pub const ELEMENT: usize = 16;
+/// Bytes of a page that this program writes, without its elements and their data.
+pub const PAGE_OVERHEAD: usize = PAGE_HEADER + checksum::GAP;
 pub const BUCKET_HEADER: usize = 16;
 
 const BRANCH_FLAG: u16 = 0x01;
@@ -117,8 +121,15 @@ impl Element {
 }
 
 impl Page {
-    /// Checks a page read from the file. `bytes` is the page with its overflow.
-    pub fn parse(bytes: Bytes, id: u64) -> Result<Page, String> {
+    /// Checks a page that was read from the file for the commit `txid`. `bytes` is the page with its overflow.
+    pub fn parse(bytes: Bytes, id: u64, txid: u64) -> Result<Page, String> {
+        let page = Page::within_bounds(bytes, id)?;
+        page.verify(txid)?;
+        page.check_order()?;
+        Ok(page)
+    }
+
+    fn within_bounds(bytes: Bytes, id: u64) -> Result<Page, String> {
         if bytes.len() < PAGE_HEADER {
             return Err("shorter than a page header".into());
         }
@@ -128,14 +139,14 @@ impl Page {
         }
         let page = Page { leaf: header.is_leaf()?, count: header.count, bytes };
         page.check_bounds()?;
-        page.check_order()?;
         Ok(page)
     }
 
     /// Checks the page inside an inline bucket's value.
     pub fn parse_inline(bytes: Bytes) -> Result<Page, String> {
         let id = if bytes.len() < PAGE_HEADER { 0 } else { Header::decode(&bytes).id };
-        let page = Page::parse(bytes, id)?;
+        let page = Page::within_bounds(bytes, id)?;
+        page.check_order()?;
         if page.leaf { Ok(page) } else { Err("an inline bucket's page is not a leaf".into()) }
     }
 
@@ -147,7 +158,7 @@ impl Page {
 
     fn check_bounds(&self) -> Result<(), String> {
         let count = self.count();
-        if PAGE_HEADER + count * ELEMENT > self.bytes.len() {
+        if self.table_end() > self.bytes.len() {
             return Err(format!("{count} elements do not fit"));
         }
         if count == 0 && !self.leaf {
@@ -213,6 +224,19 @@ impl Page {
         (start..start + u32_at(raw, 4) as usize, u64_at(raw, 8))
     }
 
+    fn table_end(&self) -> usize {
+        PAGE_HEADER + self.count() * ELEMENT
+    }
+
+    /// The byte range of the key and any value of the element at `index`.
+    fn data(&self, index: usize) -> Range<usize> {
+        if !self.leaf {
+            return self.child(index).0;
+        }
+        let element = self.element(index);
+        element.start..element.value().end
+    }
+
     /// The key of the element at `index`, in a branch or a leaf.
     pub fn key(&self, index: usize) -> &[u8] {
         let range = if self.leaf { self.element(index).key() } else { self.child(index).0 };
@@ -275,19 +299,26 @@ impl BucketValue {
     }
 }
 
-/// Encodes one page. Add all element headers first, then their data in the same order.
+/// Encodes one page. Add all element headers first, then finish with their data in the same order.
 pub struct Encoder {
     out: Vec<u8>,
     /// Offset of the next element's data.
     data: usize,
     size: usize,
+    /// The offset of the gap for the checksum, and the commit that writes the page. `None` for a page without a gap.
+    gap: Option<(usize, u64)>,
 }
 
 impl Encoder {
-    /// Starts a page of `count` elements that spans `pages * page_size` bytes.
-    pub fn page(id: u64, leaf: bool, count: usize, pages: u64, page_size: usize) -> Encoder {
+    /// Starts a page of `count` elements that spans `pages * page_size` bytes, for the commit `txid`.
+    pub fn page(id: u64, leaf: bool, count: usize, pages: u64, page_size: usize, txid: u64) -> Encoder {
         let overflow = u32::try_from(pages - 1).expect("a page below PAGE_BYTES_MAX");
-        Encoder::new(id, leaf, count, overflow, pages as usize * page_size)
+        let mut encoder = Encoder::new(id, leaf, count, overflow, pages as usize * page_size);
+        if count > 0 {
+            encoder.gap = Some((encoder.data, txid));
+            encoder.data += checksum::GAP;
+        }
+        encoder
     }
 
     /// Starts the leaf page of an inline bucket, with `count` elements and exactly `size` bytes.
@@ -300,7 +331,7 @@ impl Encoder {
         let mut out = Vec::with_capacity(size);
         let flags = if leaf { LEAF_FLAG } else { BRANCH_FLAG };
         Header { id, flags, count: count as u16, overflow }.encode(&mut out);
-        Encoder { out, data: PAGE_HEADER + count * ELEMENT, size }
+        Encoder { out, data: PAGE_HEADER + count * ELEMENT, size, gap: None }
     }
 
     fn pos(&mut self, data_len: usize) -> u32 {
@@ -328,13 +359,17 @@ impl Encoder {
         self.out.extend_from_slice(&raw);
     }
 
-    pub fn data(&mut self, bytes: &[u8]) {
-        self.out.extend_from_slice(bytes);
-    }
-
-    pub fn finish(mut self) -> Vec<u8> {
+    /// Ends the element table, and adds the key and any value of each element.
+    pub fn finish<'a>(mut self, data: impl IntoIterator<Item = &'a [u8]>) -> Vec<u8> {
+        if self.gap.is_some() {
+            self.out.extend_from_slice(&[0; checksum::GAP]);
+        }
+        data.into_iter().for_each(|bytes| self.out.extend_from_slice(bytes));
         assert!(self.out.len() == self.data && self.data <= self.size, "the page holds what was announced");
         self.out.resize(self.size, 0);
+        if let Some((gap, txid)) = self.gap {
+            checksum::seal(&mut self.out, gap, txid);
+        }
         self.out
     }
 }
@@ -344,18 +379,14 @@ mod tests {
     use super::*;
 
     fn leaf(rows: &[(&[u8], &[u8])]) -> Vec<u8> {
-        let mut encoder = Encoder::page(7, true, rows.len(), 1, 1024);
+        let mut encoder = Encoder::page(7, true, rows.len(), 1, 1024, 5);
         rows.iter().for_each(|(key, value)| encoder.leaf_element(0, key.len(), value.len()));
-        rows.iter().for_each(|(key, value)| {
-            encoder.data(key);
-            encoder.data(value);
-        });
-        encoder.finish()
+        encoder.finish(rows.iter().flat_map(|(key, value)| [*key, *value]))
     }
 
     #[test]
     fn reads_back_what_it_encodes() {
-        let page = Page::parse(leaf(&[(b"b", b"1"), (b"d", b""), (b"f", b"333")]).into(), 7).unwrap();
+        let page = Page::parse(leaf(&[(b"b", b"1"), (b"d", b""), (b"f", b"333")]).into(), 7, 5).unwrap();
         assert!(page.is_leaf());
         let rows: Vec<(&[u8], &[u8])> =
             (0..page.count()).map(|i| (page.key(i), &page.bytes()[page.element(i).value()])).collect();
@@ -364,15 +395,38 @@ mod tests {
             [&b"a"[..], b"b", b"c", b"f", b"g"].iter().map(|key| page.lower_bound(key)).collect();
         assert_eq!(found, [(0, false), (0, true), (1, false), (2, true), (3, false)]);
 
-        let mut encoder = Encoder::page(9, false, 2, 1, 1024);
+        let mut encoder = Encoder::page(9, false, 2, 1, 1024, 5);
         encoder.branch_element(1, 3);
         encoder.branch_element(1, 4);
-        encoder.data(b"k");
-        encoder.data(b"p");
-        let page = Page::parse(encoder.finish().into(), 9).unwrap();
+        let page = Page::parse(encoder.finish([&b"k"[..], b"p"]).into(), 9, 5).unwrap();
         let children: Vec<u64> =
             [&b"a"[..], b"k", b"o", b"p", b"z"].iter().map(|key| page.child(page.child_for(key)).1).collect();
         assert_eq!(children, [3, 3, 3, 4, 4]);
+    }
+
+    fn branch(keys: &[&[u8]]) -> Vec<u8> {
+        let mut encoder = Encoder::page(7, false, keys.len(), 1, 1024, 5);
+        keys.iter().for_each(|key| encoder.branch_element(key.len(), 3));
+        encoder.finish(keys.iter().copied())
+    }
+
+    /// The keys' lengths and the zeros are chosen so that a changed offset, count or type looks most like bbolt's work.
+    #[test]
+    fn no_changed_byte_passes() {
+        let zeros = &[0; 40][..];
+        for good in [
+            leaf(&[(b"k", zeros)]),
+            leaf(&[(b"\xf0", zeros), (b"\xf1", zeros)]),
+            branch(&[&zeros[..16]]),
+            branch(&[&zeros[..32], &[9; 19]]),
+        ] {
+            assert!(Page::parse(good.clone().into(), 7, 5).unwrap().has_checksum());
+            for (at, change) in (0..good.len()).flat_map(|at| (1..=255).map(move |change| (at, change))) {
+                let mut bad = good.clone();
+                bad[at] ^= change;
+                assert!(Page::parse(bad.into(), 7, 5).is_err(), "byte {at} ^ {change}");
+            }
+        }
     }
 
     /// Damages one field of the page header or of an element at a time, and expects parsing to fail.
@@ -382,7 +436,7 @@ mod tests {
         let parse = |at: usize, bytes: &[u8]| {
             let mut bad = good.clone();
             bad[at..at + bytes.len()].copy_from_slice(bytes);
-            Page::parse(bad.into(), 7)
+            Page::parse(bad.into(), 7, 5)
         };
         let element = PAGE_HEADER;
         for (name, at, bytes) in [
@@ -398,10 +452,10 @@ mod tests {
             assert!(parse(at, bytes).is_err(), "{name}");
         }
         for rows in [[(&b"b"[..], &b""[..]), (b"a", b"")], [(b"a", b""), (b"a", b"")]] {
-            assert!(Page::parse(leaf(&rows).into(), 7).is_err(), "order");
+            assert!(Page::parse(leaf(&rows).into(), 7, 5).is_err(), "order");
         }
-        assert!(Page::parse(Bytes::from_static(b"short"), 0).is_err());
-        assert!(Page::parse(Encoder::page(7, false, 0, 1, 1024).finish().into(), 7).is_err());
+        assert!(Page::parse(Bytes::from_static(b"short"), 0, 5).is_err());
+        assert!(Page::parse(Encoder::page(7, false, 0, 1, 1024, 5).finish([]).into(), 7, 5).is_err());
         assert!(BucketValue::parse(Bytes::from_static(&[0; 20])).is_err());
     }
 }

@@ -1,9 +1,9 @@
-//! Reads the file as of one commit: read transactions, cursors, and images (streamed copies of the whole database).
+//! Reads the file as of one commit: read transactions and cursors.
 //!
 //! Nothing here writes or waits for the writer. A read transaction is one shared pointer.
 
 use crate::{
-    Error, Result, check,
+    Error, Image, Result, check,
     page::{Element, Page},
     root::{Bucket, Root, Seek, Walk, try_lookup},
     runs::Sweep,
@@ -42,7 +42,7 @@ impl ReadTx {
 
     /// Like [`ReadTx::get_in_memory`], but also reads pages that are in the kernel's page cache.
     pub fn get_without_waiting(&self, bucket: &[u8], key: &[u8]) -> Option<Option<Bytes>> {
-        self.try_get(bucket, key, |id| self.root.file.page_without_waiting(id, self.root.meta.high_water))
+        self.try_get(bucket, key, |id| self.root.file.page_without_waiting(id, &self.root.meta))
     }
 
     fn try_get(
@@ -105,6 +105,17 @@ impl ReadTx {
         self.size() - self.root.free_pages.unwrap_or(0) * self.root.meta.page_size as u64
     }
 
+    /// Whether a build with page checksums made this commit. Go and earlier builds leave the root page without one.
+    pub fn is_last_commit_checksummed(&self) -> bool {
+        self.root.has_checksum
+    }
+
+    /// Number of branches and leaves that lack a checksum. For a file opened with [`crate::Store::read`], the number is
+    /// unknown, and this returns zero.
+    pub fn unchecked_pages(&self) -> u64 {
+        self.root.unchecked_pages
+    }
+
     pub fn page_size(&self) -> usize {
         self.root.meta.page_size
     }
@@ -112,13 +123,10 @@ impl ReadTx {
     /// Starts streaming this commit's image: both meta pages as bbolt's `WriteTo` writes them (meta 0 with this txid,
     /// meta 1 with txid - 1), then the other pages unchanged.
     pub fn image(&self) -> Image {
-        let meta = self.root.meta;
-        let mut metas = meta.encode(0);
-        metas.extend_from_slice(&crate::meta::Meta { txid: meta.txid.wrapping_sub(1), ..meta }.encode(1));
-        Image { root: self.root.clone(), metas: metas.into(), at: 0 }
+        Image::new(self.root.clone())
     }
 
-    /// Checks reachability, key order, double references and bounds. Returns one line per problem, at most
+    /// Checks checksums, reachability, key order, double references and bounds. Returns one line per problem, at most
     /// [`crate::PROBLEMS_MAX`].
     pub fn check(&self) -> Result<Vec<String>> {
         check::check(&self.root)
@@ -187,37 +195,4 @@ impl Cursor {
 fn shared((page, element): (&Page, Element)) -> (Bytes, Bytes) {
     let value = if element.is_bucket() { Bytes::new() } else { page.bytes().slice(element.value()) };
     (page.bytes().slice(element.key()), value)
-}
-
-/// Streams a database image: what `snapshot save` and snapshots between members carry.
-#[derive(Debug)]
-pub struct Image {
-    root: Arc<Root>,
-    metas: Bytes,
-    at: u64,
-}
-
-impl Image {
-    /// Bytes not yet returned.
-    pub fn remaining(&self) -> u64 {
-        self.root.meta.bytes() - self.at
-    }
-
-    /// Reads the next bytes of the image, at most `max`. Returns empty bytes at the end.
-    pub fn read(&mut self, max: usize) -> Result<Bytes> {
-        let want = self.remaining().min(max as u64) as usize;
-        let metas = self.metas.len() as u64;
-        let chunk = if self.at < metas {
-            let at = self.at as usize;
-            self.metas.slice(at..self.metas.len().min(at + want))
-        } else {
-            let mut bytes = vec![0; want];
-            let page_size = self.root.meta.page_size as u64;
-            let skip = (self.at % page_size) as usize;
-            self.root.file.read_exact(&mut bytes, self.at / page_size, skip)?;
-            bytes.into()
-        };
-        self.at += chunk.len() as u64;
-        Ok(chunk)
-    }
 }

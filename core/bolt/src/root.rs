@@ -35,6 +35,10 @@ pub struct Root {
     pub meta: Meta,
     /// Number of pages below the high-water mark that this root does not reach. `None` for a file opened read-only.
     pub free_pages: Option<u64>,
+    /// Number of branches and leaves of this root that lack a checksum. Zero for a file opened read-only.
+    pub unchecked_pages: u64,
+    /// Whether the top page of the tree of buckets has a checksum.
+    pub has_checksum: bool,
     /// The first [`CACHED_BUCKETS_MAX`] buckets in name order, or all of them if there are fewer.
     cached: Vec<Bucket>,
     /// Whether `cached` contains all buckets.
@@ -48,11 +52,22 @@ impl Root {
         file: Arc<PagedFile>,
         meta: Meta,
         free_pages: Option<u64>,
+        unchecked_pages: u64,
         before: Option<&Root>,
     ) -> Result<Root> {
-        let mut root = Root { file, meta, free_pages, cached: Vec::new(), all_cached: false };
+        let top = file.page(meta.root, &meta, Keep::Yes)?;
+        let has_checksum = top.has_checksum();
+        let mut root = Root {
+            file,
+            meta,
+            free_pages,
+            unchecked_pages,
+            has_checksum,
+            cached: Vec::new(),
+            all_cached: false,
+        };
         let mut cached = Vec::new();
-        let mut walk = Walk::new(root.page(root.meta.root)?);
+        let mut walk = Walk::new(top);
         walk.descend(&root, Seek::First)?;
         while cached.len() < CACHED_BUCKETS_MAX {
             let Some((page, element)) = walk.next(&root)? else {
@@ -68,7 +83,7 @@ impl Root {
     }
 
     pub fn page(&self, id: u64) -> Result<Page> {
-        self.file.page(id, self.meta.high_water, Keep::Yes)
+        self.file.page(id, &self.meta, Keep::Yes)
     }
 
     pub fn bucket(&self, name: &[u8]) -> Result<Option<Bucket>> {

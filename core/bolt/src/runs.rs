@@ -39,6 +39,8 @@ pub struct Run {
     first: u64,
     page_size: usize,
     bytes: Bytes,
+    /// Whether the kernel's cache is bypassed.
+    is_from_disk: bool,
 }
 
 impl Run {
@@ -47,12 +49,12 @@ impl Run {
     }
 
     /// The bytes of page `id`, without its overflow pages. The page must be in this run.
-    pub fn head(&self, id: u64) -> &[u8] {
+    fn head(&self, id: u64) -> &[u8] {
         &self.bytes[self.offset(id)..][..self.page_size]
     }
 
     /// Parses a branch or leaf page of the run, reading any overflow pages that extend past the run.
-    fn page(&self, file: &PagedFile, meta: &Meta, id: u64) -> Result<Page> {
+    pub fn page(&self, file: &PagedFile, meta: &Meta, id: u64) -> Result<Page> {
         let header = Header::decode(self.head(id));
         file.check_span(id, header, meta.high_water)?;
         let (start, len) = (self.offset(id), header.pages() as usize * self.page_size);
@@ -62,10 +64,13 @@ impl Run {
             let mut bytes = self.bytes[start..].to_vec();
             let read = bytes.len();
             bytes.resize(len, 0);
+            if self.is_from_disk {
+                file.file.uncache_range(id * self.page_size as u64 + read as u64, (len - read) as u64);
+            }
             file.read_exact(&mut bytes[read..], id, read)?;
             bytes.into()
         };
-        Page::parse(bytes, id).map_err(|reason| corrupt(id, reason))
+        Page::parse(bytes, id, meta.txid).map_err(|reason| corrupt(id, reason))
     }
 }
 
@@ -81,7 +86,14 @@ impl RunReader {
         let mut bytes = self.spare.pop().unwrap_or_default();
         bytes.resize((last - first + 1) as usize * file.page_size, 0);
         file.read_exact(&mut bytes, first, 0)?;
-        Ok(Run { first, page_size: file.page_size, bytes: bytes.freeze() })
+        Ok(Run { first, page_size: file.page_size, bytes: bytes.freeze(), is_from_disk: false })
+    }
+
+    /// Like [`RunReader::read`], but first evicts the pages from the kernel's cache, which would hide damage.
+    pub fn read_from_disk(&mut self, file: &PagedFile, run: &[u64]) -> Result<Run> {
+        let (first, last, page_size) = (run[0], run[run.len() - 1], file.page_size as u64);
+        file.file.uncache_range(first * page_size, (last - first + 1) * page_size);
+        Ok(Run { is_from_disk: true, ..self.read(file, run)? })
     }
 
     /// Recycles the buffer of a run, unless a page still refers to it.
@@ -96,8 +108,8 @@ pub struct Sweep<'a> {
     pub meta: &'a Meta,
     /// Called with every key and value.
     pub row: &'a mut dyn FnMut(&[u8], &[u8]),
-    /// Called with the ID of every page that is read, and the number of pages it spans.
-    pub page: &'a mut dyn FnMut(u64, u64) -> Result<()>,
+    /// Called with every page that is read, and its ID.
+    pub page: &'a mut dyn FnMut(u64, &Page) -> Result<()>,
 }
 
 impl Sweep<'_> {
@@ -125,7 +137,7 @@ impl Sweep<'_> {
             let pages = reader.read(self.file, run)?;
             for id in run {
                 let page = pages.page(self.file, self.meta, *id)?;
-                (self.page)(*id, (page.bytes().len() / self.meta.page_size) as u64)?;
+                (self.page)(*id, &page)?;
                 self.descend(&page, reader, depth + 1)?;
             }
             reader.reuse(pages);

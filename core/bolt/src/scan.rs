@@ -1,15 +1,14 @@
-//! Finds the free pages when a file is opened, by walking every tree in it.
+//! Verifies every page in use when a file is opened, and finds the free ones, by walking every tree in the file.
 //!
 //! The scan reads each level in page order, nearby pages in one call, so that a large file is read almost sequentially.
-//! It examines only headers, children and buckets. If the caller wants the rows of one bucket, that bucket is read in
-//! key order instead, so that no page is read twice.
+//! If the caller wants the rows of one bucket, that bucket is read in key order instead, so that no page is read twice.
 
 use crate::{
     Result,
     file::{Keep, PagedFile, check_number, corrupt},
     freelist::{Extent, FreePages},
     meta::{Meta, NO_FREELIST},
-    page::{BucketRoot, BucketValue, ELEMENT, FREELIST_FLAG, Header, PAGE_HEADER, Page, u32_at},
+    page::{BucketRoot, BucketValue, FREELIST_FLAG, Header, PAGE_HEADER, Page},
     root::DEPTH_MAX,
     runs::{RunReader, Sweep, runs},
 };
@@ -20,15 +19,17 @@ pub struct RowVisitor<'a> {
     pub row: &'a mut dyn FnMut(&[u8], &[u8]),
 }
 
-/// Returns the free pages. If the file stores a freelist, also returns the pages that this list itself occupies.
-///
+pub struct Scanned {
+    pub free: FreePages,
+    /// The pages that a stored freelist itself occupies.
+    pub freelist: Option<Extent>,
+    /// Number of branches and leaves that lack a checksum.
+    pub unchecked_pages: u64,
+}
+
 /// The contents of a stored freelist are ignored, because a wrong entry would let a commit overwrite a page in use.
 /// Walking the trees costs little more than reading the list.
-pub fn free_pages(
-    file: &PagedFile,
-    meta: &Meta,
-    visitor: Option<RowVisitor<'_>>,
-) -> Result<(FreePages, Option<Extent>)> {
+pub fn scan(file: &PagedFile, meta: &Meta, visitor: Option<RowVisitor<'_>>) -> Result<Scanned> {
     let mut used = Used::new(meta.high_water);
     used.mark(0, 2)?;
     let freelist = freelist_extent(file, meta)?;
@@ -37,21 +38,21 @@ pub fn free_pages(
     }
     check_number(meta.root, meta.high_water)?;
     let skipped_bucket = visitor.as_ref().map(|visitor| visitor.bucket);
-    let mut scan = Scan { file, meta, used, below: vec![meta.root], skipped_bucket, found: None };
+    let mut scan =
+        Scan { file, meta, used, unchecked_pages: 0, below: vec![meta.root], skipped_bucket, found: None };
     scan.levels()?;
     if let (Some(visitor), Some(root)) = (visitor, scan.found.take()) {
         let top = match root {
             BucketRoot::Inline(page) => page,
             BucketRoot::Page(id) => {
-                let page = file.page(id, meta.high_water, Keep::No)?;
-                scan.used.mark(id, (page.bytes().len() / meta.page_size) as u64)?;
+                let page = file.page(id, meta, Keep::No)?;
+                scan.count(id, &page)?;
                 page
             }
         };
-        let used = &mut scan.used;
-        Sweep { file, meta, row: visitor.row, page: &mut |id, pages| used.mark(id, pages) }.below(&top)?;
+        Sweep { file, meta, row: visitor.row, page: &mut |id, page| scan.count(id, page) }.below(&top)?;
     }
-    Ok((scan.used.free(), freelist))
+    Ok(Scanned { free: scan.used.free(), freelist, unchecked_pages: scan.unchecked_pages })
 }
 
 fn freelist_extent(file: &PagedFile, meta: &Meta) -> Result<Option<Extent>> {
@@ -73,6 +74,7 @@ struct Scan<'a> {
     file: &'a PagedFile,
     meta: &'a Meta,
     used: Used,
+    unchecked_pages: u64,
     /// Pages of the next level.
     below: Vec<u64>,
     /// The name of the bucket that the level-by-level walk skips, because it is read in key order afterwards.
@@ -94,7 +96,7 @@ impl Scan<'_> {
             for run in runs(&level, self.file.page_size) {
                 let pages = reader.read(self.file, run)?;
                 for id in run {
-                    self.page(*id, pages.head(*id))?;
+                    self.page(*id, &pages.page(self.file, self.meta, *id)?)?;
                 }
                 reader.reuse(pages);
             }
@@ -102,31 +104,17 @@ impl Scan<'_> {
         if self.below.is_empty() { Ok(()) } else { Err(corrupt(self.meta.root, "the tree is too deep")) }
     }
 
-    /// Marks one page as used and collects the pages it refers to. `head` is the page without its overflow pages.
-    fn page(&mut self, id: u64, head: &[u8]) -> Result<()> {
-        let (file, high_water) = (self.file, self.meta.high_water);
-        let header = Header::decode(head);
-        if header.id != id {
-            return Err(corrupt(id, format!("the page calls itself {}", header.id)));
-        }
-        file.check_span(id, header, high_water)?;
-        self.used.mark(id, header.pages())?;
-        let leaf = header.is_leaf().map_err(|reason| corrupt(id, reason))?;
-        let elements = PAGE_HEADER..PAGE_HEADER + usize::from(header.count) * ELEMENT;
-        let plain_leaf = leaf
-            && head
-                .get(elements)
-                .is_some_and(|elements| elements.chunks_exact(ELEMENT).all(|raw| u32_at(raw, 0) == 0));
-        if plain_leaf {
-            return Ok(());
-        }
-        let mut bytes = head.to_vec();
-        bytes.resize(header.pages() as usize * file.page_size, 0);
-        file.read_exact(&mut bytes[file.page_size..], id, file.page_size)?;
-        let page = Page::parse(bytes.into(), id).map_err(|reason| corrupt(id, reason))?;
+    fn count(&mut self, id: u64, page: &Page) -> Result<()> {
+        self.unchecked_pages += u64::from(page.lacks_checksum());
+        self.used.mark(id, (page.bytes().len() / self.meta.page_size) as u64)
+    }
+
+    /// Marks one page as used and collects the pages it refers to.
+    fn page(&mut self, id: u64, page: &Page) -> Result<()> {
+        self.count(id, page)?;
         for index in 0..page.count() {
-            if let Some(child) = self.reference(&page, index).map_err(|reason| corrupt(id, reason))? {
-                check_number(child, high_water)?;
+            if let Some(child) = self.reference(page, index).map_err(|reason| corrupt(id, reason))? {
+                check_number(child, self.meta.high_water)?;
                 self.below.push(child);
             }
         }
@@ -158,6 +146,7 @@ impl Scan<'_> {
 }
 
 /// One bit for each page below the high-water mark.
+#[derive(Debug)]
 pub struct Used {
     words: Vec<u64>,
     pages: u64,

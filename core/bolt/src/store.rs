@@ -16,7 +16,7 @@ use crate::{
     page::{Encoder, FREELIST_FLAG, Header, PAGE_SIZES, Page},
     placement::Placement,
     root::Root,
-    scan::{self, RowVisitor},
+    scan::{RowVisitor, Scanned, scan},
 };
 use disk::{Disk, File, LockKind, OpenMode};
 use std::{
@@ -99,8 +99,8 @@ impl Store {
         if visitor.is_some() {
             file.file.expect_reads();
         }
-        let (free, freelist) = scan::free_pages(&file, &meta, visitor)?;
-        let root = Arc::new(Root::load(file, meta, Some(free.count()), None)?);
+        let Scanned { free, freelist, unchecked_pages } = scan(&file, &meta, visitor)?;
+        let root = Arc::new(Root::load(file, meta, Some(free.count()), unchecked_pages, None)?);
         let path = path.to_owned();
         Ok(Store { disk, path, options, root, former: Vec::new(), free, freelist, file_bytes, failed: false })
     }
@@ -115,12 +115,19 @@ impl Store {
         let (meta, _) = checked_meta(&*file)?;
         let cache = PageCache::new(cache_bytes);
         let file = Arc::new(PagedFile { file, page_size: meta.page_size, cache });
-        Ok(ReadTx { root: Arc::new(Root::load(file, meta, None, None)?) })
+        Ok(ReadTx { root: Arc::new(Root::load(file, meta, None, 0, None)?) })
     }
 
     /// A reader of the last committed root.
     pub fn reader(&self) -> ReadTx {
         ReadTx { root: self.root.clone() }
+    }
+
+    /// Commits the current tree once more, so that both meta pages name it. A file with one damaged meta page opens at
+    /// the other, so call this after a commit that replaying the log would not repeat.
+    pub fn repeat_commit(&mut self) -> Result<()> {
+        let Root { meta, unchecked_pages, .. } = *self.root;
+        self.attempt(|store| store.write(meta.root, meta.high_water, Vec::new(), Vec::new(), unchecked_pages))
     }
 
     /// Makes freed pages reusable once the last reader that could reach them has been dropped.
@@ -174,6 +181,7 @@ impl Store {
         high_water: u64,
         mut pages: Vec<(u64, Page)>,
         mut freed: Vec<Extent>,
+        unchecked_pages: u64,
     ) -> Result<()> {
         let base = self.root.clone();
         let file = &base.file;
@@ -196,7 +204,8 @@ impl Store {
             file.cache.insert_written(*id, page);
         }
         let freed_pages: u64 = freed.iter().map(|extent| extent.len).sum();
-        let next = Root::load(file.clone(), meta, Some(self.free.count() + freed_pages), Some(&base))?;
+        let free_pages = Some(self.free.count() + freed_pages);
+        let next = Root::load(file.clone(), meta, free_pages, unchecked_pages, Some(&base))?;
         self.former.push(Arc::downgrade(&base));
         self.root = Arc::new(next);
         drop(base);
@@ -245,7 +254,7 @@ fn created(page_size: usize) -> Vec<u8> {
     bytes.extend(Meta { txid: 1, ..meta }.encode(1));
     Header { id: 2, flags: FREELIST_FLAG, count: 0, overflow: 0 }.encode(&mut bytes);
     bytes.resize(3 * page_size, 0);
-    bytes.extend(Encoder::page(3, true, 0, 1, page_size).finish());
+    bytes.extend(Encoder::page(3, true, 0, 1, page_size, 0).finish([]));
     bytes
 }
 
@@ -276,7 +285,8 @@ fn checked_meta(file: &dyn File) -> Result<(Meta, u64)> {
     Ok((meta, file_bytes))
 }
 
-/// The valid meta with the higher transaction number.
+/// The valid meta with the higher transaction number. If the newest meta is damaged, this is the commit before it, and
+/// the log repeats the lost one. The scan fails if a later commit has already overwritten a page of that older tree.
 fn read_meta(file: &dyn File, file_bytes: u64) -> Result<Meta> {
     let at = |offset: u64| -> Result<std::result::Result<Meta, String>> {
         let mut bytes = [0; META_BYTES];

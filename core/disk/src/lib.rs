@@ -98,6 +98,8 @@ pub trait File: Send + Sync + Debug {
     fn expect_reads(&self) {}
     /// Advises the kernel to evict the file from its page cache. Unsynced pages stay.
     fn uncache(&self) -> io::Result<()>;
+    /// Like [`File::uncache`], for `len` bytes from `offset`, so that the next read of them goes to the device.
+    fn uncache_range(&self, _offset: u64, _len: u64) {}
     /// Takes a lock without waiting; returns false if another open file description holds a conflicting one. The lock
     /// is released when the last `Arc` of this file is dropped.
     fn try_lock(&self, kind: LockKind) -> io::Result<bool>;

@@ -192,6 +192,13 @@ impl File for RealFile {
             .map_err(|errno| self.error("fadvise", errno))
     }
 
+    fn uncache_range(&self, offset: u64, len: u64) {
+        if let (Ok(offset), Ok(len)) = (offset.try_into(), len.try_into()) {
+            // If the advice is refused, the next read comes from the cache, which is still correct.
+            let _ = posix_fadvise(&self.file, offset, len, PosixFadviseAdvice::POSIX_FADV_DONTNEED);
+        }
+    }
+
     fn try_lock(&self, kind: LockKind) -> io::Result<bool> {
         match kind {
             LockKind::OpenFileDescription => self.try_lock_description(),

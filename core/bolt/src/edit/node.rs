@@ -157,7 +157,7 @@ pub enum Node {
 #[derive(Debug, Default)]
 pub struct Leaf {
     pub items: Vec<Item>,
-    /// Encoded size in bytes, as a single page.
+    /// Encoded size in bytes, as a single page without a checksum.
     pub size: usize,
     /// Whether an item was removed, which makes the leaf a candidate for merging.
     pub shrunk: bool,
@@ -192,7 +192,7 @@ impl Leaf {
 }
 
 impl Branch {
-    /// Encoded size in bytes, as a single page.
+    /// Encoded size in bytes, as a single page without a checksum.
     pub fn size(&self) -> usize {
         PAGE_HEADER + self.children.iter().map(Child::size).sum::<usize>()
     }

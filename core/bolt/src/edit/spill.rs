@@ -2,11 +2,11 @@
 
 use super::{
     Edit, KEYS_PER_PAGE_MIN,
-    node::{At, Branch, Child, Leaf, Node},
+    node::{At, Branch, Child, Item, Leaf, Node},
 };
 use crate::{
     Error, Result,
-    page::{BucketValue, COUNT_MAX, Encoder, PAGE_BYTES_MAX, PAGE_HEADER, Page},
+    page::{BucketValue, COUNT_MAX, Encoder, PAGE_BYTES_MAX, PAGE_HEADER, PAGE_OVERHEAD, Page},
     placement::Placement,
 };
 use std::ops::Range;
@@ -76,7 +76,7 @@ impl Edit {
     }
 
     /// Divides a node's `count` elements into pages, and returns the index range of each page. `size` is the node's
-    /// encoded size in bytes, including one page header. A page ends where the next element would exceed the fill
+    /// encoded size in bytes, including one page header and no checksum. A page ends where the next element would exceed the fill
     /// threshold. A remainder that fits in one page, or has too few keys for two pages, is not split.
     fn split(
         &self,
@@ -88,10 +88,11 @@ impl Edit {
         let fill = self.fill(append);
         let mut ranges = Vec::new();
         let mut start = 0;
+        size += PAGE_OVERHEAD - PAGE_HEADER;
         while count - start > 2 * KEYS_PER_PAGE_MIN
             && (size >= self.page_size() || count - start >= COUNT_MAX)
         {
-            let mut page = PAGE_HEADER;
+            let mut page = PAGE_OVERHEAD;
             let mut end = start;
             while end < count - KEYS_PER_PAGE_MIN {
                 let full = page + size_of(end) > fill || end - start == COUNT_MAX - 1;
@@ -102,7 +103,7 @@ impl Edit {
                 end += 1;
             }
             ranges.push(start..end);
-            size -= page - PAGE_HEADER;
+            size -= page - PAGE_OVERHEAD;
             start = end;
         }
         ranges.push(start..count);
@@ -111,21 +112,19 @@ impl Edit {
 
     fn spill_leaf(&self, leaf: &Leaf, range: Range<usize>, placement: &mut Placement<'_>) -> Result<u64> {
         let items = &leaf.items[range];
-        let size = PAGE_HEADER + items.iter().map(|item| item.size()).sum::<usize>();
+        let size = PAGE_OVERHEAD + items.iter().map(|item| item.size()).sum::<usize>();
         let (id, pages) = self.place(size, placement)?;
-        let encoder = Encoder::page(id, true, items.len(), pages, self.page_size());
+        let encoder = Encoder::page(id, true, items.len(), pages, self.page_size(), placement.txid);
         placement.pages.push((id, Page::trusted(self.encode_leaf(items, encoder).into())));
         Ok(id)
     }
 
-    fn encode_leaf(&self, items: &[super::node::Item], mut encoder: Encoder) -> Vec<u8> {
+    fn encode_leaf(&self, items: &[Item], mut encoder: Encoder) -> Vec<u8> {
         for item in items {
             encoder.leaf_element(u32::from(item.flags), usize::from(item.key_len), item.value_len as usize);
         }
-        for item in items {
-            encoder.data(self.sources.bytes(item.at, usize::from(item.key_len) + item.value_len as usize));
-        }
-        encoder.finish()
+        let len = |item: &Item| usize::from(item.key_len) + item.value_len as usize;
+        encoder.finish(items.iter().map(|item| self.sources.bytes(item.at, len(item))))
     }
 
     fn spill_branch(
@@ -135,17 +134,15 @@ impl Edit {
         placement: &mut Placement<'_>,
     ) -> Result<u64> {
         let children = &branch.children[range];
-        let size = PAGE_HEADER + children.iter().map(Child::size).sum::<usize>();
+        let size = PAGE_OVERHEAD + children.iter().map(Child::size).sum::<usize>();
         let (id, pages) = self.place(size, placement)?;
-        let mut encoder = Encoder::page(id, false, children.len(), pages, self.page_size());
+        let mut encoder = Encoder::page(id, false, children.len(), pages, self.page_size(), placement.txid);
         for child in children {
             let Node::Page(page) = child.node else { unreachable!("children are placed first") };
             encoder.branch_element(usize::from(child.key_len), page);
         }
-        for child in children {
-            encoder.data(self.sources.bytes(child.at, usize::from(child.key_len)));
-        }
-        placement.pages.push((id, Page::trusted(encoder.finish().into())));
+        let keys = children.iter().map(|child| self.sources.bytes(child.at, usize::from(child.key_len)));
+        placement.pages.push((id, Page::trusted(encoder.finish(keys).into())));
         Ok(id)
     }
 

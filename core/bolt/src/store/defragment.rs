@@ -4,7 +4,7 @@
 //! are mirrored into the copy. The complete copy is renamed over the old file, whose space is then freed in steps.
 //!
 //! The old file is not modified before the rename, so a crash leaves one complete file under the name. An error in the
-//! copy only abandons the defragmentation.
+//! copy only abandons the defragmentation. An error in reading the old file is fatal, as it is for any other reader.
 
 use crate::{Error, ReadTx, Result, Store, WriteTx, store::parent};
 use bytes::Bytes;
@@ -110,11 +110,18 @@ impl Defragmentation {
         Defragmentation { disk: store.disk.clone(), target, copy, copied: Copied::default() }
     }
 
-    /// Copies the next chunk. After the last chunk, replaces the store's file with the copy. A failure while copying
+    /// Copies the next chunk. After the last chunk, replaces the store's file with the copy. A failure of the copy
     /// gives [`Progress::Abandoned`]; after an `Err` the store is unusable.
     pub fn step(&mut self, store: &mut Store) -> Result<Progress> {
         let step = match &mut self.copy {
-            Ok(copy) => copy_chunk(store, copy, &mut self.copied),
+            Ok(copy) => match read_chunk(store, &mut self.copied) {
+                Ok(chunk) => write_chunk(copy, &chunk, store.options.no_sync).map(|()| chunk.is_last),
+                Err(unsupported @ Error::Invalid(_)) => Err(unsupported),
+                Err(error) => {
+                    self.abandon();
+                    return Err(error);
+                }
+            },
             Err(error) => Err(mem::replace(error, ended())),
         };
         match step {
@@ -167,7 +174,7 @@ fn create(store: &Store, target: &Path, reserve_space: bool) -> Result<Store> {
     }
     drop(emptied);
     store.disk.copy_access(&store.path, target)?;
-    // The copy's commits skip their syncs; `copy_chunk` syncs once per chunk instead.
+    // The copy's commits skip their syncs; `write_chunk` syncs once per chunk instead.
     let options =
         crate::Options { no_sync: true, page_size: store.root().meta.page_size, ..store.options.clone() };
     let mut copy = Store::open(store.disk.clone(), target, options)?;
@@ -177,40 +184,62 @@ fn create(store: &Store, target: &Path, reserve_space: bool) -> Result<Store> {
     Ok(copy)
 }
 
-/// Copies the next chunk of the store's current contents. Returns true if it was the last.
-fn copy_chunk(store: &Store, copy: &mut Store, copied: &mut Copied) -> Result<bool> {
-    let buckets = store.reader().buckets()?;
-    if !buckets.is_sorted() {
+/// The rows that one step copies.
+struct Chunk {
+    buckets: Vec<BucketRows>,
+    is_last: bool,
+}
+
+struct BucketRows {
+    name: Bytes,
+    sequence: u64,
+    rows: Vec<(Bytes, Bytes)>,
+}
+
+/// Reads the next chunk of the store's current contents, and moves `copied` to its end.
+fn read_chunk(store: &Store, copied: &mut Copied) -> Result<Chunk> {
+    let names = store.reader().buckets()?;
+    if !names.is_sorted() {
         return Err(order_error());
     }
     let mut bytes_left = store.options.defragment_chunk_bytes;
-    let mut tx = copy.begin();
-    for name in &buckets {
+    let mut buckets = Vec::new();
+    for name in names {
         if name[..] > copied.bucket[..] {
             *copied = Copied { bucket: name.to_vec(), key: Vec::new() };
         }
-        if name[..] == copied.bucket[..] && !copy_bucket(store, &mut tx, copied, &mut bytes_left)? {
-            break;
+        if name[..] == copied.bucket[..] {
+            let sequence = store.root().bucket(&name)?.map_or(0, |bucket| bucket.sequence);
+            buckets.push(BucketRows { name, sequence, rows: read_rows(store, copied, &mut bytes_left)? });
+            if bytes_left == 0 {
+                break;
+            }
         }
     }
-    tx.commit()?;
-    if !store.options.no_sync {
-        copy.root().file.file.sync_data()?;
-    }
-    Ok(bytes_left > 0)
+    Ok(Chunk { buckets, is_last: bytes_left > 0 })
 }
 
-/// Copies the rows after `copied.key` until `bytes_left` is used up. Returns true if the bucket ended first.
-fn copy_bucket(
-    store: &Store,
-    tx: &mut WriteTx<'_>,
-    copied: &mut Copied,
-    bytes_left: &mut usize,
-) -> Result<bool> {
-    let name = &copied.bucket;
-    let sequence = store.root().bucket(name)?.map_or(0, |bucket| bucket.sequence);
-    tx.create_bucket_with(name, sequence)?;
-    let mut cursor = store.reader().cursor(name)?;
+fn write_chunk(copy: &mut Store, chunk: &Chunk, no_sync: bool) -> Result<()> {
+    let mut tx = copy.begin();
+    for BucketRows { name, sequence, rows } in &chunk.buckets {
+        tx.create_bucket_with(name, *sequence)?;
+        rows.iter().try_for_each(|(key, value)| tx.put(name, key, value, true))?;
+    }
+    tx.commit()?;
+    if chunk.is_last {
+        // Otherwise the older meta page would name an incomplete copy.
+        copy.repeat_commit()?;
+    }
+    if !no_sync {
+        copy.root().file.file.sync_data()?;
+    }
+    Ok(())
+}
+
+/// Reads the rows after `copied.key` until `bytes_left` is used up or the bucket ends.
+fn read_rows(store: &Store, copied: &mut Copied, bytes_left: &mut usize) -> Result<Vec<(Bytes, Bytes)>> {
+    let mut rows = Vec::new();
+    let mut cursor = store.reader().cursor(&copied.bucket)?;
     cursor.seek(&copied.key)?;
     let mut last = Bytes::copy_from_slice(&copied.key);
     while *bytes_left > 0
@@ -221,12 +250,12 @@ fn copy_bucket(
             Ordering::Equal => continue,
             Ordering::Greater => {}
         }
-        tx.put(name, &key, &value, true)?;
         *bytes_left = bytes_left.saturating_sub(key.len() + value.len() + ROW_BYTES);
-        last = key;
+        last = key.clone();
+        rows.push((key, value));
     }
     copied.key = last.to_vec();
-    Ok(*bytes_left > 0)
+    Ok(rows)
 }
 
 fn order_error() -> Error {

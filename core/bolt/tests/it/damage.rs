@@ -1,5 +1,8 @@
 //! Damaged and malicious files may cause an error or a wrong result, but never a panic or an endless loop.
-use crate::golden::{disk_with, load, open};
+use crate::{
+    checksums::{image, scrub},
+    golden::{disk_with, load, open},
+};
 use bolt::Store;
 use disk::{Disk, OpenMode, sim::SimDisk};
 use proptest::{prelude::*, test_runner::Config};
@@ -9,6 +12,8 @@ use std::path::Path;
 fn exercise(store: &mut Store) -> bolt::Result<()> {
     let reader = store.reader();
     reader.check()?;
+    image(&reader)?;
+    scrub(store, 5000)?;
     for bucket in reader.buckets()? {
         let mut cursor = reader.cursor(&bucket)?;
         let mut keys = Vec::new();

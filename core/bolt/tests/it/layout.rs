@@ -28,7 +28,7 @@ fn put(store: &mut Store, numbers: impl IntoIterator<Item = u64>, append: bool) 
 
 /// Number of leaves for `rows` rows if each is filled to `tenths` tenths of a page.
 fn leaves(rows: u64, tenths: u64) -> u64 {
-    rows.div_ceil((PAGE_SIZE * tenths / 10 - 16) / ROW)
+    rows.div_ceil((PAGE_SIZE * tenths / 10 - 28) / ROW)
 }
 
 fn pages_in_use(store: &Store) -> u64 {

@@ -2,6 +2,7 @@
 
 #![expect(clippy::disallowed_methods, reason = "tests keep files of their own; the core does not")]
 
+mod checksums;
 mod conformance;
 mod crash;
 mod damage;
