@@ -102,7 +102,7 @@ pub fn server_config(
     let positive_ms = |interval: Duration| Some(interval.as_millis() as u64).filter(|ms| *ms > 0);
     Ok(server::Config {
         assembly,
-        upkeep: upkeep::Config::default(),
+        upkeep: upkeep::Config { process: process(config)? },
         member: member_settings(config, member_id, cluster_id, budget.limit()),
         raft: NodeConfig {
             id: member_id,
@@ -126,6 +126,18 @@ pub fn server_config(
         purge_interval_ms: PURGE_INTERVAL_MS,
         budget,
         outbox_batches,
+    })
+}
+
+fn process(config: &Config) -> Result<upkeep::Process, String> {
+    let mut number = [0; 8];
+    aws_lc_rs::rand::fill(&mut number).map_err(|_| "the system has no random numbers")?;
+    let mut peer_urls: Vec<String> = config.advertise.peer_urls.iter().map(ToString::to_string).collect();
+    peer_urls.dedup();
+    Ok(upkeep::Process {
+        number: u64::from_le_bytes(number),
+        peer_urls,
+        is_auto: config.cluster.auto().is_some(),
     })
 }
 

@@ -125,6 +125,8 @@ pub enum Phase {
 pub enum Exit {
     ShutDown,
     Removed,
+    /// Another process is this member, and this one runs on a copy of its data.
+    Cloned,
     /// The member runs under `auto`, and must start over as a newcomer. See [`assembly::set_aside`].
     Rejoin(assembly::Rejoin),
 }

@@ -64,7 +64,8 @@ impl Server {
         let consensus = Consensus::new(node, RequestIds::new(id, unix_ms));
         let compaction = config.auto_compaction.map(|policy| AutoCompaction::new(policy, now_ms));
         let mut member = Member::new(config.member, consensus, state, compaction, snapshot_index, unix_ms);
-        if is_only_voter {
+        let upkeep = Upkeep::new(config.upkeep);
+        if is_only_voter && !upkeep.is_suspended(&member) {
             member.campaign_once_applied();
         }
         if config.assembly.auto.is_some() {
@@ -82,7 +83,7 @@ impl Server {
             now_ms,
             has_more_results: false,
             caretaker: Caretaker::new(config.assembly),
-            upkeep: Upkeep::new(config.upkeep),
+            upkeep,
             is_serving: false,
             departure: None,
             shutdown: None,
@@ -215,6 +216,12 @@ impl Server {
         if ticks == 0 {
             return Ok(());
         }
+        if self.upkeep.is_suspended(&self.member) {
+            if self.upkeep.is_clone() {
+                self.departure.get_or_insert((now_ms, Rejoin::Cloned));
+            }
+            return self.with_upkeep(Upkeep::tick);
+        }
         (0..ticks).for_each(|_| self.member.tick());
         self.with_api(Api::tick);
         let has_leader = self.member.consensus().status().leader != 0;
@@ -249,8 +256,9 @@ impl Server {
         if self.member.has_long_entry() {
             self.dispatch(driver);
         }
+        let is_suspended = self.member.has_long_entry() && self.upkeep.is_suspended(&self.member);
         if let Some((entry, raft)) = self.member.take_long_entry() {
-            let raft = RaftOnly::new(raft, &mut self.timers, &mut self.out);
+            let raft = RaftOnly::new(raft, &mut self.timers, &mut self.out, is_suspended);
             let applied = driver.apply_long_entry(entry, raft)?;
             self.read_clock(driver);
             self.member.long_entry_applied(applied, &mut self.out);
@@ -273,7 +281,11 @@ impl Server {
         let Some(shutdown) = &mut self.shutdown else {
             // A removed member does not wait for its open calls: no cluster will complete them.
             let (_, reason) = self.departure.filter(|(at_ms, _)| self.now_ms >= *at_ms)?;
-            return Some(if self.caretaker.is_auto() { Exit::Rejoin(reason) } else { Exit::Removed });
+            return Some(match reason {
+                _ if self.caretaker.is_auto() => Exit::Rejoin(reason),
+                Rejoin::Cloned => Exit::Cloned,
+                _ => Exit::Removed,
+            });
         };
         let drained = driver.drain_connections() && self.api.is_idle();
         let complete = shutdown.advance(drained, &mut self.member, self.api.connected_mut(), self.now_ms);

@@ -3,16 +3,23 @@
 //!
 //! A policy that finds damage returns a [`Fault`] whose cause says so. The driver then starts the repair.
 
+mod clones;
 mod context;
+mod status;
 
 pub use context::{Context, Outputs, Response};
+pub use status::Process;
 
-use call::{HttpRequest, peer::RequestId};
-use member::Fault;
+use call::{HttpRequest, http, peer::RequestId};
+use clones::CloneCheck;
+use member::{Fault, Member};
+use status::Status;
 
 /// The settings of all policies.
 #[derive(Clone, Debug, Default)]
-pub struct Config {}
+pub struct Config {
+    pub process: Process,
+}
 
 /// Work and news for the driver.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,16 +27,19 @@ pub enum Event {}
 
 #[derive(Debug)]
 pub struct Upkeep {
+    process: Process,
+    clones: CloneCheck,
     out: Outputs,
 }
 
 impl Upkeep {
-    pub fn new(_config: Config) -> Upkeep {
-        Upkeep { out: Outputs::default() }
+    pub fn new(config: Config) -> Upkeep {
+        Upkeep { process: config.process, clones: CloneCheck::default(), out: Outputs::default() }
     }
 
     /// Call this once per heartbeat interval.
-    pub fn tick(&mut self, _cx: &mut Context<'_>) -> Result<(), Fault> {
+    pub fn tick(&mut self, cx: &mut Context<'_>) -> Result<(), Fault> {
+        self.clones.tick(&self.process, cx, &mut self.out);
         Ok(())
     }
 
@@ -38,12 +48,36 @@ impl Upkeep {
         true
     }
 
+    /// True while another process may be this member. Raft and the caretaker must stand still then.
+    #[inline]
+    pub fn is_suspended(&self, member: &Member) -> bool {
+        self.clones.is_suspect(&self.process, member)
+    }
+
+    /// True once another process is known to be this member.
+    pub fn is_clone(&self) -> bool {
+        self.clones.is_clone()
+    }
+
     /// Handles a request on the peer port, or returns false if no policy serves its path.
-    pub fn on_request(&mut self, _id: RequestId, _request: &HttpRequest, _cx: &mut Context<'_>) -> bool {
+    pub fn on_request(&mut self, id: RequestId, request: &HttpRequest, cx: &mut Context<'_>) -> bool {
+        self.clones.observe(request);
+        if request.path == status::PATH {
+            let response = match request.method.as_str() {
+                "GET" => http::json(&Status::of(&self.process, cx)),
+                _ => http::method_not_allowed("GET"),
+            };
+            self.out
+                .responses
+                .push((id, http::with_headers(response, vec![("Cache-Control", "no-store".into())])));
+            return true;
+        }
         false
     }
 
-    pub fn on_response(&mut self, _token: u64, _response: &Response, _cx: &mut Context<'_>) {}
+    pub fn on_response(&mut self, token: u64, response: &Response, cx: &mut Context<'_>) {
+        self.clones.on_response((token, response), &self.process, cx, &mut self.out);
+    }
 
     /// The requests, responses and events that the server has yet to hand over.
     #[inline]

@@ -51,6 +51,18 @@ impl Boot {
                 renews_before_apply: member_id.is_multiple_of(2),
                 ..defaults.api
             },
+            upkeep: upkeep::Config {
+                process: upkeep::Process {
+                    number: seed,
+                    peer_urls: self
+                        .assembly
+                        .auto
+                        .as_ref()
+                        .map(|auto| auto.peer_urls.clone())
+                        .unwrap_or_default(),
+                    is_auto: self.assembly.auto.is_some(),
+                },
+            },
             assembly: self.assembly.clone(),
             raft: member::raft::NodeConfig { seed, ..defaults.raft },
             corruption_checks: self.corruption_checks,

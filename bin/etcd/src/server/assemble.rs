@@ -141,6 +141,7 @@ fn open(
     config.log_limits();
     startup::prepare_directories(&config.member)?;
     startup::wait_for_database(&config.member.backend_path());
+    startup::clone_marker::check(config, &**disk)?;
     force_new_cluster::check_marker(config, &**disk).map_err(|error| error.to_string())?;
     let (mut opened, remotes) = settings::open(config, start, dialer, disk).map_err(|error| {
         log::error!(error:err = error; "bootstrap failed");

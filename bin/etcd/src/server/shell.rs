@@ -25,7 +25,7 @@ use crate::{
         stages::{Done, Stages},
     },
     metrics::Metrics,
-    startup::force_new_cluster::DroppedMembers,
+    startup::{clone_marker, force_new_cluster::DroppedMembers},
     traces::Tracer,
     web::{Web, http::Deferred},
 };
@@ -116,6 +116,10 @@ impl Shell {
     /// Waits for the queued disk jobs and stops the threads. If a signal caused the exit, raises it again, as etcd
     /// does. Otherwise [`Exit::Rejoin`] restarts the program.
     pub fn close(mut self, exit: Exit, outbox: &mut Outbox) {
+        if exit == Exit::Cloned {
+            clone_marker::write(&self.config, &disk::RealDisk).unwrap_or_else(|error| fault::die(&error));
+            fault::die(&clone_marker::reason(&self.config));
+        }
         if exit == Exit::Removed {
             notices::removed();
             advice::removed(&self.config);

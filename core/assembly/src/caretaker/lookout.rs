@@ -22,6 +22,7 @@ pub enum Rejoin {
     Removed,
     Recovered,
     FoundingFailed,
+    Cloned,
 }
 
 impl fmt::Display for Rejoin {
@@ -30,6 +31,7 @@ impl fmt::Display for Rejoin {
             Rejoin::Removed => "the cluster has replaced or removed this member",
             Rejoin::Recovered => "the cluster was recovered from the data of another member",
             Rejoin::FoundingFailed => "the cluster that this member founded can never elect a leader",
+            Rejoin::Cloned => "the data is a copy of another running member's",
         })
     }
 }

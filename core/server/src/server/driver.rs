@@ -61,11 +61,18 @@ pub struct RaftOnly<'a> {
     raft: RaftHalf<'a>,
     timers: &'a mut Timers,
     out: &'a mut Outputs,
+    /// See [`upkeep::Upkeep::is_suspended`].
+    is_suspended: bool,
 }
 
 impl<'a> RaftOnly<'a> {
-    pub(super) fn new(raft: RaftHalf<'a>, timers: &'a mut Timers, out: &'a mut Outputs) -> Self {
-        RaftOnly { raft, timers, out }
+    pub(super) fn new(
+        raft: RaftHalf<'a>,
+        timers: &'a mut Timers,
+        out: &'a mut Outputs,
+        is_suspended: bool,
+    ) -> Self {
+        RaftOnly { raft, timers, out, is_suspended }
     }
 
     /// Returns true for the messages that [`RaftOnly::turn`] takes. The driver keeps all other inputs for the server's
@@ -78,6 +85,9 @@ impl<'a> RaftOnly<'a> {
         let now_ms = driver.now_ms();
         self.raft.set_time(now_ms);
         logged.into_iter().for_each(|done| self.raft.log_done(done, now_ms, self.out));
+        if self.is_suspended {
+            return;
+        }
         for refused in messages.iter().filter_map(|message| self.raft.step(message).err()) {
             driver.execute(Output::MessageRefused(refused));
         }

@@ -10,7 +10,7 @@ use api::Api;
 use assembly::{Caretaker, Rejoin};
 use call::{
     CallId, Event, HttpRequest, Origin,
-    http::{json, method_not_allowed, plain, redirect},
+    http::{json, method_not_allowed, plain, redirect, text_error},
     peer::{RequestId, Versions},
 };
 use member::{Fault, Member, reader::ReadDone};
@@ -91,6 +91,10 @@ impl Server {
 
     pub(super) fn on_peer_event(&mut self, event: PeerEvent, driver: &mut impl Driver) {
         match event {
+            PeerEvent::Messages(_) if self.upkeep.is_suspended(&self.member) => {}
+            PeerEvent::SnapshotReceived { id, .. } if self.upkeep.is_suspended(&self.member) => {
+                driver.execute(Output::Response(id, text_error(503, "another process may be this member")));
+            }
             PeerEvent::Messages(messages) => {
                 messages.iter().for_each(|message| self.caretaker.on_heard(message.from(), self.now_ms));
                 for refused in messages.iter().filter_map(|message| self.member.step(message).err()) {

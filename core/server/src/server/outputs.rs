@@ -37,7 +37,11 @@ impl Server {
             }
             driver.notify(notice, &self.member);
         }
-        if !self.is_serving && self.member.is_published() && self.upkeep.may_serve() {
+        if !self.is_serving
+            && self.member.is_published()
+            && self.upkeep.may_serve()
+            && !self.upkeep.is_suspended(&self.member)
+        {
             self.is_serving = true;
             driver.execute(Output::AcceptClients);
         }

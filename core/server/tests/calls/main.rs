@@ -1,6 +1,8 @@
 //! Client calls against a cluster in which one follower lags behind.
 
+mod clones;
 mod cluster;
+mod hosts;
 mod lifecycle;
 
 use cluster::{Cluster, FOLLOWER, LEADER};

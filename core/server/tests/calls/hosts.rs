@@ -1,0 +1,211 @@
+//! Members at addresses, with faults that upkeep must find. The clock advances one heartbeat interval per step.
+
+use call::{
+    CallId, Event, HttpRequest, HttpResponse, Metadata,
+    peer::{ReceivedResponse, Request, RequestError, RequestId},
+};
+use disk::{Disk, sim::SimDisk};
+use member::{
+    Fault, Member,
+    restart::{self, Bootstrap, InitialMember, Layout, NewCluster},
+};
+use proto::{Message, etcdserverpb as pb, raftpb};
+use server::{Config, Exit, Output, PeerEvent, Server, inline::InlineDriver};
+use std::sync::Arc;
+
+const HEARTBEAT_MS: u64 = 100;
+/// Turns of each member in one step. They are enough for any exchange that needs no timer.
+const TURNS: usize = 20;
+/// A test fails if its condition does not hold after this many steps.
+const STEPS_MAX: usize = 600;
+
+pub fn url(address: &str) -> String {
+    format!("http://{address}.example:2380")
+}
+
+pub fn layout() -> Layout {
+    Layout { wal_dir: "d/member/wal".into(), snap_dir: "d/member/snap".into(), segment_bytes: 16 << 10 }
+}
+
+/// The cluster whose members have the letters of `names` as their names and addresses.
+pub fn new_cluster(names: &str, name: char) -> NewCluster {
+    let initial = |name: char| InitialMember { name: name.into(), peer_urls: vec![url(&name.to_string())] };
+    NewCluster { token: "t".into(), name: name.into(), members: names.chars().map(initial).collect() }
+}
+
+/// Answers a request in place of a host, or returns `None` to let it through.
+pub type Interceptor = fn(&Request, &Member) -> Option<HttpResponse>;
+
+pub struct Host {
+    /// Requests for this URL reach the host.
+    pub url: String,
+    pub server: Server,
+    pub driver: InlineDriver,
+    pub interceptor: Interceptor,
+    /// The reason why the process has ended.
+    pub end: Option<Result<Exit, Fault>>,
+    pub accepts_clients: bool,
+    pub messages_sent: usize,
+}
+
+impl Host {
+    pub fn member(&self) -> &Member {
+        self.server.member()
+    }
+}
+
+#[derive(Default)]
+pub struct Hosts {
+    pub all: Vec<Host>,
+    /// The sender and token of each HTTP request, by request ID.
+    requests: Vec<(usize, u64)>,
+    calls: u32,
+    now_ms: u64,
+}
+
+impl Hosts {
+    /// Starts a new cluster, and waits until all members serve. The first one leads.
+    pub fn found(names: &str, configure: impl Fn(&mut Config)) -> Hosts {
+        let mut hosts = Hosts::default();
+        for name in names.chars() {
+            hosts.start(Arc::new(SimDisk::new()), new_cluster(names, name), &configure);
+        }
+        hosts.all[0].server.member_mut().campaign_once_applied();
+        hosts.until(|all| all.iter().all(|host| host.accepts_clients));
+        hosts
+    }
+
+    /// Starts a process, and returns its index. It is at the first URL that it advertises.
+    pub fn start(
+        &mut self,
+        disk: Arc<dyn Disk>,
+        cluster: NewCluster,
+        configure: impl Fn(&mut Config),
+    ) -> usize {
+        let peer_urls = vec![url(&cluster.name)];
+        let new = || Ok(Bootstrap::NewCluster(cluster));
+        let opened =
+            restart::open(&disk, &layout(), bolt::Options::default(), state::Options::default(), new)
+                .unwrap();
+        let mut config = Config::for_tests(opened.member_id, opened.cluster_id);
+        (config.upkeep.process.number, config.upkeep.process.peer_urls) = (self.all.len() as u64, peer_urls);
+        configure(&mut config);
+        self.all.push(Host {
+            url: config.upkeep.process.peer_urls[0].clone(),
+            server: Server::new(config, opened.log, opened.state, self.now_ms).unwrap(),
+            driver: InlineDriver::new(opened.committer, self.now_ms),
+            interceptor: |_, _| None,
+            end: None,
+            accepts_clients: false,
+            messages_sent: 0,
+        });
+        self.all.len() - 1
+    }
+
+    pub fn kill(&mut self, host: usize) {
+        self.all[host].end = Some(Ok(Exit::ShutDown));
+    }
+
+    /// Writes a key through a host, and waits until that host has applied it.
+    pub fn put(&mut self, host: usize, value: &str) {
+        let revision = self.all[host].member().state().revision();
+        self.call(
+            host,
+            "Put",
+            &pb::PutRequest { key: "k".into(), value: value.to_owned().into(), ..Default::default() },
+        );
+        self.until(|all| all[host].member().state().revision() > revision);
+    }
+
+    pub fn call(&mut self, host: usize, name: &str, request: &impl Message) {
+        self.calls += 1;
+        let (id, body) = (CallId { connection: 1, stream: self.calls }, request.encode_to_vec().into());
+        let method =
+            api::table().iter().position(|method| method.path.ends_with(&format!("/{name}"))).unwrap();
+        self.all[host].driver.client_events.push(Event::Call {
+            id,
+            method,
+            metadata: Metadata::default(),
+            body,
+        });
+    }
+
+    #[track_caller]
+    pub fn until(&mut self, is_done: impl Fn(&[Host]) -> bool) {
+        for _ in 0..STEPS_MAX {
+            self.step();
+            if is_done(&self.all) {
+                return;
+            }
+        }
+        panic!("the condition never held");
+    }
+
+    pub fn pass_seconds(&mut self, seconds: u64) {
+        (0..seconds * 1000 / HEARTBEAT_MS).for_each(|_| self.step());
+    }
+
+    pub fn step(&mut self) {
+        self.now_ms += HEARTBEAT_MS;
+        let count = self.all.len();
+        for index in (0..TURNS).flat_map(|_| 0..count) {
+            let Host { server, driver, end: end @ None, .. } = &mut self.all[index] else { continue };
+            driver.now_ms = self.now_ms;
+            *end = server.turn(driver).transpose();
+            driver.run_jobs().unwrap().into_iter().for_each(|output| self.execute(index, output));
+        }
+    }
+
+    fn execute(&mut self, from: usize, output: Output) {
+        match output {
+            Output::Messages(messages) => messages.into_iter().for_each(|message| self.send(from, message)),
+            Output::Request(request) => self.request(from, request),
+            Output::Response(id, response) => self.respond(id, Some(response)),
+            Output::AcceptClients => self.all[from].accepts_clients = true,
+            _ => {}
+        }
+    }
+
+    /// Every process with the receiver's ID gets the message.
+    fn send(&mut self, from: usize, message: raftpb::Message) {
+        self.all[from].messages_sent += 1;
+        for host in self.all.iter_mut().filter(|host| host.member().settings().member_id == message.to()) {
+            host.driver.peer_events.push(PeerEvent::Messages(vec![message.clone()]));
+        }
+    }
+
+    fn request(&mut self, from: usize, request: Request) {
+        let id = RequestId(self.requests.len() as u64);
+        self.requests.push((from, request.token));
+        let Some(host) = self.all.iter_mut().find(|host| host.end.is_none() && host.url == request.urls[0])
+        else {
+            return self.respond(id, None);
+        };
+        if let Some(response) = (host.interceptor)(&request, host.server.member()) {
+            return self.respond(id, Some(response));
+        }
+        let (method, path, body) = (request.method.into(), request.path, request.body);
+        let request = HttpRequest { method, path, query: String::new(), headers: Vec::new(), body };
+        host.driver.peer_events.push(PeerEvent::Request { id, request });
+    }
+
+    fn respond(&mut self, RequestId(id): RequestId, response: Option<HttpResponse>) {
+        let (to, token) = self.requests[id as usize];
+        let result = response.ok_or(RequestError::TimedOut).map(|HttpResponse { status, headers, body }| {
+            let headers = headers.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
+            ReceivedResponse { status, headers, body }
+        });
+        self.all[to].driver.peer_events.push(PeerEvent::Response { token, result });
+    }
+}
+
+/// Answers as Go etcd does where it differs, and as the transport does to a request for a stream that cannot be opened.
+pub fn like_go(request: &Request, member: &Member) -> Option<HttpResponse> {
+    match request.path.strip_prefix("/raft/stream/message/") {
+        Some(from) if from == notation::hex(member.settings().member_id) => {
+            Some(call::http::text_error(404, "error sender not found"))
+        }
+        Some(_) => Some(call::http::text_error(412, "to field mismatch")),
+        None => request.path.starts_with("/quorate/").then(call::http::not_found),
+    }
+}

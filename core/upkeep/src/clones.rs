@@ -1,0 +1,174 @@
+//! Finds out whether this process runs on a copy of another running member's disk.
+//!
+//! Two processes with one member ID vote twice, so two leaders could acknowledge writes. The process that answers at the
+//! member's registered peer URLs is the member. A process yields only if another one answers there for its ID several
+//! times in a row. Silence is no evidence.
+//!
+//! Go etcd and earlier builds do not describe their process. Two requests identify them instead. A member list that this
+//! process did not serve comes from another process. And among the members of that list, only the member itself does not
+//! know its own ID as a peer's.
+
+use crate::{
+    Context, Outputs, Response,
+    status::{self, Process, Status},
+};
+use call::{HttpRequest, peer};
+use member::Member;
+use notation::hex;
+
+/// Checks in a row that must find another process. They are one heartbeat interval apart.
+const SIGHTINGS_MIN: u32 = 3;
+
+/// Election timeouts between two checks that raise no suspicion. Each check opens a connection.
+const PAUSE_TIMEOUTS: u64 = 10;
+
+const MEMBERS_PATH: &str = "/members";
+
+/// The request of a check that is in flight.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Question {
+    Process,
+    Members,
+    /// A raft stream from this member to itself. No member opens it, and the refusal shows whether the ID is a peer's.
+    Stream,
+}
+
+/// The process that answered a check.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Responder {
+    ThisProcess,
+    Twin,
+    /// There was no response, or it came from a stranger.
+    Unknown,
+}
+
+#[derive(Debug, Default)]
+pub struct CloneCheck {
+    /// The registered URLs that the latest check asked.
+    urls: Vec<String>,
+    in_flight: Option<(u64, Question)>,
+    next_check_ms: u64,
+    has_checked: bool,
+    /// True if this process has served a member list since the check asked for one.
+    has_served_members: bool,
+    sightings: u32,
+}
+
+impl CloneCheck {
+    pub fn is_clone(&self) -> bool {
+        self.sightings >= SIGHTINGS_MIN
+    }
+
+    /// True while another process may be the member. An ordinary restart does not wait for the first check.
+    pub fn is_suspect(&self, process: &Process, member: &Member) -> bool {
+        self.sightings > 0
+            || !self.has_checked
+                && registered_urls(process, member).is_some_and(|urls| has_moved(process, urls))
+    }
+
+    pub fn tick(&mut self, process: &Process, cx: &mut Context<'_>, out: &mut Outputs) {
+        let Some(urls) = registered_urls(process, cx.member) else {
+            // `--force-new-cluster` may have removed the other members since the check began.
+            (self.in_flight, self.sightings) = (None, 0);
+            return;
+        };
+        if self.in_flight.is_none() && (cx.now_ms >= self.next_check_ms || urls != self.urls) {
+            self.urls = urls.to_vec();
+            self.ask(Question::Process, cx, out);
+        }
+    }
+
+    /// Call this for every request on the peer port.
+    pub fn observe(&mut self, request: &HttpRequest) {
+        self.has_served_members |= request.path == MEMBERS_PATH;
+    }
+
+    pub fn on_response(
+        &mut self,
+        (token, response): (u64, &Response),
+        process: &Process,
+        cx: &mut Context<'_>,
+        out: &mut Outputs,
+    ) {
+        let Some((_, question)) = self.in_flight.take_if(|(awaited, _)| *awaited == token) else { return };
+        let settings = cx.member.settings();
+        let own = (settings.cluster_id, settings.member_id);
+        let not_found = response.as_ref().ok().filter(|response| response.status == 404);
+        let responder = match question {
+            Question::Process if not_found.is_some() => return self.ask(Question::Members, cx, out),
+            Question::Process => match status::parse::<Status>(response) {
+                Some(status) if (status.cluster_id, status.member_id) != own => Responder::Unknown,
+                Some(status) if status.process == process.number => Responder::ThisProcess,
+                Some(_) => Responder::Twin,
+                None => Responder::Unknown,
+            },
+            Question::Members if !self.has_served_members && lists(response, own) => {
+                return self.ask(Question::Stream, cx, out);
+            }
+            Question::Stream
+                if not_found.is_some_and(|refusal| refusal.body.starts_with(b"error sender not found")) =>
+            {
+                Responder::Twin
+            }
+            Question::Members | Question::Stream => Responder::Unknown,
+        };
+        self.conclude(responder, process, cx);
+    }
+
+    fn ask(&mut self, question: Question, cx: &Context<'_>, out: &mut Outputs) {
+        let settings = cx.member.settings();
+        let path = match question {
+            Question::Process => status::PATH.to_owned(),
+            Question::Members => MEMBERS_PATH.to_owned(),
+            Question::Stream => format!("/raft/stream/message/{}", hex(settings.member_id)),
+        };
+        self.has_served_members = false;
+        let token = status::get(&self.urls, &path, String::new(), settings.election_ms, cx, out);
+        self.in_flight = Some((token, question));
+    }
+
+    fn conclude(&mut self, responder: Responder, process: &Process, cx: &mut Context<'_>) {
+        let was_suspect = self.is_suspect(process, cx.member);
+        self.has_checked = true;
+        self.sightings = if responder == Responder::Twin { self.sightings + 1 } else { 0 };
+        let timeouts = match responder {
+            Responder::Twin => 0,
+            Responder::Unknown if was_suspect || has_moved(process, &self.urls) => 1,
+            Responder::Unknown | Responder::ThisProcess => PAUSE_TIMEOUTS,
+        };
+        let settings = cx.member.settings();
+        self.next_check_ms = cx.now_ms + timeouts * settings.election_ms;
+        if self.sightings == SIGHTINGS_MIN {
+            log::error!(
+                "local-member-id":% = hex(settings.member_id), "registered-peer-urls":serde = self.urls,
+                "advertise-peer-urls":serde = process.peer_urls, see = "docs/errors.md";
+                "another process answers for this member at its registered peer URLs"
+            );
+        }
+        // A sole voter has skipped the campaign at its start.
+        let is_only_voter =
+            cx.member.state().members().voters().map(|voter| voter.id).eq([settings.member_id]);
+        if was_suspect && self.sightings == 0 && is_only_voter {
+            cx.member.campaign_once_applied();
+        }
+    }
+}
+
+/// Returns the URLs to check. A cluster's only member has none without `auto`: a copy of it has no peers to mislead, and
+/// unrelated members with default flags share their IDs and URLs.
+fn registered_urls<'a>(process: &Process, member: &'a Member) -> Option<&'a [String]> {
+    let members = member.state().members();
+    let own = members.get(member.settings().member_id)?;
+    (members.len() > 1 || process.is_auto).then_some(&own.peer_urls[..])
+}
+
+fn has_moved(process: &Process, registered: &[String]) -> bool {
+    !process.peer_urls.is_empty() && process.peer_urls != registered
+}
+
+/// True if the response is a member list of this cluster that includes this member.
+fn lists(response: &Response, (cluster_id, member_id): (u64, u64)) -> bool {
+    let cluster = response.as_ref().ok().and_then(|response| response.header("X-Etcd-Cluster-ID"));
+    let members: Vec<peer::Member> = status::parse(response).unwrap_or_default();
+    cluster == Some(&hex(cluster_id)) && members.iter().any(|member| member.id == member_id)
+}
