@@ -17,7 +17,7 @@ const FILE_MODE: u32 = 0o600;
 /// The file that is created and removed to test whether a directory is writable.
 const PROBE: &str = ".touch";
 /// Any other entry of the data directory is logged as invalid.
-const KNOWN_NAMES: [&str; 4] = ["member", "proxy", "aside", assembly::TICKET_FILE];
+const KNOWN_NAMES: [&str; 5] = ["member", "proxy", "aside", "lost+found", assembly::TICKET_FILE];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DirType {
@@ -74,7 +74,7 @@ pub fn identify_data_dir(dir: &Path) -> Result<DirType, ExitCode> {
 
 /// True if the member has a WAL. The bootstrap flags are then ignored.
 pub fn is_initialized(member: &Member) -> bool {
-    list(&member.wal_dir()).is_ok_and(|names| names.iter().any(|name| name.ends_with(".wal")))
+    wal::Wal::exists(&disk::RealDisk, &member.wal_dir()).unwrap_or(false)
 }
 
 /// Returns the sorted names in a directory, or an empty list if the directory does not exist.
@@ -128,6 +128,8 @@ pub fn prepare_directory(dir: &Path) -> Result<(), String> {
 /// Creates and removes a file in the directory.
 fn probe(dir: &Path) -> Result<(), String> {
     let probe = path::absolute(dir).unwrap_or_else(|_| dir.to_path_buf()).join(PROBE);
+    // A killed process of another user may have left the file.
+    _ = fs::remove_file(&probe);
     let made = fs::OpenOptions::new().write(true).create(true).truncate(true).mode(FILE_MODE).open(&probe);
     made.map_err(|error| failed("open", &probe, &error))?;
     fs::remove_file(&probe).map_err(|error| failed("remove", &probe, &error))
@@ -246,7 +248,7 @@ mod tests {
         };
         assert_eq!(prepare_directories(&member), Ok(()));
         fs::create_dir_all(wal_dir.join(PROBE)).expect("made");
-        fs::write(wal_dir.join("0.wal"), "").expect("written");
+        fs::write(wal_dir.join("0000000000000000-0000000000000000.wal"), "").expect("written");
         let error =
             format!("cannot write to WAL directory: open {}/.touch: is a directory", wal_dir.display());
         assert_eq!(prepare_directories(&member), Err(error));

@@ -2,6 +2,8 @@
 //!
 //! A crash may interrupt any function here. The next start then either finds the old log whole, or becomes a newcomer.
 
+mod aside;
+
 use crate::protocol::{Host, Plan};
 use disk::{Disk, OpenMode};
 use member::restart::{Error, Layout, recover};
@@ -33,6 +35,9 @@ pub(crate) struct Ticket {
     pub plans: Vec<Plan>,
     /// True if the host knows that a cluster has existed. It must not found a second one while the first is unreachable.
     pub joins_only: bool,
+    /// The `N` of `aside/N`, while the member's files are being moved there.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub moving_to: Option<u32>,
 }
 
 impl DataDir {
@@ -68,48 +73,16 @@ impl DataDir {
     pub(crate) fn write_ticket(&self, ticket: &Ticket) -> io::Result<()> {
         self.disk.create_dir_all(&self.path)?;
         let temporary = self.ticket_path().with_extension("tmp");
+        // A killed process of another user may have left the file.
+        if self.disk.exists(&temporary)? {
+            self.disk.remove_file(&temporary)?;
+        }
         let file = self.disk.open(&temporary, OpenMode::Truncate)?;
         file.write_at(&serde_json::to_vec(ticket)?, 0)?;
         file.sync_data()?;
-        self.rename(&temporary, &self.ticket_path())?;
-        self.sync_parent(&self.path)
-    }
-
-    fn sync_parent(&self, path: &Path) -> io::Result<()> {
-        let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
-        self.disk.sync_dir(parent.unwrap_or(Path::new(".")))
-    }
-
-    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.disk.rename(from, to)?;
-        self.sync_parent(to)?;
-        self.sync_parent(from)
-    }
-
-    /// Moves the member's files to `aside/N`, which is then a data directory of its own. A separate log directory may be
-    /// on another file system, so it is renamed in place. It goes first, because a log must never lose its database.
-    fn move_aside(&self) -> io::Result<PathBuf> {
-        let (member, wal_dir) = (self.path.join("member"), &self.layout.wal_dir);
-        let targets = |number: u32| {
-            let wal_name = wal_dir.file_name().unwrap_or_default().display();
-            (
-                self.path.join(format!("aside/{number}")),
-                wal_dir.with_file_name(format!("{wal_name}.aside-{number}")),
-            )
-        };
-        let mut number = 1;
-        while self.disk.exists(&targets(number).0)? || self.disk.exists(&targets(number).1)? {
-            number += 1;
-        }
-        let (target, wal_target) = targets(number);
-        self.disk.create_dir_all(&target)?;
-        self.sync_parent(&target)?;
+        self.disk.rename(&temporary, &self.ticket_path())?;
         self.disk.sync_dir(&self.path)?;
-        if !wal_dir.starts_with(&member) && self.disk.exists(wal_dir)? {
-            self.rename(wal_dir, &wal_target)?;
-        }
-        self.rename(&member, &target.join("member"))?;
-        Ok(target)
+        disk::ancestors::sync(&*self.disk, &self.path, 1)
     }
 
     /// Sets aside a database whose log is lost, before a new member starts in the directory.
@@ -136,6 +109,9 @@ impl DataDir {
 pub fn has_data(dir: &DataDir) -> Result<bool, Error> {
     recover::finish(&*dir.disk, &dir.layout)?;
     let has_ticket = dir.disk.exists(&dir.ticket_path())?;
+    if dir.read_ticket()?.is_some_and(|ticket| ticket.moving_to.is_some()) {
+        dir.move_aside()?;
+    }
     let has_log = Wal::exists(&*dir.disk, &dir.layout.wal_dir)?;
     if has_log && !(has_ticket && dir.is_log_blank()?) {
         return Ok(true);

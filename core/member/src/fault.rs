@@ -76,7 +76,7 @@ fn of_io(error: &io::Error, part: Part) -> Cause {
 fn of_log(error: &wal::Error) -> Cause {
     match error {
         wal::Error::Io(error) => of_io(error, Part::Log),
-        wal::Error::Locked => Cause::Environment,
+        wal::Error::Locked(_) => Cause::Environment,
         _ => Cause::Damage(Part::Log),
     }
 }

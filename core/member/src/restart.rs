@@ -9,6 +9,7 @@ mod force_new_cluster;
 mod received;
 pub mod recover;
 pub mod restored;
+mod strays;
 
 pub use force_new_cluster::Forced;
 pub(crate) use received::of_snapshot;
@@ -20,10 +21,7 @@ use disk::Disk;
 use mvcc::{Indexer, SpawnThread};
 use proto::{Message, etcdserverpb, raftpb, walpb};
 use state::State;
-use std::{
-    path::{Path, PathBuf},
-    sync::Arc,
-};
+use std::{path::PathBuf, sync::Arc};
 use wal::Wal;
 
 /// The paths in a data directory.
@@ -162,11 +160,6 @@ pub struct Opened {
 /// its parent.
 const DIRECTORIES_SYNCED: usize = 3;
 
-/// True for the name of a temporary file that an interrupted write has left in the snapshot directory.
-fn is_stray(name: &str) -> bool {
-    name.starts_with("tmp") || name.starts_with("db.tmp")
-}
-
 /// Opens the data directory. Without a log, bootstraps as `beginning` specifies.
 pub fn open(
     disk: &Arc<dyn Disk>,
@@ -208,9 +201,7 @@ fn open_with(
 ) -> Result<Opened, Error> {
     recover::finish(&**disk, layout)?;
     disk.create_dir_all(&layout.snap_dir)?;
-    for name in disk.list(&layout.snap_dir)?.iter().filter(|name| is_stray(name)) {
-        disk.remove_file(&layout.snap_dir.join(name))?;
-    }
+    strays::remove(&**disk, &layout.snap_dir)?;
     let had_wal = Wal::exists(&**disk, &layout.wal_dir)?;
     // Evaluate the bootstrap flags before opening the backend, so that a wrong flag leaves no database behind.
     let beginning = if had_wal { None } else { Some(beginning()?) };
@@ -324,10 +315,7 @@ fn create(
 /// have been killed before it got here.
 fn sync_directories(disk: &dyn Disk, layout: &Layout) -> Result<(), Error> {
     for dir in [&layout.wal_dir, &layout.snap_dir] {
-        for above in dir.ancestors().skip(1).take(DIRECTORIES_SYNCED) {
-            // The last ancestor of a relative path is empty and means the working directory.
-            disk.sync_dir(if above.as_os_str().is_empty() { Path::new(".") } else { above })?;
-        }
+        disk::ancestors::sync(disk, dir, DIRECTORIES_SYNCED)?;
     }
     Ok(())
 }

@@ -16,6 +16,7 @@
 //! than its segment; buffered records are written out once they reach [`PENDING_MAX_BYTES`].
 
 mod decoder;
+mod directory;
 mod encoder;
 mod purge;
 mod records;
@@ -25,6 +26,7 @@ pub mod snap;
 mod tail;
 mod writer;
 
+pub use directory::{move_segments, segment_names};
 pub use encoder::{PENDING_MAX_BYTES, Written};
 pub use purge::purge;
 pub use records::{Record, visit_records};
@@ -37,8 +39,8 @@ pub use writer::Wal;
 pub enum Error {
     #[error("{0}")]
     Io(#[from] std::io::Error),
-    #[error("fileutil: file already locked")]
-    Locked,
+    #[error("lock {0}: fileutil: file already locked")]
+    Locked(std::path::PathBuf),
     #[error("walpb: crc mismatch")]
     CrcMismatch,
     #[error("wal: snapshot not found")]

@@ -1,42 +1,71 @@
 //! Purges old segments and snapshot files, in the order of their names.
+//!
+//! A file that cannot be deleted is logged and stays. Only a failed sync of the directory is an error, because it may
+//! have lost other changes too.
 
-use crate::Result;
+use crate::{Result, directory::is_numbered};
 use disk::{BACKGROUND_STEP_BYTES, Disk, File, LockKind, OpenMode};
-use std::path::Path;
+use std::{io, path::Path, sync::Arc};
 
-/// Deletes all but the newest `keep` files with `suffix` in `dir`, oldest first, stopping at the first locked one.
-/// Returns the deleted names.
+/// Deletes all but the newest `keep` of etcd's files with `suffix` in `dir`, oldest first, stopping at the first locked
+/// one. Returns the deleted names.
 pub fn purge(disk: &dyn Disk, dir: &Path, suffix: &str, keep: usize) -> Result<Vec<String>> {
-    let mut names = disk.list(dir)?;
-    names.retain(|name| name.ends_with(suffix));
-    names.truncate(names.len().saturating_sub(keep));
+    let mut names = disk.list(dir).inspect_err(warn).unwrap_or_default();
+    names.retain(|name| is_numbered(name, suffix));
+    let is_log = suffix == "wal";
     let mut deleted = Vec::new();
-    for name in names {
-        let path = dir.join(&name);
+    for (at, name) in names.iter().enumerate().take(names.len().saturating_sub(keep)) {
+        let path = dir.join(name);
         // Hold the lock until the file is removed, so that no other process starts using it in between.
-        let file = disk.open(&path, OpenMode::ReadWrite)?;
-        if !file.try_lock(LockKind::OpenFileDescription)? {
-            break;
-        }
-        disk.remove_file(&path)?;
-        // Sync after each removal, so that a power loss cannot undo an earlier removal and keep a later one: a log with
-        // a missing segment cannot be opened.
+        let file = match lock(disk, &path) {
+            Ok(None) => break,
+            // The lock of another user's file cannot be tested. A log releases its segments in order, so a later one tells.
+            Err(error)
+                if error.kind() == io::ErrorKind::PermissionDenied
+                    && (!is_log || has_released(disk, dir, &names[at + 1..])) =>
+            {
+                Ok(None)
+            }
+            locked => locked,
+        };
+        let file = match file.and_then(|file| disk.remove_file(&path).map(|()| file)).inspect_err(warn) {
+            Ok(file) => file,
+            // A log with a missing segment cannot be opened.
+            Err(_) if is_log => break,
+            Err(_) => continue,
+        };
+        // Sync after each removal, so that a power loss cannot undo an earlier removal and keep a later one.
         disk.sync_dir(dir)?;
-        shrink(&*file)?;
-        deleted.push(name);
+        if let Some(file) = file {
+            // Some file systems cannot truncate when they are full. Closing the file frees the rest.
+            _ = shrink(&*file);
+        }
+        deleted.push(name.clone());
     }
     Ok(deleted)
 }
 
+fn warn(error: &io::Error) {
+    log::warn!(error:%, see = "docs/errors.md"; "failed to purge an old file; it stays");
+}
+
+/// Opens and locks a file. Returns `None` if it is in use.
+fn lock(disk: &dyn Disk, path: &Path) -> io::Result<Option<Arc<dyn File>>> {
+    let file = disk.open(path, OpenMode::ReadWrite)?;
+    Ok(file.try_lock(LockKind::OpenFileDescription)?.then_some(file))
+}
+
+/// True if the first of `names` that can be opened is not in use.
+fn has_released(disk: &dyn Disk, dir: &Path, names: &[String]) -> bool {
+    names.iter().find_map(|name| lock(disk, &dir.join(name)).ok()).is_some_and(|file| file.is_some())
+}
+
 /// Frees a removed file's space in steps. Freeing a segment at once can stall the log's syncs for 50 ms or more.
-fn shrink(file: &dyn File) -> Result<()> {
+fn shrink(file: &dyn File) -> io::Result<()> {
     let mut len = file.len()?;
     while len > BACKGROUND_STEP_BYTES && !file.is_used_elsewhere() {
         len -= BACKGROUND_STEP_BYTES;
-        // Some file systems cannot truncate when they are full. Closing the file frees the rest.
-        if file.set_len(len).is_err() {
-            break;
-        }
+        file.set_len(len)?;
         file.sync_data()?;
     }
     Ok(())

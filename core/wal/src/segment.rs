@@ -29,13 +29,13 @@ impl fmt::Display for SegmentName {
 }
 
 impl SegmentName {
-    fn parse(name: &str) -> Option<SegmentName> {
+    pub(crate) fn parse(name: &str) -> Option<SegmentName> {
         let (seq, index) = name.strip_suffix(SUFFIX)?.split_once('-')?;
         Some(SegmentName { seq: parse_hex(seq)?, index: parse_hex(index)? })
     }
 }
 
-fn parse_hex(digits: &str) -> Option<u64> {
+pub(crate) fn parse_hex(digits: &str) -> Option<u64> {
     // Check the digits first, because `from_str_radix` also accepts a leading `+`.
     if digits.len() != DIGITS || !digits.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return None;

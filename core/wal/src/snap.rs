@@ -3,13 +3,17 @@
 //! `<term>-<index>.snap` (16 hex digits each) holds a `snappb.Snapshot`: the encoded `raftpb.Snapshot` and its CRC-32C
 //! with seed 0.
 
-use crate::Result;
+use crate::{Result, directory::is_numbered};
 use disk::{Disk, OpenMode};
 use prost::Message;
 use proto::{raftpb, snappb, walpb};
 use std::{io, path::Path};
 
-const SUFFIX: &str = ".snap";
+const SUFFIX: &str = "snap";
+
+fn file_name(term: u64, index: u64) -> String {
+    format!("{term:016x}-{index:016x}.{SUFFIX}")
+}
 
 /// Writes `<term>-<index>.snap` durably. A snapshot at index 0 is empty and is not written.
 ///
@@ -31,7 +35,7 @@ pub fn save_encoded(disk: &dyn Disk, dir: &Path, snapshot: &raftpb::Snapshot, co
     if index == 0 {
         return Ok(());
     }
-    let path = dir.join(format!("{term:016x}-{index:016x}{SUFFIX}"));
+    let path = dir.join(file_name(term, index));
     if let Err(error) = write(disk, &path, content) {
         log::warn!(path:% = path.display(), error:% = error; "failed to write a snap file");
         if let Err(error) = disk.remove_file(&path) {
@@ -49,21 +53,30 @@ fn write(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> io::Result<()> {
     file.sync_data()
 }
 
-/// Loads the newest readable snapshot that matches one of `records`. Unreadable files are renamed to `*.broken` and
+/// Loads the newest intact snapshot that matches one of `records`. Damaged files are renamed to `*.broken` and
 /// skipped.
 ///
 /// # Errors
-/// Fails if the directory cannot be listed or a file cannot be renamed.
+/// Fails if the directory cannot be listed or the file of a record cannot be opened.
 pub fn load_newest(
     disk: &dyn Disk,
     dir: &Path,
     records: &[walpb::Snapshot],
 ) -> Result<Option<raftpb::Snapshot>> {
     let mut names = disk.list(dir)?;
-    names.retain(|name| name.ends_with(SUFFIX));
+    names.retain(|name| is_numbered(name, SUFFIX));
     for name in names.iter().rev() {
         let path = dir.join(name);
-        match read(disk, &path) {
+        let decoded = match read_file(disk, &path) {
+            Ok(bytes) => decode(bytes),
+            Err(error) if disk::error::is_unreadable(&error) => Err(error.to_string()),
+            // The file may be intact, as when it belongs to another user.
+            Err(error) if records.iter().any(|record| file_name(record.term(), record.index()) == *name) => {
+                return Err(error.into());
+            }
+            Err(_) => continue,
+        };
+        match decoded {
             Ok(snapshot) => {
                 let (term, index) = position(&snapshot);
                 if records.iter().any(|record| record.term() == term && record.index() == index) {
@@ -73,18 +86,19 @@ pub fn load_newest(
             Err(why) => {
                 let broken = dir.join(format!("{name}.broken"));
                 log::warn!(path:% = path.display(), error:% = why; "failed to read a snap file");
-                disk.rename(&path, &broken)?;
-                log::warn!(path:% = path.display(), "broken-path":% = broken.display();
-                    "renamed to a broken snap file");
+                match disk.rename(&path, &broken) {
+                    Ok(()) => log::warn!(path:% = path.display(), "broken-path":% = broken.display();
+                        "renamed to a broken snap file"),
+                    Err(error) => log::warn!(error:%; "failed to rename a broken snap file"),
+                }
             }
         }
     }
     Ok(None)
 }
 
-/// Reads and verifies the snapshot file at `path`.
-fn read(disk: &dyn Disk, path: &Path) -> Result<raftpb::Snapshot, String> {
-    let bytes = read_file(disk, path).map_err(|error| error.to_string())?;
+/// Decodes and verifies the content of a snapshot file.
+fn decode(bytes: Vec<u8>) -> Result<raftpb::Snapshot, String> {
     if bytes.is_empty() {
         return Err("snap: empty snapshot".into());
     }

@@ -4,18 +4,19 @@
 //! ([`Wal::wants_segment`]). The log creates that file itself only if no prepared file is ready. After a failed write
 //! or sync, every later [`Wal::sync`] fails.
 
+mod create;
+
 use crate::{
     Error, Result,
     decoder::{Decoder, Segment, Stop},
     encoder::{Encoder, Kind, PENDING_MAX_BYTES, Written},
     replay::{self, Replay, Replayer},
-    segment::{self, SEGMENT_BYTES, SegmentName, prepare_segment_sized},
+    segment::{self, SEGMENT_BYTES, SegmentName},
     tail,
 };
 use bytes::Bytes;
 use disk::{Disk, LockKind, OpenMode};
-use prost::Message;
-use proto::{etcdserverpb, raftpb, walpb};
+use proto::{raftpb, walpb};
 use std::{
     io,
     path::{Path, PathBuf},
@@ -67,92 +68,6 @@ impl Spare {
 }
 
 impl Wal {
-    /// True if `dir` exists and holds at least one segment.
-    pub fn exists(disk: &dyn Disk, dir: &Path) -> Result<bool> {
-        Ok(disk.exists(dir)? && disk.list(dir)?.iter().any(|name| name.ends_with(".wal")))
-    }
-
-    /// Creates a log atomically, by building it in `<dir>.tmp` and renaming that. Its first records are CRC 0, the
-    /// metadata and an empty snapshot.
-    ///
-    /// # Errors
-    /// `AlreadyExists` when `dir` holds a log, [`Error::Locked`], or any I/O error.
-    pub fn create(disk: Arc<dyn Disk>, dir: &Path, metadata: &etcdserverpb::Metadata) -> Result<Wal> {
-        Wal::create_sized(disk, dir, metadata, SEGMENT_BYTES)
-    }
-
-    /// [`Wal::create`] with segments of another size: simulations and tests cannot afford 64 MB each.
-    ///
-    /// # Errors
-    /// As [`Wal::create`].
-    pub fn create_sized(
-        disk: Arc<dyn Disk>,
-        dir: &Path,
-        metadata: &etcdserverpb::Metadata,
-        segment_bytes: u64,
-    ) -> Result<Wal> {
-        if Wal::exists(&*disk, dir)? {
-            return Err(Error::Io(io::ErrorKind::AlreadyExists.into()));
-        }
-        let building = with_suffix(dir, ".tmp");
-        if disk.exists(&building)? {
-            disk.remove_dir_all(&building)?;
-        }
-        Wal::build(disk.clone(), &building, dir, metadata, segment_bytes).inspect_err(|_| {
-            // Ignore a failure of the cleanup, because the directory may be gone already.
-            let _missing = disk.remove_dir_all(&building);
-        })
-    }
-
-    fn build(
-        disk: Arc<dyn Disk>,
-        building: &Path,
-        dir: &Path,
-        metadata: &etcdserverpb::Metadata,
-        segment_bytes: u64,
-    ) -> Result<Wal> {
-        disk.create_dir_all(building)?;
-        let name = SegmentName { seq: 0, index: 0 };
-        let path = building.join(name.to_string());
-        if let Err(error) = prepare_segment_sized(&*disk, &path, segment_bytes) {
-            log::warn!(path:% = path.display(), error:% = error; "failed to prepare the first WAL segment");
-            disk.open(&path, OpenMode::Create)?;
-        }
-        let tail = lock(&*disk, &path, name)?;
-
-        let metadata = Bytes::from(metadata.encode_to_vec());
-        let mut encoder = Encoder::new(0);
-        encoder.crc_mark();
-        encoder.bytes(Kind::Metadata, &metadata);
-        let nothing = walpb::Snapshot { index: Some(0), term: Some(0), conf_state: None };
-        encoder.message(Kind::Snapshot, &nothing);
-        tail.file.write_at(encoder.pending(), 0)?;
-        tail.file.sync_data()?;
-        let offset = encoder.pending().len() as u64;
-        encoder.clear();
-
-        disk.sync_dir(building)?;
-        if disk.exists(dir)? {
-            disk.remove_dir_all(dir)?;
-        }
-        disk.rename(building, dir)?;
-        disk.sync_dir(parent(dir))?;
-        Ok(Wal {
-            disk,
-            dir: dir.to_path_buf(),
-            segment_bytes,
-            metadata,
-            state: raftpb::HardState::default(),
-            last_index: 0,
-            encoder,
-            segments: vec![tail],
-            offset,
-            unsynced: false,
-            spare: Spare::default(),
-            failure: None,
-        })
-    }
-
     /// Opens the log for appending. Locks its segments, replays the entries after `snapshot`, and repairs a torn last
     /// write.
     ///
@@ -204,7 +119,7 @@ impl Wal {
         // A killed process may have left unsynced records and file names. Make them durable before relying on them.
         last.file.sync_data()?;
         disk.sync_dir(dir)?;
-        disk.sync_dir(parent(dir))?;
+        disk::ancestors::sync(&*disk, dir, 1)?;
         let wal = Wal {
             disk,
             dir: dir.to_path_buf(),
@@ -438,21 +353,7 @@ impl Wal {
 fn lock(disk: &dyn Disk, path: &Path, name: SegmentName) -> Result<Segment> {
     let file = disk.open(path, OpenMode::ReadWrite)?;
     if !file.try_lock(LockKind::OpenFileDescription)? {
-        return Err(Error::Locked);
+        return Err(Error::Locked(path.to_owned()));
     }
     Ok(Segment { name, file })
-}
-
-/// `dir` with `suffix` added to its last component.
-fn with_suffix(dir: &Path, suffix: &str) -> PathBuf {
-    let mut path = dir.components().as_path().as_os_str().to_owned();
-    path.push(suffix);
-    PathBuf::from(path)
-}
-
-fn parent(dir: &Path) -> &Path {
-    match dir.parent() {
-        Some(parent) if !parent.as_os_str().is_empty() => parent,
-        _ => Path::new("."),
-    }
 }

@@ -1,5 +1,5 @@
 //! A disk that ignores `fdatasync` on the log segments in the `wal` directory, for `Bug::SkippedSync`. A new log's
-//! first segment is still synced, because it is opened in `wal.tmp`, which is renamed to `wal` afterwards.
+//! first segment is still synced, because it is opened under a temporary name.
 
 use disk::{Disk, File, LockKind, OpenMode, sim::SimDisk};
 use std::{io, path::Path, sync::Arc};

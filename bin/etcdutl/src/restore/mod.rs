@@ -4,6 +4,9 @@
 //! new WAL. It works in the temporary directory `member.restoring`, which etcd ignores. That directory is renamed to
 //! `member` once its contents are durable. It is removed after an error, but may remain after a crash.
 //!
+//! A separate WAL directory may be a mount point or a link, and may hold other files. The WAL is written to the temporary
+//! directory `wal.restoring` inside it, and its segment is moved up last.
+//!
 //! The snapshot file is opened read-only and is copied in chunks, not loaded into memory.
 
 mod image;
@@ -24,8 +27,11 @@ use crate::{files, verify};
 /// The number of ancestor directories that are synced after a rename, because the restore may have created them. For
 /// `member`, they are the data directory and the two above it.
 const DIRECTORIES_SYNCED: usize = 3;
-/// The suffix of a directory while it is being written.
-const TEMPORARY_SUFFIX: &str = ".restoring";
+/// The names of the member directory and of a separate WAL while they are being written.
+const TEMPORARY_MEMBER: &str = "member.restoring";
+const TEMPORARY_WAL: &str = "wal.restoring";
+/// The directory that a new file system has in its root.
+const LOST_AND_FOUND: &str = "lost+found";
 
 /// The parameters of a restore.
 #[derive(Debug)]
@@ -92,14 +98,28 @@ fn cluster(run: &Invocation) -> Result<NewCluster, String> {
 }
 
 impl Restore {
-    /// Refuses to overwrite a non-empty data directory or an existing WAL directory.
+    /// Refuses a data directory that is not empty, and a WAL directory that holds a log. The data directory may be the
+    /// root of a new volume, and may hold the WAL directory.
     fn check(&self, disk: &dyn Disk) -> Result<(), String> {
-        let exists = |path| disk.exists(path).map_err(|error| error.to_string());
-        if exists(&self.data_dir)? && !disk.list(&self.data_dir).is_ok_and(|names| names.is_empty()) {
-            let name = quote(self.data_dir.display().to_string());
-            return Err(format!("data-dir {name} not empty or could not be read"));
+        let is_allowed = |name: &String| {
+            name == LOST_AND_FOUND
+                || (name != "member" && absolute(&self.wal_dir) == absolute(&self.data_dir.join(name)))
+        };
+        if disk.exists(&self.data_dir).map_err(|error| error.to_string())? {
+            let refusal = format!(
+                "data-dir {} not empty or could not be read",
+                quote(self.data_dir.display().to_string())
+            );
+            if !disk
+                .list(&self.data_dir)
+                .map_err(|error| format!("{refusal}: {error}"))?
+                .iter()
+                .all(is_allowed)
+            {
+                return Err(refusal);
+            }
         }
-        if exists(&self.wal_dir)? {
+        if wal::Wal::exists(disk, &self.wal_dir).map_err(|error| error.to_string())? {
             return Err(format!("wal-dir {} exists", quote(self.wal_dir.display().to_string())));
         }
         Ok(())
@@ -120,24 +140,32 @@ impl Restore {
 
     fn run(&self, disk: &Arc<dyn Disk>) -> Result<(), String> {
         let member_dir = self.member_dir();
-        let temporary = with_suffix(&member_dir);
-        // A WAL outside the member directory needs its own temporary directory and rename.
-        let (wal_dir, wal_is_separate) = match self.wal_dir.strip_prefix(&member_dir) {
-            Ok(within) => (temporary.join(within), false),
-            Err(_) => (with_suffix(&self.wal_dir), true),
+        let temporary = member_dir.with_file_name(TEMPORARY_MEMBER);
+        let result = match absolute(&self.wal_dir).strip_prefix(absolute(&member_dir)) {
+            Ok(within) => self
+                .write_files(disk, &temporary, &temporary.join(within))
+                .and_then(|()| publish(&**disk, &temporary, &member_dir)),
+            Err(_) => self.run_with_separate_wal(disk, &temporary, &member_dir),
         };
-        let result = self.write_files(disk, &temporary, &wal_dir).and_then(|()| {
-            publish(&**disk, &temporary, &member_dir)?;
-            if !wal_is_separate {
-                return Ok(());
-            }
-            // Rename the WAL last, in case of a crash between the two renames. A member with only the database
-            // bootstraps with all the restored data. A member with only the WAL would start without the data.
-            publish(&**disk, &wal_dir, &self.wal_dir).inspect_err(|_| remove(&**disk, &member_dir))
+        result.inspect_err(|_| remove(&**disk, &temporary))
+    }
+
+    fn run_with_separate_wal(
+        &self,
+        disk: &Arc<dyn Disk>,
+        temporary: &Path,
+        member_dir: &Path,
+    ) -> Result<(), String> {
+        let had_wal_dir = disk.exists(&self.wal_dir).map_err(|error| error.to_string())?;
+        let temporary_wal = self.wal_dir.join(TEMPORARY_WAL);
+        let result = self.write_files(disk, temporary, &temporary_wal).and_then(|()| {
+            publish(&**disk, temporary, member_dir)?;
+            // Move the WAL last, in case of a crash in between. A member with only the WAL would start without the data.
+            publish_wal(&**disk, &temporary_wal, &self.wal_dir).inspect_err(|_| remove(&**disk, member_dir))
         });
-        if result.is_err() {
-            remove(&**disk, &temporary);
-            remove(&**disk, &wal_dir);
+        remove(&**disk, &temporary_wal);
+        if result.is_err() && !had_wal_dir && disk.list(&self.wal_dir).is_ok_and(|names| names.is_empty()) {
+            remove(&**disk, &self.wal_dir);
         }
         result
     }
@@ -152,9 +180,9 @@ impl Restore {
         let members = self.cluster.members();
         restored::write_database(disk, &database, &members, EntryId::FIRST, self.bump)?;
         let id = self.cluster.local_id().map_err(|error| error.to_string())?;
-        if disk.exists(wal_dir).map_err(|error| error.to_string())? {
-            // Remove the WAL of an interrupted restore.
-            disk.remove_dir_all(wal_dir).map_err(|error| error.to_string())?;
+        // Remove the WAL of an interrupted restore.
+        for name in wal::segment_names(&**disk, wal_dir).map_err(|error| error.to_string())? {
+            disk.remove_file(&wal_dir.join(name)).map_err(|error| error.to_string())?;
         }
         let log = Log {
             dir: wal_dir,
@@ -170,26 +198,29 @@ impl Restore {
     }
 }
 
-fn with_suffix(dir: &Path) -> PathBuf {
-    let mut name = dir.to_path_buf().into_os_string();
-    name.push(TEMPORARY_SUFFIX);
-    name.into()
+/// A form of `path` in which two spellings of it are equal, unless they go through a link.
+fn absolute(path: &Path) -> PathBuf {
+    files::clean(&std::path::absolute(path).unwrap_or_else(|_| path.to_owned()))
 }
 
 /// Renames a directory to its final name and makes the rename durable. Removes it if syncing fails.
 fn publish(disk: &dyn Disk, temporary: &Path, dir: &Path) -> Result<(), String> {
-    let text = |error| format!("{}: {error}", dir.display());
-    disk.rename(temporary, dir).map_err(text)?;
-    // Sync several ancestors, because they may be new too. A relative path's last ancestor is the empty path, which
-    // stands for the working directory.
-    let mut above = dir.ancestors().skip(1).take(DIRECTORIES_SYNCED);
-    above
-        .try_for_each(|dir| disk.sync_dir(if dir.as_os_str().is_empty() { Path::new(".") } else { dir }))
-        .map_err(text)
+    disk.rename(temporary, dir).map_err(|error| error.to_string())?;
+    disk::ancestors::sync(disk, dir, DIRECTORIES_SYNCED)
+        .map_err(|error| error.to_string())
         .inspect_err(|_| remove(disk, dir))
 }
 
-/// Removes a directory after an error. A failure to remove it is ignored, so that the original error is reported.
+/// Durably moves the segments of a new WAL into `dir`. Removes them if that fails.
+fn publish_wal(disk: &dyn Disk, temporary: &Path, dir: &Path) -> Result<(), String> {
+    let names = wal::segment_names(disk, temporary).map_err(|error| error.to_string())?;
+    disk::ancestors::sync(disk, dir, DIRECTORIES_SYNCED)
+        .and_then(|()| wal::move_segments(disk, temporary, dir))
+        .map_err(|error| error.to_string())
+        .inspect_err(|_| names.iter().for_each(|name| _ = disk.remove_file(&dir.join(name))))
+}
+
+/// Removes a directory that the restore has made. A failure is ignored, so that it does not hide an earlier error.
 fn remove(disk: &dyn Disk, dir: &Path) {
     let _missing = disk.remove_dir_all(dir);
 }

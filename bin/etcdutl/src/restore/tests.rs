@@ -185,3 +185,35 @@ fn only_an_etcd_database_is_restored() {
         assert!(disk.list(Path::new("data")).unwrap().is_empty());
     }
 }
+
+#[test]
+fn a_restore_takes_new_volumes_and_keeps_other_files() {
+    for wal_dir in ["data/wal", "log"] {
+        let disk = disk_with_snapshot();
+        let (shared, restore): (Arc<dyn Disk>, _) = (Arc::new(disk.clone()), plan(wal_dir, 0));
+        for dir in [Path::new("data/lost+found"), &restore.wal_dir.join("postgres")] {
+            disk.create_dir_all(dir).unwrap();
+        }
+        restore.check(&disk).unwrap();
+        Restore { snapshot: "missing".into(), ..plan(wal_dir, 0) }.run(&shared).unwrap_err();
+        assert_eq!(disk.list(&restore.wal_dir).unwrap(), ["postgres"]);
+        restore.run(&shared).unwrap();
+        assert_eq!(
+            disk.list(&restore.wal_dir).unwrap(),
+            ["0000000000000000-0000000000000000.wal", "postgres"]
+        );
+        assert_restored(&open(&disk, wal_dir).unwrap(), ROWS + 1);
+
+        assert_eq!(restore.check(&disk).unwrap_err(), "data-dir \"data\" not empty or could not be read");
+        let onto_log = Restore { data_dir: "new".into(), ..restore };
+        assert_eq!(onto_log.check(&disk).unwrap_err(), format!("wal-dir \"{wal_dir}\" exists"));
+    }
+}
+
+#[test]
+fn the_default_wal_directory_may_be_spelled_in_another_way() {
+    let disk = disk_with_snapshot();
+    let shared: Arc<dyn Disk> = Arc::new(disk.clone());
+    plan("./data/member/wal", 0).run(&shared).unwrap();
+    assert_restored(&open(&disk, "data/member/wal").unwrap(), ROWS + 1);
+}

@@ -2,6 +2,7 @@
 
 mod crash;
 mod damage;
+mod foreign;
 mod full;
 mod golden;
 mod segments;

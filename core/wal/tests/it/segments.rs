@@ -28,9 +28,9 @@ fn name(seq: u64, index: u64) -> String {
 #[test]
 fn a_new_log_is_preallocated_and_replaces_an_unfinished_one() {
     let dir = scratch("new").join("wal");
-    let unfinished = dir.with_extension("tmp");
-    RealDisk.create_dir_all(&unfinished).unwrap();
-    write(&RealDisk, &unfinished.join("rest"), b"of a creation that did not end");
+    let unfinished = dir.join(name(0, 0) + ".tmp");
+    RealDisk.create_dir_all(&dir).unwrap();
+    write(&RealDisk, &unfinished, b"of a creation that did not end");
     assert!(!Wal::exists(&RealDisk, &dir).unwrap());
     let wal = Wal::create(real(), &dir, &metadata()).unwrap();
     assert!(Wal::exists(&RealDisk, &dir).unwrap());
@@ -123,7 +123,7 @@ fn released_segments_are_purged_oldest_first() {
 fn a_log_has_one_owner() {
     let dir = scratch("owner").join("wal");
     let wal = full(&dir, 1);
-    assert!(matches!(Wal::open_sized(real(), &dir, &snapshot(0, 0), SEGMENT), Err(Error::Locked)));
+    assert!(matches!(Wal::open_sized(real(), &dir, &snapshot(0, 0), SEGMENT), Err(Error::Locked(_))));
     let tail = RealDisk.open(&dir.join(name(1, 6)), OpenMode::ReadWrite).unwrap();
     assert!(!tail.try_lock(LockKind::OpenFileDescription).unwrap(), "a new segment is locked too");
     assert_eq!(
@@ -231,9 +231,10 @@ fn overwritten_entries_are_not_replayed() {
 fn a_purged_file_stays_whole_for_a_backup_that_has_opened_or_linked_it() {
     let (dir, step) = (scratch("purge-steps"), disk::BACKGROUND_STEP_BYTES);
     RealDisk.create_dir_all(&dir).unwrap();
-    let files = ["a.wal", "b.wal"].map(|name| RealDisk.open(&dir.join(name), OpenMode::Create).unwrap());
+    let segments = [name(0, 0), name(1, 1)];
+    let files = segments.each_ref().map(|name| RealDisk.open(&dir.join(name), OpenMode::Create).unwrap());
     files.iter().for_each(|file| file.set_len(3 * step).unwrap());
-    std::fs::hard_link(dir.join("b.wal"), dir.join("backup")).unwrap();
-    assert_eq!(purge(&RealDisk, &dir, "wal", 0).unwrap(), ["a.wal", "b.wal"]);
+    std::fs::hard_link(dir.join(&segments[1]), dir.join("backup")).unwrap();
+    assert_eq!(purge(&RealDisk, &dir, "wal", 0).unwrap(), segments);
     assert_eq!(files.map(|file| file.len().unwrap()), [3 * step; 2]);
 }

@@ -8,7 +8,7 @@
 //! does not call [`finish`], such as Go etcd, fails to open the log instead of mixing old and new files.
 
 use crate::restart::Layout;
-use disk::{Disk, File, LockKind, OpenMode};
+use disk::{Disk, File, LockKind, OpenMode, ancestors::parent};
 use std::{
     io,
     path::{Path, PathBuf},
@@ -152,7 +152,7 @@ impl Paths {
 
 /// Returns the names of the log segments in `dir`, oldest first.
 pub(super) fn segments(disk: &dyn Disk, dir: &Path) -> io::Result<Vec<String>> {
-    Ok(disk.list(dir)?.into_iter().filter(|name| name.ends_with(".wal") && name != FENCE).collect())
+    Ok(wal::segment_names(disk, dir)?.into_iter().filter(|name| name != FENCE).collect())
 }
 
 /// Copies a file and syncs the copy. Chunks of zeroes, such as the unused end of a segment, take no space.
@@ -191,8 +191,4 @@ fn rename(disk: &dyn Disk, from: &Path, to: &Path) -> io::Result<()> {
 /// Removes a directory if it exists.
 fn remove(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
     if disk.exists(dir)? { disk.remove_dir_all(dir) } else { Ok(()) }
-}
-
-fn parent(path: &Path) -> &Path {
-    path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }

@@ -1,0 +1,176 @@
+//! Moves a member's files to `aside/N`, which is then a data directory of its own.
+//!
+//! The directories stay, because each may be a mount point or a link. Files on another file system go to `aside-N` in
+//! their own directory. The ticket records `N` during the move, so that the next start completes it after a crash.
+
+use super::{DataDir, Ticket};
+use std::{
+    io::{self, ErrorKind},
+    path::{Path, PathBuf},
+};
+
+/// The beginning of the name of a directory that keeps old files on their own file system.
+const NEARBY: &str = "aside-";
+
+impl DataDir {
+    /// Returns `aside/N`.
+    pub(super) fn move_aside(&self) -> io::Result<PathBuf> {
+        let ticket = self.read_ticket()?.unwrap_or_default();
+        let number = ticket.moving_to.map_or_else(|| self.unused_number(), Ok)?;
+        self.write_ticket(&Ticket { moving_to: Some(number), ..ticket.clone() })?;
+
+        let (disk, wal_dir) = (&*self.disk, &self.layout.wal_dir);
+        let target = self.target(number);
+        disk.create_dir_all(&target.join("member"))?;
+        disk::ancestors::sync(disk, &target.join("member"), 3)?;
+        // The log goes first, because a log must never lose its database.
+        match wal::move_segments(disk, wal_dir, &target.join("member/wal")) {
+            Err(error) if error.kind() == ErrorKind::CrossesDevices => {
+                wal::move_segments(disk, wal_dir, &nearby(wal_dir, number))?;
+                log_nearby(wal_dir, number);
+            }
+            moved => moved?,
+        }
+        for (from, to) in [(&self.layout.snap_dir, "member/snap"), (&self.path.join("member"), "member")] {
+            match self.move_files(from, &target.join(to)) {
+                Err(error) if error.kind() == ErrorKind::CrossesDevices => {
+                    self.move_files(from, &nearby(from, number))?;
+                    log_nearby(from, number);
+                }
+                moved => moved?,
+            }
+        }
+        self.write_ticket(&Ticket { moving_to: None, ..ticket })?;
+        Ok(target)
+    }
+
+    fn target(&self, number: u32) -> PathBuf {
+        self.path.join(format!("aside/{number}"))
+    }
+
+    fn unused_number(&self) -> io::Result<u32> {
+        let dirs = [&self.layout.wal_dir, &self.layout.snap_dir, &self.path.join("member")];
+        let mut number = 1;
+        loop {
+            let mut is_used = self.disk.exists(&self.target(number))?;
+            for dir in dirs {
+                is_used |= self.disk.exists(&nearby(dir, number))?;
+            }
+            if !is_used {
+                return Ok(number);
+            }
+            number += 1;
+        }
+    }
+
+    /// Durably moves the entries of `from`, except for the directories that stay in use.
+    fn move_files(&self, from: &Path, to: &Path) -> io::Result<()> {
+        if !self.disk.exists(from)? {
+            return Ok(());
+        }
+        self.disk.create_dir_all(to)?;
+        disk::ancestors::sync(&*self.disk, to, 1)?;
+        for name in self.disk.list(from)? {
+            let path = from.join(&name);
+            let is_in_use = self.layout.wal_dir.starts_with(&path) || self.layout.snap_dir == path;
+            if is_in_use || name.starts_with(NEARBY) || matches!(name.as_str(), "wal" | "lost+found") {
+                continue;
+            }
+            match self.disk.rename(&path, &to.join(&name)) {
+                // A directory of another user cannot be moved.
+                Err(error)
+                    if error.kind() == ErrorKind::PermissionDenied && path != self.layout.backend() =>
+                {
+                    log::warn!(error:%; "failed to set a file aside; it stays");
+                }
+                moved => moved?,
+            }
+        }
+        self.disk.sync_dir(to)?;
+        self.disk.sync_dir(from)
+    }
+}
+
+fn nearby(dir: &Path, number: u32) -> PathBuf {
+    dir.join(format!("{NEARBY}{number}"))
+}
+
+fn log_nearby(dir: &Path, number: u32) {
+    log::warn!(path:% = nearby(dir, number).display(); "set old files aside on their own file system");
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Rejoin, has_data, set_aside};
+    use disk::{
+        Disk, OpenMode,
+        sim::{Crash, Fault, FaultOn, SimDisk},
+    };
+    use member::restart::Layout;
+    use std::sync::Arc;
+
+    const SEGMENTS: [&str; 2] =
+        ["0000000000000000-0000000000000000.wal", "0000000000000001-0000000000000009.wal"];
+
+    fn data_dir(disk: &SimDisk) -> DataDir {
+        let layout = Layout { wal_dir: "ssd".into(), snap_dir: "d/member/snap".into(), segment_bytes: 4096 };
+        DataDir { disk: Arc::new(disk.clone()), path: "d".into(), layout }
+    }
+
+    fn disk_with_member() -> SimDisk {
+        let disk = SimDisk::new();
+        let others = ["ssd/table", "d/member/snap/db", "d/member/recovered-from"].map(PathBuf::from);
+        for path in SEGMENTS.map(|name| Path::new("ssd").join(name)).iter().chain(&others) {
+            disk.create_dir_all(path.parent().unwrap()).unwrap();
+            disk.open(path, OpenMode::Create).unwrap();
+        }
+        disk.crash(Crash::KeepUnsynced);
+        disk
+    }
+
+    fn list(disk: &SimDisk, dir: &str) -> Vec<String> {
+        disk.list(Path::new(dir)).unwrap()
+    }
+
+    #[test]
+    fn after_a_crash_the_files_are_all_in_place_or_all_aside() {
+        let disk = disk_with_member();
+        disk.record_crash_points(200);
+        set_aside(&data_dir(&disk), Rejoin::FoundingFailed).unwrap();
+        let mut moved = 0;
+        for (changes, point) in disk.take_crash_points() {
+            for seed in 0..10 {
+                let left = point.fork();
+                left.crash(Crash::Torn { seed });
+                let dir = data_dir(&left);
+                let has_begun = dir.read_ticket().unwrap().is_some_and(|ticket| ticket.moving_to.is_some());
+                if !has_begun && list(&left, "ssd").len() == 3 {
+                    assert_eq!(list(&left, "d/member/snap"), ["db"]);
+                    continue;
+                }
+                assert!(!has_data(&dir).unwrap(), "call {changes}");
+                assert_eq!(list(&left, "ssd"), ["table"]);
+                assert_eq!(list(&left, "d/aside"), ["1"]);
+                assert_eq!(list(&left, "d/aside/1/member"), ["recovered-from", "snap", "wal"]);
+                assert_eq!(list(&left, "d/aside/1/member/wal"), SEGMENTS);
+                assert_eq!(list(&left, "d/aside/1/member/snap"), ["db"]);
+                assert_eq!(dir.read_ticket().unwrap().unwrap().moving_to, None);
+                moved += 1;
+            }
+        }
+        assert!(moved > 100, "{moved}");
+    }
+
+    #[test]
+    fn a_log_on_another_file_system_stays_there() {
+        let disk = disk_with_member();
+        disk.create_dir_all(Path::new("ssd/aside-1")).unwrap();
+        disk.create_dir_all(Path::new("d/aside")).unwrap();
+        // The ticket changes two names, and `aside/2/member/wal` three. The next change moves a segment.
+        disk.inject(Fault { on: FaultOn::Name, after: 5, error: ErrorKind::CrossesDevices, lasting: false });
+        assert_eq!(data_dir(&disk).move_aside().unwrap(), Path::new("d/aside/2"));
+        assert_eq!(list(&disk, "ssd"), ["aside-1", "aside-2", "table"]);
+        assert_eq!(list(&disk, "ssd/aside-2"), SEGMENTS);
+    }
+}

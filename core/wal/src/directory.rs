@@ -1,0 +1,38 @@
+//! Tells the files that etcd makes from others in the same directory, and moves a log.
+//!
+//! Only the exact form of its name marks a file as etcd's. The directory itself is never renamed or removed, because it
+//! may be a mount point or a link.
+
+use crate::segment::{SegmentName, parse_hex};
+use disk::Disk;
+use std::{io, path::Path};
+
+/// The names of the segments in `dir`, oldest first. A missing directory has none.
+pub fn segment_names(disk: &dyn Disk, dir: &Path) -> io::Result<Vec<String>> {
+    let mut names = if disk.exists(dir)? { disk.list(dir)? } else { Vec::new() };
+    names.retain(|name| SegmentName::parse(name).is_some());
+    Ok(names)
+}
+
+/// Durably moves all segments of `from` into `to`, whose parent must be durable. Other files stay.
+///
+/// The oldest segment goes first, so a crash leaves the log's end in `from`. A second call completes the move.
+///
+/// # Errors
+/// `CrossesDevices` if `to` is on another file system; nothing has moved then. A directory inside `from` avoids that.
+pub fn move_segments(disk: &dyn Disk, from: &Path, to: &Path) -> io::Result<()> {
+    disk.create_dir_all(to)?;
+    disk::ancestors::sync(disk, to, 1)?;
+    for name in segment_names(disk, from)? {
+        disk.rename(&from.join(&name), &to.join(&name))?;
+        disk.sync_dir(to)?;
+        disk.sync_dir(from)?;
+    }
+    Ok(())
+}
+
+/// True for `<number>.<suffix>` and `<number>-<number>.<suffix>`, with 16 hex digits in each number.
+pub(crate) fn is_numbered(name: &str, suffix: &str) -> bool {
+    let numbers = name.strip_suffix(suffix).and_then(|stem| stem.strip_suffix('.'));
+    numbers.is_some_and(|numbers| numbers.splitn(2, '-').all(|digits| parse_hex(digits).is_some()))
+}

@@ -1,0 +1,110 @@
+//! Creates a log. Its first segment is written under a temporary name and then renamed, so a crash leaves a whole log or
+//! none.
+//!
+//! All of this happens inside the log's directory. That directory may be a mount point or a link, its parent may be
+//! read-only, and its other files may belong to someone else.
+
+use super::{Spare, Wal, lock};
+use crate::{
+    Result,
+    decoder::Segment,
+    encoder::{Encoder, Kind},
+    segment::{SEGMENT_BYTES, SegmentName, prepare_segment_sized},
+    segment_names,
+};
+use bytes::Bytes;
+use disk::{Disk, OpenMode};
+use prost::Message;
+use proto::{etcdserverpb, raftpb, walpb};
+use std::{io, path::Path, sync::Arc};
+
+const FIRST: SegmentName = SegmentName { seq: 0, index: 0 };
+
+impl Wal {
+    /// True if `dir` exists and holds at least one segment.
+    pub fn exists(disk: &dyn Disk, dir: &Path) -> Result<bool> {
+        Ok(!segment_names(disk, dir)?.is_empty())
+    }
+
+    /// Creates a log atomically, and `dir` if it is missing. The first records are CRC 0, the metadata and an empty
+    /// snapshot.
+    ///
+    /// # Errors
+    /// `AlreadyExists` when `dir` holds a log, [`crate::Error::Locked`], or any I/O error.
+    pub fn create(disk: Arc<dyn Disk>, dir: &Path, metadata: &etcdserverpb::Metadata) -> Result<Wal> {
+        Wal::create_sized(disk, dir, metadata, SEGMENT_BYTES)
+    }
+
+    /// [`Wal::create`] with segments of another size: simulations and tests cannot afford 64 MB each.
+    ///
+    /// # Errors
+    /// As [`Wal::create`].
+    pub fn create_sized(
+        disk: Arc<dyn Disk>,
+        dir: &Path,
+        metadata: &etcdserverpb::Metadata,
+        segment_bytes: u64,
+    ) -> Result<Wal> {
+        refuse_existing(&*disk, dir)?;
+        let metadata = Bytes::from(metadata.encode_to_vec());
+        let mut encoder = Encoder::new(0);
+        encoder.crc_mark();
+        encoder.bytes(Kind::Metadata, &metadata);
+        let nothing = walpb::Snapshot { index: Some(0), term: Some(0), conf_state: None };
+        encoder.message(Kind::Snapshot, &nothing);
+        let first = write_first(&*disk, dir, encoder.pending(), segment_bytes)?;
+        let offset = encoder.pending().len() as u64;
+        encoder.clear();
+        Ok(Wal {
+            disk,
+            dir: dir.to_path_buf(),
+            segment_bytes,
+            metadata,
+            state: raftpb::HardState::default(),
+            last_index: 0,
+            encoder,
+            segments: vec![first],
+            offset,
+            unsynced: false,
+            spare: Spare::default(),
+            failure: None,
+        })
+    }
+}
+
+fn refuse_existing(disk: &dyn Disk, dir: &Path) -> Result<()> {
+    if Wal::exists(disk, dir)? {
+        return Err(disk::error::failed("create a log in", dir, io::ErrorKind::AlreadyExists.into()).into());
+    }
+    Ok(())
+}
+
+/// Durably creates the first segment with `records`, and returns it locked.
+fn write_first(disk: &dyn Disk, dir: &Path, records: &[u8], segment_bytes: u64) -> Result<Segment> {
+    disk.create_dir_all(dir)?;
+    let temporary = dir.join(format!("{FIRST}.tmp"));
+    let claim = || {
+        disk.open(&temporary, OpenMode::Create)?;
+        lock(disk, &temporary, FIRST)
+    };
+    // Lock the file before emptying it, because another process may have been given the same directory.
+    let mut first = claim()?;
+    if let Err(error) = prepare_segment_sized(disk, &temporary, segment_bytes) {
+        log::warn!(path:% = temporary.display(), error:% = error; "failed to prepare the first WAL segment");
+        drop(first);
+        first = claim()?;
+    }
+    let publish = || -> Result<()> {
+        first.file.write_at(records, 0)?;
+        first.file.sync_data()?;
+        refuse_existing(disk, dir)?;
+        Ok(disk.rename(&temporary, &dir.join(FIRST.to_string()))?)
+    };
+    publish().inspect_err(|_| {
+        // Free the space, but report the first error.
+        _ = disk.remove_file(&temporary);
+    })?;
+    disk.sync_dir(dir)?;
+    disk::ancestors::sync(disk, dir, 1)?;
+    Ok(first)
+}
