@@ -40,6 +40,11 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Member {{ $labels.server_id }} has the alarm {{ $labels.alarm_type }}, so writes fail. See docs/recovery.md.
+      - alert: EtcdMembersDiffer
+        expr: quorate_hash_mismatch_peers{job="etcd"} > 0
+        labels: {severity: critical}
+        annotations:
+          summary: The keys of {{ $labels.instance }} differ from those of {{ $value }} of its peers. See docs/recovery.md.
       - alert: EtcdLeaderChangesOften
         expr: increase(etcd_server_leader_changes_seen_total{job="etcd"}[15m]) > 3
         labels: {severity: warning}

@@ -172,6 +172,7 @@ fn compaction(flags: &Flags, mode: Mode) -> Compaction {
 fn corruption(flags: &Flags) -> Corruption {
     Corruption {
         periodic: flags.duration("corrupt-check-time").to_std(),
+        hash_check: flags.duration("quorate-hash-check-interval").to_std(),
         compaction: flags
             .gates()
             .is_on("CompactHashCheck")

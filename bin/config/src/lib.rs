@@ -174,13 +174,15 @@ impl Cluster {
     }
 }
 
-/// The intervals of the leader's corruption checks.
+/// The intervals of the corruption checks.
 #[derive(Clone, Debug)]
 pub struct Corruption {
     /// Time between two comparisons of the members' data hashes. Zero disables the check.
     pub periodic: Duration,
     /// Time between two comparisons of the members' compaction hashes. `None` disables the check.
     pub compaction: Option<Duration>,
+    /// Time between two of Quorate's comparisons of hashes, which every member runs. Zero disables them.
+    pub hash_check: Duration,
 }
 
 #[derive(Clone, Debug)]

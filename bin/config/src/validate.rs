@@ -232,7 +232,12 @@ fn check_features(flags: &Flags) -> Result<(), Invalid> {
 /// Refuses intervals below [`INTERVAL_MIN`], with which a periodic check would run without pause. Zero is accepted
 /// here, because it disables a check.
 fn check_intervals(flags: &Flags) -> Result<(), Invalid> {
-    for flag in ["compact-hash-check-time", "corrupt-check-time", "downgrade-check-time"] {
+    for flag in [
+        "compact-hash-check-time",
+        "corrupt-check-time",
+        "downgrade-check-time",
+        "quorate-hash-check-interval",
+    ] {
         let given = flags.duration(flag);
         let is_used = flag != "compact-hash-check-time" || flags.gates().is_on("CompactHashCheck");
         if is_used && given.0 != 0 && given < INTERVAL_MIN {

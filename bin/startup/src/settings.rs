@@ -102,7 +102,10 @@ pub fn server_config(
     let positive_ms = |interval: Duration| Some(interval.as_millis() as u64).filter(|ms| *ms > 0);
     Ok(server::Config {
         assembly,
-        upkeep: upkeep::Config { process: process(config)? },
+        upkeep: upkeep::Config {
+            process: process(config)?,
+            hash_check_ms: positive_ms(config.corruption.hash_check),
+        },
         member: member_settings(config, member_id, cluster_id, budget.limit()),
         raft: NodeConfig {
             id: member_id,
@@ -138,6 +141,9 @@ fn process(config: &Config) -> Result<upkeep::Process, String> {
         number: u64::from_le_bytes(number),
         peer_urls,
         is_auto: config.cluster.auto().is_some(),
+        build: format!("{} {}", config::version::OWN, config::version::commit()),
+        has_corruption_checks: !config.corruption.periodic.is_zero()
+            || config.corruption.compaction.is_some(),
     })
 }
 

@@ -19,9 +19,9 @@ use call::{
 };
 use member::reader::ReadDone;
 
-/// Identifies the linearizable reads and reader jobs that the server starts for itself. The API never uses this value
-/// for a waiting call.
-pub const SERVER_TOKEN: u64 = 1 << 63;
+/// Identifies the linearizable reads and reader jobs that the server starts for itself. The API never uses these
+/// values for a waiting call.
+pub const SERVER_TOKENS: std::ops::Range<u64> = 1 << 63..(1 << 63) + 8;
 
 /// The client API of one member, with all its open calls.
 #[derive(Debug)]
@@ -117,8 +117,10 @@ impl Api {
     pub fn tick(&mut self, cx: &mut Context<'_>) {
         self.services.tick(&mut self.shared.env(cx));
         let waits = &self.shared.waits;
-        cx.member
-            .forget(|token| token != SERVER_TOKEN && !waits.contains(token), |id| !waits.needs_proposal(id));
+        cx.member.forget(
+            |token| !SERVER_TOKENS.contains(&token) && !waits.contains(token),
+            |id| !waits.needs_proposal(id),
+        );
     }
 
     /// Fails expired calls without running the other timers.

@@ -39,7 +39,7 @@ mod status;
 mod timeouts;
 mod waits;
 
-pub use api::{Api, SERVER_TOKEN};
+pub use api::{Api, SERVER_TOKENS};
 pub use clients::ClientCalls;
 pub use cluster::Promotions;
 pub use config::Config;

@@ -11,7 +11,7 @@ use mvcc::{HashJob, HashKv};
 use notation::hex;
 
 /// Identifies a check's linearizable read and its hash job. The API never uses this value.
-pub const TOKEN: u64 = api::SERVER_TOKEN;
+pub const TOKEN: u64 = api::SERVER_TOKENS.start;
 
 /// The state of the checks, together with the parts of the server that they use.
 pub struct CorruptionChecks<'a> {

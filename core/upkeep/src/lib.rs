@@ -5,41 +5,63 @@
 
 mod clones;
 mod context;
+mod hashes;
 mod status;
+mod survey;
 
 pub use context::{Context, Outputs, Response};
 pub use status::Process;
 
 use call::{HttpRequest, http, peer::RequestId};
 use clones::CloneCheck;
+use hashes::HashCheck;
 use member::{Fault, Member};
+use mvcc::HashKv;
 use status::Status;
+
+/// Identify the hash jobs and linearizable reads of the policies. They are among `api::SERVER_TOKENS`.
+pub const TOKENS: [u64; 2] = [(1 << 63) + 1, (1 << 63) + 2];
 
 /// The settings of all policies.
 #[derive(Clone, Debug, Default)]
 pub struct Config {
     pub process: Process,
+    /// Time between two comparisons of the members' hashes. `None` disables them.
+    pub hash_check_ms: Option<u64>,
 }
 
 /// Work and news for the driver.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Event {}
+pub enum Event {
+    /// A comparison of hashes has ended. `compared` peers had a comparable hash, and `differing` peers are known to
+    /// have other keys than this member.
+    HashesCompared { compared: usize, differing: usize },
+}
 
 #[derive(Debug)]
 pub struct Upkeep {
     process: Process,
     clones: CloneCheck,
+    hashes: Option<HashCheck>,
     out: Outputs,
 }
 
 impl Upkeep {
     pub fn new(config: Config) -> Upkeep {
-        Upkeep { process: config.process, clones: CloneCheck::default(), out: Outputs::default() }
+        Upkeep {
+            process: config.process,
+            clones: CloneCheck::default(),
+            hashes: config.hash_check_ms.map(HashCheck::new),
+            out: Outputs::default(),
+        }
     }
 
     /// Call this once per heartbeat interval.
     pub fn tick(&mut self, cx: &mut Context<'_>) -> Result<(), Fault> {
         self.clones.tick(&self.process, cx, &mut self.out);
+        if let Some(hashes) = &mut self.hashes {
+            hashes.tick(&self.process, cx, &mut self.out)?;
+        }
         Ok(())
     }
 
@@ -77,6 +99,16 @@ impl Upkeep {
 
     pub fn on_response(&mut self, token: u64, response: &Response, cx: &mut Context<'_>) {
         self.clones.on_response((token, response), &self.process, cx, &mut self.out);
+        if let Some(hashes) = &mut self.hashes {
+            hashes.on_response(token, response);
+        }
+    }
+
+    /// Takes the result of a reader job whose tag is one of the [`TOKENS`].
+    pub fn on_own_hash(&mut self, tag: u64, hash: HashKv) {
+        if let (hashes::TAG, Some(hashes)) = (tag, &mut self.hashes) {
+            hashes.on_own_hash(hash);
+        }
     }
 
     /// The requests, responses and events that the server has yet to hand over.

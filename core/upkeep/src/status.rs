@@ -14,20 +14,38 @@ pub struct Process {
     pub peer_urls: Vec<String>,
     /// True under `--initial-cluster-state=auto`.
     pub is_auto: bool,
+    /// Identifies the program's source code.
+    pub build: String,
+    /// True if one of etcd's periodic corruption checks is switched on.
+    pub has_corruption_checks: bool,
 }
 
 /// The body of `GET /quorate/process`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Status {
     pub cluster_id: u64,
     pub member_id: u64,
     pub process: u64,
+    pub build: String,
+    pub has_corruption_checks: bool,
+    pub revision: i64,
+    /// True while a compaction has rows left to delete.
+    pub is_compacting: bool,
 }
 
 impl Status {
     pub fn of(process: &Process, cx: &Context<'_>) -> Status {
-        let settings = cx.member.settings();
-        Status { cluster_id: settings.cluster_id, member_id: settings.member_id, process: process.number }
+        let (settings, state) = (cx.member.settings(), cx.member.state());
+        Status {
+            cluster_id: settings.cluster_id,
+            member_id: settings.member_id,
+            process: process.number,
+            build: process.build.clone(),
+            has_corruption_checks: process.has_corruption_checks,
+            revision: state.revision(),
+            is_compacting: state.mvcc().compactions_queued() > 0,
+        }
     }
 }
 

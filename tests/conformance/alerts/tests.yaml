@@ -176,6 +176,19 @@ tests:
           - exp_labels: {severity: warning, job: etcd, instance: a}
             exp_annotations: {summary: "Member a uses over 80 % of its file descriptors."}
 
+  - name: the keys of two members differ until a repair
+    interval: 1m
+    input_series:
+      - {series: 'quorate_hash_mismatch_peers{job="etcd", instance="a"}', values: 0 2 0}
+    alert_rule_test:
+      - {eval_time: 0m, alertname: EtcdMembersDiffer, exp_alerts: []}
+      - eval_time: 1m
+        alertname: EtcdMembersDiffer
+        exp_alerts:
+          - exp_labels: {severity: critical, job: etcd, instance: a}
+            exp_annotations: {summary: "The keys of a differ from those of 2 of its peers. See docs/recovery.md."}
+      - {eval_time: 2m, alertname: EtcdMembersDiffer, exp_alerts: []}
+
   - name: a certificate expires and is renewed
     interval: 1m
     input_series:

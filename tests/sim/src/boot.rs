@@ -52,6 +52,7 @@ impl Boot {
                 ..defaults.api
             },
             upkeep: upkeep::Config {
+                hash_check_ms: Some(3000),
                 process: upkeep::Process {
                     number: seed,
                     peer_urls: self
@@ -61,6 +62,12 @@ impl Boot {
                         .map(|auto| auto.peer_urls.clone())
                         .unwrap_or_default(),
                     is_auto: self.assembly.auto.is_some(),
+                    build: String::new(),
+                    has_corruption_checks: self
+                        .corruption_checks
+                        .periodic_ms
+                        .or(self.corruption_checks.compaction_ms)
+                        .is_some(),
                 },
             },
             assembly: self.assembly.clone(),

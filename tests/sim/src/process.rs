@@ -68,6 +68,8 @@ pub enum Effect {
     Respond(RequestId, HttpResponse),
     Notice(Notice),
     Assembly(assembly::Event),
+    /// The member reports that its keys differ from a peer's.
+    HashMismatch,
     /// The server has exited. This is always the last effect of a process.
     Exit(Exit),
 }

@@ -151,6 +151,8 @@ families! {
     auto_newcomers: Labelled<Gauge, 0> = labelled("quorate_auto_newcomers_waiting", "Hosts without data that wait for a place in the cluster.", []),
     auto_steps: Labelled<Counter, 1> = labelled("quorate_auto_steps_total", "Automatic changes of the membership that this member has made.", ["step"]),
     certificate_days_left: Labelled<Gauge, 1> = labelled("quorate_certificate_days_left", "Whole days until the first certificate in a file expires; negative afterwards.", ["file"]),
+    hash_comparisons: Labelled<Counter, 0> = labelled("quorate_hash_comparisons_total", "Hashes of peers that this member has compared with its own.", []),
+    hash_mismatches: Labelled<Gauge, 0> = labelled("quorate_hash_mismatch_peers", "Peers whose keys differ from this member's.", []),
     no_leader: Labelled<Gauge, 1> = labelled("quorate_no_leader_info", "1 while this member reports that it has no leader.", ["reason"]),
     rounds: Labelled<Histogram, 1> = labelled_histogram("quorate_loop_cpu_seconds", "CPU time of one round of a thread's loop.", ["thread"], [1e-4, 2e-4, 5e-4, 1e-3, 2e-3, 5e-3, 1e-2, 2e-2, 5e-2, 1e-1].into()),
 

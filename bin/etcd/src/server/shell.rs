@@ -260,7 +260,10 @@ impl Driver for Shell {
             Output::Assembly(assembly::Event::Verdict { token, verdict }) => {
                 self.clients.web.operator.answer(token, verdict)
             }
-            Output::Upkeep(event) => match event {},
+            Output::Upkeep(upkeep::Event::HashesCompared { compared, differing }) => {
+                self.metrics.hash_comparisons.with([]).add(compared as u64);
+                self.metrics.hash_mismatches.with([]).set(differing as i64);
+            }
             Output::AcceptClients => self.accept_clients(),
             Output::MessageRefused(error) => log::warn!(error:% = error; "failed to process Raft message"),
         }

@@ -80,6 +80,9 @@ impl Server {
             JobResult::Read(ReadDone::HashKv { tag: corruption_checks::TOKEN, hash }) => {
                 self.corruption_checks().on_local_hash(hash);
             }
+            JobResult::Read(ReadDone::HashKv { tag, hash }) if upkeep::TOKENS.contains(&tag) => {
+                self.upkeep.on_own_hash(tag, hash)
+            }
             JobResult::Read(done) => self.with_api(|api, cx| api.read_done(done, cx)),
             JobResult::Secret { ticket, result } => {
                 self.with_api(|api, cx| api.secret_done(ticket, result, cx))

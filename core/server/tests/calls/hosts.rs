@@ -6,7 +6,7 @@ use call::{
 };
 use disk::{Disk, sim::SimDisk};
 use member::{
-    Fault, Member,
+    Cause, Fault, Member,
     restart::{self, Bootstrap, InitialMember, Layout, NewCluster},
 };
 use proto::{Message, etcdserverpb as pb, raftpb};
@@ -46,11 +46,20 @@ pub struct Host {
     pub end: Option<Result<Exit, Fault>>,
     pub accepts_clients: bool,
     pub messages_sent: usize,
+    /// If set, the host receives its index in place of each `?` that follows `value` in an entry.
+    pub garbles_entries: bool,
+    /// The number of peers that were compared and that differ, for each comparison of hashes.
+    pub comparisons: Vec<(usize, usize)>,
 }
 
 impl Host {
     pub fn member(&self) -> &Member {
         self.server.member()
+    }
+
+    /// The cause of the fault that has ended the process.
+    pub fn damage(&self) -> Option<Cause> {
+        self.end.as_ref()?.as_ref().err().map(Fault::cause)
     }
 }
 
@@ -98,6 +107,8 @@ impl Hosts {
             end: None,
             accepts_clients: false,
             messages_sent: 0,
+            garbles_entries: false,
+            comparisons: Vec::new(),
         });
         self.all.len() - 1
     }
@@ -162,6 +173,9 @@ impl Hosts {
             Output::Request(request) => self.request(from, request),
             Output::Response(id, response) => self.respond(id, Some(response)),
             Output::AcceptClients => self.all[from].accepts_clients = true,
+            Output::Upkeep(upkeep::Event::HashesCompared { compared, differing }) => {
+                self.all[from].comparisons.push((compared, differing));
+            }
             _ => {}
         }
     }
@@ -169,8 +183,17 @@ impl Hosts {
     /// Every process with the receiver's ID gets the message.
     fn send(&mut self, from: usize, message: raftpb::Message) {
         self.all[from].messages_sent += 1;
-        for host in self.all.iter_mut().filter(|host| host.member().settings().member_id == message.to()) {
-            host.driver.peer_events.push(PeerEvent::Messages(vec![message.clone()]));
+        let is_receiver = |host: &Host| host.member().settings().member_id == message.to();
+        for (index, host) in self.all.iter_mut().enumerate().filter(|(_, host)| is_receiver(host)) {
+            let mut message = message.clone();
+            for entry in message.entries.iter_mut().filter(|_| host.garbles_entries) {
+                let mut data = entry.data().to_vec();
+                if let Some(at) = data.windows(6).position(|window| window == b"value?") {
+                    data[at + 5] = index as u8;
+                    entry.data = Some(data.into());
+                }
+            }
+            host.driver.peer_events.push(PeerEvent::Messages(vec![message]));
         }
     }
 

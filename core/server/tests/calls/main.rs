@@ -2,6 +2,7 @@
 
 mod clones;
 mod cluster;
+mod hashes;
 mod hosts;
 mod lifecycle;
 

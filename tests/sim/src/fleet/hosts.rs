@@ -328,6 +328,7 @@ impl Fleet {
                 Effect::Transmit(call, frame) => self.on_frame(call, frame),
                 Effect::PeerRequest(request) => self.send_request(slot, request),
                 Effect::Respond(id, response) => self.respond(slot, id, response),
+                Effect::HashMismatch => self.check(Err(format!("h{slot} reports a hash mismatch"))),
                 Effect::Notice(notice) => self.notice(slot, &notice),
                 Effect::Assembly(event) => self.assembly_event(slot, event),
                 Effect::Exit(exit) => self.exited(slot, exit),

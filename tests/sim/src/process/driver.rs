@@ -57,7 +57,9 @@ impl Driver for SimDriver<'_, '_> {
             Output::Request(request) => cx.effects.push(Effect::PeerRequest(cx.plant.request(request))),
             Output::Response(id, response) => cx.effects.push(Effect::Respond(id, response)),
             Output::Assembly(event) => cx.effects.push(Effect::Assembly(event)),
-            Output::Upkeep(event) => match event {},
+            Output::Upkeep(upkeep::Event::HashesCompared { differing, .. }) => {
+                cx.effects.extend((differing > 0).then_some(Effect::HashMismatch));
+            }
             Output::AcceptClients => {}
             // The leader refuses a new member's proposals until it has applied that member's addition. This is
             // harmless, because the member proposes again.

@@ -242,6 +242,9 @@ impl World {
                 Effect::PeerRequest(request) => self.send_peer_request(slot, request),
                 Effect::Respond(id, response) => self.respond(slot, id, response),
                 Effect::Assembly(event) => panic!("{event:?} without auto"),
+                Effect::HashMismatch => {
+                    self.evidence.report_violation(format!("m{slot} reports a hash mismatch"))
+                }
                 Effect::Notice(notice) => self.notice(slot, &notice),
             }
         }

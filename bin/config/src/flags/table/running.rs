@@ -119,6 +119,7 @@ pub const ROWS: &[Row] = &[
         "Threads for client connections, at most 8. 0 for a quarter of the cores; on one or two cores the main \
          loop then serves the connections itself.",
     ),
+    row("quorate-hash-check-interval", Kind::Duration, "1h", Quorate, "Time between two comparisons of this member's keys with its peers'; 0 for never.").unit("duration"),
     row("quorate-cluster-size", Kind::Uint, "", Quorate, "With --initial-cluster-state=auto: the number of voters. Required without --initial-cluster."),
     row("quorate-peers-dns", Kind::Text, "", Quorate, "With auto: a peer URL whose name has the addresses of all hosts.").unit("URL"),
     row("quorate-peers-file", Kind::Text, "", Quorate, "With auto: a file that lists the hosts, one name=URL a line.").unit("path"),

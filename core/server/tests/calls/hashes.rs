@@ -1,0 +1,112 @@
+//! The regular comparison of hashes.
+
+use crate::hosts::{Host, Hosts, like_go};
+use member::{Cause, Part};
+use proto::etcdserverpb as pb;
+use server::Config;
+
+const INTERVAL_S: u64 = 20;
+const ODD: usize = 2;
+
+fn checking(config: &mut Config) {
+    config.upkeep.hash_check_ms = Some(INTERVAL_S * 1000);
+}
+
+/// Founds a cluster in which each host of `odd` has applied a value of its own.
+fn diverged(names: &str, odd: &[usize], configure: impl Fn(&mut Config)) -> Hosts {
+    let mut hosts = Hosts::found(names, configure);
+    odd.iter().for_each(|host| hosts.all[*host].garbles_entries = true);
+    hosts.put(0, "value?");
+    hosts
+}
+
+fn differing(hosts: &Hosts) -> Vec<usize> {
+    hosts.all.iter().map(|host| host.comparisons.last().expect("a round has ended").1).collect()
+}
+
+/// Asserts that every member reports this many differing peers, keeps its data, and takes writes.
+fn expect_only_alert(hosts: &mut Hosts, expected: &[usize]) {
+    hosts.pass_seconds(3 * INTERVAL_S);
+    assert_eq!(differing(hosts), expected);
+    assert!(hosts.all.iter().all(|host| host.end.is_none() && host.member().state().alarms().is_empty()));
+    hosts.put(0, "more");
+}
+
+#[test]
+fn equal_members_compare_once_per_interval() {
+    let mut hosts = Hosts::found("abc", checking);
+    hosts.put(0, "value");
+    hosts.pass_seconds(INTERVAL_S + 1);
+    assert!(hosts.all.iter().all(|host| host.comparisons == [(2, 0)]));
+}
+
+#[test]
+fn without_an_interval_nothing_is_compared() {
+    let mut hosts = diverged("abc", &[ODD], |_| {});
+    hosts.pass_seconds(3 * INTERVAL_S);
+    assert!(hosts.all.iter().all(|host| host.comparisons.is_empty() && host.end.is_none()));
+}
+
+#[test]
+fn the_odd_member_asks_for_a_repair_after_the_second_mismatch() {
+    for is_compacted in [false, true] {
+        let mut hosts = diverged("abc", &[ODD], checking);
+        if is_compacted {
+            hosts.call(0, "Compact", &pb::CompactionRequest { revision: 2, physical: true });
+        }
+        hosts.until(|all| !all[ODD].comparisons.is_empty());
+        assert!(hosts.all[ODD].end.is_none());
+        hosts.pass_seconds(3);
+        assert_eq!(hosts.all[ODD].damage(), Some(Cause::Damage(Part::Database)));
+        hosts.pass_seconds(INTERVAL_S);
+        hosts.put(0, "more");
+        assert!(hosts.all[..ODD].iter().all(|host| host.end.is_none()));
+    }
+}
+
+#[test]
+fn without_a_majority_there_is_only_an_alert() {
+    expect_only_alert(&mut diverged("abc", &[1, 2], checking), &[2, 2, 2]);
+}
+
+#[test]
+fn beside_a_go_member_there_is_only_an_alert() {
+    let mut hosts = diverged("abc", &[ODD], checking);
+    hosts.all[1].interceptor = like_go;
+    expect_only_alert(&mut hosts, &[1, 1, 2]);
+}
+
+#[test]
+fn with_different_builds_there_is_only_an_alert() {
+    let mut hosts = diverged("abc", &[ODD], |config| {
+        checking(config);
+        config.upkeep.process.build = (config.upkeep.process.number == 0).to_string();
+    });
+    expect_only_alert(&mut hosts, &[1, 1, 2]);
+}
+
+#[test]
+fn etcds_checks_on_any_member_decide_first() {
+    let mut hosts = diverged("abc", &[ODD], |config| {
+        checking(config);
+        config.upkeep.process.has_corruption_checks = config.upkeep.process.number == 1;
+    });
+    expect_only_alert(&mut hosts, &[1, 1, 2]);
+}
+
+#[test]
+fn one_member_is_repaired_at_a_time() {
+    let mut hosts = diverged("abcde", &[3, 4], checking);
+    hosts.pass_seconds(3 * INTERVAL_S);
+    let id = |host: &Host| host.member().settings().member_id;
+    let repaired: Vec<u64> = hosts.all.iter().filter(|host| host.end.is_some()).map(id).collect();
+    assert_eq!(repaired, [id(&hosts.all[3]).min(id(&hosts.all[4]))]);
+}
+
+#[test]
+fn the_alert_ends_when_a_compaction_removes_the_difference() {
+    let mut hosts = diverged("abc", &[1, 2], checking);
+    expect_only_alert(&mut hosts, &[2, 2, 2]);
+    hosts.call(0, "Compact", &pb::CompactionRequest { revision: 3, physical: true });
+    expect_only_alert(&mut hosts, &[0, 0, 0]);
+}

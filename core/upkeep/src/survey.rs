@@ -1,0 +1,108 @@
+//! Asks peers for the hash of their keys, with the request that Go etcd answers too.
+//!
+//! Two hashes are comparable only at equal revision and compact revision.
+
+use crate::{Context, Outputs, Response, status};
+use call::peer::HashKvResponse;
+use member::Member;
+use mvcc::HashKv;
+use std::collections::BTreeMap;
+
+/// A peer is assumed to hash at least this many bytes of its database per millisecond, also on a slow and busy disk.
+const HASHED_BYTES_PER_MS_MIN: u64 = 10_000;
+
+/// The time that a peer with a database like this member's may take for a hash.
+pub fn timeout_ms(member: &Member) -> u64 {
+    member.settings().request_timeout_ms + member.state().root().size() / HASHED_BYTES_PER_MS_MIN
+}
+
+/// Asks for the hash at `revision`, or at the peer's current revision if that is 0. Returns the request's token.
+pub fn ask(urls: &[String], revision: i64, timeout_ms: u64, cx: &Context<'_>, out: &mut Outputs) -> u64 {
+    status::get(urls, "/members/hashkv", format!("{{\"revision\":{revision}}}"), timeout_ms, cx, out)
+}
+
+/// Decodes the response to [`ask`] with this revision. etcd before 3.6 does not state the revision that it has hashed.
+pub fn parse(response: &Response, revision: i64) -> Option<HashKv> {
+    let HashKvResponse { header, hash, compact_revision, hash_revision } = status::parse(response)?;
+    let hash_revision =
+        [hash_revision, revision, header.revision].into_iter().find(|revision| *revision != 0)?;
+    Some(HashKv { hash, hash_revision, compact_revision, current_revision: header.revision })
+}
+
+/// The number of voters that form a majority.
+pub fn quorum(member: &Member) -> usize {
+    member.state().members().voters().count() / 2 + 1
+}
+
+/// Names members for a log line.
+pub fn names(ids: impl IntoIterator<Item = u64>, member: &Member) -> String {
+    let name = |id| member.state().members().get(id).map_or(notation::hex(id), |peer| peer.name_or_id());
+    ids.into_iter().map(name).collect::<Vec<_>>().join(", ")
+}
+
+/// The hashes of several peers at one revision.
+#[derive(Debug)]
+pub struct Survey {
+    pub revision: i64,
+    pub compact_revision: i64,
+    /// The peers that have not responded, by the token of their request.
+    pending: BTreeMap<u64, u64>,
+    /// The comparable hashes, by member ID.
+    pub hashes: BTreeMap<u64, u32>,
+    /// True if a peer has responded without a comparable hash.
+    pub has_gaps: bool,
+}
+
+impl Survey {
+    pub fn start(
+        is_asked: impl Fn(u64) -> bool,
+        (revision, compact_revision): (i64, i64),
+        cx: &Context<'_>,
+        out: &mut Outputs,
+    ) -> Survey {
+        let mut survey = Survey {
+            revision,
+            compact_revision,
+            pending: BTreeMap::new(),
+            hashes: BTreeMap::new(),
+            has_gaps: false,
+        };
+        for peer in cx.member.state().members().iter().filter(|peer| is_asked(peer.id)) {
+            let token = ask(&peer.peer_urls, survey.asked_revision(), timeout_ms(cx.member), cx, out);
+            survey.pending.insert(token, peer.id);
+        }
+        survey
+    }
+
+    /// The revision to name in a request. For the revision of a compaction, a member would return that compaction's own
+    /// hash, which has the previous compact revision.
+    pub fn asked_revision(&self) -> i64 {
+        if self.revision == self.compact_revision { 0 } else { self.revision }
+    }
+
+    pub fn on_response(&mut self, token: u64, response: &Response) {
+        let Some(peer) = self.pending.remove(&token) else { return };
+        match parse(response, self.asked_revision()) {
+            Some(hash)
+                if (hash.hash_revision, hash.compact_revision) == (self.revision, self.compact_revision) =>
+            {
+                self.hashes.insert(peer, hash.hash);
+            }
+            _ => self.has_gaps |= response.is_ok(),
+        }
+    }
+
+    pub fn is_complete(&self) -> bool {
+        self.pending.is_empty()
+    }
+
+    /// Returns the hash that a majority of all voters has reported.
+    pub fn majority_hash(&self, member: &Member) -> Option<u32> {
+        let voters = member.state().members().voters();
+        let hashes: Vec<u32> = voters.filter_map(|voter| self.hashes.get(&voter.id).copied()).collect();
+        hashes
+            .iter()
+            .copied()
+            .find(|hash| hashes.iter().filter(|other| *other == hash).count() >= quorum(member))
+    }
+}
