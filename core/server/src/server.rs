@@ -64,7 +64,8 @@ impl Server {
         let consensus = Consensus::new(node, RequestIds::new(id, unix_ms));
         let compaction = config.auto_compaction.map(|policy| AutoCompaction::new(policy, now_ms));
         let mut member = Member::new(config.member, consensus, state, compaction, snapshot_index, unix_ms);
-        let upkeep = Upkeep::new(config.upkeep);
+        let mut upkeep = Upkeep::new(config.upkeep);
+        upkeep.on_start(&mut member);
         if is_only_voter && !upkeep.is_suspended(&member) {
             member.campaign_once_applied();
         }
@@ -264,6 +265,7 @@ impl Server {
             self.member.long_entry_applied(applied, &mut self.out);
         }
         self.corruption_checks().take_read();
+        self.with_upkeep(Upkeep::after_apply)?;
         let applied_entries = self.member.applied_index() > index;
         let changed_keys = self.member.state().revision() > revision;
         driver.observe(Phase::AfterApply { applied_entries, changed_keys }, self);

@@ -6,6 +6,7 @@
 mod clones;
 mod context;
 mod hashes;
+mod restored;
 mod status;
 mod survey;
 
@@ -17,6 +18,7 @@ use clones::CloneCheck;
 use hashes::HashCheck;
 use member::{Fault, Member};
 use mvcc::HashKv;
+use restored::RestoreCheck;
 use status::Status;
 
 /// Identify the hash jobs and linearizable reads of the policies. They are among `api::SERVER_TOKENS`.
@@ -43,6 +45,8 @@ pub struct Upkeep {
     process: Process,
     clones: CloneCheck,
     hashes: Option<HashCheck>,
+    /// Set until restored data is known to be the cluster's.
+    restored: Option<RestoreCheck>,
     out: Outputs,
 }
 
@@ -52,14 +56,31 @@ impl Upkeep {
             process: config.process,
             clones: CloneCheck::default(),
             hashes: config.hash_check_ms.map(HashCheck::new),
+            restored: None,
             out: Outputs::default(),
         }
+    }
+
+    /// Call this before the member's first turn.
+    pub fn on_start(&mut self, member: &mut Member) {
+        self.restored = RestoreCheck::start(member);
+    }
+
+    /// Call this in every turn, after entries were applied and before the API takes the member's outputs.
+    #[inline]
+    pub fn after_apply(&mut self, cx: &mut Context<'_>) -> Result<(), Fault> {
+        if let Some(restored) = &mut self.restored
+            && restored.advance(cx, &mut self.out)?
+        {
+            self.restored = None;
+        }
+        Ok(())
     }
 
     /// Call this once per heartbeat interval.
     pub fn tick(&mut self, cx: &mut Context<'_>) -> Result<(), Fault> {
         self.clones.tick(&self.process, cx, &mut self.out);
-        if let Some(hashes) = &mut self.hashes {
+        if let Some(hashes) = self.hashes.as_mut().filter(|_| self.restored.is_none()) {
             hashes.tick(&self.process, cx, &mut self.out)?;
         }
         Ok(())
@@ -67,7 +88,7 @@ impl Upkeep {
 
     /// False while the member's data may be wrong. The member then accepts no clients.
     pub fn may_serve(&self) -> bool {
-        true
+        self.restored.is_none()
     }
 
     /// True while another process may be this member. Raft and the caretaker must stand still then.
@@ -102,12 +123,18 @@ impl Upkeep {
         if let Some(hashes) = &mut self.hashes {
             hashes.on_response(token, response);
         }
+        if let Some(restored) = &mut self.restored {
+            restored.on_response(token, response, cx);
+        }
     }
 
     /// Takes the result of a reader job whose tag is one of the [`TOKENS`].
     pub fn on_own_hash(&mut self, tag: u64, hash: HashKv) {
         if let (hashes::TAG, Some(hashes)) = (tag, &mut self.hashes) {
             hashes.on_own_hash(hash);
+        }
+        if let (restored::TOKEN, Some(restored)) = (tag, &mut self.restored) {
+            restored.on_own_hash(hash);
         }
     }
 

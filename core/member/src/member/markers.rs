@@ -31,8 +31,10 @@ pub(super) struct Markers {
     /// The cumulative size of the log up to `index`; see [`crate::raft::Node::log_bytes`].
     bytes: u64,
     pending: Option<Pending>,
-    /// True if a snapshot is needed now, because the log may name a cluster version that an older release refuses.
+    /// True if a snapshot is needed now, for example because the log may name a cluster version that an older release refuses.
     forced: bool,
+    /// See [`Member::hold_disk_snapshots`].
+    is_held: bool,
     /// The applied index when the in-memory log was last trimmed.
     trimmed_at: u64,
 }
@@ -40,7 +42,7 @@ pub(super) struct Markers {
 impl Markers {
     /// `index` is the index of the log's last marker.
     pub fn new(index: u64, forced: bool) -> Markers {
-        Markers { index, bytes: 0, pending: None, forced, trimmed_at: index }
+        Markers { index, bytes: 0, pending: None, forced, is_held: false, trimmed_at: index }
     }
 
     pub fn force(&mut self) {
@@ -60,6 +62,16 @@ impl Markers {
 }
 
 impl Member {
+    /// Takes no disk snapshot for now, so that a restart begins at the same marker as this process did.
+    pub fn hold_disk_snapshots(&mut self) {
+        self.markers.is_held = true;
+    }
+
+    /// Ends the hold, and takes a disk snapshot at once.
+    pub fn release_disk_snapshots(&mut self) {
+        (self.markers.is_held, self.markers.forced) = (false, true);
+    }
+
     /// Trims the in-memory log and starts a disk snapshot, if either is due.
     pub(super) fn maybe_snapshot(&mut self, out: &mut Outputs) {
         let index = self.queue.applied_index;
@@ -78,7 +90,7 @@ impl Member {
             self.markers.forced && index >= self.state.consistent_index() && index != self.markers.index;
         let due = index.saturating_sub(self.markers.index) > self.settings.snapshot_entries
             || bytes.saturating_sub(self.markers.bytes) > bytes_max;
-        if !(due || forced) || self.markers.pending.is_some() {
+        if !(due || forced) || self.markers.is_held || self.markers.pending.is_some() {
             return;
         }
         out.notices.push(Notice::SnapshotTriggered { applied: index, last: self.markers.index, forced });

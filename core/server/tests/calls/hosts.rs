@@ -7,10 +7,11 @@ use call::{
 use disk::{Disk, sim::SimDisk};
 use member::{
     Cause, Fault, Member,
+    log_writer::LogDone,
     restart::{self, Bootstrap, InitialMember, Layout, NewCluster},
 };
 use proto::{Message, etcdserverpb as pb, raftpb};
-use server::{Config, Exit, Output, PeerEvent, Server, inline::InlineDriver};
+use server::{Config, Exit, JobResult, Output, PeerEvent, Server, inline::InlineDriver};
 use std::sync::Arc;
 
 const HEARTBEAT_MS: u64 = 100;
@@ -46,6 +47,8 @@ pub struct Host {
     pub end: Option<Result<Exit, Fault>>,
     pub accepts_clients: bool,
     pub messages_sent: usize,
+    /// The number of snapshots that the member has logged.
+    pub disk_snapshots: usize,
     /// If set, the host receives its index in place of each `?` that follows `value` in an entry.
     pub garbles_entries: bool,
     /// The number of peers that were compared and that differ, for each comparison of hashes.
@@ -107,6 +110,7 @@ impl Hosts {
             end: None,
             accepts_clients: false,
             messages_sent: 0,
+            disk_snapshots: 0,
             garbles_entries: false,
             comparisons: Vec::new(),
         });
@@ -160,7 +164,13 @@ impl Hosts {
         self.now_ms += HEARTBEAT_MS;
         let count = self.all.len();
         for index in (0..TURNS).flat_map(|_| 0..count) {
-            let Host { server, driver, end: end @ None, .. } = &mut self.all[index] else { continue };
+            let Host { server, driver, end: end @ None, disk_snapshots, .. } = &mut self.all[index] else {
+                continue;
+            };
+            let is_saved = |done: &LogDone| matches!(done, LogDone::SnapshotSaved { .. });
+            let has_saved =
+                |result: &&JobResult| matches!(result, JobResult::Logged(all) if all.iter().any(is_saved));
+            *disk_snapshots += driver.job_results.iter().filter(has_saved).count();
             driver.now_ms = self.now_ms;
             *end = server.turn(driver).transpose();
             driver.run_jobs().unwrap().into_iter().for_each(|output| self.execute(index, output));

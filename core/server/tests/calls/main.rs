@@ -5,6 +5,7 @@ mod cluster;
 mod hashes;
 mod hosts;
 mod lifecycle;
+mod restored;
 
 use cluster::{Cluster, FOLLOWER, LEADER};
 use proto::{

@@ -1,0 +1,143 @@
+//! Members that were restored from backups.
+
+use crate::hosts::{Hosts, layout, like_go, new_cluster};
+use disk::{Disk, OpenMode, sim::SimDisk};
+use member::{
+    Cause, Part,
+    restart::restored::{self, EntryId, Log},
+};
+use proto::etcdserverpb as pb;
+use std::sync::Arc;
+
+const FORGOT_LOG: Option<Cause> = Some(Cause::Damage(Part::Log));
+
+/// Returns the database of the first host, once it holds all applied entries.
+fn backup(hosts: &mut Hosts) -> Vec<u8> {
+    hosts.pass_seconds(1);
+    let mut image = hosts.all[0].member().state().root().image();
+    let mut bytes = Vec::new();
+    while image.remaining() > 0 {
+        bytes.extend_from_slice(&image.read(1 << 20).unwrap());
+    }
+    bytes
+}
+
+/// Returns a backup of a cluster that has put these values.
+fn backup_of(values: &[&str]) -> Vec<u8> {
+    let mut hosts = Hosts::found("z", |_| {});
+    values.iter().for_each(|value| hosts.put(0, value));
+    backup(&mut hosts)
+}
+
+/// Restores member `name` of the cluster `abc`, and starts it. A disk snapshot is due after every entry.
+fn restore(hosts: &mut Hosts, name: char, backup: &[u8]) -> usize {
+    let (disk, layout, cluster): (Arc<dyn Disk>, _, _) =
+        (Arc::new(SimDisk::new()), layout(), new_cluster("abc", name));
+    disk.create_dir_all(&layout.snap_dir).unwrap();
+    disk.open(&layout.backend(), OpenMode::Truncate).unwrap().write_at(backup, 0).unwrap();
+    restored::write_database(&disk, &layout.backend(), &cluster.members(), EntryId::FIRST, 0).unwrap();
+    let log = Log {
+        dir: &layout.wal_dir,
+        snap_dir: &layout.snap_dir,
+        segment_bytes: layout.segment_bytes,
+        first: EntryId::FIRST,
+    };
+    log.write(&disk, &cluster.members(), cluster.local_id().unwrap()).unwrap();
+    hosts.start(disk, cluster, |config| config.member.snapshot_entries = 0)
+}
+
+fn restore_all(backups: &[&[u8]]) -> Hosts {
+    let mut hosts = Hosts::default();
+    for (name, backup) in "abc".chars().zip(backups) {
+        restore(&mut hosts, name, backup);
+    }
+    hosts
+}
+
+/// Returns a cluster `abc` whose member `c` has never run.
+fn running_without_c() -> Hosts {
+    let mut hosts = Hosts::default();
+    for name in ['a', 'b'] {
+        hosts.start(Arc::new(SimDisk::new()), new_cluster("abc", name), |_| {});
+    }
+    hosts.until(|all| all.iter().all(|host| host.accepts_clients));
+    hosts
+}
+
+#[test]
+fn a_majority_with_one_backup_serves_as_soon_as_it_has_a_leader() {
+    let backup = backup_of(&["1", "2"]);
+    for is_go in [false, true] {
+        let mut hosts = restore_all(&[&backup, &backup]);
+        if is_go {
+            hosts.all[1].interceptor = like_go;
+        }
+        hosts.until(|all| all[0].member().is_published());
+        assert!(hosts.all[0].accepts_clients);
+        hosts.until(|all| all.iter().all(|host| host.accepts_clients && host.disk_snapshots > 0));
+    }
+}
+
+#[test]
+fn a_late_member_serves_after_writes_and_a_compaction() {
+    let backup = backup_of(&["1", "2"]);
+    let mut hosts = restore_all(&[&backup, &backup]);
+    hosts.until(|all| all.iter().all(|host| host.accepts_clients));
+    hosts.put(0, "3");
+    hosts.call(0, "Compact", &pb::CompactionRequest { revision: 4, physical: true });
+    hosts.pass_seconds(1);
+    let late = restore(&mut hosts, 'c', &backup);
+    hosts.until(|all| all[late].accepts_clients);
+}
+
+#[test]
+fn one_member_restored_into_a_running_cluster_never_serves() {
+    for has_load in [false, true] {
+        let mut hosts = running_without_c();
+        ["1", "2", "3"].iter().for_each(|value| hosts.put(0, value));
+        let backup = backup(&mut hosts);
+        let odd = restore(&mut hosts, 'c', &backup);
+        for _ in 0..200 {
+            if has_load { hosts.put(0, "more") } else { hosts.step() }
+        }
+        let host = &hosts.all[odd];
+        assert_eq!((host.damage(), host.accepts_clients, host.disk_snapshots), (FORGOT_LOG, false, 0));
+    }
+}
+
+#[test]
+fn the_member_with_another_backup_than_the_majority_never_serves() {
+    let common = backup_of(&["1", "2"]);
+    for other in [&["1"][..], &["1", "other"], &["1", "2", "3"]] {
+        let mut hosts = restore_all(&[&backup_of(other), &common, &common]);
+        hosts.until(|all| all[0].end.is_some() && all[1..].iter().all(|host| host.accepts_clients));
+        assert_eq!((hosts.all[0].damage(), hosts.all[0].accepts_clients), (FORGOT_LOG, false));
+    }
+}
+
+#[test]
+fn without_an_agreeing_majority_no_member_serves_or_gives_up_its_data() {
+    let [old, middle, new] = [&["1"][..], &["1", "2"], &["1", "2", "3"]].map(backup_of);
+    for backups in [&[&old[..], &middle, &new][..], &[&old, &new]] {
+        let mut hosts = restore_all(backups);
+        hosts.pass_seconds(90);
+        for host in &hosts.all {
+            assert!(host.member().is_published() && host.end.is_none());
+            assert_eq!(
+                (host.accepts_clients, host.disk_snapshots),
+                (false, 0),
+                "a restart must repeat the check"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_third_member_decides_between_two_backups() {
+    let [old, new] = [&["1"][..], &["1", "2"]].map(backup_of);
+    let mut hosts = restore_all(&[&old, &new]);
+    hosts.pass_seconds(20);
+    restore(&mut hosts, 'c', &old);
+    hosts.until(|all| all[0].accepts_clients && all[1].end.is_some() && all[2].accepts_clients);
+    assert_eq!(hosts.all[1].damage(), FORGOT_LOG);
+}

@@ -1,0 +1,322 @@
+//! Keeps a member that was restored from a backup from serving until its keys agree with a majority of the voters.
+//!
+//! A restore gives a member the IDs of its flags and a log that ends in a snapshot of term 1. Raft therefore cannot tell
+//! members that were restored from different backups apart. And a running cluster with those IDs sends a restored member
+//! its whole log, which the member applies on top of keys that already include it.
+//!
+//! The member takes part in raft meanwhile, because only applying the log shows the difference. It logs no snapshot of its
+//! own, so a restart repeats the check.
+//!
+//! A backup of the same cluster has equal hashes at old revisions, so an equal hash is not enough. A peer agrees if its
+//! *current* hash is also this member's at that revision, and the revision is at least this member's after catching up.
+
+use crate::{
+    Context, Outputs, Response,
+    survey::{self, Survey},
+};
+use call::peer::RequestError;
+use member::{Fault, Member, Part, reader::ReadJob};
+use mvcc::{HashJob, HashKv};
+use std::collections::BTreeMap;
+
+/// Identifies the reader job that computes this member's hash, and its linearizable read.
+pub const TOKEN: u64 = crate::TOKENS[1];
+
+/// Election timeouts for which a peer may lag behind this member. After that, its lower revision is a difference.
+const LAG_TIMEOUTS: u64 = 5;
+/// Differences in a row after which a peer counts as different.
+const DIFFERENCES_MIN: u32 = 2;
+/// Maximum election timeouts between two requests to a peer, which reads its whole database for each.
+const PAUSE_TIMEOUTS_MAX: u64 = 30;
+/// Election timeouts from catching up to the first log line about the wait. A repair begins before that.
+const FIRST_REPORT_TIMEOUTS: u64 = 15;
+/// Election timeouts between two log lines about the wait.
+const REPORT_TIMEOUTS: u64 = 60;
+
+/// A peer's hash at its current revision.
+#[derive(Clone, Copy, Debug)]
+struct Answer {
+    hash: HashKv,
+    /// The number of linearizable reads that had begun when it arrived.
+    reads_before: u64,
+}
+
+#[derive(Debug, Default)]
+struct Peer {
+    token: Option<u64>,
+    asked_ms: u64,
+    next_ask_ms: u64,
+    /// Requests that have timed out. Each adds to the time for the next, because the peer may have far more data.
+    timeouts: u64,
+    unjudged: Option<Answer>,
+    agrees: bool,
+    /// The number of differences in a row, and the hash that showed the last one.
+    differences: Option<(u32, HashKv)>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Verdict {
+    Agrees,
+    Differs,
+    /// The peer must be asked again.
+    Incomparable,
+}
+
+/// This member's position when it had caught up with the log.
+#[derive(Clone, Copy, Debug)]
+struct CaughtUp {
+    at_ms: u64,
+    revision: i64,
+    compact_revision: i64,
+}
+
+/// This member's side of the comparisons.
+#[derive(Debug, Default)]
+struct Local {
+    hashes: Vec<HashKv>,
+    is_hashing: bool,
+    is_reading: bool,
+    reads_begun: u64,
+    /// The number of the last linearizable read that was confirmed.
+    read_confirmed: u64,
+}
+
+impl Local {
+    /// Starts hashing unless a job runs. Returns false if the rows of this revision cannot be hashed.
+    fn hash(&mut self, revision: i64, cx: &mut Context<'_>) -> bool {
+        let revision = if revision == cx.member.state().revision() { 0 } else { revision };
+        if !self.is_hashing
+            && let Ok(HashJob::Work(work)) = cx.member.state_mut().hash_kv(revision)
+        {
+            cx.jobs.reads.push(ReadJob::HashKv { tag: TOKEN, work });
+            self.is_hashing = true;
+        }
+        self.is_hashing
+    }
+
+    fn read(&mut self, member: &mut Member) {
+        if !std::mem::replace(&mut self.is_reading, true) {
+            self.reads_begun += 1;
+            member.read(TOKEN);
+        }
+    }
+
+    /// Removes the outcome of the read from the member's outputs.
+    fn take_read(&mut self, jobs: &mut member::Outputs) {
+        let take = |tokens: &mut Vec<u64>| tokens.extract_if(.., |token| *token == TOKEN).count() > 0;
+        if take(&mut jobs.readable) {
+            (self.is_reading, self.read_confirmed) = (false, self.reads_begun);
+        }
+        self.is_reading &= !take(&mut jobs.cut_off);
+    }
+
+    /// Returns `None` while the verdict waits for a read or a hash of this member.
+    fn judge(
+        &mut self,
+        answer: Answer,
+        asked_ms: u64,
+        caught_up: CaughtUp,
+        cx: &mut Context<'_>,
+    ) -> Option<Verdict> {
+        let (HashKv { hash, hash_revision: revision, compact_revision, .. }, mvcc) =
+            (answer.hash, cx.member.state().mvcc());
+        // A snapshot from the leader can lower this member's revisions.
+        if revision < caught_up.revision.min(mvcc.revision())
+            || compact_revision < caught_up.compact_revision.min(mvcc.compact_revision())
+        {
+            let may_lag = asked_ms < caught_up.at_ms + LAG_TIMEOUTS * cx.member.settings().election_ms;
+            return Some(if may_lag { Verdict::Incomparable } else { Verdict::Differs });
+        }
+        if revision > mvcc.revision() || compact_revision > mvcc.compact_revision() {
+            if self.read_confirmed > answer.reads_before {
+                return Some(Verdict::Differs);
+            }
+            self.read(cx.member);
+            return None;
+        }
+        let is_comparable =
+            |own: &&HashKv| (own.hash_revision, own.compact_revision) == (revision, compact_revision);
+        match self.hashes.iter().find(is_comparable) {
+            Some(own) if own.hash == hash => Some(Verdict::Agrees),
+            // If no key is left, a hash includes the rows that a running compaction has yet to delete.
+            Some(_) if mvcc.compactions_queued() > 0 => Some(Verdict::Incomparable),
+            Some(_) => Some(Verdict::Differs),
+            None if compact_revision < mvcc.compact_revision() => Some(Verdict::Incomparable),
+            None => (!self.hash(revision, cx)).then_some(Verdict::Incomparable),
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+pub struct RestoreCheck {
+    /// The other voters, by ID.
+    peers: BTreeMap<u64, Peer>,
+    local: Local,
+    caught_up: Option<CaughtUp>,
+    /// Finds out whether the peers that differ from this member agree with each other.
+    survey: Option<Survey>,
+    next_survey_ms: u64,
+    next_report_ms: u64,
+}
+
+impl RestoreCheck {
+    /// Returns a check if the member is freshly restored. Call this before the member's first turn.
+    pub fn start(member: &mut Member) -> Option<RestoreCheck> {
+        let index = member.applied_index();
+        let is_restored = index > 0 && member.consensus().node().term_of(index) == Some(1);
+        is_restored.then(|| {
+            member.hold_disk_snapshots();
+            RestoreCheck::default()
+        })
+    }
+
+    /// Call this in every turn, after entries were applied. Returns true once the member may serve.
+    pub fn advance(&mut self, cx: &mut Context<'_>, out: &mut Outputs) -> Result<bool, Fault> {
+        self.local.take_read(cx.jobs);
+        if self.caught_up.is_none() && cx.member.is_published() {
+            let mvcc = cx.member.state().mvcc();
+            self.caught_up = Some(CaughtUp {
+                at_ms: cx.now_ms,
+                revision: mvcc.revision(),
+                compact_revision: mvcc.compact_revision(),
+            });
+            self.next_report_ms = cx.now_ms + FIRST_REPORT_TIMEOUTS * cx.member.settings().election_ms;
+            self.peers.values_mut().for_each(|peer| peer.next_ask_ms = 0);
+        }
+        self.ask_peers(cx, out);
+        let Some(caught_up) = self.caught_up else {
+            // All members hash during the election, so that a correct restore does not serve later for this check.
+            if self.local.hashes.is_empty() && !self.peers.is_empty() {
+                self.local.hash(0, cx);
+            }
+            return Ok(false);
+        };
+        self.judge_answers(caught_up, cx);
+        let own = cx.member.settings().member_id;
+        let agrees = |id| id == own || self.peers.get(&id).is_some_and(|peer| peer.agrees);
+        if cx.member.state().members().voters().filter(|voter| agrees(voter.id)).count()
+            >= survey::quorum(cx.member)
+        {
+            cx.member.release_disk_snapshots();
+            return Ok(true);
+        }
+        self.look_for_other_majority(cx, out)?;
+        if cx.now_ms >= self.next_report_ms {
+            self.next_report_ms = cx.now_ms + REPORT_TIMEOUTS * cx.member.settings().election_ms;
+            self.report(cx.member);
+        }
+        Ok(false)
+    }
+
+    pub fn on_response(&mut self, token: u64, response: &Response, cx: &Context<'_>) {
+        if let Some(survey) = &mut self.survey {
+            survey.on_response(token, response);
+        }
+        let (next_ask_ms, reads_before) = (self.next_attempt_ms(cx), self.local.reads_begun);
+        let Some(peer) = self.peers.values_mut().find(|peer| peer.token == Some(token)) else { return };
+        (peer.token, peer.next_ask_ms) = (None, next_ask_ms);
+        peer.timeouts += u64::from(matches!(response, Err(RequestError::TimedOut)));
+        peer.unjudged = survey::parse(response, 0).map(|hash| Answer { hash, reads_before });
+    }
+
+    pub fn on_own_hash(&mut self, hash: HashKv) {
+        self.local.is_hashing = false;
+        self.local.hashes.push(hash);
+    }
+
+    /// The pauses between attempts grow with the time since the member has caught up.
+    fn next_attempt_ms(&self, cx: &Context<'_>) -> u64 {
+        let waited_ms = self.caught_up.map_or(0, |caught_up| cx.now_ms - caught_up.at_ms);
+        let election_ms = cx.member.settings().election_ms;
+        cx.now_ms + (waited_ms / 4).clamp(election_ms / 10, PAUSE_TIMEOUTS_MAX * election_ms)
+    }
+
+    fn ask_peers(&mut self, cx: &Context<'_>, out: &mut Outputs) {
+        let (members, own) = (cx.member.state().members(), cx.member.settings().member_id);
+        self.peers.retain(|id, _| members.get(*id).is_some());
+        for voter in members.voters().filter(|voter| voter.id != own) {
+            let peer = self.peers.entry(voter.id).or_default();
+            if !peer.agrees
+                && peer.token.is_none()
+                && peer.unjudged.is_none()
+                && cx.now_ms >= peer.next_ask_ms
+            {
+                let timeout_ms = survey::timeout_ms(cx.member) * (1 + peer.timeouts);
+                (peer.token, peer.asked_ms) =
+                    (Some(survey::ask(&voter.peer_urls, 0, timeout_ms, cx, out)), cx.now_ms);
+            }
+        }
+    }
+
+    fn judge_answers(&mut self, caught_up: CaughtUp, cx: &mut Context<'_>) {
+        let mut has_judged = false;
+        for peer in self.peers.values_mut() {
+            let Some(answer) = peer.unjudged else { continue };
+            let Some(verdict) = self.local.judge(answer, peer.asked_ms, caught_up, cx) else { continue };
+            (peer.unjudged, peer.agrees, has_judged) = (None, verdict == Verdict::Agrees, true);
+            peer.differences = match verdict {
+                Verdict::Agrees => None,
+                Verdict::Differs => Some((peer.differences.map_or(1, |(count, _)| count + 1), answer.hash)),
+                Verdict::Incomparable => peer.differences,
+            };
+            if verdict == Verdict::Differs {
+                // The next verdict needs evidence of its own. A snapshot from the leader may have replaced the keys.
+                self.local.hashes.clear();
+            }
+        }
+        if has_judged && self.peers.values().all(|peer| peer.unjudged.is_none()) {
+            self.local.hashes.retain(|own| own.hash_revision == cx.member.state().revision());
+        }
+    }
+
+    /// The peers that differ from this member, with their last hashes.
+    fn differing(&self) -> BTreeMap<u64, HashKv> {
+        let confirmed = |peer: &Peer| peer.differences.filter(|(count, _)| *count >= DIFFERENCES_MIN);
+        self.peers.iter().filter_map(|(id, peer)| Some((*id, confirmed(peer)?.1))).collect()
+    }
+
+    /// Fails if a majority agrees on other keys. The peers are compared at the highest of their revisions, because equal
+    /// hashes at a lower one would not show that they are equal now.
+    fn look_for_other_majority(&mut self, cx: &Context<'_>, out: &mut Outputs) -> Result<(), Fault> {
+        if let Some(mut survey) = self.survey.take_if(|survey| survey.is_complete()) {
+            self.next_survey_ms = self.next_attempt_ms(cx);
+            let differing = self.differing();
+            survey.hashes.retain(|id, _| differing.contains_key(id));
+            if let Some(majority) = survey.majority_hash(cx.member) {
+                survey.hashes.retain(|_, hash| *hash == majority);
+                let evidence = format!(
+                    "this member was restored from a backup, and its keys differ from a majority's ({}); a restore must \
+                     replace the data of all members",
+                    survey::names(survey.hashes.into_keys(), cx.member)
+                );
+                return Err(Fault::Damage { part: Part::Log, evidence });
+            }
+        }
+        if self.survey.is_none() && cx.now_ms >= self.next_survey_ms {
+            let differing = self.differing();
+            let newest = differing.values().map(|hash| (hash.hash_revision, hash.compact_revision)).max();
+            self.survey = newest
+                .filter(|_| differing.len() >= survey::quorum(cx.member))
+                .map(|at| Survey::start(|id| differing.contains_key(&id), at, cx, out));
+        }
+        Ok(())
+    }
+
+    fn report(&self, member: &Member) {
+        let differing = self.differing();
+        let is_unknown = |id: &u64| !differing.contains_key(id) && !self.peers[id].agrees;
+        let unknown = survey::names(self.peers.keys().copied().filter(is_unknown), member);
+        let action = match differing.is_empty() {
+            true => "start the other members, and check that this member reaches their peer URLs",
+            false => {
+                "start any stopped members; if that does not help, stop all members, and restore each of them from the \
+                 same file with `etcdutl snapshot restore`"
+            }
+        };
+        log::error!(
+            revision = member.state().revision(), "differing-peers" = survey::names(differing.keys().copied(), member),
+            "peers-without-answer" = unknown, action, see = "docs/errors.md";
+            "not serving: this member was restored from a backup, and no majority of the voters has the same keys"
+        );
+    }
+}
