@@ -6,6 +6,7 @@
 //! keys.
 
 mod force_new_cluster;
+mod old_restore;
 mod received;
 pub mod recover;
 pub mod restored;
@@ -352,6 +353,7 @@ fn resume(
     had_backend: bool,
 ) -> Result<Opened, Error> {
     let (snapshot, v2_store) = choose_snapshot(disk, layout, &committer.reader())?;
+    old_restore::complete(&**disk, layout, &snapshot, &mut committer)?;
     let index = consistent_index(&committer.reader())?;
     let indices = (snapshot.index() > 0).then_some((snapshot.index(), index));
     if snapshot.index() > index {

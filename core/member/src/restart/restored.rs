@@ -59,12 +59,17 @@ pub fn write_database(
             "added member"
         );
     }
-    for (key, number) in [(meta::CONSISTENT_INDEX, first.last_index(members)), (meta::TERM, first.term)] {
+    put_position(&mut buffer, EntryId { term: first.term, index: first.last_index(members) });
+    let Some(batch) = buffer.seal() else { unreachable!("it holds changes") };
+    backend.commit(&batch).map(drop).map_err(text)
+}
+
+/// Sets the consistent index and its term.
+pub(super) fn put_position(buffer: &mut Buffer, applied: EntryId) {
+    for (key, number) in [(meta::CONSISTENT_INDEX, applied.index), (meta::TERM, applied.term)] {
         let value = Bytes::copy_from_slice(&number.to_be_bytes());
         buffer.put(Bucket::Meta, Bytes::from_static(key), value);
     }
-    let Some(batch) = buffer.seal() else { unreachable!("it holds changes") };
-    backend.commit(&batch).map(drop).map_err(text)
 }
 
 /// Raises the latest revision by `by`, so that it does not decrease for clients that saw revisions newer than the

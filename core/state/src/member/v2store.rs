@@ -52,7 +52,7 @@ impl Membership {
     }
 
     /// Parses a v2 store. User data written through the v2 API is an error, because it would be lost.
-    pub(crate) fn from_v2(bytes: &[u8], learners_max: usize) -> Result<Membership, String> {
+    pub fn from_v2(bytes: &[u8], learners_max: usize) -> Result<Membership, String> {
         let store: Value = serde_json::from_slice(bytes).map_err(|e| format!("v2 store: {e}"))?;
         let root = &store["Root"];
         for (name, node) in children(root) {
