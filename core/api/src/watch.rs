@@ -301,7 +301,7 @@ fn field_len(event: &Event) -> usize {
 }
 
 /// Sends the events of one delivery in fragments below `limit` bytes, and returns the bytes sent. An event is never
-/// split.
+/// split. All fragments have the same header, because clientv3 joins them under the header of the first.
 fn send_events(
     outbox: &mut Outbox,
     call: CallId,

@@ -1,6 +1,8 @@
 //! Checks that a watcher received every event of the history exactly once and in order.
 //!
-//! It does not matter how the events were batched into responses, or how often the client reopened its stream.
+//! It does not matter how the events were batched into responses, or how often the client reopened its stream. A client
+//! may resume after the revision in a response's header, so no header may be ahead of events that are still to come.
+//! Responses that create or cancel a watcher are exempt: they carry the store's revision.
 
 use crate::{
     operation::Keys,
@@ -8,12 +10,16 @@ use crate::{
     violation::Violation,
 };
 
-/// An event or progress notification that a watcher received.
+/// An event, header or progress notification that a watcher received.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Received {
     Event {
         revision: i64,
         change: Change,
+    },
+    /// The header of a response with events, recorded after those events. Fragments count as one response.
+    Header {
+        revision: i64,
     },
     /// A progress notification: all events up to this revision have been delivered.
     Progress {
@@ -35,7 +41,7 @@ pub struct WatchHistory {
 }
 
 /// # Errors
-/// An event is missing, repeated, out of order or different from the history.
+/// An event is missing, repeated, out of order or different from the history, or a header is ahead of it.
 pub fn check(watched: &WatchHistory, revisions: &Revisions) -> Result<(), Violation> {
     let fail = |reason: String| {
         let WatchHistory { name, keys, start, .. } = watched;
@@ -53,9 +59,11 @@ pub fn check(watched: &WatchHistory, revisions: &Revisions) -> Result<(), Violat
                 Some((due, as_due)) if (due, as_due) == (*revision, change) => got = due,
                 due => return fail(misplaced(*revision, change, due, got)),
             },
-            Received::Progress { revision } => {
+            Received::Header { revision } | Received::Progress { revision } => {
                 if let Some((due, change)) = expected.next_if(|(due, _)| due <= revision) {
-                    return fail(format!("progress {revision} was reported before revision {due}: {change}"));
+                    let kind =
+                        if matches!(received, Received::Header { .. }) { "header" } else { "progress" };
+                    return fail(format!("{kind} {revision} was reported before revision {due}: {change}"));
                 }
             }
         }

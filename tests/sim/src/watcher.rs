@@ -134,6 +134,8 @@ impl Watcher {
                 self.next = self.next.max(revision + 1);
                 self.watched.received.push(Received::Event { revision, change });
             }
+            self.next = self.next.max(revision + 1);
+            self.watched.received.push(Received::Header { revision });
         }
     }
 }

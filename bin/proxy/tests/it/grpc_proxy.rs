@@ -115,7 +115,9 @@ async fn watchers_of_the_same_keys_share_a_watch() {
         watcher
     };
     let mut first = watch(7).await;
-    let event = first.next().await.unwrap().1.events.remove(0);
+    let mut notification = first.next().await.unwrap().1;
+    assert_eq!(notification.header.revision, 7, "the member's header may be ahead of further events");
+    let event = notification.events.remove(0);
     assert_eq!((event.kv.unwrap().key.as_ref(), event.prev_kv), (b"k".as_slice(), None));
     watch(8).await;
     assert_eq!(member.calls().iter().filter(|path| *path == WATCH).count(), 1);

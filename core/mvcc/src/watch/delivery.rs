@@ -30,6 +30,7 @@ pub enum Delivery {
     Events {
         stream: StreamId,
         watch_id: i64,
+        /// With this delivery, the watcher has all its events up to this revision. The store may be further ahead.
         revision: i64,
         fragment: bool,
         events: Vec<Event>,

@@ -526,7 +526,8 @@ impl Hub {
                 watcher.sent = true;
                 self.queued += stream.queue(self.epoch, &events);
                 let (stream, watch_id, fragment) = (watcher.stream, watcher.watch_id, watcher.fragment);
-                self.out.push(Delivery::Events { stream, watch_id, revision: pass.to, fragment, events });
+                // The pass may have stopped before `pass.to`, and clients resume after the header's revision.
+                self.out.push(Delivery::Events { stream, watch_id, revision: next - 1, fragment, events });
             }
             watcher.next = watcher.next.max(next);
             if watcher.next > revision {

@@ -7,7 +7,8 @@
 //! event is lost.
 //!
 //! Invariants: a watcher gets each revision at most once, in order; its events of one revision are in one delivery; a
-//! change is encoded once for all watchers that receive it together.
+//! change is encoded once for all watchers that receive it together; after events or a progress notification with the
+//! revision `r`, a watcher gets no event at or below `r`.
 
 mod delivery;
 mod event;

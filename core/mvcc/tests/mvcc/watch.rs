@@ -262,7 +262,7 @@ fn a_blocked_stream_catches_up_from_history() {
     assert_eq!((watched.hub.slow_count(), watched.begin_pass()), (1, false));
     watched.hub.set_blocked(STREAM, false);
     watched.catch_up();
-    assert_eq!(watched.sent(), ["0 r5: put b r3", "0 r5: put a r5"]);
+    assert_eq!(watched.sent(), ["0 r4: put b r3", "0 r5: put a r5"]);
     assert_eq!(watched.hub.slow_count(), 0);
     watched.delete("a", "c");
     assert_eq!(watched.sent(), ["0 r6: del a r6, del b r6"]);
@@ -281,7 +281,7 @@ fn events_beyond_the_stream_limit_come_from_history() {
     assert_eq!(watched.hub.slow_count(), 1);
     assert_eq!(watched.sent(), ["0 created r1", "0 r2: put a r2", "0 r3: put a r3"]);
     watched.catch_up();
-    assert_eq!(watched.sent(), ["0 r5: put a r4", "0 r5: put a r5"]);
+    assert_eq!(watched.sent(), ["0 r4: put a r4", "0 r5: put a r5"]);
     watched.put("a", "");
     assert_eq!(watched.sent(), ["0 r6: put a r6"]);
 }
@@ -488,6 +488,7 @@ impl Clients {
                         assert!(kv.mod_revision <= revision);
                         client.got.push((kv.mod_revision, kv.key.escape_ascii().to_string()));
                     }
+                    assert_eq!(client.got, client.expected_events(&self.changes, revision), "{client:?}");
                 }
                 Delivery::Compacted { stream, watch_id, .. } => {
                     self.open.get_mut(&(stream, watch_id)).unwrap().compacted = true;
@@ -562,7 +563,7 @@ fn run(ops: &[Op]) {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 600, ..ProptestConfig::default() })]
 
-    /// No event is skipped, duplicated or reordered, and progress is reported only after all events up to it.
+    /// No event is skipped, duplicated or reordered, and no header is ahead of events that are still to come.
     #[test]
     fn every_watcher_sees_its_changes_once(ops in prop::collection::vec(op(), 1..60)) {
         run(&ops);

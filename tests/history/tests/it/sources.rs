@@ -133,3 +133,18 @@ fn a_lease_does_not_end_early() {
         assert_eq!(checked.is_ok(), good, "{revoked:?} {gone:?} {fast_ppm}: {checked:?}");
     }
 }
+
+#[test]
+fn a_header_is_not_ahead_of_events_still_to_come() {
+    let mut revisions = Revisions::default();
+    for (revision, key) in [(2, "a"), (3, "other"), (4, "a")] {
+        revisions.record("m1", revision, vec![Change::put(key.into(), "v".into(), 0)]).unwrap();
+    }
+    let check = |revision| {
+        let mut watched = correct_watcher(&revisions, Keys::one("a"), 2);
+        watched.received.insert(1, Received::Header { revision });
+        watch::check(&watched, &revisions)
+    };
+    assert_eq!((check(2), check(3)), (Ok(()), Ok(())));
+    assert!(check(4).unwrap_err().to_string().contains("header 4 was reported before revision 4"));
+}

@@ -126,6 +126,11 @@ impl Broadcasts {
             for event in &mut notification.events {
                 self.namespace.strip_pairs(event.kv.iter_mut().chain(&mut event.prev_kv));
             }
+            // A Go member reports its current revision even if older events are still to come. Clients resume after
+            // the header's revision, and would miss those events.
+            if let Some(last) = notification.events.last().and_then(|event| event.kv.as_ref()) {
+                notification.header.revision = last.mod_revision;
+            }
             let mut group = shared.lock().await;
             if !group.deliver(number, &notification).await {
                 return;
@@ -204,10 +209,7 @@ impl Group {
         // Keep `next_revision` on the `created` response of a watch with an explicit start revision. Events older than
         // that response's revision may still follow.
         if broadcast.started || broadcast.next_revision == 0 {
-            // Prefer the last event's revision to the header's. The header has the store's current revision, even while
-            // the watch is still catching up on older events.
-            let last = notification.events.last().and_then(|event| event.kv.as_ref());
-            broadcast.next_revision = last.map_or(notification.header.revision, |kv| kv.mod_revision) + 1;
+            broadcast.next_revision = broadcast.next_revision.max(notification.header.revision + 1);
         }
         broadcast.started = true;
         for watcher in &mut broadcast.watchers {

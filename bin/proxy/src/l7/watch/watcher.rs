@@ -7,7 +7,13 @@ use proto::{
     etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchResponse, watch_create_request::FilterType},
     mvccpb::{Event, event::EventType},
 };
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 use tokio::{sync::Notify, time::timeout};
 
 /// How long a response may wait for space in the outbox before the stream is closed.
@@ -18,11 +24,13 @@ const SEND_TIMEOUT: Duration = Duration::from_millis(50);
 pub struct Stream {
     outbox: Outbox<WatchResponse>,
     timed_out: Notify,
+    /// True once a response was dropped. A later response would make the client resume after the dropped events.
+    has_gap: AtomicBool,
 }
 
 impl Stream {
     pub fn new(outbox: Outbox<WatchResponse>) -> Stream {
-        Stream { outbox, timed_out: Notify::new() }
+        Stream { outbox, timed_out: Notify::new(), has_gap: AtomicBool::new(false) }
     }
 
     /// An ID that is unique among the open streams.
@@ -32,8 +40,12 @@ impl Stream {
 
     /// Queues a response. If the client is too slow, closes the stream and returns false.
     pub async fn send(&self, response: WatchResponse) -> bool {
+        if self.has_gap.load(Ordering::Relaxed) {
+            return false;
+        }
         let sent = timeout(SEND_TIMEOUT, self.outbox.send(response)).await.is_ok();
         if !sent {
+            self.has_gap.store(true, Ordering::Relaxed);
             log::error!(
                 "failed to put a watch response on the watcher's proxy stream channel,err is timeout"
             );
