@@ -15,7 +15,7 @@ pub(crate) const REMOVED: &str = "the member has been permanently removed from t
 /// The reason why a message was not delivered.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum PostError {
-    /// The local member was removed from the cluster.
+    /// The local member, or the sender that the message names, was removed from the cluster.
     Removed,
     Incompatible(Incompatible),
     Failed(String),

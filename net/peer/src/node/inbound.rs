@@ -84,6 +84,11 @@ pub(super) fn check_members(cx: &mut Context, message: &Message) -> Result<(), R
     Err(Rejected::Unknown)
 }
 
+/// True for the message types that a follower passes on to its leader, with the original sender in them.
+pub(super) fn may_be_forwarded(kind: MessageType) -> bool {
+    matches!(kind, MessageType::MsgProp | MessageType::MsgReadIndex | MessageType::MsgTransferLeader)
+}
+
 fn check_type(message: &Message) -> Result<(), Rejected> {
     match message.r#type.map_or(Ok(MessageType::MsgHup), MessageType::try_from) {
         Ok(MessageType::MsgSnap) => Err(Rejected::BareSnapshot),

@@ -50,6 +50,8 @@ pub(super) enum Purpose {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Post {
     pub(super) peer: u64,
+    /// The sender that the message names. A forwarded message names the member that sent it first.
+    pub(super) from: u64,
     pub(super) kind: MessageType,
     pub(super) bytes: u64,
 }

@@ -81,6 +81,11 @@ impl Pipelines {
             Ok(response) => PostError::check(&response, endpoint, "/raft", to, &cx.identity),
             Err(error) => Err(PostError::Failed(error.to_string())),
         };
+        // A peer refuses a message by the sender that it names. For a forwarded message, the refusal says nothing about
+        // the local member or the connection.
+        if result == Err(PostError::Removed) && post.from != cx.identity.member_id {
+            return;
+        }
         let Err(error) = result else {
             cx.peers.activate(&mut cx.outbox, to);
             cx.counts.peer(to, |totals| totals.sent_bytes += post.bytes);
@@ -105,7 +110,12 @@ fn post(cx: &mut Context, message: &Message, endpoint: Endpoint) {
     put_request(&mut request, "POST", "/raft", endpoint.authority(), &headers, Framing::Length(bytes));
     message.encode(&mut request).expect("a BytesMut grows");
     cx.queue(Task::Exchange(Exchange {
-        purpose: Purpose::Post(Post { peer: message.to(), kind: message.r#type(), bytes }),
+        purpose: Purpose::Post(Post {
+            peer: message.to(),
+            from: message.from(),
+            kind: message.r#type(),
+            bytes,
+        }),
         endpoint,
         request: request.freeze(),
         response_bytes_max: RESPONSE_BYTES_MAX,

@@ -406,7 +406,10 @@ fn receive_message(cx: &mut Context, key: usize, head: &RequestHead, body: Bytes
     cx.counts.peer(sender, |totals| totals.received_bytes += bytes);
     let backlog = cx.peers.backlog(sender);
     let mut batch = Batch::new(backlog.unwrap_or_default());
+    let is_forwarded = message.from() != sender && inbound::may_be_forwarded(message.r#type());
     let rejected = inbound::admit(cx, message, &mut batch);
+    // Drop a removed member's forwarded message silently. A 403 would make a Go member that forwarded it stop.
+    let rejected = rejected.filter(|rejected| !(is_forwarded && *rejected == Rejected::Removed));
     cx.outbox.push_messages(batch);
     match rejected {
         None => HttpResponse { status: 204, headers: Vec::new(), body: Bytes::new() },

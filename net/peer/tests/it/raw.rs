@@ -138,11 +138,16 @@ fn requests_on_one_connection() {
 
 /// Accepts connections until one requests `path`, and sends the given response on it.
 fn serve_next(listener: &TcpListener, path: &str, response: &[u8]) -> TcpStream {
+    serve_request(listener, &format!("GET {path} "), response)
+}
+
+/// Like [`serve_next`], for a request whose head begins with `start`.
+fn serve_request(listener: &TcpListener, start: &str, response: &[u8]) -> TcpStream {
     loop {
         let (stream, _) = listener.accept().unwrap();
         stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         let mut reader = BufReader::new(stream);
-        if read_head(&mut reader).starts_with(&format!("GET {path} ")) {
+        if read_head(&mut reader).starts_with(start) {
             let mut stream = reader.into_inner();
             stream.write_all(response).unwrap();
             return stream;
@@ -307,4 +312,46 @@ fn a_posted_proposal_is_not_sent_again_when_its_connection_breaks() {
     drop(first);
     member.wait("the failure", |event| matches!(event, Event::Unreachable(2)).then_some(()));
     expect(send(MessageType::MsgVote), &mut accept());
+}
+
+const FORWARDED: [MessageType; 3] =
+    [MessageType::MsgProp, MessageType::MsgReadIndex, MessageType::MsgTransferLeader];
+
+#[test]
+fn a_peer_that_forwards_for_a_removed_member_is_not_refused() {
+    let member = Member::start(1);
+    member.transport.mark_removed(vec![7]);
+    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+    member.transport.add_peer(2, vec![format!("http://{}", silent.local_addr().unwrap())]);
+    // The transport has learned of both members once it dials.
+    silent.accept().unwrap();
+    for message in FORWARDED.map(|kind| message(kind, 7, 1)).into_iter().chain([heartbeat(2, 1)]) {
+        assert_eq!(exchange(&member, &post("/raft", MEMBER_HEADERS, &message.encode_to_vec())).0, 204);
+    }
+    assert_eq!(member.messages(1), [heartbeat(2, 1)]);
+}
+
+#[test]
+fn only_the_refusal_of_an_own_message_means_removal() {
+    let member = Member::start(1);
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    member.transport.add_peer(2, vec![format!("http://{}", listener.local_addr().unwrap())]);
+    // Sends a message, responds as a Go member does, and waits until the member has read the response.
+    let answer = |message: Message, status: &str, body: &str| {
+        member.transport.send(vec![message]);
+        let length = body.len();
+        let response =
+            format!("HTTP/1.1 {status}\r\nConnection: close\r\nContent-Length: {length}\r\n\r\n{body}");
+        let mut stream = serve_request(&listener, "POST /raft ", response.as_bytes());
+        stream.read_to_end(&mut Vec::new()).unwrap();
+    };
+    let removed = "{\"message\":\"cannot process message from removed member\"}";
+    FORWARDED.into_iter().for_each(|kind| answer(message(kind, 7, 2), "403 Forbidden", removed));
+    answer(heartbeat(1, 2), "204 No Content", "");
+    member.wait("the delivery", |event| {
+        assert!(!matches!(event, Event::Removed));
+        matches!(event, Event::Active(2)).then_some(())
+    });
+    answer(message(MessageType::MsgProp, 1, 2), "403 Forbidden", removed);
+    member.wait("the removal event", |event| matches!(event, Event::Removed).then_some(()));
 }
