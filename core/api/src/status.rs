@@ -108,10 +108,6 @@ pub fn timeout_applied() -> Status {
     new(UNAVAILABLE, "etcdserver: request timed out, waiting for the applied index took too long")
 }
 
-pub fn not_primary() -> Status {
-    new(UNKNOWN, "not a primary lessor")
-}
-
 pub fn learner() -> Status {
     new(FAILED_PRECONDITION, "etcdserver: rpc not supported for learner")
 }

@@ -6,7 +6,7 @@
 //!
 //! A leader has *stalled* if it has run no turn for a long time. After a stall it appends nothing until a read round
 //! confirms that it still leads. Another leader may have been elected meanwhile, which would overwrite those entries.
-//! If there is a new leader, the queued proposals are forwarded to it.
+//! If there is a new leader, the queued proposals are forwarded to it, except those that are tied to a term.
 
 use crate::{
     raft::{Node, Persist, RaftStatus, ReadIndex, Refused, Role},
@@ -76,9 +76,17 @@ struct Round {
 }
 
 #[derive(Debug)]
+struct Proposal {
+    request_id: u64,
+    data: Bytes,
+    /// If set, the proposal is dropped unless this member appends it as the leader of this term.
+    term: Option<u64>,
+}
+
+#[derive(Debug)]
 pub struct Consensus {
     node: Node,
-    proposals: Vec<(u64, Bytes)>,
+    proposals: Vec<Proposal>,
     /// Proposals that other members have forwarded to this member, each with its time of arrival.
     forwarded: Vec<(u64, raftpb::Message)>,
     /// Total size of `proposals` and `forwarded`.
@@ -212,9 +220,19 @@ impl Consensus {
 
     /// Queues a proposal; false when the queue is full.
     pub fn propose(&mut self, request_id: u64, data: Bytes) -> bool {
-        let fits = self.reserve(data.len() as u64);
+        self.queue(Proposal { request_id, data, term: None })
+    }
+
+    /// Like [`Consensus::propose`], for a decision that only the leader of the current term may make. The proposal is
+    /// never forwarded. If this member does not lead that term when the proposal leaves the queue, it is dropped.
+    pub fn propose_as_leader(&mut self, request_id: u64, data: Bytes) -> bool {
+        self.queue(Proposal { request_id, data, term: Some(self.status().term) })
+    }
+
+    fn queue(&mut self, proposal: Proposal) -> bool {
+        let fits = self.reserve(proposal.data.len() as u64);
         if fits {
-            self.proposals.push((request_id, data));
+            self.proposals.push(proposal);
         }
         fits
     }
@@ -304,10 +322,7 @@ impl Consensus {
     }
 
     fn submit(&mut self, turn: &mut Turn) {
-        // Submit nothing in the turn that reports the loss of leadership. The member must first get the chance to
-        // withdraw its leader-only proposals, such as revocations of expired leases.
-        let just_deposed = self.status.role == Role::Leader && !self.is_leader();
-        if just_deposed || !self.knows_leader() {
+        if !self.knows_leader() {
             return;
         }
         if self.has_proposals() && self.may_propose() {
@@ -316,10 +331,18 @@ impl Consensus {
                 // Invalid messages are dropped silently. If this member no longer leads, raft forwards the others.
                 let _ = self.node.step(&message);
             }
+            let led_term = self.is_leader().then(|| self.status().term);
+            let outdated =
+                self.proposals.extract_if(.., |queued| queued.term.is_some() && queued.term != led_term);
+            turn.dropped.extend(outdated.map(|proposal| proposal.request_id));
             while !self.proposals.is_empty() {
                 let count =
                     if self.is_leader() { self.proposals.len() } else { one_message(&self.proposals) };
-                let (ids, batch): (Vec<u64>, Vec<Bytes>) = self.proposals.drain(..count).unzip();
+                let (ids, batch): (Vec<u64>, Vec<Bytes>) = self
+                    .proposals
+                    .drain(..count)
+                    .map(|proposal| (proposal.request_id, proposal.data))
+                    .unzip();
                 if !self.node.propose(batch) {
                     turn.dropped.extend(ids);
                 }
@@ -396,8 +419,8 @@ impl Consensus {
     /// Drops queued proposals whose callers no longer wait.
     pub fn forget_proposals(&mut self, gone: impl Fn(u64) -> bool) {
         let queued_bytes = &mut self.queued_bytes;
-        self.proposals.retain(|(id, data)| {
-            let stays = !gone(*id);
+        self.proposals.retain(|Proposal { request_id, data, .. }| {
+            let stays = !gone(*request_id);
             *queued_bytes -= if stays { 0 } else { data.len() as u64 };
             stays
         });
@@ -413,7 +436,7 @@ impl Consensus {
     /// Request IDs of the proposals that are queued because there is no leader.
     pub fn unproposed(&self) -> impl Iterator<Item = u64> {
         let leaderless = self.status().leader == 0;
-        let proposals = self.proposals.iter().map(|(id, _)| *id);
+        let proposals = self.proposals.iter().map(|proposal| proposal.request_id);
         proposals.chain(self.changes.iter().map(|change| change.id())).filter(move |_| leaderless)
     }
 
@@ -427,10 +450,10 @@ fn bytes(message: &raftpb::Message) -> u64 {
 }
 
 /// Returns how many proposals from the front of the list fit into one message to the leader; always at least 1.
-fn one_message(proposals: &[(u64, Bytes)]) -> usize {
+fn one_message(proposals: &[Proposal]) -> usize {
     let mut bytes = 0;
-    let fits = proposals.iter().take_while(|(_, data)| {
-        bytes += data.len();
+    let fits = proposals.iter().take_while(|proposal| {
+        bytes += proposal.data.len();
         bytes <= FORWARD_BYTES_MAX
     });
     fits.count().max(1)

@@ -25,5 +25,5 @@ pub mod timeline;
 pub mod times;
 
 pub use fault::{Cause, Fault, Part};
-pub use member::{LongEntry, LongEntryApplied, Member, RaftHalf, Settings};
+pub use member::{Confirmation, LongEntry, LongEntryApplied, Member, RaftHalf, Settings};
 pub use outputs::{InstallJob, Notice, Outputs, SnapshotJob, Totals};

@@ -7,6 +7,7 @@
 mod apply_queue;
 mod batches;
 mod compaction;
+mod confirmation;
 mod expiry;
 mod internal;
 mod leader_entries;
@@ -17,6 +18,7 @@ mod stats;
 mod versions;
 mod watches;
 
+pub use confirmation::Confirmation;
 pub use long_entry::{LongEntry, LongEntryApplied, RaftHalf};
 
 use apply_queue::{ApplyQueue, Rows};
@@ -39,6 +41,7 @@ use crate::{
     raft::Role,
     reader::{ReadDone, ReadJob},
 };
+use bytes::Bytes;
 use mvcc::watch::Hub;
 use proto::raftpb;
 use state::{Applied, Context, Deadlines, Effect, Reject, State, Stop, Version, auth::Caller, space::Space};
@@ -54,6 +57,9 @@ const REVOKE_APPLY_GAP_MAX: u64 = 10_000;
 /// A turn stops applying after this many key changes, about half a millisecond of work. An entry without changes counts
 /// as one.
 const APPLIED_PER_TURN: usize = 128;
+
+/// [`Consensus::propose`] or [`Consensus::propose_as_leader`].
+type Enqueue = fn(&mut Consensus, u64, Bytes) -> bool;
 
 /// A member's configuration. Times are in milliseconds and sizes in bytes.
 ///
@@ -221,6 +227,16 @@ impl Member {
 
     /// Like [`Member::propose`], but the permissions of `caller` are checked when the entry is applied.
     pub fn propose_for(&mut self, caller: &Caller, payload: Payload<'_>) -> Result<u64, Refused> {
+        self.propose_with(Consensus::propose, caller, payload)
+    }
+
+    #[inline]
+    fn propose_with(
+        &mut self,
+        queue: Enqueue,
+        caller: &Caller,
+        payload: Payload<'_>,
+    ) -> Result<u64, Refused> {
         let gap = self.consensus.status().commit.saturating_sub(self.queue.applied_index)
             + self.consensus.held_back() as u64;
         let goes_first = self.settings.revokes_go_first && matches!(payload, Payload::LeaseRevoke(_));
@@ -231,7 +247,7 @@ impl Member {
         if data.len() > self.settings.request_bytes_max {
             return Err(Refused::TooLarge);
         }
-        if !self.consensus.propose(id, data) {
+        if !queue(&mut self.consensus, id, data) {
             return Err(Refused::TooManyRequests);
         }
         Ok(id)
@@ -266,7 +282,8 @@ impl Member {
 
     /// Drops queued work whose callers no longer wait. Proposals that raft already has may still be applied.
     pub fn forget(&mut self, gone_reads: impl Fn(u64) -> bool, gone_requests: impl Fn(u64) -> bool) {
-        self.consensus.forget_reads(&gone_reads);
+        let confirmations = &self.expiry.confirmations;
+        self.consensus.forget_reads(|token| !confirmations.owns(token) && gone_reads(token));
         self.queue.forget_reads(&gone_reads);
         let internal = &self.proposer.internal;
         self.consensus.forget_proposals(|id| !internal.contains_key(&id) && gone_requests(id));
@@ -307,6 +324,7 @@ impl Member {
     pub fn turn(&mut self, now_ms: u64, out: &mut Outputs) -> Result<(), state::Error> {
         self.now_ms = now_ms;
         self.leader_duties(out);
+        self.begin_confirmation();
         self.consensus.hold(self.batches.is_backlogged());
         let turn = self.consensus.turn(now_ms);
         self.take_turn(turn, out);
@@ -334,6 +352,7 @@ impl Member {
     pub fn wake_ms(&self) -> Option<u64> {
         let queued = self.consensus.has_queued()
             || self.expiry.has_more()
+            || self.expiry.confirmations.is_due()
             || self.watches.hub.has_cold_rows()
             || self.may_apply()
             || self.queue.may_read();
@@ -345,7 +364,8 @@ impl Member {
         backend.chain([queued, self.expiry.wake_ms()]).flatten().min()
     }
 
-    fn take_turn(&mut self, turn: Turn, out: &mut Outputs) {
+    fn take_turn(&mut self, mut turn: Turn, out: &mut Outputs) {
+        self.expiry.confirmations.observe(&mut turn);
         for job in turn.persist {
             if let Some(snapshot) = &job.snapshot {
                 self.begin_install(job.number, snapshot);
@@ -377,7 +397,7 @@ impl Member {
             }
         }
         for (before, now) in turn.changed {
-            if now.role != Role::Leader {
+            if before.role == Role::Leader {
                 self.forget_leader_proposals();
             }
             // Allow the NOSPACE alarm to be proposed again, because a leader change may lose the proposal in flight.

@@ -1,6 +1,7 @@
 //! Checks that no lease expires before its TTL, measured from the last acknowledged renewal.
 //!
-//! Late expiry is not a violation: a new leader restarts the TTL of every lease.
+//! Late expiry is not a violation: a new leader restarts the TTL of every lease. Every response counts, even one
+//! from a leader that had already been replaced.
 
 use crate::{operation::Timestamp, violation::Violation};
 

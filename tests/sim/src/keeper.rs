@@ -52,8 +52,6 @@ pub struct Keeper {
     renewals_left: u64,
     /// The call in flight and its start time.
     current: Option<(CallId, PendingCall, Micros)>,
-    /// The machine that received the call.
-    slot: usize,
     /// True from a successful grant until the keeper gives the lease up or finds it missing.
     held: bool,
     /// The keeper's lock key, while it holds the lock.
@@ -69,7 +67,6 @@ impl Keeper {
             ttl_s: 0,
             renewals_left: 0,
             current: None,
-            slot: 0,
             held: false,
             locked: None,
         }
@@ -120,7 +117,6 @@ impl Keeper {
     fn send(&mut self, pending: PendingCall, request: Request, scene: &mut Scene<'_>) {
         let Some(slot) = scene.any_up() else { return scene.wake(200 * MS) };
         let call = scene.call(slot, request, TIMEOUT);
-        self.slot = slot;
         self.current = Some((call, pending, scene.now));
     }
 
@@ -161,7 +157,7 @@ impl Keeper {
             PendingCall::TimeToLive => {
                 if let Some(found) = response.message::<pb::LeaseTimeToLiveResponse>() {
                     self.held = found.ttl >= 0;
-                    self.note_end(called, scene);
+                    self.note_end(scene);
                 }
             }
             PendingCall::Unlock | PendingCall::Revoke => {}
@@ -174,20 +170,9 @@ impl Keeper {
         lease::Renewal { called, acknowledged: scene.now, ttl: self.ttl_s * SECOND }
     }
 
-    /// Whether the response to the call that started at `called` certainly came from the current leader. Only such
-    /// responses are recorded for the lease checker.
-    ///
-    /// A deposed leader keeps renewing leases until it steps down, as in Go etcd, and network delays can postpone that.
-    /// Its responses therefore guarantee nothing.
-    fn is_promise(&self, called: Micros, scene: &Scene<'_>) -> bool {
-        scene.slots[self.slot].leads_last || scene.led_since.is_some_and(|led| led < called)
-    }
-
-    /// If the current leader reported the lease missing, records the time, so that the checker can detect an early
-    /// expiry.
-    fn note_end(&self, called: Micros, scene: &mut Scene<'_>) {
+    /// If the lease was reported missing, records the time, so that the checker can detect an early expiry.
+    fn note_end(&self, scene: &mut Scene<'_>) {
         if !self.held
-            && self.is_promise(called, scene)
             && let Some(lease) = scene.evidence.leases.get_mut(&self.lease)
         {
             lease.seen_gone.get_or_insert(scene.now);
@@ -197,8 +182,8 @@ impl Keeper {
     /// Handles a keep-alive response. A TTL of 0 means that the lease does not exist.
     fn kept(&mut self, ttl_s: i64, called: Micros, scene: &mut Scene<'_>) {
         self.held = ttl_s > 0;
-        self.note_end(called, scene);
-        if self.held && self.is_promise(called, scene) {
+        self.note_end(scene);
+        if self.held {
             let renewal = self.renewal(called, scene);
             if let Some(lease) = scene.evidence.leases.get_mut(&self.lease) {
                 lease.renewals.push(renewal);

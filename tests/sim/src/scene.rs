@@ -26,8 +26,6 @@ pub struct MachineView {
     pub up: bool,
     /// True if the member considers itself the leader.
     pub leads: bool,
-    /// True if the member considers itself the leader, and no member has been the leader in a later term.
-    pub leads_last: bool,
     pub learner: bool,
     /// The store's revision, or 0 while the machine is down.
     pub revision: i64,
@@ -78,9 +76,6 @@ pub struct Scene<'a> {
     pub slots: &'a [MachineView],
     /// The number of voters according to the leader, or 0 without a leader.
     pub voters: usize,
-    /// If the leader of the newest term is the only member that considers itself the leader, the time at which that
-    /// became true. Otherwise `None`.
-    pub led_since: Option<Micros>,
     /// True during the final checks, when actors must start no new work.
     pub closing: bool,
     pub acts: Vec<Act>,

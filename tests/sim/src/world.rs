@@ -101,15 +101,6 @@ enum Event {
     Close,
 }
 
-/// The only member that considers itself the leader.
-#[derive(Clone, Copy, Debug)]
-struct SoleLeader {
-    /// The index of the leader's machine.
-    by: usize,
-    term: u64,
-    since: Micros,
-}
-
 /// The result of one seed.
 #[derive(Clone, Debug, Default)]
 pub struct Report {
@@ -164,8 +155,6 @@ pub struct World {
     calls_made: u64,
     peer_requests: BTreeMap<RequestId, PeerRequest>,
     peer_requests_made: u64,
-    last_leader_term: u64,
-    led: Option<SoleLeader>,
     /// True once the final checks have begun.
     closing: bool,
     report: Report,
@@ -220,8 +209,6 @@ impl World {
             calls_made: 0,
             peer_requests: BTreeMap::new(),
             peer_requests_made: 0,
-            last_leader_term: 0,
-            led: None,
             closing: false,
             report: Report::default(),
             plan,

@@ -226,7 +226,6 @@ impl Services {
     }
 
     pub fn tick(&mut self, env: &mut Env<'_>) {
-        self.leases.tick(env.now_ms);
         env.tokens.tick(env.now_ms);
         self.start_deferred_calls(env);
         self.fail_expired(env);

@@ -32,7 +32,7 @@ impl Services {
         self.ranges.advance(env);
         env.timer.current = CallTiming::default();
         self.maintenance.advance(env);
-        self.leases.retry_expired(env);
+        self.leases.after_turn(env);
         self.timeouts.observe_leadership(env);
         for wait in forward::send_due(env) {
             self.serve_as_leader(wait, env);

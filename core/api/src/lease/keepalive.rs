@@ -1,7 +1,7 @@
 //! One keep-alive stream. Its requests are answered strictly in order.
 //!
-//! The oldest request may have to wait for a read index, for entries to be applied, for a checkpoint to be cleared or
-//! for the leader's response. After a wait it is tried again from the start.
+//! The oldest request may have to wait for a confirmation of the leadership, for a read index, for entries to be applied,
+//! for a checkpoint to be cleared or for the leader's response. After a wait it is tried again from the start.
 
 use crate::{
     auth::{access, credentials::Credentials},
@@ -11,14 +11,32 @@ use crate::{
     waits::WaitFor,
 };
 use bytes::Bytes;
-use call::{CallId, Status};
+use call::{CallId, Charge, Status};
+use member::Confirmation;
 use prost::Message;
 use proto::etcdserverpb as pb;
 use state::{auth::Access, kv::HeaderFields, lease::Renewal};
 use std::{collections::VecDeque, mem};
 
-/// Maximum number of unanswered requests per stream. The stream fails if its client sends more.
-const QUEUED_MAX: usize = 1000;
+/// Maximum number of unanswered requests per stream. The stream fails if its client sends more. A client may renew all
+/// its leases at once, and all those requests wait for one confirmation.
+const QUEUED_MAX: usize = 100_000;
+
+/// A queue with room for at most this many requests (1 KiB) is not charged to the memory budget.
+const UNCHARGED_MAX: usize = 64;
+
+/// A request to renew a lease.
+#[derive(Clone, Copy, Debug)]
+pub struct KeepAlive {
+    pub lease: i64,
+    pub confirmation: Confirmation,
+}
+
+impl KeepAlive {
+    pub fn new(lease: i64, env: &Env<'_>) -> KeepAlive {
+        KeepAlive { lease, confirmation: env.member.next_confirmation() }
+    }
+}
 
 #[derive(Debug)]
 pub struct Stream {
@@ -26,8 +44,10 @@ pub struct Stream {
     credentials: Credentials,
     requires_leader: bool,
     is_half_closed: bool,
-    /// The lease IDs of the unanswered requests after the oldest. It is usually empty and unallocated.
-    queue: VecDeque<i64>,
+    /// The unanswered requests after the oldest. It is usually empty and unallocated.
+    queue: VecDeque<KeepAlive>,
+    /// The memory of a long queue.
+    charge: Option<Charge>,
     oldest: Progress,
 }
 
@@ -35,7 +55,7 @@ pub struct Stream {
 #[derive(Debug, Default)]
 struct Progress {
     /// `None` if all requests are answered.
-    lease: Option<i64>,
+    request: Option<KeepAlive>,
     is_waiting: bool,
     /// The response's header and revision. They are read first, so that the revision is never newer than the renewal.
     header: Option<(HeaderFields, i64)>,
@@ -46,9 +66,9 @@ struct Progress {
 pub enum StreamState {
     Open,
     /// The lease of the oldest request has expired. Call [`Stream::retry`] after the next turn.
-    AwaitsRevocation {
-        lease: i64,
-    },
+    AwaitsRevocation(KeepAlive),
+    /// Call [`Stream::retry`] once the oldest request no longer awaits its confirmation.
+    AwaitsConfirmation(KeepAlive),
     /// The client has closed its side, and all its requests are answered.
     Finished,
 }
@@ -61,6 +81,7 @@ impl Stream {
             requires_leader,
             is_half_closed: false,
             queue: VecDeque::new(),
+            charge: None,
             oldest: Progress::default(),
         }
     }
@@ -69,15 +90,22 @@ impl Stream {
         self.requires_leader
     }
 
-    pub fn enqueue(&mut self, body: Bytes) -> Result<(), Status> {
+    pub fn enqueue(&mut self, body: Bytes, env: &Env<'_>) -> Result<(), Status> {
         let request = pb::LeaseKeepAliveRequest::decode(&body[..])
             .map_err(|error| status::undecodable_in_stream(&error))?;
         if 1 + self.queue.len() >= QUEUED_MAX {
             return Err(status::too_many_requests());
         }
-        match self.oldest.lease {
-            None => self.oldest.lease = Some(request.id),
-            Some(_) => self.queue.push_back(request.id),
+        let request = KeepAlive::new(request.id, env);
+        match self.oldest.request {
+            None => self.oldest.request = Some(request),
+            Some(_) => self.queue.push_back(request),
+        }
+        if self.queue.capacity() > UNCHARGED_MAX {
+            let charge = self.charge.get_or_insert_with(|| env.budget.charge(0));
+            if !charge.try_set(self.queue.capacity() * size_of::<KeepAlive>()) {
+                return Err(status::too_many_requests());
+            }
         }
         Ok(())
     }
@@ -99,9 +127,12 @@ impl Stream {
 
     /// Answers the oldest request. A `ttl` of 0 means that the lease does not exist.
     pub fn respond(&mut self, ttl: i64, env: &mut Env<'_>) {
-        let Some(lease) = self.oldest.lease else { return };
+        let Some(KeepAlive { lease, .. }) = self.oldest.request else { return };
         let header = mem::take(&mut self.oldest).header;
-        self.oldest.lease = self.queue.pop_front();
+        self.oldest.request = self.queue.pop_front();
+        if self.queue.is_empty() && self.charge.take().is_some() {
+            self.queue = VecDeque::new();
+        }
         env.outbox.send(self.id, |out| {
             if let Some((fields, revision)) = header {
                 fields.encode(revision, out);
@@ -110,18 +141,20 @@ impl Stream {
         });
     }
 
-    /// Answers requests in order until a request has to wait. `has_stalled` is true if this member has missed several
-    /// ticks, so that another leader may have been elected without its knowledge.
-    pub fn serve(&mut self, has_stalled: bool, env: &mut Env<'_>) -> Result<StreamState, Status> {
+    /// Answers requests in order until a request has to wait.
+    pub fn serve(&mut self, env: &mut Env<'_>) -> Result<StreamState, Status> {
         while !self.oldest.is_waiting {
-            let Some(lease) = self.oldest.lease else {
+            let Some(request @ KeepAlive { lease, confirmation }) = self.oldest.request else {
                 return Ok(if self.is_half_closed { StreamState::Finished } else { StreamState::Open });
             };
             self.oldest
                 .header
                 .get_or_insert_with(|| (headers::fields(env.member), env.member.state().revision()));
             self.oldest.is_waiting = true;
-            if self.wait_if_stale(lease, has_stalled, env) {
+            if env.member.awaits_confirmation(confirmation) {
+                return Ok(StreamState::AwaitsConfirmation(request));
+            }
+            if self.wait_if_stale(lease, env) {
                 break;
             }
             access::check_leased_keys(&self.credentials, Access::Write, Some(lease), env)?;
@@ -132,7 +165,7 @@ impl Stream {
                 // The grant may be committed but not applied yet.
                 Renewal::NotFound => env.wait_for_apply(self.id, next),
                 Renewal::NotPrimary => env.forward(self.id, next),
-                Renewal::Expired => return Ok(StreamState::AwaitsRevocation { lease }),
+                Renewal::Expired => return Ok(StreamState::AwaitsRevocation(request)),
                 Renewal::ClearCheckpoint => {
                     let request_id = env.member.clear_checkpoint(lease).map_err(status::of_refused)?;
                     env.wait_for_proposal(request_id, self.id, next, env.server_deadline());
@@ -143,12 +176,10 @@ impl Stream {
     }
 
     /// Starts a wait, and returns true, if the local state may be too old to decide the oldest request.
-    fn wait_if_stale(&self, lease: i64, has_stalled: bool, env: &mut Env<'_>) -> bool {
+    fn wait_if_stale(&self, lease: i64, env: &mut Env<'_>) -> bool {
         let (is_leader, has_read_index) = (env.is_leader(), self.oldest.has_read_index);
         let needs_current_keys = |env: &mut Env<'_>| access::is_restricted_user(&self.credentials, env);
-        if is_leader && has_stalled && !has_read_index {
-            env.wait_for_read_index(self.id, LeaseStep::Renew { lease }, env.server_deadline());
-        } else if is_leader
+        if is_leader
             && !self.is_caught_up(env)
             && (!env.config.renews_before_apply || needs_current_keys(env))
         {

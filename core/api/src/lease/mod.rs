@@ -1,8 +1,11 @@
 //! The Lease service. Grants and revocations go through the log. Only the leader knows each lease's remaining TTL.
+//!
+//! A leader may have been replaced without knowing it. Unless it is the only voter, it confirms its leadership before it
+//! renews a lease or reports a TTL.
 
 mod keepalive;
 
-use self::keepalive::{Stream, StreamState};
+use self::keepalive::{KeepAlive, Stream, StreamState};
 use crate::{
     auth::{access, credentials::Credentials},
     continuation::LeaseStep,
@@ -18,19 +21,16 @@ use member::proposal::Payload;
 use proto::etcdserverpb as pb;
 use rustc_hash::FxHashMap;
 use state::{auth::Access, lease::Renewal};
-use std::mem;
-
-/// After more than this many heartbeat intervals without a tick, a leader confirms its leadership before it renews a
-/// lease. Another leader may have been elected during such a stall.
-const TICKS_MISSED_MAX: u64 = 3;
+use std::{collections::VecDeque, mem};
 
 /// The renewals in progress.
 #[derive(Debug, Default)]
 pub struct Leases {
     streams: FxHashMap<CallId, Stream>,
     /// Renewals of leases that have expired and are being revoked. They are retried after each turn.
-    expired: Vec<(Requester, i64)>,
-    last_tick_ms: u64,
+    expired: Vec<(Requester, KeepAlive)>,
+    /// Renewals that wait for a confirmation of the leadership, in the order in which they began to wait.
+    unconfirmed: VecDeque<(Requester, KeepAlive)>,
 }
 
 impl Leases {
@@ -42,13 +42,9 @@ impl Leases {
         self.streams.remove(&id);
     }
 
-    pub fn tick(&mut self, now_ms: u64) {
-        self.last_tick_ms = now_ms;
-    }
-
     pub fn on_keep_alive(&mut self, id: CallId, body: Bytes, env: &mut Env<'_>) {
         let Some(stream) = self.streams.get_mut(&id) else { return };
-        match stream.enqueue(body) {
+        match stream.enqueue(body, env) {
             Ok(()) => self.advance(id, env, |_, _| {}),
             Err(status) => self.fail_stream(id, &status, env),
         }
@@ -64,27 +60,41 @@ impl Leases {
 
     pub fn on_forwarded_renewal(&mut self, id: RequestId, lease: i64, env: &mut Env<'_>) {
         match env.is_all_applied() {
-            true => self.renew_for_peer(id, lease, env),
+            true => self.renew_for_peer(id, KeepAlive::new(lease, env), env),
             false => env.wait_for_apply(id, LeaseStep::Renew { lease }),
         }
     }
 
     pub fn resume(&mut self, requester: Requester, step: LeaseStep, waited_for: WaitFor, env: &mut Env<'_>) {
         match (requester, step) {
-            (_, LeaseStep::TimeToLive(request, credentials)) => {
-                read_time_to_live(requester, request, &credentials, env)
+            (_, LeaseStep::TimeToLive(request, credentials)) => match waited_for {
+                WaitFor::Read => read_time_to_live(requester, request, &credentials, env),
+                _ => time_to_live_when_confirmed(requester, request, credentials, env),
+            },
+            (Requester::Peer(id), LeaseStep::Renew { lease }) => {
+                self.renew_for_peer(id, KeepAlive::new(lease, env), env)
             }
-            (Requester::Peer(id), LeaseStep::Renew { lease }) => self.renew_for_peer(id, lease, env),
             _ => self.advance(requester.client(), env, |stream, _| stream.end_wait(waited_for)),
         }
     }
 
-    pub fn retry_expired(&mut self, env: &mut Env<'_>) {
-        for (requester, lease) in mem::take(&mut self.expired) {
-            match requester {
-                Requester::Client(id) => self.advance(id, env, |stream, _| stream.retry()),
-                Requester::Peer(id) => self.renew_for_peer(id, lease, env),
-            }
+    /// Retries the renewals that wait for a confirmation or a revocation.
+    pub fn after_turn(&mut self, env: &mut Env<'_>) {
+        while let Some(&(requester, request)) = self.unconfirmed.front()
+            && !env.member.awaits_confirmation(request.confirmation)
+        {
+            self.unconfirmed.pop_front();
+            self.retry(requester, request, env);
+        }
+        for (requester, request) in mem::take(&mut self.expired) {
+            self.retry(requester, request, env);
+        }
+    }
+
+    fn retry(&mut self, requester: Requester, request: KeepAlive, env: &mut Env<'_>) {
+        match requester {
+            Requester::Client(id) => self.advance(id, env, |stream, _| stream.retry()),
+            Requester::Peer(id) => self.renew_for_peer(id, request, env),
         }
     }
 
@@ -103,9 +113,9 @@ impl Leases {
             }
             (Requester::Peer(id), ..) => env.outbox.respond(id, peer::text(400, &status.message)),
             (Requester::Client(id), LeaseStep::TimeToLive(..), _) => env.fail(id, status),
-            // This member could not confirm that it is still the leader.
-            (Requester::Client(id), LeaseStep::Renew { .. }, WaitFor::Read) => {
-                self.fail_stream(id, &status::not_primary(), env)
+            // The proposal to clear a checkpoint has ended with the leadership. The next leader gets the renewal.
+            (Requester::Client(id), LeaseStep::Renew { .. }, WaitFor::Proposal) if !env.is_leader() => {
+                self.advance(id, env, |stream, _| stream.retry());
             }
             // A leader change has aborted the read index that precedes the permission check. Start the renewal again,
             // so that an election does not end the client's keep-alive stream.
@@ -126,11 +136,10 @@ impl Leases {
     fn advance(&mut self, id: CallId, env: &mut Env<'_>, change: impl FnOnce(&mut Stream, &mut Env<'_>)) {
         let Some(stream) = self.streams.get_mut(&id) else { return };
         change(stream, env);
-        let has_stalled =
-            env.now_ms.saturating_sub(self.last_tick_ms) > TICKS_MISSED_MAX * env.config.heartbeat_ms;
-        match stream.serve(has_stalled, env) {
+        match stream.serve(env) {
             Ok(StreamState::Open) => {}
-            Ok(StreamState::AwaitsRevocation { lease }) => self.expired.push((id.into(), lease)),
+            Ok(StreamState::AwaitsRevocation(request)) => self.expired.push((id.into(), request)),
+            Ok(StreamState::AwaitsConfirmation(request)) => self.unconfirmed.push_back((id.into(), request)),
             Ok(StreamState::Finished) => {
                 self.close(id);
                 env.finish(id);
@@ -145,12 +154,16 @@ impl Leases {
         }
     }
 
-    fn renew_for_peer(&mut self, id: RequestId, lease: i64, env: &mut Env<'_>) {
+    fn renew_for_peer(&mut self, id: RequestId, request: KeepAlive, env: &mut Env<'_>) {
+        let KeepAlive { lease, confirmation } = request;
+        if env.member.awaits_confirmation(confirmation) {
+            return self.unconfirmed.push_back((id.into(), request));
+        }
         let response = match env.member.renew(lease) {
             Renewal::Renewed { ttl } => peer::renewed(lease, ttl),
             Renewal::NotFound => peer::text(404, "lease not found"),
             Renewal::NotPrimary => peer::text(400, "not a primary lessor"),
-            Renewal::Expired => return self.expired.push((id.into(), lease)),
+            Renewal::Expired => return self.expired.push((id.into(), request)),
             Renewal::ClearCheckpoint => match env.member.clear_checkpoint(lease) {
                 Ok(request_id) => {
                     return env.wait_for_proposal(
@@ -208,8 +221,24 @@ pub fn time_to_live_when_applied(
     env: &mut Env<'_>,
 ) {
     match env.is_all_applied() {
-        true => read_time_to_live(requester, request, &credentials, env),
+        true => time_to_live_when_confirmed(requester, request, credentials, env),
         false => env.wait_for_apply(requester, LeaseStep::TimeToLive(request, credentials)),
+    }
+}
+
+fn time_to_live_when_confirmed(
+    requester: Requester,
+    request: pb::LeaseTimeToLiveRequest,
+    credentials: Credentials,
+    env: &mut Env<'_>,
+) {
+    match env.member.consensus().node().leads_alone() {
+        true => read_time_to_live(requester, request, &credentials, env),
+        false => env.wait_for_read_index(
+            requester,
+            LeaseStep::TimeToLive(request, credentials),
+            env.server_deadline(),
+        ),
     }
 }
 

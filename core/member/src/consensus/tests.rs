@@ -47,6 +47,17 @@ fn proposals_and_reads_wait_for_a_leader() {
 }
 
 #[test]
+fn a_decision_of_an_earlier_term_is_dropped() {
+    let mut stage = stage();
+    assert!(stage.propose_as_leader(8, Bytes::from_static(b"early")));
+    (0..20).for_each(|_| stage.tick());
+    assert!(stage.propose_as_leader(9, Bytes::from_static(b"x")));
+    let turn = settle(&mut stage);
+    let data: Vec<&[u8]> = turn.committed.iter().map(|entry| entry.data()).collect();
+    assert_eq!((data, turn.dropped), (vec![&b""[..], b"x"], vec![8]));
+}
+
+#[test]
 fn reads_that_arrive_together_share_a_round() {
     let mut stage = stage();
     for _ in 0..20 {
@@ -221,8 +232,8 @@ fn forgotten_reads_are_not_asked_for() {
 
 #[test]
 fn forwarded_proposals_leave_in_messages_of_a_size() {
-    let proposals =
-        |sizes: &[usize]| -> Vec<_> { sizes.iter().map(|size| (1, Bytes::from(vec![0; *size]))).collect() };
+    let proposal = |size: &usize| Proposal { request_id: 0, data: vec![0; *size].into(), term: None };
+    let proposals = |sizes: &[usize]| sizes.iter().map(proposal).collect::<Vec<_>>();
     let half = FORWARD_BYTES_MAX / 2;
     assert_eq!(one_message(&proposals(&[half, half, 1])), 2);
     assert_eq!(one_message(&proposals(&[half, half + 1, 1])), 1);

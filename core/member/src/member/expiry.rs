@@ -2,14 +2,16 @@
 //!
 //! Revocations go through the raft log, a limited number at a time.
 
-use super::{Member, internal::InternalProposal};
+use super::{Member, confirmation::Confirmations, internal::InternalProposal};
 use crate::{
+    consensus::Consensus,
     outputs::{Notice, Outputs},
     proposal::{Payload, Refused},
 };
 use proto::etcdserverpb as pb;
 use state::{
     Deadlines,
+    auth::Caller,
     lease::{Renewal, Timing},
 };
 use std::collections::VecDeque;
@@ -23,6 +25,7 @@ const IN_FLIGHT_MAX: usize = 16;
 #[derive(Debug)]
 pub(super) struct Expiry {
     pub deadlines: Deadlines,
+    pub confirmations: Confirmations,
     next_ms: u64,
     /// Expired leases whose revocation is not proposed yet. It is refilled only when it is empty.
     to_revoke: VecDeque<i64>,
@@ -31,7 +34,13 @@ pub(super) struct Expiry {
 
 impl Expiry {
     pub fn new(timing: Timing) -> Expiry {
-        Expiry { deadlines: Deadlines::new(timing), next_ms: 0, to_revoke: VecDeque::new(), in_flight: 0 }
+        Expiry {
+            deadlines: Deadlines::new(timing),
+            confirmations: Confirmations::default(),
+            next_ms: 0,
+            to_revoke: VecDeque::new(),
+            in_flight: 0,
+        }
     }
 
     /// Records that a revocation was applied or dropped.
@@ -59,6 +68,7 @@ impl Expiry {
 
 impl Member {
     /// Handles a keep-alive for `lease`. The result says whether the lease was renewed, or what must happen first.
+    /// It holds against other leaders only once [`Member::awaits_confirmation`] is false.
     pub fn renew(&mut self, lease: i64) -> Renewal {
         let renewal = self.expiry.deadlines.renew(self.state.leases(), lease, self.now_ms);
         self.stats.totals.leases_renewed += u64::from(matches!(renewal, Renewal::Renewed { .. }));
@@ -73,7 +83,12 @@ impl Member {
     /// Proposes to clear a lease's stored remaining TTL. Returns the request ID that the renewal must wait for.
     pub fn clear_checkpoint(&mut self, lease: i64) -> Result<u64, Refused> {
         let checkpoints = vec![pb::LeaseCheckpoint { id: lease, remaining_ttl: 0 }];
-        self.propose(Payload::LeaseCheckpoint(&pb::LeaseCheckpointRequest { checkpoints }))
+        let request = pb::LeaseCheckpointRequest { checkpoints };
+        self.propose_with(
+            Consensus::propose_as_leader,
+            &Caller::default(),
+            Payload::LeaseCheckpoint(&request),
+        )
     }
 
     /// Proposes revocations of expired leases. If a proposal is refused, the lease is reported as expired again after

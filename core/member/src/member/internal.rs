@@ -2,8 +2,9 @@
 //!
 //! Alarms and automatic compactions are proposed here, and the other kinds in `expiry` and `versions`.
 
-use super::Member;
+use super::{Enqueue, Member};
 use crate::{
+    consensus::Consensus,
     outputs::{Notice, Outputs},
     proposal::{self, Payload},
     request_id::RequestIds,
@@ -23,6 +24,25 @@ pub(super) enum InternalProposal {
     Alarm,
     CorruptAlarm,
     AutoCompaction { revision: i64 },
+}
+
+impl InternalProposal {
+    /// True if the proposal is a leader's decision, which must not outlive its term. A late revocation, for example,
+    /// would delete a lease that the next leader has renewed.
+    fn needs_leader(&self) -> bool {
+        match self {
+            Self::ClusterVersion
+            | Self::DowngradeEnd
+            | Self::Revoke
+            | Self::Checkpoint
+            | Self::AutoCompaction { .. } => true,
+            Self::Publish | Self::Alarm | Self::CorruptAlarm => false,
+        }
+    }
+
+    pub fn enqueue(&self) -> Enqueue {
+        if self.needs_leader() { Consensus::propose_as_leader } else { Consensus::propose }
+    }
 }
 
 /// Assigns request IDs, encodes proposals, and tracks the internal ones.
@@ -73,7 +93,7 @@ impl Member {
 
     pub(super) fn propose_internal(&mut self, kind: InternalProposal, payload: Payload<'_>) -> bool {
         let itself = self.state.auth().internal_caller();
-        match self.propose_for(&itself, payload) {
+        match self.propose_with(kind.enqueue(), &itself, payload) {
             Ok(id) => self.proposer.internal.insert(id, (kind, self.now_ms)).is_none(),
             Err(_) => false,
         }
@@ -103,22 +123,12 @@ impl Member {
     }
 
     /// Forgets the leader-only proposals after a loss of leadership, because their results may never arrive.
-    ///
-    /// Proposals that are still queued are withdrawn too. Otherwise a queued revocation could delete a lease that the
-    /// new leader has renewed.
     pub(super) fn forget_leader_proposals(&mut self) {
-        let needs_leader = |(kind, _): &(InternalProposal, u64)| {
-            matches!(
-                kind,
-                InternalProposal::Revoke
-                    | InternalProposal::Checkpoint
-                    | InternalProposal::ClusterVersion
-                    | InternalProposal::DowngradeEnd
-            )
-        };
         self.expiry.demote();
-        self.consensus.forget_proposals(|id| self.proposer.internal.get(&id).is_some_and(needs_leader));
-        self.proposer.internal.retain(|_, kind| !needs_leader(kind));
+        if let Some(token) = self.expiry.confirmations.cancel() {
+            self.consensus.forget_reads(|other| other == token);
+        }
+        self.proposer.internal.retain(|_, (kind, _)| !kind.needs_leader());
     }
 
     /// Proposes the NOSPACE alarm for this member, unless one is in flight.

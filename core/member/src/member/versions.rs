@@ -204,7 +204,7 @@ impl Member {
 
     fn propose_v2(&mut self, own: InternalProposal, request: impl FnOnce(u64) -> RequestV2) {
         let id = self.proposer.ids.draw();
-        if self.consensus.propose(id, request(id).encode_to_vec().into()) {
+        if own.enqueue()(&mut self.consensus, id, request(id).encode_to_vec().into()) {
             self.proposer.internal.insert(id, (own, self.now_ms));
         }
     }

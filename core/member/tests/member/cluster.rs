@@ -441,6 +441,60 @@ fn a_replaced_leader_does_not_forward_its_expiries() {
     assert!(cluster.worlds[cluster.leader()].member.remaining(7).is_some());
 }
 
+/// During a long entry, raft runs several turns before the member hears of the new leader.
+#[test]
+fn a_leader_that_is_replaced_during_a_long_entry_forwards_no_decision() {
+    let mut cluster = Cluster::start(|_, settings| settings.entry_keys_max = 5);
+    let old = cluster.leader();
+    let grant = pb::LeaseGrantRequest { id: 7, ttl: 600 };
+    cluster.worlds[old].member.propose(Payload::LeaseGrant(&grant)).unwrap();
+    (0..10).for_each(|n| cluster.put(old, &format!("k{n}")));
+    cluster.worlds[old].defers_long_entries = true;
+    let all = pb::DeleteRangeRequest { key: "k".into(), range_end: "l".into(), ..Default::default() };
+    cluster.worlds[old].member.propose(Payload::DeleteRange(&all.encode_to_vec())).unwrap();
+    cluster.until(|c| c.worlds[old].member.has_long_entry());
+
+    // After a stall, a revocation and an automatic compaction wait in the queue.
+    let successor = cluster.worlds[(old + 1) % NAMES.len()].member.settings().member_id;
+    let world = &mut cluster.worlds[old];
+    world.now_ms += super::RETENTION_MS;
+    world.turn();
+    assert!(world.notices.contains(&Notice::LeasesExpired { count: 1 }));
+    assert!(world.notices.iter().any(|notice| matches!(notice, Notice::AutoCompaction { .. })));
+    let heartbeat = raftpb::Message {
+        r#type: Some(raftpb::MessageType::MsgHeartbeat as i32),
+        from: Some(successor),
+        to: Some(world.member.settings().member_id),
+        term: Some(world.member.consensus().status().term + 1),
+        ..Default::default()
+    };
+    let (entry, mut meanwhile) = world.member.take_long_entry().unwrap();
+    let mut out = Outputs::default();
+    meanwhile.step(&heartbeat).unwrap();
+    (0..3).for_each(|_| meanwhile.turn(world.now_ms, &mut out));
+    let applied = entry.apply().unwrap();
+    world.member.long_entry_applied(applied, &mut out);
+    assert_eq!(world.member.consensus().status().leader, successor);
+    assert!(out.messages.iter().all(|message| message.r#type() != raftpb::MessageType::MsgProp));
+}
+
+#[test]
+fn a_confirmation_covers_only_the_requests_before_it() {
+    let mut cluster = Cluster::start(|_, _| {});
+    let leader = cluster.leader();
+    let world = &mut cluster.worlds[leader];
+    let first = world.member.next_confirmation();
+    assert!(world.member.awaits_confirmation(first));
+    assert_eq!(world.member.next_confirmation(), first, "the requests of a turn share a round");
+    world.quiet_turn().unwrap();
+    let second = world.member.next_confirmation();
+    world.member.forget(|_| true, |_| true);
+    cluster.turn();
+    let world = &mut cluster.worlds[leader];
+    assert!(!world.member.awaits_confirmation(first) && world.member.awaits_confirmation(second));
+    assert!(world.readable.is_empty());
+}
+
 #[test]
 fn a_removed_leader_confirms_no_read_by_itself() {
     let mut cluster = Cluster::start(|_, _| {});

@@ -48,6 +48,7 @@ fn leases_are_renewed_where_they_are_kept() {
     world.now_ms += 20_000;
     world.turn();
     assert_eq!(world.member.remaining(9), Some(39));
+    assert!(!world.member.awaits_confirmation(world.member.next_confirmation()), "it is the only voter");
     assert_eq!(world.member.renew(9), Renewal::Renewed { ttl: 60 });
     assert_eq!(world.member.remaining(9), Some(60));
     assert_eq!(world.member.remaining(10), None);

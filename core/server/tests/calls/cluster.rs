@@ -51,6 +51,10 @@ pub struct Cluster {
     pub processes: Vec<Process>,
     /// Raft messages to [`FOLLOWER`] are lost. Its HTTP requests still reach the leader.
     pub follower_is_cut_off: bool,
+    /// Raft messages to [`LEADER`] are lost.
+    pub leader_is_cut_off: bool,
+    /// The number of messages that each call has received.
+    pub message_counts: HashMap<CallId, usize>,
     /// The data of the entry that was replicated last.
     pub last_entry: Vec<u8>,
     /// The time that passes before each turn.
@@ -113,6 +117,8 @@ impl Cluster {
             driver.now_ms += self.turn_ms;
             *exit = server.turn(driver).unwrap();
             driver.responses.drain(|id, word, body| {
+                *self.message_counts.entry(id).or_default() +=
+                    usize::from(!matches!(word, ResponsePart::Fail(_)));
                 self.responses.entry(id).or_insert(match word {
                     ResponsePart::Fail(status) => Err(status.message),
                     _ => Ok(Bytes::copy_from_slice(body)),
@@ -155,7 +161,7 @@ impl Cluster {
         }
         let is_receiver = |process: &Process| process.server.member().settings().member_id == message.to();
         let to = self.processes.iter().position(is_receiver).unwrap();
-        if !(self.follower_is_cut_off && to == FOLLOWER) {
+        if !(self.follower_is_cut_off && to == FOLLOWER || self.leader_is_cut_off && to == LEADER) {
             self.processes[to].driver.peer_events.push(PeerEvent::Messages(vec![message]));
         }
     }

@@ -4,6 +4,7 @@ mod clones;
 mod cluster;
 mod hashes;
 mod hosts;
+mod leases;
 mod lifecycle;
 mod restored;
 

@@ -20,8 +20,6 @@ impl World {
                 member_id: machine.member_id,
                 up: own.is_some(),
                 leads: standing.is_some_and(|standing| standing.role == Role::Leader),
-                leads_last: standing
-                    .is_some_and(|s| s.role == Role::Leader && s.term == self.last_leader_term),
                 learner: own.is_some_and(|own| own.is_learner),
                 revision: member.map_or(0, |member| member.state().revision()),
                 incarnation: machine.incarnation,
@@ -43,7 +41,6 @@ impl World {
             evidence: &mut evidence,
             slots: &slots,
             voters,
-            led_since: self.led.map(|led| led.since),
             closing: self.closing,
             acts: Vec::new(),
             calls_made: &mut calls_made,

@@ -1,6 +1,6 @@
 //! Starts and stops processes, delivers their events, and carries out their effects.
 
-use super::{Event, SoleLeader, World};
+use super::{Event, World};
 use crate::{
     boot::{self, Boot},
     evidence,
@@ -116,7 +116,6 @@ impl World {
             self.schedule.at(self.now + down, Event::Start(slot));
         }
         self.break_calls(slot);
-        self.note_leaders();
     }
 
     /// Handles a fatal error of a process. It is a violation unless a disk fault was injected.
@@ -332,22 +331,6 @@ impl World {
         }
     }
 
-    /// Tracks whether exactly one member considers itself the leader.
-    fn note_leaders(&mut self) {
-        let leaders = self.machines.iter().enumerate().filter_map(|(slot, machine)| {
-            let standing = machine.process.as_ref()?.member().consensus().status();
-            (standing.role == Role::Leader).then_some((slot, standing.term))
-        });
-        let leaders: Vec<(usize, u64)> = leaders.collect();
-        self.led = match leaders[..] {
-            [(by, term)] if term == self.last_leader_term => {
-                let same = self.led.filter(|led| (led.by, led.term) == (by, term));
-                same.or(Some(SoleLeader { by, term, since: self.now }))
-            }
-            _ => None,
-        };
-    }
-
     fn notice(&mut self, slot: usize, notice: &Notice) {
         match notice {
             Notice::RaftStatusChanged { now: standing, .. } => {
@@ -357,9 +340,7 @@ impl World {
                         format_args!("m{slot} becomes the leader of term {}.", standing.term),
                     );
                     self.report.leaders += 1;
-                    self.last_leader_term = self.last_leader_term.max(standing.term);
                 }
-                self.note_leaders();
                 self.trace.step(self.now, &[20, slot as u64, standing.term, standing.leader], || {
                     format!("m{slot} {standing:?}")
                 });

@@ -25,6 +25,12 @@ impl Node {
         }
     }
 
+    /// True if this member is the leader and the only voter, so that no other leader can exist.
+    pub fn leads_alone(&self) -> bool {
+        let raft = &self.raw.raft;
+        raft.state == StateRole::Leader && raft.prs().is_singleton() && !self.leads_as_removed()
+    }
+
     /// True if this member is a leader that can serve reads, and forms a majority of the voters together with `peer`.
     fn leads_quorum_with(&self, peer: u64) -> bool {
         let raft = &self.raw.raft;
