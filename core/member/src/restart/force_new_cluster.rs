@@ -4,6 +4,7 @@
 use super::{Error, Opened, add_change, change_entry, remove_change};
 use crate::raft::NodeLog;
 use proto::{Message, raftpb};
+use state::member::{Change, Member, promote_context};
 use std::collections::BTreeMap;
 
 /// The peer URL that the local member gets if its configuration does not list it. This is etcd's default.
@@ -19,7 +20,7 @@ pub struct Forced {
 }
 
 /// Removes all other members from the cluster. If the local member is missing from the configuration, it is added
-/// first, because the configuration must never be empty.
+/// first, and a learner is promoted first, because the configuration must always have a voter.
 pub(super) fn drop_others(opened: &mut Opened) -> Result<(), Error> {
     let NodeLog { hard_state, entries, .. } = &mut opened.log;
     let before = hard_state.commit();
@@ -30,16 +31,13 @@ pub(super) fn drop_others(opened: &mut Opened) -> Result<(), Error> {
     entries.truncate(kept);
 
     let mut others = members_at_end(opened)?;
+    let first = match others.remove(&opened.member_id) {
+        Some(true) => None,
+        Some(false) => Some(promote_change(opened.member_id)),
+        None => Some(add_own_change(opened)?),
+    };
     let NodeLog { hard_state, entries, .. } = &mut opened.log;
-    let own = opened.member_id;
-    let add = others.remove(&own).is_none().then(|| {
-        add_change(&state::member::Member {
-            id: own,
-            peer_urls: vec![DEFAULT_PEER_URL.to_owned()],
-            ..Default::default()
-        })
-    });
-    for change in add.into_iter().chain(others.into_keys().map(remove_change)) {
+    for change in first.into_iter().chain(others.into_keys().map(remove_change)) {
         commit += 1;
         let entry = change_entry(hard_state.term(), commit, &change);
         opened.wal.append_entry(&entry);
@@ -50,6 +48,38 @@ pub(super) fn drop_others(opened: &mut Opened) -> Result<(), Error> {
     opened.wal.sync()?;
     opened.forced = Some(Forced { commit: before, discarded });
     Ok(())
+}
+
+fn promote_change(id: u64) -> raftpb::ConfChange {
+    raftpb::ConfChange {
+        context: Some(promote_context(id)),
+        ..add_change(&Member { id, ..Member::default() })
+    }
+}
+
+/// The change that adds the local member. Fails if applying would reject it, which would leave no voter.
+fn add_own_change(opened: &Opened) -> Result<raftpb::ConfChange, Error> {
+    let own =
+        Member { id: opened.member_id, peer_urls: vec![DEFAULT_PEER_URL.to_owned()], ..Member::default() };
+    let entries =
+        opened.log.entries.iter().filter(|entry| entry.r#type() == raftpb::EntryType::EntryConfChange);
+    let mut changes =
+        entries.filter_map(|entry| Change::read(&raftpb::ConfChange::decode(entry.data()).ok()?).ok());
+    let is_in_the_way = |change| match change {
+        Change::Remove(id) => id == own.id,
+        Change::Add(Member { peer_urls, .. }) | Change::Update { peer_urls, .. } => {
+            peer_urls.contains(&own.peer_urls[0])
+        }
+        Change::Promote(_) => false,
+    };
+    if opened.state.members().validate(&Change::Add(own.clone())).is_err() || changes.any(is_in_the_way) {
+        return Err(Error::Flags(
+            "--force-new-cluster: this member was removed from its cluster, or never finished joining it; nothing was \
+             changed. Use another member, or restore member/snap/db with `etcdutl snapshot restore --skip-hash-check`"
+                .into(),
+        ));
+    }
+    Ok(add_change(&own))
 }
 
 /// Returns the membership as of the last log entry. Each member ID maps to true for a voter and false for a learner.
@@ -163,6 +193,47 @@ mod tests {
         drop(again);
         let forced = opened(&disk, open_as_new_cluster);
         assert_eq!(changes(&forced), repeated, "there is nobody left to remove");
+    }
+
+    /// Commits the changes that `make` returns for the local member's ID, and forces a new cluster.
+    fn force_after(make: impl Fn(u64) -> Vec<raftpb::ConfChange>) -> (Result<Opened, Error>, Arc<dyn Disk>) {
+        let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
+        let layout = Layout { wal_dir: "d/wal".into(), snap_dir: "d/snap".into(), segment_bytes: 4096 };
+        let join = || Ok(Bootstrap::Join { member_id: 7, cluster_id: 1 });
+        let mut first = open(&disk, &layout, Default::default(), Default::default(), join).unwrap();
+        let voter = Member { id: 1, peer_urls: vec!["http://a:2380".into()], ..Member::default() };
+        for (index, change) in (1..).zip([vec![add_change(&voter)], make(7)].concat()) {
+            first.wal.append_entry(&change_entry(1, index, &change));
+            first.wal.append_state(&raftpb::HardState::new(1, 0, index));
+        }
+        first.wal.sync().unwrap();
+        drop(first);
+        (open_as_new_cluster(&disk, &layout, Default::default(), Default::default(), join), disk)
+    }
+
+    fn add_learner(id: u64) -> raftpb::ConfChange {
+        let learner =
+            Member { id, peer_urls: vec!["http://b:2380".into()], is_learner: true, ..Member::default() };
+        let kind = raftpb::ConfChangeType::ConfChangeAddLearnerNode;
+        raftpb::ConfChange { r#type: Some(kind as i32), ..add_change(&learner) }
+    }
+
+    #[test]
+    fn a_learner_becomes_the_only_voter() {
+        let Opened { mut state, log, .. } = force_after(|own| vec![add_learner(own)]).0.unwrap();
+        let context = state::Context { member_id: 7, backend_bytes: 0, quota_bytes: None };
+        for entry in &log.entries {
+            state.apply(entry, &context).unwrap();
+            assert!(state.members().voters().next().is_some(), "entry {}", entry.index());
+        }
+        assert_eq!(state.members().conf_state(), raftpb::ConfState::simple(vec![7], Vec::new()));
+    }
+
+    #[test]
+    fn a_removed_member_is_refused_and_its_log_stays() {
+        let (refused, disk) = force_after(|own| vec![add_learner(own), remove_change(own)]);
+        assert!(refused.unwrap_err().to_string().contains("was removed from its cluster"));
+        assert_eq!(opened(&disk, open).log.entries.len(), 3);
     }
 
     #[test]
