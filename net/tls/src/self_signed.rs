@@ -12,7 +12,7 @@ use rcgen::{
 };
 use std::{
     fs::{self, DirBuilder, OpenOptions},
-    io::Write,
+    io::{self, ErrorKind, Write},
     os::unix::fs::{DirBuilderExt, OpenOptionsExt},
     path::Path,
 };
@@ -21,8 +21,9 @@ use time::{Duration, OffsetDateTime};
 const CERTIFICATE: &str = "cert.pem";
 const KEY: &str = "key.pem";
 
-/// Returns settings for the key pair in `directory`, and generates the pair if it is missing. As in etcd, an existing
-/// pair is reused without checking its hosts or dates. `hosts` are DNS names or IP addresses; a year is 365 days.
+/// Returns settings for the key pair in `directory`, and generates the pair if a file is missing, empty or cut short.
+/// As in etcd, an existing pair is reused without checking its hosts or dates. `hosts` are DNS names or IP addresses; a
+/// year is 365 days.
 ///
 /// # Errors
 /// `years` is 0 or too large, or the pair cannot be generated or written.
@@ -30,26 +31,39 @@ pub fn self_signed(directory: &Path, hosts: &[String], years: u64) -> Result<Set
     if years == 0 {
         return Err("selfSignedCertValidity is invalid,it should be greater than 0".into());
     }
-    let directory = std::path::absolute(directory).map_err(|error| notation::os_error(&error))?;
+    let directory = std::path::absolute(directory).map_err(failed("resolve", directory))?;
     let pair = KeyPairFiles { certificate: directory.join(CERTIFICATE), key: directory.join(KEY) };
-    if !(pair.certificate.exists() && pair.key.exists()) {
+    if !(is_whole(&pair.certificate)? && is_whole(&pair.key)?) {
         generate(&directory, &pair, hosts, years)?;
     }
     Ok(Settings { certificate: Some(pair), insecure_skip_verify: true, ..Settings::default() })
 }
 
+fn failed(operation: &str, path: &Path) -> impl FnOnce(io::Error) -> String {
+    move |error| format!("{operation} {}: {}", path.display(), notation::os_error(&error))
+}
+
+/// True if the file holds a complete PEM block. Go etcd does not sync these files, so a power loss can empty them.
+fn is_whole(path: &Path) -> Result<bool, String> {
+    match fs::read(path) {
+        Ok(bytes) => Ok(pem::parse(bytes).is_ok()),
+        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => Ok(false),
+        Err(error) => Err(failed("open", path)(error)),
+    }
+}
+
 fn generate(directory: &Path, pair: &KeyPairFiles, hosts: &[String], years: u64) -> Result<(), String> {
     let created = DirBuilder::new().recursive(true).mode(0o700).create(directory);
-    created.map_err(|error| format!("mkdir {}: {}", directory.display(), notation::os_error(&error)))?;
+    created.map_err(failed("mkdir", directory))?;
     let now = OffsetDateTime::now_utc();
     let seconds = i64::try_from(years).ok().and_then(|years| years.checked_mul(365 * 86_400));
     let end = seconds.and_then(|seconds| now.checked_add(Duration::seconds(seconds)));
     let end = end.ok_or_else(|| format!("certificates cannot be valid for {years} years"))?;
     log::warn!("certificate-validity-bound-not-after":% = end; "automatically generate certificates");
 
-    let failed = |error: rcgen::Error| format!("cannot generate x509 certificate: {error}");
-    let key = KeyPair::generate_for(&PKCS_ECDSA_P521_SHA512).map_err(failed)?;
-    let mut params = CertificateParams::new(hosts).map_err(failed)?;
+    let refused = |error: rcgen::Error| format!("cannot generate x509 certificate: {error}");
+    let key = KeyPair::generate_for(&PKCS_ECDSA_P521_SHA512).map_err(refused)?;
+    let mut params = CertificateParams::new(hosts).map_err(refused)?;
     (params.not_before, params.not_after) = (now, end);
     params.distinguished_name = DistinguishedName::new();
     params.distinguished_name.push(DnType::OrganizationName, "etcd");
@@ -57,9 +71,12 @@ fn generate(directory: &Path, pair: &KeyPairFiles, hosts: &[String], years: u64)
     params.key_usages =
         vec![KeyUsagePurpose::DigitalSignature, KeyUsagePurpose::KeyEncipherment, KeyUsagePurpose::CrlSign];
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
-    let certificate = params.self_signed(&key).map_err(failed)?;
+    let certificate = params.self_signed(&key).map_err(refused)?;
     // After a crash between the two writes the key is missing, so the next start generates both files again.
+    remove(&pair.key)?;
+    sync(directory)?;
     write(&pair.certificate, "CERTIFICATE", certificate.der(), 0o644)?;
+    sync(directory)?;
     log::info!(path:% = pair.certificate.display(); "created cert file");
     write(&pair.key, "EC PRIVATE KEY", &sec1(&key)?, 0o600)?;
     log::info!(path:% = pair.key.display(); "created key file");
@@ -76,16 +93,23 @@ fn sec1(key: &KeyPair) -> Result<Vec<u8>, String> {
 
 fn write(path: &Path, tag: &str, der: &[u8], mode: u32) -> Result<(), String> {
     let text = pem::encode_config(&Pem::new(tag, der), EncodeConfig::new().set_line_ending(LineEnding::LF));
-    let failed = |error| format!("open {}: {}", path.display(), notation::os_error(&error));
     // Write to a temporary file and rename it, so that a crash cannot leave a partial file for the next start.
     let temporary = path.with_extension("new");
-    let mut file = OpenOptions::new()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(mode)
-        .open(&temporary)
-        .map_err(failed)?;
-    file.write_all(text.as_bytes()).and_then(|()| file.sync_all()).map_err(failed)?;
-    fs::rename(&temporary, path).map_err(failed)
+    remove(&temporary)?;
+    let opened = OpenOptions::new().write(true).create_new(true).mode(mode).open(&temporary);
+    let mut file = opened.map_err(failed("open", &temporary))?;
+    file.write_all(text.as_bytes()).map_err(failed("write", &temporary))?;
+    file.sync_all().map_err(failed("sync", &temporary))?;
+    fs::rename(&temporary, path).map_err(failed("rename", &temporary))
+}
+
+fn remove(path: &Path) -> Result<(), String> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(failed("remove", path)(error)),
+        _ => Ok(()),
+    }
+}
+
+fn sync(directory: &Path) -> Result<(), String> {
+    fs::File::open(directory).and_then(|file| file.sync_all()).map_err(failed("sync", directory))
 }

@@ -69,3 +69,23 @@ fn a_self_signed_validity_that_overflows_is_an_error() {
     }
     fs::remove_dir_all(directory).unwrap();
 }
+
+#[test]
+fn a_self_signed_pair_is_made_again_only_if_a_file_is_not_whole() {
+    let directory = directory("not-whole");
+    let files = ["cert.pem", "key.pem"].map(|name| directory.join(name));
+    let load = || {
+        tls::self_signed(&directory, &["localhost".into()], 1).unwrap();
+        files.each_ref().map(|path| fs::read(path).unwrap())
+    };
+    for (at, path) in files.iter().enumerate() {
+        for kept in [0, 100] {
+            let old = load();
+            assert_eq!(load(), old);
+            fs::write(path, &old[at][..kept]).unwrap();
+            let new = load();
+            assert!(new.iter().zip(&old).all(|(new, old)| new != old && new.ends_with(b"-----\n")));
+        }
+    }
+    fs::remove_dir_all(&directory).unwrap();
+}
