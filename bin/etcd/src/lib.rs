@@ -27,6 +27,7 @@ use config::{
     flags::{self, ParseError, environment, help},
 };
 use logging::Level;
+use notation::os_context;
 use signal_hook::{consts::SIGPIPE, low_level::emulate_default_handler};
 use std::{ffi::OsString, io, panic::resume_unwind, process::ExitCode, thread};
 
@@ -36,10 +37,17 @@ pub fn main() -> ExitCode {
     let text = |os: OsString| os.to_string_lossy().into_owned();
     let variables = std::env::vars_os().map(|(key, value)| (text(key), text(value))).collect();
     let arguments = std::env::args_os().map(text).collect();
-    allocator::release_in_background().expect("a thread can be started");
     let thread = thread::Builder::new().name("state".into()).stack_size(state::STACK_BYTES);
-    let program = thread.spawn(|| run(arguments, variables)).expect("a thread can be started");
-    program.join().unwrap_or_else(|panic| resume_unwind(panic))
+    let program = allocator::release_in_background()
+        .map_err(os_context("start thread release"))
+        .and_then(|()| thread.spawn(|| run(arguments, variables)).map_err(os_context("start thread state")));
+    match program {
+        Ok(program) => program.join().unwrap_or_else(|panic| resume_unwind(panic)),
+        Err(error) => {
+            write_text(&mut io::stderr(), &format!("cannot start: {error}\n"));
+            ExitCode::from(EXIT_FAILURE)
+        }
+    }
 }
 
 /// Runs the program. `arguments` begin with the program's name; `variables` are the environment in the system's

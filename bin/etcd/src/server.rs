@@ -18,7 +18,8 @@ pub fn run(config: Config, connections_max: usize) -> ExitCode {
     match start_and_serve(config, connections_max) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            crate::fatal!(error:% = error; "discovery failed");
+            // Go etcd calls every failed start "discovery failed", and scripts search the log for that.
+            crate::fatal!(error:% = error, "etcd-message" = "discovery failed"; "cannot start: {error}");
             ExitCode::from(crate::EXIT_FAILURE)
         }
     }
@@ -29,7 +30,9 @@ fn start_and_serve(config: Config, connections_max: usize) -> Result<(), String>
     let signals = Signals::with_default_handlers().map_err(|error| error.to_string())?;
     let (mut server, mut shell): (Server, Shell) = assemble::assemble(config, connections_max, signals)?;
     loop {
-        shell.wait_until(server.wake_ms()).map_err(|error| error.to_string())?;
+        let waited =
+            shell.wait_until(server.wake_ms()).map_err(notation::os_context("wait for network events"));
+        waited.unwrap_or_else(|error| fault::die(&error));
         if !server.is_shutting_down() && shell.announce_stop_signal() {
             server.shut_down();
         }

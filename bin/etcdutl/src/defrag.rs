@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
 
-use bolt::{ReadTx, Store};
+use bolt::{Defragmentation, Progress, ReadTx, Store};
 use cobra::exit::{self, Failure, Outcome};
 use disk::RealDisk;
 use notation::{GoDuration, si_size};
@@ -32,8 +32,13 @@ fn defragment(run: &Invocation, path: &Path) -> Outcome {
         "current-db-size-in-use-bytes" = in_use, "current-db-size-in-use":% = si_size(in_use);
         "defragmenting"
     );
-    if !store.defragment().map_err(exit::with(exit::ERROR))? {
-        return Err(Failure::new(exit::ERROR, "no space left on device"));
+    let mut defragmentation = Defragmentation::begin(&store, false);
+    loop {
+        match defragmentation.step(&mut store) {
+            Ok(Progress::InProgress) => {}
+            Ok(Progress::Done(_)) => break,
+            Ok(Progress::Abandoned(error)) | Err(error) => return Err(Failure::new(exit::ERROR, error)),
+        }
     }
     let (new_size, new_in_use) = sizes(&store.reader());
     log::info!(

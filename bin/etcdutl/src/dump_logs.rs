@@ -98,7 +98,11 @@ impl Log {
         }
         let mut decoder = match run.flags.string("stream-decoder") {
             "" => None,
-            command => Some(Decoder::start(command).map_err(exit::with(exit::ERROR))?),
+            command => Some(
+                Decoder::start(command)
+                    .map_err(notation::os_context(format!("start {command}")))
+                    .map_err(exit::with(exit::ERROR))?,
+            ),
         };
         let more = if decoder.is_some() { "\tdecoder_status\tdecoded_data" } else { "" };
         write_line(&format!("{:4}\t{:>10}\ttype\tdata{more}", "term", "index"))?;
@@ -111,7 +115,12 @@ impl Log {
             count += 1;
             let mut line = format!("{:4}\t{:10}\t{}", entry.term(), entry.index(), data(entry, &schema));
             if let Some(decoder) = &mut decoder {
-                line.push_str(&decoder.annotate(entry).map_err(exit::with(exit::ERROR))?);
+                line.push_str(
+                    &decoder
+                        .annotate(entry)
+                        .map_err(notation::os_context("call the stream decoder"))
+                        .map_err(exit::with(exit::ERROR))?,
+                );
             }
             write_line(&line)?;
         }

@@ -78,8 +78,10 @@ pub fn open<T>(timeout: Option<Duration>, mut open: impl FnMut() -> bolt::Result
     loop {
         match open() {
             Ok(opened) => return Ok(opened),
-            Err(bolt::Error::Locked(_)) if timeout.is_some_and(|timeout| started.elapsed() >= timeout) => {
-                return Err(Failure::new(exit::ERROR, "timeout"));
+            Err(error @ bolt::Error::Locked(_))
+                if timeout.is_some_and(|timeout| started.elapsed() >= timeout) =>
+            {
+                return Err(Failure::new(exit::ERROR, format!("timeout: {error}")));
             }
             Err(bolt::Error::Locked(_)) => sleep(LOCK_INTERVAL),
             Err(error) => return Err(Failure::new(exit::ERROR, error)),

@@ -56,9 +56,31 @@ fn a_locked_database_times_out() {
     let disk = std::sync::Arc::new(disk::RealDisk);
     let store = bolt::Store::open(disk, &dir.join("db"), bolt::Options::default()).unwrap();
     let (_, err, code) = run(&dir, "hashkv db --timeout 1ms");
-    assert_eq!((err.as_str(), code), ("Error: timeout\n", 1));
+    assert!(err.starts_with("Error: timeout: db is flocked by another process"), "{err}");
+    assert_eq!(code, 1);
     drop(store);
     assert_eq!(run(&dir, "hashkv db --timeout 1ms").2, 0);
+}
+
+#[test]
+fn defragmenting_keeps_the_owner_and_mode_and_names_the_file_that_fails() {
+    use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
+    let dir = scratch("defrag");
+    let (database, copy) = (dir.join("d/member/snap/db"), "d/member/snap/db.tmp.defrag");
+    fs::create_dir_all(dir.join(copy)).unwrap();
+    fs::copy(DATABASE, &database).unwrap();
+    fs::set_permissions(&database, fs::Permissions::from_mode(0o660)).unwrap();
+    // Only root can give the file away.
+    let _refused = chown(&database, Some(54321), Some(54322));
+    let (_, err, _) = run(&dir, "defrag --data-dir d");
+    assert!(err.ends_with(&format!("(open {copy}: is a directory)\n")), "{err}");
+
+    fs::remove_dir(dir.join(copy)).unwrap();
+    let old = fs::metadata(&database).unwrap();
+    assert_eq!(run(&dir, "defrag --data-dir d").2, 0);
+    let new = fs::metadata(&database).unwrap();
+    assert_ne!(new.ino(), old.ino());
+    assert_eq!((new.uid(), new.gid(), new.mode()), (old.uid(), old.gid(), old.mode()));
 }
 
 #[test]

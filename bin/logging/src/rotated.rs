@@ -38,11 +38,14 @@ impl RotatedFile {
     pub fn new(path: PathBuf, rotation: Rotation) -> io::Result<RotatedFile> {
         let (clean, requested) = sync_channel(1);
         let (backups, rules) = (Backups::of(&path), rotation.clone());
-        thread::Builder::new().name("log-files".into()).spawn(move || {
-            for () in requested {
-                backups.clean_up(&rules, Timestamp::now());
-            }
-        })?;
+        thread::Builder::new()
+            .name("log-files".into())
+            .spawn(move || {
+                for () in requested {
+                    backups.clean_up(&rules, Timestamp::now());
+                }
+            })
+            .map_err(notation::os_context("start thread log-files"))?;
         Ok(RotatedFile { path, rotation, current: None, clean })
     }
 
@@ -58,7 +61,7 @@ impl RotatedFile {
         };
         let written = file.write_all(line);
         self.current = Some((file, size + length));
-        written
+        written.map_err(failed("write", &self.path))
     }
 
     /// Appends to the existing file if `length` more bytes fit, and rotates otherwise.
@@ -80,12 +83,17 @@ impl RotatedFile {
                 fs::rename(
                     &self.path,
                     Backups::of(&self.path).name_at(&Zoned::now(), self.rotation.local_time),
-                )?;
+                )
+                .map_err(failed("rename", &self.path))?;
                 Some(metadata)
             }
             Err(_) => {
                 let directory = self.path.parent().unwrap_or(Path::new(""));
-                DirBuilder::new().recursive(true).mode(DIR_MODE).create(directory)?;
+                DirBuilder::new()
+                    .recursive(true)
+                    .mode(DIR_MODE)
+                    .create(directory)
+                    .map_err(failed("mkdir", directory))?;
                 None
             }
         };
@@ -95,12 +103,22 @@ impl RotatedFile {
     }
 }
 
+fn failed(operation: &str, path: &Path) -> impl FnOnce(io::Error) -> io::Error {
+    move |error| notation::os_context(format!("{operation} {}", path.display()))(error)
+}
+
 /// Creates an empty file with the mode and owner of `like`.
 fn create(path: &Path, like: Option<&Metadata>) -> io::Result<File> {
     let mode = like.map_or(FILE_MODE, |metadata| metadata.permissions().mode() & 0o777);
-    let file = OpenOptions::new().write(true).create(true).truncate(true).mode(mode).open(path)?;
+    let file = OpenOptions::new()
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .mode(mode)
+        .open(path)
+        .map_err(failed("open", path))?;
     if let Some(like) = like {
-        fchown(&file, Some(like.uid()), Some(like.gid()))?;
+        fchown(&file, Some(like.uid()), Some(like.gid())).map_err(failed("chown", path))?;
     }
     Ok(file)
 }

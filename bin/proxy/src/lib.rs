@@ -63,7 +63,11 @@ pub fn run(arguments: &[String], process: Process) -> ExitCode {
 }
 
 fn start(proxy: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().map_err(Failure::error)?;
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .enable_all()
+        .build()
+        .map_err(notation::os_context("start the event loop"))
+        .map_err(Failure::error)?;
     runtime.block_on(proxy)
 }
 

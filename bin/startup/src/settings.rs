@@ -240,6 +240,9 @@ pub fn api_config(config: &Config, tokens: Kind, unix_origin_ms: u64) -> api::Co
 
 /// Runs `work` on a new thread. At startup, that thread builds the key index while the caller reads the database.
 fn beside(work: Box<dyn FnOnce() + Send>) {
-    let thread = std::thread::Builder::new().name("index".into()).spawn(work);
+    let thread = std::thread::Builder::new()
+        .name("index".into())
+        .spawn(work)
+        .map_err(notation::os_context("start thread index"));
     thread.unwrap_or_else(|error| logging::fault::die(&error));
 }

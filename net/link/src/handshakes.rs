@@ -203,8 +203,9 @@ impl Handshakes {
             let thread = thread::Builder::new().name(format!("{name}-{number}")).spawn(run)?;
             Ok(Thread { inbox, handle: Some(thread) })
         };
+        let named = |error: io::Error| io::Error::new(error.kind(), format!("start thread {name}: {error}"));
         Ok(Handshakes {
-            threads: (0..threads).map(start).collect::<io::Result<_>>()?,
+            threads: (0..threads).map(start).collect::<io::Result<_>>().map_err(named)?,
             next: AtomicUsize::new(0),
         })
     }

@@ -44,7 +44,10 @@ impl Transport {
         let mailbox = node.mailbox();
         let runner = Arc::new(Runner::new(node));
         let for_thread = runner.clone();
-        let thread = thread::Builder::new().name("peer".into()).spawn(move || for_thread.run())?;
+        let thread = thread::Builder::new()
+            .name("peer".into())
+            .spawn(move || for_thread.run())
+            .map_err(notation::os_context("start thread peer"))?;
         Ok(Transport { mailbox, runner, counts, thread: Some(thread) })
     }
 

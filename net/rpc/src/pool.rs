@@ -115,7 +115,10 @@ impl WorkerPool {
             WorkerPool { handles: Vec::new(), event_queue, taken: Vec::new(), next: 0, draining: false };
         for number in 1..=threads {
             let worker = ConnectionWorker::new(number, service.clone())?;
-            let waker = Arc::new(Waker::new(worker.registry(), Token(OTHER_TOKENS))?);
+            let waker = Arc::new(
+                Waker::new(worker.registry(), Token(OTHER_TOKENS))
+                    .map_err(notation::os_context("create an eventfd for clients"))?,
+            );
             let commands = Arc::new(Mailbox::new(waker));
             let (counts, drained) = (worker.counts.clone(), Arc::new(AtomicBool::new(false)));
             let work = WorkerThread {
@@ -126,7 +129,10 @@ impl WorkerPool {
                 drains: false,
                 batches: Vec::new(),
             };
-            let thread = thread::Builder::new().name(format!("front-{number}")).spawn(|| work.run())?;
+            let thread = thread::Builder::new()
+                .name(format!("front-{number}"))
+                .spawn(|| work.run())
+                .map_err(notation::os_context(format!("start thread front-{number}")))?;
             pool.handles.push(WorkerHandle { commands, counts, drained, thread: Some(thread) });
         }
         Ok(pool)

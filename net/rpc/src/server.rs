@@ -53,7 +53,10 @@ impl Server {
         let threads = limits.worker_threads;
         let service = Arc::new(Service::new(methods, limits));
         let worker = ConnectionWorker::new(0, service.clone())?;
-        let waker = Arc::new(Waker::new(worker.registry(), WAKER)?);
+        let waker = Arc::new(
+            Waker::new(worker.registry(), WAKER)
+                .map_err(notation::os_context("create an eventfd for clients"))?,
+        );
         let pool = WorkerPool::start(threads, &service, &waker)?;
         let admission = Admission::new(service.clone(), waker.clone());
         let (counts, listeners, accepting, draining) = (Vec::new(), Vec::new(), false, false);

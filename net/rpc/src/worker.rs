@@ -110,7 +110,7 @@ impl ConnectionWorker {
         let sweep_timer = SweepTimer::new(&service.limits, Instant::now());
         Ok(ConnectionWorker {
             number: number as u64,
-            poll: Poll::new()?,
+            poll: Poll::new().map_err(notation::os_context("create an epoll instance for clients"))?,
             readiness: Events::with_capacity(READINESS_PER_TURN),
             counts: Arc::new(Counts::new(service.methods.len())),
             service,

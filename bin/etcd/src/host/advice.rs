@@ -78,7 +78,8 @@ pub fn certificates(monitor: &mut ExpiryMonitor, unix_seconds: i64, metrics: &Me
 pub fn unusable_data(error: &restart::Error, config: &Config) {
     use restart::Error::{Backend, ConfChange, NoSnapshotDatabase, State, Wal};
     let path = match error {
-        Wal(wal::Error::Io(_)) | Backend(backend::Error::Io(_)) => return,
+        Wal(wal::Error::Io(_) | wal::Error::Locked(_))
+        | Backend(backend::Error::Io(_) | backend::Error::Locked(_)) => return,
         Wal(_) | ConfChange { .. } => config.member.wal_dir(),
         Backend(_) | State(_) | NoSnapshotDatabase => config.member.backend_path(),
         _ => return,

@@ -22,7 +22,9 @@ pub fn at_start(config: &Config, opened: &mut Opened) -> Result<(), String> {
     notices::defragment_started(config, opened.state.root());
     let started = Instant::now();
     let root = opened.committer.defragment().map_err(|error| error.to_string())?;
-    let root = root.ok_or("no space left on device")?;
+    let root = root.ok_or_else(|| {
+        format!("defragment {}: no space left on device", config.member.backend_path().display())
+    })?;
     notices::defragment_finished(&root, started.elapsed());
     opened.state.defragmented(root);
     Ok(())

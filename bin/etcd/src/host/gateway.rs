@@ -67,7 +67,8 @@ impl Gateway {
         thread::Builder::new()
             .name("gateway".into())
             .stack_size(state::STACK_BYTES)
-            .spawn(move || work(gateway, &queue, &to_main))?;
+            .spawn(move || work(gateway, &queue, &to_main))
+            .map_err(notation::os_context("start thread gateway"))?;
         Ok(Gateway { worker, jobs, budget, exchanges: FxHashMap::default() })
     }
 

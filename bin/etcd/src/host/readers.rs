@@ -32,11 +32,14 @@ impl Readers {
         let queue = Arc::new(Mutex::new(queue));
         for n in 0..MANY_THREADS {
             let (queue, to_main) = (queue.clone(), to_main.clone());
-            thread::Builder::new().name(format!("reader-{n}")).spawn(move || {
-                // Lower the priority, so that large reads do not delay small reads and writes.
-                link::lower_thread_priority();
-                work(&to_main, || queue.lock().ok()?.recv().ok());
-            })?;
+            thread::Builder::new()
+                .name(format!("reader-{n}"))
+                .spawn(move || {
+                    // Lower the priority, so that large reads do not delay small reads and writes.
+                    link::lower_thread_priority();
+                    work(&to_main, || queue.lock().ok()?.recv().ok());
+                })
+                .map_err(notation::os_context(format!("start thread reader-{n}")))?;
         }
         Ok(Readers { entry, few, many })
     }
@@ -56,7 +59,10 @@ impl Readers {
 fn start_thread(name: &str, to_main: &ResultSender) -> io::Result<mpsc::Sender<ReadJob>> {
     let (jobs, queue) = mpsc::channel();
     let to_main = to_main.clone();
-    thread::Builder::new().name(name.into()).spawn(move || work(&to_main, || queue.recv().ok()))?;
+    thread::Builder::new()
+        .name(name.into())
+        .spawn(move || work(&to_main, || queue.recv().ok()))
+        .map_err(notation::os_context(format!("start thread {name}")))?;
     Ok(jobs)
 }
 

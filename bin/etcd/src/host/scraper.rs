@@ -39,27 +39,31 @@ impl Scraper {
         to_main: ResultSender,
     ) -> io::Result<Scraper> {
         let (requested, queue) = mpsc::channel();
-        thread::Builder::new().name("scrape".into()).spawn(move || {
-            link::lower_thread_priority();
-            let mut check_certificates =
-                || advice::certificates(&mut certificates, (clock.unix_ms() / 1000) as i64, &metrics);
-            check_certificates();
-            loop {
-                let first = match queue.recv_timeout(CERTIFICATE_INTERVAL) {
-                    Err(RecvTimeoutError::Disconnected) => return,
-                    received => received.ok(),
-                };
+        thread::Builder::new()
+            .name("scrape".into())
+            .spawn(move || {
+                link::lower_thread_priority();
+                let mut check_certificates =
+                    || advice::certificates(&mut certificates, (clock.unix_ms() / 1000) as i64, &metrics);
                 check_certificates();
-                let Some(first) = first else { continue };
-                // All queued requests share one rendering, which keeps the queue short.
-                let requested: Vec<_> = std::iter::once(first).chain(queue.try_iter()).collect();
-                let text = http::scrape(&metrics);
-                metrics.scrapes.with(["200"]).add(requested.len() as u64 - 1);
-                for (call, headers) in requested {
-                    to_main.send(Done::HttpResponse { call, response: with_headers(text.clone(), headers) });
+                loop {
+                    let first = match queue.recv_timeout(CERTIFICATE_INTERVAL) {
+                        Err(RecvTimeoutError::Disconnected) => return,
+                        received => received.ok(),
+                    };
+                    check_certificates();
+                    let Some(first) = first else { continue };
+                    // All queued requests share one rendering, which keeps the queue short.
+                    let requested: Vec<_> = std::iter::once(first).chain(queue.try_iter()).collect();
+                    let text = http::scrape(&metrics);
+                    metrics.scrapes.with(["200"]).add(requested.len() as u64 - 1);
+                    for (call, headers) in requested {
+                        to_main
+                            .send(Done::HttpResponse { call, response: with_headers(text.clone(), headers) });
+                    }
                 }
-            }
-        })?;
+            })
+            .map_err(notation::os_context("start thread scrape"))?;
         Ok(Scraper { requested })
     }
 

@@ -91,10 +91,13 @@ impl Secrets {
         for n in 0..threads {
             let (queue, cache) = (queue.clone(), cache.clone());
             let (secret_settings, to_main) = (secret_settings.clone(), to_main.clone());
-            thread::Builder::new().name(format!("secret-{n}")).spawn(move || {
-                link::lower_thread_priority();
-                work(&queue, &cache, &secret_settings, &to_main);
-            })?;
+            thread::Builder::new()
+                .name(format!("secret-{n}"))
+                .spawn(move || {
+                    link::lower_thread_priority();
+                    work(&queue, &cache, &secret_settings, &to_main);
+                })
+                .map_err(notation::os_context(format!("start thread secret-{n}")))?;
         }
         Ok(Secrets { jobs })
     }

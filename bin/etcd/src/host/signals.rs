@@ -49,16 +49,19 @@ impl Signals {
 
     /// From now on, a stop signal is recorded and wakes the main loop.
     pub fn take_over(&self, waker: Arc<Waker>) -> io::Result<()> {
-        let mut signals = Iterator::new(STOPPING)?;
+        let mut signals = Iterator::new(STOPPING).map_err(notation::os_context("install signal handlers"))?;
         self.exit_at_once.store(false, Ordering::SeqCst);
         let received = self.received.clone();
-        thread::Builder::new().name("signals".into()).spawn(move || {
-            for signal in signals.forever() {
-                // Only the first signal is recorded.
-                let _ = received.compare_exchange(0, signal, Ordering::SeqCst, Ordering::SeqCst);
-                let _ = waker.wake();
-            }
-        })?;
+        thread::Builder::new()
+            .name("signals".into())
+            .spawn(move || {
+                for signal in signals.forever() {
+                    // Only the first signal is recorded.
+                    let _ = received.compare_exchange(0, signal, Ordering::SeqCst, Ordering::SeqCst);
+                    let _ = waker.wake();
+                }
+            })
+            .map_err(notation::os_context("start thread signals"))?;
         Ok(())
     }
 

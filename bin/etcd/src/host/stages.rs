@@ -169,15 +169,18 @@ impl Stages {
         // because the thread `wal` waits for it in `close_log`.
         thread::Builder::new()
             .name("wal-prepare".into())
-            .spawn(move || run_file_jobs(&*disk, &layout, &file_queue, &prepared, &file_sender, &hurry))?;
+            .spawn(move || run_file_jobs(&*disk, &layout, &file_queue, &prepared, &file_sender, &hurry))
+            .map_err(notation::os_context("start thread wal-prepare"))?;
         let segments = file_jobs.clone();
         let (log_sender, commit_sender) = (to_main.clone(), to_main.clone());
         let log_thread = thread::Builder::new()
             .name("wal".into())
-            .spawn(move || write_log(writer, &log_queue, &segments, &log_sender))?;
+            .spawn(move || write_log(writer, &log_queue, &segments, &log_sender))
+            .map_err(notation::os_context("start thread wal"))?;
         let commit_thread = thread::Builder::new()
             .name("commit".into())
-            .spawn(move || commit::run(backend, &commit_queue, &commit_sender))?;
+            .spawn(move || commit::run(backend, &commit_queue, &commit_sender))
+            .map_err(notation::os_context("start thread commit"))?;
         Ok(Stages { log, commit, file_jobs, stopping, threads: vec![log_thread, commit_thread] })
     }
 

@@ -28,11 +28,16 @@ pub fn start(
     turns_max: usize,
 ) -> io::Result<(SyncSender<Vec<TraceEvent>>, JoinHandle<()>)> {
     let export = config.tracing.as_ref().map(|tracing| Export::start(tracing, &config.listen.client_urls));
-    let export = export.transpose()?;
+    let export = export.transpose().map_err(notation::os_context("start the export of traces"))?;
     let (sender, events) = sync_channel(turns_max);
     let (pages, to_main) = (config.http.requests.then(Pages::new), to_main.clone());
     let thread = thread::Builder::new().name("traces".into());
-    Ok((sender, thread.spawn(move || listen(&events, pages, export, &to_main))?))
+    Ok((
+        sender,
+        thread
+            .spawn(move || listen(&events, pages, export, &to_main))
+            .map_err(notation::os_context("start thread traces"))?,
+    ))
 }
 
 fn listen(

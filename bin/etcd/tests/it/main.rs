@@ -6,6 +6,7 @@ mod call_errors;
 mod command_line;
 mod descriptors;
 mod diagnostics;
+mod directories;
 mod extremes;
 mod host;
 mod metrics;

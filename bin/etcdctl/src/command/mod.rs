@@ -49,6 +49,7 @@ pub fn run(run: Invocation, argv: &[Arg]) -> Outcome {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
+        .map_err(notation::os_context("start the event loop"))
         .map_err(exit::with(exit::ERROR))?;
     // After these commands fail, the endpoints are probed for hints regardless of the error message. The commands print
     // a separate error for each endpoint, so their final message may not name the cause.

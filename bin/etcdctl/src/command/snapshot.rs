@@ -72,10 +72,10 @@ async fn fetch(session: &Session, call: CallOptions, path: &str) -> Result<Strin
         .or_else(|error| fail(format!("could not open {shown} (open {shown}: {})", os_error(&error))))?;
     info("created temporary db file", &[("path", &shown)]);
     let start = Instant::now();
-    let version = receive(&client, call, file, endpoint, start).await?;
+    let version = receive(&client, call, (file, &shown), endpoint, start).await?;
     let target = Path::new(path);
     fs::rename(&part.0, target)
-        .or_else(|error| fail(format!("could not rename {shown} to {path} ({error})")))?;
+        .or_else(|error| fail(format!("could not rename {shown} to {path} ({})", os_error(&error))))?;
     info("saved", &[("path", path)]);
     Ok(version)
 }
@@ -83,7 +83,7 @@ async fn fetch(session: &Session, call: CallOptions, path: &str) -> Result<Strin
 async fn receive(
     client: &Client,
     call: CallOptions,
-    mut file: File,
+    (mut file, path): (File, &str),
     endpoint: &str,
     start: Instant,
 ) -> Result<String, Failure> {
@@ -104,7 +104,8 @@ async fn receive(
             info("fetching snapshot", &[("endpoint", endpoint)]);
         }
         version.get_or_insert(message.version);
-        file.write_all(&message.blob).or_else(|error| fail(format!("could not write snapshot: {error}")))?;
+        file.write_all(&message.blob)
+            .or_else(|error| fail(format!("could not write snapshot: write {path}: {}", os_error(&error))))?;
         size += message.blob.len() as u64;
     }
     client_info("completed snapshot read; closing");
@@ -112,7 +113,8 @@ async fn receive(
     if size % SECTOR_BYTES != CHECKSUM_BYTES {
         return fail(format!("sha256 checksum not found [bytes: {size}]"));
     }
-    file.sync_all().or_else(|error| fail(format!("could not fsync snapshot: {error}")))?;
+    file.sync_all()
+        .or_else(|error| fail(format!("could not fsync snapshot: sync {path}: {}", os_error(&error))))?;
     let took = GoDuration::from(start.elapsed()).to_string();
     let fields =
         [("endpoint", endpoint), ("size", &si_size(size)), ("took", &took), ("etcd-version", &version)];

@@ -202,7 +202,7 @@ async fn interactive(run: &mut Invocation, defaults: &Defaults) -> Outcome {
     let client = session.client().await?;
     let mut watcher = Watcher::new(&client);
     let mut commands: Vec<Vec<Arg>> = Vec::new();
-    let mut lines = read_lines();
+    let mut lines = read_lines().map_err(exit::with(exit::ERROR))?;
     loop {
         tokio::select! {
             line = lines.recv() => {
@@ -264,9 +264,9 @@ async fn execute_line(
 }
 
 /// Reads the lines of standard input on a separate thread. A last line without a newline is dropped.
-fn read_lines() -> mpsc::Receiver<Vec<u8>> {
+fn read_lines() -> std::io::Result<mpsc::Receiver<Vec<u8>>> {
     let (sender, receiver) = mpsc::channel(LINE_QUEUE);
-    std::thread::spawn(move || {
+    let thread = std::thread::Builder::new().spawn(move || {
         let mut line = Vec::new();
         while std::io::stdin().lock().read_until(b'\n', &mut line).is_ok() && line.pop() == Some(b'\n') {
             if sender.blocking_send(std::mem::take(&mut line)).is_err() {
@@ -274,7 +274,7 @@ fn read_lines() -> mpsc::Receiver<Vec<u8>> {
             }
         }
     });
-    receiver
+    thread.map(|_| receiver).map_err(notation::os_context("start a thread for standard input"))
 }
 
 #[cfg(test)]

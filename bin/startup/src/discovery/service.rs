@@ -22,7 +22,8 @@ const PAUSE_EXPONENT_MAX: u32 = 8;
 pub(super) fn join(service: &Service, id: u64, member_entry: &str) -> Result<String, String> {
     let config = config(service)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| error.to_string())?;
+    let runtime =
+        runtime.map_err(|error| format!("start the discovery client: {}", notation::os_error(&error)))?;
     let client = runtime.block_on(Client::connect(config)).map_err(|error| error.to_string())?;
     let own = format!("{PREFIX}/{}/members/{id:x}", service.token);
     let joined = runtime.block_on(Registry { client, service, own }.join(member_entry));

@@ -38,7 +38,10 @@ impl Lookups {
     ) -> io::Result<Lookups> {
         let (requests, inbox) = mpsc::sync_channel(1);
         let serve = move || inbox.iter().for_each(|()| deliver(look_up(&source)));
-        thread::Builder::new().name("peer-source".into()).spawn(serve)?;
+        thread::Builder::new()
+            .name("peer-source".into())
+            .spawn(serve)
+            .map_err(notation::os_context("start thread peer-source"))?;
         Ok(Lookups { requests })
     }
 

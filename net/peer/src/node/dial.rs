@@ -56,10 +56,13 @@ impl Dials {
         }
         self.lookups.insert(host.clone(), vec![attempt]);
         let (mailbox, name) = (cx.mailbox.clone(), host.clone());
-        let spawned = thread::Builder::new().name("peer-resolve".into()).spawn(move || {
-            let result = blocking::resolve(&name, 0);
-            mailbox.post(Command::Resolved { host: name, result });
-        });
+        let spawned = thread::Builder::new()
+            .name("peer-resolve".into())
+            .spawn(move || {
+                let result = blocking::resolve(&name, 0);
+                mailbox.post(Command::Resolved { host: name, result });
+            })
+            .map_err(notation::os_context("start thread peer-resolve"));
         if let Err(error) = spawned {
             self.on_resolved(cx, &host, Err(blocking::error_text(&error)));
         }

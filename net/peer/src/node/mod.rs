@@ -95,8 +95,11 @@ impl Node {
         check: DatabaseCheck,
         counts: Arc<Counts>,
     ) -> io::Result<Node> {
-        let poll = Poll::new()?;
-        let mailbox = Mailbox::new(Waker::new(poll.registry(), WAKER)?);
+        let poll = Poll::new().map_err(notation::os_context("create an epoll instance for peers"))?;
+        let mailbox = Mailbox::new(
+            Waker::new(poll.registry(), WAKER)
+                .map_err(notation::os_context("create an eventfd for peers"))?,
+        );
         let listeners = Listeners::new(listeners, poll.registry(), config.non_member_connections_max)?;
         let cx = Context::new(config, poll, mailbox, sink, counts);
         Ok(Node {

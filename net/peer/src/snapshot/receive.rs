@@ -274,12 +274,12 @@ fn save(
     check: impl FnOnce(&Path) -> Result<(), String>,
     sync_directory: DirectorySync,
 ) -> Result<(u64, Duration), String> {
-    let (mut file, temporary) = create(directory).map_err(|error| error_text(&error))?;
-    let saved = copy(incoming, &mut file).and_then(|bytes| {
+    let (mut file, temporary) = create(directory).map_err(failed("create a file in", directory))?;
+    let saved = copy(incoming, &mut file, &temporary).and_then(|bytes| {
         check(&temporary)?;
         let name = directory.join(format!("{index:016x}.snap.db"));
         let start = Instant::now();
-        publish(&file, &temporary, &name).map_err(|error| error_text(&error))?;
+        publish(&file, &temporary, &name)?;
         // Sync even if the file existed: an earlier attempt may have ended before this sync.
         sync_directory(directory).map_err(|error| error_text(&error)).inspect_err(|error| {
             log::warn!(
@@ -312,10 +312,10 @@ fn create(directory: &Path) -> io::Result<(File, PathBuf)> {
     Err(last.expect("at least one name was tried"))
 }
 
-fn copy(incoming: &mut BodyReader, file: &mut File) -> Result<u64, String> {
+fn copy(incoming: &mut BodyReader, file: &mut File, path: &Path) -> Result<u64, String> {
     let mut total = 0;
     loop {
-        file.write_all(&incoming.bytes).map_err(|error| error_text(&error))?;
+        file.write_all(&incoming.bytes).map_err(failed("write", path))?;
         total += incoming.bytes.len() as u64;
         incoming.bytes.clear();
         if !incoming.read_more()? {
@@ -324,10 +324,14 @@ fn copy(incoming: &mut BodyReader, file: &mut File) -> Result<u64, String> {
     }
 }
 
-fn publish(file: &File, temporary: &Path, name: &Path) -> io::Result<()> {
-    file.sync_all()?;
+fn publish(file: &File, temporary: &Path, name: &Path) -> Result<(), String> {
+    file.sync_all().map_err(failed("sync", temporary))?;
     if name.exists() {
-        return fs::remove_file(temporary);
+        return fs::remove_file(temporary).map_err(failed("remove", temporary));
     }
-    fs::rename(temporary, name)
+    fs::rename(temporary, name).map_err(failed("rename", temporary))
+}
+
+fn failed(operation: &str, path: &Path) -> impl FnOnce(io::Error) -> String {
+    move |error| format!("{operation} {}: {}", path.display(), error_text(&error))
 }

@@ -1,6 +1,6 @@
 //! Reads and recovers a data directory on this host.
 
-use disk::{Disk, RealDisk};
+use disk::{Disk, RealDisk, error::failed};
 use member::restart::Layout;
 use member::restart::recover::{self, Error, Recovered, Survivor};
 use std::hash::{BuildHasher, RandomState};
@@ -47,7 +47,8 @@ impl Directory {
         let random = RandomState::new().hash_one(());
         let prepared = self.with_large_stack(|disk, layout| {
             let prepared = recover::prepare(disk, layout, random, bump)?;
-            let owner = fs::metadata(layout.backend())?;
+            let owner =
+                fs::metadata(layout.backend()).map_err(|error| failed("stat", &layout.backend(), error))?;
             prepared.directories().into_iter().try_for_each(|dir| set_owner(dir, &owner))?;
             Ok(prepared)
         });
@@ -75,7 +76,8 @@ impl Directory {
         let disk: Arc<dyn Disk> = Arc::new(RealDisk);
         thread::scope(|scope| {
             let builder = thread::Builder::new().stack_size(state::STACK_BYTES);
-            let worker = builder.spawn_scoped(scope, || work(&disk, &self.layout()))?;
+            let worker = builder.spawn_scoped(scope, || work(&disk, &self.layout()));
+            let worker = worker.map_err(notation::os_context("start a thread"))?;
             worker.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
         })
     }
@@ -105,12 +107,12 @@ fn interrupted(error: &io::Error) -> String {
 
 /// Gives a tree to the owner of the old data, so that the member can open the files that root has written.
 fn set_owner(path: &Path, owner: &fs::Metadata) -> io::Result<()> {
-    let found = fs::symlink_metadata(path)?;
+    let found = fs::symlink_metadata(path).map_err(|error| failed("lstat", path, error))?;
     if found.uid() == owner.uid() {
         return Ok(());
     }
     if found.is_dir() {
-        fs::read_dir(path)?.try_for_each(|entry| set_owner(&entry?.path(), owner))?;
+        RealDisk.list(path)?.iter().try_for_each(|name| set_owner(&path.join(name), owner))?;
     }
-    lchown(path, Some(owner.uid()), Some(owner.gid()))
+    lchown(path, Some(owner.uid()), Some(owner.gid())).map_err(|error| failed("chown", path, error))
 }
