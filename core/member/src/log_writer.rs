@@ -59,7 +59,9 @@ impl LogWriter {
     }
 
     /// Syncs the log and removes the preallocated segment. No preallocation may be in progress.
-    pub fn close(self) -> wal::Result<()> {
+    pub fn close(mut self) -> wal::Result<()> {
+        // Damage to the last write can then be told from a torn write.
+        self.wal.append_sync_point();
         self.wal.close()
     }
 
@@ -86,6 +88,7 @@ impl LogWriter {
         jobs: Vec<LogJob>,
         encode: &mut dyn FnMut(&raftpb::Snapshot) -> Vec<u8>,
     ) -> wal::Result<Pending> {
+        self.wal.append_sync_point();
         let mut persisted = None;
         let mut saved = None;
         for job in jobs {

@@ -3,7 +3,7 @@
 //! Segments are read piecewise. At most [`WINDOW_BYTES`] are in memory at a time, or one record if that is longer.
 
 use crate::{
-    Error,
+    Error, Place,
     encoder::{FRAME_BYTES, Kind, PAD_FLAG},
     segment::SegmentName,
 };
@@ -38,7 +38,7 @@ pub(crate) struct Record {
 #[derive(Debug)]
 pub(crate) enum Stop {
     /// The last write reached the disk only in part. The records read so far are the whole log.
-    Torn(String),
+    Torn(&'static str),
     Fault(Error),
 }
 
@@ -56,6 +56,10 @@ pub(crate) struct Decoder<'a> {
     window: Window,
     /// Running CRC after the last good record.
     crc: u32,
+    /// Where the previous segment's records ended, if that was before the end of its file.
+    early_end: Option<Place>,
+    /// The offset in the current segment at which the last record read begins.
+    record_offset: u64,
 }
 
 impl<'a> Decoder<'a> {
@@ -64,7 +68,7 @@ impl<'a> Decoder<'a> {
             Some(segment) => Window::new(&*segment.file, Vec::new())?,
             None => Window::default(),
         };
-        Ok(Decoder { segments, window, crc: 0 })
+        Ok(Decoder { segments, window, crc: 0, early_end: None, record_offset: 0 })
     }
 
     /// The running CRC after the last good record.
@@ -75,6 +79,23 @@ impl<'a> Decoder<'a> {
     /// The byte offset in the current segment at which the last valid record ends.
     pub(crate) fn offset(&self) -> u64 {
         self.window.offset
+    }
+
+    /// The place after the last valid record. If no record of the current segment is valid, a hole in the previous
+    /// segment is the likelier cause, and its place is returned.
+    pub(crate) fn place(&self) -> Place {
+        let hole = self.early_end.clone().filter(|_| self.window.offset == 0);
+        hole.unwrap_or_else(|| self.place_at(self.window.offset))
+    }
+
+    /// The place of the last record that was returned.
+    pub(crate) fn record_place(&self) -> Place {
+        self.place_at(self.record_offset)
+    }
+
+    fn place_at(&self, offset: u64) -> Place {
+        let file = self.segments.first().map(|segment| segment.name.to_string()).unwrap_or_default();
+        Place { file, offset }
     }
 
     /// True when the current segment is the last.
@@ -101,6 +122,7 @@ impl<'a> Decoder<'a> {
             if self.segments.len() <= 1 {
                 return Ok(None);
             }
+            self.early_end = (self.window.left() > 0).then(|| self.place_at(self.window.offset));
             self.segments = &self.segments[1..];
             self.window = Window::new(&*self.segments[0].file, std::mem::take(&mut self.window.bytes))?;
         }
@@ -114,7 +136,7 @@ impl<'a> Decoder<'a> {
         }
         let head = self.window.peek(&*segment.file, FRAME_BYTES)?;
         let Ok(field) = <[u8; FRAME_BYTES]>::try_from(head) else {
-            return Err(self.torn("a frame's length field ends the file"));
+            return Err(Stop::Torn("a frame's length field ends the file"));
         };
         let field = u64::from_le_bytes(field);
         if field == 0 {
@@ -124,36 +146,31 @@ impl<'a> Decoder<'a> {
         // `len` has 56 bits, so the sum cannot overflow.
         let frame = FRAME_BYTES as u64 + len + pad;
         if frame > left {
-            return Err(self.torn(&format!("record of {len} bytes, {left} left")));
+            return Err(Stop::Torn("a record is longer than the rest of the file"));
         }
         let last = self.segments.len() == 1;
         let offset = self.window.offset;
         let bytes = self.window.peek(&*segment.file, frame as usize)?;
         if bytes.len() < frame as usize {
-            return Err(self.torn("the file became shorter"));
+            return Err(Stop::Torn("the file became shorter"));
         }
         let body = &bytes[FRAME_BYTES..];
         match decode(&body[..len as usize], self.crc) {
             Ok((record, crc)) => {
-                self.crc = crc;
+                (self.crc, self.record_offset) = (crc, offset);
                 self.window.advance(frame as usize);
                 Ok(Some(record))
             }
             Err(_) if last && has_zero_sector(body, offset + FRAME_BYTES as u64) => {
-                Err(self.torn("record with an unwritten sector"))
+                Err(Stop::Torn("record with an unwritten sector"))
             }
-            Err(error) => Err(Stop::Fault(error)),
+            Err(error) => Err(Stop::Fault(error.at(self.place()))),
         }
-    }
-
-    fn torn(&self, what: &str) -> Stop {
-        let name = self.segments.first().map(|segment| segment.name.to_string()).unwrap_or_default();
-        Stop::Torn(format!("unexpected EOF: {what} in file '{name}' at position: {}", self.window.offset))
     }
 }
 
 /// Splits a frame's length field into the bytes of the record and the bytes of padding after it.
-fn frame_size(field: u64) -> (u64, u64) {
+pub(crate) fn frame_size(field: u64) -> (u64, u64) {
     let top = (field >> 56) as u8;
     let pad = if top & PAD_FLAG != 0 { u64::from(top & 7) } else { 0 };
     (field & !(0xff << 56), pad)

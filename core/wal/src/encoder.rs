@@ -119,6 +119,18 @@ impl Encoder {
         self.frame(start, len);
     }
 
+    /// Appends a sync point: the running CRC, with the frame's own offset in its segment as data. As in every CRC
+    /// record, the data does not enter the CRC.
+    pub(crate) fn sync_point(&mut self, offset: u64) {
+        let start = self.pending.len();
+        self.pending.resize(start + PREFIX_MAX, 0);
+        let prefix = self.prefix(start, Kind::Crc);
+        self.pending.truncate(start + FRAME_BYTES + prefix);
+        self.pending.extend_from_slice(&[TAG_DATA, size_of::<u64>() as u8]);
+        self.pending.extend_from_slice(&offset.to_le_bytes());
+        self.frame(start, self.pending.len() - start - FRAME_BYTES);
+    }
+
     /// Leaves room for the longest header of a record with `data_len` bytes of data; returns where the frame starts.
     fn begin(&mut self, data_len: usize) -> usize {
         let start = self.pending.len();

@@ -10,6 +10,8 @@
 //! Invariants:
 //! - Records are durable once [`Wal::sync`] returns. A crash preserves a prefix of the records appended after that.
 //! - Only zeroes follow the last record of the tail segment, so a later torn write cannot combine with old bytes.
+//! - A *sync point* is a CRC record whose data is its own offset. Everything before it was durable when it was
+//!   written, so a gap before a sync point is damage and not a torn write. Go etcd reads it as any CRC record.
 //! - Entry indexes may step back, when a new leader overwrites entries, but never leave a gap.
 //!
 //! Limits: a new segment is started once the current one has reached [`SEGMENT_BYTES`]; a decoded record is no larger
@@ -20,6 +22,7 @@ mod directory;
 mod encoder;
 mod purge;
 mod records;
+mod remains;
 mod replay;
 mod segment;
 pub mod snap;
@@ -30,8 +33,9 @@ pub use directory::{move_segments, segment_names};
 pub use encoder::{PENDING_MAX_BYTES, Written};
 pub use purge::purge;
 pub use records::{Record, visit_records};
+pub use remains::Remains;
 pub use replay::Replay;
-pub use segment::{SEGMENT_BYTES, prepare_segment, prepare_segment_sized};
+pub use segment::{DAMAGED_DIR, SEGMENT_BYTES, prepare_segment, prepare_segment_sized};
 pub use writer::Wal;
 
 /// Why a log could not be created, opened or written. Every variant is fatal: the process must stop using the log.
@@ -60,6 +64,30 @@ pub enum Error {
     FileNotFound,
     #[error("wal: {0}")]
     Corrupt(String),
+    /// Damage whose place is known.
+    #[error("{damage}: {place}")]
+    At { damage: Box<Error>, place: Place },
+}
+
+impl Error {
+    /// Adds the place at which the damage begins.
+    pub fn at(self, place: Place) -> Error {
+        Error::At { damage: Box::new(self), place }
+    }
+}
+
+/// A byte of the log.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Place {
+    /// The name of the segment.
+    pub file: String,
+    pub offset: u64,
+}
+
+impl std::fmt::Display for Place {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "in file '{}' at position: {}", self.file, self.offset)
+    }
 }
 
 pub type Result<T, E = Error> = std::result::Result<T, E>;

@@ -5,9 +5,10 @@
 //! record discards all entries read so far.
 
 use crate::{
-    Error, Result,
+    Error, Place, Result,
     decoder::{Decoder, Record, Segment, Stop},
     encoder::Kind,
+    remains::{self, Remains},
     segment::{self, SegmentName},
 };
 use bytes::Bytes;
@@ -15,6 +16,9 @@ use disk::{Disk, OpenMode};
 use prost::Message;
 use proto::{etcdserverpb, raftpb, walpb};
 use std::path::Path;
+
+/// How often a log that another process may be writing is read again when it seems damaged.
+const READS_MAX: usize = 4;
 
 /// The contents of a log after the snapshot at which it was opened.
 #[derive(Debug, Default)]
@@ -26,6 +30,10 @@ pub struct Replay {
     pub entries: Vec<raftpb::Entry>,
     /// True if a torn last write was erased. The damaged segment was first copied to `*.broken`, if the disk had space.
     pub repaired: bool,
+    /// The place after the last valid record.
+    pub end: Place,
+    /// The bytes that followed `end` in the last segment.
+    pub remains: Remains,
 }
 
 /// Builds a [`Replay`], and collects the state that the writer needs to continue the log.
@@ -55,12 +63,32 @@ impl<'a> Replayer<'a> {
         }
     }
 
-    /// Reads to the end of the log. After `Stop::Torn`, all complete records have been replayed.
-    pub(crate) fn read(&mut self, decoder: &mut Decoder<'_>) -> Result<(), Stop> {
-        while let Some(record) = decoder.next()? {
-            self.record(record).map_err(Stop::Fault)?;
+    /// Replays `segments` to the end of the log, and returns the running CRC there. A torn last write is left out. It
+    /// is an error if the records stop anywhere else.
+    pub(crate) fn read(&mut self, segments: &[Segment]) -> Result<u32> {
+        let mut decoder = Decoder::new(segments)?;
+        loop {
+            match decoder.next() {
+                Ok(Some(record)) => self.record(record).map_err(|error| error.at(decoder.record_place()))?,
+                Ok(None) => break,
+                Err(Stop::Torn(_)) if decoder.in_last_segment() => {
+                    self.replay.repaired = true;
+                    break;
+                }
+                Err(Stop::Torn(what)) => {
+                    return Err(Error::Corrupt(format!("unexpected EOF: {what}")).at(decoder.place()));
+                }
+                Err(Stop::Fault(error)) => return Err(error),
+            }
         }
-        Ok(())
+        let last = segments.last().expect("selection is never empty");
+        let end = Place { file: last.name.to_string(), offset: decoder.offset() };
+        // A segment gets its name only after its first records are durable.
+        if end.offset == 0 && last.name.seq > 0 {
+            return Err(Error::Corrupt("the segment has lost its first records".into()).at(end));
+        }
+        (self.replay.remains, self.replay.end) = (remains::examine(&*last.file, &end)?, end);
+        Ok(decoder.crc())
     }
 
     /// Checks that the log has metadata and contains the starting snapshot. The snapshot record may be absent only at
@@ -79,10 +107,7 @@ impl<'a> Replayer<'a> {
         match kind {
             Kind::Metadata => self.metadata(record.data),
             Kind::Entry => self.entry(parse(kind, record.data)?),
-            Kind::State => {
-                self.replay.hard_state = parse(kind, record.data)?;
-                Ok(())
-            }
+            Kind::State => self.hard_state(parse(kind, record.data)?),
             Kind::Crc => Ok(()),
             Kind::Snapshot => self.snapshot(&parse(kind, record.data)?),
         }
@@ -97,7 +122,22 @@ impl<'a> Replayer<'a> {
         Ok(())
     }
 
+    /// No CRC covers a record's type, and one bit tells an entry from a hard state. An entry that is read as a hard
+    /// state has its type, 0 or 1, in place of the term.
+    fn hard_state(&mut self, state: raftpb::HardState) -> Result<()> {
+        let before = self.replay.hard_state.term();
+        if state.term() < before {
+            return Err(Error::Corrupt(format!("the term falls from {before} to {}", state.term())));
+        }
+        self.replay.hard_state = state;
+        Ok(())
+    }
+
     fn entry(&mut self, entry: raftpb::Entry) -> Result<()> {
+        // A hard state that is read as an entry has its term in place of the type, and no data.
+        if entry.r#type.unwrap_or(0) != raftpb::EntryType::EntryNormal as i32 && entry.data().is_empty() {
+            return Err(Error::Corrupt("a configuration change without data".into()));
+        }
         let index = entry.index();
         self.last_index = index;
         if index <= self.start.index() {
@@ -146,13 +186,22 @@ pub(crate) fn open_for_reading(disk: &dyn Disk, dir: &Path, names: Vec<SegmentNa
 
 /// Reads a log from `snapshot` without locking or repairing it; a torn tail is left out.
 pub(crate) fn read(disk: &dyn Disk, dir: &Path, snapshot: &walpb::Snapshot) -> Result<Replay> {
-    let names = segment::select(segment::list(disk, dir)?, snapshot.index())?;
-    let segments = open_for_reading(disk, dir, names)?;
-    let mut replayer = Replayer::new(snapshot);
-    match replayer.read(&mut Decoder::new(&segments)?) {
-        Ok(()) | Err(Stop::Torn(_)) => {}
-        Err(Stop::Fault(error)) => return Err(error),
+    // If a member appends meanwhile, its new records look like records behind a hole. A real hole stays in its place.
+    let mut suspect = None;
+    for _ in 0..READS_MAX {
+        match read_once(disk, dir, snapshot) {
+            Err(Error::At { place, .. }) if suspect.as_ref() != Some(&place) => suspect = Some(place),
+            outcome => return outcome,
+        }
     }
+    read_once(disk, dir, snapshot)
+}
+
+fn read_once(disk: &dyn Disk, dir: &Path, snapshot: &walpb::Snapshot) -> Result<Replay> {
+    let names = segment::select(segment::list(disk, dir)?, snapshot.index())?;
+    let mut replayer = Replayer::new(snapshot);
+    replayer.read(&open_for_reading(disk, dir, names)?)?;
+    replayer.replay.repaired = false;
     if !replayer.matched {
         return Err(Error::SnapshotNotFound);
     }

@@ -10,6 +10,9 @@ pub const SEGMENT_BYTES: u64 = 64 * 1000 * 1000;
 /// Bytes per read or write call when a whole file is zeroed, scanned or copied.
 pub(crate) const CHUNK_BYTES: usize = 1 << 20;
 
+/// The directory, inside a log or snapshot directory, in which a repair keeps the damaged files.
+pub const DAMAGED_DIR: &str = "damaged";
+
 const DIGITS: usize = 16;
 const SUFFIX: &str = ".wal";
 
@@ -52,7 +55,7 @@ pub(crate) fn list(disk: &dyn Disk, dir: &Path) -> Result<Vec<SegmentName>> {
     for name in disk.list(dir)? {
         match SegmentName::parse(&name) {
             Some(segment) => segments.push(segment),
-            None if name.ends_with(".tmp") => {}
+            None if name.ends_with(".tmp") || name == DAMAGED_DIR => {}
             None => log::warn!(path:% = name; "ignored file in WAL directory"),
         }
     }

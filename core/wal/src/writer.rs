@@ -8,8 +8,9 @@ mod create;
 
 use crate::{
     Error, Result,
-    decoder::{Decoder, Segment, Stop},
+    decoder::Segment,
     encoder::{Encoder, Kind, PENDING_MAX_BYTES, Written},
+    remains::Remains,
     replay::{self, Replay, Replayer},
     segment::{self, SEGMENT_BYTES, SegmentName},
     tail,
@@ -87,6 +88,21 @@ impl Wal {
         snapshot: &walpb::Snapshot,
         segment_bytes: u64,
     ) -> Result<(Wal, Replay)> {
+        Wal::open_if(disk, dir, snapshot, segment_bytes, |_| Ok(()))
+    }
+
+    /// Like [`Wal::open_sized`], but changes no segment unless `accept` agrees with the log as it was found. The caller
+    /// may know that the log must be longer.
+    ///
+    /// # Errors
+    /// As [`Wal::open`], or the error of `accept`.
+    pub fn open_if(
+        disk: Arc<dyn Disk>,
+        dir: &Path,
+        snapshot: &walpb::Snapshot,
+        segment_bytes: u64,
+        accept: impl FnOnce(&Replay) -> Result<()>,
+    ) -> Result<(Wal, Replay)> {
         let names = segment::select(segment::list(&*disk, dir)?, snapshot.index())?;
         let mut segments = Vec::with_capacity(names.len());
         for name in names {
@@ -100,20 +116,14 @@ impl Wal {
             }
         }
         let mut replayer = Replayer::new(snapshot);
-        let mut decoder = Decoder::new(&segments)?;
-        match replayer.read(&mut decoder) {
-            Ok(()) => {}
-            Err(Stop::Torn(_)) if decoder.in_last_segment() => replayer.replay.repaired = true,
-            // A torn write can only be at the end of the log, so this is corruption.
-            Err(Stop::Torn(what)) => return Err(Error::Corrupt(what)),
-            Err(Stop::Fault(error)) => return Err(error),
-        }
+        let crc = replayer.read(&segments)?;
         replayer.check()?;
-        let (crc, offset) = (decoder.crc(), decoder.offset());
-        let last = segments.last().expect("selection is never empty");
+        accept(&replayer.replay)?;
+        let (last, offset) = (segments.last().expect("selection is never empty"), replayer.replay.end.offset);
+        replayer.replay.repaired |= replayer.replay.remains == Remains::Records;
         if replayer.replay.repaired {
             tail::repair(&*disk, dir, last, offset, segment_bytes)?;
-        } else {
+        } else if replayer.replay.remains != Remains::Nothing || last.file.len()? < segment_bytes {
             tail::zero(&*last.file, offset, segment_bytes)?;
         }
         // A killed process may have left unsynced records and file names. Make them durable before relying on them.
@@ -165,6 +175,13 @@ impl Wal {
     /// Counts of the records and bytes appended since the log was opened.
     pub fn written(&self) -> Written {
         self.encoder.written
+    }
+
+    /// Records that everything appended so far is durable. Does nothing if that is not so.
+    pub fn append_sync_point(&mut self) {
+        if !self.unsynced && self.encoder.pending().is_empty() {
+            self.encoder.sync_point(self.offset);
+        }
     }
 
     /// Encodes an entry into the pending buffer.

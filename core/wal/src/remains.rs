@@ -1,0 +1,87 @@
+//! Examines the bytes after the last valid record, to tell a torn last write from a hole inside the log.
+//!
+//! A torn write may reach the disk in any order, so intact records behind a gap prove nothing by themselves. A sync
+//! point does, and so do records further away than one write reaches.
+
+use crate::{
+    Error, Place, Result,
+    decoder::frame_size,
+    encoder::{ALIGN_BYTES, FRAME_BYTES, Kind},
+    segment::CHUNK_BYTES,
+};
+use disk::File;
+use prost::Message;
+use proto::walpb;
+
+/// In a log without sync points, as Go etcd writes it, one unsynced write is taken to have at most this many bytes.
+const WRITE_BYTES_MAX: u64 = 32 << 20;
+
+/// The contents of the last segment after its last valid record.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Remains {
+    /// Only zeroes.
+    #[default]
+    Nothing,
+    /// Bytes that hold no verifiable record.
+    Fragments,
+    /// Intact records, which one torn write may have left.
+    Records,
+}
+
+/// Examines `file` from `end` on. Fails if the bytes there show that the log went on.
+pub(crate) fn examine(file: &dyn File, end: &Place) -> Result<Remains> {
+    let bytes = read_used(file, end.offset)?;
+    let mut remains = if bytes.is_empty() { Remains::Nothing } else { Remains::Fragments };
+    // The offset at which the previous record ends, and the running CRC there.
+    let mut chain = None;
+    let mut at = 0;
+    while at < bytes.len() {
+        let Some((record, frame_bytes)) = parse_frame(&bytes[at..]) else {
+            at += ALIGN_BYTES;
+            continue;
+        };
+        let offset = end.offset + at as u64;
+        let is_sync_point = record.r#type() == Kind::Crc as i64 && record.data() == offset.to_le_bytes();
+        let is_intact = chain
+            .is_some_and(|(next, crc)| next == at && crc32c::crc32c_append(crc, record.data()) == record.crc());
+        if at > 0 && (is_sync_point || is_intact && at as u64 > WRITE_BYTES_MAX) {
+            let reason = format!("a hole, followed by a later write at position {offset}");
+            return Err(Error::Corrupt(reason).at(end.clone()));
+        }
+        if is_intact {
+            remains = Remains::Records;
+        }
+        // Skip only a verified record. The length of any other may be wrong, and hide the records after it.
+        chain = if chain.is_some_and(|(next, _)| next > at) { chain } else { Some((at + frame_bytes, record.crc())) };
+        at += if is_intact { frame_bytes } else { ALIGN_BYTES };
+    }
+    Ok(remains)
+}
+
+/// Parses the frame at the start of `bytes`, and returns its record and its length.
+fn parse_frame(bytes: &[u8]) -> Option<(walpb::Record, usize)> {
+    let (len, pad) = frame_size(u64::from_le_bytes(*bytes.first_chunk()?));
+    let frame_bytes = usize::try_from(FRAME_BYTES as u64 + len + pad).ok()?;
+    let body = bytes.get(FRAME_BYTES..frame_bytes - pad as usize)?;
+    let starts_with_type = matches!(body, [0x08, kind, 0x10, ..] if Kind::from_wire((*kind).into()).is_some());
+    let record = (starts_with_type && frame_bytes.is_multiple_of(ALIGN_BYTES)).then(|| walpb::Record::decode(body));
+    Some((record?.ok()?, frame_bytes))
+}
+
+/// Reads from `from` to the end of the last chunk that is not all zero, and one chunk more, in which a record may end.
+fn read_used(file: &dyn File, from: u64) -> Result<Vec<u8>> {
+    let len = file.len()?;
+    let zeroes = vec![0; CHUNK_BYTES.min(len.saturating_sub(from) as usize)];
+    let mut chunk = zeroes.clone();
+    let (mut offset, mut used_end) = (from, from);
+    while let count @ 1.. = file.read_at(&mut chunk, offset)? {
+        offset += count as u64;
+        if chunk[..count] != zeroes[..count] {
+            used_end = len.min(offset + CHUNK_BYTES as u64);
+        }
+    }
+    let mut bytes = vec![0; used_end.saturating_sub(from) as usize];
+    let count = file.read_at(&mut bytes, from)?;
+    bytes.truncate(count);
+    Ok(bytes)
+}
