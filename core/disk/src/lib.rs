@@ -11,6 +11,7 @@ pub mod error;
 pub mod real;
 #[cfg(feature = "sim")]
 pub mod sim;
+pub mod small_file;
 
 use std::{fmt::Debug, io, path::Path, sync::Arc};
 

@@ -107,7 +107,9 @@ fn of_start(error: &restart::Error) -> Cause {
         E::NoSnapshotDatabase | E::BackendMissing(_) | E::BackendMismatch { .. } => {
             Cause::Damage(Part::Database)
         }
-        E::LogEndsEarly { .. } | E::ConfChange { .. } | E::Raft(_) => Cause::Damage(Part::Log),
+        E::LogEndsEarly { .. } | E::LogMissing { .. } | E::ConfChange { .. } | E::Raft(_) => {
+            Cause::Damage(Part::Log)
+        }
         _ => Cause::Environment,
     }
 }

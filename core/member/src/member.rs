@@ -17,6 +17,7 @@ mod snapshots;
 mod stats;
 mod versions;
 mod watches;
+mod without_database;
 
 pub use confirmation::Confirmation;
 pub use long_entry::{LongEntry, LongEntryApplied, RaftHalf};
@@ -217,6 +218,10 @@ impl Member {
             }
             return Err(crate::raft::Refused::Proposal { from: message.from(), reason });
         }
+        if without_database::is_offer(message) {
+            self.take_offer(message);
+            return Ok(());
+        }
         self.consensus.step(message)
     }
 
@@ -265,6 +270,11 @@ impl Member {
         self.consensus.node_mut().transfer_leader(to);
     }
 
+    /// Gives a policy access to raft.
+    pub fn node_mut(&mut self) -> &mut crate::raft::Node {
+        self.consensus.node_mut()
+    }
+
     /// A message to this peer was lost.
     pub fn report_unreachable(&mut self, peer: u64) {
         self.consensus.node_mut().report_unreachable(peer);
@@ -297,7 +307,10 @@ impl Member {
                 self.consensus.persisted(number);
                 self.open_received(number, out);
             }
-            LogDone::SnapshotSaved { index } => out.notices.push(Notice::SnapshotSaved { index }),
+            LogDone::SnapshotSaved { index } => {
+                out.notices.push(Notice::SnapshotSaved { index });
+                self.marker_saved(index, out);
+            }
         }
     }
 
@@ -323,6 +336,9 @@ impl Member {
     /// Runs one turn. Call it after inputs, and at the time that [`Member::wake_ms`] returns.
     pub fn turn(&mut self, now_ms: u64, out: &mut Outputs) -> Result<(), state::Error> {
         self.now_ms = now_ms;
+        if self.lacks_database() {
+            return self.turn_without_database(out);
+        }
         self.leader_duties(out);
         self.begin_confirmation();
         self.consensus.hold(self.batches.is_backlogged());
@@ -350,6 +366,9 @@ impl Member {
     /// Returns the time at which to call [`Member::turn`] again if no input arrives. `None` means that the next tick is
     /// soon enough.
     pub fn wake_ms(&self) -> Option<u64> {
+        if self.lacks_database() {
+            return (self.consensus.has_queued() || self.may_skip_entry()).then_some(self.now_ms);
+        }
         let queued = self.consensus.has_queued()
             || self.expiry.has_more()
             || self.expiry.confirmations.is_due()
@@ -490,10 +509,7 @@ impl Member {
         match applied.effect.take() {
             None => {}
             Some(Effect::RaiseNoSpace) => self.raise_no_space(out),
-            Some(Effect::ConfChange(change)) => {
-                self.consensus.node_mut().apply_conf_change(&change);
-                out.notices.push(Notice::MembersChanged(change));
-            }
+            Some(Effect::ConfChange(change)) => self.changed_members(change, out),
             Some(Effect::ClusterVersion { from, to }) => {
                 let version = |text: &String| Version::parse(text).ok();
                 if from.as_ref().and_then(version) > version(&to) {
@@ -514,6 +530,11 @@ impl Member {
             self.respond(applied, waits_for_compaction, out);
         }
         self.seal_if_full(entry.data().len(), out);
+    }
+
+    fn changed_members(&mut self, change: raftpb::ConfChange, out: &mut Outputs) {
+        self.consensus.node_mut().apply_conf_change(&change);
+        out.notices.push(Notice::MembersChanged(change));
     }
 
     #[inline]

@@ -51,6 +51,8 @@ pub struct SnapshotJob {
 pub struct InstallJob {
     pub index: u64,
     pub options: state::Options,
+    /// True if the old database is damaged, and is moved aside for inspection.
+    pub keeps_old: bool,
 }
 
 /// An event that the driver logs or counts.

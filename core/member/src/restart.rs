@@ -5,6 +5,8 @@
 //! Finally the log and the state are loaded. Entries up to the consistent index are later replayed without changing
 //! keys.
 
+mod ahead;
+pub mod damaged;
 mod force_new_cluster;
 mod old_restore;
 mod received;
@@ -37,6 +39,11 @@ pub struct Layout {
 impl Layout {
     pub fn backend(&self) -> PathBuf {
         self.snap_dir.join("db")
+    }
+
+    /// The file that marks a member whose repair is not finished. Go etcd ignores it.
+    pub fn damage_mark(&self) -> PathBuf {
+        self.snap_dir.with_file_name("damaged.json")
     }
 
     /// Deletes released segments and snapshot files beyond these counts, and returns their names. Freeing a segment is
@@ -129,12 +136,13 @@ pub enum Error {
     TooManyLearners,
     #[error("entry {index} of the log is no configuration change: {reason}")]
     ConfChange { index: u64, reason: String },
+    #[error("the log ends at entry {last} ({end}), but entries up to {needed} were {what}")]
+    LogEndsEarly { last: u64, needed: u64, what: &'static str, end: wal::Place },
     #[error(
-        "the log ends at entry {last}, but entries up to {needed} were {what}: files of {dir} are missing or cut short. \
-         Put them back, or begin anew with a backup (`etcdutl snapshot restore`), as which member/snap/db can serve \
-         (`--skip-hash-check`)"
+        "there is no log, although {data} holds data. If the log is elsewhere, correct --wal-dir or mount its volume; \
+         if the data is left over from another cluster, move it away"
     )]
-    LogEndsEarly { last: u64, needed: u64, what: &'static str, dir: String },
+    LogMissing { data: String },
 }
 
 /// The parts of a member, loaded from its data directory.
@@ -157,6 +165,9 @@ pub struct Opened {
     pub snapshot: Option<(u64, u64)>,
 }
 
+/// Bytes of pages that are cached while a few rows are read from a database that is not opened yet.
+const PEEK_CACHE_BYTES: usize = 1 << 20;
+
 /// Number of directory levels that are synced above the log and snapshot directories: `member`, the data directory, and
 /// its parent.
 const DIRECTORIES_SYNCED: usize = 3;
@@ -169,11 +180,11 @@ pub fn open(
     options: state::Options,
     beginning: impl FnOnce() -> Result<Bootstrap, Error>,
 ) -> Result<Opened, Error> {
-    open_with(disk, layout, bolt, options, beginning, |opened| {
+    open_with(disk, layout, bolt, options, beginning, |opened, end| {
         let others = force_new_cluster::members_at_end(opened)?
             .into_iter()
             .any(|(id, voter)| voter && id != opened.member_id);
-        check_end(opened, layout, others)
+        check_end(opened, end, others)
     })
 }
 
@@ -186,8 +197,8 @@ pub fn open_as_new_cluster(
     options: state::Options,
     beginning: impl FnOnce() -> Result<Bootstrap, Error>,
 ) -> Result<Opened, Error> {
-    open_with(disk, layout, bolt, options, beginning, |opened| {
-        check_end(opened, layout, false)?;
+    open_with(disk, layout, bolt, options, beginning, |opened, end| {
+        check_end(opened, end, false)?;
         force_new_cluster::drop_others(opened)
     })
 }
@@ -198,12 +209,19 @@ fn open_with(
     bolt: bolt::Options,
     options: state::Options,
     beginning: impl FnOnce() -> Result<Bootstrap, Error>,
-    resumed: impl FnOnce(&mut Opened) -> Result<(), Error>,
+    resumed: impl FnOnce(&mut Opened, wal::Place) -> Result<(), Error>,
 ) -> Result<Opened, Error> {
     recover::finish(&**disk, layout)?;
     disk.create_dir_all(&layout.snap_dir)?;
     strays::remove(&**disk, &layout.snap_dir)?;
     let had_wal = Wal::exists(&**disk, &layout.wal_dir)?;
+    // An unreadable database is reported below, when it is opened.
+    let found = bolt::Store::read(&**disk, &layout.backend(), PEEK_CACHE_BYTES).ok();
+    let is_foreign = found.as_ref().is_some_and(|root| !root.is_last_commit_checksummed());
+    let has_applied = found.is_some_and(|root| consistent_index(&root).is_ok_and(|index| index > 0));
+    if !had_wal && (has_applied || disk.list(&layout.snap_dir)?.iter().any(|name| name.ends_with(".snap"))) {
+        return Err(Error::LogMissing { data: layout.snap_dir.display().to_string() });
+    }
     // Evaluate the bootstrap flags before opening the backend, so that a wrong flag leaves no database behind.
     let beginning = if had_wal { None } else { Some(beginning()?) };
     let had_backend = disk.exists(&layout.backend())?;
@@ -221,8 +239,9 @@ fn open_with(
             InitialLog { member_id, cluster_id, ..InitialLog::default() },
         ),
         None => {
-            let mut opened = resume(disk, layout, (committer, rows), bolt, options, had_backend)?;
-            resumed(&mut opened)?;
+            let backend = FoundBackend { committer, rows, existed: had_backend, is_foreign };
+            let (mut opened, end) = resume(disk, layout, backend, bolt, options)?;
+            resumed(&mut opened, end)?;
             Ok(opened)
         }
     }
@@ -343,15 +362,23 @@ pub fn change_entry(term: u64, index: u64, change: &raftpb::ConfChange) -> raftp
     raftpb::Entry::new(raftpb::EntryType::EntryConfChange, term, index, change.encode_to_vec().into())
 }
 
-/// Restarts from the log's newest snapshot and the entries after it.
+/// The backend as a restart finds it.
+struct FoundBackend {
+    committer: Committer,
+    rows: Indexer,
+    existed: bool,
+    /// True if Go etcd or an earlier build made the last commit.
+    is_foreign: bool,
+}
+
+/// Restarts from the log's newest snapshot and the entries after it. Also returns the place at which the log ends.
 fn resume(
     disk: &Arc<dyn Disk>,
     layout: &Layout,
-    (mut committer, mut rows): (Committer, Indexer),
+    FoundBackend { mut committer, mut rows, existed, is_foreign }: FoundBackend,
     bolt: bolt::Options,
     options: state::Options,
-    had_backend: bool,
-) -> Result<Opened, Error> {
+) -> Result<(Opened, wal::Place), Error> {
     let (snapshot, v2_store) = choose_snapshot(disk, layout, &committer.reader())?;
     old_restore::complete(&**disk, layout, &snapshot, &mut committer)?;
     let index = consistent_index(&committer.reader())?;
@@ -368,10 +395,12 @@ fn resume(
         }
     }
     sync_directories(&**disk, layout)?;
-    let (wal, replay) = Wal::open_sized(disk.clone(), &layout.wal_dir, &snapshot, layout.segment_bytes)?;
+    let check =
+        |replay: &_| ahead::check(&**disk, layout, (&committer.reader(), is_foreign), &snapshot, replay);
+    let (wal, replay) = Wal::open_if(disk.clone(), &layout.wal_dir, &snapshot, layout.segment_bytes, check)?;
     let options = state::Options { replay_from: snapshot.index(), v2_store, ..options };
     let state = State::open_with(committer.reader(), rows, options)?;
-    if !had_backend && state.members().version().is_some() {
+    if !existed && state.members().version().is_some() {
         return Err(Error::BackendMissing(layout.backend().display().to_string()));
     }
     let learners = state.members().iter().filter(|member| member.is_learner).count();
@@ -391,7 +420,7 @@ fn resume(
         conf_state: state.members().conf_state(),
         entries: replay.entries,
     };
-    Ok(Opened {
+    let opened = Opened {
         member_id: replay.metadata.node_id(),
         cluster_id: replay.metadata.cluster_id(),
         restarted: true,
@@ -402,7 +431,8 @@ fn resume(
         repaired: replay.repaired,
         forced: None,
         snapshot: indices,
-    })
+    };
+    Ok((opened, replay.end))
 }
 
 /// Returns an index that the membership changes in `entries` prove to be committed, or 0. The commit index stored in
@@ -426,14 +456,14 @@ fn implied_commit(entries: &[raftpb::Entry]) -> u64 {
 /// `others` is true if the cluster has other voters. Applied entries may then be missing: Go etcd may apply an entry
 /// just before logging it, and the other voters can resend it. A sole voter must have all applied entries. Without them
 /// it would lead, but skip new entries until its log reached the old length.
-fn check_end(opened: &Opened, layout: &Layout, others: bool) -> Result<(), Error> {
+fn check_end(opened: &Opened, end: wal::Place, others: bool) -> Result<(), Error> {
     let last = opened.log.index + opened.log.entries.len() as u64;
     let (committed, applied) = (opened.log.hard_state.commit(), opened.state.consistent_index());
     let (needed, what) = if committed > last { (committed, "committed") } else { (applied, "applied") };
     if needed <= last || (others && committed <= last) {
         return Ok(());
     }
-    Err(Error::LogEndsEarly { last, needed, what, dir: layout.wal_dir.display().to_string() })
+    Err(Error::LogEndsEarly { last, needed, what, end })
 }
 
 /// Returns the log's newest snapshot marker. For data of etcd 3.5 or older, only markers with a readable `.snap` file

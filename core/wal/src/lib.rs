@@ -32,7 +32,7 @@ mod writer;
 pub use directory::{move_segments, segment_names};
 pub use encoder::{PENDING_MAX_BYTES, Written};
 pub use purge::purge;
-pub use records::{Record, visit_records};
+pub use records::{Record, find_metadata, visit_records};
 pub use remains::Remains;
 pub use replay::Replay;
 pub use segment::{DAMAGED_DIR, SEGMENT_BYTES, prepare_segment, prepare_segment_sized};
@@ -56,8 +56,7 @@ pub enum Error {
     #[error("wal: conflicting metadata found")]
     MetadataConflict,
     #[error(
-        "wal: no metadata found: the first record of the log, which says whose it is, is missing or damaged; restore \
-         the log, or begin anew with a backup"
+        "wal: no metadata found: the first record of the log, which says whose it is, is missing or damaged"
     )]
     NoMetadata,
     #[error("wal: file not found")]

@@ -53,3 +53,12 @@ pub fn visit_records<E: From<Error>>(
         })?;
     }
 }
+
+/// Returns the IDs from the newest segment in `dir` whose first records are intact.
+pub fn find_metadata(disk: &dyn Disk, dir: &Path) -> Option<etcdserverpb::Metadata> {
+    segment::list(disk, dir).ok()?.into_iter().rev().find_map(|name| {
+        let segments = open_for_reading(disk, dir, vec![name]).ok()?;
+        let record = Decoder::new(&segments).ok()?.next().ok()??;
+        parse(Kind::Metadata, record.data).ok().filter(|_| record.kind == Kind::Metadata as i64)
+    })
+}

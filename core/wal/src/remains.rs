@@ -42,8 +42,9 @@ pub(crate) fn examine(file: &dyn File, end: &Place) -> Result<Remains> {
         };
         let offset = end.offset + at as u64;
         let is_sync_point = record.r#type() == Kind::Crc as i64 && record.data() == offset.to_le_bytes();
-        let is_intact = chain
-            .is_some_and(|(next, crc)| next == at && crc32c::crc32c_append(crc, record.data()) == record.crc());
+        let is_intact = chain.is_some_and(|(next, crc)| {
+            next == at && crc32c::crc32c_append(crc, record.data()) == record.crc()
+        });
         if at > 0 && (is_sync_point || is_intact && at as u64 > WRITE_BYTES_MAX) {
             let reason = format!("a hole, followed by a later write at position {offset}");
             return Err(Error::Corrupt(reason).at(end.clone()));
@@ -52,7 +53,11 @@ pub(crate) fn examine(file: &dyn File, end: &Place) -> Result<Remains> {
             remains = Remains::Records;
         }
         // Skip only a verified record. The length of any other may be wrong, and hide the records after it.
-        chain = if chain.is_some_and(|(next, _)| next > at) { chain } else { Some((at + frame_bytes, record.crc())) };
+        chain = if chain.is_some_and(|(next, _)| next > at) {
+            chain
+        } else {
+            Some((at + frame_bytes, record.crc()))
+        };
         at += if is_intact { frame_bytes } else { ALIGN_BYTES };
     }
     Ok(remains)
@@ -63,8 +68,10 @@ fn parse_frame(bytes: &[u8]) -> Option<(walpb::Record, usize)> {
     let (len, pad) = frame_size(u64::from_le_bytes(*bytes.first_chunk()?));
     let frame_bytes = usize::try_from(FRAME_BYTES as u64 + len + pad).ok()?;
     let body = bytes.get(FRAME_BYTES..frame_bytes - pad as usize)?;
-    let starts_with_type = matches!(body, [0x08, kind, 0x10, ..] if Kind::from_wire((*kind).into()).is_some());
-    let record = (starts_with_type && frame_bytes.is_multiple_of(ALIGN_BYTES)).then(|| walpb::Record::decode(body));
+    let starts_with_type =
+        matches!(body, [0x08, kind, 0x10, ..] if Kind::from_wire((*kind).into()).is_some());
+    let record =
+        (starts_with_type && frame_bytes.is_multiple_of(ALIGN_BYTES)).then(|| walpb::Record::decode(body));
     Some((record?.ok()?, frame_bytes))
 }
 

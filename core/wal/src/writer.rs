@@ -96,13 +96,13 @@ impl Wal {
     ///
     /// # Errors
     /// As [`Wal::open`], or the error of `accept`.
-    pub fn open_if(
+    pub fn open_if<E: From<Error> + From<io::Error>>(
         disk: Arc<dyn Disk>,
         dir: &Path,
         snapshot: &walpb::Snapshot,
         segment_bytes: u64,
-        accept: impl FnOnce(&Replay) -> Result<()>,
-    ) -> Result<(Wal, Replay)> {
+        accept: impl FnOnce(&Replay) -> Result<(), E>,
+    ) -> Result<(Wal, Replay), E> {
         let names = segment::select(segment::list(&*disk, dir)?, snapshot.index())?;
         let mut segments = Vec::with_capacity(names.len());
         for name in names {

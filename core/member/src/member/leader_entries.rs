@@ -13,6 +13,10 @@ impl Member {
         self.append(|node| node.propose_conf_change(&change))
     }
 
+    pub fn append_empty(&mut self) -> Option<u64> {
+        self.append(|node| node.propose(vec![Default::default()]))
+    }
+
     pub fn append_attributes(&mut self, member_id: u64, attributes: Attributes) -> Option<u64> {
         let data = match self.speaks_v2()? {
             true => RequestV2::attributes(self.next_id(), member_id, &attributes).encode_to_vec().into(),

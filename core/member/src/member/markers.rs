@@ -45,6 +45,10 @@ impl Markers {
         Markers { index, bytes: 0, pending: None, forced, is_held: false, trimmed_at: index }
     }
 
+    pub fn index(&self) -> u64 {
+        self.index
+    }
+
     pub fn force(&mut self) {
         self.forced = true;
     }

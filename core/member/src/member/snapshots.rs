@@ -7,7 +7,7 @@
 //! the driver opens the database as a new [`State`], which replaces the old one. Nothing is applied meanwhile. Watchers
 //! then catch up from history.
 
-use super::Member;
+use super::{Member, without_database::Lack};
 use crate::{
     outputs::{InstallJob, Notice, Outputs, SnapshotJob},
     restart,
@@ -29,9 +29,8 @@ struct Received {
     /// The persist job that logs its marker.
     job: u64,
     index: u64,
-    options: state::Options,
-    /// True once the install job has been issued.
-    opening: bool,
+    /// `None` once the job has been issued.
+    install: Option<InstallJob>,
 }
 
 #[derive(Debug, Default)]
@@ -44,6 +43,8 @@ pub(super) struct Snapshots {
     sending: BTreeSet<u64>,
     log_kept_until_ms: u64,
     received: VecDeque<Received>,
+    /// Set until a snapshot has replaced a damaged database.
+    pub(super) lack: Option<Lack>,
 }
 
 impl Snapshots {
@@ -60,10 +61,13 @@ impl Snapshots {
 
 impl Member {
     /// Queues a snapshot message from raft. Reports a failure to raft instead if that peer already has a snapshot in
-    /// flight, or if [`SENDS_MAX`] is reached.
+    /// flight, if [`SENDS_MAX`] is reached, or if this member lacks a database.
     pub(super) fn snapshot_wanted(&mut self, message: raftpb::Message) {
         let peer = message.to();
-        if self.snapshots.sending.len() >= SENDS_MAX || !self.snapshots.sending.insert(peer) {
+        if self.lacks_database()
+            || self.snapshots.sending.len() >= SENDS_MAX
+            || !self.snapshots.sending.insert(peer)
+        {
             return self.consensus.node_mut().report_snapshot(peer, false);
         }
         self.snapshots.wanted.push_back(message);
@@ -96,6 +100,10 @@ impl Member {
         }
     }
 
+    pub fn is_sending_snapshot(&self, peer: u64) -> bool {
+        self.snapshots.sending.contains(&peer)
+    }
+
     /// Records the end of a snapshot transfer to `peer`.
     pub fn snapshot_sent(&mut self, peer: u64, delivered: bool) {
         self.snapshots.sending.remove(&peer);
@@ -107,21 +115,27 @@ impl Member {
 
     /// Starts to install a snapshot that raft has accepted. Empties the apply queue, whose entries the snapshot covers.
     pub(super) fn begin_install(&mut self, job: u64, snapshot: &raftpb::Snapshot) {
+        self.queue.discard_entries();
+        self.queue_install(job, snapshot);
+    }
+
+    /// Plans to install a snapshot once the persist job with this number is durable.
+    pub(super) fn queue_install(&mut self, job: u64, snapshot: &raftpb::Snapshot) {
         let index = snapshot.metadata.as_ref().map_or(0, |m| m.index());
         let options = restart::of_snapshot(self.state.options(), snapshot);
-        self.queue.discard_entries();
+        let keeps_old = self.lacks_database() && !self.snapshots.installing();
+        if let Some(lack) = &mut self.snapshots.lack {
+            lack.offer = None;
+        }
         self.markers.received();
-        self.snapshots.received.push_back(Received { job, index, options, opening: false });
+        let install = InstallJob { index, options, keeps_old };
+        self.snapshots.received.push_back(Received { job, index, install: Some(install) });
     }
 
     /// Issues install jobs for the snapshots whose marker is durable.
     pub(super) fn open_received(&mut self, persisted: u64, out: &mut Outputs) {
-        for received in &mut self.snapshots.received {
-            if received.job <= persisted && !received.opening {
-                received.opening = true;
-                out.installs.push(InstallJob { index: received.index, options: received.options.clone() });
-            }
-        }
+        let durable = self.snapshots.received.iter_mut().filter(|received| received.job <= persisted);
+        out.installs.extend(durable.filter_map(|received| received.install.take()));
     }
 
     /// Switches to the state opened from a received database.
@@ -129,7 +143,7 @@ impl Member {
         let received = self.snapshots.received.pop_front().expect("a snapshot was being installed");
         let seen = self.state.revision();
         self.stats.totals.operations = self.operations();
-        self.state = state;
+        (self.state, self.snapshots.lack) = (state, None);
         self.queue.applied_index = received.index;
         self.markers.installed(received.index, self.consensus.node().log_bytes(received.index));
         self.restart_compaction(out);

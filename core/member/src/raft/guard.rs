@@ -54,9 +54,6 @@ fn examine(message: &Message, local: &LocalState) -> Result<(), &'static str> {
             ensure(named, "a read without a name")
         }
         T::MsgAppend => examine_append(message),
-        T::MsgHeartbeat if message.term >= local.term => {
-            ensure(message.commit <= local.last_index, "more committed than this member's log holds")
-        }
         T::MsgAppendResponse if local.leads && message.term == local.term => {
             let last = message.index.max(message.reject_hint);
             ensure(last <= local.last_index, "more acknowledged than this leader's log holds")
@@ -119,7 +116,6 @@ mod tests {
                 (message.index, message.log_term) = (20, 4);
                 message.set_entries(vec![entry(21, 4), entry(22, 5)].into());
             }
-            MessageType::MsgHeartbeat => message.commit = 20,
             MessageType::MsgAppendResponse => (message.index, message.reject_hint) = (20, 20),
             MessageType::MsgSnapshot => {
                 let metadata = message.mut_snapshot().mut_metadata();
@@ -153,8 +149,6 @@ mod tests {
         assert!(refused(T::MsgPropose, |m| m.set_entries(Vec::new().into())));
         assert!(refused(T::MsgReadIndex, |m| m.set_entries(vec![Entry::default()].into())));
         assert!(refused(T::MsgReadIndex, |m| m.set_entries(Vec::new().into())));
-        assert!(refused(T::MsgHeartbeat, |m| m.commit = 21));
-        assert!(!refused(T::MsgHeartbeat, |m| (m.commit, m.term) = (21, 4)), "raft ignores it");
         for acknowledged in [|m: &mut Message| m.index = 21, |m: &mut Message| m.reject_hint = 21] {
             assert!(refused(T::MsgAppendResponse, acknowledged));
             let mut message = valid(T::MsgAppendResponse);

@@ -14,4 +14,6 @@ mod slog_bridge;
 
 pub use convert::Refused;
 pub use guard::check_snapshot;
-pub use node::{Node, NodeConfig, NodeLog, Output, PeerProgress, Persist, RaftStatus, ReadIndex, Role};
+pub use node::{
+    LostEntries, Node, NodeConfig, NodeLog, Output, PeerProgress, Persist, RaftStatus, ReadIndex, Role,
+};

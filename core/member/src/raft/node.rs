@@ -4,7 +4,10 @@
 //! first. A follower sends votes and append responses only after its disk has synced. It sends heartbeat responses and
 //! forwarded requests at once, so a ReadIndex round never waits for a follower's disk.
 
+mod repair;
 mod shortcuts;
+
+pub use repair::LostEntries;
 
 use super::{convert, guard, log_window::LogWindow, slog_bridge};
 use bytes::Bytes;
@@ -120,6 +123,8 @@ pub struct Node {
     lazy_state: Option<raftpb::HardState>,
     /// Messages from `held` whose job is now durable. The next poll returns them.
     released: Vec<raftpb::Message>,
+    abstains: bool,
+    lost_entries: Option<LostEntries>,
 }
 
 impl std::fmt::Debug for Node {
@@ -158,6 +163,8 @@ impl Node {
             disk_ticks: 0,
             lazy_state: None,
             released: Vec::new(),
+            abstains: false,
+            lost_entries: None,
         };
         node.redraw_election_timeout();
         Ok(node)
@@ -239,6 +246,8 @@ impl Node {
         let ignored = match message.msg_type {
             eraftpb::MessageType::MsgAppendResponse => self.leads_as_removed(),
             eraftpb::MessageType::MsgReadIndex => self.mistakes_itself_for_sole_voter(),
+            eraftpb::MessageType::MsgHeartbeat => self.notice_lost_entries(&message),
+            eraftpb::MessageType::MsgRequestVote | eraftpb::MessageType::MsgRequestPreVote => self.abstains,
             eraftpb::MessageType::MsgTimeoutNow => !self.may_campaign(),
             eraftpb::MessageType::MsgTransferLeader => {
                 // Ignore requests from earlier terms. `take` also sets the term to 0: the raft crate forwards a
@@ -250,7 +259,7 @@ impl Node {
             // A non-voter ignores all vote responses, because it must not win an election.
             eraftpb::MessageType::MsgRequestVoteResponse
             | eraftpb::MessageType::MsgRequestPreVoteResponse => {
-                !self.has_persisted_all() || !self.raw.raft.promotable()
+                !self.has_persisted_all() || !self.raw.raft.promotable() || self.abstains
             }
             _ => false,
         };
@@ -361,7 +370,8 @@ impl Node {
     /// False while a received snapshot is unapplied, or while a sole voter has unpersisted entries. A sole voter wins
     /// as soon as it campaigns, and the raft crate requires a new leader's log to be fully persisted.
     fn may_campaign(&self) -> bool {
-        !self.awaits_snapshot() && (!self.raw.raft.prs().is_singleton() || self.has_persisted_all())
+        let is_ready = !self.abstains && !self.awaits_snapshot();
+        is_ready && (!self.raw.raft.prs().is_singleton() || self.has_persisted_all())
     }
 
     /// True for a leader that has applied its own removal. It keeps leading, and its heartbeats tell the others that

@@ -1,6 +1,6 @@
 //! Validates and installs databases received with a snapshot.
 
-use super::{Error, Layout, consistent_index, open_backend};
+use super::{Error, Layout, PEEK_CACHE_BYTES, ahead, consistent_index, damaged, open_backend};
 use crate::{outputs::InstallJob, raft};
 use backend::{Bucket, Committer, meta};
 use disk::Disk;
@@ -64,6 +64,10 @@ pub(super) fn take(
         return Err(Error::NoSnapshotDatabase);
     }
     drop(old);
+    let applied = consistent_index(&bolt::Store::read(&**disk, received, PEEK_CACHE_BYTES)?)?;
+    if applied > index {
+        ahead::allow(&**disk, layout, applied)?;
+    }
     disk.rename(received, &layout.backend())?;
     disk.sync_dir(&layout.snap_dir)?;
     open_backend(disk, layout, bolt, beside)
@@ -78,6 +82,9 @@ pub fn install(
     bolt: bolt::Options,
     job: InstallJob,
 ) -> Result<(Committer, State), Error> {
+    if job.keeps_old {
+        damaged::set_database_aside(&**disk, layout)?;
+    }
     let (committer, rows) = take(disk, layout, old, (bolt, job.options.spawn_thread), job.index)?;
     // The database may be ahead of the snapshot: a restarted sender's commit index can lag behind its backend.
     let index = consistent_index(&committer.reader())?;

@@ -100,7 +100,7 @@ fn load(disk: &Arc<dyn Disk>, layout: &Layout) -> Result<Loaded, Error> {
         database = layout.snap_dir.join(format!("{:016x}.snap.db", snapshot.index()));
         root = read_database(&**disk, &database)?;
     }
-    let wal::Replay { metadata, hard_state, mut entries, .. } =
+    let wal::Replay { metadata, hard_state, mut entries, end, .. } =
         Wal::read(&**disk, &layout.wal_dir, &snapshot)?;
     let options = state::Options {
         replay_from: snapshot.index(),
@@ -118,8 +118,8 @@ fn load(disk: &Arc<dyn Disk>, layout: &Layout) -> Result<Loaded, Error> {
     let (term, index) = entries.last().map_or((snapshot.term(), snapshot.index()), |e| (e.term(), e.index()));
     let last = EntryId { term: term.max(applied.term), index: index.max(applied.index) };
     if hard_state.commit() > last.index {
-        let (needed, dir) = (hard_state.commit(), layout.wal_dir.display().to_string());
-        return Err(super::Error::LogEndsEarly { last: last.index, needed, what: "committed", dir }.into());
+        let needed = hard_state.commit();
+        return Err(super::Error::LogEndsEarly { last: last.index, needed, what: "committed", end }.into());
     }
 
     let commit = hard_state.commit().max(applied.index).max(implied_commit(&entries));

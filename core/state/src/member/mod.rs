@@ -116,7 +116,8 @@ impl Membership {
         Membership { learners_max, ..Membership::default() }
     }
 
-    pub(crate) fn restore(root: &ReadTx, learners_max: usize) -> Result<Membership, Error> {
+    /// Reads the membership from a database's rows.
+    pub fn restore(root: &ReadTx, learners_max: usize) -> Result<Membership, Error> {
         let mut membership = Membership::new(learners_max);
         for (key, value) in rows::all(root, Bucket::Members)? {
             let id = row::parse_id(Bucket::Members, &key)?;

@@ -143,6 +143,7 @@ impl Paths {
             disk.sync_dir(wal_dir)?;
             rename(disk, &self.fence.join("wal").join(&new), &wal_dir.join(&new))?;
         }
+        disk::small_file::remove(disk, &self.layout.damage_mark())?;
         rename(disk, &self.fence, &self.wal_staging)?;
         // NFS cannot remove a directory that holds an open file.
         drop(name);

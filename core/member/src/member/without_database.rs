@@ -1,0 +1,134 @@
+//! A member whose database is damaged while its log is intact, and the member that sends it a new database.
+//!
+//! Such a member has forgotten nothing, so it votes and acknowledges entries as usual. Its state is a stand-in that
+//! holds only the membership. Any other member can *offer* it a database: a snapshot that raft never sees, and that
+//! leaves the log as it is.
+//!
+//! The stand-in skips the entries that it applies, so an offer must not lie before them. It therefore applies entries
+//! only when it must: up to an offer, and while raft needs the current membership to campaign or to lead.
+
+use super::{APPLIED_PER_TURN, Member};
+use crate::{log_writer::LogJob, outputs::Outputs};
+use proto::raftpb::{self, MessageType};
+
+/// The context of a snapshot message that is an offer.
+const OFFER: &[u8] = b"repair";
+
+#[derive(Debug, Default)]
+pub(super) struct Lack {
+    /// An offer whose database is durable here.
+    pub offer: Option<raftpb::Snapshot>,
+    /// True once the marker of `offer` has gone to the log writer.
+    pub is_logging: bool,
+}
+
+pub(super) fn is_offer(message: &raftpb::Message) -> bool {
+    message.r#type() == MessageType::MsgSnap && message.context() == OFFER
+}
+
+fn index_of(snapshot: &raftpb::Snapshot) -> u64 {
+    snapshot.metadata.as_ref().map_or(0, raftpb::SnapshotMetadata::index)
+}
+
+impl Member {
+    /// Declares that the state is a stand-in from [`crate::restart::open_without_database`]. Call this before the first
+    /// turn.
+    pub fn begin_without_database(&mut self) {
+        self.snapshots.lack = Some(Lack::default());
+    }
+
+    pub fn lacks_database(&self) -> bool {
+        self.snapshots.lack.is_some()
+    }
+
+    /// True if the member lacks a database, and has not received one either.
+    pub fn needs_offer(&self) -> bool {
+        self.snapshots.lack.as_ref().is_some_and(|lack| lack.offer.is_none()) && !self.snapshots.installing()
+    }
+
+    /// Sends the applied state to `peer`, unless a snapshot is on its way there.
+    pub fn offer_database(&mut self, peer: u64) {
+        if !self.is_sending_snapshot(peer) {
+            self.snapshot_wanted(raftpb::Message {
+                r#type: Some(MessageType::MsgSnap as i32),
+                to: Some(peer),
+                from: Some(self.settings.member_id),
+                term: Some(self.consensus.status().term),
+                context: Some(OFFER.into()),
+                ..Default::default()
+            });
+        }
+    }
+
+    pub(super) fn take_offer(&mut self, message: &raftpb::Message) {
+        let is_usable = |snapshot: &&raftpb::Snapshot| index_of(snapshot) >= self.queue.applied_index;
+        if let Some(snapshot) = message.snapshot.as_ref().filter(is_usable).filter(|_| self.needs_offer()) {
+            self.snapshots.lack = Some(Lack { offer: Some(snapshot.clone()), is_logging: false });
+        }
+    }
+
+    pub(super) fn may_skip_entry(&self) -> bool {
+        let Some(lack) = self.snapshots.lack.as_ref().filter(|_| !self.snapshots.installing()) else {
+            return false;
+        };
+        let leader = self.consensus.status().leader;
+        let follows = leader != 0 && leader != self.settings.member_id;
+        let limit = lack.offer.as_ref().map_or(if follows { 0 } else { u64::MAX }, index_of);
+        self.queue.entries.front().is_some_and(|entry| entry.index() <= limit)
+    }
+
+    pub(super) fn turn_without_database(&mut self, out: &mut Outputs) -> Result<(), state::Error> {
+        // Proposals wait for a leader that can check them against its state.
+        self.consensus.hold(true);
+        let turn = self.consensus.turn(self.now_ms);
+        self.take_turn(turn, out);
+        let before = self.queue.applied_index;
+        while self.queue.applied_index < before + APPLIED_PER_TURN as u64 && self.may_skip_entry() {
+            let Some(entry) = self.queue.entries.pop_front() else { break };
+            self.skip(entry, out)?;
+        }
+        if self.queue.applied_index > before {
+            self.applied_to(out);
+        }
+        self.accept_offer(out);
+        Ok(())
+    }
+
+    /// Applies a membership change, and any other entry as if it were empty.
+    fn skip(&mut self, mut entry: raftpb::Entry, out: &mut Outputs) -> Result<(), state::Error> {
+        entry.data.take_if(|_| entry.r#type.unwrap_or(0) == raftpb::EntryType::EntryNormal as i32);
+        let applied = self.state.apply(&entry, &self.context())?;
+        self.queue.applied_index = entry.index();
+        if let Some(state::Effect::ConfChange(change)) = applied.effect {
+            self.changed_members(change, out);
+        }
+        Ok(())
+    }
+
+    /// Logs the offer's marker once all entries up to it are committed and skipped. A restart then begins there.
+    fn accept_offer(&mut self, out: &mut Outputs) {
+        let index = self.queue.applied_index;
+        let Some(Lack { offer: Some(offer), is_logging: is_logging @ false }) = &mut self.snapshots.lack
+        else {
+            return;
+        };
+        if index_of(offer) != index {
+            return;
+        }
+        *is_logging = true;
+        // A replay takes a second marker without its entry for a leader's snapshot, and drops the entries after it.
+        match index == self.markers.index() {
+            true => self.marker_saved(index, out),
+            false => out.log.push(LogJob::Snapshot(offer.clone())),
+        }
+    }
+
+    /// Installs the offered database if its marker has become durable.
+    pub(super) fn marker_saved(&mut self, index: u64, out: &mut Outputs) {
+        let lack = self.snapshots.lack.as_mut().filter(|lack| lack.is_logging);
+        if let Some(offer) = lack.and_then(|lack| lack.offer.take_if(|offer| index_of(offer) == index)) {
+            self.queue_install(0, &offer);
+            self.open_received(0, out);
+        }
+    }
+}

@@ -1,0 +1,50 @@
+//! Raft's part in the repair of a member that has lost entries, a term or a vote.
+
+use super::Node;
+use raft::eraftpb::{Message, MessageType};
+
+/// A heartbeat that commits more entries than the log holds. A leader commits only entries that this member has
+/// acknowledged, so the log has lost some.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LostEntries {
+    pub leader: u64,
+    pub term: u64,
+    pub commit: u64,
+    pub last_index: u64,
+}
+
+impl Node {
+    /// Stops or resumes voting and campaigning. A node that abstains still takes and acknowledges entries.
+    pub fn set_abstaining(&mut self, abstains: bool) {
+        self.abstains = abstains;
+    }
+
+    /// Returns the latest proof that the log has lost entries, once. The node abstains from such a proof on.
+    #[inline]
+    pub fn take_lost_entries(&mut self) -> Option<LostEntries> {
+        self.lost_entries.take()
+    }
+
+    /// Returns true if a validated message proves that the log has lost entries. Raft must not see such a message.
+    pub(super) fn notice_lost_entries(&mut self, message: &Message) -> bool {
+        let last_index = self.last_index();
+        let is_proof = message.msg_type == MessageType::MsgHeartbeat
+            && message.term >= self.raw.raft.term
+            && message.commit > last_index;
+        if is_proof {
+            let Message { from: leader, term, commit, .. } = *message;
+            (self.abstains, self.lost_entries) =
+                (true, Some(LostEntries { leader, term, commit, last_index }));
+        }
+        is_proof
+    }
+
+    /// Makes a leader forget which entries `peer` has acknowledged, as a new term would.
+    pub fn forget_progress(&mut self, peer: u64) {
+        let (own, next) = (self.raw.raft.id, self.last_index() + 1);
+        if let Some(progress) = self.raw.raft.mut_prs().get_mut(peer).filter(|_| peer != own) {
+            progress.become_probe();
+            (progress.matched, progress.next_idx) = (0, next);
+        }
+    }
+}

@@ -1,0 +1,50 @@
+//! Decides whether a database that is ahead of its log proves that the log has lost entries.
+//!
+//! This build applies only entries that it has logged. Two other cases are normal: Go etcd may apply an entry just
+//! before it logs it, and a received database may be ahead of its snapshot. A note records the index of such a database
+//! until the log has caught up, because the member's own commits soon hide where the database came from.
+
+use super::{Error, Layout, consistent_index};
+use backend::{ReadTx, meta};
+use disk::{Disk, small_file};
+use proto::walpb;
+use std::{io, path::PathBuf};
+use wal::{Remains, Replay};
+
+fn note_path(layout: &Layout) -> PathBuf {
+    layout.snap_dir.with_file_name("applied-ahead")
+}
+
+/// Records that the database may have applied entries up to `index` which the log never held.
+pub(super) fn allow(disk: &dyn Disk, layout: &Layout, index: u64) -> io::Result<()> {
+    small_file::replace(disk, &note_path(layout), index.to_string().as_bytes())
+}
+
+fn allowed(disk: &dyn Disk, layout: &Layout) -> io::Result<Option<u64>> {
+    let note = small_file::read(disk, &note_path(layout))?;
+    Ok(note.and_then(|bytes| String::from_utf8(bytes).ok()?.parse().ok()))
+}
+
+/// Fails if the log should be longer. `is_foreign` is true if Go etcd or an earlier build made the last commit.
+pub(super) fn check(
+    disk: &dyn Disk,
+    layout: &Layout,
+    (root, is_foreign): (&ReadTx, bool),
+    snapshot: &walpb::Snapshot,
+    replay: &Replay,
+) -> Result<(), Error> {
+    let (applied, term) = (consistent_index(root)?, meta::number(root, meta::TERM)?);
+    let last = snapshot.index() + replay.entries.len() as u64;
+    let is_overruled = replay.entries.iter().any(|entry| entry.index() == applied && entry.term() < term);
+    if applied <= last && !is_overruled {
+        return Ok(small_file::remove(disk, &note_path(layout))?);
+    }
+    if allowed(disk, layout)? >= Some(applied) {
+        return Ok(());
+    }
+    // Intact records behind the end show a hole that lacks a sync point to prove it.
+    if is_foreign && replay.remains != Remains::Records {
+        return Ok(allow(disk, layout, applied)?);
+    }
+    Err(Error::LogEndsEarly { last, needed: applied, what: "applied", end: replay.end.clone() })
+}

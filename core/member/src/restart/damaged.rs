@@ -1,0 +1,153 @@
+//! The files of a damaged member: the stand-ins on which it runs meanwhile, and the copies that it keeps.
+//!
+//! Damaged files move to a directory inside their own, because that may be a volume of its own. Each such directory
+//! holds the files of one repair, so copies never fill the disk.
+
+use super::{Error, InitialLog, Layout, Opened, PEEK_CACHE_BYTES, create, force_new_cluster, implied_commit};
+use crate::raft::NodeLog;
+use backend::Committer;
+use disk::Disk;
+use state::{Membership, State};
+use std::{io, path::Path, sync::Arc};
+use wal::{DAMAGED_DIR, Wal};
+
+/// Bytes of the stand-in's log, to which nothing is appended.
+const STAND_IN_LOG_BYTES: u64 = 4096;
+
+/// The facts that a member can still read from its damaged files.
+#[derive(Debug, Default)]
+pub struct Salvage {
+    /// The IDs of the member and of its cluster.
+    pub ids: Option<(u64, u64)>,
+    pub members: Vec<state::member::Member>,
+}
+
+/// Reads whatever is intact, and changes nothing.
+pub fn salvage(disk: &dyn Disk, layout: &Layout) -> Salvage {
+    let root = bolt::Store::read(disk, &layout.backend(), PEEK_CACHE_BYTES).ok();
+    let members = root.and_then(|root| Membership::restore(&root, usize::MAX).ok()).unwrap_or_default();
+    let ids = wal::find_metadata(disk, &layout.wal_dir).map(|ids| (ids.node_id(), ids.cluster_id()));
+    Salvage { ids, members: members.iter().cloned().collect() }
+}
+
+fn stand_in(layout: &Layout) -> Layout {
+    let snap_dir = layout.snap_dir.with_file_name("stand-in");
+    Layout { wal_dir: snap_dir.join("wal"), snap_dir, segment_bytes: STAND_IN_LOG_BYTES }
+}
+
+fn remove_dir(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
+    if disk.exists(dir)? { disk.remove_dir_all(dir) } else { Ok(()) }
+}
+
+pub fn remove_stand_in(disk: &dyn Disk, layout: &Layout) -> io::Result<()> {
+    remove_dir(disk, &stand_in(layout).snap_dir)
+}
+
+fn empty_database(disk: &Arc<dyn Disk>, layout: &Layout) -> Result<Committer, Error> {
+    remove_stand_in(&**disk, layout)?;
+    let stand_in = stand_in(layout);
+    disk.create_dir_all(&stand_in.snap_dir)?;
+    let options = bolt::Options { no_sync: true, ..bolt::Options::default() };
+    Ok(Committer::open(disk.clone(), &stand_in.backend(), options)?)
+}
+
+/// Opens an empty log and an empty database, and leaves the member's own files alone. Raft must get no input.
+pub fn open_without_data(
+    disk: &Arc<dyn Disk>,
+    layout: &Layout,
+    options: state::Options,
+    (member_id, cluster_id): (u64, u64),
+) -> Result<Opened, Error> {
+    let first = InitialLog { member_id, cluster_id, ..InitialLog::default() };
+    let mut opened = create(disk, &stand_in(layout), empty_database(disk, layout)?, options, first)?;
+    // The stand-in's log never needs a second segment.
+    opened.wal.segment_failed();
+    Ok(Opened { restarted: true, ..opened })
+}
+
+/// Opens the log with a state that holds only the membership, which the `.snap` file of the log's newest snapshot
+/// provides. See [`crate::Member::begin_without_database`].
+pub fn open_without_database(
+    disk: &Arc<dyn Disk>,
+    layout: &Layout,
+    options: state::Options,
+) -> Result<Opened, Error> {
+    let snapshot = Wal::newest_snapshot(&**disk, &layout.wal_dir)?.unwrap_or_default();
+    let v2_store = match snapshot.index() {
+        0 => None,
+        _ => wal::snap::load_newest(&**disk, &layout.snap_dir, std::slice::from_ref(&snapshot))?
+            .and_then(|file| file.data)
+            .map(Some)
+            .ok_or(wal::Error::SnapshotNotFound)?,
+    };
+    let (wal, replay) = Wal::open_sized(disk.clone(), &layout.wal_dir, &snapshot, layout.segment_bytes)?;
+    let (last, needed) = (snapshot.index() + replay.entries.len() as u64, replay.hard_state.commit());
+    if needed > last {
+        return Err(Error::LogEndsEarly { last, needed, what: "committed", end: replay.end });
+    }
+    let committer = empty_database(disk, layout)?;
+    let options = state::Options { replay_from: snapshot.index(), v2_store, ..options };
+    let state = State::open(committer.reader(), options)?;
+    if snapshot.index() > 0 && state.members().is_empty() {
+        return Err(wal::Error::SnapshotNotFound.into());
+    }
+    let commit = Some(needed.max(implied_commit(&replay.entries)));
+    let log = NodeLog {
+        index: snapshot.index(),
+        term: snapshot.term(),
+        hard_state: proto::raftpb::HardState { commit, ..replay.hard_state },
+        conf_state: state.members().conf_state(),
+        entries: replay.entries,
+    };
+    Ok(Opened {
+        member_id: replay.metadata.node_id(),
+        cluster_id: replay.metadata.cluster_id(),
+        restarted: true,
+        log,
+        wal,
+        committer,
+        state,
+        repaired: replay.repaired,
+        forced: None,
+        snapshot: None,
+    })
+}
+
+/// True if the log shows this member as a voter, and no other.
+pub fn is_sole_voter(opened: &Opened) -> Result<bool, Error> {
+    let voters = force_new_cluster::members_at_end(opened)?.into_iter().filter(|(_, is_voter)| *is_voter);
+    Ok(voters.map(|(id, _)| id).eq([opened.member_id]))
+}
+
+/// Deletes the files that an earlier repair has kept.
+pub fn remove_copies(disk: &dyn Disk, layout: &Layout) -> io::Result<()> {
+    [&layout.wal_dir, &layout.snap_dir].iter().try_for_each(|dir| remove_dir(disk, &dir.join(DAMAGED_DIR)))
+}
+
+/// Moves the log, the database and the snapshots aside. It can be repeated after a crash.
+pub fn set_all_aside(disk: &dyn Disk, layout: &Layout) -> io::Result<()> {
+    set_aside(disk, &layout.wal_dir, |name| name.ends_with(".wal") || name.ends_with(".wal.broken"))?;
+    set_aside(disk, &layout.snap_dir, |name| {
+        name == "db" || name.ends_with(".snap") || name.ends_with(".snap.db")
+    })
+}
+
+/// Moves the database aside, in place of the files of an earlier repair.
+pub(super) fn set_database_aside(disk: &dyn Disk, layout: &Layout) -> io::Result<()> {
+    if !disk.exists(&layout.backend())? {
+        return Ok(());
+    }
+    remove_copies(disk, layout)?;
+    set_aside(disk, &layout.snap_dir, |name| name == "db")
+}
+
+fn set_aside(disk: &dyn Disk, dir: &Path, is_moved: impl Fn(&str) -> bool) -> io::Result<()> {
+    let aside = dir.join(DAMAGED_DIR);
+    disk.create_dir_all(&aside)?;
+    disk.sync_dir(dir)?;
+    for name in disk.list(dir)?.iter().filter(|name| is_moved(name)) {
+        disk.rename(&dir.join(name), &aside.join(name))?;
+    }
+    disk.sync_dir(&aside)?;
+    disk.sync_dir(dir)
+}
