@@ -127,6 +127,8 @@ pub enum Exit {
     Removed,
     /// Another process is this member, and this one runs on a copy of its data.
     Cloned,
+    /// The member's repair goes on after another start.
+    Restart,
     /// The member runs under `auto`, and must start over as a newcomer. See [`assembly::set_aside`].
     Rejoin(assembly::Rejoin),
 }

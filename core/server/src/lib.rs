@@ -10,7 +10,8 @@
 //! 3. Start each [`Output`] without blocking. Log jobs run in order. Commits, installs and defragmentations share a
 //!    second ordered queue. Other jobs may finish in any order, and raft messages may be lost.
 //! 4. Report the end of every job, snapshot transfer and peer request as its [`Output`] describes.
-//! 5. End the process at once if a turn returns a [`Fault`] or a job fails to read or write the disk.
+//! 5. End the process at once if a turn or a job returns a [`Fault`]. If its cause is damage, record that first and start
+//!    again; see [`upkeep::repair`].
 //! 6. When a turn returns an [`Exit`], let the queued log jobs and commits finish, then end the process.
 
 mod config;

@@ -64,8 +64,7 @@ impl Server {
         let consensus = Consensus::new(node, RequestIds::new(id, unix_ms));
         let compaction = config.auto_compaction.map(|policy| AutoCompaction::new(policy, now_ms));
         let mut member = Member::new(config.member, consensus, state, compaction, snapshot_index, unix_ms);
-        let mut upkeep = Upkeep::new(config.upkeep);
-        upkeep.on_start(&mut member);
+        let upkeep = Upkeep::new(config.upkeep, &mut member, now_ms);
         if is_only_voter && !upkeep.is_suspended(&member) {
             member.campaign_once_applied();
         }
@@ -101,6 +100,7 @@ impl Server {
         driver.client_events(self);
         self.take_job_results(driver)?;
         peer_events.into_iter().for_each(|event| self.on_peer_event(event, driver));
+        self.upkeep.check_log(&mut self.member)?;
         driver.http_requests(self);
         self.run_timers(driver)?;
 
@@ -154,9 +154,16 @@ impl Server {
         self.caretaker.ask_stoppable(token, name, &self.member, self.now_ms);
     }
 
-    /// Describes the members and newcomers that are being replaced, admitted or stopped.
+    /// Describes the members and newcomers that are being repaired, replaced, admitted or stopped.
     pub fn member_notes(&self) -> Vec<MemberNote> {
-        self.caretaker.member_notes(&self.member, self.now_ms)
+        let mut notes = self.caretaker.member_notes(&self.member, self.now_ms);
+        for (id, step) in self.upkeep.repair_steps(&self.member) {
+            let Some(member) = self.member.state().members().get(id) else { continue };
+            notes.retain(|note| note.id != Some(id));
+            let (name, peer_urls) = (member.attributes.name.clone(), member.peer_urls.clone());
+            notes.push(MemberNote { id: Some(id), name, peer_urls, note: step.to_string() });
+        }
+        notes
     }
 
     pub fn caretaker(&self) -> &Caretaker {
@@ -225,6 +232,12 @@ impl Server {
         }
         (0..ticks).for_each(|_| self.member.tick());
         self.with_api(Api::tick);
+        if let Some(repair) = self.upkeep.repair() {
+            if repair.is_removed() {
+                self.departure.get_or_insert((now_ms, Rejoin::Removed));
+            }
+            return self.with_upkeep(Upkeep::tick);
+        }
         let has_leader = self.member.consensus().status().leader != 0;
         if self.timers.take_leaderless_timeout(has_leader, now_ms) {
             self.with_api(Api::no_leader);
@@ -281,6 +294,9 @@ impl Server {
 
     fn exit(&mut self, driver: &mut impl Driver) -> Option<Exit> {
         let Some(shutdown) = &mut self.shutdown else {
+            if self.upkeep.needs_restart() {
+                return Some(Exit::Restart);
+            }
             // A removed member does not wait for its open calls: no cluster will complete them.
             let (_, reason) = self.departure.filter(|(at_ms, _)| self.now_ms >= *at_ms)?;
             return Some(match reason {

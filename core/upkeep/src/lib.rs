@@ -6,6 +6,7 @@
 mod clones;
 mod context;
 mod hashes;
+pub mod repair;
 mod restored;
 mod status;
 mod survey;
@@ -13,12 +14,17 @@ mod survey;
 pub use context::{Context, Outputs, Response};
 pub use status::Process;
 
-use call::{HttpRequest, http, peer::RequestId};
+use call::{
+    HttpRequest, http,
+    peer::{self, RequestId},
+};
 use clones::CloneCheck;
 use hashes::HashCheck;
 use member::{Fault, Member};
 use mvcc::HashKv;
+use proto::raftpb::Message;
 use restored::RestoreCheck;
+use repair::{Progress, Repair, Step, Support};
 use status::Status;
 
 /// Identify the hash jobs and linearizable reads of the policies. They are among `api::SERVER_TOKENS`.
@@ -30,6 +36,8 @@ pub struct Config {
     pub process: Process,
     /// Time between two comparisons of the members' hashes. `None` disables them.
     pub hash_check_ms: Option<u64>,
+    /// Set if [`repair::open`] has found damage.
+    pub repair: Option<repair::Plan>,
 }
 
 /// Work and news for the driver.
@@ -38,6 +46,10 @@ pub enum Event {
     /// A comparison of hashes has ended. `compared` peers had a comparable hash, and `differing` peers are known to
     /// have other keys than this member.
     HashesCompared { compared: usize, differing: usize },
+    /// The transport must exchange messages with these members, although the local state may not list them.
+    Introduce(Vec<peer::Member>),
+    /// Record this with [`repair::Files::advance`] before the turn goes on.
+    Repair(Progress),
 }
 
 #[derive(Debug)]
@@ -47,23 +59,28 @@ pub struct Upkeep {
     hashes: Option<HashCheck>,
     /// Set until restored data is known to be the cluster's.
     restored: Option<RestoreCheck>,
+    /// Set while this member is being repaired. The other policies rest meanwhile.
+    repair: Option<Repair>,
+    support: Support,
+    needs_restart: bool,
     out: Outputs,
 }
 
 impl Upkeep {
-    pub fn new(config: Config) -> Upkeep {
+    /// Call this before the member's first turn.
+    pub fn new(config: Config, member: &mut Member, now_ms: u64) -> Upkeep {
+        let mut out = Outputs::default();
+        let repair = config.repair.map(|plan| Repair::begin(plan, member, now_ms, &mut out));
         Upkeep {
             process: config.process,
             clones: CloneCheck::default(),
             hashes: config.hash_check_ms.map(HashCheck::new),
-            restored: None,
-            out: Outputs::default(),
+            restored: repair.is_none().then(|| RestoreCheck::start(member)).flatten(),
+            repair,
+            support: Support::default(),
+            needs_restart: false,
+            out,
         }
-    }
-
-    /// Call this before the member's first turn.
-    pub fn on_start(&mut self, member: &mut Member) {
-        self.restored = RestoreCheck::start(member);
     }
 
     /// Call this in every turn, after entries were applied and before the API takes the member's outputs.
@@ -80,6 +97,14 @@ impl Upkeep {
     /// Call this once per heartbeat interval.
     pub fn tick(&mut self, cx: &mut Context<'_>) -> Result<(), Fault> {
         self.clones.tick(&self.process, cx, &mut self.out);
+        self.support.tick(cx);
+        if let Some(repair) = &mut self.repair {
+            let progress = if self.needs_restart { None } else { repair.tick(cx, &mut self.out)? };
+            self.needs_restart |= matches!(progress, Some(Progress::Admitted(..)));
+            self.repair.take_if(|_| matches!(progress, Some(Progress::Repaired(_))));
+            self.out.events.extend(progress.map(Event::Repair));
+            return Ok(());
+        }
         if let Some(hashes) = self.hashes.as_mut().filter(|_| self.restored.is_none()) {
             hashes.tick(&self.process, cx, &mut self.out)?;
         }
@@ -88,7 +113,40 @@ impl Upkeep {
 
     /// False while the member's data may be wrong. The member then accepts no clients.
     pub fn may_serve(&self) -> bool {
-        self.restored.is_none()
+        self.restored.is_none() && self.repair.is_none()
+    }
+
+    /// The repair of this member, while it lasts.
+    #[inline]
+    pub fn repair(&self) -> Option<&Repair> {
+        self.repair.as_ref()
+    }
+
+    /// The members that are being repaired, this one included.
+    pub fn repair_steps(&self, member: &Member) -> impl Iterator<Item = (u64, Step)> {
+        let own = self.repair.as_ref().map(|repair| (member.settings().member_id, repair.step()));
+        own.into_iter().chain(self.support.steps())
+    }
+
+    /// True once the repair can go on only with another start of the member.
+    #[inline]
+    pub fn needs_restart(&self) -> bool {
+        self.needs_restart
+    }
+
+    /// Returns false if raft must not get this message.
+    #[inline]
+    pub fn passes(&mut self, message: &Message, member: &Member, now_ms: u64) -> bool {
+        self.repair.as_mut().is_none_or(|repair| repair.passes(message, member, now_ms))
+    }
+
+    /// Call this after raft has got messages. Fails if one of them has shown that the log lacks entries.
+    #[inline]
+    pub fn check_log(&mut self, member: &mut Member) -> Result<(), Fault> {
+        let Some(lost) = member.node_mut().take_lost_entries() else { return Ok(()) };
+        self.repair
+            .as_mut()
+            .map_or_else(|| Err(repair::lost_entries(lost)), |repair| repair.on_lost_entries(lost))
     }
 
     /// True while another process may be this member. Raft and the caretaker must stand still then.
@@ -115,11 +173,23 @@ impl Upkeep {
                 .push((id, http::with_headers(response, vec![("Cache-Control", "no-store".into())])));
             return true;
         }
-        false
+        let response = match request.path.as_str() {
+            repair::PATH => {
+                let can_offer = self.may_serve() && cx.member.is_published();
+                self.support.answer(request, (self.repair.as_ref().map(Repair::step), can_offer), cx)
+            }
+            path if path == "/version" || self.repair.is_none() => return false,
+            _ => http::text_error(503, "this member is being repaired"),
+        };
+        self.out.responses.push((id, response));
+        true
     }
 
     pub fn on_response(&mut self, token: u64, response: &Response, cx: &mut Context<'_>) {
         self.clones.on_response((token, response), &self.process, cx, &mut self.out);
+        if let Some(repair) = &mut self.repair {
+            repair.on_response(token, response, cx, &mut self.out);
+        }
         if let Some(hashes) = &mut self.hashes {
             hashes.on_response(token, response);
         }

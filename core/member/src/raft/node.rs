@@ -516,7 +516,7 @@ impl Node {
     /// Campaigns immediately. The raft crate ignores this while a committed configuration change is unapplied.
     pub fn campaign(&mut self) {
         // An error only means that no campaign started.
-        let _ = self.raw.campaign();
+        let _ = (!self.abstains).then(|| self.raw.campaign());
         self.redraw_election_timeout();
     }
 

@@ -98,7 +98,15 @@ impl Server {
             PeerEvent::SnapshotReceived { id, .. } if self.upkeep.is_suspended(&self.member) => {
                 driver.execute(Output::Response(id, text_error(503, "another process may be this member")));
             }
-            PeerEvent::Messages(messages) => {
+            PeerEvent::SnapshotReceived { id, ref message }
+                if !self.upkeep.passes(message, &self.member, self.now_ms) =>
+            {
+                driver.execute(Output::Response(id, text_error(503, "this member is being repaired")));
+            }
+            PeerEvent::Messages(mut messages) => {
+                if self.upkeep.repair().is_some() {
+                    messages.retain(|message| self.upkeep.passes(message, &self.member, self.now_ms));
+                }
                 messages.iter().for_each(|message| self.caretaker.on_heard(message.from(), self.now_ms));
                 for refused in messages.iter().filter_map(|message| self.member.step(message).err()) {
                     driver.execute(Output::MessageRefused(refused));

@@ -1,0 +1,190 @@
+//! The repair of a damaged member from the other members. The member keeps its ID throughout.
+//!
+//! Damage ends a run of the server. The driver records it with [`Files::record`] and starts again, and [`open`] then
+//! decides on one of three tasks:
+//!
+//! | task | the member runs on | raft | ends when |
+//! |---|---|---|---|
+//! | database | its log, and a stand-in for the state | as usual | another member's database is installed |
+//! | admission | stand-ins; its files are untouched | gets no input | the others have shown that they work without it |
+//! | refill | a new log and a new database | no vote, no campaign | it has applied an entry that this process proposed |
+//!
+//! An admission leads to another start, which moves the damaged files aside and begins the refill. The member accepts no
+//! clients during any task. `support` is the other members' side.
+
+mod admission;
+mod contacts;
+mod database;
+mod files;
+mod protocol;
+mod refill;
+mod start;
+mod support;
+
+pub use files::{Admission, Damage, Files, Progress};
+pub use protocol::Step;
+pub use start::{Obstacle, StartError, StartOptions, open};
+pub(crate) use {protocol::PATH, support::Support};
+
+use crate::{Context, Outputs, Response};
+use call::peer;
+use contacts::Contacts;
+use member::{Fault, Member, Part, raft::LostEntries};
+use proto::raftpb::Message;
+
+/// An unchanged reason for waiting is logged again after this long.
+const REMINDER_MS: u64 = 60_000;
+/// Election timeouts after which a member first logs what it waits for. An ordinary repair gets further meanwhile.
+const PATIENT_TIMEOUTS: u64 = 5;
+
+/// A repair as [`open`] has prepared it.
+#[derive(Clone, Debug)]
+pub struct Plan {
+    damage: Damage,
+    task: Task,
+    /// The other members, as far as they are known. The ID is 0 if only the URLs are.
+    contacts: Vec<peer::Member>,
+}
+
+#[derive(Clone, Debug)]
+enum Task {
+    Database(database::Fetch),
+    Admission(admission::Wait),
+    Refill(refill::Refill),
+}
+
+/// The outcome of one tick of a task.
+enum Outcome {
+    /// The task goes on. The text says what holds it up, and what an operator can do.
+    Pending(Option<String>),
+    Admitted(Admission),
+    Repaired,
+}
+
+#[derive(Debug)]
+pub struct Repair {
+    damage: Damage,
+    task: Task,
+    contacts: Contacts,
+    started_ms: u64,
+    last_step: Option<Step>,
+    /// The last reason for waiting that was logged, and when.
+    reported: Option<(String, u64)>,
+}
+
+/// Converts raft's proof of lost entries.
+pub(crate) fn lost_entries(LostEntries { leader, commit, last_index, .. }: LostEntries) -> Fault {
+    let evidence = format!(
+        "the log ends at entry {last_index}, but this member has acknowledged entries up to {commit} to the leader \
+         {leader:x}; the log was corrupted, truncated, or lost, or its volume went back to an earlier state"
+    );
+    Fault::Damage { part: Part::Log, evidence }
+}
+
+impl Repair {
+    /// Prepares the member for its task. Call this before the member's first turn.
+    pub(crate) fn begin(plan: Plan, member: &mut Member, now_ms: u64, out: &mut Outputs) -> Repair {
+        let Plan { damage, task, contacts: known } = plan;
+        match task {
+            Task::Database(_) => member.begin_without_database(),
+            Task::Admission(_) | Task::Refill(_) => member.node_mut().set_abstaining(true),
+        }
+        let mut contacts = Contacts::default();
+        contacts.learn(known, member.settings().member_id, out);
+        Repair { damage, task, contacts, started_ms: now_ms, last_step: None, reported: None }
+    }
+
+    pub fn step(&self) -> Step {
+        match &self.task {
+            Task::Database(_) => Step::FetchesDatabase,
+            Task::Admission(_) => Step::AwaitsMajority,
+            Task::Refill(refill) if refill.needs_new_term(&self.contacts) => Step::AwaitsNewTerm,
+            Task::Refill(_) => Step::RefillsLog,
+        }
+    }
+
+    /// Returns false if raft must not get this message.
+    pub(crate) fn passes(&mut self, message: &Message, member: &Member, now_ms: u64) -> bool {
+        match &mut self.task {
+            Task::Database(_) => true,
+            Task::Admission(wait) => {
+                wait.observe(message, now_ms);
+                false
+            }
+            Task::Refill(refill) => refill.passes(message, member),
+        }
+    }
+
+    pub(crate) fn on_lost_entries(&mut self, lost: LostEntries) -> Result<(), Fault> {
+        let Task::Refill(refill) = &mut self.task else { return Err(lost_entries(lost)) };
+        refill.on_lost_entries(lost);
+        Ok(())
+    }
+
+    pub(crate) fn on_response(
+        &mut self,
+        token: u64,
+        response: &Response,
+        cx: &Context<'_>,
+        out: &mut Outputs,
+    ) {
+        self.contacts.on_response(token, response, cx, out);
+    }
+
+    /// True if another member has said that the cluster has removed this one.
+    pub fn is_removed(&self) -> bool {
+        self.contacts.answers().any(|answer| answer.is_sender_removed)
+    }
+
+    /// Returns the progress that the driver must record, if this run has done its part.
+    pub(crate) fn tick(
+        &mut self,
+        cx: &mut Context<'_>,
+        out: &mut Outputs,
+    ) -> Result<Option<Progress>, Fault> {
+        let step = self.step();
+        if self.last_step.replace(step) != Some(step) {
+            log::warn!(step = step.label(), see = "docs/recovery.md"; "repairing this member: {step}");
+        }
+        let listed = cx.member.state().members().iter().map(contacts::of_member).collect();
+        self.contacts.learn_new(listed, cx.member.settings().member_id, out);
+        let outcome = match &mut self.task {
+            Task::Database(fetch) => fetch.tick(&mut self.contacts, cx)?,
+            Task::Admission(wait) => wait.tick(&mut self.contacts, cx),
+            Task::Refill(refill) => refill.tick(&mut self.contacts, cx),
+        };
+        let took_ms = cx.now_ms - self.started_ms;
+        match outcome {
+            Outcome::Pending(reason) => {
+                self.contacts.poll(step, cx, out);
+                let is_due = took_ms >= PATIENT_TIMEOUTS * cx.member.settings().election_ms;
+                self.report(reason.filter(|_| is_due || step == Step::AwaitsNewTerm), cx);
+                Ok(None)
+            }
+            Outcome::Admitted(admission) => {
+                log::warn!(term = admission.term; "the other members work without this one; moving its damaged files aside");
+                Ok(Some(Progress::Admitted(self.damage.clone(), admission)))
+            }
+            Outcome::Repaired => {
+                log::warn!(part:% = self.damage.part, evidence = self.damage.evidence; "repaired this member");
+                Ok(Some(Progress::Repaired(self.damage.part)))
+            }
+        }
+    }
+
+    fn report(&mut self, reason: Option<String>, cx: &Context<'_>) {
+        let Some(reason) = reason else { return };
+        let due_ms = self.reported.as_ref().map_or(0, |(last, at_ms)| {
+            at_ms
+                + if *last == reason {
+                    REMINDER_MS
+                } else {
+                    PATIENT_TIMEOUTS * cx.member.settings().election_ms
+                }
+        });
+        if cx.now_ms >= due_ms {
+            log::error!(part:% = self.damage.part, see = "docs/recovery.md"; "the repair of this member waits: {reason}");
+            self.reported = Some((reason, cx.now_ms));
+        }
+    }
+}

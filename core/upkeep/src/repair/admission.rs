@@ -1,0 +1,122 @@
+//! A member with a damaged log waits, silent in raft, until it knows a term from which it may acknowledge entries.
+//!
+//! The member may have voted in a term that it has forgotten. If it acknowledged the entries of an earlier term's leader,
+//! two leaders could commit. Either of two proofs rules that out:
+//!
+//! - The leader has appended a *barrier* after this process started, and committed it without this member. No later
+//!   term had a leader then. A candidate that still holds a forgotten vote lacks the barrier, so it cannot win any more.
+//! - Go etcd and earlier builds append no barrier. Then *every* other voter must report its term, since a majority could
+//!   miss that candidate. The leader of the highest term must also outlast its own check of the quorum.
+
+use super::{
+    Admission, Outcome,
+    contacts::{Contacts, Reply},
+    protocol::Wish,
+};
+use crate::Context;
+use call::peer;
+use proto::raftpb::{Message, MessageType};
+use std::collections::BTreeMap;
+
+/// A leader without a quorum steps down within this many election timeouts.
+const QUORUM_CHECK_TIMEOUTS: u64 = 2;
+
+/// The heartbeats of the highest term so far.
+#[derive(Clone, Copy, Debug, Default)]
+struct Heartbeats {
+    leader: u64,
+    term: u64,
+    first_ms: u64,
+    last_ms: u64,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Wait {
+    /// The term and index of the barrier.
+    barrier: Option<(u64, u64)>,
+    heartbeats: Heartbeats,
+    /// The term that each member has reported since this process started.
+    terms: BTreeMap<u64, u64>,
+    next_probe_ms: u64,
+}
+
+impl Wait {
+    pub fn observe(&mut self, message: &Message, now_ms: u64) {
+        let (leader, term) = (message.from(), message.term());
+        match message.r#type() {
+            MessageType::MsgHeartbeat if term > self.heartbeats.term => {
+                self.heartbeats = Heartbeats { leader, term, first_ms: now_ms, last_ms: now_ms };
+            }
+            MessageType::MsgHeartbeat if term == self.heartbeats.term => self.heartbeats.last_ms = now_ms,
+            MessageType::MsgPreVoteResp if self.next_probe_ms > 0 => self.note_term(message.from(), term),
+            _ => {}
+        }
+    }
+
+    fn note_term(&mut self, id: u64, term: u64) {
+        let known = self.terms.entry(id).or_default();
+        *known = term.max(*known);
+    }
+
+    pub fn tick(&mut self, contacts: &mut Contacts, cx: &mut Context<'_>) -> Outcome {
+        let member::Settings { member_id, cluster_id, .. } = *cx.member.settings();
+        contacts.answers().for_each(|answer| self.note_term(answer.member_id, answer.term));
+        let proof = match contacts.get(self.heartbeats.leader).map(|leader| &leader.reply) {
+            Some(Reply::Unaware(members)) => self.survey_terms(members, cx),
+            _ => Err(None),
+        };
+        match proof.or_else(|reason| self.pass_barrier(contacts).ok_or(reason)) {
+            Ok((term, members)) if members.iter().any(|member| member.id == member_id) => {
+                Outcome::Admitted(Admission { member_id, cluster_id, term, members })
+            }
+            Ok(_) => Outcome::Pending(Some("the leader does not list this member".into())),
+            Err(reason) => Outcome::Pending(reason.or_else(|| Some(contacts.describe_lack_of_majority()))),
+        }
+    }
+
+    /// Asks the leader for a barrier. Returns its term and members once it has committed one.
+    fn pass_barrier(&mut self, contacts: &mut Contacts) -> Option<(u64, Vec<peer::Member>)> {
+        let leader = contacts.answers().filter(|answer| answer.leads()).max_by_key(|answer| answer.term)?;
+        self.barrier.take_if(|(term, _)| *term != leader.term);
+        self.barrier = self.barrier.or(leader.barrier.map(|index| (leader.term, index)));
+        if let Some((term, index)) = self.barrier {
+            return (leader.commit >= index).then(|| (term, leader.members.clone()));
+        }
+        contacts.get_mut(leader.member_id).filter(|contact| contact.is_settled())?.wish = Some(Wish::Forget);
+        None
+    }
+
+    /// Asks the voters for their terms. Returns the leader's term and members once all have answered.
+    fn survey_terms(
+        &mut self,
+        members: &[peer::Member],
+        cx: &mut Context<'_>,
+    ) -> Result<(u64, Vec<peer::Member>), Option<String>> {
+        let member::Settings { member_id, election_ms, .. } = *cx.member.settings();
+        let voters = members.iter().filter(|member| !member.is_learner && member.id != member_id);
+        let silent: Vec<_> = voters.filter(|voter| !self.terms.contains_key(&voter.id)).collect();
+        if cx.now_ms >= self.next_probe_ms && !silent.is_empty() {
+            self.next_probe_ms = cx.now_ms + election_ms;
+            cx.jobs.messages.extend(silent.iter().map(|voter| term_probe(member_id, voter.id)));
+        }
+        if !silent.is_empty() {
+            let names: Vec<&str> = silent.iter().map(|voter| voter.name.as_str()).collect();
+            return Err(Some(format!(
+                "under a leader that is Go etcd or an earlier build, every voter must answer, and {} did not; start or \
+                 remove it, or run `etcdctl move-leader` to make a member of this build the leader",
+                names.join(" and ")
+            )));
+        }
+        let Heartbeats { term, first_ms, last_ms, .. } = self.heartbeats;
+        let has_quorum =
+            last_ms - first_ms > QUORUM_CHECK_TIMEOUTS * election_ms && cx.now_ms - last_ms < election_ms;
+        let is_highest = self.terms.values().all(|reported| *reported <= term);
+        if has_quorum && is_highest && !members.is_empty() { Ok((term, members.to_vec())) } else { Err(None) }
+    }
+}
+
+/// A request for a pre-vote in the first term. Every member refuses it, names its own term, and changes nothing.
+fn term_probe(from: u64, to: u64) -> Message {
+    let r#type = Some(MessageType::MsgPreVote as i32);
+    Message { r#type, from: Some(from), to: Some(to), term: Some(1), ..Message::default() }
+}

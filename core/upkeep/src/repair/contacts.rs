@@ -1,0 +1,166 @@
+//! A damaged member's view of the other members. It asks each of them a few times per election timeout.
+
+use super::protocol::{Answer, PATH, Query, Step, Wish};
+use crate::{Context, Event, Outputs, Response, status};
+use call::peer;
+
+const POLLS_PER_TIMEOUT: u64 = 4;
+/// Maximum number of contacts. It only bounds what the member lists of others can add.
+const CONTACTS_MAX: usize = 64;
+
+/// A contact's response to the last request.
+#[derive(Debug, Default)]
+pub(super) enum Reply {
+    #[default]
+    None,
+    Answer(Answer),
+    /// The contact is Go etcd or an earlier build, which know nothing of repairs. This is its member list, which is
+    /// empty until it has been asked.
+    Unaware(Vec<peer::Member>),
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Contact {
+    pub member: peer::Member,
+    pub reply: Reply,
+    /// The wish to send with the next query.
+    pub wish: Option<Wish>,
+    in_flight: Option<u64>,
+    next_ms: u64,
+}
+
+impl Contact {
+    pub fn answer(&self) -> Option<&Answer> {
+        if let Reply::Answer(answer) = &self.reply { Some(answer) } else { None }
+    }
+
+    pub fn is_unaware(&self) -> bool {
+        matches!(self.reply, Reply::Unaware(_))
+    }
+
+    /// True if `reply` already shows the effect of every wish.
+    pub fn is_settled(&self) -> bool {
+        self.wish.is_none() && self.in_flight.is_none()
+    }
+
+    pub fn name(&self) -> String {
+        match &self.member {
+            peer::Member { name, .. } if !name.is_empty() => name.clone(),
+            peer::Member { peer_urls, .. } => peer_urls.join(","),
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Contacts(pub Vec<Contact>);
+
+pub(super) fn of_member(member: &state::member::Member) -> peer::Member {
+    peer::Member {
+        id: member.id,
+        peer_urls: member.peer_urls.clone(),
+        is_learner: member.is_learner,
+        name: member.attributes.name.clone(),
+        client_urls: member.attributes.client_urls.clone(),
+    }
+}
+
+impl Contacts {
+    pub fn get(&self, id: u64) -> Option<&Contact> {
+        self.0.iter().find(|contact| contact.member.id == id)
+    }
+
+    pub fn get_mut(&mut self, id: u64) -> Option<&mut Contact> {
+        self.0.iter_mut().find(|contact| contact.member.id == id)
+    }
+
+    pub fn answers(&self) -> impl Iterator<Item = &Answer> {
+        self.0.iter().filter_map(Contact::answer)
+    }
+
+    /// Like [`Contacts::learn`], for a list that may be older than what is known.
+    pub fn learn_new(&mut self, mut members: Vec<peer::Member>, own: u64, out: &mut Outputs) {
+        members.retain(|member| self.get(member.id).is_none());
+        self.learn(members, own, out);
+    }
+
+    /// Adds or updates contacts, and introduces new ones to the transport.
+    pub fn learn(&mut self, members: Vec<peer::Member>, own: u64, out: &mut Outputs) {
+        let mut introduced = Vec::new();
+        for member in members {
+            let shares_url =
+                |known: &peer::Member| known.peer_urls.iter().any(|url| member.peer_urls.contains(url));
+            if member.id == 0 && self.0.iter().any(|contact| shares_url(&contact.member)) {
+                continue;
+            }
+            self.0.retain(|contact| contact.member.id != 0 || !shares_url(&contact.member));
+            let has_room = self.0.len() < CONTACTS_MAX;
+            match self.get_mut(member.id).filter(|_| member.id != 0) {
+                Some(contact) => contact.member = member,
+                None if member.id != own && has_room => {
+                    introduced.extend((member.id != 0).then(|| member.clone()));
+                    self.0.push(Contact { member, ..Contact::default() });
+                }
+                None => {}
+            }
+        }
+        out.events.extend((!introduced.is_empty()).then_some(Event::Introduce(introduced)));
+    }
+
+    pub fn poll(&mut self, step: Step, cx: &Context<'_>, out: &mut Outputs) {
+        let member::Settings { cluster_id, member_id, election_ms, request_timeout_ms, .. } =
+            *cx.member.settings();
+        let is_due = |contact: &&mut Contact| contact.in_flight.is_none() && cx.now_ms >= contact.next_ms;
+        for contact in self.0.iter_mut().filter(is_due) {
+            let query = Query { cluster_id, member_id, step, wish: contact.wish.take() };
+            let (route, body) = match contact.is_unaware() {
+                true => (("GET", "/members"), String::new()),
+                false => (("POST", PATH), call::http::json_text(&query)),
+            };
+            contact.in_flight =
+                Some(out.request(&contact.member.peer_urls, route, body, request_timeout_ms / 2));
+            contact.next_ms = cx.now_ms + election_ms / POLLS_PER_TIMEOUT;
+        }
+    }
+
+    pub fn on_response(&mut self, token: u64, response: &Response, cx: &Context<'_>, out: &mut Outputs) {
+        let Some(contact) = self.0.iter_mut().find(|contact| contact.in_flight == Some(token)) else {
+            return;
+        };
+        let settings = cx.member.settings();
+        let cluster = response.as_ref().ok().and_then(|response| response.header("X-Etcd-Cluster-ID"));
+        let reply = match response {
+            Ok(_) if contact.is_unaware() => status::parse(response)
+                .filter(|_| cluster == Some(&notation::hex(settings.cluster_id)))
+                .map(Reply::Unaware),
+            Ok(received) if received.status == 404 => Some(Reply::Unaware(Vec::new())),
+            // A successor may have taken over the address of a removed member.
+            _ => status::parse(response)
+                .filter(|answer: &Answer| [0, answer.member_id].contains(&contact.member.id))
+                .map(Reply::Answer),
+        };
+        (contact.in_flight, contact.reply) = (None, reply.unwrap_or_default());
+        let members = match &contact.reply {
+            Reply::Answer(Answer { members, .. }) | Reply::Unaware(members) => members.clone(),
+            Reply::None => Vec::new(),
+        };
+        self.learn(members, settings.member_id, out);
+    }
+
+    /// Explains why no intact majority helps, and names the way out.
+    pub fn describe_lack_of_majority(&self) -> String {
+        let describe = |contact: &Contact| {
+            let condition = match &contact.reply {
+                Reply::None => "does not answer",
+                Reply::Answer(Answer { step: Some(Step::FetchesDatabase), .. }) => "has a damaged database",
+                Reply::Answer(Answer { step: Some(_), .. }) => "has a damaged log",
+                Reply::Answer(_) | Reply::Unaware(_) => "answers",
+            };
+            format!("{} {condition}", contact.name())
+        };
+        format!(
+            "the other members show no intact majority with a leader ({}); start them or repair the network. If a \
+             majority is damaged or lost for good, run `etcdctl cluster recover` on an intact member, or restore a backup",
+            self.0.iter().map(describe).collect::<Vec<_>>().join(", ")
+        )
+    }
+}

@@ -1,0 +1,94 @@
+//! A member with a damaged database asks one other member at a time for a copy.
+//!
+//! It may win an election meanwhile, because it may be the only one with the whole log. It then hands over at once.
+
+use super::{
+    Outcome,
+    contacts::{Contact, Contacts},
+    protocol::Wish,
+};
+use crate::Context;
+use member::{Fault, Part};
+
+/// The pause before the next request doubles with each one that brings no database, up to this many election timeouts.
+const PAUSE_TIMEOUTS_MAX: u64 = 16;
+/// Election timeouts for which only members that cannot offer a database must answer, before the log is given up too.
+const UNAWARE_TIMEOUTS: u64 = 3;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Fetch {
+    /// The member that was asked last.
+    source: u64,
+    requests: u32,
+    next_request_ms: u64,
+    transfers: usize,
+    /// Since when a majority without this member answers, and none of it can offer a database.
+    only_unaware_since_ms: Option<u64>,
+}
+
+impl Fetch {
+    pub fn tick(&mut self, contacts: &mut Contacts, cx: &mut Context<'_>) -> Result<Outcome, Fault> {
+        if !cx.member.lacks_database() {
+            return Ok(Outcome::Repaired);
+        }
+        self.hand_over(contacts, cx);
+        let is_sending = contacts.answers().any(|answer| answer.is_sending);
+        if is_sending || !cx.member.needs_offer() {
+            return Ok(Outcome::Pending(None));
+        }
+        let applied = cx.member.applied_index();
+        let mut sources: Vec<_> =
+            contacts.answers().filter(|a| a.can_offer && a.applied >= applied).collect();
+        sources.sort_by_key(|answer| !answer.leads());
+        let Some(source) = sources.get(self.requests as usize % sources.len().max(1)).map(|a| a.member_id)
+        else {
+            self.check_unaware(contacts, cx)?;
+            return Ok(Outcome::Pending(Some(contacts.describe_lack_of_majority())));
+        };
+        self.only_unaware_since_ms = None;
+        if cx.now_ms >= self.next_request_ms
+            && contacts.get(self.source).is_none_or(Contact::is_settled)
+            && let Some(contact) = contacts.get_mut(source)
+        {
+            contact.wish = Some(Wish::Database);
+            let timeouts = 2u64.saturating_pow(self.requests).min(PAUSE_TIMEOUTS_MAX);
+            self.next_request_ms = cx.now_ms + timeouts * cx.member.settings().election_ms;
+            (self.source, self.requests) = (source, self.requests + 1);
+        }
+        let reason =
+            "no copy of the database has arrived; check the free disk space, and the other members' logs";
+        Ok(Outcome::Pending((self.requests > 2).then(|| reason.into())))
+    }
+
+    /// Transfers the leadership to the intact voters in turn.
+    fn hand_over(&mut self, contacts: &Contacts, cx: &mut Context<'_>) {
+        if !cx.member.consensus().is_leader() || cx.member.consensus().node().transferee().is_some() {
+            return;
+        }
+        let is_intact =
+            |contact: &Contact| contact.is_unaware() || contact.answer().is_some_and(|a| a.step.is_none());
+        let voters = cx.member.state().members().voters().map(|voter| voter.id);
+        let intact: Vec<u64> = voters.filter(|id| contacts.get(*id).is_some_and(is_intact)).collect();
+        if let Some(successor) = intact.get(self.transfers % intact.len().max(1)) {
+            self.transfers += 1;
+            cx.member.transfer_leader(*successor);
+        }
+    }
+
+    /// Go etcd and earlier builds send a database only to a member whose log is behind. Fails with damage to the log if
+    /// they are all that is left to ask, and can do without this member.
+    fn check_unaware(&mut self, contacts: &Contacts, cx: &Context<'_>) -> Result<(), Fault> {
+        let voters = || cx.member.state().members().voters();
+        let unaware =
+            voters().filter(|voter| contacts.get(voter.id).is_some_and(Contact::is_unaware)).count();
+        let is_majority = unaware > voters().count() / 2;
+        self.only_unaware_since_ms = is_majority.then(|| self.only_unaware_since_ms.unwrap_or(cx.now_ms));
+        let patience_ms = UNAWARE_TIMEOUTS * cx.member.settings().election_ms;
+        if self.only_unaware_since_ms.is_none_or(|since_ms| cx.now_ms - since_ms < patience_ms) {
+            return Ok(());
+        }
+        let evidence =
+            "the database is damaged, and the other members send a new one only to a member without a log";
+        Err(Fault::Damage { part: Part::Log, evidence: evidence.into() })
+    }
+}

@@ -1,0 +1,231 @@
+//! Opens a data directory that may be damaged, or in the middle of a repair.
+
+use super::{
+    Plan, Task,
+    contacts::of_member,
+    files::{Admission, Damage, Files, Mark, Stage},
+};
+use call::peer;
+use member::{
+    Fault, Part,
+    restart::{self, Bootstrap, Opened, damaged},
+};
+use proto::raftpb::HardState;
+
+#[derive(Clone, Debug)]
+pub struct StartOptions {
+    pub bolt: bolt::Options,
+    pub state: state::Options,
+    /// `--force-new-cluster`.
+    pub forces_new_cluster: bool,
+    /// The number of repairs that may begin within an hour. With 0, a damaged member exits.
+    pub repairs_max: usize,
+    pub unix_ms: u64,
+    /// The peer URLs of the other members according to the flags.
+    pub seeds: Vec<Vec<String>>,
+}
+
+/// The reason why a member does not repair itself, with the remedy.
+#[derive(Debug, thiserror::Error)]
+pub enum Obstacle {
+    #[error(
+        "No other voter has a copy. Restore a backup with `etcdutl snapshot restore`; if only the log is damaged, \
+         member/snap/db can serve as one, with --skip-hash-check"
+    )]
+    Alone,
+    #[error(
+        "--quorate-repair is off. Start the member with --quorate-repair=true, or replace it with `etcdctl member replace`"
+    )]
+    Disabled,
+    #[error(
+        "It was repaired {0} times within an hour (--quorate-repairs-per-hour), so its disk is probably failing. \
+         Replace the disk, then the member with `etcdctl member replace`"
+    )]
+    TooOften(usize),
+    #[error(
+        "Its files do not say which member it is, and no other member does either ({0}). Start the other members \
+         and then this one, or replace it with `etcdctl member replace`"
+    )]
+    Unidentified(String),
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum StartError {
+    #[error(transparent)]
+    Fault(#[from] Fault),
+    #[error("{damage}. {obstacle}")]
+    Unrepaired { damage: Damage, obstacle: Obstacle },
+}
+
+impl From<std::io::Error> for StartError {
+    fn from(error: std::io::Error) -> StartError {
+        StartError::Fault(error.into())
+    }
+}
+
+/// Like [`restart::open`], but damage gives a plan for the repair, and the stand-ins to run on.
+///
+/// `identify` asks the members at these URLs for the IDs of this member and of its cluster. It is called only if the
+/// log has lost them.
+pub fn open(
+    files: &Files,
+    options: &StartOptions,
+    beginning: impl FnOnce() -> Result<Bootstrap, restart::Error>,
+    identify: impl FnOnce(&[String]) -> Result<(u64, u64), String>,
+) -> Result<(Opened, Option<Plan>), StartError> {
+    let (disk, layout, bolt, state) =
+        (&files.disk, &files.layout, options.bolt.clone(), options.state.clone());
+    restart::recover::finish(&**disk, layout)?;
+    let mark = files.read_mark()?;
+    let (is_short_of_log, admission) =
+        mark.as_ref().map_or((false, None), |mark| (mark.damage.part == Part::Log, mark.admission.clone()));
+    let opened = match mark {
+        _ if options.forces_new_cluster => restart::open_as_new_cluster(disk, layout, bolt, state, beginning)
+            .and_then(|opened| Ok(files.remove_mark().map(|()| (opened, None))?)),
+        None => restart::open(disk, layout, bolt, state, beginning).map(|opened| (opened, None)),
+        Some(Mark { damage, stage, admission: Some(admission) }) if stage != Stage::Found => {
+            open_for_refill(files, options, (damage, stage), admission)
+                .map(|(opened, plan)| (opened, Some(plan)))
+        }
+        Some(Mark { damage, .. }) => return begin(files, options, (damage, admission), identify),
+    };
+    opened.or_else(|error| {
+        let fault = Fault::from(error);
+        let damage = files.damage(&fault).ok_or(fault)?;
+        let part = if is_short_of_log { Part::Log } else { damage.part };
+        begin(files, options, (Damage { part, ..damage }, admission), identify)
+    })
+}
+
+/// Chooses the first task, unless something forbids a repair.
+fn begin(
+    files: &Files,
+    options: &StartOptions,
+    (mut damage, admission): (Damage, Option<Admission>),
+    identify: impl FnOnce(&[String]) -> Result<(u64, u64), String>,
+) -> Result<(Opened, Option<Plan>), StartError> {
+    log::error!(part:% = damage.part, error = damage.evidence, see = "docs/recovery.md"; "this member's data is damaged");
+    let (disk, layout) = (&files.disk, &files.layout);
+    let (ids, contacts, is_alone) = survey(files, options, admission);
+    let recent = files.recent_repairs(options.unix_ms)?.len();
+    let obstacle = match options.repairs_max {
+        _ if is_alone || options.forces_new_cluster => Some(Obstacle::Alone),
+        0 => Some(Obstacle::Disabled),
+        max => (recent >= max).then_some(Obstacle::TooOften(recent)),
+    };
+    if let Some(obstacle) = obstacle {
+        return refuse(files, damage, obstacle);
+    }
+    if damage.part == Part::Database {
+        let opened = damaged::open_without_database(disk, layout, options.state.clone());
+        match opened.and_then(|opened| Ok((damaged::is_sole_voter(&opened)?, opened))).map_err(Fault::from) {
+            Ok((true, _)) => return refuse(files, damage, Obstacle::Alone),
+            Ok((false, opened)) => {
+                return Ok((
+                    opened,
+                    Some(Plan { damage, task: Task::Database(Default::default()), contacts }),
+                ));
+            }
+            Err(fault) => {
+                let further = files.damage(&fault).ok_or(fault)?.evidence;
+                damage = Damage { part: Part::Log, evidence: format!("{}; {further}", damage.evidence) };
+            }
+        }
+    }
+    let urls: Vec<String> = contacts.iter().flat_map(|contact| contact.peer_urls.clone()).collect();
+    let ids = match ids {
+        _ if urls.is_empty() => Err(Obstacle::Alone),
+        Some(ids) => Ok(ids),
+        None => identify(&urls).map_err(Obstacle::Unidentified),
+    };
+    match ids {
+        Ok(ids) => {
+            let opened =
+                damaged::open_without_data(disk, layout, options.state.clone(), ids).map_err(Fault::from)?;
+            Ok((opened, Some(Plan { damage, task: Task::Admission(Default::default()), contacts })))
+        }
+        Err(obstacle) => refuse(files, damage, obstacle),
+    }
+}
+
+/// Returns this member's IDs, all members that it can name, and whether those show that no other voter exists.
+fn survey(
+    files: &Files,
+    options: &StartOptions,
+    admission: Option<Admission>,
+) -> (Option<(u64, u64)>, Vec<peer::Member>, bool) {
+    let salvage = damaged::salvage(&*files.disk, &files.layout);
+    let ids = salvage.ids.or(admission.as_ref().map(|admission| (admission.member_id, admission.cluster_id)));
+    let mut members: Vec<peer::Member> = salvage.members.iter().map(of_member).collect();
+    members.extend(admission.into_iter().flat_map(|admission| admission.members));
+    let is_alone = match ids {
+        Some((own, _)) => {
+            !members.is_empty() && members.iter().all(|member| member.is_learner || member.id == own)
+        }
+        None => members.len() == 1,
+    };
+    members.extend(
+        options.seeds.iter().map(|urls| peer::Member { peer_urls: urls.clone(), ..Default::default() }),
+    );
+    (ids, members, is_alone)
+}
+
+fn refuse<T>(files: &Files, damage: Damage, obstacle: Obstacle) -> Result<T, StartError> {
+    damaged::remove_stand_in(&*files.disk, &files.layout)?;
+    // Nothing would ever remove a sole member's mark. Its next start examines the files anew.
+    if matches!(obstacle, Obstacle::Alone)
+        && files.read_mark()?.is_some_and(|mark| mark.damage.part == Part::Database)
+    {
+        files.remove_mark()?;
+    }
+    Err(StartError::Unrepaired { damage, obstacle })
+}
+
+/// Finishes the stages after an admission, and opens the new log.
+fn open_for_refill(
+    files: &Files,
+    options: &StartOptions,
+    (damage, mut stage): (Damage, Stage),
+    admission: Admission,
+) -> Result<(Opened, Plan), restart::Error> {
+    let (disk, layout) = (&files.disk, &files.layout);
+    let reach = |stage| {
+        files
+            .write_mark(&Mark { damage: damage.clone(), stage, admission: Some(admission.clone()) })
+            .map(|()| stage)
+    };
+    if stage == Stage::RemoveOldCopies {
+        damaged::remove_stand_in(&**disk, layout)?;
+        damaged::remove_copies(&**disk, layout)?;
+        stage = reach(Stage::MoveAside)?;
+    }
+    if stage == Stage::MoveAside {
+        damaged::set_all_aside(&**disk, layout)?;
+        log::warn!(
+            log:% = layout.wal_dir.join(wal::DAMAGED_DIR).display(), database:% = layout.snap_dir.join(wal::DAMAGED_DIR).display();
+            "moved the damaged files aside; they stay until the next repair, and can be deleted"
+        );
+        stage = reach(Stage::CreateLog)?;
+    }
+    let Admission { member_id, cluster_id, term, .. } = admission;
+    let beginning = || match stage {
+        Stage::CreateLog => Ok(Bootstrap::Join { member_id, cluster_id }),
+        _ => Err(wal::Error::FileNotFound.into()),
+    };
+    let mut opened = restart::open(disk, layout, options.bolt.clone(), options.state.clone(), beginning)?;
+    if opened.log.hard_state.term() < term {
+        // A vote for itself keeps the member from voting in this term, in which it may have voted before.
+        opened.log.hard_state = HardState::new(term, member_id, opened.log.hard_state.commit());
+        opened.wal.append_state(&opened.log.hard_state);
+        opened.wal.sync()?;
+    }
+    if stage == Stage::CreateLog {
+        reach(Stage::Refill)?;
+    }
+    let plan = Plan {
+        damage: damage.clone(),
+        task: Task::Refill(Default::default()),
+        contacts: admission.members.clone(),
+    };
+    Ok((opened, plan))
+}

@@ -1,0 +1,100 @@
+//! Answers damaged members, and remembers their steps for the notes and the metrics.
+
+use super::{
+    contacts::of_member,
+    protocol::{Answer, Query, Step, Wish},
+};
+use crate::Context;
+use call::{HttpRequest, HttpResponse, http};
+use std::collections::BTreeMap;
+
+/// Election timeouts after which a member's last step is forgotten. A damaged member reports several times in one.
+const REPORT_TIMEOUTS: u64 = 2;
+
+#[derive(Clone, Copy, Debug)]
+struct Report {
+    step: Step,
+    at_ms: u64,
+    /// The member's next wish is granted from this time on, so that requests cannot cause unbounded work.
+    next_wish_ms: u64,
+}
+
+#[derive(Debug, Default)]
+pub struct Support {
+    /// Only current members are recorded.
+    reports: BTreeMap<u64, Report>,
+}
+
+impl Support {
+    pub fn steps(&self) -> impl Iterator<Item = (u64, Step)> {
+        self.reports.iter().map(|(id, report)| (*id, report.step))
+    }
+
+    pub fn tick(&mut self, cx: &Context<'_>) {
+        let lifetime_ms = REPORT_TIMEOUTS * cx.member.settings().election_ms;
+        self.reports.retain(|_, report| cx.now_ms - report.at_ms < lifetime_ms);
+    }
+
+    /// `own_step` is set if this member is being repaired too. `can_offer` is true if it serves clients.
+    pub fn answer(
+        &mut self,
+        request: &HttpRequest,
+        (own_step, can_offer): (Option<Step>, bool),
+        cx: &mut Context<'_>,
+    ) -> HttpResponse {
+        if request.method != "POST" {
+            return http::method_not_allowed("POST");
+        }
+        let Ok(query) = serde_json::from_slice::<Query>(&request.body) else {
+            return http::text_error(400, "error unmarshalling request");
+        };
+        if query.cluster_id != cx.member.settings().cluster_id {
+            return http::text_error(412, "cluster ID mismatch");
+        }
+        let barrier = self.help(&query, can_offer, cx);
+        let (member, status) = (&*cx.member, cx.member.consensus().status());
+        http::json(&Answer {
+            member_id: member.settings().member_id,
+            term: status.term,
+            leader: status.leader,
+            commit: status.commit,
+            applied: member.applied_index(),
+            members: member.state().members().iter().map(of_member).collect(),
+            is_sender_removed: member.state().members().is_removed(query.member_id),
+            step: own_step,
+            can_offer,
+            is_sending: member.is_sending_snapshot(query.member_id),
+            barrier,
+        })
+    }
+
+    /// Records the sender's step and grants its wish. Returns the index of the barrier, if one was appended.
+    fn help(&mut self, query: &Query, can_offer: bool, cx: &mut Context<'_>) -> Option<u64> {
+        let (Query { member_id: id, step, .. }, at_ms) = (*query, cx.now_ms);
+        let name = cx
+            .member
+            .state()
+            .members()
+            .get(id)
+            .filter(|_| id != cx.member.settings().member_id)?
+            .name_or_id();
+        let before = self.reports.get(&id).copied();
+        if before.is_none_or(|before| before.step != step) {
+            log::warn!("member-id":% = notation::hex(id), name, step = step.label(); "a member repairs itself: {step}");
+        }
+        let next_wish_ms = before.map_or(0, |before| before.next_wish_ms);
+        let report = self.reports.entry(id).or_insert(Report { step, at_ms, next_wish_ms });
+        (report.step, report.at_ms) = (step, at_ms);
+        let wish = query.wish.filter(|_| at_ms >= next_wish_ms)?;
+        report.next_wish_ms = at_ms + cx.member.settings().election_ms / 2;
+        match wish {
+            Wish::Database if can_offer => cx.member.offer_database(id),
+            Wish::Forget if cx.member.consensus().is_leader() => {
+                cx.member.node_mut().forget_progress(id);
+                return cx.member.append_empty();
+            }
+            Wish::Database | Wish::Forget => {}
+        }
+        None
+    }
+}
