@@ -89,6 +89,7 @@ fn cluster(flags: &Flags, release: Version, auto: Option<Auto>) -> Cluster {
         learners_max: flags.int("max-learners"),
         force_new: flags.bool("force-new-cluster"),
         release,
+        repairs_max: if flags.bool("quorate-repair") { flags.uint("quorate-repairs-per-hour") } else { 0 },
         stop_reservation: flags.duration("quorate-stop-reservation").to_std(),
         downgrade_check: Some(flags.duration("downgrade-check-time"))
             .filter(|interval| interval.0 != 0)

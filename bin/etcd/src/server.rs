@@ -8,7 +8,7 @@ mod shell;
 use self::shell::Shell;
 use crate::{
     config::Config,
-    host::{fault, signals::Signals},
+    host::{damage, fault, signals::Signals},
 };
 use ::server::Server;
 use std::process::ExitCode;
@@ -36,7 +36,7 @@ fn start_and_serve(config: Config, connections_max: usize) -> Result<(), String>
         if !server.is_shutting_down() && shell.announce_stop_signal() {
             server.shut_down();
         }
-        let exit = server.turn(&mut shell).unwrap_or_else(|error| fault::die(&error));
+        let exit = server.turn(&mut shell).unwrap_or_else(|error| damage::stop(error));
         shell.end_turn();
         if let Some(exit) = exit {
             shell.close(exit, server.outbox());

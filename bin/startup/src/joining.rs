@@ -138,7 +138,7 @@ fn find_all<'a>(
 }
 
 /// Checks that a running member's peer URLs refer to the same addresses as the `given` URLs.
-fn same(
+pub(super) fn same(
     running: &[String],
     given: &[Url],
     resolve: impl Fn(&Url) -> Result<Vec<SocketAddr>, String>,

@@ -5,6 +5,7 @@ pub mod clone_marker;
 mod data_dir;
 pub mod discovery;
 pub mod force_new_cluster;
+mod identity;
 mod in_use;
 mod inconsistency;
 mod joining;

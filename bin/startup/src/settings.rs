@@ -1,6 +1,6 @@
 //! Translates the configuration into the settings of each component, and opens the data directory with them.
 
-use crate::{Remote, Start};
+use crate::{Remote, Start, identity};
 use api::auth::tokens::Kind;
 use call::Budget;
 use config::{AutoCompaction, Config};
@@ -15,6 +15,7 @@ use member::{
 use peer::Dialer;
 use rpc::Limits;
 use std::{sync::Arc, time::Duration};
+use upkeep::repair::{self, Files, Plan, StartError, StartOptions};
 
 /// With the feature gate `LeaseCheckpoint`, how often the remaining TTL of long-lived leases is checkpointed.
 const LEASE_CHECKPOINT_MS: u64 = 5 * 60 * 1000;
@@ -60,14 +61,15 @@ pub fn bolt_options(config: &Config) -> bolt::Options {
     bolt::Options { cache_bytes, no_sync: config.storage.no_fsync, ..usual }
 }
 
-/// Opens the data directory. When joining a cluster, also returns its other members. `start` is the result
+/// Opens the data directory, and plans its repair if it is damaged. When joining a cluster, also returns its other members. `start` is the result
 /// of the newcomer phase, if there was one.
 pub fn open(
     config: &Config,
     start: Option<Start>,
     dialer: &Dialer,
     disk: &Arc<dyn Disk>,
-) -> Result<(Opened, Vec<Remote>), restart::Error> {
+    unix_ms: u64,
+) -> Result<(Opened, Option<Plan>, Vec<Remote>), StartError> {
     let options = state::Options {
         release: config.cluster.release,
         checkpoint_persist: config.features.lease_checkpoint_persist,
@@ -83,12 +85,23 @@ pub fn open(
         remotes = start.remotes;
         Ok(start.beginning)
     };
-    let opened = match config.cluster.force_new {
-        true => restart::open_as_new_cluster(disk, &layout(config), bolt_options(config), options, beginning)
-            .inspect_err(log_not_forced)?,
-        false => restart::open(disk, &layout(config), bolt_options(config), options, beginning)?,
+    let others = config.cluster.initial_members().map(|members| members.to_vec()).unwrap_or_default();
+    let options = StartOptions {
+        bolt: bolt_options(config),
+        state: options,
+        forces_new_cluster: config.cluster.force_new,
+        repairs_max: config.cluster.repairs_max.try_into().unwrap_or(usize::MAX),
+        unix_ms,
+        seeds: others
+            .into_iter()
+            .filter(|other| other.name != config.member.name)
+            .map(|other| other.peer_urls)
+            .collect(),
     };
-    Ok((opened, remotes))
+    let files = Files { disk: disk.clone(), layout: layout(config) };
+    let (opened, plan) =
+        repair::open(&files, &options, beginning, |urls| identity::ask(urls, config, dialer))?;
+    Ok((opened, plan, remotes))
 }
 
 pub fn server_config(
@@ -105,6 +118,7 @@ pub fn server_config(
         upkeep: upkeep::Config {
             process: process(config)?,
             hash_check_ms: positive_ms(config.corruption.hash_check),
+            repair: None,
         },
         member: member_settings(config, member_id, cluster_id, budget.limit()),
         raft: NodeConfig {
@@ -145,16 +159,6 @@ fn process(config: &Config) -> Result<upkeep::Process, String> {
         has_corruption_checks: !config.corruption.periodic.is_zero()
             || config.corruption.compaction.is_some(),
     })
-}
-
-/// Logs etcd's line for a `--force-new-cluster` that fails because the database is ahead of the log.
-fn log_not_forced(error: &restart::Error) {
-    if let restart::Error::LogEndsEarly { last, needed, .. } = *error {
-        log::error!(
-            "adjusted-commit-index" = needed, "last-wal-entry-index" = last;
-            "adjusted commit index is ahead of the last WAL entry"
-        );
-    }
 }
 
 pub fn limits(config: &Config, connections_max: usize, budget: &Budget) -> Limits {

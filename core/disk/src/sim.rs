@@ -27,6 +27,9 @@ use content::{Change, Content};
 use fault::{Calls, Verdict};
 use tree::{FileNode, Tree};
 
+/// Linux's number for an input/output error.
+const EIO: i32 = 5;
+
 /// A disk shared by its clones. [`SimDisk::fork`] makes an independent copy.
 #[derive(Clone, Debug, Default)]
 pub struct SimDisk {
@@ -78,6 +81,15 @@ impl SimDisk {
     /// Makes a later call fail; several may be pending.
     pub fn inject(&self, fault: Fault) {
         self.lock().calls.inject(fault);
+    }
+
+    /// Makes reads of the sector that holds `offset` fail, until that sector is written or cut off. A crash does not
+    /// mend it.
+    pub fn make_unreadable(&self, path: &Path, offset: u64) -> io::Result<()> {
+        let mut state = self.lock();
+        let inode = state.tree.find(path)?.ok_or(io::ErrorKind::NotFound)?;
+        state.tree.file(inode).bad_sectors.push(offset - offset % SECTOR_BYTES as u64);
+        Ok(())
     }
 
     /// Forgets every fault that was injected.
@@ -187,6 +199,7 @@ impl Disk for SimDisk {
         }
         if mode == OpenMode::Truncate && state.tree.file(inode).live.len() > 0 {
             state.change(FaultOn::Write)?;
+            state.tree.file(inode).bad_sectors.clear();
             state.tree.file(inode).alter(Change::SetLen(0));
         }
         state.next_handle += 1;
@@ -305,7 +318,13 @@ impl File for SimFile {
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
         let mut state = self.disk.lock();
         state.read()?;
-        Ok(state.file(self)?.live.read_at(buf, offset))
+        let file = state.file(self)?;
+        let count = file.live.read_at(buf, offset);
+        if file.bad_sectors.iter().any(|at| *at < offset + count as u64 && offset < at + SECTOR_BYTES as u64)
+        {
+            return Err(error::failed(error::READ, Path::new("a sector"), io::Error::from_raw_os_error(EIO)));
+        }
+        Ok(count)
     }
 
     fn write_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
@@ -319,6 +338,8 @@ impl File for SimFile {
             state.alter(self, Change::write(&buf[..part], offset))?;
         }
         verdict?;
+        let end = offset + buf.len() as u64;
+        state.file(self)?.bad_sectors.retain(|at| *at < offset || end < at + SECTOR_BYTES as u64);
         state.alter(self, Change::write(buf, offset))
     }
 
@@ -340,6 +361,7 @@ impl File for SimFile {
         let mut state = self.disk.lock();
         state.file(self)?;
         state.change(FaultOn::Write)?;
+        state.file(self)?.bad_sectors.retain(|at| *at < len);
         state.alter(self, Change::SetLen(len))
     }
 

@@ -219,13 +219,17 @@ fn open_with(
     let found = bolt::Store::read(&**disk, &layout.backend(), PEEK_CACHE_BYTES).ok();
     let is_foreign = found.as_ref().is_some_and(|root| !root.is_last_commit_checksummed());
     let has_applied = found.is_some_and(|root| consistent_index(&root).is_ok_and(|index| index > 0));
+    let log_missing = || Error::LogMissing { data: layout.snap_dir.display().to_string() };
     if !had_wal && (has_applied || disk.list(&layout.snap_dir)?.iter().any(|name| name.ends_with(".snap"))) {
-        return Err(Error::LogMissing { data: layout.snap_dir.display().to_string() });
+        return Err(log_missing());
     }
     // Evaluate the bootstrap flags before opening the backend, so that a wrong flag leaves no database behind.
     let beginning = if had_wal { None } else { Some(beginning()?) };
     let had_backend = disk.exists(&layout.backend())?;
     let (committer, rows) = open_backend(disk, layout, bolt.clone(), options.spawn_thread)?;
+    if !had_wal && consistent_index(&committer.reader())? > 0 {
+        return Err(log_missing());
+    }
     match beginning {
         Some(Bootstrap::NewCluster(cluster)) => bootstrap(disk, layout, committer, options, &cluster, false),
         Some(Bootstrap::NewAutoCluster(cluster)) => {

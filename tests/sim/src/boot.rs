@@ -17,6 +17,9 @@ pub struct Boot {
     pub name: String,
     /// Whether the member creates a new cluster or joins one, when it starts with an empty disk.
     pub beginning: Bootstrap,
+    /// The member's and the cluster's IDs as the other members would tell them, and those members' peer URLs.
+    pub ids: (u64, u64),
+    pub seeds: Vec<Vec<String>>,
     pub assembly: assembly::Config,
     /// How much faster than simulated time the clock runs, in parts per million.
     pub fast_ppm: i64,
@@ -69,6 +72,7 @@ impl Boot {
                         .or(self.corruption_checks.compaction_ms)
                         .is_some(),
                 },
+                repair: None,
             },
             assembly: self.assembly.clone(),
             raft: member::raft::NodeConfig { seed, ..defaults.raft },

@@ -2,8 +2,10 @@
 
 use crate::{
     boot::Boot,
+    lie::Exemption,
     plant::{Bug, Plant},
     process::Process,
+    promise::Promise,
     schedule::Micros,
     unsynced::Unsynced,
 };
@@ -19,6 +21,16 @@ pub enum DiskFault {
     /// Power fails during a disk operation.
     PowerLoss,
     Full,
+    /// A single read or sync fails.
+    Failing,
+}
+
+/// A promise that a member has forgotten, and not yet made up for.
+#[derive(Clone, Copy, Debug)]
+pub struct Debt {
+    pub promise: Promise,
+    /// Set if the member cannot know of it.
+    pub exemption: Option<Exemption>,
 }
 
 #[derive(Debug)]
@@ -43,6 +55,17 @@ pub struct Machine {
     /// The injected disk fault. While it is set, a process failure is not a violation.
     pub disk_fault: Option<DiskFault>,
     pub plant: Plant,
+    pub has_served: bool,
+    /// A copy of the disk from an earlier time, at which the member had served.
+    pub earlier_disk: Option<SimDisk>,
+    /// The incarnation in which the disk was last damaged, until a later process serves.
+    pub damaged_in: Option<u64>,
+    pub was_damaged: bool,
+    /// The promise of the last process that has stopped.
+    pub last_promise: Promise,
+    /// The reason why the next start may miss the latest damage, and the promise until which that holds.
+    pub excuse: Option<(Exemption, Option<Promise>)>,
+    pub debt: Option<Debt>,
 }
 
 impl Machine {
@@ -62,6 +85,30 @@ impl Machine {
             paused_until: 0,
             disk_fault: None,
             plant: Plant::new(bug),
+            has_served: false,
+            earlier_disk: None,
+            damaged_in: None,
+            was_damaged: false,
+            last_promise: Promise::default(),
+            excuse: None,
+            debt: None,
+        }
+    }
+
+    pub fn promise(&self) -> Promise {
+        self.process.as_ref().map_or(self.last_promise, Process::promise)
+    }
+
+    /// True while the machine's copy of the data may be damaged.
+    pub fn is_suspect(&self) -> bool {
+        !self.removed && self.damaged_in.is_some()
+    }
+
+    /// Clears the suspicion once a process that started after the damage serves.
+    pub fn note_serving(&mut self) {
+        if self.process.as_ref().is_some_and(Process::is_serving) {
+            self.has_served = true;
+            self.damaged_in.take_if(|incarnation| *incarnation < self.incarnation);
         }
     }
 

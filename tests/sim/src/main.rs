@@ -1,9 +1,9 @@
 //! Runs seeds: a range of them on several threads, or one with its trace.
 //!
 //! `sim --seeds FROM..TO [--jobs N]`, `sim --seed N [--story | --trace] [--bug NAME]`. Ends with status 1 when a seed
-//! fails. `--assembly` simulates hosts that found and repair their cluster themselves, and takes `--scenario NAME`.
+//! fails. `--lying VOTERS` makes the disks lie. `--assembly` simulates hosts that found and repair their cluster themselves, and takes `--scenario NAME`.
 
-use sim::{Print, Report, fleet, plan::FaultKind, plant::Bug};
+use sim::{Ending, Print, Report, fleet, lie::Lie, plan::FaultKind, plant::Bug};
 use std::{
     collections::BTreeMap,
     fmt::Debug,
@@ -25,6 +25,7 @@ struct Arguments {
     jobs: usize,
     print: Print,
     is_assembly: bool,
+    lying_voters: Option<usize>,
     bug: Option<String>,
     scenario: Option<String>,
 }
@@ -36,6 +37,7 @@ fn arguments() -> Result<Arguments, String> {
         jobs: 2,
         print: Print::Nothing,
         is_assembly: false,
+        lying_voters: None,
         bug: None,
         scenario: None,
     };
@@ -56,6 +58,10 @@ fn arguments() -> Result<Arguments, String> {
                 (parsed.from, parsed.to) = (number(from)?, number(to)?);
             }
             "--assembly" => parsed.is_assembly = true,
+            "--lying" => match number(&value()?)? {
+                voters @ 3..=7 => parsed.lying_voters = Some(voters as usize),
+                voters => return Err(format!("--lying takes 3 to 7 voters, not {voters}")),
+            },
             "--bug" => parsed.bug = Some(value()?),
             "--scenario" => (parsed.is_assembly, parsed.scenario) = (true, Some(value()?)),
             _ => return Err(format!("unknown flag {flag}")),
@@ -99,6 +105,10 @@ struct Totals {
     removals: u64,
     shutdowns: u64,
     faults: BTreeMap<FaultKind, u64>,
+    lies: BTreeMap<Lie, u64>,
+    database_repairs: u64,
+    log_repairs: u64,
+    endings: BTreeMap<Ending, u64>,
 }
 
 impl Totals {
@@ -116,6 +126,10 @@ impl Totals {
         self.streams_cut += report.streams_cut;
         self.removals += report.removals;
         self.shutdowns += report.shutdowns;
+        self.database_repairs += report.database_repairs;
+        self.log_repairs += report.log_repairs;
+        report.ending.into_iter().for_each(|ending| *self.endings.entry(ending).or_default() += 1);
+        report.lies.iter().for_each(|(lie, count)| *self.lies.entry(*lie).or_default() += count);
         for (fault, count) in &report.faults {
             *self.faults.entry(*fault).or_default() += count;
         }
@@ -147,6 +161,7 @@ fn run_seeds<T: Debug + Default + Send>(
 ) -> bool {
     let mut replay = format!("{REPLAY}{}", if arguments.is_assembly { " --assembly" } else { "" });
     replay.extend(arguments.scenario.iter().map(|name| format!(" --scenario {name}")));
+    replay.extend(arguments.lying_voters.iter().map(|voters| format!(" --lying {voters}")));
     replay.extend(arguments.bug.iter().map(|name| format!(" --bug {name}")));
     let (print, command) = (panic::take_hook(), replay.clone());
     panic::set_hook(Box::new(move |info| {
@@ -186,7 +201,7 @@ fn simulate(arguments: &Arguments) -> Result<bool, String> {
     }
     let bug = named(arguments.bug.as_deref(), &Bug::ALL)?;
     Ok(run_seeds(arguments, |seed, totals: &Mutex<Totals>| {
-        let report = sim::run(seed, bug, arguments.print);
+        let report = sim::run_lying(seed, arguments.lying_voters, bug, arguments.print);
         totals.lock().expect("no panic while held").add(&report);
         report.violation
     }))

@@ -34,6 +34,7 @@ enum PendingCall {
 pub struct Operator {
     reconfigures: bool,
     compacts: bool,
+    voters_min: usize,
     added: usize,
     /// Calls in flight and their machines. Only hash calls run concurrently.
     pending: BTreeMap<CallId, (PendingCall, usize)>,
@@ -42,8 +43,8 @@ pub struct Operator {
 }
 
 impl Operator {
-    pub fn new(reconfigures: bool, compacts: bool) -> Operator {
-        Operator { reconfigures, compacts, added: 0, pending: BTreeMap::new(), unsure: false }
+    pub fn new(reconfigures: bool, compacts: bool, voters_min: usize) -> Operator {
+        Operator { reconfigures, compacts, voters_min, added: 0, pending: BTreeMap::new(), unsure: false }
     }
 
     pub fn wake(&mut self, scene: &mut Scene<'_>) {
@@ -86,11 +87,11 @@ impl Operator {
         }
     }
 
-    /// Removes a random member if there are at least three voters. With two, a removed leader may stop before the other
+    /// Removes a random member if more than `voters_min` voters exist. With two, a removed leader may stop before the other
     /// voter learns that the removal is committed, and that voter then never has a quorum. The problem is inherent in
     /// raft, and operators must avoid it.
     fn remove(&mut self, slot: usize, scene: &mut Scene<'_>) {
-        if scene.voters < 3 || self.unsure {
+        if scene.voters <= self.voters_min || self.unsure {
             return;
         }
         let up = scene.slots.iter().filter(|seen| seen.up);

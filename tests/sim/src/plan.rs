@@ -1,6 +1,7 @@
 //! The parameters that a seed determines before the run: cluster size, workload and faults.
 
 use crate::{
+    lie::Lie,
     network::LinkQuality,
     plant::Bug,
     schedule::{MS, Micros, SECOND},
@@ -83,6 +84,10 @@ pub struct Plan {
     /// The time until all faults end and the final checks begin.
     pub duration: Micros,
     pub faults: Vec<FaultKind>,
+    /// The ways in which disks lie. Empty in most plans.
+    pub lies: Vec<Lie>,
+    /// If true, disks lie even if that leaves no intact majority.
+    pub damages_majority: bool,
     pub pause_between_faults: Micros,
     /// If true, a member often loses power right after it has granted a vote.
     pub voters_die: bool,
@@ -134,6 +139,8 @@ impl Plan {
             trim_entries: draw.between(20, 200),
             log_bytes_max: draw.between(1000, 30_000),
             tears_commit: false,
+            lies: Vec::new(),
+            damages_majority: false,
         };
         if draw.percent(2) {
             plan.use_large_values();
@@ -142,6 +149,22 @@ impl Plan {
             plan.tear_commit();
         }
         plan
+    }
+
+    /// Makes the disks of this many voters lie.
+    pub fn add_lies(&mut self, voters: usize, draw: &mut Rng) {
+        let share = [100, 40, 20][draw.below(3) as usize];
+        self.lies = Lie::ALL.into_iter().filter(|_| draw.percent(share)).collect();
+        self.lies.push(Lie::ALL[draw.below(Lie::ALL.len() as u64) as usize]);
+        (self.initial_members, self.tears_commit) = (voters, false);
+        (self.duration, self.damages_majority) = (self.duration.max(12 * SECOND), draw.percent(15));
+        // Removing one of three voters would leave no intact majority beside a damaged one.
+        self.reconfigures &= voters > 3;
+    }
+
+    /// The number of voters below which the operator removes none.
+    pub fn voters_min(&self) -> usize {
+        if self.lies.is_empty() { 2 } else { 4 }
     }
 
     /// Makes the values so large that the response to a range over all keys is sent in three chunks.
@@ -184,6 +207,10 @@ impl Plan {
             }
             Bug::IgnoredRemoval => (self.initial_members, self.reconfigures) = (5, true),
             Bug::HastyProgress => self.watch_pause = 20 * MS,
+            Bug::HoleTakenForEnd | Bug::DamagedMemberVotes | Bug::MarkClearedEarly => {
+                (self.initial_members, self.reconfigures, self.duration) = (3, false, 20 * SECOND);
+                self.lies = vec![Lie::ZeroedSector];
+            }
             Bug::SkippedSync | Bug::AppliedTwice | Bug::StaleLeaseExpiry => {}
         }
     }

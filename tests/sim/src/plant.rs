@@ -5,9 +5,12 @@
 use crate::rpc::Frame;
 use backend::{Batch, Bucket, Op, meta};
 use call::{Status, peer::Request};
+use disk::{OpenMode, small_file};
 use member::{Member, log_writer::LogJob, restart::Opened};
 use proto::{Message, etcdserverpb::WatchResponse, raftpb};
 use server::Exit;
+use upkeep::repair::Files;
+use wal::Wal;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bug {
@@ -37,10 +40,16 @@ pub enum Bug {
     UncutStream,
     /// A member keeps running after the cluster has removed it.
     IgnoredRemoval,
+    /// A start takes a hole inside the log for its end.
+    HoleTakenForEnd,
+    /// A member votes while it refills its damaged log.
+    DamagedMemberVotes,
+    /// A member removes its mark as soon as it has a new log.
+    MarkClearedEarly,
 }
 
 impl Bug {
-    pub const ALL: [Bug; 12] = [
+    pub const ALL: [Bug; 15] = [
         Bug::SkippedSync,
         Bug::ReusedReadContext,
         Bug::LostVote,
@@ -53,6 +62,9 @@ impl Bug {
         Bug::TruncatedResponse,
         Bug::UncutStream,
         Bug::IgnoredRemoval,
+        Bug::HoleTakenForEnd,
+        Bug::DamagedMemberVotes,
+        Bug::MarkClearedEarly,
     ];
 }
 
@@ -72,7 +84,24 @@ impl Plant {
         Plant { bug, ..Plant::default() }
     }
 
-    pub fn opened(&self, opened: &mut Opened) {
+    pub fn before_start(&self, Files { disk, layout }: &Files) {
+        if self.bug != Some(Bug::HoleTakenForEnd) {
+            return;
+        }
+        let snapshot = Wal::newest_snapshot(&**disk, &layout.wal_dir).ok().flatten().unwrap_or_default();
+        if let Err(wal::Error::At { place, .. }) = Wal::read(&**disk, &layout.wal_dir, &snapshot)
+            && let Ok(segment) = disk.open(&layout.wal_dir.join(place.file), OpenMode::ReadWrite)
+        {
+            // The bug also overlooks that the database is ahead of the log.
+            let note = layout.snap_dir.with_file_name("applied-ahead");
+            _ = segment.set_len(place.offset).and(small_file::replace(&**disk, &note, b"999999999"));
+        }
+    }
+
+    pub fn opened(&self, opened: &mut Opened, files: &Files) {
+        if self.bug == Some(Bug::MarkClearedEarly) && !opened.restarted {
+            _ = small_file::remove(&*files.disk, &files.layout.damage_mark());
+        }
         if self.bug == Some(Bug::ForgottenCommit) && opened.restarted {
             let logged = &mut opened.log.hard_state;
             logged.commit = Some(logged.commit().min(opened.state.consistent_index()));
@@ -154,6 +183,9 @@ impl Plant {
     }
 
     pub fn before_turn(&mut self, member: &mut Member, now_ms: u64) {
+        if self.bug == Some(Bug::DamagedMemberVotes) && member.consensus().status().term > 0 {
+            member.node_mut().set_abstaining(false);
+        }
         if self.bug != Some(Bug::StaleLeaseExpiry) {
             return;
         }

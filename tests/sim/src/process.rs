@@ -9,20 +9,22 @@ use self::driver::SimDriver;
 use crate::{
     boot::{self, Boot},
     plant::Plant,
+    promise::Promise,
     rpc::{CallId, Frame},
     schedule::{MS, Micros},
-    stages::{CommitStage, Fault, LogStage, ReadStage},
+    stages::{CommitStage, LogStage, ReadStage},
 };
 use call::{
     HttpResponse,
     peer::{self, RequestId},
 };
 use disk::Disk;
-use member::{Member, Notice, SnapshotJob, log_writer::LogWriter, restart};
+use member::{Fault, Member, Notice, SnapshotJob, log_writer::LogWriter};
 use proto::raftpb;
 use seeded::Rng;
 use server::{Exit, JobResult, PeerEvent, Server};
 use std::{collections::VecDeque, sync::Arc};
+use upkeep::repair::{self, Files, StartError, StartOptions, Step};
 
 /// A scheduled event inside a process.
 #[derive(Debug)]
@@ -128,6 +130,10 @@ struct Host {
     log: LogStage,
     commit: CommitStage,
     read: ReadStage,
+    files: Files,
+    /// The error of a write that the driver has made during the turn.
+    fault: Option<Fault>,
+    is_serving: bool,
 }
 
 #[derive(Debug)]
@@ -139,13 +145,24 @@ pub struct Process {
 
 impl Process {
     /// Opens the data on the disk and plans the first turn.
-    pub fn start(disk: &Arc<dyn Disk>, boot: &Boot, cx: &mut Cx<'_>) -> Result<Process, server::Fault> {
+    pub fn start(disk: &Arc<dyn Disk>, boot: &Boot, cx: &mut Cx<'_>) -> Result<Process, StartError> {
         let (layout, beginning) = (boot::layout(), || Ok(boot.beginning.clone()));
-        let mut opened =
-            restart::open(disk, &layout, boot::bolt_options(), boot::state_options(), beginning)?;
-        cx.plant.opened(&mut opened);
+        let files = Files { disk: disk.clone(), layout: layout.clone() };
+        let options = StartOptions {
+            bolt: boot::bolt_options(),
+            state: boot::state_options(),
+            forces_new_cluster: false,
+            repairs_max: usize::MAX,
+            unix_ms: cx.now / MS,
+            seeds: boot.seeds.clone(),
+        };
+        cx.plant.before_start(&files);
+        let (mut opened, repair) = repair::open(&files, &options, beginning, |_| Ok(boot.ids))?;
+        cx.plant.opened(&mut opened, &files);
+        let promise = Promise::of_log(&opened.log);
         let clock = Clock { started: cx.now, fast_ppm: boot.fast_ppm, origin_ms: cx.now / MS + 1 };
-        let config = boot.config(opened.member_id, opened.cluster_id, cx.draw.number());
+        let mut config = boot.config(opened.member_id, opened.cluster_id, cx.draw.number());
+        config.upkeep.repair = repair;
         // In production, a removed member that restarts dials its peers at once, and they respond that it was removed.
         // The simulation has no dialling, so it queues that event here.
         let removed = opened.state.members().is_removed(opened.member_id).then_some(PeerEvent::Removed);
@@ -157,9 +174,12 @@ impl Process {
             client_events: Vec::new(),
             peer_events: Vec::from_iter(removed),
             results: VecDeque::new(),
-            log: LogStage::new(disk.clone(), writer, layout.segment_bytes),
+            log: LogStage::new(disk.clone(), writer, layout.segment_bytes, promise),
             commit: CommitStage::new(disk.clone(), layout, boot::bolt_options(), opened.committer),
             read: ReadStage::default(),
+            files,
+            fault: None,
+            is_serving: false,
         };
         let mut process = Process { server, host, next_turn: None };
         process.plan_turn(cx.now, cx);
@@ -168,6 +188,24 @@ impl Process {
 
     pub fn member(&self) -> &Member {
         self.server.member()
+    }
+
+    pub fn promise(&self) -> Promise {
+        self.host.log.promise
+    }
+
+    pub fn repair_step(&self) -> Option<Step> {
+        self.server.upkeep().repair().map(|repair| repair.step())
+    }
+
+    pub fn is_serving(&self) -> bool {
+        self.host.is_serving
+    }
+
+    /// Marks the damage that a fault shows. Returns false if the fault has another cause.
+    pub fn record_damage(&self, fault: &Fault) -> std::io::Result<bool> {
+        let files = &self.host.files;
+        files.damage(fault).map_or(Ok(false), |damage| files.record(damage).map(|_| true))
     }
 
     pub fn is_obsolete(&self, due: &Due) -> bool {
@@ -216,8 +254,8 @@ impl Process {
 
     fn turn(&mut self, cx: &mut Cx<'_>) -> Result<(), Fault> {
         (self.next_turn, self.host.busy_until) = (None, cx.now);
-        let exit =
-            self.server.turn(&mut SimDriver { host: &mut self.host, cx }).map_err(|e| e.to_string())?;
+        let exit = self.server.turn(&mut SimDriver { host: &mut self.host, cx })?;
+        self.host.fault.take().map_or(Ok(()), Err)?;
         if let Some(exit) = cx.plant.exit(exit) {
             self.host.log.finish(cx.draw)?;
             self.host.commit.finish(cx.draw)?;

@@ -4,11 +4,14 @@
 //! As in production, the log writer takes all queued jobs and the committer takes one at a time. A job changes the disk
 //! either at its start or at its end, so a crash in between can leave either state.
 
-use crate::schedule::{MS, Micros};
+use crate::{
+    promise::Promise,
+    schedule::{MS, Micros},
+};
 use backend::{Batch, Committer};
 use disk::Disk;
 use member::{
-    InstallJob,
+    Fault, InstallJob,
     log_writer::{LogDone, LogJob, LogWriter},
     reader::{self, ReadDone, ReadJob},
     restart::{self, Layout},
@@ -20,9 +23,6 @@ use std::{
     path::PathBuf,
     sync::Arc,
 };
-
-/// A stage's error, which is fatal to its process.
-pub type Fault = String;
 
 /// Draws a disk latency, which is usually short and occasionally long.
 fn disk_time(draw: &mut Rng) -> Micros {
@@ -48,11 +48,21 @@ pub struct LogStage {
     preparing: Option<PathBuf>,
     /// Extra latency for the next write.
     hang: Micros,
+    pub promise: Promise,
 }
 
 impl LogStage {
-    pub fn new(disk: Arc<dyn Disk>, writer: LogWriter, segment_bytes: u64) -> LogStage {
-        LogStage { disk, writer, segment_bytes, queue: Vec::new(), running: None, preparing: None, hang: 0 }
+    pub fn new(disk: Arc<dyn Disk>, writer: LogWriter, segment_bytes: u64, promise: Promise) -> LogStage {
+        LogStage {
+            disk,
+            writer,
+            segment_bytes,
+            queue: Vec::new(),
+            running: None,
+            preparing: None,
+            hang: 0,
+            promise,
+        }
     }
 
     pub fn queue(&mut self, job: LogJob) {
@@ -90,7 +100,11 @@ impl LogStage {
     }
 
     fn write(&mut self, jobs: Vec<LogJob>) -> Result<Vec<LogDone>, Fault> {
-        self.writer.handle(jobs).map_err(|e| format!("log writer: {e}"))
+        let after;
+        (self.promise, after) = self.promise.around(&jobs);
+        let done = self.writer.handle(jobs)?;
+        self.promise = after;
+        Ok(done)
     }
 
     /// Starts to preallocate the next segment, if one is needed, and returns the duration.
@@ -148,7 +162,7 @@ impl CommitStage {
 
     /// Deletes old log segments and snapshot files.
     pub fn purge(&self) -> Result<(), Fault> {
-        self.layout.purge(&*self.disk, 2, 2).map(drop).map_err(|e| format!("purge: {e}"))
+        self.layout.purge(&*self.disk, 2, 2).map(drop).map_err(Fault::from)
     }
 
     pub fn queue(&mut self, batch: Batch) {
@@ -197,7 +211,7 @@ impl CommitStage {
         let mut committer = self.committer.take().expect("a committer");
         match work {
             Work::Batch(batch) => {
-                let root = committer.commit(&batch).map_err(|e| format!("commit: {e}"))?;
+                let root = committer.commit(&batch)?;
                 self.committer = Some(committer);
                 Ok(Some(JobResult::Committed(root)))
             }
@@ -208,7 +222,7 @@ impl CommitStage {
             }
             Work::DefragmentStep => {
                 committer.shrink_replaced_file();
-                let end = committer.defragment_step().map_err(|e| format!("defragment: {e}"))?;
+                let end = committer.defragment_step()?;
                 self.committer = Some(committer);
                 Ok(end.map(|root| JobResult::Defragmented(root.map_err(|reason| reason.to_string()))))
             }
@@ -216,7 +230,7 @@ impl CommitStage {
                 let defragments = committer.is_defragmenting();
                 committer.abandon_defragmentation();
                 let installed = restart::install(&self.disk, &self.layout, committer, self.bolt.clone(), job);
-                let (mut committer, state) = installed.map_err(|e| format!("install: {e}"))?;
+                let (mut committer, state) = installed?;
                 if defragments {
                     committer.begin_defragmentation(false);
                 }
@@ -245,6 +259,6 @@ impl ReadStage {
 
     pub fn end(&mut self, number: u64) -> Result<ReadDone, Fault> {
         let job = self.running.remove(&number).expect("the reader was at work");
-        reader::run(job).map_err(|e| format!("reader: {e}"))
+        reader::run(job).map_err(Fault::from)
     }
 }

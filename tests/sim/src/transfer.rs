@@ -2,11 +2,12 @@
 //!
 //! The image is read in two halves, so that the sender keeps writing to its file during the transfer.
 
+use crate::boot;
 use backend::ReadTx;
-use disk::{Disk, OpenMode};
-use member::restart::Layout;
+use disk::{Disk, OpenMode, sim::SimDisk, small_file};
+use member::restart::{self, Layout};
 use proto::raftpb;
-use std::io;
+use std::{io, path::Path, sync::Arc};
 
 #[derive(Debug)]
 pub struct Transfer {
@@ -39,6 +40,13 @@ impl Transfer {
         self.bytes.extend_from_slice(&piece);
         Ok(())
     }
+}
+
+/// Checks a received image as the transport does.
+pub fn is_accepted(message: &raftpb::Message, image: &[u8]) -> bool {
+    let (disk, path): (Arc<dyn Disk>, _) = (Arc::new(SimDisk::new()), Path::new("db"));
+    small_file::replace(&*disk, path, image).is_ok()
+        && restart::check_received(&disk, path, boot::bolt_options(), &boot::state_options(), message).is_ok()
 }
 
 /// Saves a received image as `INDEX.snap.db`, where the member looks for it when it installs the snapshot or restarts.

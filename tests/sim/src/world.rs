@@ -8,6 +8,7 @@ mod calls;
 mod closing;
 mod duties;
 mod fault;
+mod lies;
 mod machines;
 mod peer_requests;
 mod torn_commit;
@@ -17,6 +18,7 @@ use crate::{
     client::Client,
     evidence::Evidence,
     keeper::{self, Keeper},
+    lie::{Exemption, Lie},
     machine::Machine,
     network::Network,
     operator::Operator,
@@ -97,8 +99,17 @@ enum Event {
     Mute(usize),
     Heal,
     Fault,
+    Lie,
     /// The workload ends and the final checks begin.
     Close,
+}
+
+/// The reason why a run ends before its final checks, without a violation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Ending {
+    Exempt(Exemption),
+    /// A majority of the copies was damaged, and the cluster stays unavailable.
+    NoIntactMajority,
 }
 
 /// The result of one seed.
@@ -130,6 +141,11 @@ pub struct Report {
     pub removals: u64,
     pub shutdowns: u64,
     pub faults: BTreeMap<FaultKind, u64>,
+    pub lies: BTreeMap<Lie, u64>,
+    /// Starts of a process with a damaged database, and with a new log after a damaged one.
+    pub database_repairs: u64,
+    pub log_repairs: u64,
+    pub ending: Option<Ending>,
 }
 
 #[derive(Debug)]
@@ -157,13 +173,22 @@ pub struct World {
     peer_requests_made: u64,
     /// True once the final checks have begun.
     closing: bool,
+    has_lost_majority: bool,
     report: Report,
 }
 
 /// Runs one seed to its end.
 pub fn run(seed: u64, bug: Option<Bug>, print: Print) -> Report {
+    run_lying(seed, None, bug, print)
+}
+
+/// Like [`run`]. With a number of `voters`, the cluster starts with that many, and their disks lie.
+pub fn run_lying(seed: u64, voters: Option<usize>, bug: Option<Bug>, print: Print) -> Report {
     let mut draw = Rng::new(seed);
     let mut plan = Plan::draw(&mut draw.fork());
+    if let Some(voters) = voters {
+        plan.add_lies(voters, &mut draw);
+    }
     if let Some(bug) = bug {
         plan.provoke(bug);
     }
@@ -202,7 +227,7 @@ impl World {
             clients,
             watchers,
             keepers: (0..plan.keepers).map(|n| Keeper::new(n + 100)).collect(),
-            operator: Operator::new(plan.reconfigures, plan.compacts),
+            operator: Operator::new(plan.reconfigures, plan.compacts, plan.voters_min()),
             evidence: Evidence::default(),
             methods: api::table(),
             calls: BTreeMap::new(),
@@ -210,6 +235,7 @@ impl World {
             peer_requests: BTreeMap::new(),
             peer_requests_made: 0,
             closing: false,
+            has_lost_majority: false,
             report: Report::default(),
             plan,
             draw,
@@ -241,11 +267,12 @@ impl World {
         }
         self.schedule.at(2 * SECOND, Event::Wake(Actor::Operator));
         self.schedule.at(SECOND, Event::Fault);
+        self.schedule.at(2 * SECOND, Event::Lie);
     }
 
     fn run_plan(&mut self) {
         self.schedule.at(self.plan.duration, Event::Close);
-        while !self.closing && self.evidence.violation().is_none() {
+        while !self.closing && !self.is_over() {
             self.step();
         }
     }
@@ -255,11 +282,14 @@ impl World {
     fn until(&mut self, limit: Micros, what: &str, done: impl Fn(&World) -> Result<(), String>) {
         let end = self.now + limit;
         let mut next_look = self.now;
-        while self.evidence.violation().is_none() {
+        while !self.is_over() {
             if self.now >= next_look {
                 next_look = self.now + 20 * MS;
                 match done(self) {
                     Ok(()) => return,
+                    Err(_) if self.now > end && self.has_lost_majority => {
+                        return self.end_early(Ending::NoIntactMajority);
+                    }
                     Err(missing) if self.now > end => {
                         return self.evidence.report_violation(format!(
                             "not {what}, {} s after all was mended: {missing}",
@@ -271,6 +301,15 @@ impl World {
             }
             self.step();
         }
+    }
+
+    fn is_over(&self) -> bool {
+        self.evidence.violation().is_some() || self.report.ending.is_some()
+    }
+
+    fn end_early(&mut self, ending: Ending) {
+        self.trace.tell(self.now, format_args!("The run ends early: {ending:?}."));
+        self.report.ending.get_or_insert(ending);
     }
 
     fn step(&mut self) {
@@ -324,6 +363,7 @@ impl World {
                 self.network.heal();
             }
             Event::Fault => self.fault(),
+            Event::Lie => self.lie(),
             Event::Close => self.closing = true,
         }
     }

@@ -5,7 +5,7 @@
 
 use crate::{
     config::{Auto, Config},
-    host::{advice, clock::Clock, init::Init, peers, tokens::tokens},
+    host::{clock::Clock, init::Init, peers, tokens::tokens},
     startup::{self, Remote, Start, discovery::source::Lookups, security},
 };
 use assembly::{Action, Addresses, Beginning, Newcomer};
@@ -32,9 +32,7 @@ pub fn wait_for_cluster(
 ) -> Result<Option<Start>, String> {
     let Some(auto) = config.cluster.auto() else { return Ok(None) };
     startup::wait_for_database(&config.member.backend_path());
-    let has_data = assembly::has_data(&super::data_dir(config))
-        .inspect_err(|error| advice::unusable_data(error, config));
-    if has_data.map_err(|error| error.to_string())? {
+    if assembly::has_data(&super::data_dir(config)).map_err(|error| error.to_string())? {
         return Ok(None);
     }
     check_settings(config)?;

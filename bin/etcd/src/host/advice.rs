@@ -3,7 +3,6 @@
 use crate::{config::Config, metrics::Metrics};
 use ::server::{LeaderNotice, NoLeader, SilentVoter};
 use jiff::Timestamp;
-use member::restart;
 use tls::{ExpiryMonitor, Warning};
 
 /// Logs why there is no leader, and publishes the reason as a metric label, which `etcdctl` reads for its hints. Clears
@@ -72,19 +71,6 @@ pub fn certificates(monitor: &mut ExpiryMonitor, unix_seconds: i64, metrics: &Me
     for (file, days) in monitor.days_left(unix_seconds) {
         metrics.certificate_days_left.with([&file.to_string_lossy()]).set(days);
     }
-}
-
-/// Logs the file or directory that caused a startup error, because etcd's error text omits it.
-pub fn unusable_data(error: &restart::Error, config: &Config) {
-    use restart::Error::{Backend, ConfChange, NoSnapshotDatabase, State, Wal};
-    let path = match error {
-        Wal(wal::Error::Io(_) | wal::Error::Locked(_))
-        | Backend(backend::Error::Io(_) | backend::Error::Locked(_)) => return,
-        Wal(_) | ConfChange { .. } => config.member.wal_dir(),
-        Backend(_) | State(_) | NoSnapshotDatabase => config.member.backend_path(),
-        _ => return,
-    };
-    log::error!(path:% = path.display(), error:%, see = "docs/recovery.md"; "this member's data cannot be used");
 }
 
 pub fn removed(config: &Config) {

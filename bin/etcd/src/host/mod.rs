@@ -3,6 +3,7 @@
 
 pub mod advice;
 pub mod clock;
+pub mod damage;
 pub mod defragment;
 pub mod descriptors;
 pub mod gateway;

@@ -72,7 +72,7 @@ fn work(to_main: &ResultSender, next: impl Fn() -> Option<ReadJob>) {
         let started = Instant::now();
         match reader::run(job) {
             Ok(done) => to_main.send(Done::Read { done, took: started.elapsed() }),
-            Err(fault) => super::fault::die(&fault),
+            Err(fault) => super::damage::stop(fault),
         }
     }
 }

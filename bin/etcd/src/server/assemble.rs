@@ -8,9 +8,8 @@ use crate::{
     config::Config,
     failpoints,
     host::{
-        advice,
         clock::Clock,
-        defragment,
+        damage, defragment,
         gateway::{self, Gateway},
         init::Init,
         memory, notices,
@@ -44,6 +43,7 @@ use std::{
     collections::VecDeque,
     sync::{Arc, mpsc},
 };
+use upkeep::repair::{Files, Plan};
 
 pub(super) fn assemble(
     mut config: Config,
@@ -62,7 +62,7 @@ pub(super) fn assemble(
     let (mut rpc, clients) = listen(&config, limits)?;
     let certificates = security::expiry_monitor(&members, &clients);
     let disk = failpoints::disk();
-    let (opened, remotes) = open(&mut config, start, &members.dialer, &disk)?;
+    let (opened, repair, remotes) = open(&mut config, start, &members.dialer, &disk, clock)?;
     let dropped_members = DroppedMembers::find(&opened);
 
     let (sender, results) = mpsc::channel();
@@ -86,8 +86,9 @@ pub(super) fn assemble(
     let (id, alone) = (opened.member_id, opened.log.conf_state.voters == [opened.member_id]);
     let api = settings::api_config(&config, tokens, clock.unix_ms().saturating_sub(clock.now_ms()));
     let caretaker = auto::caretaker_settings(&config);
-    let settings =
+    let mut settings =
         settings::server_config(&config, (id, opened.cluster_id), api, caretaker, budget, rpc.workers())?;
+    settings.upkeep.repair = repair;
     let server =
         Server::new(settings, opened.log, opened.state, clock.now_ms()).map_err(|e| e.to_string())?;
     let peers =
@@ -136,26 +137,28 @@ fn open(
     start: Option<Start>,
     dialer: &Dialer,
     disk: &Arc<dyn Disk>,
-) -> Result<(Opened, Vec<Remote>), String> {
+    clock: Clock,
+) -> Result<(Opened, Option<Plan>, Vec<Remote>), String> {
     crate::config::log_summary(config, startup::is_initialized(&config.member))?;
     config.log_limits();
     startup::prepare_directories(&config.member)?;
     startup::wait_for_database(&config.member.backend_path());
     startup::clone_marker::check(config, &**disk)?;
     force_new_cluster::check_marker(config, &**disk).map_err(|error| error.to_string())?;
-    let (mut opened, remotes) = settings::open(config, start, dialer, disk).map_err(|error| {
-        log::error!(error:err = error; "bootstrap failed");
-        advice::unusable_data(&error, config);
-        error.to_string()
-    })?;
+    damage::set_files(Files { disk: disk.clone(), layout: settings::layout(config) });
+    let (mut opened, repair, remotes) = settings::open(config, start, dialer, disk, clock.unix_ms())
+        .map_err(|error| {
+            log::error!(error:err = error; "bootstrap failed");
+            error.to_string()
+        })?;
     force_new_cluster::write_marker(config, &**disk).map_err(|error| error.to_string())?;
     assembly::finish_start(&auto::data_dir(config)).map_err(|error| error.to_string())?;
     defragment::at_start(config, &mut opened)?;
     config.log_quota();
     notices::opened(config, &opened);
     config.log_replacements();
-    if opened.restarted && config.features.initial_corrupt_check {
+    if opened.restarted && repair.is_none() && config.features.initial_corrupt_check {
         startup::check_initial_hashes(&mut opened, dialer, config.timing.request_timeout())?;
     }
-    Ok((opened, remotes))
+    Ok((opened, repair, remotes))
 }

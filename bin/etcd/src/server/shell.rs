@@ -11,7 +11,7 @@ use crate::{
     host::{
         advice,
         clock::Clock,
-        fault,
+        damage, fault,
         gateway::Gateway,
         init::Init,
         notices, observe,
@@ -105,6 +105,7 @@ impl Shell {
         let Some(signal) = self.signals.received() else { return false };
         notices::stopping(signal, &self.config);
         self.init.stopping();
+        damage::set_stopping();
         true
     }
 
@@ -114,7 +115,7 @@ impl Shell {
     }
 
     /// Waits for the queued disk jobs and stops the threads. If a signal caused the exit, raises it again, as etcd
-    /// does. Otherwise [`Exit::Rejoin`] restarts the program.
+    /// does. Otherwise [`Exit::Rejoin`] and [`Exit::Restart`] restart the program.
     pub fn close(mut self, exit: Exit, outbox: &mut Outbox) {
         if exit == Exit::Cloned {
             clone_marker::write(&self.config, &disk::RealDisk).unwrap_or_else(|error| fault::die(&error));
@@ -140,9 +141,9 @@ impl Shell {
         drop(self.clients.rpc);
         if let Exit::Rejoin(reason) = exit {
             rejoin::set_aside(&self.config, reason);
-            if self.signals.received().is_none() {
-                rejoin::start_over();
-            }
+        }
+        if matches!(exit, Exit::Rejoin(_) | Exit::Restart) && self.signals.received().is_none() {
+            rejoin::start_over();
         }
         self.signals.raise_again();
     }
@@ -213,6 +214,7 @@ impl Driver for Shell {
         observe::peers(metrics, server.member(), &peers.totals(), peers.heartbeats.late);
         observe::gauges(metrics, server.member(), &clients.rpc, config);
         auto::observe(server.caretaker(), metrics);
+        damage::observe(server, metrics);
         observe::calls(metrics, server.api(), self.timer.slow_applies);
         for (call, origin, request) in clients.http.drain(..) {
             let later = clients.web.request((call, &origin), &request, config, metrics, server);
@@ -263,6 +265,10 @@ impl Driver for Shell {
             Output::Upkeep(upkeep::Event::HashesCompared { compared, differing }) => {
                 self.metrics.hash_comparisons.with([]).add(compared as u64);
                 self.metrics.hash_mismatches.with([]).set(differing as i64);
+            }
+            Output::Upkeep(upkeep::Event::Introduce(members)) => self.peers.introduce(members),
+            Output::Upkeep(upkeep::Event::Repair(progress)) => {
+                damage::advance(progress, self.clock.unix_ms(), &self.metrics)
             }
             Output::AcceptClients => self.accept_clients(),
             Output::MessageRefused(error) => log::warn!(error:% = error; "failed to process Raft message"),

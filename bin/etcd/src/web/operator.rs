@@ -40,6 +40,10 @@ impl Operator {
             (Err(status), _) => {
                 text_error(if status.code == code::PERMISSION_DENIED { 403 } else { 401 }, &status.message)
             }
+            // A member under repair runs on stand-ins, which recovery must not take for its data.
+            (Ok(()), _) if server.upkeep().repair().is_some() => {
+                text_error(503, "this member is being repaired")
+            }
             (Ok(()), OperatorRoute::Log) => {
                 json(&survivor(server.member(), config, super::port(origin.listener_tag)))
             }

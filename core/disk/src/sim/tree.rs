@@ -34,6 +34,8 @@ pub(super) struct FileNode {
     pub(super) live: Content,
     pub(super) durable: Content,
     pub(super) unsynced: VecDeque<Change>,
+    /// The offsets of sectors that cannot be read.
+    pub(super) bad_sectors: Vec<u64>,
     /// Number of open handles.
     pub(super) handles: u32,
     /// The locks that are held, by handle.

@@ -76,8 +76,11 @@ impl Files {
     /// Describes the damage that a fault shows, or returns `None` if the fault has another cause.
     pub fn damage(&self, fault: &Fault) -> Option<Damage> {
         let Cause::Damage(part) = fault.cause() else { return None };
-        let path = if part == Part::Log { self.layout.wal_dir.clone() } else { self.layout.backend() };
-        Some(Damage { part, evidence: format!("{}: {fault}", path.display()) })
+        Some(Damage { part, evidence: format!("{}: {fault}", self.path(part).display()) })
+    }
+
+    pub(super) fn path(&self, part: Part) -> PathBuf {
+        if part == Part::Log { self.layout.wal_dir.clone() } else { self.layout.backend() }
     }
 
     /// Marks damage that was found while the member ran. Returns false if it was marked already. Another start would

@@ -81,6 +81,7 @@ pub fn open(
         mark.as_ref().map_or((false, None), |mark| (mark.damage.part == Part::Log, mark.admission.clone()));
     let opened = match mark {
         _ if options.forces_new_cluster => restart::open_as_new_cluster(disk, layout, bolt, state, beginning)
+            .inspect_err(log_not_forced)
             .and_then(|opened| Ok(files.remove_mark().map(|()| (opened, None))?)),
         None => restart::open(disk, layout, bolt, state, beginning).map(|opened| (opened, None)),
         Some(Mark { damage, stage, admission: Some(admission) }) if stage != Stage::Found => {
@@ -97,6 +98,16 @@ pub fn open(
     })
 }
 
+/// Logs etcd's line for a `--force-new-cluster` that fails because the database is ahead of the log.
+fn log_not_forced(error: &restart::Error) {
+    if let restart::Error::LogEndsEarly { last, needed, .. } = *error {
+        log::error!(
+            "adjusted-commit-index" = needed, "last-wal-entry-index" = last;
+            "adjusted commit index is ahead of the last WAL entry"
+        );
+    }
+}
+
 /// Chooses the first task, unless something forbids a repair.
 fn begin(
     files: &Files,
@@ -104,8 +115,11 @@ fn begin(
     (mut damage, admission): (Damage, Option<Admission>),
     identify: impl FnOnce(&[String]) -> Result<(u64, u64), String>,
 ) -> Result<(Opened, Option<Plan>), StartError> {
-    log::error!(part:% = damage.part, error = damage.evidence, see = "docs/recovery.md"; "this member's data is damaged");
     let (disk, layout) = (&files.disk, &files.layout);
+    log::error!(
+        part:% = damage.part, path:% = files.path(damage.part).display(), error = damage.evidence, see = "docs/recovery.md";
+        "this member's data cannot be used"
+    );
     let (ids, contacts, is_alone) = survey(files, options, admission);
     let recent = files.recent_repairs(options.unix_ms)?.len();
     let obstacle = match options.repairs_max {

@@ -13,6 +13,7 @@ use disk::sim::{Crash, SimDisk};
 use member::{Member, Notice, raft::Role, restart::Bootstrap};
 use server::{Exit, Fault, PeerEvent};
 use std::sync::Arc;
+use upkeep::repair::StartError;
 
 /// Maximum clock drift of a member in either direction, in parts per million.
 pub(super) const DRIFT_PPM_MAX: u64 = 10_000;
@@ -137,9 +138,9 @@ impl Fleet {
         }
     }
 
-    fn try_start(&mut self, slot: usize) -> Result<(), Fault> {
+    fn try_start(&mut self, slot: usize) -> Result<(), StartError> {
         let dir = self.hosts[slot].data_dir();
-        if assembly::has_data(&dir)? {
+        if assembly::has_data(&dir).map_err(Fault::from)? {
             // A member with a log ignores the bootstrap.
             let bootstrap = Bootstrap::Join { member_id: 0, cluster_id: 0 };
             return self.start_member(slot, Beginning { bootstrap, remotes: Vec::new() });
@@ -152,11 +153,13 @@ impl Fleet {
         Ok(())
     }
 
-    fn start_member(&mut self, slot: usize, beginning: Beginning) -> Result<(), Fault> {
+    fn start_member(&mut self, slot: usize, beginning: Beginning) -> Result<(), StartError> {
         let dir = self.hosts[slot].data_dir();
         let boot = Boot {
             name: self.hosts[slot].name.clone(),
             beginning: beginning.bootstrap,
+            ids: (0, 0),
+            seeds: Vec::new(),
             assembly: assembly::Config {
                 auto: (!self.hosts[slot].lacks_auto).then(|| self.auto(slot)),
                 stop_reservation_ms: self.plan.stop_reservation / MS,
@@ -230,7 +233,7 @@ impl Fleet {
         }
     }
 
-    fn newcomer_input(&mut self, slot: usize, input: Input) -> Result<(), Fault> {
+    fn newcomer_input(&mut self, slot: usize, input: Input) -> Result<(), StartError> {
         match &input {
             Input::Tick => self.input_at(self.now + ELECTION / 10, slot, Input::Tick),
             Input::Addresses(Ok(list)) => {

@@ -60,7 +60,13 @@ impl Driver for SimDriver<'_, '_> {
             Output::Upkeep(upkeep::Event::HashesCompared { differing, .. }) => {
                 cx.effects.extend((differing > 0).then_some(Effect::HashMismatch));
             }
-            Output::AcceptClients => {}
+            Output::Upkeep(upkeep::Event::Introduce(members)) => {
+                cx.effects.push(Effect::Assembly(assembly::Event::Introduce(members)))
+            }
+            Output::Upkeep(upkeep::Event::Repair(progress)) => {
+                host.fault = host.files.advance(progress, cx.now / MS).err().map(Into::into)
+            }
+            Output::AcceptClients => host.is_serving = true,
             // The leader refuses a new member's proposals until it has applied that member's addition. This is
             // harmless, because the member proposes again.
             Output::MessageRefused(Refused::Proposal { .. }) => {}

@@ -18,7 +18,8 @@ impl World {
             let own = member.and_then(|member| member.state().members().get(machine.member_id));
             MachineView {
                 member_id: machine.member_id,
-                up: own.is_some(),
+                up: own.is_some()
+                    && machine.process.as_ref().is_some_and(|process| process.repair_step().is_none()),
                 leads: standing.is_some_and(|standing| standing.role == Role::Leader),
                 learner: own.is_some_and(|own| own.is_learner),
                 revision: member.map_or(0, |member| member.state().revision()),

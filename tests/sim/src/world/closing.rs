@@ -15,10 +15,21 @@ const SEARCH_STEPS_MAX: u64 = 100_000;
 
 impl World {
     pub(super) fn close(&mut self) {
+        if !self.is_over() {
+            self.recover_and_compare();
+        }
+        self.check_histories();
+    }
+
+    fn recover_and_compare(&mut self) {
         self.heal_everything();
+        self.reveal_damage();
         self.until(RECOVERY_TIMEOUT, "at rest", World::is_quiescent);
         self.compare_states();
         self.read_everywhere();
+        if self.is_over() {
+            return;
+        }
         self.trace.tell(
             self.now,
             format_args!("The members were compared. All data must now survive a power loss."),
@@ -32,10 +43,9 @@ impl World {
         self.until(RECOVERY_TIMEOUT, "at rest after a loss of power", World::is_quiescent);
         self.compare_states();
         self.read_everywhere();
-        if self.evidence.revisions.last() != revision {
+        if !self.is_over() && self.evidence.revisions.last() != revision {
             self.evidence.report_violation("the history went on though nobody wrote");
         }
-        self.check_histories();
     }
 
     fn heal_everything(&mut self) {
@@ -82,6 +92,12 @@ impl World {
             let Some(process) = &self.machines[slot].process else {
                 return Err(format!("m{slot} is down"));
             };
+            if let Some(step) = process.repair_step() {
+                return Err(format!("m{slot}: {step}"));
+            }
+            if self.machines[slot].is_suspect() {
+                return Err(format!("m{slot} has not served since its damage"));
+            }
             if member.attributes.client_urls.is_empty() {
                 return Err(format!("m{slot} has not published its name"));
             }
@@ -109,7 +125,7 @@ impl World {
 
     /// Makes a linearizable read of all keys on each voter.
     fn read_everywhere(&mut self) {
-        if self.evidence.violation().is_some() {
+        if self.is_over() {
             return;
         }
         for slot in self.members() {
@@ -127,6 +143,9 @@ impl World {
 
     /// Checks that all members have the same keys, membership, leases, alarms and versions, and intact files.
     fn compare_states(&mut self) {
+        if self.is_over() {
+            return;
+        }
         let mut first: Option<(String, String)> = None;
         for slot in self.members() {
             let name = self.machines[slot].name.clone();
@@ -175,7 +194,9 @@ impl World {
         self.evidence.check(checked);
         let last = self.evidence.revisions.last();
         for watcher in &mut self.watchers {
-            watcher.watched.through = last;
+            if self.report.ending.is_none() {
+                watcher.watched.through = last;
+            }
             for watched in watcher.past.iter().chain([&watcher.watched]) {
                 let checked = watch::check(watched, &self.evidence.revisions);
                 self.evidence.check(checked);

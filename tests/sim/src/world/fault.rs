@@ -123,7 +123,7 @@ impl World {
         self.heal_later();
     }
 
-    fn stop_if_up(&mut self, slot: usize, crash: Crash, down: u64) {
+    pub(super) fn stop_if_up(&mut self, slot: usize, crash: Crash, down: u64) {
         if self.machines[slot].process.is_some() {
             self.stop(slot, crash, Some(down));
         }

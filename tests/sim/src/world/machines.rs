@@ -13,12 +13,13 @@ use crate::{
 use call::peer::RequestId;
 use disk::sim::Crash;
 use member::{
-    Notice, SnapshotJob,
+    Fault, Notice, SnapshotJob,
     raft::Role,
     restart::{Bootstrap, InitialMember, NewCluster},
 };
 use proto::raftpb::{self, MessageType};
 use server::{Exit, PeerEvent};
+use upkeep::repair::Step;
 
 impl World {
     pub(super) fn make_initial_members(&mut self) {
@@ -35,6 +36,8 @@ impl World {
         let boot = Boot {
             name: name.clone(),
             beginning,
+            ids: (0, 0),
+            seeds: Vec::new(),
             assembly: assembly::Config::default(),
             fast_ppm: 0,
             snapshot_entries: self.plan.snapshot_entries,
@@ -66,11 +69,14 @@ impl World {
 
     /// Starts a process on machine `slot`. Does nothing if one is running, or if the member was removed.
     pub(super) fn start(&mut self, slot: usize) {
+        let others = self.machines.iter().enumerate().filter(|(at, other)| *at != slot && !other.removed);
+        let seeds = others.map(|(_, other)| vec![other.peer_url.clone()]).collect();
         let machine = &mut self.machines[slot];
         if machine.process.is_some() || machine.removed {
             return;
         }
         machine.incarnation += 1;
+        (machine.boot.ids, machine.boot.seeds) = ((machine.member_id, self.cluster_id), seeds);
         let drift = self.plan.drift_ppm_max;
         machine.boot.fast_ppm = self.draw.between(0, 2 * drift) as i64 - drift as i64;
         let disk = machine.seen_disk();
@@ -82,11 +88,17 @@ impl World {
                 machine.member_id = process.member().settings().member_id;
                 self.cluster_id = process.member().settings().cluster_id;
                 let revision = process.member().state().revision();
+                let step = process.repair_step();
+                self.report.database_repairs += u64::from(step == Some(Step::FetchesDatabase));
                 (machine.process, machine.noted) = (Some(process), 0);
                 self.trace.step(self.now, &[1, slot as u64, revision as u64], || {
                     format!("m{slot} starts at {revision}")
                 });
                 self.trace.tell(self.now, format_args!("m{slot} starts at revision {revision}."));
+                if let Some(step) = step {
+                    self.trace.tell(self.now, format_args!("m{slot} repairs itself: {step}."));
+                }
+                self.check_start(slot);
                 self.observe(slot);
                 self.effects(slot, effects);
             }
@@ -97,7 +109,7 @@ impl World {
     /// Stops the process, and schedules a restart after `down`.
     pub(super) fn stop(&mut self, slot: usize, crash: Crash, down: Option<Micros>) {
         let machine = &mut self.machines[slot];
-        machine.process = None;
+        (machine.last_promise, machine.process) = (machine.promise(), None);
         machine.disk.crash(crash);
         if crash != Crash::Killed {
             machine.disk_fault = None;
@@ -118,12 +130,31 @@ impl World {
         self.break_calls(slot);
     }
 
+    /// Handles the fault of a running process as the production driver does: damage is marked, and the member restarts.
+    fn faulted(&mut self, slot: usize, fault: &Fault) {
+        let machine = &self.machines[slot];
+        match machine
+            .process
+            .as_ref()
+            .filter(|_| machine.was_damaged)
+            .map(|process| process.record_damage(fault))
+        {
+            Some(Ok(true)) => {
+                self.trace.tell(self.now, format_args!("m{slot} finds damage ({fault})."));
+                self.stop(slot, Crash::Killed, Some(MS));
+                self.machines[slot].damaged_in = Some(self.machines[slot].incarnation);
+            }
+            Some(Err(error)) => self.failed(slot, error.to_string()),
+            Some(Ok(false)) | None => self.failed(slot, fault.to_string()),
+        }
+    }
+
     /// Handles a fatal error of a process. It is a violation unless a disk fault was injected.
     fn failed(&mut self, slot: usize, why: String) {
         let machine = &self.machines[slot];
         let crash = match machine.disk_fault {
             None => return self.evidence.report_violation(format!("{} stopped: {why}", machine.name)),
-            Some(DiskFault::Full) if self.draw.percent(70) => Crash::Killed,
+            Some(DiskFault::Full | DiskFault::Failing) if self.draw.percent(70) => Crash::Killed,
             Some(_) => power_loss(&mut self.draw),
         };
         self.trace.tell(self.now, format_args!("m{slot} cannot use its disk ({why})."));
@@ -133,6 +164,10 @@ impl World {
 
     /// Handles an orderly exit of the server, and restarts it later unless its member was removed.
     fn exited(&mut self, slot: usize, exit: Exit) {
+        if exit == Exit::Restart {
+            self.report.log_repairs += 1;
+            return self.stop(slot, Crash::Killed, Some(MS));
+        }
         if exit == Exit::Removed {
             self.trace.tell(self.now, format_args!("m{slot} exits because it was removed from the cluster."));
             self.report.removals += 1;
@@ -173,8 +208,9 @@ impl World {
         match self.with_process(slot, |process, cx| process.due(due, cx)) {
             // One of the step's effects met the same disk fault, and has already stopped the process.
             Some(Err(_)) if self.machines[slot].incarnation != incarnation => {}
-            Some(Err(fault)) => self.failed(slot, fault),
+            Some(Err(fault)) => self.faulted(slot, &fault),
             Some(Ok(())) if is_turn => {
+                self.machines[slot].note_serving();
                 self.observe(slot);
                 self.check_duties(slot);
             }
@@ -240,6 +276,8 @@ impl World {
                 Effect::Transmit(call, frame) => self.answer(slot, call, frame),
                 Effect::PeerRequest(request) => self.send_peer_request(slot, request),
                 Effect::Respond(id, response) => self.respond(slot, id, response),
+                // This network knows all members.
+                Effect::Assembly(assembly::Event::Introduce(_)) => {}
                 Effect::Assembly(event) => panic!("{event:?} without auto"),
                 Effect::HashMismatch => {
                     self.evidence.report_violation(format!("m{slot} reports a hash mismatch"))
@@ -256,6 +294,7 @@ impl World {
     fn send(&mut self, from: usize, message: raftpb::Message) {
         let Some(to) = self.slot_of(message.to()) else { return };
         self.machines[from].plant.sent(&message);
+        self.check_debt(from, &message);
         let granted = message.r#type() == MessageType::MsgVoteResp && !message.reject();
         if granted && self.plan.voters_die && !self.closing && self.draw.percent(40) {
             let crash = power_loss(&mut self.draw);
@@ -284,7 +323,7 @@ impl World {
                 let transfer = Box::new(transfer);
                 self.schedule.at(at, Event::Snapshot { from, incarnation, to, transfer });
             }
-            Some(Err(error)) => self.failed(from, format!("image: {error}")),
+            Some(Err(error)) => self.faulted(from, &error.into()),
             None => self.snapshot_sent(from, incarnation, peer, false),
         }
     }
@@ -306,7 +345,14 @@ impl World {
             format!("m{to} <- m{from} snapshot, whole: {}", arrived.is_some())
         });
         self.snapshot_sent(from, incarnation, peer, arrived.is_some());
-        let Some((message, image)) = arrived else { return };
+        let Some((message, mut image)) = arrived else { return };
+        if !self.plan.lies.is_empty() && !self.closing && self.draw.percent(20) {
+            let at = self.draw.below(image.len() as u64) as usize;
+            image[at] ^= 1 << self.draw.below(8);
+            if !transfer::is_accepted(&message, &image) {
+                return self.trace.tell(self.now, format_args!("m{to} refuses a damaged snapshot."));
+            }
+        }
         let disk = self.machines[to].disk.clone();
         match transfer::save(&disk, &boot::layout(), &message, &image) {
             Ok(()) => self.message(to, message),
@@ -327,7 +373,7 @@ impl World {
                 machine.noted = revision;
                 self.evidence.note_all(&machine.name, changes, self.now);
             }
-            Err(error) => self.failed(slot, format!("history: {error}")),
+            Err(error) => self.faulted(slot, &state::Error::from_mvcc(error).into()),
         }
     }
 

@@ -126,6 +126,8 @@ pub const ROWS: &[Row] = &[
     row("quorate-peers-command", Kind::Text, "", Quorate, "With auto: a shell command that prints the hosts, one name=URL a line."),
     row("quorate-replace-after", Kind::Duration, "5m", Quorate, "With auto: how long a member must be unreachable before it is replaced; 0 for never.").unit("duration"),
     row("quorate-stop-reservation", Kind::Duration, "10m", Quorate, "How long a yes from `etcdctl member stoppable` stays reserved for its member.").unit("duration"),
+    row("quorate-repair", Kind::Bool, "true", Quorate, "Repair a damaged log or database from the other members. If false, a damaged member exits."),
+    row("quorate-repairs-per-hour", Kind::Uint, "10", Quorate, "A member that is damaged again after this many repairs within an hour exits."),
     row("config-file", Kind::Text, "", Hidden, "").unit("path").no_yaml(),
     row("version", Kind::Bool, "false", Hidden, "").no_yaml(),
     ignored("cluster-active-size"),

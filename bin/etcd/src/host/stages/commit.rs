@@ -4,7 +4,7 @@
 //! steps.
 
 use super::{CommitTiming, Done, ResultSender};
-use crate::{failpoints::pass, host::fault};
+use crate::{failpoints::pass, host::damage};
 use backend::{Batch, Committer};
 use disk::Disk;
 use member::{
@@ -95,7 +95,7 @@ fn commit(committer: &mut Committer, batch: &Batch, to_main: &ResultSender) {
     let mut took = CommitTiming::default();
     let root = committer
         .commit_observed(batch, &mut |phase| took.until_phase[phase as usize] = started.elapsed())
-        .unwrap_or_else(|error| fault::die(&error));
+        .unwrap_or_else(|error| damage::stop(error));
     pass("afterCommit");
     took.whole = started.elapsed();
     to_main.send(Done::Committed { root, took, open_roots: committer.open_roots() });
@@ -106,7 +106,7 @@ fn install(backend: Backend, job: InstallJob, to_main: &ResultSender) -> Backend
     committer.abandon_defragmentation();
     pass("applyBeforeOpenSnapshot");
     let (committer, state) = restart::install(&disk, &layout, committer, options.clone(), job)
-        .unwrap_or_else(|error| fault::die(&error));
+        .unwrap_or_else(|error| damage::stop(error));
     log::info!("applySnapshot: opened snapshot backend");
     pass("applyAfterOpenSnapshot");
     to_main.send(Done::Installed(Box::new(state)));
@@ -117,7 +117,7 @@ fn install(backend: Backend, job: InstallJob, to_main: &ResultSender) -> Backend
 /// pause between chunks leaves time for other work. It is as long as this chunk took, but at most [`PAUSE_MAX`].
 fn defragment_chunk(committer: &mut Committer, started: Instant, to_main: &ResultSender) -> Option<Instant> {
     let chunk_start = Instant::now();
-    let end = committer.defragment_step().unwrap_or_else(|error| fault::die(&error));
+    let end = committer.defragment_step().unwrap_or_else(|error| damage::stop(error));
     let Some(end) = end else { return Some(Instant::now() + chunk_start.elapsed().min(PAUSE_MAX)) };
     let root = end.map_err(|reason| match reason {
         backend::Error::Io(error) if error.kind() == ErrorKind::StorageFull => {
