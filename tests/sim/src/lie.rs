@@ -151,8 +151,8 @@ pub fn harm_file(
     let at = draw.below(used as u64) as usize;
     let unit = if is_database && lie != Lie::ZeroedSector { PAGE_BYTES } else { SECTOR_BYTES };
     let block = at / unit * unit..(at / unit + 1) * unit;
-    let last_write = (segments(disk).last() == Some(&path)).then(|| read(disk, &path)).transpose()?;
-    let last_write = last_write.map(|segment| last_write(&segment));
+    let last_segment = (segments(disk).last() == Some(&path)).then(|| read(disk, &path)).transpose()?;
+    let last_write = last_segment.map(|segment| last_write(&segment));
     let before = is_database.then(|| database_content(disk)).flatten();
     let file = disk.open(&path, OpenMode::ReadWrite)?;
     let (mut end, len) = (block.end, file.len()? as usize);
