@@ -23,8 +23,8 @@ use hashes::HashCheck;
 use member::{Fault, Member};
 use mvcc::HashKv;
 use proto::raftpb::Message;
-use restored::RestoreCheck;
 use repair::{Progress, Repair, Step, Support};
+use restored::RestoreCheck;
 use status::Status;
 
 /// Identify the hash jobs and linearizable reads of the policies. They are among `api::SERVER_TOKENS`.

@@ -39,6 +39,14 @@ fn remove_dir(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
     if disk.exists(dir)? { disk.remove_dir_all(dir) } else { Ok(()) }
 }
 
+/// True while a member runs on its stand-in, and so holds no lock on its own files.
+pub(super) fn is_running_on_stand_in(disk: &dyn Disk, layout: &Layout) -> bool {
+    matches!(
+        bolt::Store::read(disk, &stand_in(layout).backend(), PEEK_CACHE_BYTES),
+        Err(bolt::Error::Locked(_))
+    )
+}
+
 pub fn remove_stand_in(disk: &dyn Disk, layout: &Layout) -> io::Result<()> {
     remove_dir(disk, &stand_in(layout).snap_dir)
 }

@@ -85,6 +85,9 @@ fn read_database(disk: &dyn Disk, path: &Path) -> Result<ReadTx, Error> {
 }
 
 fn check_log(disk: &dyn Disk, layout: &Layout) -> Result<(), Error> {
+    if super::damaged::is_running_on_stand_in(disk, layout) {
+        return Err(Error::InUse);
+    }
     if is_unfinished(disk, layout)? {
         return Err(Error::Unfinished);
     }

@@ -1,8 +1,7 @@
 //! The durable side of a repair: the *mark*, and the times of earlier repairs.
 //!
-//! The mark exists from the moment at which the files no longer show the damage by themselves, until the repair is
-//! done. Damage that every start finds again needs none before an admission. So a volume that was merely not mounted
-//! leaves nothing behind.
+//! A member with a damaged log is marked before it does anything else, and until it may vote again. The files may stop
+//! showing the damage, for example when the database that was ahead of the log is damaged too.
 
 use call::peer;
 use disk::{Disk, small_file};
@@ -48,9 +47,11 @@ pub enum Progress {
 }
 
 /// The work that comes next. Each stage can be repeated after a crash.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Stage {
+    /// There is no log at all. The mark is void if one appears, because its volume may just have been unmounted.
+    NoLog,
     Found,
     RemoveOldCopies,
     MoveAside,
@@ -62,7 +63,7 @@ pub(super) enum Stage {
 pub(super) struct Mark {
     pub damage: Damage,
     pub stage: Stage,
-    /// The latest admission. In [`Stage::Found`] it is out of date, and only tells whom to ask.
+    /// The latest admission. Before [`Stage::RemoveOldCopies`] it is out of date, and only tells whom to ask.
     pub admission: Option<Admission>,
 }
 

@@ -11,6 +11,7 @@ use member::{
     restart::{self, Bootstrap, Opened, damaged},
 };
 use proto::raftpb::HardState;
+use wal::Wal;
 
 #[derive(Clone, Debug)]
 pub struct StartOptions {
@@ -76,7 +77,11 @@ pub fn open(
     let (disk, layout, bolt, state) =
         (&files.disk, &files.layout, options.bolt.clone(), options.state.clone());
     restart::recover::finish(&**disk, layout)?;
-    let mark = files.read_mark()?;
+    let mut mark = files.read_mark()?;
+    if mark.as_ref().is_some_and(|mark| mark.stage == Stage::NoLog) && has_log(files)? {
+        files.remove_mark()?;
+        mark = None;
+    }
     let (is_short_of_log, admission) =
         mark.as_ref().map_or((false, None), |mark| (mark.damage.part == Part::Log, mark.admission.clone()));
     let opened = match mark {
@@ -84,7 +89,7 @@ pub fn open(
             .inspect_err(log_not_forced)
             .and_then(|opened| Ok(files.remove_mark().map(|()| (opened, None))?)),
         None => restart::open(disk, layout, bolt, state, beginning).map(|opened| (opened, None)),
-        Some(Mark { damage, stage, admission: Some(admission) }) if stage != Stage::Found => {
+        Some(Mark { damage, stage, admission: Some(admission) }) if stage > Stage::Found => {
             open_for_refill(files, options, (damage, stage), admission)
                 .map(|(opened, plan)| (opened, Some(plan)))
         }
@@ -106,6 +111,10 @@ fn log_not_forced(error: &restart::Error) {
             "adjusted commit index is ahead of the last WAL entry"
         );
     }
+}
+
+fn has_log(files: &Files) -> Result<bool, Fault> {
+    Ok(Wal::exists(&*files.disk, &files.layout.wal_dir)?)
 }
 
 /// Chooses the first task, unless something forbids a repair.
@@ -154,6 +163,11 @@ fn begin(
     };
     match ids {
         Ok(ids) => {
+            if !has_log(files)? && files.read_mark()?.is_none_or(|mark| mark.stage == Stage::NoLog) {
+                files.write_mark(&Mark { damage: damage.clone(), stage: Stage::NoLog, admission: None })?;
+            } else {
+                files.record(damage.clone())?;
+            }
             let opened =
                 damaged::open_without_data(disk, layout, options.state.clone(), ids).map_err(Fault::from)?;
             Ok((opened, Some(Plan { damage, task: Task::Admission(Default::default()), contacts })))

@@ -86,6 +86,7 @@ impl World {
         match exemption {
             Some(Exemption::StalePage) => self.end_early(Ending::Exempt(Exemption::StalePage)),
             // Later writes make the damage evident, unless they go to a deleted file.
+            Some(_) if machine.excuse.is_some_and(|(excuse, _)| excuse == Exemption::OlderVolume) => {}
             Some(exemption) => {
                 machine.excuse = Some((exemption, (lie != Lie::Deleted).then(|| machine.promise())))
             }
@@ -126,8 +127,13 @@ impl World {
             let promise = machine.debt.map_or(promised, |debt| debt.promise.join(promised));
             machine.debt = Some(Debt { promise, exemption: excuse.map(|(exemption, _)| exemption) });
         }
-        if let (Some(debt), Some(Step::AwaitsMajority)) = (&mut machine.debt, step) {
-            debt.exemption = None;
+        match (&mut machine.debt, step, excuse) {
+            (Some(debt), Some(Step::AwaitsMajority), _) => debt.exemption = None,
+            // The mark has gone with the newer volume.
+            (Some(debt), _, Some((Exemption::OlderVolume, _))) => {
+                debt.exemption = Some(Exemption::OlderVolume)
+            }
+            _ => {}
         }
         if matches!(step, Some(Step::RefillsLog | Step::FetchesDatabase)) && !self.closing {
             self.disturb_repair(slot);
