@@ -1,6 +1,6 @@
 //! Makes the names of directories durable, by syncing the directories above them.
 //!
-//! Those directories often belong to someone else. One may be closed to listing (mode 0711), or lie on a read-only file
+//! The upper directories often belong to someone else. One may be closed to listing (mode 0711), or lie on a read-only file
 //! system that has no sync (squashfs). It is skipped, because it rarely holds a name that this process has made, and
 //! could not be synced if it did.
 
