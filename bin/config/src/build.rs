@@ -157,6 +157,7 @@ fn storage(flags: &Flags) -> Storage {
         defragment_from_bytes: Some(flags.uint("bootstrap-defrag-threshold-megabytes"))
             .filter(|megabytes| *megabytes > 0)
             .map(|megabytes| megabytes.saturating_mul(1 << 20)),
+        scrub_interval: flags.duration("quorate-scrub-interval").to_std(),
     }
 }
 

@@ -278,6 +278,8 @@ pub struct Storage {
     pub locked: bool,
     /// The database is defragmented at startup if it has at least this much free space; `None` for never.
     pub defragment_from_bytes: Option<u64>,
+    /// How often all pages of the database are verified; zero for never.
+    pub scrub_interval: Duration,
 }
 
 #[derive(Clone, Debug)]

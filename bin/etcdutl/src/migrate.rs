@@ -110,7 +110,7 @@ fn commit(backend: &mut Committer, version: Version) -> Outcome {
         None => buffer.delete(Bucket::Meta, key),
     }
     let Some(batch) = buffer.seal() else { unreachable!("it holds one change") };
-    backend.commit(&batch).map(drop).map_err(exit::with(exit::ERROR))
+    backend.commit_unlogged(&batch).map_err(exit::with(exit::ERROR))
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! `snapshot status`: checks a snapshot or a member's database, and prints a summary. The file is opened read-only.
 //!
-//! A copy of `member/snap/db` has no checksum: its pages and rows are checked, but a changed byte within a value goes
-//! unnoticed.
+//! A copy of `member/snap/db` has no checksum at its end. A changed byte within a value is then noticed only in a page
+//! that has a checksum of its own, which Go's pages lack.
 
 use std::collections::HashSet;
 use std::io;

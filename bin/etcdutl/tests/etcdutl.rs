@@ -153,3 +153,27 @@ fn status_reports_damage() {
     }
     assert_eq!(run(&dir, "snapshot status .").1, "Error: open .: is a directory\n");
 }
+
+#[test]
+fn a_changed_value_in_a_copy_of_our_database_is_refused() {
+    let dir = scratch("changed-value");
+    let restore = |name| run(&dir, &format!("snapshot restore db --skip-hash-check --data-dir {name}"));
+    fs::copy(DATABASE, dir.join("db")).unwrap();
+    let disk = std::sync::Arc::new(disk::RealDisk);
+    let mut store = bolt::Store::open(disk, &dir.join("db"), bolt::Options::default()).unwrap();
+    let mut tx = store.begin();
+    tx.put(b"meta", b"filler", &[b'~'; 9000], false).unwrap();
+    tx.commit().unwrap();
+    let size = store.reader().size() as usize;
+    drop(store);
+    let mut bytes = fs::read(dir.join("db")).unwrap();
+    bytes.truncate(size);
+    fs::write(dir.join("db"), &bytes).unwrap();
+    assert_eq!((run(&dir, "snapshot status db").2, restore("intact").2), (0, 0));
+    let value = bytes.windows(100).position(|window| window == [b'~'; 100]).unwrap();
+    bytes[value + 8000] ^= 1;
+    fs::write(dir.join("db"), &bytes).unwrap();
+    for (_, err, code) in [run(&dir, "snapshot status db"), restore("damaged")] {
+        assert!(err.contains("checksum mismatch") && err.contains("DAMAGED: ") && code == 1, "{err}");
+    }
+}

@@ -119,6 +119,7 @@ pub fn server_config(
             process: process(config)?,
             hash_check_ms: positive_ms(config.corruption.hash_check),
             repair: None,
+            scrub: positive_ms(config.storage.scrub_interval).map(upkeep::ScrubConfig::every),
         },
         member: member_settings(config, member_id, cluster_id, budget.limit()),
         raft: NodeConfig {

@@ -5,7 +5,7 @@
 //! 16 MB.
 
 use crate::{
-    Batch, Bucket, Op, ReadTx, Result, View,
+    Batch, Bucket, Op, Place, ReadTx, Result, View,
     row_key::{RowKey, TOMBSTONE_BYTES},
     rows::Rows,
 };
@@ -76,6 +76,11 @@ impl Buffer {
         self.open.delete(bucket, key);
     }
 
+    /// Has the committer write the pages at `places` again, which gives them a checksum. No row changes.
+    pub fn rewrite(&mut self, places: Vec<Place>) {
+        self.open.rewrites.extend(places);
+    }
+
     /// A row of the `key` bucket: from memory if it is not committed yet, else from the root.
     pub fn row(&self, at: RowKey) -> Result<Option<Bytes>> {
         match self.rows.get(at) {
@@ -109,7 +114,7 @@ impl Buffer {
 
     /// Number of changes in the open batch.
     pub fn pending(&self) -> usize {
-        self.open.ops.len() + self.rows.open()
+        self.open.ops.len() + self.rows.open() + self.open.rewrites.len()
     }
 
     /// True when the open batch holds a delete (etcd commits such a batch at once).

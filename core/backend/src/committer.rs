@@ -55,6 +55,12 @@ impl Committer {
         self.commit_observed(batch, &mut |_| {})
     }
 
+    /// Commits a batch that no log entry would repeat. The batch survives damage to either meta page.
+    pub fn commit_unlogged(&mut self, batch: &Batch) -> Result<()> {
+        self.commit(batch)?;
+        self.store.repeat_commit()
+    }
+
     /// Number of commits that can still be read: the newest, and each older commit that a read transaction holds.
     pub fn open_roots(&mut self) -> usize {
         self.store.open_txids().len()
@@ -68,6 +74,7 @@ impl Committer {
     ) -> Result<ReadTx> {
         let mut tx = self.store.begin();
         write(batch, &mut tx, |_, _| true)?;
+        batch.rewrites.iter().try_for_each(|place| tx.rewrite(place))?;
         tx.commit_observed(on_phase)?;
         if let Some(defragmentation) = &mut self.defragmentation {
             defragmentation.mirror(|tx, copied| write(batch, tx, |bucket, key| copied.covers(bucket, key)));

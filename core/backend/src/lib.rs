@@ -19,7 +19,7 @@ mod schema;
 mod view;
 
 pub use batch::{BATCH_CHANGES_MAX, Batch, Op};
-pub use bolt::{Error, KEY_MAX, ReadTx, Result};
+pub use bolt::{Error, KEY_MAX, Place, ReadTx, Result, Slice};
 pub use bucket::Bucket;
 pub use buffer::{Buffer, Ticket};
 pub use committer::Committer;

@@ -3,7 +3,7 @@
 //! The `etcd` program calls [`run`] on reader threads, and the simulation calls it directly. A job's `tag` is copied
 //! into its result, so that the main loop can find the call that waits for it.
 
-use backend::{HashScope, ReadTx, View};
+use backend::{HashScope, Place, ReadTx, Slice, View};
 use bytes::{Bytes, BytesMut};
 use mvcc::{
     Change, CompactionRead, HashKv, HashWork,
@@ -50,6 +50,12 @@ pub enum ReadJob {
     Image {
         tag: u64,
         image: Box<ImageReader>,
+    },
+    /// Verifies about `bytes` of pages on the disk, for the background pass.
+    Scrub {
+        root: ReadTx,
+        from: Place,
+        bytes: u64,
     },
 }
 
@@ -121,6 +127,7 @@ pub enum ReadDone {
         image: Box<ImageReader>,
         chunks: Vec<Chunk>,
     },
+    Scrub(Slice),
 }
 
 /// A chunk of an image, and the number of image bytes after it.
@@ -212,5 +219,6 @@ pub fn run(job: ReadJob) -> Result<ReadDone, state::Error> {
             }
             ReadDone::Image { tag, image, chunks }
         }
+        ReadJob::Scrub { root, from, bytes } => ReadDone::Scrub(root.scrub(&from, bytes)?),
     })
 }

@@ -88,6 +88,11 @@ impl State {
         self.store.buffer.defragmented(root);
     }
 
+    /// See [`Buffer::rewrite`].
+    pub fn rewrite_pages(&mut self, places: Vec<backend::Place>) {
+        self.store.buffer.rewrite(places);
+    }
+
     /// Identifies the open batch for [`State::is_committed`].
     pub fn ticket(&self) -> backend::Ticket {
         self.store.buffer.ticket()

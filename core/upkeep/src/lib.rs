@@ -8,10 +8,12 @@ mod context;
 mod hashes;
 pub mod repair;
 mod restored;
+mod scrub;
 mod status;
 mod survey;
 
 pub use context::{Context, Outputs, Response};
+pub use scrub::ScrubConfig;
 pub use status::Process;
 
 use call::{
@@ -25,6 +27,7 @@ use mvcc::HashKv;
 use proto::raftpb::Message;
 use repair::{Progress, Repair, Step, Support};
 use restored::RestoreCheck;
+use scrub::Scrub;
 use status::Status;
 
 /// Identify the hash jobs and linearizable reads of the policies. They are among `api::SERVER_TOKENS`.
@@ -38,6 +41,8 @@ pub struct Config {
     pub hash_check_ms: Option<u64>,
     /// Set if [`repair::open`] has found damage.
     pub repair: Option<repair::Plan>,
+    /// `None` disables the background pass over the database.
+    pub scrub: Option<ScrubConfig>,
 }
 
 /// Work and news for the driver.
@@ -63,6 +68,7 @@ pub struct Upkeep {
     repair: Option<Repair>,
     support: Support,
     needs_restart: bool,
+    scrub: Scrub,
     out: Outputs,
 }
 
@@ -79,6 +85,7 @@ impl Upkeep {
             repair,
             support: Support::default(),
             needs_restart: false,
+            scrub: Scrub::new(config.scrub),
             out,
         }
     }
@@ -108,6 +115,7 @@ impl Upkeep {
         if let Some(hashes) = self.hashes.as_mut().filter(|_| self.restored.is_none()) {
             hashes.tick(&self.process, cx, &mut self.out)?;
         }
+        self.scrub.tick(cx);
         Ok(())
     }
 
@@ -206,6 +214,16 @@ impl Upkeep {
         if let (restored::TOKEN, Some(restored)) = (tag, &mut self.restored) {
             restored.on_own_hash(hash);
         }
+    }
+
+    /// Takes a slice that a reader has verified for the background pass.
+    pub fn on_slice(&mut self, slice: backend::Slice) {
+        self.scrub.on_slice(slice);
+    }
+
+    /// The time since all pages of the database were last verified.
+    pub fn scrub_age_ms(&self) -> u64 {
+        self.scrub.age_ms()
     }
 
     /// The requests, responses and events that the server has yet to hand over.

@@ -56,6 +56,7 @@ impl Boot {
             },
             upkeep: upkeep::Config {
                 hash_check_ms: Some(3000),
+                scrub: Some(upkeep::ScrubConfig { interval_ms: 3000, slice_bytes: 16 << 10 }),
                 process: upkeep::Process {
                     number: seed,
                     peer_urls: self

@@ -32,6 +32,7 @@ pub fn gauges(metrics: &Metrics, member: &Member, server: &Server, config: &Conf
     metrics.quota_backend_bytes.set(config.storage.quota_bytes.map_or(0, |bytes| bytes as i64));
     metrics.db_size.set(state.root().size() as i64);
     metrics.db_size_in_use.set(state.root().size_in_use() as i64);
+    metrics.db_unchecked_pages.with([]).set(state.root().unchecked_pages() as i64);
     metrics.keys.set(state.mvcc().keys_live() as i64);
     metrics.current_revision.set(state.revision());
     metrics.compact_revision.set(state.mvcc().compact_revision());

@@ -10,7 +10,7 @@ use crate::{
 };
 use ::server::PeerEvent;
 use disk::{Disk, RealDisk};
-use member::{Member, SnapshotJob, restart};
+use member::{Cause, Fault, Member, SnapshotJob, restart};
 use notation::hex;
 use peer::{Dialer, Event, Image, Listener, Mode, Request, RequestId, Socket, Transport};
 use proto::raftpb::{Message, MessageType};
@@ -288,10 +288,19 @@ struct SnapshotBody {
 /// Bytes read from the file at a time.
 const IMAGE_READ_BYTES: usize = 256 << 10;
 
+/// Treats damage as this member's fault. Any other error fails only the transfer, which raft repeats.
+fn failed_read(error: bolt::Error) -> io::Error {
+    let fault = Fault::from(error);
+    if matches!(fault.cause(), Cause::Damage(_)) {
+        super::damage::stop(fault);
+    }
+    io::Error::other(fault.to_string())
+}
+
 impl Read for SnapshotBody {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         if self.at == self.rest.len() {
-            self.rest = self.image.read(IMAGE_READ_BYTES).map_err(io::Error::other)?.to_vec();
+            self.rest = self.image.read(IMAGE_READ_BYTES).map_err(failed_read)?.to_vec();
             self.at = 0;
         }
         let n = out.len().min(self.rest.len() - self.at);

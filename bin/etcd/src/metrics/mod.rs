@@ -153,6 +153,8 @@ families! {
     certificate_days_left: Labelled<Gauge, 1> = labelled("quorate_certificate_days_left", "Whole days until the first certificate in a file expires; negative afterwards.", ["file"]),
     hash_comparisons: Labelled<Counter, 0> = labelled("quorate_hash_comparisons_total", "Hashes of peers that this member has compared with its own.", []),
     hash_mismatches: Labelled<Gauge, 0> = labelled("quorate_hash_mismatch_peers", "Peers whose keys differ from this member's.", []),
+    db_unchecked_pages: Labelled<Gauge, 0> = labelled("quorate_db_pages_without_checksum", "Database pages that Go etcd or an earlier release wrote, and in which damage can go unnoticed.", []),
+    db_verified_age: Labelled<Gauge, 0> = labelled("quorate_db_verified_age_seconds", "Time since a background pass or the start finished verifying all database pages.", []),
     no_leader: Labelled<Gauge, 1> = labelled("quorate_no_leader_info", "1 while this member reports that it has no leader.", ["reason"]),
     repairing: Labelled<Gauge, 2> = labelled("quorate_member_repairing", "1 for each member, this one or another, that is repairing damaged data.", ["member_id", "step"]),
     repairs: Labelled<Counter, 1> = labelled("quorate_repairs_total", "Repairs of this member's own log or database that this process has finished.", ["part"]),

@@ -213,6 +213,7 @@ impl Driver for Shell {
         }
         observe::peers(metrics, server.member(), &peers.totals(), peers.heartbeats.late);
         observe::gauges(metrics, server.member(), &clients.rpc, config);
+        metrics.db_verified_age.with([]).set((server.upkeep().scrub_age_ms() / 1000) as i64);
         auto::observe(server.caretaker(), metrics);
         damage::observe(server, metrics);
         observe::calls(metrics, server.api(), self.timer.slow_applies);

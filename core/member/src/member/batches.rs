@@ -6,7 +6,7 @@
 
 use super::Member;
 use crate::outputs::Outputs;
-use backend::ReadTx;
+use backend::{Place, ReadTx};
 
 /// Maximum number of batches in flight. Applying pauses when it is reached.
 const IN_FLIGHT_MAX: u64 = 10;
@@ -77,6 +77,12 @@ impl Member {
     pub fn force_commit(&mut self, out: &mut Outputs) -> u64 {
         self.seal(out);
         self.batches.sealed
+    }
+
+    /// Gives the pages at `places` a checksum. Returns the count of batches, like [`Member::force_commit`].
+    pub fn rewrite_pages(&mut self, places: Vec<Place>, out: &mut Outputs) -> u64 {
+        self.state.rewrite_pages(places);
+        self.force_commit(out)
     }
 
     /// Batches committed so far.

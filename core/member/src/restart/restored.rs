@@ -41,8 +41,7 @@ pub fn write_database(
     first: EntryId,
     bump: i64,
 ) -> Result<(), String> {
-    let text = |error: backend::Error| error.to_string();
-    let mut backend = Committer::open(disk.clone(), path, bolt::Options::default()).map_err(text)?;
+    let mut backend = Committer::open(disk.clone(), path, bolt::Options::default()).map_err(describe)?;
     let root = backend.reader();
     let mut buffer = Buffer::new(root.clone());
     if bump > 0 {
@@ -61,7 +60,7 @@ pub fn write_database(
     }
     put_position(&mut buffer, EntryId { term: first.term, index: first.last_index(members) });
     let Some(batch) = buffer.seal() else { unreachable!("it holds changes") };
-    backend.commit(&batch).map(drop).map_err(text)
+    backend.commit_unlogged(&batch).map_err(describe)
 }
 
 /// Sets the consistent index and its term.
@@ -69,6 +68,14 @@ pub(super) fn put_position(buffer: &mut Buffer, applied: EntryId) {
     for (key, number) in [(meta::CONSISTENT_INDEX, applied.index), (meta::TERM, applied.term)] {
         let value = Bytes::copy_from_slice(&number.to_be_bytes());
         buffer.put(Bucket::Meta, Bytes::from_static(key), value);
+    }
+}
+
+/// Describes an error in the database that is being restored, with the remedy if a page is damaged.
+pub fn describe(error: backend::Error) -> String {
+    match error {
+        backend::Error::Corrupt { .. } => format!("DAMAGED: {error}. Use another copy; see docs/recovery.md"),
+        error => error.to_string(),
     }
 }
 

@@ -441,9 +441,15 @@ fn damaged_databases_are_found_out() {
         for byte in [bytes[at] ^ 1, !bytes[at]] {
             let mut damaged = bytes.clone();
             damaged[at] = byte;
-            // Damage inside a value is undetectable, but no damage may cause a panic.
+            // Damage to a free page or to one meta page is harmless, but no damage may cause a panic.
             let _ = open(&damaged);
         }
+    }
+    for key in ["k0", "k19"].map(str::as_bytes) {
+        let mut damaged = bytes.clone();
+        let copies = bytes.windows(key.len()).enumerate().filter(|(_, window)| *window == key);
+        copies.for_each(|(at, _)| damaged[at] = b'j');
+        assert!(open(&damaged).unwrap_err().to_string().contains("checksum mismatch"));
     }
 }
 

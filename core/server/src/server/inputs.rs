@@ -83,6 +83,7 @@ impl Server {
             JobResult::Read(ReadDone::HashKv { tag, hash }) if upkeep::TOKENS.contains(&tag) => {
                 self.upkeep.on_own_hash(tag, hash)
             }
+            JobResult::Read(ReadDone::Scrub(slice)) => self.upkeep.on_slice(slice),
             JobResult::Read(done) => self.with_api(|api, cx| api.read_done(done, cx)),
             JobResult::Secret { ticket, result } => {
                 self.with_api(|api, cx| api.secret_done(ticket, result, cx))

@@ -7,6 +7,7 @@ mod hosts;
 mod leases;
 mod lifecycle;
 mod restored;
+mod scrub;
 
 use cluster::{Cluster, FOLLOWER, LEADER};
 use proto::{

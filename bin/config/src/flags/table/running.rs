@@ -128,6 +128,7 @@ pub const ROWS: &[Row] = &[
     row("quorate-stop-reservation", Kind::Duration, "10m", Quorate, "How long a yes from `etcdctl member stoppable` stays reserved for its member.").unit("duration"),
     row("quorate-repair", Kind::Bool, "true", Quorate, "Repair a damaged log or database from the other members. If false, a damaged member exits."),
     row("quorate-repairs-per-hour", Kind::Uint, "10", Quorate, "A member that is damaged again after this many repairs within an hour exits."),
+    row("quorate-scrub-interval", Kind::Duration, "24h", Quorate, "How often the checksums of all database pages are verified on the disk; 0 for never.").unit("duration"),
     row("config-file", Kind::Text, "", Hidden, "").unit("path").no_yaml(),
     row("version", Kind::Bool, "false", Hidden, "").no_yaml(),
     ignored("cluster-active-size"),

@@ -1,0 +1,135 @@
+//! The background pass over the database of a single member.
+
+use backend::{Bucket, HashScope, ReadTx};
+use disk::{Disk, OpenMode, sim::SimDisk};
+use member::{
+    Cause, Fault, Part,
+    restart::{
+        self, Layout,
+        restored::{self, EntryId, Log},
+    },
+};
+use server::{Config, Driver, Output, Server, inline::InlineDriver};
+use std::sync::Arc;
+use upkeep::ScrubConfig;
+
+const FROM_GO: &[u8] = include_bytes!("../../../state/golden/etcd-3.7.1.db");
+const HEARTBEAT_MS: u64 = 100;
+const INTERVAL_MS: u64 = 60_000;
+const SCRUB: Option<ScrubConfig> = Some(ScrubConfig { interval_ms: INTERVAL_MS, slice_bytes: 1 });
+
+struct Process {
+    disk: Arc<dyn Disk>,
+    server: Server,
+    driver: InlineDriver,
+}
+
+fn layout() -> Layout {
+    Layout { wal_dir: "d/member/wal".into(), snap_dir: "d/member/snap".into(), segment_bytes: 16 << 10 }
+}
+
+impl Process {
+    /// Starts a member that was restored from a database of Go's.
+    fn start(scrub: Option<ScrubConfig>, quota_bytes: Option<u64>) -> Process {
+        let (disk, layout): (Arc<dyn Disk>, _) = (Arc::new(SimDisk::new()), layout());
+        disk.create_dir_all(&layout.snap_dir).unwrap();
+        disk.open(&layout.backend(), OpenMode::Create).unwrap().write_at(FROM_GO, 0).unwrap();
+        let peer_urls = vec!["http://a.example:2380".into()];
+        let members = [state::member::Member { id: 1, peer_urls, ..Default::default() }];
+        let (first, segment_bytes) = (EntryId::FIRST, layout.segment_bytes);
+        restored::write_database(&disk, &layout.backend(), &members, first, 0).unwrap();
+        let log = Log { dir: &layout.wal_dir, snap_dir: &layout.snap_dir, segment_bytes, first };
+        log.write(&disk, &members, 1).unwrap();
+        let (bolt, options) = Default::default();
+        let opened = restart::open(&disk, &layout, bolt, options, || unreachable!("it has a log")).unwrap();
+        let mut config = Config::for_tests(opened.member_id, opened.cluster_id);
+        (config.upkeep.scrub, config.member.quota_bytes) = (scrub, quota_bytes);
+        let server = Server::new(config, opened.log, opened.state, 1).unwrap();
+        Process { disk, server, driver: InlineDriver::new(opened.committer, 1) }
+    }
+
+    fn run(&mut self, ms: u64) -> Result<(), Fault> {
+        for _ in 0..ms / HEARTBEAT_MS {
+            self.driver.now_ms += HEARTBEAT_MS;
+            for _ in 0..4 {
+                self.server.turn(&mut self.driver)?;
+                self.driver.run_jobs()?;
+            }
+        }
+        Ok(())
+    }
+
+    fn root(&self) -> ReadTx {
+        self.server.member().state().root().clone()
+    }
+
+    /// Flips a bit in every copy of the last row of the `key` bucket. The member has that row's page in its cache.
+    fn damage(&self) {
+        let mut rows = self.root().cursor(Bucket::Key.name()).unwrap();
+        rows.seek_last().unwrap();
+        let (key, value) = rows.next().unwrap().unwrap();
+        let row = [key, value].concat();
+        let file = self.disk.open(&layout().backend(), OpenMode::ReadWrite).unwrap();
+        let mut bytes = vec![0; self.root().size() as usize];
+        file.read_at(&mut bytes, 0).unwrap();
+        for (at, _) in bytes.windows(row.len()).enumerate().filter(|(_, window)| *window == row) {
+            file.write_at(&[row[row.len() - 1] ^ 1], (at + row.len() - 1) as u64).unwrap();
+        }
+    }
+}
+
+#[test]
+fn pages_of_go_get_a_checksum_soon_and_nothing_else_changes() {
+    let [with, without] = [SCRUB, None].map(|scrub| {
+        let mut process = Process::start(scrub, None);
+        process.run(INTERVAL_MS / 10).unwrap();
+        process.root()
+    });
+    assert!(with.unchecked_pages() == 0 && without.unchecked_pages() > 0);
+    // This hash includes the consistent index.
+    let hash = |root| backend::hash(root, HashScope::Everything).unwrap();
+    assert_eq!(hash(&with), hash(&without));
+    assert_eq!(with.check().unwrap(), [""; 0]);
+}
+
+#[test]
+fn no_page_is_rewritten_near_the_quota() {
+    let quota_bytes = Process::start(None, None).root().size() * 21 / 20;
+    let [with, without] = [SCRUB, None].map(|scrub| {
+        let mut process = Process::start(scrub, Some(quota_bytes));
+        process.run(2 * INTERVAL_MS).unwrap();
+        assert_eq!(process.server.upkeep().scrub_age_ms() <= INTERVAL_MS, scrub.is_some());
+        (process.root().unchecked_pages(), process.root().size())
+    });
+    assert!(with == without && with.0 > 0, "{with:?}, {without:?}");
+}
+
+#[test]
+fn damage_is_found_by_the_next_whole_pass_whenever_it_happens() {
+    for sixths in 1..14 {
+        let mut process = Process::start(SCRUB, None);
+        process.run(sixths * INTERVAL_MS / 6).unwrap();
+        process.damage();
+        let fault = process.run(INTERVAL_MS * 3 / 2).unwrap_err();
+        assert_eq!(fault.cause(), Cause::Damage(Part::Database), "{fault}");
+    }
+}
+
+#[test]
+fn a_pass_is_spread_over_half_of_the_interval() {
+    let mut process = Process::start(SCRUB, None);
+    process.run(INTERVAL_MS + INTERVAL_MS / 20).unwrap();
+    assert!(process.server.upkeep().scrub_age_ms() > INTERVAL_MS / 2, "the second pass has not ended");
+    process.run(INTERVAL_MS / 2).unwrap();
+    assert!(process.server.upkeep().scrub_age_ms() < INTERVAL_MS / 2);
+}
+
+#[test]
+fn a_pass_goes_on_in_a_defragmented_file() {
+    let mut process = Process::start(SCRUB, None);
+    process.run(INTERVAL_MS + INTERVAL_MS / 20).unwrap();
+    process.driver.execute(Output::Defragment { requested: false, root: process.root() });
+    process.run(HEARTBEAT_MS).unwrap();
+    process.damage();
+    assert_eq!(process.run(INTERVAL_MS / 2).unwrap_err().cause(), Cause::Damage(Part::Database));
+}
