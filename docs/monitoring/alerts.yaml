@@ -45,6 +45,17 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The keys of {{ $labels.instance }} differ from those of {{ $value }} of its peers. See docs/recovery.md.
+      - alert: EtcdRepairStuck
+        expr: max by (job, member_id) (quorate_member_repairing{job="etcd"}) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: Member {{ $labels.member_id }} is damaged, and its repair does not finish. Its log says why.
+      - alert: EtcdMemberRepaired
+        expr: (quorate_last_repair_timestamp_seconds{job="etcd"} > 0) > time() - 3600
+        labels: {severity: warning}
+        annotations:
+          summary: Member {{ $labels.instance }} has repaired damaged data. Check its disk.
       - alert: EtcdLeaderChangesOften
         expr: increase(etcd_server_leader_changes_seen_total{job="etcd"}[15m]) > 3
         labels: {severity: warning}

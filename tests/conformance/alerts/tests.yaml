@@ -189,6 +189,28 @@ tests:
             exp_annotations: {summary: "The keys of a differ from those of 2 of its peers. See docs/recovery.md."}
       - {eval_time: 2m, alertname: EtcdMembersDiffer, exp_alerts: []}
 
+  - name: a repair takes long, as a peer sees it, and then ends
+    interval: 1m
+    input_series:
+      - {series: 'quorate_member_repairing{job="etcd", instance="a", member_id="b1", step="awaits_majority"}', values: 1 1 1 stale}
+      - {series: 'quorate_member_repairing{job="etcd", instance="a", member_id="b1", step="refills_log"}', values: _ _ _ 1 1 1 1 stale}
+      - {series: 'quorate_last_repair_timestamp_seconds{job="etcd", instance="b"}', values: 0x6 420x70}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: EtcdRepairStuck, exp_alerts: []}
+      - eval_time: 6m
+        alertname: EtcdRepairStuck
+        exp_alerts:
+          - exp_labels: {severity: critical, job: etcd, member_id: b1}
+            exp_annotations: {summary: "Member b1 is damaged, and its repair does not finish. Its log says why."}
+      - {eval_time: 8m, alertname: EtcdRepairStuck, exp_alerts: []}
+      - {eval_time: 6m, alertname: EtcdMemberRepaired, exp_alerts: []}
+      - eval_time: 8m
+        alertname: EtcdMemberRepaired
+        exp_alerts:
+          - exp_labels: {severity: warning, job: etcd, instance: b}
+            exp_annotations: {summary: "Member b has repaired damaged data. Check its disk."}
+      - {eval_time: 70m, alertname: EtcdMemberRepaired, exp_alerts: []}
+
   - name: a certificate expires and is renewed
     interval: 1m
     input_series:

@@ -8,7 +8,7 @@ use crate::{auto::rejoin, metrics::Metrics};
 use ::server::{Fault, Server};
 use notation::hex;
 use std::sync::Mutex;
-use upkeep::repair::{Files, Progress};
+use upkeep::repair::{Files, Progress, Step};
 
 /// The member's files, and whether a stop signal has arrived. The lock also lets only one thread handle a fault.
 static MEMBER: Mutex<(Option<Files>, bool)> = Mutex::new((None, false));
@@ -42,17 +42,20 @@ pub fn stop(error: impl Into<Fault>) -> ! {
 }
 
 pub fn advance(progress: Progress, unix_ms: u64, metrics: &Metrics) {
-    if let Progress::Repaired(part) = progress {
-        metrics.repairs.with([&part.to_string()]).increment();
+    if matches!(progress, Progress::Repaired(_)) {
+        metrics.last_repair.with([]).set((unix_ms / 1000) as i64);
     }
     if let Some(files) = &lock().0 {
         files.advance(progress, unix_ms).unwrap_or_else(|error| fault::die(&error));
     }
 }
 
-/// Updates the gauge before a scrape.
+/// Updates the gauges before a scrape. The member's own series always exist.
 pub fn observe(server: &Server, metrics: &Metrics) {
+    metrics.last_repair.with([]);
     metrics.repairing.clear();
+    let own = hex(server.member().settings().member_id);
+    Step::ALL.iter().for_each(|step| metrics.repairing.with([&own, step.label()]).set(0));
     for (id, step) in server.upkeep().repair_steps(server.member()) {
         metrics.repairing.with([&hex(id), step.label()]).set(1);
     }

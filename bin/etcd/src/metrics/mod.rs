@@ -157,7 +157,7 @@ families! {
     db_verified_age: Labelled<Gauge, 0> = labelled("quorate_db_verified_age_seconds", "Time since a background pass or the start finished verifying all database pages.", []),
     no_leader: Labelled<Gauge, 1> = labelled("quorate_no_leader_info", "1 while this member reports that it has no leader.", ["reason"]),
     repairing: Labelled<Gauge, 2> = labelled("quorate_member_repairing", "1 for each member, this one or another, that is repairing damaged data.", ["member_id", "step"]),
-    repairs: Labelled<Counter, 1> = labelled("quorate_repairs_total", "Repairs of this member's own log or database that this process has finished.", ["part"]),
+    last_repair: Labelled<Gauge, 0> = labelled("quorate_last_repair_timestamp_seconds", "When this process finished the repair of its damaged data, in seconds since 1970; 0 if it has made none.", []),
     rounds: Labelled<Histogram, 1> = labelled_histogram("quorate_loop_cpu_seconds", "CPU time of one round of a thread's loop.", ["thread"], [1e-4, 2e-4, 5e-4, 1e-3, 2e-3, 5e-3, 1e-2, 2e-2, 5e-2, 1e-1].into()),
 
     // Leases and users.

@@ -3,6 +3,7 @@
 mod cloned;
 mod cluster;
 mod recover;
+mod repair;
 mod stoppable;
 
 use std::{

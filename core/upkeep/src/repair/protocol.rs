@@ -17,6 +17,9 @@ pub enum Step {
 }
 
 impl Step {
+    pub const ALL: [Step; 4] =
+        [Step::FetchesDatabase, Step::AwaitsMajority, Step::RefillsLog, Step::AwaitsNewTerm];
+
     /// The value of the label `step` in metrics and log lines.
     pub fn label(self) -> &'static str {
         match self {

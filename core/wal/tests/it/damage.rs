@@ -1,6 +1,7 @@
 //! Damaged logs: a torn last write is repaired and backed up; any other damage is an error.
 
 use super::*;
+use disk::sim::SimDisk;
 use wal::{Error, Wal};
 
 const SEGMENT: u64 = 16384;
@@ -30,6 +31,14 @@ fn change(dir: &Path, edit: impl FnOnce(&mut Vec<u8>)) {
 
 fn reopen(dir: &Path) -> wal::Result<(Wal, wal::Replay)> {
     Wal::open_sized(real(), dir, &snapshot(0, 0), SEGMENT)
+}
+
+/// Returns the error without its place, and the place's offset.
+fn damage<T: std::fmt::Debug>(outcome: wal::Result<T>) -> (Error, usize) {
+    match outcome {
+        Err(Error::At { damage, place }) => (*damage, place.offset as usize),
+        other => panic!("{other:?}"),
+    }
 }
 
 #[test]
@@ -107,8 +116,10 @@ fn a_flipped_bit_is_refused() {
         let place = if at_end { ends[9] - 100 } else { ends[4] - 100 };
         change(&dir, |bytes| bytes[place] ^= 0x40);
         let damaged = read(&RealDisk, &dir.join(FIRST));
-        assert!(matches!(reopen(&dir), Err(Error::CrcMismatch)));
-        assert!(matches!(Wal::valid_snapshots(&RealDisk, &dir), Err(Error::CrcMismatch)));
+        assert!(
+            matches!(damage(reopen(&dir)), (Error::CrcMismatch, at) if at == ends[if at_end { 8 } else { 3 }])
+        );
+        assert!(matches!(damage(Wal::valid_snapshots(&RealDisk, &dir)).0, Error::CrcMismatch));
         assert_eq!(read(&RealDisk, &dir.join(FIRST)), damaged);
         assert_eq!(RealDisk.list(&dir).unwrap(), [FIRST], "no repair was tried");
     }
@@ -120,7 +131,10 @@ fn a_hole_in_an_older_segment_is_refused() {
     copy_golden("steps-3.7.1/wal", &dir);
     change(&dir, |bytes| bytes[2048..2560].fill(0));
     let outcome = Wal::open_sized(real(), &dir, &snapshot(0, 0), 4096);
-    assert!(matches!(outcome, Err(Error::CrcMismatch | Error::Corrupt(_))), "{outcome:?}");
+    assert!(
+        matches!(outcome, Err(Error::At { ref place, .. }) if place.file == FIRST && place.offset <= 2048),
+        "{outcome:?}"
+    );
 }
 
 #[test]
@@ -128,7 +142,7 @@ fn a_short_older_segment_is_refused() {
     let dir = scratch("old-short");
     copy_golden("steps-3.7.1/wal", &dir);
     change(&dir, |bytes| bytes.truncate(bytes.len() - 3));
-    assert!(matches!(Wal::open_sized(real(), &dir, &snapshot(0, 0), 4096), Err(Error::Corrupt(_))));
+    assert!(matches!(damage(Wal::open_sized(real(), &dir, &snapshot(0, 0), 4096)).0, Error::Corrupt(_)));
 }
 
 #[test]
@@ -144,7 +158,7 @@ fn segments_that_do_not_fit_together_are_refused() {
     let other = scratch("foreign-other").join("wal");
     ten_entries(&other);
     write(&RealDisk, &dir.join(second), &read(&RealDisk, &other.join(FIRST)));
-    assert!(matches!(Wal::open_sized(real(), &dir, &snapshot(0, 0), 4096), Err(Error::CrcMismatch)));
+    assert!(matches!(damage(Wal::open_sized(real(), &dir, &snapshot(0, 0), 4096)).0, Error::CrcMismatch));
 }
 
 #[test]
@@ -152,7 +166,7 @@ fn the_starting_snapshot_must_be_in_the_log() {
     let dir = scratch("snapshot");
     copy_golden("steps-3.7.1/wal", &dir);
     let open = |index, term| Wal::open_sized(real(), &dir, &snapshot(index, term), 4096).map(|_| ());
-    assert!(matches!(open(0x16, 3), Err(Error::SnapshotMismatch)));
+    assert!(matches!(damage(open(0x16, 3)).0, Error::SnapshotMismatch));
     assert!(matches!(open(0x17, 2), Err(Error::SnapshotNotFound)));
     assert!(open(0x16, 2).is_ok());
     let read = |index| Wal::read(&RealDisk, &dir, &snapshot(index, 2)).map(|_| ());
@@ -177,5 +191,76 @@ fn a_gap_between_entries_is_refused() {
     wal.append_entry(&entry(1, 3, vec![]));
     wal.sync().unwrap();
     drop(wal);
-    assert!(matches!(reopen(&dir), Err(Error::SliceOutOfRange)));
+    assert!(matches!(damage(reopen(&dir)).0, Error::SliceOutOfRange));
+}
+
+/// Writes a log as a member does, on a simulated disk. Returns its bytes, and the offset of the last write.
+fn with_sync_points(disk: &SimDisk, dir: &Path) -> (Vec<u8>, usize) {
+    let mut wal = Wal::create_sized(Arc::new(disk.clone()), dir, &metadata(), SEGMENT).unwrap();
+    let used = || read(disk, &dir.join(FIRST)).iter().rposition(|byte| *byte != 0).unwrap() / 8 * 8 + 8;
+    let mut last_write = 0;
+    for index in 1..=12 {
+        last_write = used();
+        wal.append_sync_point();
+        wal.append_entry(&entry(2, index, vec![index as u8; 30 * index as usize]));
+        wal.append_state(&proto::raftpb::HardState::new(2, 7, index - 1));
+        wal.sync().unwrap();
+    }
+    (read(disk, &dir.join(FIRST)), last_write)
+}
+
+/// Opens a damaged copy of a log. It must be refused and left as it is, or give all of its content.
+fn assert_noticed_or_harmless(damaged: &[u8], what: &str) -> bool {
+    let (disk, dir) = (SimDisk::new(), Path::new("wal"));
+    disk.create_dir_all(dir).unwrap();
+    write(&disk, &dir.join(FIRST), damaged);
+    match Wal::open_sized(Arc::new(disk.clone()), dir, &snapshot(0, 0), SEGMENT) {
+        Ok((_, replay)) => {
+            assert_eq!((replay.entries.len(), replay.hard_state.commit()), (12, 11), "{what}");
+            assert!(
+                replay.entries.iter().all(|entry| entry.term() == 2 && !entry.data().is_empty()),
+                "{what}"
+            );
+            false
+        }
+        Err(_) => {
+            assert!(read(&disk, &dir.join(FIRST)) == damaged, "{what}: something was erased");
+            true
+        }
+    }
+}
+
+#[test]
+fn no_damage_before_the_last_write_passes_for_the_end() {
+    let (whole, last_write) = with_sync_points(&SimDisk::new(), Path::new("wal"));
+    for (at, bit) in (0..last_write).flat_map(|at| [(at, 0), (at, 1 + at % 7)]) {
+        let mut damaged = whole.clone();
+        damaged[at] ^= 1 << bit;
+        assert_noticed_or_harmless(&damaged, &format!("bit {bit} of byte {at}"));
+    }
+    for at in (0..last_write - SECTOR).step_by(8) {
+        let mut damaged = whole.clone();
+        damaged[at..at + SECTOR].fill(0);
+        assert!(assert_noticed_or_harmless(&damaged, &format!("zeroes at {at}")));
+    }
+}
+
+#[test]
+fn a_hole_is_named_and_a_torn_write_with_later_records_is_kept_aside() {
+    let (disk, dir) = (SimDisk::new(), Path::new("wal"));
+    let (whole, last_write) = with_sync_points(&disk, dir);
+    let open = |bytes: &[u8]| {
+        write(&disk, &dir.join(FIRST), bytes);
+        Wal::open_sized(Arc::new(disk.clone()), dir, &snapshot(0, 0), SEGMENT)
+    };
+    let mut holed = whole.clone();
+    holed[SECTOR..2 * SECTOR].fill(0);
+    let text = open(&holed).unwrap_err().to_string();
+    assert!(text.contains("a hole") && text.contains(&format!("in file '{FIRST}' at position: ")), "{text}");
+
+    let mut torn = whole;
+    torn[last_write..last_write + 8].fill(0);
+    let (_, replay) = open(&torn).unwrap();
+    assert_eq!((replay.entries.len(), replay.remains, replay.repaired), (11, wal::Remains::Records, true));
+    assert!(read(&disk, &dir.join(format!("{FIRST}.broken"))) == torn);
 }

@@ -1,6 +1,7 @@
 //! Runs a few hundred seeds, checks determinism, and checks that every planted bug is found.
 
 mod fleet;
+mod lies;
 
 use sim::{Print, Report, plan::FaultKind, plant::Bug, run};
 use std::{collections::BTreeSet, panic, thread};
