@@ -20,14 +20,15 @@ mod read;
 mod root;
 mod runs;
 mod scan;
-mod scrub;
 mod store;
 
 pub use check::PROBLEMS_MAX;
 pub use image::Image;
 pub use page::KEY_MAX;
-pub use read::{Cursor, ReadTx};
-pub use scrub::{Place, Slice};
+pub use read::{
+    Cursor, ReadTx,
+    scrub::{Place, Slice},
+};
 pub use store::{
     Store,
     defragment::{Copied, Defragmentation, Progress, ReplacedFile},

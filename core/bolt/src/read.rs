@@ -2,6 +2,8 @@
 //!
 //! Nothing here writes or waits for the writer. A read transaction is one shared pointer.
 
+pub mod scrub;
+
 use crate::{
     Error, Image, Result, check,
     page::{Element, Page},
