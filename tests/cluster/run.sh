@@ -6,6 +6,8 @@
 #   run.sh [DIR]              DIR holds the Go etcd releases, as tests/conformance/oracles.sh creates it
 #   run.sh --roll [COMMIT]    only a rolling upgrade under load from an earlier build to this one, and back
 #   run.sh --auto [ROUNDS]    only the clusters that repair themselves; builds Go's etcd and etcdctl if they are missing
+#   run.sh --damage [N]       only N damages (100) to one member's files at a time, a fifth of them beside Go members;
+#                             builds Go's etcd if it is missing, and uses the earlier releases that are there
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 root=$(cd "$here/../.." && pwd)
@@ -68,6 +70,17 @@ if [ "${1:-}" = --auto ]; then
     plan auto-mixed "${programs[@]}" &
     plan auto "${programs[@]}" --rounds "${2:-20}"
     wait $!
+    exit $status
+fi
+if [ "${1:-}" = --damage ]; then
+    with_go=(--go "$oracle")
+    "$here/../conformance/oracles.sh" --current || status=$?
+    case $status in
+        0) ;;
+        3) say "SKIPPED the damages beside Go members"; with_go=() ;;
+        *) exit $status ;;
+    esac
+    plan damage --server "$bin/etcd" --etcdctl "$bin/etcdctl" "${with_go[@]}" --rounds "${2:-100}"
     exit $status
 fi
 plan runbook --server "$bin/etcd" --etcdctl "$bin/etcdctl"

@@ -357,14 +357,20 @@ pub async fn status(number: usize) -> Result<pb::StatusResponse, CallError> {
     Api::new(number, CALL_TIMEOUT).call(&method::STATUS, pb::StatusRequest::default()).await
 }
 
-/// Returns the cluster version from `/version`.
-pub async fn cluster_version(number: usize) -> Result<String, Failure> {
-    let error = |e: std::io::Error| format!("/version of member {number}: {e}");
+/// Returns the whole response to a GET request at a member's client port.
+pub async fn http_get(number: usize, path: &str) -> Result<String, Failure> {
+    let error = |e: std::io::Error| format!("{path} of member {number}: {e}");
     let mut stream = TcpStream::connect((address(number), CLIENT_PORT)).await.map_err(error)?;
-    stream.write_all(b"GET /version HTTP/1.0\r\nHost: x\r\n\r\n").await.map_err(error)?;
+    stream.write_all(format!("GET {path} HTTP/1.0\r\nHost: x\r\n\r\n").as_bytes()).await.map_err(error)?;
     let mut text = String::new();
     let read = tokio::time::timeout(CALL_TIMEOUT, stream.read_to_string(&mut text));
-    read.await.map_err(|_| format!("/version of member {number} timed out"))?.map_err(error)?;
+    read.await.map_err(|_| format!("{path} of member {number} timed out"))?.map_err(error)?;
+    Ok(text)
+}
+
+/// Returns the cluster version from `/version`.
+pub async fn cluster_version(number: usize) -> Result<String, Failure> {
+    let text = http_get(number, "/version").await?;
     let version = text.split("\"etcdcluster\":\"").nth(1).and_then(|rest| rest.split('"').next());
     version.map(str::to_owned).ok_or_else(|| format!("/version of member {number} is {text}"))
 }

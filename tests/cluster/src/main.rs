@@ -26,6 +26,9 @@ cluster faults   --server ETCD...                   load, one fault a round, ver
 cluster mixed    --ours ETCD --go DIR               Go's members and ours in one cluster; DIR has etcd,
                  [--release 3.4|3.5|3.6|3.7]        3.4/etcd, 3.5/etcd and last-release/etcd
 cluster corruption --server ETCD                    a value changed in one member's file is found
+cluster damage   --server ETCD --etcdctl ETCDCTL    load, one member's files damaged a round, its repair, verification;
+                 [--rounds 100] [--seed S]          with DIR as for mixed, a fifth of the rounds (or N) have Go members
+                 [--go DIR [--beside-go N]]
 cluster roll     --from ETCD --to ETCD              an upgrade under load, member by member, and back
 cluster failover --server ETCD... [--rounds 20]     write downtime after the leader is killed, for each server
 cluster lagging  --server ETCD [--writes 1000000]   a member misses that many writes and catches up by snapshot

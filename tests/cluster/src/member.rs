@@ -8,7 +8,7 @@ use crate::network::{client_url, namespace, peer_url, run};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use std::fs::{File, OpenOptions};
-use std::io::{Seek, SeekFrom, Write};
+use std::io::{Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
@@ -128,6 +128,23 @@ impl Member {
         kill(pid, signal).map_err(|e| format!("member {}: {signal}: {e}", self.number))
     }
 
+    /// Sends SIGSTOP and waits until all threads have stopped, so that the files do not change any more.
+    ///
+    /// # Errors
+    /// The member is not running.
+    pub async fn pause(&mut self) -> Result<(), Failure> {
+        self.signal(Signal::SIGSTOP)?;
+        let threads = format!("/proc/{}/task", self.pid().expect("it got the signal"));
+        let is_active = |thread: std::fs::DirEntry| {
+            let status = std::fs::read_to_string(thread.path().join("status")).unwrap_or_default();
+            ["R", "S", "D"].iter().any(|state| status.contains(&format!("State:\t{state}")))
+        };
+        while std::fs::read_dir(&threads).map_err(|e| format!("{threads}: {e}"))?.flatten().any(is_active) {
+            tokio::time::sleep(END_POLL).await;
+        }
+        Ok(())
+    }
+
     /// Kills the process with SIGKILL.
     ///
     /// # Errors
@@ -160,6 +177,10 @@ impl Member {
             tokio::time::sleep(END_POLL).await;
         }
         Err(format!("member {} does not exit", self.number))
+    }
+
+    pub fn data_directory(&self) -> PathBuf {
+        self.root.join(DATA)
     }
 
     /// Empties the data directory.
@@ -250,6 +271,17 @@ impl Member {
     /// Whether the member's log contains `text`.
     pub fn has_logged(&self, text: &str) -> bool {
         std::fs::read_to_string(self.log()).is_ok_and(|log| log.contains(text))
+    }
+
+    /// Returns the member's log from byte `offset` on.
+    pub fn logged_from(&self, offset: usize) -> String {
+        let mut bytes = Vec::new();
+        // A member that has never started has no log.
+        let _ = File::open(self.log()).and_then(|mut log| {
+            log.seek(SeekFrom::Start(offset as u64))?;
+            log.read_to_end(&mut bytes)
+        });
+        String::from_utf8_lossy(&bytes).into_owned()
     }
 
     pub fn resident_bytes(&self) -> Option<u64> {

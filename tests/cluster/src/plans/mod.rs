@@ -4,6 +4,7 @@
 mod auto;
 mod auto_mixed;
 mod corruption;
+mod damage;
 mod failover;
 mod faults;
 mod lagging;
@@ -23,6 +24,7 @@ pub fn check(plan: &str, arguments: &Arguments) -> Result<(), Failure> {
         "runbook" => arguments.only(&["dir", "server", "etcdctl"]),
         "faults" => arguments.only(&["dir", "server", "etcdctl", "rounds", "seed", "fault"]),
         "corruption" => arguments.only(&["dir", "server"]),
+        "damage" => arguments.only(&["dir", "server", "etcdctl", "go", "rounds", "beside-go", "seed"]),
         "mixed" => arguments.only(&["dir", "ours", "go", "release"]),
         "roll" => arguments.only(&["dir", "from", "to"]),
         "failover" => arguments.only(&["dir", "server", "rounds"]),
@@ -41,6 +43,7 @@ pub async fn run(plan: &str, arguments: &Arguments) -> Result<String, Failure> {
         "runbook" => runbook::run(arguments, &directory).await,
         "faults" => faults::run(arguments, &directory).await,
         "corruption" => corruption::run(arguments, &directory).await,
+        "damage" => damage::run(arguments, &directory).await,
         "mixed" => mixed::run(arguments, &directory).await,
         "roll" => roll::run(arguments, &directory).await,
         "failover" => failover::run(arguments, &directory).await,

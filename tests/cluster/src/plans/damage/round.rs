@@ -1,0 +1,237 @@
+//! One damage to one member under load, from the choice of the member to the end of its repair.
+
+use super::files::{Change, Damage, Files};
+use super::repair::{self, LogSince, Outcome, Witness};
+use crate::Failure;
+use crate::api::Api;
+use crate::cluster::{Cluster, POLL, WAIT_MAX, status};
+use crate::load::{CALL_TIMEOUT, Load};
+use client::method;
+use nix::sys::signal::Signal;
+use proto::etcdserverpb as pb;
+use seeded::XorshiftStar;
+use std::path::Path;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// A repair must end within this time after the damaged member's start, or after the damage to a running member.
+const REPAIR_MAX: Duration = Duration::from_secs(60);
+/// The number of operations that must succeed before a damage, and again after the repair.
+const OPERATIONS: u64 = 300;
+/// A running member that has not noticed its damage after this time is restarted. It covers a whole scrub.
+const NOTICE_WAIT: Duration = Duration::from_millis(1500);
+/// Bytes of one entry that fills the log; below the limit of a request.
+const FILLER_BYTES: usize = 1 << 20;
+
+/// The state of the member while its files are damaged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Moment {
+    Killed,
+    Stopped,
+    Running,
+}
+
+#[derive(Debug)]
+pub struct Round<'a> {
+    pub damage: Damage,
+    pub moment: Moment,
+    pub victim: usize,
+    /// The members that are Quorate.
+    pub ours: &'a [usize],
+    pub etcdctl: &'a Path,
+    /// Cuts the victim off from the leader until the third member shows that the repair waits.
+    pub is_held_up: bool,
+}
+
+#[derive(Debug)]
+pub struct Report {
+    pub place: String,
+    pub was_leader: bool,
+    pub outcome: Outcome,
+    pub took: Duration,
+    /// The number of commands that the log named and that succeeded.
+    pub commands: usize,
+}
+
+impl Round<'_> {
+    pub async fn run(
+        &self,
+        cluster: &mut Cluster,
+        load: &Load,
+        random: &mut XorshiftStar,
+    ) -> Result<Report, Failure> {
+        let victim = self.victim;
+        let logs: Vec<LogSince> = cluster.members.iter().map(LogSince::now).collect();
+        let (log, files) = (logs[victim - 1], Files::new(cluster.member(victim).data_directory()));
+        let id = status(victim).await?.header.unwrap_or_default().member_id;
+        self.prepare(cluster, &files).await?;
+        load.wait_for_operations(OPERATIONS).await?;
+        let leader = cluster.leader().await?;
+        match self.moment {
+            Moment::Killed => cluster.member(victim).kill()?,
+            Moment::Stopped => cluster.member(victim).stop().await?,
+            Moment::Running => cluster.member(victim).pause().await?,
+        }
+        let done =
+            files.damage(self.damage, random).map_err(|error| format!("damaging the files: {error}"))?;
+        let mut began = Instant::now();
+        if self.moment != Moment::Running || !self.resume(cluster, log, random).await? {
+            if done.may_look_intact {
+                // The member would vote with a log that has lost its end, if it met a candidate before a leader.
+                for other in self.others(cluster) {
+                    cluster.wait_serving(other).await?;
+                }
+            }
+            began = Instant::now();
+            self.start(cluster, id).await?;
+        }
+        let (outcome, commands) = self
+            .await_repair(cluster, log, id, began)
+            .await
+            .map_err(|text| format!("{}: {text}", done.place))?;
+        let took = began.elapsed();
+        load.wait_for_operations(OPERATIONS).await?;
+        for other in self.others(cluster) {
+            let log = logs[other - 1].read(cluster.member(other));
+            if let Some(line) = log.lines().find(|line| line.contains(repair::BEGUN)) {
+                return Err(format!("member {other} is intact, but logs {line}"));
+            }
+        }
+        if self.is_held_up {
+            for peer in self.others(cluster) {
+                self.witness(peer, id).expect(cluster, None).await?;
+            }
+        }
+        Ok(Report { place: done.place, was_leader: leader == victim, outcome, took, commands })
+    }
+
+    fn others(&self, cluster: &Cluster) -> Vec<usize> {
+        cluster.numbers().into_iter().filter(|number| *number != self.victim).collect()
+    }
+
+    fn witness(&self, peer: usize, damaged_id: u64) -> Witness<'_> {
+        Witness { etcdctl: self.etcdctl, peer, damaged: self.victim, damaged_id }
+    }
+
+    /// Creates what the damage needs: an earlier copy of the files, or a log with several segments.
+    async fn prepare(&self, cluster: &mut Cluster, files: &Files) -> Result<(), Failure> {
+        if self.damage.needs_earlier_copy() {
+            cluster.member(self.victim).pause().await?;
+            files.keep_copy().map_err(|error| format!("copying the files: {error}"))?;
+            cluster.member(self.victim).signal(Signal::SIGCONT)?;
+        }
+        let deadline = Instant::now() + WAIT_MAX;
+        while self.damage == Damage::Log(Change::Delete)
+            && files.segments().map_err(|e| e.to_string())?.len() < 2
+        {
+            if Instant::now() > deadline {
+                return Err("the log gets no second segment".to_owned());
+            }
+            // A request that an election makes fail is simply followed by the next.
+            let _ = Api::new(self.victim, CALL_TIMEOUT).call(&method::TXN, filler()).await;
+        }
+        Ok(())
+    }
+
+    /// Lets a paused member run on its damaged files. Returns true if it notices the damage, and ends it otherwise.
+    async fn resume(
+        &self,
+        cluster: &mut Cluster,
+        log: LogSince,
+        random: &mut XorshiftStar,
+    ) -> Result<bool, Failure> {
+        let member = cluster.member(self.victim);
+        member.signal(Signal::SIGCONT)?;
+        let deadline = Instant::now() + NOTICE_WAIT;
+        while Instant::now() < deadline {
+            if !member.is_running() || log.read(member).contains(repair::BEGUN) {
+                return Ok(true);
+            }
+            tokio::time::sleep(POLL).await;
+        }
+        if random.below(2) == 0 { member.kill() } else { member.stop().await }.map(|()| false)
+    }
+
+    async fn start(&self, cluster: &mut Cluster, id: u64) -> Result<(), Failure> {
+        if !self.is_held_up {
+            return cluster.member(self.victim).start();
+        }
+        let leader = cluster.leader().await?;
+        let peer = self.others(cluster).into_iter().find(|other| *other != leader).expect("three members");
+        cluster.network.cut(self.victim, leader)?;
+        cluster.network.cut(leader, self.victim)?;
+        cluster.member(self.victim).start()?;
+        let shown = ("awaits_majority", "log damaged, waiting for a majority without it");
+        self.witness(peer, id).expect(cluster, Some(shown)).await?;
+        cluster.network.heal()
+    }
+
+    /// Waits until the member serves again, and runs the commands that its log names meanwhile. Returns their number too.
+    async fn await_repair(
+        &self,
+        cluster: &mut Cluster,
+        log: LogSince,
+        id: u64,
+        began: Instant,
+    ) -> Result<(Outcome, usize), Failure> {
+        let (mut tried, mut succeeded) = (0, 0);
+        loop {
+            let member = cluster.member(self.victim);
+            if !member.is_running() {
+                return Err(format!("the member has ended:\n{}", member.tail()));
+            }
+            if began.elapsed() > REPAIR_MAX {
+                return Err(format!("the member does not serve after {REPAIR_MAX:?}:\n{}", member.tail()));
+            }
+            let text = log.read(member);
+            if repair::outcome(&text).is_some()
+                && repair::serves(self.victim).await
+                && let Some(outcome) = repair::outcome(&log.read(member))
+            {
+                return Ok((outcome, succeeded));
+            }
+            let commands = repair::named_commands(&text);
+            if let Some(arguments) = commands[tried..].last() {
+                tried = commands.len();
+                succeeded += usize::from(self.follow_advice(cluster, arguments, id).await?);
+            }
+            tokio::time::sleep(POLL).await;
+        }
+    }
+
+    /// Runs a command that the log has named. Returns false if an election has made it needless.
+    async fn follow_advice(&self, cluster: &mut Cluster, arguments: &str, id: u64) -> Result<bool, Failure> {
+        let others = self.others(cluster);
+        if others.iter().all(|other| self.ours.contains(other)) {
+            return Err(format!("there is no Go member, but the log asks for `etcdctl {arguments}`"));
+        }
+        let term = status(others[0]).await?.raft_term;
+        let mut followed = Ok(());
+        if let Some(peer) = others.iter().find(|other| self.ours.contains(other)) {
+            let shown = ("awaits_new_term", "log damaged, waiting for `etcdctl move-leader`");
+            followed = self.witness(*peer, id).expect(cluster, Some(shown)).await;
+        }
+        if followed.is_ok() {
+            followed = repair::etcdctl(self.etcdctl, arguments).await.map(|_| ());
+        }
+        match followed {
+            Ok(()) => Ok(true),
+            Err(_) if status(others[0]).await?.raft_term > term => Ok(false),
+            Err(text) => Err(text),
+        }
+    }
+}
+
+/// A transaction whose condition is false. It fills the log, and changes no key.
+fn filler() -> pb::TxnRequest {
+    let put =
+        pb::PutRequest { key: "none".into(), value: vec![b'.'; FILLER_BYTES].into(), ..Default::default() };
+    let exists = pb::Compare {
+        key: "none".into(),
+        result: pb::compare::CompareResult::Greater as i32,
+        target_union: Some(pb::compare::TargetUnion::Version(0)),
+        ..Default::default()
+    };
+    let success = vec![pb::RequestOp { request: Some(pb::request_op::Request::RequestPut(put)) }];
+    pb::TxnRequest { compare: vec![exists], success, failure: Vec::new() }
+}
