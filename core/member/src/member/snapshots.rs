@@ -149,6 +149,8 @@ impl Member {
         self.restart_compaction(out);
         self.watches.hub.fall_behind(seen);
         self.consensus.node_mut().applied(received.index);
+        // The snapshot may cover the entry with the attributes, whose result then never arrives.
+        self.versions.publish_again();
         out.notices.push(Notice::SnapshotInstalled { index: received.index });
     }
 }

@@ -188,6 +188,30 @@ fn a_lagging_follower_catches_up_from_a_snapshot() {
     assert!(again.member.state().revision() > PUTS as i64);
 }
 
+/// The member never applies an entry that a snapshot covers, so it cannot learn the result of that proposal.
+#[test]
+fn a_member_publishes_again_at_once_after_a_snapshot() {
+    let mut cluster = Cluster::start(|_, settings| settings.trim_entries = 30);
+    let leader = cluster.leader();
+    let behind = (leader + 1) % NAMES.len();
+    cluster.isolated = Some(behind);
+    (0..100).for_each(|n| cluster.put(leader, &format!("k{n}")));
+    let World { disk, now_ms, .. } = cluster.worlds.remove(behind);
+    let again = World::open_among(&NAMES, behind, disk, now_ms, bolt::Options::default(), |_| {}).unwrap();
+    let Settings { member_id, request_timeout_ms, .. } = *again.member.settings();
+    cluster.worlds.insert(behind, again);
+
+    (cluster.isolated, cluster.snapshots_hang) = (None, true);
+    let before = cluster.worlds[leader].member.applied_index();
+    cluster.until(|c| c.worlds[leader].member.applied_index() > before);
+    cluster.snapshots_hang = false;
+    cluster.worlds[leader].member.snapshot_sent(member_id, false);
+    cluster.until(|c| c.worlds[behind].member.is_published());
+    let World { notices, now_ms: published_ms, .. } = &cluster.worlds[behind];
+    assert!(notices.iter().any(|notice| matches!(notice, Notice::SnapshotInstalled { .. })));
+    assert!(published_ms - now_ms < request_timeout_ms, "it has waited for the first proposal to time out");
+}
+
 /// The leader keeps more log while a snapshot is in flight, because trimming would force another snapshot. It still
 /// trims at four times the byte limit.
 #[test]
