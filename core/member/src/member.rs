@@ -555,7 +555,11 @@ impl Member {
     /// its state include all entries of earlier terms.
     fn first_entry_of_term(&mut self, entry: &raftpb::Entry) {
         let standing = self.consensus.status();
-        if standing.role == Role::Leader && standing.term == entry.term() {
+        // A later empty entry must not revive the leases whose revocation is under way.
+        if standing.role == Role::Leader
+            && standing.term == entry.term()
+            && !self.expiry.deadlines.is_primary()
+        {
             self.expiry.deadlines.promote(self.state.leases(), self.now_ms, self.settings.election_ms);
             self.versions.check_now();
         }

@@ -46,6 +46,8 @@ enum Responder {
 pub struct CloneCheck {
     /// The registered URLs that the latest check asked.
     urls: Vec<String>,
+    /// The registered URLs according to the peers, for a member under repair whose state does not list it.
+    reported_urls: Option<Vec<String>>,
     in_flight: Option<(u64, Question)>,
     next_check_ms: u64,
     has_checked: bool,
@@ -63,11 +65,31 @@ impl CloneCheck {
     pub fn is_suspect(&self, process: &Process, member: &Member) -> bool {
         self.sightings > 0
             || !self.has_checked
-                && registered_urls(process, member).is_some_and(|urls| has_moved(process, urls))
+                && self.registered_urls(process, member).is_some_and(|urls| has_moved(process, urls))
+    }
+
+    /// True until a check has found no other process. The member must not take itself for damaged, or begin a repair,
+    /// before that: a copy is always behind its original.
+    pub fn is_undecided(&self, process: &Process, member: &Member) -> bool {
+        self.sightings > 0 || !self.has_checked && self.registered_urls(process, member).is_some()
+    }
+
+    pub fn set_reported_urls(&mut self, urls: &[String]) {
+        self.reported_urls = Some(urls.to_vec());
+    }
+
+    /// Returns the URLs to check. A cluster's only member has none without `auto`: a copy of it has no peers to mislead,
+    /// and unrelated members with default flags share their IDs and URLs.
+    fn registered_urls<'a>(&'a self, process: &Process, member: &'a Member) -> Option<&'a [String]> {
+        let members = member.state().members();
+        let Some(own) = members.get(member.settings().member_id) else {
+            return self.reported_urls.as_deref();
+        };
+        (members.len() > 1 || process.is_auto).then_some(&own.peer_urls[..])
     }
 
     pub fn tick(&mut self, process: &Process, cx: &mut Context<'_>, out: &mut Outputs) {
-        let Some(urls) = registered_urls(process, cx.member) else {
+        let Some(urls) = self.registered_urls(process, cx.member) else {
             // `--force-new-cluster` may have removed the other members since the check began.
             (self.in_flight, self.sightings) = (None, 0);
             return;
@@ -152,14 +174,6 @@ impl CloneCheck {
             cx.member.campaign_once_applied();
         }
     }
-}
-
-/// Returns the URLs to check. A cluster's only member has none without `auto`: a copy of it has no peers to mislead, and
-/// unrelated members with default flags share their IDs and URLs.
-fn registered_urls<'a>(process: &Process, member: &'a Member) -> Option<&'a [String]> {
-    let members = member.state().members();
-    let own = members.get(member.settings().member_id)?;
-    (members.len() > 1 || process.is_auto).then_some(&own.peer_urls[..])
 }
 
 fn has_moved(process: &Process, registered: &[String]) -> bool {

@@ -103,10 +103,14 @@ impl Upkeep {
 
     /// Call this once per heartbeat interval.
     pub fn tick(&mut self, cx: &mut Context<'_>) -> Result<(), Fault> {
+        if let Some(urls) = self.repair.as_ref().and_then(|repair| repair.registered_urls(cx.member)) {
+            self.clones.set_reported_urls(urls);
+        }
         self.clones.tick(&self.process, cx, &mut self.out);
         self.support.tick(cx);
         if let Some(repair) = &mut self.repair {
-            let progress = if self.needs_restart { None } else { repair.tick(cx, &mut self.out)? };
+            let rests = self.needs_restart || self.clones.is_undecided(&self.process, cx.member);
+            let progress = if rests { None } else { repair.tick(cx, &mut self.out)? };
             self.needs_restart |= matches!(progress, Some(Progress::Admitted(..)));
             self.repair.take_if(|_| matches!(progress, Some(Progress::Repaired(_))));
             self.out.events.extend(progress.map(Event::Repair));
@@ -151,10 +155,14 @@ impl Upkeep {
     /// Call this after raft has got messages. Fails if one of them has shown that the log lacks entries.
     #[inline]
     pub fn check_log(&mut self, member: &mut Member) -> Result<(), Fault> {
-        let Some(lost) = member.node_mut().take_lost_entries() else { return Ok(()) };
-        self.repair
-            .as_mut()
-            .map_or_else(|| Err(repair::lost_entries(lost)), |repair| repair.on_lost_entries(lost))
+        if !member.consensus().node().has_lost_entries() || self.clones.is_undecided(&self.process, member) {
+            return Ok(());
+        }
+        match (member.node_mut().take_lost_entries(), &mut self.repair) {
+            (Some(lost), Some(repair)) => repair.on_lost_entries(lost),
+            (Some(lost), None) => Err(repair::lost_entries(lost)),
+            (None, _) => Ok(()),
+        }
     }
 
     /// True while another process may be this member. Raft and the caretaker must stand still then.

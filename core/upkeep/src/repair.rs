@@ -136,6 +136,11 @@ impl Repair {
         self.contacts.answers().any(|answer| answer.is_sender_removed)
     }
 
+    /// This member's peer URLs, as the other members list them.
+    pub(crate) fn registered_urls(&self, member: &Member) -> Option<&[String]> {
+        self.contacts.listed_urls(member.settings().member_id)
+    }
+
     /// Returns the progress that the driver must record, if this run has done its part.
     pub(crate) fn tick(
         &mut self,

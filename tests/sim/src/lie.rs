@@ -15,6 +15,8 @@ use std::{
 
 const SECTOR_BYTES: usize = 512;
 const PAGE_BYTES: usize = 4096;
+/// Bytes between the elements and the data of a page with a checksum.
+const CHECKSUM_BYTES: usize = 12;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Lie {
@@ -32,10 +34,12 @@ pub enum Lie {
     /// The volume of the database goes back to an earlier state, and that of the log does not.
     OlderDatabase,
     OlderVolume,
+    /// The database is as Go etcd leaves it, without checksums, and then a bit flips in some file.
+    FlippedBitAfterGo,
 }
 
 impl Lie {
-    pub const ALL: [Lie; 11] = [
+    pub const ALL: [Lie; 12] = [
         Lie::FlippedBit,
         Lie::ZeroedSector,
         Lie::Truncated,
@@ -47,6 +51,7 @@ impl Lie {
         Lie::FailedSync,
         Lie::OlderDatabase,
         Lie::OlderVolume,
+        Lie::FlippedBitAfterGo,
     ];
 }
 
@@ -59,6 +64,8 @@ pub enum Exemption {
     LastWrite,
     /// A page in use is stale, but has a valid checksum.
     StalePage,
+    /// A page in use has changed before it has got a checksum.
+    UncheckedPage,
 }
 
 /// A change to one file.
@@ -128,12 +135,24 @@ fn last_write(segment: &[u8]) -> usize {
     (0..segment.len()).step_by(8).rev().find(is_sync_point).unwrap_or(0)
 }
 
-/// The whole content of the database as a number, or `None` if it cannot be opened.
-fn database_content(disk: &SimDisk) -> Option<(u32, u64)> {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Content {
+    hash: Option<u32>,
+    index: Option<u64>,
+    is_well_formed: bool,
+    has_unchecked_pages: bool,
+}
+
+/// Sums up the database, or returns `None` if it cannot be opened.
+fn database_content(disk: &SimDisk) -> Option<Content> {
     let copy: Arc<dyn Disk> = Arc::new(disk.fork());
     let root = bolt::Store::open(copy, &boot::layout().backend(), boot::bolt_options()).ok()?.reader();
-    let index = backend::meta::number(&root, backend::meta::CONSISTENT_INDEX).ok()?;
-    Some((backend::hash(&root, HashScope::Comparable).ok()?, index))
+    Some(Content {
+        hash: backend::hash(&root, HashScope::Comparable).ok(),
+        index: backend::meta::number(&root, backend::meta::CONSISTENT_INDEX).ok(),
+        is_well_formed: root.check().is_ok_and(|problems| problems.is_empty()),
+        has_unchecked_pages: root.unchecked_pages() > 0,
+    })
 }
 
 /// Damages one file. `earlier` is the disk at an earlier time. Returns `None` if there is nothing to damage.
@@ -159,7 +178,7 @@ pub fn harm_file(
     let write = |bytes: &[u8], at: usize| file.write_at(&bytes[..bytes.len().min(len - at)], at as u64);
     let old = read_range(earlier, &path, block.clone()).unwrap_or_else(|_| vec![0; unit]);
     match lie {
-        Lie::FlippedBit => {
+        Lie::FlippedBit | Lie::FlippedBitAfterGo => {
             end = at + 1;
             write(&[read_range(disk, &path, at..end)?[0] ^ 1 << draw.below(8)], at)?;
         }
@@ -184,12 +203,46 @@ pub fn harm_file(
         && block.start >= 2 * PAGE_BYTES
         && old.starts_with(&((block.start / PAGE_BYTES) as u64).to_le_bytes());
     // A start checks the tree as a whole. A running member reads single pages.
-    let is_stale = || database_content(disk).map_or(is_running, |after| Some(after) != before);
+    let is_changed = || database_content(disk).map_or(is_running, |after| Some(after) != before);
     let exemption = match last_write {
         Some(start) => (end > start).then_some(Exemption::LastWrite),
-        None => (before.is_some() && is_old_page && is_stale()).then_some(Exemption::StalePage),
+        None if before.is_some() && is_old_page => is_changed().then_some(Exemption::StalePage),
+        None if before.is_some_and(|before| before.has_unchecked_pages) && end > 2 * PAGE_BYTES => {
+            is_changed().then_some(Exemption::UncheckedPage)
+        }
+        None => None,
     };
     Ok(Some(Harm { path, at, exemption }))
+}
+
+/// Rewrites every branch and leaf in place as bbolt lays it out, with its data right behind its elements.
+pub fn remove_checksums(disk: &SimDisk) -> io::Result<()> {
+    let path = boot::layout().backend();
+    if database_content(disk).is_none() {
+        return Ok(());
+    }
+    let mut bytes = read_range(disk, &path, 0..used_len(disk, &path)?.next_multiple_of(PAGE_BYTES))?;
+    let number = |bytes: &[u8]| bytes.iter().rev().fold(0, |sum, byte| sum << 8 | usize::from(*byte));
+    for id in 2..bytes.len() / PAGE_BYTES {
+        let page = &mut bytes[id * PAGE_BYTES..];
+        let (flags, count, len) =
+            (number(&page[8..10]), number(&page[10..12]), (number(&page[12..16]) + 1) * PAGE_BYTES);
+        // An element has 16 bytes, as has the header. A leaf's element has its offset in the second word.
+        let offset_at = |element: usize| 16 + 16 * element + if flags == 2 { 4 } else { 0 };
+        let is_node = number(&page[..8]) == id && (1..=2).contains(&flags) && count > 0 && len <= page.len();
+        if !is_node || number(&page[offset_at(0)..][..4]) != 16 * count + CHECKSUM_BYTES {
+            continue;
+        }
+        for at in (0..count).map(offset_at) {
+            let offset = number(&page[at..at + 4]).saturating_sub(CHECKSUM_BYTES) as u32;
+            page[at..at + 4].copy_from_slice(&offset.to_le_bytes());
+        }
+        page.copy_within(16 + 16 * count + CHECKSUM_BYTES..len, 16 + 16 * count);
+        page[len - CHECKSUM_BYTES..len].fill(0);
+    }
+    let file = disk.open(&path, OpenMode::ReadWrite)?;
+    file.write_at(&bytes, 0)?;
+    file.sync_data()
 }
 
 /// Replaces the database with that of `earlier`.

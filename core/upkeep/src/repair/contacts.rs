@@ -19,6 +19,15 @@ pub(super) enum Reply {
     Unaware(Vec<peer::Member>),
 }
 
+impl Reply {
+    fn members(&self) -> &[peer::Member] {
+        match self {
+            Reply::Answer(Answer { members, .. }) | Reply::Unaware(members) => members,
+            Reply::None => &[],
+        }
+    }
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Contact {
     pub member: peer::Member,
@@ -75,6 +84,12 @@ impl Contacts {
 
     pub fn answers(&self) -> impl Iterator<Item = &Answer> {
         self.0.iter().filter_map(Contact::answer)
+    }
+
+    /// The peer URLs of the member `own`, as a contact lists them.
+    pub fn listed_urls(&self, own: u64) -> Option<&[String]> {
+        let mut listed = self.0.iter().flat_map(|contact| contact.reply.members());
+        listed.find(|member| member.id == own).map(|member| &member.peer_urls[..])
     }
 
     /// Like [`Contacts::learn`], for a list that may be older than what is known.
@@ -139,10 +154,7 @@ impl Contacts {
                 .map(Reply::Answer),
         };
         (contact.in_flight, contact.reply) = (None, reply.unwrap_or_default());
-        let members = match &contact.reply {
-            Reply::Answer(Answer { members, .. }) | Reply::Unaware(members) => members.clone(),
-            Reply::None => Vec::new(),
-        };
+        let members = contact.reply.members().to_vec();
         self.learn(members, settings.member_id, out);
     }
 

@@ -56,7 +56,9 @@ impl World {
             return Ok(());
         }
         let down = self.draw.between(1, 1500) * MS;
-        if matches!(lie, Lie::OlderDatabase | Lie::OlderVolume) || self.draw.percent(50) {
+        if matches!(lie, Lie::OlderDatabase | Lie::OlderVolume | Lie::FlippedBitAfterGo)
+            || self.draw.percent(50)
+        {
             let crash = if self.draw.percent(50) { Crash::Killed } else { power_loss(&mut self.draw) };
             self.stop_if_up(slot, crash, down);
         }
@@ -68,6 +70,9 @@ impl World {
             // Most damage shows only at a start.
             let at = self.now + self.draw.between(1, 3000) * MS;
             self.schedule.at(at, Event::Stop { slot, incarnation, crash: Crash::Killed, down });
+        }
+        if lie == Lie::FlippedBitAfterGo {
+            lie::remove_checksums(&machine.disk)?;
         }
         let (what, exemption) = match lie {
             Lie::OlderVolume => {
@@ -84,7 +89,9 @@ impl World {
         };
         self.trace.tell(self.now, format_args!("The disk of m{slot} lies: {lie:?}{what}."));
         match exemption {
-            Some(Exemption::StalePage) => self.end_early(Ending::Exempt(Exemption::StalePage)),
+            Some(page @ (Exemption::StalePage | Exemption::UncheckedPage)) => {
+                self.end_early(Ending::Exempt(page))
+            }
             // Later writes make the damage evident, unless they go to a deleted file.
             Some(_) if machine.excuse.is_some_and(|(excuse, _)| excuse == Exemption::OlderVolume) => {}
             Some(exemption) => {

@@ -19,8 +19,12 @@ impl Node {
         self.abstains = abstains;
     }
 
-    /// Returns the latest proof that the log has lost entries, once. The node abstains from such a proof on.
     #[inline]
+    pub fn has_lost_entries(&self) -> bool {
+        self.lost_entries.is_some()
+    }
+
+    /// Returns the latest proof that the log has lost entries, once. The node abstains from such a proof on.
     pub fn take_lost_entries(&mut self) -> Option<LostEntries> {
         self.lost_entries.take()
     }
