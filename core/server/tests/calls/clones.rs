@@ -3,6 +3,7 @@
 use crate::hosts::{Host, Hosts, like_go, new_cluster, url};
 use assembly::Rejoin;
 use disk::sim::SimDisk;
+use member::{Cause, Part};
 use server::{Config, Exit};
 use std::sync::Arc;
 
@@ -73,10 +74,25 @@ fn a_copy_with_the_same_flags_exits() {
 }
 
 #[test]
-fn a_copy_runs_while_the_original_is_silent_and_exits_when_it_answers() {
+fn an_old_copy_of_a_silent_member_counts_as_a_lost_log() {
     let mut hosts = Hosts::found("abc", |_| {});
     hosts.all[ORIGINAL].url = url("unreachable");
     let copy = start_copy(&mut hosts, "abc", "x", |_| {});
+    hosts.until(|all| all[copy].end.is_some());
+    assert_eq!(hosts.all[copy].damage(), Some(Cause::Damage(Part::Log)));
+}
+
+#[test]
+fn a_copy_runs_while_the_original_is_silent_and_exits_when_it_answers() {
+    let mut hosts = Hosts::default();
+    for name in "abc".chars() {
+        hosts.start(Arc::new(SimDisk::new()), new_cluster("abc", name), |_| {});
+    }
+    hosts.all[ORIGINAL].url = url("unreachable");
+    // The copy gets all messages from the founding on, and so is not behind.
+    let copy = start_copy(&mut hosts, "abc", "x", |_| {});
+    hosts.pass_seconds(1);
+    hosts.all[0].server.member_mut().campaign_once_applied();
     hosts.pass_seconds(15);
     assert!(hosts.all[copy].end.is_none() && hosts.all[copy].messages_sent > 0);
     hosts.all[ORIGINAL].url = url("b");
