@@ -93,7 +93,7 @@ impl Bench {
         self.driver.responses.drain(|_, _, _| self.answered += 1);
         self.spent_ns += cpu_ns()? - begun;
         self.driver.now_ms += 1;
-        self.driver.run_jobs().map(drop)
+        Ok(self.driver.run_jobs().map(drop)?)
     }
 }
 
