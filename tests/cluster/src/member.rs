@@ -27,6 +27,8 @@ const DATA_WITHOUT_SPACE: &str = "data";
 const FILLER: &str = "filler";
 /// The name of the directory that keeps a replaced member's data.
 const OLD_DATA: &str = "old data";
+/// Bytes of a database page.
+const PAGE: usize = 4096;
 /// How long a server may take to exit.
 const END_WAIT: Duration = Duration::from_secs(20);
 const END_POLL: Duration = Duration::from_millis(10);
@@ -207,7 +209,8 @@ impl Member {
             .map_err(|e| format!("member {}: {e}", self.number))
     }
 
-    /// Replaces every occurrence of `from` in the database file with `to`. The member must be stopped.
+    /// Replaces every occurrence of `from` in the database file with `to`, as a bug in the server would: the pages get
+    /// valid checksums. The member must be stopped.
     ///
     /// # Errors
     /// The file does not contain `from`, or cannot be read or written.
@@ -223,6 +226,7 @@ impl Member {
         }
         for at in places {
             bytes[at..at + to.len()].copy_from_slice(to);
+            seal(&mut bytes[at - at % PAGE..][..PAGE]);
         }
         std::fs::write(&path, bytes).map_err(error)
     }
@@ -320,6 +324,14 @@ impl Drop for Member {
             let _ = run(&format!("umount {}", self.root.display()));
         }
     }
+}
+
+/// Computes a page's checksum again. It follows the header and the elements, of 16 bytes each, and a transaction ID.
+fn seal(page: &mut [u8]) {
+    let elements = usize::from(u16::from_le_bytes([page[10], page[11]]));
+    let at = 16 + elements * 16 + 8;
+    let sum = crc32c::crc32c_append(crc32c::crc32c(&page[..at]), &page[at + 4..]);
+    page[at..at + 4].copy_from_slice(&sum.to_le_bytes());
 }
 
 pub fn name(number: usize) -> String {
