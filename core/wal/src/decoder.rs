@@ -156,6 +156,10 @@ impl<'a> Decoder<'a> {
         }
         let body = &bytes[FRAME_BYTES..];
         match decode(&body[..len as usize], self.crc) {
+            // No CRC covers the size of the padding, and a wrong size would hide all later frames.
+            Ok(_) if !frame.is_multiple_of(FRAME_BYTES as u64) => {
+                Err(Stop::Fault(Error::Corrupt("a frame has wrong padding".into()).at(self.place())))
+            }
             Ok((record, crc)) => {
                 (self.crc, self.record_offset) = (crc, offset);
                 self.window.advance(frame as usize);
