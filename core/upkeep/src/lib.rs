@@ -158,6 +158,10 @@ impl Upkeep {
         if !member.consensus().node().has_lost_entries() || self.clones.is_undecided(&self.process, member) {
             return Ok(());
         }
+        // The entries that list this member's URLs for the clone check may be unapplied yet.
+        if self.repair.is_none() && member.applied_index() < member.consensus().node().status().commit {
+            return Ok(());
+        }
         match (member.node_mut().take_lost_entries(), &mut self.repair) {
             (Some(lost), Some(repair)) => repair.on_lost_entries(lost),
             (Some(lost), None) => Err(repair::lost_entries(lost)),

@@ -126,7 +126,7 @@ fn begin(
 ) -> Result<(Opened, Option<Plan>), StartError> {
     let (disk, layout) = (&files.disk, &files.layout);
     log::error!(
-        part:% = damage.part, path:% = files.path(damage.part).display(), error = damage.evidence, see = "docs/recovery.md";
+        path:% = files.path(damage.part).display(), part:% = damage.part, error = damage.evidence, see = "docs/recovery.md";
         "this member's data cannot be used"
     );
     let (ids, contacts, is_alone) = survey(files, options, admission);
