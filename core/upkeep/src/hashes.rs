@@ -15,7 +15,10 @@ use member::{Fault, Member, Part, reader::ReadJob};
 use mvcc::{HashJob, HashKv};
 use proto::etcdserverpb::AlarmType;
 use seeded::Rng;
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
+};
 
 /// Identifies the reader job that computes this member's hash.
 pub const TAG: u64 = crate::TOKENS[0];
@@ -83,6 +86,19 @@ impl Round {
         let count = survey.hashes.len();
         survey.hashes.retain(|id, hash| *hash == own_hash || !is_compacting(*id));
         survey.has_gaps |= survey.hashes.len() < count;
+    }
+
+    /// Changes the hash of a peer that had applied the same entries as this member, but with another result. The hashes
+    /// alone do not show that: they cover only keys, and only up to the lower revision.
+    fn mix_in_statuses(&self, survey: &mut Survey) {
+        let digest = |status: &Status| {
+            BuildHasherDefault::<DefaultHasher>::new().hash_one((status.revision, status.counts)) as u32
+        };
+        for (id, hash) in &mut survey.hashes {
+            if let Some(peer) = self.statuses.get(id).filter(|peer| peer.index == self.own.index) {
+                *hash ^= digest(peer) ^ digest(&self.own);
+            }
+        }
     }
 
     /// Returns the reason why this member must not replace its database by a copy with the `majority` hash.
@@ -191,6 +207,7 @@ impl HashCheck {
         out: &mut Outputs,
     ) -> Result<(), Fault> {
         round.drop_unsettled(&mut survey, own_hash);
+        round.mix_in_statuses(&mut survey);
         self.record(&survey, own_hash, cx.member);
         out.events
             .push(Event::HashesCompared { compared: survey.hashes.len(), differing: self.differing.len() });
@@ -223,7 +240,7 @@ impl HashCheck {
             None => Err(Fault::Damage {
                 part: Part::Database,
                 evidence: format!(
-                    "the hash of the keys at revision {revision} differs from a majority's ({peers})"
+                    "the hash of the data at revision {revision} differs from a majority's ({peers})"
                 ),
             }),
         }

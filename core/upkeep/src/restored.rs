@@ -1,4 +1,4 @@
-//! Keeps a member that was restored from a backup from serving until its keys agree with a majority of the voters.
+//! Keeps a member that was restored from a backup from serving until its data agrees with a majority of the voters.
 //!
 //! A restore gives a member the IDs of its flags and a log that ends in a snapshot of term 1. Raft therefore cannot tell
 //! members that were restored from different backups apart. And a running cluster with those IDs sends a restored member
@@ -9,9 +9,11 @@
 //!
 //! A backup of the same cluster has equal hashes at old revisions, so an equal hash is not enough. A peer agrees if its
 //! *current* hash is also this member's at that revision, and the revision is at least this member's after catching up.
+//! Two backups can also differ only in leases or users, so a peer that reports its [`Counts`] must agree on those too.
 
 use crate::{
     Context, Outputs, Response,
+    status::{self, Counts, Status},
     survey::{self, Survey},
 };
 use call::peer::RequestError;
@@ -26,6 +28,8 @@ pub const TOKEN: u64 = crate::TOKENS[1];
 const LAG_TIMEOUTS: u64 = 5;
 /// Differences in a row after which a peer counts as different.
 const DIFFERENCES_MIN: u32 = 2;
+/// Maximum repetitions of a request because leases or users have changed since the peer's answer.
+const RECOUNTS_MAX: u32 = 3;
 /// Maximum election timeouts between two requests to a peer, which reads its whole database for each.
 const PAUSE_TIMEOUTS_MAX: u64 = 30;
 /// Election timeouts from catching up to the first log line about the wait. A repair begins before that.
@@ -52,6 +56,29 @@ struct Peer {
     agrees: bool,
     /// The number of differences in a row, and the hash that showed the last one.
     differences: Option<(u32, HashKv)>,
+    status_token: Option<u64>,
+    /// Go etcd and earlier builds have none.
+    status: Option<Status>,
+    recounts: u32,
+    /// The peer's counts, if only they differed in the last comparison.
+    other_counts: Option<Counts>,
+}
+
+impl Peer {
+    /// Judges a peer whose keys agree. This member has had the `own` counts from `own_index` on.
+    fn judge_counts(&mut self, (own_index, own): (u64, Counts)) -> Verdict {
+        match &self.status {
+            Some(status) if status.index < own_index && self.recounts < RECOUNTS_MAX => {
+                self.recounts += 1;
+                Verdict::Incomparable
+            }
+            Some(status) if status.index >= own_index && status.counts != own => {
+                self.other_counts = Some(status.counts);
+                Verdict::Differs
+            }
+            _ => Verdict::Agrees,
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,6 +106,8 @@ struct Local {
     reads_begun: u64,
     /// The number of the last linearizable read that was confirmed.
     read_confirmed: u64,
+    /// This member's counts, and the index since which they are unchanged.
+    counts: (u64, Counts),
 }
 
 impl Local {
@@ -173,6 +202,10 @@ impl RestoreCheck {
     /// Call this in every turn, after entries were applied. Returns true once the member may serve.
     pub fn advance(&mut self, cx: &mut Context<'_>, out: &mut Outputs) -> Result<bool, Fault> {
         self.local.take_read(cx.jobs);
+        let counts = Counts::of(cx.member);
+        if counts != self.local.counts.1 {
+            self.local.counts = (cx.member.state().consistent_index(), counts);
+        }
         if self.caught_up.is_none() && cx.member.is_published() {
             let mvcc = cx.member.state().mvcc();
             self.caught_up = Some(CaughtUp {
@@ -212,6 +245,9 @@ impl RestoreCheck {
         if let Some(survey) = &mut self.survey {
             survey.on_response(token, response);
         }
+        if let Some(peer) = self.peers.values_mut().find(|peer| peer.status_token == Some(token)) {
+            (peer.status_token, peer.status) = (None, status::parse(response));
+        }
         let (next_ask_ms, reads_before) = (self.next_attempt_ms(cx), self.local.reads_begun);
         let Some(peer) = self.peers.values_mut().find(|peer| peer.token == Some(token)) else { return };
         (peer.token, peer.next_ask_ms) = (None, next_ask_ms);
@@ -244,6 +280,8 @@ impl RestoreCheck {
                 let timeout_ms = survey::timeout_ms(cx.member) * (1 + peer.timeouts);
                 (peer.token, peer.asked_ms) =
                     (Some(survey::ask(&voter.peer_urls, 0, timeout_ms, cx, out)), cx.now_ms);
+                peer.status_token =
+                    Some(status::get(&voter.peer_urls, status::PATH, String::new(), timeout_ms, cx, out));
             }
         }
     }
@@ -251,8 +289,17 @@ impl RestoreCheck {
     fn judge_answers(&mut self, caught_up: CaughtUp, cx: &mut Context<'_>) {
         let mut has_judged = false;
         for peer in self.peers.values_mut() {
-            let Some(answer) = peer.unjudged else { continue };
+            let Some(answer) = peer.unjudged.filter(|_| peer.status_token.is_none()) else { continue };
             let Some(verdict) = self.local.judge(answer, peer.asked_ms, caught_up, cx) else { continue };
+            let is_behind = |status: &Status| cx.member.state().consistent_index() < status.index;
+            if verdict == Verdict::Agrees && peer.status.as_ref().is_some_and(is_behind) {
+                continue;
+            }
+            peer.other_counts = None;
+            let verdict = match verdict {
+                Verdict::Agrees => peer.judge_counts(self.local.counts),
+                other => other,
+            };
             (peer.unjudged, peer.agrees, has_judged) = (None, verdict == Verdict::Agrees, true);
             peer.differences = match verdict {
                 Verdict::Agrees => None,
@@ -281,11 +328,16 @@ impl RestoreCheck {
         if let Some(mut survey) = self.survey.take_if(|survey| survey.is_complete()) {
             self.next_survey_ms = self.next_attempt_ms(cx);
             let differing = self.differing();
-            survey.hashes.retain(|id, _| differing.contains_key(id));
+            let counts = |id: &u64| self.peers[id].other_counts;
+            let is_common = |id| {
+                differing.keys().filter(|other| counts(other) == counts(&id)).count()
+                    >= survey::quorum(cx.member)
+            };
+            survey.hashes.retain(|id, _| differing.contains_key(id) && is_common(*id));
             if let Some(majority) = survey.majority_hash(cx.member) {
                 survey.hashes.retain(|_, hash| *hash == majority);
                 let evidence = format!(
-                    "this member was restored from a backup, and its keys differ from a majority's ({}); a restore must \
+                    "this member was restored from a backup, and its data differs from a majority's ({}); a restore must \
                      replace the data of all members",
                     survey::names(survey.hashes.into_keys(), cx.member)
                 );
@@ -316,7 +368,7 @@ impl RestoreCheck {
         log::error!(
             revision = member.state().revision(), "differing-peers" = survey::names(differing.keys().copied(), member),
             "peers-without-answer" = unknown, action, see = "docs/errors.md";
-            "not serving: this member was restored from a backup, and no majority of the voters has the same keys"
+            "not serving: this member was restored from a backup, and no majority of the voters has the same data"
         );
     }
 }

@@ -1,6 +1,7 @@
 //! The description of a process that a member serves on its peer port, and the way to ask a peer of the same cluster.
 
 use crate::{Context, Outputs, Response};
+use member::Member;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 pub const PATH: &str = "/quorate/process";
@@ -20,6 +21,22 @@ pub struct Process {
     pub has_corruption_checks: bool,
 }
 
+/// Describes the leases and users, which the hash of the keys does not cover. It is equal on all members at one index.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Counts {
+    pub leases: usize,
+    pub auth_revision: u64,
+    pub is_auth_enabled: bool,
+}
+
+impl Counts {
+    pub fn of(member: &Member) -> Counts {
+        let (leases, auth) = (member.state().leases(), member.state().auth());
+        Counts { leases: leases.len(), auth_revision: auth.revision(), is_auth_enabled: auth.is_enabled() }
+    }
+}
+
 /// The body of `GET /quorate/process`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -29,7 +46,10 @@ pub struct Status {
     pub process: u64,
     pub build: String,
     pub has_corruption_checks: bool,
+    /// The last entry that `revision` and `counts` include.
+    pub index: u64,
     pub revision: i64,
+    pub counts: Counts,
     /// True while a compaction has rows left to delete.
     pub is_compacting: bool,
 }
@@ -43,7 +63,9 @@ impl Status {
             process: process.number,
             build: process.build.clone(),
             has_corruption_checks: process.has_corruption_checks,
+            index: state.consistent_index(),
             revision: state.revision(),
+            counts: Counts::of(cx.member),
             is_compacting: state.mvcc().compactions_queued() > 0,
         }
     }

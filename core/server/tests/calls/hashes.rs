@@ -65,6 +65,27 @@ fn the_odd_member_asks_for_a_repair_after_the_second_mismatch() {
 }
 
 #[test]
+fn a_member_that_has_missed_the_last_write_does_not_pass_for_lagging() {
+    let mut hosts = Hosts::found("abc", checking);
+    hosts.put(0, "value?");
+    hosts.pass_seconds(1);
+    hosts.all[ODD].garbles_entries = true;
+    let compare = pb::Compare {
+        key: "k".into(),
+        target: pb::compare::CompareTarget::Value as i32,
+        target_union: Some(pb::compare::TargetUnion::Value("value?".into())),
+        ..Default::default()
+    };
+    let put = pb::request_op::Request::RequestPut(pb::PutRequest { key: "k".into(), ..Default::default() });
+    let success = vec![pb::RequestOp { request: Some(put) }];
+    hosts.call(0, "Txn", &pb::TxnRequest { compare: vec![compare], success, failure: Vec::new() });
+    hosts.pass_seconds(INTERVAL_S + 5);
+    assert_eq!([0, ODD].map(|host| hosts.all[host].member().state().revision()), [3, 2]);
+    assert_eq!(hosts.all[ODD].damage(), Some(Cause::Damage(Part::Database)));
+    assert!(hosts.all[..ODD].iter().all(|host| host.end.is_none()));
+}
+
+#[test]
 fn without_a_majority_there_is_only_an_alert() {
     expect_only_alert(&mut diverged("abc", &[1, 2], checking), &[2, 2, 2]);
 }

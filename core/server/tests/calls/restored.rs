@@ -115,6 +115,47 @@ fn the_member_with_another_backup_than_the_majority_never_serves() {
     }
 }
 
+/// Returns three backups with equal keys, and with none, one and two leases.
+fn backups_with_leases() -> [Vec<u8>; 3] {
+    let mut hosts = Hosts::found("z", |_| {});
+    hosts.put(0, "1");
+    [1, 2, 3].map(|id| {
+        let backup = backup(&mut hosts);
+        hosts.call(0, "LeaseGrant", &pb::LeaseGrantRequest { id, ttl: 900 });
+        backup
+    })
+}
+
+#[test]
+fn backups_that_differ_only_in_leases_are_told_apart() {
+    let [none, one, two] = backups_with_leases();
+    let mut hosts = restore_all(&[&none, &one, &one]);
+    hosts.until(|all| all[0].end.is_some() && all[1..].iter().all(|host| host.accepts_clients));
+    assert_eq!((hosts.all[0].damage(), hosts.all[0].accepts_clients), (FORGOT_LOG, false));
+
+    let mut hosts = restore_all(&[&none, &one, &two]);
+    hosts.pass_seconds(90);
+    assert!(hosts.all.iter().all(|host| host.end.is_none() && !host.accepts_clients));
+}
+
+#[test]
+fn a_late_member_is_judged_by_its_leases_after_catching_up() {
+    let [none, one, _] = backups_with_leases();
+    for (backup, damage) in [(&one, None), (&none, FORGOT_LOG)] {
+        let mut hosts = restore_all(&[&one, &one]);
+        hosts.until(|all| all.iter().all(|host| host.accepts_clients));
+        hosts.call(0, "LeaseGrant", &pb::LeaseGrantRequest { id: 7, ttl: 900 });
+        let late = restore(&mut hosts, 'c', backup);
+        hosts.until(|all| all[late].accepts_clients || all[late].end.is_some());
+        // A snapshot from the leader would also have made the member equal.
+        let is_equal = hosts.all[late].member().state().leases().len() == 2;
+        assert_eq!(
+            (hosts.all[late].damage(), hosts.all[late].accepts_clients),
+            (damage.filter(|_| !is_equal), is_equal)
+        );
+    }
+}
+
 #[test]
 fn without_an_agreeing_majority_no_member_serves_or_gives_up_its_data() {
     let [old, middle, new] = [&["1"][..], &["1", "2"], &["1", "2", "3"]].map(backup_of);
