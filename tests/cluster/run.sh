@@ -16,7 +16,7 @@ oracle=${QUORATE_ORACLE:-$target/oracle}
 go=${1:-$oracle}
 
 # The default commit for --roll. Before changing a format or the peer protocol, set it to the last commit of `main`.
-PREVIOUS=8bd11579140b12a746322e3b27323dea3b82edf4
+PREVIOUS=aa69213431ebba1e63081a31d32e4cbebae48837
 
 say() { echo "cluster: $*"; }
 
