@@ -170,8 +170,10 @@ impl Contacts {
             format!("{} {condition}", contact.name())
         };
         format!(
-            "the other members show no intact majority with a leader ({}); start them or repair the network. If a \
-             majority is damaged or lost for good, run `etcdctl cluster recover` on an intact member, or restore a backup",
+            "the other members show no intact majority with a leader ({}). An election ends this wait; otherwise start \
+             them or repair the network. Only if a majority is damaged or lost for good, compare the revisions of all \
+             members' databases with `etcdutl snapshot status`, and then run `etcdctl cluster recover` on an intact \
+             member, or restore a newer database or backup",
             self.0.iter().map(describe).collect::<Vec<_>>().join(", ")
         )
     }

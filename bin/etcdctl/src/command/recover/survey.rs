@@ -45,6 +45,12 @@ async fn explain_missing_report(session: &Session, endpoint: &str) -> String {
             "{endpoint} does not answer like a member.\nGive the members' own client URLs in --endpoints."
         );
     }
+    if has("quorate_member_repairing{") {
+        return format!(
+            "{endpoint} is damaged and waits for a repair, so it is no survivor.\nLeave it out of --endpoints, and name \
+             it in --lost. Its database may still be newer than the survivors'; see docs/recovery.md."
+        );
+    }
     if has("etcd_server_has_leader 1") && !has("etcd_server_is_learner 1") {
         return format!("{endpoint} {HAS_LEADER}");
     }
