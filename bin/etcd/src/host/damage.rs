@@ -53,6 +53,8 @@ pub fn advance(progress: Progress, unix_ms: u64, metrics: &Metrics) {
 /// Updates the gauges before a scrape. The member's own series always exist.
 pub fn observe(server: &Server, metrics: &Metrics) {
     metrics.last_repair.with([]);
+    metrics.hash_comparisons.with([]);
+    metrics.hash_mismatches.with([]);
     metrics.repairing.clear();
     let own = hex(server.member().settings().member_id);
     Step::ALL.iter().for_each(|step| metrics.repairing.with([&own, step.label()]).set(0));
