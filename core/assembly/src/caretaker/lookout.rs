@@ -3,7 +3,7 @@
 //!
 //! A member with a leader asks too while a voter is missing. An operator may have recovered the cluster from that voter.
 
-use super::{Context, Event};
+use super::{Context, Event, step::placeholder_urls};
 use crate::{
     Addresses, Auto, LOOKUP_TIMEOUTS, Urls,
     protocol::{Plan, Query},
@@ -65,7 +65,12 @@ impl Lookout {
         let (now_ms, election_ms) = (cx.now_ms, cx.election_ms());
         // A member that has moved may hear the leader, but get no snapshot until the leader learns its address.
         let is_published = cx.member.is_published();
-        let has_leader = is_published && cx.seen.live_leader(cx.member).is_some();
+        // It cannot answer a leader that has moved too and released its address, so it looks for that leader.
+        let has_no_address = |id| {
+            let peer = cx.member.state().members().get(id).filter(|_| id != cx.member.settings().member_id);
+            peer.is_some_and(|peer| peer.peer_urls == placeholder_urls(id))
+        };
+        let has_leader = is_published && cx.seen.live_leader(cx.member).is_some_and(|id| !has_no_address(id));
         if has_leader {
             // The addresses will be out of date at the next loss of the leader. An ordinary election needs no lookup.
             (self.addresses, self.next_lookup_ms) = (Vec::new(), now_ms + election_ms);
