@@ -17,7 +17,7 @@ fn save(dir: &Path, term: u64, index: u64) -> raftpb::Snapshot {
 
 #[test]
 fn loads_the_newest_snapshot_that_the_log_records() {
-    let dir = scratch("newest");
+    let dir = scratch("newest-snap");
     let old = save(&dir, 2, 0x10);
     let new = save(&dir, 2, 0x20);
     save(&dir, 3, 0x18);
