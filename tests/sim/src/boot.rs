@@ -1,15 +1,37 @@
 //! The configuration of a simulated member. Its limits are low, so that even a small workload exceeds them and tests
 //! what the server does then.
 
+use crate::users;
+use api::auth::tokens::Kind;
 use member::{
+    auto_compaction::Policy,
     corruption::Intervals,
     restart::{Bootstrap, Layout},
 };
 use server::Config;
-use std::path::PathBuf;
+use std::{path::PathBuf, sync::Arc};
 
 /// Limit on the bytes that a stream's client has not read yet. A few watch events reach it.
 pub const BACKLOG_BYTES_MAX: usize = 512;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Tokens {
+    Simple,
+    Signed,
+}
+
+/// The settings that only liveness runs change.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Features {
+    /// The kind of token, if authentication is on.
+    pub tokens: Option<Tokens>,
+    pub auto_compaction: Option<Policy>,
+    pub quota_bytes: Option<u64>,
+    /// The changes at which a batch is full. With a few, the backlog of a hung database fills within seconds.
+    pub batch_changes_max: Option<usize>,
+    /// How far the machine's wall clock is ahead, in milliseconds.
+    pub wall_error_ms: i64,
+}
 
 /// The settings that differ between seeds and machines.
 #[derive(Clone, Debug)]
@@ -28,6 +50,7 @@ pub struct Boot {
     pub trim_entries: u64,
     pub log_bytes_max: u64,
     pub corruption_checks: Intervals,
+    pub features: Features,
 }
 
 impl Boot {
@@ -43,6 +66,11 @@ impl Boot {
                 log_bytes_max: self.log_bytes_max,
                 entry_keys_max: 2,
                 free_bytes_min: 16 << 10,
+                quota_bytes: self.features.quota_bytes.or(defaults.member.quota_bytes),
+                batch_changes_max: self
+                    .features
+                    .batch_changes_max
+                    .unwrap_or(defaults.member.batch_changes_max),
                 ..defaults.member
             },
             api: api::Config {
@@ -52,6 +80,10 @@ impl Boot {
                 progress_interval_ms: 700,
                 // Test both values of this setting, on different members. Neither value may let a lease expire early.
                 renews_before_apply: member_id.is_multiple_of(2),
+                tokens: self.features.tokens.map_or(Kind::None, |tokens| match tokens {
+                    Tokens::Simple => Kind::Simple { ttl_ms: 1000 * users::TOKEN_TTL_S },
+                    Tokens::Signed => Kind::Signed(Arc::new(users::PlainTokens)),
+                }),
                 ..defaults.api
             },
             upkeep: upkeep::Config {
@@ -78,6 +110,7 @@ impl Boot {
             assembly: self.assembly.clone(),
             raft: member::raft::NodeConfig { seed, ..defaults.raft },
             corruption_checks: self.corruption_checks,
+            auto_compaction: self.features.auto_compaction,
             purge_interval_ms: 4000,
             ..defaults
         }

@@ -45,12 +45,12 @@ pub struct Client {
 }
 
 impl Client {
-    pub fn new(id: u64, fills: u64, fill_bytes: usize, draw: &mut Rng) -> Client {
+    pub fn new(id: u64, fills: u64, fill_bytes: usize, think_min: Micros, draw: &mut Rng) -> Client {
         Client {
             id,
             slot: 0,
             puts: 0,
-            think_max: [2, 20, 100, 300][draw.below(4) as usize] * MS,
+            think_max: think_min.max([2, 20, 100, 300][draw.below(4) as usize] * MS),
             current: None,
             fills,
             fill_bytes,

@@ -105,7 +105,7 @@ fn swap(key: Bytes, expected: i64, value: Bytes) -> Request {
 /// Converts a response to an outcome for the history. Returns an error if the response is inconsistent.
 pub fn outcome(call: &Call, form: RequestForm, response: &CallResult) -> Result<Outcome, String> {
     match response {
-        CallResult::Lost => return Ok(Outcome::Unknown),
+        CallResult::Lost | CallResult::Full => return Ok(Outcome::Unknown),
         CallResult::NotDone(_) => return Ok(Outcome::Failed),
         CallResult::Done(_) => {}
     }

@@ -7,6 +7,8 @@
 //! `world` is the event loop, `process` is one run of a member, and [`plan`] holds a seed's parameters. The actors are
 //! `client`, `watcher`, `keeper` and `operator`. [`plant`] injects bugs that the simulation must find.
 //!
+//! In a [`liveness`] run some faults stay, and a `probe` on each healthy member must make progress.
+//!
 //! [`fleet`] is a second event loop over the same processes, for clusters that assemble and repair themselves.
 
 mod backup;
@@ -17,11 +19,13 @@ pub mod fleet;
 mod form;
 mod keeper;
 pub mod lie;
+pub mod liveness;
 mod machine;
 mod network;
 mod operator;
 pub mod plan;
 pub mod plant;
+mod probe;
 mod process;
 mod promise;
 mod rpc;
@@ -31,8 +35,9 @@ mod stages;
 mod trace;
 mod transfer;
 mod unsynced;
+mod users;
 mod watcher;
 mod world;
 
 pub use trace::Print;
-pub use world::{Ending, Report, run, run_lying};
+pub use world::{Ending, Report, run, run_liveness, run_lying};

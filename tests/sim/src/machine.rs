@@ -7,6 +7,7 @@ use crate::{
     process::Process,
     promise::Promise,
     schedule::Micros,
+    stages::DiskPace,
     unsynced::Unsynced,
 };
 use disk::{
@@ -54,6 +55,7 @@ pub struct Machine {
     pub paused_until: Micros,
     /// The injected disk fault. While it is set, a process failure is not a violation.
     pub disk_fault: Option<DiskFault>,
+    pub pace: DiskPace,
     pub plant: Plant,
     pub has_served: bool,
     /// A copy of the disk from an earlier time, at which the member had served.
@@ -84,6 +86,7 @@ impl Machine {
             leaderless_since: None,
             paused_until: 0,
             disk_fault: None,
+            pace: DiskPace::default(),
             plant: Plant::new(bug),
             has_served: false,
             earlier_disk: None,

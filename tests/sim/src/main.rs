@@ -1,9 +1,10 @@
 //! Runs seeds: a range of them on several threads, or one with its trace.
 //!
 //! `sim --seeds FROM..TO [--jobs N]`, `sim --seed N [--story | --trace] [--bug NAME]`. Ends with status 1 when a seed
-//! fails. `--lying VOTERS` makes the disks lie. `--assembly` simulates hosts that found and repair their cluster themselves, and takes `--scenario NAME`.
+//! fails. `--lying VOTERS` makes the disks lie. `--liveness` lets faults stay, and demands progress of the healthy
+//! members. `--assembly` simulates hosts that found and repair their cluster themselves, and takes `--scenario NAME`.
 
-use sim::{Ending, Print, Report, fleet, lie::Lie, plan::FaultKind, plant::Bug};
+use sim::{Ending, Print, Report, fleet, lie::Lie, liveness::Ailment, plan::FaultKind, plant::Bug};
 use std::{
     collections::BTreeMap,
     fmt::Debug,
@@ -25,6 +26,7 @@ struct Arguments {
     jobs: usize,
     print: Print,
     is_assembly: bool,
+    is_liveness: bool,
     lying_voters: Option<usize>,
     bug: Option<String>,
     scenario: Option<String>,
@@ -37,6 +39,7 @@ fn arguments() -> Result<Arguments, String> {
         jobs: 2,
         print: Print::Nothing,
         is_assembly: false,
+        is_liveness: false,
         lying_voters: None,
         bug: None,
         scenario: None,
@@ -58,6 +61,7 @@ fn arguments() -> Result<Arguments, String> {
                 (parsed.from, parsed.to) = (number(from)?, number(to)?);
             }
             "--assembly" => parsed.is_assembly = true,
+            "--liveness" => parsed.is_liveness = true,
             "--lying" => match number(&value()?)? {
                 voters @ 3..=7 => parsed.lying_voters = Some(voters as usize),
                 voters => return Err(format!("--lying takes 3 to 7 voters, not {voters}")),
@@ -66,6 +70,9 @@ fn arguments() -> Result<Arguments, String> {
             "--scenario" => (parsed.is_assembly, parsed.scenario) = (true, Some(value()?)),
             _ => return Err(format!("unknown flag {flag}")),
         }
+    }
+    if parsed.is_liveness && (parsed.is_assembly || parsed.lying_voters.is_some()) {
+        return Err("--liveness excludes --assembly and --lying".into());
     }
     Ok(parsed)
 }
@@ -136,6 +143,35 @@ impl Totals {
     }
 }
 
+/// The totals of `--liveness`.
+#[derive(Debug, Default)]
+struct LivenessTotals {
+    steps: u64,
+    leaders: u64,
+    ailments: BTreeMap<Ailment, u64>,
+    slow_runs: u64,
+    wait_percent_max: u64,
+    logins: u64,
+    refused_puts: u64,
+    clock_steps: u64,
+}
+
+impl LivenessTotals {
+    fn add(&mut self, report: &Report) {
+        self.steps += report.steps;
+        self.leaders += report.leaders;
+        report
+            .ailments
+            .iter()
+            .for_each(|(ailment, count)| *self.ailments.entry(*ailment).or_default() += count);
+        self.slow_runs += report.slow_runs;
+        self.wait_percent_max = self.wait_percent_max.max(report.wait_percent_max);
+        self.logins += report.logins;
+        self.refused_puts += report.refused_puts;
+        self.clock_steps += report.clock_steps;
+    }
+}
+
 /// The totals of `--assembly`.
 #[derive(Debug, Default)]
 struct FleetTotals {
@@ -160,6 +196,7 @@ fn run_seeds<T: Debug + Default + Send>(
     run: impl Fn(u64, &Mutex<T>) -> Option<String> + Sync,
 ) -> bool {
     let mut replay = format!("{REPLAY}{}", if arguments.is_assembly { " --assembly" } else { "" });
+    replay.extend(arguments.is_liveness.then_some(" --liveness"));
     replay.extend(arguments.scenario.iter().map(|name| format!(" --scenario {name}")));
     replay.extend(arguments.lying_voters.iter().map(|voters| format!(" --lying {voters}")));
     replay.extend(arguments.bug.iter().map(|name| format!(" --bug {name}")));
@@ -200,6 +237,13 @@ fn simulate(arguments: &Arguments) -> Result<bool, String> {
         }));
     }
     let bug = named(arguments.bug.as_deref(), &Bug::ALL)?;
+    if arguments.is_liveness {
+        return Ok(run_seeds(arguments, |seed, totals: &Mutex<LivenessTotals>| {
+            let report = sim::run_liveness(seed, bug, arguments.print);
+            totals.lock().expect("no panic while held").add(&report);
+            report.violation
+        }));
+    }
     Ok(run_seeds(arguments, |seed, totals: &Mutex<Totals>| {
         let report = sim::run_lying(seed, arguments.lying_voters, bug, arguments.print);
         totals.lock().expect("no panic while held").add(&report);

@@ -78,17 +78,22 @@ impl Network {
         self.cut.contains(&link)
     }
 
+    /// The extra delay of a slow link at `now`.
+    pub fn delay(&self, link: Link, now: Micros) -> Micros {
+        match self.slow.get(&link) {
+            None => 0,
+            Some(Slow::By(time)) => *time,
+            Some(Slow::More { since }) => (now - since) / 2,
+        }
+    }
+
     /// Returns the arrival times of a message that is sent at `now`: none if it is lost, and two if it is duplicated.
     /// Only a `repeatable` message can be duplicated.
     pub fn send(&mut self, link: Link, now: Micros, repeatable: bool, draw: &mut Rng) -> Vec<Micros> {
         if self.cut.contains(&link) || draw.permille(self.link_quality.lost_permille) {
             return Vec::new();
         }
-        let slow = match self.slow.get(&link) {
-            None => 0,
-            Some(Slow::By(time)) => *time,
-            Some(Slow::More { since }) => (now - since) / 2,
-        };
+        let slow = self.delay(link, now);
         let mut arrivals = vec![now + slow + draw.between(50, self.link_quality.delay_max)];
         if !draw.permille(self.link_quality.reordered_permille) {
             let last = self.last.entry(link).or_default();

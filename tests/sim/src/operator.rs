@@ -34,6 +34,7 @@ enum PendingCall {
 pub struct Operator {
     reconfigures: bool,
     compacts: bool,
+    pub moves_leader: bool,
     voters_min: usize,
     added: usize,
     /// Calls in flight and their machines. Only hash calls run concurrently.
@@ -44,7 +45,15 @@ pub struct Operator {
 
 impl Operator {
     pub fn new(reconfigures: bool, compacts: bool, voters_min: usize) -> Operator {
-        Operator { reconfigures, compacts, voters_min, added: 0, pending: BTreeMap::new(), unsure: false }
+        Operator {
+            reconfigures,
+            compacts,
+            moves_leader: true,
+            voters_min,
+            added: 0,
+            pending: BTreeMap::new(),
+            unsure: false,
+        }
     }
 
     pub fn wake(&mut self, scene: &mut Scene<'_>) {
@@ -56,7 +65,7 @@ impl Operator {
         let Some(slot) = scene.any_up().filter(|_| self.pending.is_empty()) else { return };
         match scene.draw.below(12) {
             0..=3 if self.reconfigures => self.reconfigure(slot, scene),
-            4 => self.transfer(scene),
+            4 if self.moves_leader => self.transfer(scene),
             5..=6 if self.compacts => self.compact(slot, scene),
             7 => self.send(slot, PendingCall::Other, Request::Defragment(pb::DefragmentRequest {}), scene),
             8 => {

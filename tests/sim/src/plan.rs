@@ -2,6 +2,7 @@
 
 use crate::{
     lie::Lie,
+    liveness::{Liveness, Trouble},
     network::LinkQuality,
     plant::Bug,
     schedule::{MS, Micros, SECOND},
@@ -104,6 +105,8 @@ pub struct Plan {
     pub trim_entries: u64,
     /// Limit on a member's in-memory log, in bytes. A typical entry here has about a hundred bytes.
     pub log_bytes_max: u64,
+    /// Set if faults stay after `duration`.
+    pub liveness: Option<Liveness>,
 }
 
 impl Plan {
@@ -141,6 +144,7 @@ impl Plan {
             tears_commit: false,
             lies: Vec::new(),
             damages_majority: false,
+            liveness: None,
         };
         if draw.percent(2) {
             plan.use_large_values();
@@ -160,6 +164,23 @@ impl Plan {
         (self.duration, self.damages_majority) = (self.duration.max(12 * SECOND), draw.percent(15));
         // Removing one of three voters would leave no intact majority beside a damaged one.
         self.reconfigures &= voters > 3;
+    }
+
+    /// Turns the plan into a liveness run: a few seconds of passing faults, and then the faults that stay.
+    pub fn add_liveness(&mut self, draw: &mut Rng) {
+        self.initial_members = if draw.percent(70) { 3 } else { 5 };
+        let liveness = Liveness::draw(self.initial_members, draw);
+        (self.reconfigures, self.tears_commit, self.filled) = (false, false, 0);
+        (self.clients, self.watchers, self.keepers) = (2, 1, self.keepers.min(2));
+        self.duration = draw.between(2, 6) * SECOND;
+        // These faults take longer than that.
+        let long = [FaultKind::LateAndMute, FaultKind::LongIsolation, FaultKind::Shutdown];
+        self.faults.retain(|fault| !long.contains(fault));
+        if liveness.features.quota_bytes.is_some() || matches!(liveness.trouble, Trouble::SlowDisks(_)) {
+            // The log in memory must hold the writes that all clients make during a few syncs.
+            self.log_bytes_max = self.log_bytes_max.max(16 << 10);
+        }
+        self.liveness = Some(liveness);
     }
 
     /// The number of voters below which the operator removes none.

@@ -12,7 +12,7 @@ use crate::{
     promise::Promise,
     rpc::{CallId, Frame},
     schedule::{MS, Micros},
-    stages::{CommitStage, LogStage, ReadStage},
+    stages::{CommitStage, DiskPace, LogStage, ReadStage},
 };
 use call::{
     HttpResponse,
@@ -25,6 +25,9 @@ use seeded::Rng;
 use server::{Exit, JobResult, PeerEvent, Server};
 use std::{collections::VecDeque, sync::Arc};
 use upkeep::repair::{self, Files, StartError, StartOptions, Step};
+
+/// The Unix time at which a simulation starts, in milliseconds.
+const EPOCH_MS: u64 = 1_800_000_000_000;
 
 /// A scheduled event inside a process.
 #[derive(Debug)]
@@ -99,11 +102,17 @@ struct Clock {
     fast_ppm: i64,
     /// The clock's reading at the simulated time `started`.
     origin_ms: u64,
+    /// How far the wall clock is ahead. A step of the wall clock changes this, and not the monotonic reading.
+    wall_error_ms: i64,
 }
 
 impl Clock {
     fn ms(&self, now: Micros) -> u64 {
         self.origin_ms + (now - self.started) * self.rate_ppm() / 1_000_000_000
+    }
+
+    fn unix_ms(&self, now: Micros) -> u64 {
+        (EPOCH_MS + self.ms(now)).saturating_add_signed(self.wall_error_ms)
     }
 
     /// Returns the first simulated time at which the clock reads `ms`.
@@ -148,21 +157,27 @@ impl Process {
     pub fn start(disk: &Arc<dyn Disk>, boot: &Boot, cx: &mut Cx<'_>) -> Result<Process, StartError> {
         let (layout, beginning) = (boot::layout(), || Ok(boot.beginning.clone()));
         let files = Files { disk: disk.clone(), layout: layout.clone() };
+        let clock = Clock {
+            started: cx.now,
+            fast_ppm: boot.fast_ppm,
+            origin_ms: cx.now / MS + 1,
+            wall_error_ms: boot.features.wall_error_ms,
+        };
         let options = StartOptions {
             bolt: boot::bolt_options(),
             state: boot::state_options(),
             forces_new_cluster: false,
             repairs_max: usize::MAX,
-            unix_ms: cx.now / MS,
+            unix_ms: clock.unix_ms(cx.now),
             seeds: boot.seeds.clone(),
         };
         cx.plant.before_start(&files);
         let (mut opened, repair) = repair::open(&files, &options, beginning, |_| Ok(boot.ids))?;
         cx.plant.opened(&mut opened, &files);
         let promise = Promise::of_log(&opened.log);
-        let clock = Clock { started: cx.now, fast_ppm: boot.fast_ppm, origin_ms: cx.now / MS + 1 };
         let mut config = boot.config(opened.member_id, opened.cluster_id, cx.draw.number());
         config.upkeep.repair = repair;
+        config.api.unix_origin_ms = clock.unix_ms(cx.now) - clock.ms(cx.now);
         // In production, a removed member that restarts dials its peers at once, and they respond that it was removed.
         // The simulation has no dialling, so it queues that event here.
         let removed = opened.state.members().is_removed(opened.member_id).then_some(PeerEvent::Removed);
@@ -231,6 +246,16 @@ impl Process {
     /// Delays the next write of the log.
     pub fn hang_log(&mut self, hang: Micros) {
         self.host.log.hang(hang);
+    }
+
+    /// Sets the duration of the jobs that start from now on.
+    pub fn set_pace(&mut self, pace: DiskPace, cx: &mut Cx<'_>) {
+        (self.host.log.pace, self.host.commit.pace) = (pace.log, pace.database);
+        self.plan_turn(cx.now, cx);
+    }
+
+    pub fn set_wall_error(&mut self, error_ms: i64) {
+        self.host.clock.wall_error_ms = error_ms;
     }
 
     pub fn on_peer_event(&mut self, event: PeerEvent, cx: &mut Cx<'_>) {

@@ -54,6 +54,13 @@ requests! {
     Lock LockRequest, "/v3lockpb.Lock/Lock",
     Unlock UnlockRequest, "/v3lockpb.Lock/Unlock",
     Snapshot pb::SnapshotRequest, "/etcdserverpb.Maintenance/Snapshot",
+    Authenticate pb::AuthenticateRequest, "/etcdserverpb.Auth/Authenticate",
+    AuthEnable pb::AuthEnableRequest, "/etcdserverpb.Auth/AuthEnable",
+    AuthDisable pb::AuthDisableRequest, "/etcdserverpb.Auth/AuthDisable",
+    UserAdd pb::AuthUserAddRequest, "/etcdserverpb.Auth/UserAdd",
+    UserGrantRole pb::AuthUserGrantRoleRequest, "/etcdserverpb.Auth/UserGrantRole",
+    RoleAdd pb::AuthRoleAddRequest, "/etcdserverpb.Auth/RoleAdd",
+    RoleGrantPermission pb::AuthRoleGrantPermissionRequest, "/etcdserverpb.Auth/RoleGrantPermission",
 }
 
 impl Request {
@@ -94,6 +101,8 @@ pub enum CallResult {
     Done(Vec<Bytes>),
     /// The call was refused with this error and had no effect.
     NotDone(String),
+    /// The quota was exceeded. As in etcd, the write may have been applied all the same.
+    Full,
     /// The outcome is unknown: the call timed out, the member had no leader, or the connection broke.
     Lost,
 }
@@ -103,6 +112,8 @@ impl CallResult {
         let unsure = ["timed out", "deadline exceeded", "no leader"];
         if unsure.iter().any(|text| status.message.contains(text)) {
             CallResult::Lost
+        } else if status.message.ends_with("database space exceeded") {
+            CallResult::Full
         } else {
             CallResult::NotDone(status.message)
         }
@@ -123,6 +134,7 @@ impl fmt::Display for CallResult {
                 write!(f, "{} messages, {bytes} bytes", messages.len())
             }
             CallResult::NotDone(why) => write!(f, "not done: {why}"),
+            CallResult::Full => write!(f, "database space exceeded"),
             CallResult::Lost => write!(f, "lost"),
         }
     }

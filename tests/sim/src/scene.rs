@@ -10,12 +10,15 @@ use crate::{
 };
 use seeded::Rng;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Actor {
     Client(usize),
     Watcher(usize),
     Keeper(usize),
     Operator,
+    /// The probe of the machine with this index.
+    Probe(usize),
+    Administrator,
 }
 
 /// A machine as seen from outside.
@@ -63,6 +66,11 @@ pub enum Act {
         reads: bool,
     },
     HangUp(CallId),
+    /// Sends this token with the actor's further calls. The actors that never log in use root's latest token.
+    LogIn {
+        token: String,
+        is_root: bool,
+    },
 }
 
 /// An actor's view of the world during one event, and the actions that it has requested.

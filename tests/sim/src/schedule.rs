@@ -32,6 +32,11 @@ impl<E> Schedule<E> {
         self.events.pop_first().map(|((time, made), event)| (time, made, event))
     }
 
+    /// Cancels the events for which `keeps` returns false.
+    pub fn retain(&mut self, keeps: impl Fn(&E) -> bool) {
+        self.events.retain(|_, event| keeps(event));
+    }
+
     /// Requeues a popped event at a later time, with its original sequence number.
     pub fn postpone(&mut self, time: Micros, made: u64, event: E) {
         self.events.insert((time, made), event);

@@ -32,6 +32,33 @@ fn disk_time(draw: &mut Rng) -> Micros {
     }
 }
 
+/// How long the syncs of a file take.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Pace {
+    #[default]
+    Fast,
+    /// A sync takes between four fifths of this time and all of it.
+    Slow(Micros),
+    /// No further job starts.
+    Hung,
+}
+
+impl Pace {
+    /// Draws the duration of a job that makes this many syncs.
+    fn job_time(self, syncs: u64, draw: &mut Rng) -> Micros {
+        match self {
+            Pace::Slow(sync) => syncs * draw.between(sync * 4 / 5, sync),
+            Pace::Fast | Pace::Hung => disk_time(draw),
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct DiskPace {
+    pub log: Pace,
+    pub database: Pace,
+}
+
 #[derive(Debug)]
 enum Log {
     ToDo(Vec<LogJob>),
@@ -48,6 +75,7 @@ pub struct LogStage {
     preparing: Option<PathBuf>,
     /// Extra latency for the next write.
     hang: Micros,
+    pub pace: Pace,
     pub promise: Promise,
 }
 
@@ -61,6 +89,7 @@ impl LogStage {
             running: None,
             preparing: None,
             hang: 0,
+            pace: Pace::Fast,
             promise,
         }
     }
@@ -71,12 +100,12 @@ impl LogStage {
 
     /// Starts all queued jobs and returns their duration. Returns `None` if the writer is busy or has no jobs.
     pub fn begin(&mut self, draw: &mut Rng) -> Result<Option<Micros>, Fault> {
-        if self.running.is_some() || self.queue.is_empty() {
+        if self.running.is_some() || self.queue.is_empty() || self.pace == Pace::Hung {
             return Ok(None);
         }
         let jobs = std::mem::take(&mut self.queue);
         self.running = Some(if draw.percent(50) { Log::ToDo(jobs) } else { Log::Done(self.write(jobs)?) });
-        Ok(Some(disk_time(draw) + std::mem::take(&mut self.hang)))
+        Ok(Some(self.pace.job_time(1, draw) + std::mem::take(&mut self.hang)))
     }
 
     pub fn hang(&mut self, hang: Micros) {
@@ -92,6 +121,7 @@ impl LogStage {
 
     /// Completes all queued jobs at once, as a process does before it exits.
     pub fn finish(&mut self, draw: &mut Rng) -> Result<(), Fault> {
+        self.pace = Pace::Fast;
         while self.running.is_some() || !self.queue.is_empty() {
             self.begin(draw)?;
             self.end()?;
@@ -148,6 +178,7 @@ pub struct CommitStage {
     committer: Option<Committer>,
     queue: VecDeque<Work>,
     running: Option<Commit>,
+    pub pace: Pace,
 }
 
 impl CommitStage {
@@ -157,7 +188,15 @@ impl CommitStage {
         bolt: bolt::Options,
         committer: Committer,
     ) -> CommitStage {
-        CommitStage { disk, layout, bolt, committer: Some(committer), queue: VecDeque::new(), running: None }
+        CommitStage {
+            disk,
+            layout,
+            bolt,
+            committer: Some(committer),
+            queue: VecDeque::new(),
+            running: None,
+            pace: Pace::Fast,
+        }
     }
 
     /// Deletes old log segments and snapshot files.
@@ -179,7 +218,7 @@ impl CommitStage {
 
     /// Starts the next job and returns its duration. Returns `None` if the committer is busy or has no job.
     pub fn begin(&mut self, draw: &mut Rng) -> Result<Option<Micros>, Fault> {
-        if self.running.is_some() {
+        if self.running.is_some() || self.pace == Pace::Hung {
             return Ok(None);
         }
         let defragments = self.committer.as_ref().is_some_and(Committer::is_defragmenting);
@@ -188,7 +227,8 @@ impl CommitStage {
         let Some(work) = next else { return Ok(None) };
         self.running =
             Some(if draw.percent(50) { Commit::ToDo(work) } else { Commit::Done(self.work(work)?) });
-        Ok(Some(disk_time(draw)))
+        // A commit syncs its pages, and then its meta page.
+        Ok(Some(self.pace.job_time(2, draw)))
     }
 
     pub fn end(&mut self) -> Result<Option<JobResult>, Fault> {
@@ -200,6 +240,7 @@ impl CommitStage {
 
     /// Completes all queued jobs at once, as a process does before it exits.
     pub fn finish(&mut self, draw: &mut Rng) -> Result<(), Fault> {
+        self.pace = Pace::Fast;
         while self.running.is_some() || !self.queue.is_empty() {
             self.begin(draw)?;
             self.end()?;

@@ -6,6 +6,7 @@ use crate::{
     rpc::{CallId, Request},
     scene::{Act, Scene},
     schedule::{Micros, SECOND},
+    users,
 };
 use bytes::Bytes;
 use history::{
@@ -112,6 +113,9 @@ impl Watcher {
             self.next = response.compact_revision + 1;
             let fresh = WatchHistory { start: self.next, received: Vec::new(), ..self.watched.clone() };
             self.past.push(std::mem::replace(&mut self.watched, fresh));
+        } else if response.canceled && users::is_refused_token(&response.cancel_reason) {
+            scene.acts.push(Act::HangUp(call));
+            self.stream = None;
         } else if response.canceled {
             scene
                 .evidence

@@ -8,6 +8,7 @@ mod calls;
 mod closing;
 mod duties;
 mod fault;
+mod lasting;
 mod lies;
 mod machines;
 mod peer_requests;
@@ -19,17 +20,20 @@ use crate::{
     evidence::Evidence,
     keeper::{self, Keeper},
     lie::{Exemption, Lie},
+    liveness::Ailment,
     machine::Machine,
     network::Network,
     operator::Operator,
     plan::{FaultKind, Plan},
     plant::Bug,
+    probe::Probe,
     process::Due,
     rpc::{CallId, Frame},
     scene::Actor,
     schedule::{MS, Micros, SECOND, Schedule},
     trace::{Print, Trace},
     transfer::Transfer,
+    users::Administrator,
     watcher::Watcher,
 };
 use call::peer::{ReceivedResponse, Request, RequestError, RequestId};
@@ -100,7 +104,8 @@ enum Event {
     Heal,
     Fault,
     Lie,
-    /// The workload ends and the final checks begin.
+    StepWallClock,
+    /// The time of the passing faults is over.
     Close,
 }
 
@@ -146,6 +151,15 @@ pub struct Report {
     pub database_repairs: u64,
     pub log_repairs: u64,
     pub ending: Option<Ending>,
+    pub ailments: BTreeMap<Ailment, u64>,
+    /// 1 if all disks were slow.
+    pub slow_runs: u64,
+    /// The longest wait of a healthy member's probe, in percent of its bound.
+    pub wait_percent_max: u64,
+    pub logins: u64,
+    /// Puts of probes that the quota refused.
+    pub refused_puts: u64,
+    pub clock_steps: u64,
 }
 
 #[derive(Debug)]
@@ -153,6 +167,8 @@ pub struct World {
     plan: Plan,
     bug: Option<Bug>,
     now: Micros,
+    /// When the actors started.
+    started: Micros,
     schedule: Schedule<Event>,
     /// The seeded random number generator.
     draw: Rng,
@@ -164,6 +180,10 @@ pub struct World {
     watchers: Vec<Watcher>,
     keepers: Vec<Keeper>,
     operator: Operator,
+    probes: Vec<Probe>,
+    administrator: Administrator,
+    /// The tokens of the actors that log in. Root's latest token is the administrator's.
+    tokens: BTreeMap<Actor, String>,
     evidence: Evidence,
     /// The client API's method table. Calls refer to methods by index.
     methods: Vec<call::Method>,
@@ -189,6 +209,18 @@ pub fn run_lying(seed: u64, voters: Option<usize>, bug: Option<Bug>, print: Prin
     if let Some(voters) = voters {
         plan.add_lies(voters, &mut draw);
     }
+    run_plan(plan, bug, draw, print)
+}
+
+/// Like [`run`], but some faults stay, and the clients of the healthy members must make progress.
+pub fn run_liveness(seed: u64, bug: Option<Bug>, print: Print) -> Report {
+    let mut draw = Rng::new(seed);
+    let mut plan = Plan::draw(&mut draw.fork());
+    plan.add_liveness(&mut draw);
+    run_plan(plan, bug, draw, print)
+}
+
+fn run_plan(mut plan: Plan, bug: Option<Bug>, draw: Rng, print: Print) -> Report {
     if let Some(bug) = bug {
         plan.provoke(bug);
     }
@@ -197,7 +229,12 @@ pub fn run_lying(seed: u64, voters: Option<usize>, bug: Option<Bug>, print: Prin
     if world.plan.tears_commit {
         world.tear_commit();
     }
-    world.run_plan();
+    world.run_passing_faults();
+    if let Some(liveness) = world.plan.liveness.clone() {
+        world.closing = false;
+        world.check_liveness(&liveness);
+        world.closing = true;
+    }
     world.close();
     world.finish()
 }
@@ -206,8 +243,15 @@ impl World {
     fn new(plan: Plan, bug: Option<Bug>, mut draw: Rng, mut trace: Trace) -> World {
         trace.step(0, &[], || format!("{plan:?} {bug:?}"));
         let fills = |id| if id == 0 { plan.filled } else { 0 };
+        // Liveness runs are long, so their clients make fewer calls.
+        let think_min = if plan.liveness.is_some() { 200 * MS } else { 0 };
+        let probes = plan
+            .liveness
+            .iter()
+            .flat_map(|liveness| (0..plan.initial_members).map(|slot| Probe::new(slot, liveness)))
+            .collect();
         let clients = (0..plan.clients)
-            .map(|id| Client::new(id + 1, fills(id), plan.filled_bytes, &mut draw))
+            .map(|id| Client::new(id + 1, fills(id), plan.filled_bytes, think_min, &mut draw))
             .collect();
         let watched = [Keys::all(), Keys::one("k1"), Keys::Between("k1".into(), "k4".into())];
         let watchers = (0..plan.watchers)
@@ -219,6 +263,7 @@ impl World {
         World {
             bug,
             now: 0,
+            started: 0,
             schedule: Schedule::default(),
             trace,
             machines: Vec::new(),
@@ -228,6 +273,9 @@ impl World {
             watchers,
             keepers: (0..plan.keepers).map(|n| Keeper::new(n + 100)).collect(),
             operator: Operator::new(plan.reconfigures, plan.compacts, plan.voters_min()),
+            probes,
+            administrator: Administrator::default(),
+            tokens: BTreeMap::new(),
             evidence: Evidence::default(),
             methods: api::table(),
             calls: BTreeMap::new(),
@@ -255,23 +303,39 @@ impl World {
         for slot in 0..self.machines.len() {
             self.start(slot);
         }
+        if self.has_users() {
+            self.administrator.enable_authentication();
+            self.administer();
+        }
+        let now = self.now;
+        self.started = now;
+        for n in 0..self.probes.len() {
+            self.schedule.at(now, Event::Wake(Actor::Probe(n)));
+        }
+        if self.plan.liveness.is_some() && self.draw.percent(50) {
+            self.schedule.at(now + SECOND, Event::StepWallClock);
+        }
         for n in 0..self.clients.len() {
-            self.schedule.at(self.draw.between(500, 1500) * MS, Event::Wake(Actor::Client(n)));
+            self.schedule.at(now + self.draw.between(500, 1500) * MS, Event::Wake(Actor::Client(n)));
         }
         for n in 0..self.watchers.len() {
-            self.schedule.at(self.draw.between(10, 3000) * MS, Event::Wake(Actor::Watcher(n)));
+            self.schedule.at(now + self.draw.between(10, 3000) * MS, Event::Wake(Actor::Watcher(n)));
         }
         for n in 0..self.keepers.len() {
             let wait = keeper::first_wait(&mut self.draw);
-            self.schedule.at(wait, Event::Wake(Actor::Keeper(n)));
+            self.schedule.at(now + wait, Event::Wake(Actor::Keeper(n)));
         }
-        self.schedule.at(2 * SECOND, Event::Wake(Actor::Operator));
-        self.schedule.at(SECOND, Event::Fault);
-        self.schedule.at(2 * SECOND, Event::Lie);
+        self.schedule.at(now + 2 * SECOND, Event::Wake(Actor::Operator));
+        self.schedule.at(now + SECOND, Event::Fault);
+        self.schedule.at(now + 2 * SECOND, Event::Lie);
     }
 
-    fn run_plan(&mut self) {
-        self.schedule.at(self.plan.duration, Event::Close);
+    fn has_users(&self) -> bool {
+        self.plan.liveness.as_ref().is_some_and(|liveness| liveness.features.tokens.is_some())
+    }
+
+    fn run_passing_faults(&mut self) {
+        self.schedule.at(self.started + self.plan.duration, Event::Close);
         while !self.closing && !self.is_over() {
             self.step();
         }
@@ -364,6 +428,7 @@ impl World {
             }
             Event::Fault => self.fault(),
             Event::Lie => self.lie(),
+            Event::StepWallClock => self.step_wall_clock(),
             Event::Close => self.closing = true,
         }
     }
@@ -379,6 +444,8 @@ impl World {
             self.evidence.revisions.changes(held.revision).iter().any(|change| change.key == held.key)
         };
         self.report.locks_passed_on = self.evidence.locks.iter().filter(|held| !entered(held)).count() as u64;
+        self.report.logins = self.probes.iter().map(|probe| probe.logins).sum();
+        self.report.refused_puts = self.probes.iter().map(|probe| probe.refused_puts).sum();
         self.report.trace = self.trace.hash();
         self.report.steps = self.trace.steps();
         self.report.violation = self.evidence.violation().cloned();

@@ -171,6 +171,7 @@ impl Fleet {
             trim_entries: self.plan.snapshot_entries,
             log_bytes_max: 1 << 20,
             corruption_checks: Default::default(),
+            features: Default::default(),
         };
         let mut cx =
             Cx { now: self.now, draw: &mut self.draw, plant: &mut Plant::default(), effects: Vec::new() };

@@ -5,7 +5,7 @@
 //! long entry is applied or in the next turn.
 
 use super::{Cx, Due, Effect, Host};
-use crate::{rpc::Frame, schedule::MS};
+use crate::{rpc::Frame, schedule::MS, users};
 use bytes::Bytes;
 use call::{Outbox, ResponsePart};
 use member::{LongEntry, LongEntryApplied, Member, Notice, raft::Refused};
@@ -50,7 +50,10 @@ impl Driver for SimDriver<'_, '_> {
                 let (number, duration) = host.read.begin(job, cx.draw);
                 cx.after(duration, Due::Read(number));
             }
-            Output::Secret(_) => unreachable!("no simulated client authenticates"),
+            Output::Secret(job) => {
+                let result = users::run_job(job.secret, host.clock.unix_ms(cx.now), cx.draw);
+                host.results.push_back(JobResult::Secret { ticket: job.ticket, result });
+            }
             Output::Purge => cx.after(MS, Due::Purge),
             Output::Messages(messages) => cx.effects.extend(messages.into_iter().map(Effect::Send)),
             Output::Snapshot(job) => cx.effects.push(Effect::SendSnapshot(job)),
@@ -64,7 +67,7 @@ impl Driver for SimDriver<'_, '_> {
                 cx.effects.push(Effect::Assembly(assembly::Event::Introduce(members)))
             }
             Output::Upkeep(upkeep::Event::Repair(progress)) => {
-                host.fault = host.files.advance(progress, cx.now / MS).err().map(Into::into)
+                host.fault = host.files.advance(progress, host.clock.unix_ms(cx.now)).err().map(Into::into)
             }
             Output::AcceptClients => host.is_serving = true,
             // The leader refuses a new member's proposals until it has applied that member's addition. This is

@@ -61,6 +61,8 @@ impl World {
             Actor::Watcher(n) => world.watchers[n].wake(scene),
             Actor::Keeper(n) => world.keepers[n].wake(scene),
             Actor::Operator => world.operator.wake(scene),
+            Actor::Probe(n) => world.probes[n].wake(scene),
+            Actor::Administrator => world.administrator.wake(scene),
         });
     }
 
@@ -70,6 +72,8 @@ impl World {
             Actor::Client(n) => world.clients[n].answered(call, response, scene),
             Actor::Keeper(n) => world.keepers[n].answered(call, response, scene),
             Actor::Operator => world.operator.answered(call, response, scene),
+            Actor::Probe(n) => world.probes[n].answered(call, response, scene),
+            Actor::Administrator => world.administrator.answered(call, response, scene),
             Actor::Watcher(n) => world.watchers[n].ended(call),
         });
     }
@@ -94,6 +98,13 @@ impl World {
             Act::Transmit { call, request } => self.request(call, &request),
             Act::Read { call, reads } => self.set_reading(call, reads),
             Act::HangUp(call) => self.hang_up(call),
+            Act::LogIn { token, is_root } => {
+                // The administrator keeps its own token while it is at work.
+                if is_root && self.administrator.pending().is_none() {
+                    self.tokens.insert(Actor::Administrator, token.clone());
+                }
+                self.tokens.insert(actor, token);
+            }
         }
     }
 }

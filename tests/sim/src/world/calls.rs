@@ -82,6 +82,13 @@ impl World {
         self.methods.iter().position(|method| method.path == path).expect("a method of the API")
     }
 
+    fn metadata(&self, actor: Actor, needs_leader: bool) -> Metadata {
+        let token = self.tokens.get(&actor).or(self.tokens.get(&Actor::Administrator));
+        let mut headers = Vec::from_iter(token.map(|token| ("token".into(), token.clone().into())));
+        headers.extend(needs_leader.then(|| ("hasleader".into(), "true".into())));
+        Metadata { headers: headers.into(), ..Metadata::default() }
+    }
+
     /// Starts a call whose client waits up to `timeout` for the complete response.
     pub(super) fn call(&mut self, actor: Actor, id: CallId, slot: usize, request: &Request, timeout: Micros) {
         self.trace.step(self.now, &[11, slot as u64, id.connection], || {
@@ -95,7 +102,7 @@ impl World {
         self.schedule.at(deadline, Event::GiveUp { call: id });
         let told = self.draw.percent(50);
         let metadata =
-            Metadata { timeout: told.then(|| Duration::from_micros(timeout)), ..Metadata::default() };
+            Metadata { timeout: told.then(|| Duration::from_micros(timeout)), ..self.metadata(actor, false) };
         let (method, body) = (self.method(request.path()), request.body());
         if self.methods[method].client_stream {
             self.send_to_member(id, call::Event::Open { id, method, metadata });
@@ -119,15 +126,10 @@ impl World {
         if let Some(open) = self.calls.get_mut(&id) {
             open.requires_leader_since = needs_leader.then_some(self.now);
         }
-        let headers = if needs_leader { vec![("hasleader".into(), "true".into())] } else { Vec::new() };
         let method = self.method(request.path());
         self.send_to_member(
             id,
-            call::Event::Open {
-                id,
-                method,
-                metadata: Metadata { headers: headers.into(), ..Metadata::default() },
-            },
+            call::Event::Open { id, method, metadata: self.metadata(actor, needs_leader) },
         );
         self.request(id, request);
     }

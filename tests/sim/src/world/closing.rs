@@ -1,7 +1,7 @@
 //! The end of a run: heals all faults, waits for the cluster to become idle, and checks the histories.
 
 use super::World;
-use crate::{network::LinkQuality, scene::Actor, schedule::SECOND};
+use crate::{network::LinkQuality, scene::Actor, schedule::SECOND, stages::DiskPace};
 use disk::sim::Crash;
 use history::{lease, linear, lock, order, watch};
 use mvcc::HashJob;
@@ -22,7 +22,13 @@ impl World {
     }
 
     fn recover_and_compare(&mut self) {
+        self.trace.tell(self.now, format_args!("All faults end. The cluster must recover."));
         self.heal_everything();
+        if self.has_users() {
+            // Tokens do not survive the power loss below, and the watchers and the last reads need none this way.
+            self.administrator.disable_authentication();
+            self.administer();
+        }
         self.reveal_damage();
         self.until(RECOVERY_TIMEOUT, "at rest", World::is_quiescent);
         self.compare_states();
@@ -48,12 +54,12 @@ impl World {
         }
     }
 
-    fn heal_everything(&mut self) {
-        self.trace.tell(self.now, format_args!("All faults end. The cluster must recover."));
+    pub(super) fn heal_everything(&mut self) {
         self.network.heal();
         self.network.set_link_quality(LinkQuality::RELIABLE);
         for slot in 0..self.machines.len() {
             self.free_space(slot);
+            self.set_pace(slot, DiskPace::default());
             self.start(slot);
         }
     }
@@ -164,10 +170,11 @@ impl World {
             }
             let leases: Vec<_> = state.leases().iter().collect();
             let text = format!(
-                "revision {} {hash:?} members {:?} leases {leases:?} alarms {:?} index {}",
+                "revision {} {hash:?} members {:?} leases {leases:?} alarms {:?} auth {} index {}",
                 state.revision(),
                 state.members(),
                 state.alarms(),
+                state.auth().revision(),
                 state.consistent_index(),
             );
             match &first {

@@ -170,7 +170,7 @@ impl World {
         self.heal_later();
     }
 
-    fn cut_links(&mut self, slot: usize, inwards: bool, outwards: bool) {
+    pub(super) fn cut_links(&mut self, slot: usize, inwards: bool, outwards: bool) {
         let lost = match (inwards, outwards) {
             (true, true) => "send or receive",
             (true, false) => "receive",

@@ -7,6 +7,7 @@ use crate::{
     machine::{DiskFault, Machine, power_loss},
     process::{Cx, Due, Effect, Process},
     schedule::{MS, Micros},
+    stages::DiskPace,
     trace::brief,
     transfer::{self, Transfer},
 };
@@ -45,6 +46,7 @@ impl World {
             trim_entries: self.plan.trim_entries,
             log_bytes_max: self.plan.log_bytes_max,
             corruption_checks: self.plan.corruption_checks,
+            features: self.plan.liveness.as_ref().map(|liveness| liveness.features).unwrap_or_default(),
         };
         self.machines.push(Machine::new(name, peer_url, boot, self.bug));
     }
@@ -83,7 +85,10 @@ impl World {
         let mut cx =
             Cx { now: self.now, draw: &mut self.draw, plant: &mut machine.plant, effects: Vec::new() };
         match Process::start(&disk, &machine.boot, &mut cx) {
-            Ok(process) => {
+            Ok(mut process) => {
+                if machine.pace != DiskPace::default() {
+                    process.set_pace(machine.pace, &mut cx);
+                }
                 let effects = cx.effects;
                 machine.member_id = process.member().settings().member_id;
                 self.cluster_id = process.member().settings().cluster_id;
@@ -317,7 +322,8 @@ impl World {
         let (peer, incarnation) = (job.message.to(), self.machines[from].incarnation);
         let to = self.slot_of(peer).filter(|to| !self.network.is_cut((from, *to)));
         let sent = to.map(|to| Transfer::begin(job.message, &job.root).map(|transfer| (to, transfer)));
-        let at = self.now + self.draw.between(5, 400) * MS;
+        let delay = to.map_or(0, |to| self.network.delay((from, to), self.now));
+        let at = self.now + delay + self.draw.between(5, 400) * MS;
         match sent {
             Some(Ok((to, transfer))) => {
                 let transfer = Box::new(transfer);
