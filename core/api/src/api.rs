@@ -123,6 +123,12 @@ impl Api {
         );
     }
 
+    /// Replaces [`Config::unix_origin_ms`], which changes when the wall clock steps.
+    pub fn set_unix_origin(&mut self, unix_origin_ms: u64) {
+        self.shared.config.unix_origin_ms = unix_origin_ms;
+        self.shared.tokens.set_unix_origin(unix_origin_ms);
+    }
+
     /// Fails expired calls without running the other timers.
     pub fn end_expired(&mut self, cx: &mut Context<'_>) {
         self.services.fail_expired(&mut self.shared.env(cx));

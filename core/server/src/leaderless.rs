@@ -64,6 +64,10 @@ impl LeaderMonitor {
         LeaderMonitor { election_ms, unix_origin_ms, member_id, ..LeaderMonitor::default() }
     }
 
+    pub fn set_unix_origin(&mut self, unix_origin_ms: u64) {
+        self.unix_origin_ms = unix_origin_ms;
+    }
+
     pub fn tick(
         &mut self,
         has_leader: bool,

@@ -218,12 +218,20 @@ impl Server {
         self.member.set_time(self.now_ms);
     }
 
+    /// Follows the steps of the wall clock since the start.
+    fn read_wall_clock(&mut self, driver: &impl Driver) {
+        let unix_origin_ms = driver.unix_ms().saturating_sub(driver.now_ms());
+        self.api.set_unix_origin(unix_origin_ms);
+        self.leader_monitor.set_unix_origin(unix_origin_ms);
+    }
+
     fn run_timers(&mut self, driver: &mut impl Driver) -> Result<(), Fault> {
         let now_ms = self.now_ms;
         let ticks = self.timers.take_ticks(now_ms);
         if ticks == 0 {
             return Ok(());
         }
+        self.read_wall_clock(driver);
         if self.upkeep.is_suspended(&self.member) {
             if self.upkeep.is_clone() {
                 self.departure.get_or_insert((now_ms, Rejoin::Cloned));

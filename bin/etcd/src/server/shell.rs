@@ -180,6 +180,10 @@ impl Driver for Shell {
         self.clock.now_ms()
     }
 
+    fn unix_ms(&self) -> u64 {
+        self.clock.unix_ms()
+    }
+
     fn peer_events(&mut self) -> Vec<PeerEvent> {
         if self.clients.rpc.take_external_ready() {
             self.peers.poll();

@@ -49,6 +49,10 @@ impl Tokens {
         Tokens { kind, unix_origin_ms, logins: FxHashMap::default(), next_expiry_ms: 0 }
     }
 
+    pub fn set_unix_origin(&mut self, unix_origin_ms: u64) {
+        self.unix_origin_ms = unix_origin_ms;
+    }
+
     pub fn kind(&self) -> &Kind {
         &self.kind
     }

@@ -14,6 +14,12 @@ pub trait Driver {
     /// Reads a monotonic clock.
     fn now_ms(&self) -> u64;
 
+    /// Reads the wall clock, which may step in either direction. It decides when signed tokens expire, and no timer
+    /// depends on it.
+    fn unix_ms(&self) -> u64 {
+        self.now_ms()
+    }
+
     /// Returns the events that have arrived from other members.
     fn peer_events(&mut self) -> Vec<PeerEvent>;
 

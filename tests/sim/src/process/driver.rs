@@ -25,6 +25,10 @@ impl Driver for SimDriver<'_, '_> {
         self.host.clock.ms(self.host.busy_until)
     }
 
+    fn unix_ms(&self) -> u64 {
+        self.host.clock.unix_ms(self.host.busy_until)
+    }
+
     fn peer_events(&mut self) -> Vec<PeerEvent> {
         if self.cx.draw.percent(WITHHELD_PERCENT) { Vec::new() } else { take(&mut self.host.peer_events) }
     }
