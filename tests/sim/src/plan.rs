@@ -232,6 +232,7 @@ impl Plan {
                 (self.initial_members, self.reconfigures, self.duration) = (3, false, 20 * SECOND);
                 self.lies = vec![Lie::ZeroedSector];
             }
+            Bug::RepeatedProposal => (self.initial_members, self.link_quality.repeated_permille) = (3, 20),
             Bug::SkippedSync | Bug::AppliedTwice | Bug::StaleLeaseExpiry => {}
         }
     }

@@ -46,10 +46,12 @@ pub enum Bug {
     DamagedMemberVotes,
     /// A member removes its mark as soon as it has a new log.
     MarkClearedEarly,
+    /// A follower forwards a proposal again, although the first copy may be committed.
+    RepeatedProposal,
 }
 
 impl Bug {
-    pub const ALL: [Bug; 15] = [
+    pub const ALL: [Bug; 16] = [
         Bug::SkippedSync,
         Bug::ReusedReadContext,
         Bug::LostVote,
@@ -65,6 +67,7 @@ impl Bug {
         Bug::HoleTakenForEnd,
         Bug::DamagedMemberVotes,
         Bug::MarkClearedEarly,
+        Bug::RepeatedProposal,
     ];
 }
 
@@ -171,6 +174,11 @@ impl Plant {
         {
             message.context = Some(context.clone());
         }
+    }
+
+    /// True if the network may deliver this message twice.
+    pub fn may_repeat(&self, message: &raftpb::Message) -> bool {
+        message.r#type() != raftpb::MessageType::MsgProp || self.bug == Some(Bug::RepeatedProposal)
     }
 
     /// True if this frame may reach the client before earlier ones.

@@ -308,7 +308,7 @@ impl World {
             let at = self.now + self.draw.between(100, 3 * MS);
             self.schedule.at(at, Event::Stop { slot: from, incarnation, crash, down });
         }
-        let repeatable = message.r#type() != MessageType::MsgProp;
+        let repeatable = self.machines[from].plant.may_repeat(&message);
         let arrivals = self.network.send((from, to), self.now, repeatable, &mut self.draw);
         if arrivals.is_empty() && self.draw.percent(50) {
             self.unreachable(from, message.to(), self.network.is_cut((from, to)));

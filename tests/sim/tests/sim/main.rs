@@ -2,6 +2,7 @@
 
 mod fleet;
 mod lies;
+mod liveness;
 
 use sim::{Print, Report, plan::FaultKind, plant::Bug, run};
 use std::{collections::BTreeSet, panic, thread};
@@ -105,6 +106,12 @@ fn a_hasty_progress_notification_is_found() {
 #[test]
 fn a_write_that_its_client_repeats_is_found() {
     assert!(finds(Bug::InvitedRetry, 200).starts_with("one write was done twice"));
+}
+
+#[test]
+fn a_write_that_a_member_proposes_twice_is_found() {
+    let mut violations = (0..20).filter_map(|seed| report(seed, Some(Bug::RepeatedProposal)).violation);
+    assert!(violations.any(|text| text.starts_with("one write was done twice")));
 }
 
 #[test]
