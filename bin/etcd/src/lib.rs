@@ -34,6 +34,7 @@ use std::{ffi::OsString, io, panic::resume_unwind, process::ExitCode, thread};
 /// Runs the program on the thread `state`, because the initial thread's stack may be too small for deeply nested
 /// transactions.
 pub fn main() -> ExitCode {
+    logging::flush_on_panic();
     let text = |os: OsString| os.to_string_lossy().into_owned();
     let variables = std::env::vars_os().map(|(key, value)| (text(key), text(value))).collect();
     let arguments = std::env::args_os().map(text).collect();
@@ -42,7 +43,11 @@ pub fn main() -> ExitCode {
         .map_err(os_context("start thread release"))
         .and_then(|()| thread.spawn(|| run(arguments, variables)).map_err(os_context("start thread state")));
     match program {
-        Ok(program) => program.join().unwrap_or_else(|panic| resume_unwind(panic)),
+        Ok(program) => {
+            let code = program.join().unwrap_or_else(|panic| resume_unwind(panic));
+            logging::flush();
+            code
+        }
         Err(error) => {
             write_text(&mut io::stderr(), &format!("cannot start: {error}\n"));
             ExitCode::from(EXIT_FAILURE)
@@ -74,6 +79,7 @@ pub fn run(arguments: Vec<String>, mut variables: Vec<(String, String)>) -> Exit
 
 /// Writes to a standard stream. If the pipe is closed, the process ends with SIGPIPE, like other Unix programs.
 fn write_text(stream: &mut impl io::Write, text: &str) {
+    logging::flush();
     let written = stream.write_all(text.as_bytes()).and_then(|()| stream.flush());
     if written.is_err_and(|error| error.kind() == io::ErrorKind::BrokenPipe) {
         // This returns only if the signal is blocked. The output is then dropped.

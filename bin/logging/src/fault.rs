@@ -9,9 +9,10 @@ pub fn set_data_dir(path: &Path) {
     DATA_DIR.get_or_init(|| path.display().to_string());
 }
 
-/// Logs the fault and ends the process at once. Nothing is flushed: what was acknowledged is durable already.
+/// Logs the fault and ends the process. No data is flushed: what was acknowledged is durable already.
 pub fn die(error: &dyn Display) -> ! {
     let data_dir = DATA_DIR.get().map_or("", String::as_str);
     crate::fatal!(error:% = error, "data-dir" = data_dir, see = "docs/errors.md"; "stopped after a fault");
+    crate::flush();
     std::process::exit(i32::from(crate::EXIT_FAILURE))
 }

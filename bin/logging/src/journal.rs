@@ -1,6 +1,6 @@
 //! Writes to the systemd journal in its native protocol, one datagram per line.
 
-use super::{Level, Line};
+use super::{Level, queue::Entry};
 use nix::{
     errno::Errno,
     fcntl::{FcntlArg, SealFlag, fcntl},
@@ -39,8 +39,8 @@ impl Journal {
         Ok(Journal { socket, identifier: name.to_string_lossy().into_owned() })
     }
 
-    pub fn write(&self, line: &Line<'_>, text: &[u8]) -> io::Result<()> {
-        let entry = entry(line, text, &self.identifier);
+    pub fn write(&self, line: &Entry) -> io::Result<()> {
+        let entry = entry(line, &self.identifier);
         match self.socket.send_to(&entry, SOCKET) {
             Err(error)
                 if [Errno::EMSGSIZE, Errno::ENOBUFS]
@@ -72,7 +72,7 @@ impl Journal {
 }
 
 /// Encodes a journal entry. The message ends with a newline, so it needs the length-prefixed encoding.
-fn entry(line: &Line<'_>, text: &[u8], identifier: &str) -> Vec<u8> {
+fn entry(line: &Entry, identifier: &str) -> Vec<u8> {
     let priority = match line.level {
         Level::Debug => 7,
         Level::Info => 6,
@@ -82,8 +82,8 @@ fn entry(line: &Line<'_>, text: &[u8], identifier: &str) -> Vec<u8> {
     };
     let package = Path::new(&line.caller).parent().map_or(".".into(), Path::to_string_lossy);
     let mut entry = format!("PRIORITY={priority}\nMESSAGE\n").into_bytes();
-    entry.extend_from_slice(&(text.len() as u64).to_le_bytes());
-    entry.extend_from_slice(text);
+    entry.extend_from_slice(&(line.text.len() as u64).to_le_bytes());
+    entry.extend_from_slice(&line.text);
     entry.extend_from_slice(format!("\nPACKAGE={package}\nSYSLOG_IDENTIFIER={identifier}\n").as_bytes());
     entry
 }
@@ -91,21 +91,12 @@ fn entry(line: &Line<'_>, text: &[u8], identifier: &str) -> Vec<u8> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use log::kv::Value;
 
     #[test]
     fn a_line_becomes_fields() {
-        let fields: [(&str, Value<'_>); 0] = [];
-        let line = Line {
-            level: Level::Warn,
-            logger: None,
-            caller: "src/server.rs:9".to_string(),
-            message: "late".to_string(),
-            fields: &fields,
-            stack: None,
-        };
+        let line = Entry { level: Level::Warn, caller: "src/server.rs:9".into(), text: b"{}\n".into() };
         assert_eq!(
-            entry(&line, b"{}\n", "etcd"),
+            entry(&line, "etcd"),
             b"PRIORITY=4\nMESSAGE\n\x03\0\0\0\0\0\0\0{}\n\nPACKAGE=src\nSYSLOG_IDENTIFIER=etcd\n"
         );
     }

@@ -7,27 +7,34 @@
 //!
 //! [`fatal!`] and [`panic_line!`] add the two levels that `log` lacks. They do not end the process.
 //!
-//! Each line is a single write. Installing a logger replaces the previous one.
+//! Logging never waits: each output has a bounded queue and a thread. Call [`flush`] before the process ends or executes
+//! a program. Each line is a single write. Installing a logger replaces the previous one.
 
 pub mod fault;
 mod journal;
 mod outputs;
+mod queue;
 mod rotated;
 mod rotation;
 mod sampling;
 
 pub use outputs::{JOURNAL, SinkError};
+pub use queue::dropped_lines;
 pub use rotation::Rotation;
 pub use zap::{FATAL, Level, PANIC};
 
 use jiff::{Timestamp, Zoned, tz::TimeZone};
 use outputs::Outputs;
+use queue::Entry;
 use sampling::Sampler;
 use std::{
+    backtrace::{Backtrace, BacktraceStatus},
+    panic,
     sync::{
         Arc, OnceLock, RwLock,
         atomic::{AtomicU8, Ordering},
     },
+    thread,
     time::{SystemTime, UNIX_EPOCH},
 };
 use zap::{Line, console, json};
@@ -85,11 +92,16 @@ impl Default for Settings {
 
 /// Opens the outputs and installs the logger, replacing any previous one.
 pub fn install(settings: &Settings) -> Result<(), SinkError> {
+    // The previous logger may have lines for the same outputs.
+    if LOGGER.get().and_then(Logger::core).is_some_and(|core| core.has_own_outputs) {
+        flush();
+    }
     let outputs = Outputs::open(&settings.outputs, settings.rotation.as_ref())?;
     let core = Core {
         level: AtomicU8::new(settings.level as u8),
         format: settings.format,
         sampler: (!outputs.is_journal()).then(Sampler::default),
+        has_own_outputs: settings.outputs != Settings::default().outputs,
         outputs,
     };
     let logger = LOGGER.get_or_init(|| Logger { core: RwLock::new(None) });
@@ -98,6 +110,51 @@ pub fn install(settings: &Settings) -> Result<(), SinkError> {
     let _ = log::set_logger(logger);
     log::set_max_level(settings.level.filter());
     Ok(())
+}
+
+/// Waits until the lines logged so far are written. An output that is blocked delays this by a few seconds at most.
+pub fn flush() {
+    if let Some(core) = LOGGER.get().and_then(Logger::core) {
+        core.outputs.flush();
+    }
+}
+
+/// Makes a panic write its message after the queued lines. The default hook would wait for a blocked stderr for good.
+pub fn flush_on_panic() {
+    let default_hook = panic::take_hook();
+    panic::set_hook(Box::new(move |panic| {
+        let mut text = format!("\nthread '{}' {panic}\n", thread::current().name().unwrap_or("<unnamed>"));
+        let stack = Backtrace::capture();
+        if stack.status() == BacktraceStatus::Captured {
+            text += &format!("stack backtrace:\n{stack}");
+        }
+        if outputs::write_to_stderr(Level::Panic, text.into()) { flush() } else { default_hook(panic) }
+    }));
+}
+
+/// The line that stands in place of dropped ones.
+fn gap_entry(lines: u64) -> Entry {
+    let fields = [("dropped-lines", log::kv::Value::from(lines)), ("see", "docs/errors.md".into())];
+    let line = Line {
+        level: Level::Warn,
+        logger: None,
+        caller: format!("src/lib.rs:{}", line!()),
+        message: "dropped log lines because this output was blocked".into(),
+        fields: &fields,
+        stack: None,
+    };
+    encode(line, LOGGER.get().and_then(Logger::core).map_or(Format::Json, |core| core.format))
+}
+
+fn encode(line: Line<'_>, format: Format) -> Entry {
+    let mut text = Vec::with_capacity(LINE_BYTES_TYPICAL);
+    match format {
+        Format::Json => json::encode(&line, &now_text(), &mut text),
+        Format::Console => console::encode(&line, &now_text(), &mut text),
+    }
+    // A queue limits the lengths of its lines, not their capacities.
+    text.shrink_to_fit();
+    Entry { level: line.level, caller: line.caller, text }
 }
 
 /// Changes the level of the installed log while it runs.
@@ -130,6 +187,8 @@ struct Core {
     level: AtomicU8,
     format: Format,
     outputs: Outputs,
+    /// False if the only output is stderr, whose queue the next logger takes over.
+    has_own_outputs: bool,
     /// Drops frequently repeated lines. `None` if the output is the systemd journal. In that case no line is dropped,
     /// and stack traces are omitted.
     sampler: Option<Sampler>,
@@ -160,13 +219,10 @@ impl log::Log for Logger {
             Some(_) => {}
             None => line.stack = None,
         }
-        let mut bytes = Vec::with_capacity(LINE_BYTES_TYPICAL);
-        match core.format {
-            Format::Json => json::encode(&line, &now_text(), &mut bytes),
-            Format::Console => console::encode(&line, &now_text(), &mut bytes),
-        }
-        core.outputs.write(&line, &bytes);
+        core.outputs.write(encode(line, core.format));
     }
 
-    fn flush(&self) {}
+    fn flush(&self) {
+        flush();
+    }
 }

@@ -1,16 +1,25 @@
 //! Log outputs: stderr, stdout, files and the journal. Each line is one write, so that another process that shares the
 //! file cannot split it.
 
-use super::{Line, journal::Journal, rotated::RotatedFile, rotation::Rotation};
+use super::{
+    Level,
+    journal::Journal,
+    queue::{Entry, Item, Queue},
+    rotated::RotatedFile,
+    rotation::Rotation,
+};
 use notation::quote;
 use std::{
     fs::{File, OpenOptions},
     io::{self, Write},
     path::Path,
-    sync::Mutex,
+    sync::{Arc, OnceLock},
+    time::{Duration, Instant},
 };
 use thiserror::Error;
 
+/// The longest time for which slow outputs delay the end of the process.
+const FLUSH_TIME_MAX: Duration = Duration::from_secs(10);
 const DEV_NULL: &str = "/dev/null";
 /// The output name of the systemd journal.
 pub const JOURNAL: &str = "systemd/journal";
@@ -21,12 +30,18 @@ pub enum SinkError {
     Name { name: String, reason: String },
     #[error("can't find journal ({0})")]
     Journal(io::Error),
+    #[error("{0}")]
+    Thread(io::Error),
 }
+
+/// The one queue of stderr. It outlives a logger, and also takes panic messages and the errors of the other outputs.
+static STDERR: OnceLock<Arc<Queue>> = OnceLock::new();
 
 #[derive(Debug)]
 pub struct Outputs {
     /// Sorted by name, without duplicates.
-    sinks: Vec<Sink>,
+    queues: Vec<Arc<Queue>>,
+    is_journal: bool,
 }
 
 #[derive(Debug)]
@@ -34,7 +49,7 @@ enum Sink {
     Stdout,
     Stderr,
     File(File),
-    Rotated(Mutex<RotatedFile>),
+    Rotated(RotatedFile),
     Journal(Journal),
 }
 
@@ -44,28 +59,46 @@ impl Outputs {
         let mut names: Vec<&str> =
             names.iter().map(|name| if name == "default" { "stderr" } else { name.as_str() }).collect();
         if names.contains(&DEV_NULL) {
-            return Ok(Outputs { sinks: Vec::new() });
+            names.clear();
         }
         names.sort_unstable();
         names.dedup();
-        let sinks = names.into_iter().map(|name| Sink::open(name, rotation)).collect::<Result<_, _>>()?;
-        Ok(Outputs { sinks })
+        let stderr = match STDERR.get() {
+            Some(queue) => queue.clone(),
+            None => Sink::Stderr.start().map(|queue| STDERR.get_or_init(|| queue).clone())?,
+        };
+        let open = |name: &&str| match Sink::open(name, rotation)? {
+            Sink::Stderr => Ok(stderr.clone()),
+            sink => sink.start(),
+        };
+        let queues = names.iter().map(open).collect::<Result<_, _>>()?;
+        Ok(Outputs { queues, is_journal: names == [JOURNAL] })
     }
 
     /// True if the systemd journal is the only output. The journal does its own rate limiting.
     pub fn is_journal(&self) -> bool {
-        matches!(self.sinks[..], [Sink::Journal(_)])
+        self.is_journal
     }
 
-    /// Writes a line to every output. A failure is reported on stderr if possible, and never stops the server.
-    pub fn write(&self, line: &Line<'_>, text: &[u8]) {
-        for sink in &self.sinks {
-            if let Err(error) = sink.write(line, text) {
-                let report = format!("{} write error: {error}\n", super::now_text());
-                _ = write_through(io::stderr().lock(), report.as_bytes());
-            }
+    /// Queues a line for every output.
+    pub fn write(&self, entry: Entry) {
+        if let Some((last, others)) = self.queues.split_last() {
+            others.iter().for_each(|queue| queue.push(entry.clone()));
+            last.push(entry);
         }
     }
+
+    /// Waits for the queued lines. Stderr comes last, because the other outputs may add to it.
+    pub fn flush(&self) {
+        let deadline = Instant::now() + FLUSH_TIME_MAX;
+        let is_other = |queue: &&Arc<Queue>| STDERR.get().is_none_or(|stderr| !Arc::ptr_eq(queue, stderr));
+        self.queues.iter().filter(is_other).chain(STDERR.get()).for_each(|queue| queue.flush(deadline));
+    }
+}
+
+/// Queues plain text for stderr. Returns false if no output has been opened yet.
+pub fn write_to_stderr(level: Level, text: Vec<u8>) -> bool {
+    STDERR.get().map(|queue| queue.push(Entry { level, caller: String::new(), text })).is_some()
 }
 
 fn write_through(mut to: impl Write, line: &[u8]) -> io::Result<()> {
@@ -84,24 +117,41 @@ impl Sink {
         let failed = |reason| SinkError::Name { name: name.to_string(), reason };
         if let Some(rotation) = rotation {
             let file = RotatedFile::new(name.into(), rotation.clone());
-            return file
-                .map(|file| Sink::Rotated(Mutex::new(file)))
-                .map_err(|error| failed(error.to_string()));
+            return file.map(Sink::Rotated).map_err(|error| failed(error.to_string()));
         }
         let path = if Path::new(name).is_absolute() { name } else { file_of_url(name).map_err(failed)? };
         let opened = OpenOptions::new().append(true).create(true).open(path);
         opened.map(Sink::File).map_err(|error| failed(format!("open {path}: {}", notation::os_error(&error))))
     }
 
-    fn write(&self, line: &Line<'_>, text: &[u8]) -> io::Result<()> {
-        match self {
-            Sink::Stdout => write_through(io::stdout().lock(), text),
-            Sink::Stderr => write_through(io::stderr().lock(), text),
-            Sink::File(file) => write_through(file, text),
-            Sink::Rotated(file) => file.lock().expect("a write does not panic").write(text),
-            Sink::Journal(journal) => {
-                journal.write(line, text).or_else(|_| write_through(io::stderr().lock(), text))
+    /// Starts the output's thread. A failed write is reported on stderr, and never stops the server.
+    fn start(mut self) -> Result<Arc<Queue>, SinkError> {
+        let write = move |item| {
+            let entry = match item {
+                Item::Line(entry) => entry,
+                Item::Gap(lines) => super::gap_entry(lines),
+            };
+            match (self.write(&entry), &self) {
+                (Ok(()), _) | (_, Sink::Stderr) => {}
+                (Err(_), Sink::Journal(_)) => _ = write_to_stderr(entry.level, entry.text),
+                (Err(error), _) => {
+                    write_to_stderr(
+                        Level::Error,
+                        format!("{} write error: {error}\n", super::now_text()).into(),
+                    );
+                }
             }
+        };
+        Queue::start(write).map(Arc::new).map_err(SinkError::Thread)
+    }
+
+    fn write(&mut self, entry: &Entry) -> io::Result<()> {
+        match self {
+            Sink::Stdout => write_through(io::stdout().lock(), &entry.text),
+            Sink::Stderr => write_through(io::stderr().lock(), &entry.text),
+            Sink::File(file) => write_through(file, &entry.text),
+            Sink::Rotated(file) => file.write(&entry.text),
+            Sink::Journal(journal) => journal.write(entry),
         }
     }
 }
@@ -141,7 +191,7 @@ mod tests {
     fn outputs_are_opened_once_and_dev_null_silences_all() {
         let open = |names: &[&str]| {
             let names: Vec<String> = names.iter().map(ToString::to_string).collect();
-            Outputs::open(&names, None).expect("standard outputs open").sinks.len()
+            Outputs::open(&names, None).expect("standard outputs open").queues.len()
         };
         assert_eq!(open(&["default", "stderr"]), 1);
         assert_eq!(open(&["stdout", "stderr", "stdout"]), 2);

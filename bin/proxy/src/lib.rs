@@ -73,5 +73,6 @@ fn start(proxy: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure
 
 /// Writes `text`, ignoring errors such as a closed pipe.
 fn print(stream: &mut impl Write, text: &str) {
+    log::logger().flush();
     let _gone = stream.write_all(text.as_bytes()).and_then(|()| stream.flush());
 }

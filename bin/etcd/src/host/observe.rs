@@ -19,6 +19,7 @@ const UNREADABLE_MESSAGE_CODES: [usize; 2] = [8, 13];
 
 /// Sets every gauge that mirrors state.
 pub fn gauges(metrics: &Metrics, member: &Member, server: &Server, config: &Config) {
+    metrics.count_dropped_lines();
     rpcs(metrics, server);
     totals(metrics, member);
     times(metrics, member.times());

@@ -77,6 +77,7 @@ impl Signals {
     /// exit code is then 0.
     pub fn raise_again(self) {
         if let (Some(signal), true) = (self.received(), process::id() != 1) {
+            logging::flush();
             let _ = low_level::emulate_default_handler(signal);
         }
     }

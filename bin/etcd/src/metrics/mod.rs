@@ -155,6 +155,7 @@ families! {
     hash_mismatches: Labelled<Gauge, 0> = labelled("quorate_hash_mismatch_peers", "Peers whose keys differ from this member's.", []),
     db_unchecked_pages: Labelled<Gauge, 0> = labelled("quorate_db_pages_without_checksum", "Database pages that Go etcd or an earlier release wrote, and in which damage can go unnoticed.", []),
     db_verified_age: Labelled<Gauge, 0> = labelled("quorate_db_verified_age_seconds", "Time since a background pass or the start finished verifying all database pages.", []),
+    log_lines_dropped: Labelled<Counter, 0> = labelled("quorate_log_lines_dropped_total", "Log lines dropped because an output was blocked.", []),
     no_leader: Labelled<Gauge, 1> = labelled("quorate_no_leader_info", "1 while this member reports that it has no leader.", ["reason"]),
     repairing: Labelled<Gauge, 2> = labelled("quorate_member_repairing", "1 for each member, this one or another, that is repairing damaged data.", ["member_id", "step"]),
     last_repair: Labelled<Gauge, 0> = labelled("quorate_last_repair_timestamp_seconds", "When this process finished the repair of its damaged data, in seconds since 1970; 0 if it has made none.", []),
@@ -212,6 +213,11 @@ impl Metrics {
         self.cluster_version.with([version]).set(1);
     }
 
+    /// Copies the logger's count of dropped lines.
+    pub fn count_dropped_lines(&self) {
+        self.log_lines_dropped.with([]).raise(logging::dropped_lines());
+    }
+
     /// Records the result of one `livez` or `readyz` check.
     pub fn record_check(&self, kind: &str, name: &str, good: bool) {
         self.healthcheck.with([name, kind]).set(i64::from(good));
@@ -240,6 +246,7 @@ impl Metrics {
 /// exposes these beside its own metrics.
 pub fn render_for_proxy() -> String {
     static METRICS: LazyLock<Metrics> = LazyLock::new(|| Metrics::of_process(false));
+    METRICS.count_dropped_lines();
     METRICS.render_only(&Process::read(), |name| {
         !name.starts_with("grpc_") && !name.starts_with("etcd_grpc_proxy_")
     })

@@ -30,6 +30,10 @@ impl Counter {
     pub fn add(&self, count: u64) {
         self.0.fetch_add(count, Relaxed);
     }
+    /// Raises the counter to a total that is kept elsewhere.
+    pub fn raise(&self, total: u64) {
+        self.0.fetch_max(total, Relaxed);
+    }
     pub fn value(&self) -> u64 {
         self.0.load(Relaxed)
     }

@@ -2,6 +2,7 @@
 
 mod advice;
 mod auto;
+mod blocked_log;
 mod call_errors;
 mod command_line;
 mod descriptors;
