@@ -11,8 +11,10 @@ mod confirmation;
 mod expiry;
 mod internal;
 mod leader_entries;
+mod lease_clock;
 mod long_entry;
 mod markers;
+mod snapshot_pauses;
 mod snapshots;
 mod stats;
 mod versions;
@@ -139,7 +141,7 @@ impl Member {
         Member {
             proposer: Proposer::new(settings.member_id, start_unix_ms),
             space: Space::new(settings.quota_bytes, settings.free_bytes_min),
-            expiry: Expiry::new(settings.lease_timing),
+            expiry: Expiry::new(settings.lease_timing, settings.election_ms),
             markers: Markers::new(
                 snapshot_index,
                 state.members().version().is_some_and(|v| v < settings.release.minor_only()),
@@ -189,7 +191,7 @@ impl Member {
 
     /// Sets the time for the following calls. [`Member::turn`] takes the time as an argument.
     pub fn set_time(&mut self, now_ms: u64) {
-        self.now_ms = now_ms;
+        self.advance_clocks(now_ms);
         self.consensus.set_time(now_ms);
     }
 
@@ -335,7 +337,7 @@ impl Member {
 
     /// Runs one turn. Call it after inputs, and at the time that [`Member::wake_ms`] returns.
     pub fn turn(&mut self, now_ms: u64, out: &mut Outputs) -> Result<(), state::Error> {
-        self.now_ms = now_ms;
+        self.advance_clocks(now_ms);
         if self.lacks_database() {
             return self.turn_without_database(out);
         }
@@ -503,7 +505,7 @@ impl Member {
         }
         if let Some(event) = &applied.lease {
             self.stats.totals.lease(event);
-            self.expiry.deadlines.observe(event, self.state.leases(), self.now_ms);
+            self.expiry.deadlines.observe(event, self.state.leases(), self.expiry.clock.now_ms());
         }
         let mut waits_for_compaction = false;
         match applied.effect.take() {
@@ -534,6 +536,7 @@ impl Member {
 
     fn changed_members(&mut self, change: raftpb::ConfChange, out: &mut Outputs) {
         self.consensus.node_mut().apply_conf_change(&change);
+        self.resume_snapshots(change.node_id());
         out.notices.push(Notice::MembersChanged(change));
     }
 
@@ -560,7 +563,7 @@ impl Member {
             && standing.term == entry.term()
             && !self.expiry.deadlines.is_primary()
         {
-            self.expiry.deadlines.promote(self.state.leases(), self.now_ms, self.settings.election_ms);
+            self.take_over_leases();
             self.versions.check_now();
         }
     }

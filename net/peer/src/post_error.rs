@@ -18,6 +18,8 @@ pub(crate) enum PostError {
     /// The local member, or the sender that the message names, was removed from the cluster.
     Removed,
     Incompatible(Incompatible),
+    /// The peer is reachable, but could not store or use a snapshot.
+    Refused(String),
     Failed(String),
 }
 
@@ -26,7 +28,7 @@ impl fmt::Display for PostError {
         match self {
             PostError::Removed => f.write_str(REMOVED),
             PostError::Incompatible(incompatible) => incompatible.fmt(f),
-            PostError::Failed(error) => f.write_str(error),
+            PostError::Refused(error) | PostError::Failed(error) => f.write_str(error),
         }
     }
 }

@@ -1,8 +1,8 @@
 //! The leader's lease duties: renewals, revocation of expired leases, and checkpoints of remaining TTLs.
 //!
-//! Revocations go through the raft log, a limited number at a time.
+//! Revocations go through the raft log, a limited number at a time. Deadlines are times of the [`LeaseClock`].
 
-use super::{Member, confirmation::Confirmations, internal::InternalProposal};
+use super::{Member, confirmation::Confirmations, internal::InternalProposal, lease_clock::LeaseClock};
 use crate::{
     consensus::Consensus,
     outputs::{Notice, Outputs},
@@ -25,6 +25,7 @@ const IN_FLIGHT_MAX: usize = 16;
 #[derive(Debug)]
 pub(super) struct Expiry {
     pub deadlines: Deadlines,
+    pub clock: LeaseClock,
     pub confirmations: Confirmations,
     next_ms: u64,
     /// Expired leases whose revocation is not proposed yet. It is refilled only when it is empty.
@@ -33,9 +34,10 @@ pub(super) struct Expiry {
 }
 
 impl Expiry {
-    pub fn new(timing: Timing) -> Expiry {
+    pub fn new(timing: Timing, election_ms: u64) -> Expiry {
         Expiry {
             deadlines: Deadlines::new(timing),
+            clock: LeaseClock::new(election_ms),
             confirmations: Confirmations::default(),
             next_ms: 0,
             to_revoke: VecDeque::new(),
@@ -62,22 +64,33 @@ impl Expiry {
 
     /// Returns when the next expiry or checkpoint is due, but no earlier than the next periodic check.
     pub fn wake_ms(&self) -> Option<u64> {
-        self.deadlines.next_ms().map(|at| at.max(self.next_ms))
+        self.deadlines.next_ms().map(|at| self.clock.member_ms(at).max(self.next_ms))
     }
 }
 
 impl Member {
+    pub(super) fn advance_clocks(&mut self, now_ms: u64) {
+        self.now_ms = now_ms;
+        self.expiry.clock.update(now_ms, self.queue.applied_index, self.consensus.status().commit);
+    }
+
+    /// Gives every lease a deadline, on a new leader.
+    pub(super) fn take_over_leases(&mut self) {
+        let Expiry { deadlines, clock, .. } = &mut self.expiry;
+        deadlines.promote(self.state.leases(), clock.now_ms(), self.settings.election_ms);
+    }
+
     /// Handles a keep-alive for `lease`. The result says whether the lease was renewed, or what must happen first.
     /// It holds against other leaders only once [`Member::awaits_confirmation`] is false.
     pub fn renew(&mut self, lease: i64) -> Renewal {
-        let renewal = self.expiry.deadlines.renew(self.state.leases(), lease, self.now_ms);
+        let renewal = self.expiry.deadlines.renew(self.state.leases(), lease, self.expiry.clock.now_ms());
         self.stats.totals.leases_renewed += u64::from(matches!(renewal, Renewal::Renewed { .. }));
         renewal
     }
 
     /// The remaining TTL in seconds. `None` if this member is not the leader or the lease is unknown.
     pub fn remaining(&self, lease: i64) -> Option<i64> {
-        self.expiry.deadlines.remaining(lease, self.now_ms)
+        self.expiry.deadlines.remaining(lease, self.expiry.clock.now_ms())
     }
 
     /// Proposes to clear a lease's stored remaining TTL. Returns the request ID that the renewal must wait for.
@@ -111,14 +124,14 @@ impl Member {
     }
 
     fn check_deadlines(&mut self, out: &mut Outputs) {
-        let Expiry { deadlines, to_revoke, .. } = &mut self.expiry;
+        let Expiry { deadlines, clock, to_revoke, .. } = &mut self.expiry;
         if to_revoke.is_empty() {
-            to_revoke.extend(deadlines.expired(self.now_ms));
+            to_revoke.extend(deadlines.expired(clock.now_ms()));
             if !to_revoke.is_empty() {
                 out.notices.push(Notice::LeasesExpired { count: to_revoke.len() });
             }
         }
-        let due = deadlines.checkpoints_due(self.state.leases(), self.now_ms);
+        let due = deadlines.checkpoints_due(self.state.leases(), clock.now_ms());
         if !due.is_empty() {
             let checkpoints = due
                 .into_iter()

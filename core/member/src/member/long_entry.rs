@@ -20,6 +20,7 @@ pub struct LongEntry<'a> {
     hub: &'a mut Hub,
     entry: raftpb::Entry,
     context: Context,
+    started_ms: u64,
 }
 
 /// The result to pass to [`Member::long_entry_applied`].
@@ -28,18 +29,19 @@ pub struct LongEntryApplied {
     entry: raftpb::Entry,
     applied: Applied,
     changes: usize,
+    started_ms: u64,
 }
 
 impl LongEntry<'_> {
     /// Applies the entry. An error is fatal.
     pub fn apply(self) -> Result<LongEntryApplied, state::Error> {
-        let LongEntry { state, hub, entry, context } = self;
+        let LongEntry { state, hub, entry, context, started_ms } = self;
         let applied = state.apply(&entry, &context)?;
         super::notify(hub, state)?;
         let changes = state.changes().len();
         // Freeing the changes is also slow, so do it on this thread.
         state.clear_changes();
-        Ok(LongEntryApplied { entry, applied, changes })
+        Ok(LongEntryApplied { entry, applied, changes, started_ms })
     }
 }
 
@@ -108,15 +110,21 @@ impl Member {
             return None;
         }
         let entry = self.queue.entries.pop_front()?;
-        let context = self.context();
+        let (context, started_ms) = (self.context(), self.now_ms);
         let Member { state, watches, consensus, stats, queue, .. } = self;
         let (hub, timeline, deferred) = (&mut watches.hub, &mut stats.timeline, &mut queue.deferred);
-        Some((LongEntry { state, hub, entry, context }, RaftHalf { consensus, timeline, deferred }))
+        Some((
+            LongEntry { state, hub, entry, context, started_ms },
+            RaftHalf { consensus, timeline, deferred },
+        ))
     }
 
     /// Completes a long entry and handles the deferred raft output.
     pub fn long_entry_applied(&mut self, done: LongEntryApplied, out: &mut Outputs) {
-        let LongEntryApplied { entry, applied, changes } = done;
+        let LongEntryApplied { entry, applied, changes, started_ms } = done;
+        if self.state.members().len() > 1 {
+            self.expiry.clock.wait_for_followers(self.now_ms.saturating_sub(started_ms));
+        }
         self.queue.long_entry_next = false;
         self.entry_applied(&entry, applied, changes, out);
         let deferred = std::mem::take(&mut self.queue.deferred);

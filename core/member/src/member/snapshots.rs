@@ -7,7 +7,7 @@
 //! the driver opens the database as a new [`State`], which replaces the old one. Nothing is applied meanwhile. Watchers
 //! then catch up from history.
 
-use super::{Member, without_database::Lack};
+use super::{Member, snapshot_pauses::SnapshotPauses, without_database::Lack};
 use crate::{
     outputs::{InstallJob, Notice, Outputs, SnapshotJob},
     restart,
@@ -41,6 +41,7 @@ pub(super) struct Snapshots {
     waiting: Vec<(u64, raftpb::Message)>,
     /// Peers with a snapshot in flight.
     sending: BTreeSet<u64>,
+    pauses: SnapshotPauses,
     log_kept_until_ms: u64,
     received: VecDeque<Received>,
     /// Set until a snapshot has replaced a damaged database.
@@ -61,10 +62,11 @@ impl Snapshots {
 
 impl Member {
     /// Queues a snapshot message from raft. Reports a failure to raft instead if that peer already has a snapshot in
-    /// flight, if [`SENDS_MAX`] is reached, or if this member lacks a database.
+    /// flight or has just failed to take one, if [`SENDS_MAX`] is reached, or if this member lacks a database.
     pub(super) fn snapshot_wanted(&mut self, message: raftpb::Message) {
         let peer = message.to();
         if self.lacks_database()
+            || self.snapshots.pauses.is_paused(peer, self.now_ms, self.settings.election_ms)
             || self.snapshots.sending.len() >= SENDS_MAX
             || !self.snapshots.sending.insert(peer)
         {
@@ -109,8 +111,19 @@ impl Member {
         self.snapshots.sending.remove(&peer);
         if delivered {
             self.snapshots.log_kept_until_ms = self.now_ms + LOG_KEPT_AFTER_SEND_MS;
+            self.snapshots.pauses.forget(peer);
+        } else {
+            self.snapshots.pauses.failed(peer, self.now_ms, self.settings.election_ms);
         }
         self.consensus.node_mut().report_snapshot(peer, delivered);
+    }
+
+    /// Ends a long pause after failed snapshots, because `peer` has connected again or its membership has changed.
+    pub fn resume_snapshots(&mut self, peer: u64) {
+        match self.state.members().get(peer) {
+            Some(_) => self.snapshots.pauses.shorten(peer),
+            None => self.snapshots.pauses.forget(peer),
+        }
     }
 
     /// Starts to install a snapshot that raft has accepted. Empties the apply queue, whose entries the snapshot covers.

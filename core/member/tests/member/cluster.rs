@@ -1,5 +1,7 @@
 //! Three-member tests: forwarding, snapshots, leadership and versions.
 
+mod stalls;
+
 use super::{Fault, Settings, SimDisk, TURNS_MAX, World, events, from_the_first, layout};
 use disk::OpenMode;
 use member::{Notice, Outputs, RaftHalf, SnapshotJob, proposal::Payload, raft::Role, restart::install};
@@ -453,7 +455,7 @@ fn a_replaced_leader_does_not_forward_its_expiries() {
     cluster.worlds[old].member.propose(Payload::LeaseGrant(&grant)).unwrap();
     cluster.put(old, "after the grant");
     cluster.isolated = Some(old);
-    cluster.worlds[old].now_ms += 700_000;
+    cluster.worlds[old].idle(700_000);
     cluster
         .until(|c| c.worlds[old].notices.iter().any(|notice| matches!(notice, Notice::LeasesExpired { .. })));
     cluster.until(|c| {
@@ -474,9 +476,13 @@ fn a_leader_that_is_replaced_during_a_long_entry_forwards_no_decision() {
     cluster.worlds[old].member.propose(Payload::LeaseGrant(&grant)).unwrap();
     (0..10).for_each(|n| cluster.put(old, &format!("k{n}")));
     cluster.worlds[old].defers_long_entries = true;
+    cluster.worlds[old].member.renew(7);
+    cluster.worlds[old].idle(599_900);
     let all = pb::DeleteRangeRequest { key: "k".into(), range_end: "l".into(), ..Default::default() };
     cluster.worlds[old].member.propose(Payload::DeleteRange(&all.encode_to_vec())).unwrap();
-    cluster.until(|c| c.worlds[old].member.has_long_entry());
+    while !cluster.worlds[old].member.has_long_entry() {
+        cluster.deliver_messages().unwrap();
+    }
 
     // After a stall, a revocation and an automatic compaction wait in the queue.
     let successor = cluster.worlds[(old + 1) % NAMES.len()].member.settings().member_id;

@@ -45,7 +45,7 @@ fn leases_are_renewed_where_they_are_kept() {
     let mut world = World::start(Arc::new(SimDisk::new()), 0);
     world.call(Payload::LeaseGrant(&pb::LeaseGrantRequest { id: 9, ttl: 60 })).unwrap();
     assert_eq!(world.member.remaining(9), Some(60));
-    world.now_ms += 20_000;
+    world.idle(20_000);
     world.turn();
     assert_eq!(world.member.remaining(9), Some(39));
     assert!(!world.member.awaits_confirmation(world.member.next_confirmation()), "it is the only voter");

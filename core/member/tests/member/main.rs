@@ -198,6 +198,14 @@ impl World {
         self.quiet_turn().unwrap();
     }
 
+    /// Lets time pass without a stall, and without a turn.
+    fn idle(&mut self, ms: u64) {
+        for _ in 0..ms / 100 {
+            self.now_ms += 100;
+            self.member.set_time(self.now_ms);
+        }
+    }
+
     /// A turn in which no time has passed.
     fn quiet_turn(&mut self) -> Result<(), Fault> {
         self.member.set_time(self.now_ms);
@@ -329,7 +337,7 @@ fn expired_leases_all_go_a_few_at_a_time() {
     let before = world.member.state().revision();
     world.entries_per_turn_max = 0;
     // Expire all leases at once.
-    world.now_ms += 60_000;
+    world.idle(60_000);
     world.until(|w| w.member.state().leases().is_empty());
     assert_eq!(world.member.state().revision(), before + LEASES, "every revoke deleted its key, once");
     assert!(world.entries_per_turn_max <= 16, "{} revokes at once", world.entries_per_turn_max);

@@ -122,7 +122,10 @@ impl Server {
             }
             PeerEvent::SnapshotSent { to, delivered } => self.member.snapshot_sent(to, delivered),
             PeerEvent::Unreachable(id) => self.member.report_unreachable(id),
-            PeerEvent::Connected(id) => self.api.connected_mut().active(id, self.now_ms),
+            PeerEvent::Connected(id) => {
+                self.member.resume_snapshots(id);
+                self.api.connected_mut().active(id, self.now_ms)
+            }
             PeerEvent::Disconnected(id) => self.api.connected_mut().inactive(id),
             PeerEvent::Removed => self.departure = self.departure.or(Some((self.now_ms, Rejoin::Removed))),
             PeerEvent::Addresses(addresses) => self.caretaker.on_addresses(addresses),

@@ -92,7 +92,10 @@ impl Snapshots {
                     cx.outbox.local_member_removed();
                 }
                 cx.peers.endpoint_failed(to, &endpoint);
-                cx.peers.deactivate(&mut cx.outbox, to, "sendMsgSnap", "post", &error.to_string());
+                // A peer that has responded stays active. Its next message would otherwise look like a restart.
+                if !matches!(error, PostError::Refused(_)) {
+                    cx.peers.deactivate(&mut cx.outbox, to, "sendMsgSnap", "post", &error.to_string());
+                }
                 cx.outbox.mark_unreachable(to);
                 cx.counts.peer(to, |totals| {
                     totals.sent_failures += 1;

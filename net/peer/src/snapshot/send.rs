@@ -27,6 +27,8 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(300);
 const BODY_TIMEOUT: Duration = Duration::from_secs(5);
 const PATH: &str = "/raft/snapshot";
 const RESPONSE_BYTES_MAX: usize = 64 << 10;
+/// The number of bytes of a receiver's error text that are logged. They suffice for a path and a cause.
+const REASON_BYTES_MAX: usize = 1024;
 
 pub(crate) struct Sender {
     /// The caller's ID for this transfer, returned in [`Sent`].
@@ -97,7 +99,14 @@ impl Sender {
                 Ok(_) | Err(_) => return Err(failed(error)),
             },
         };
-        PostError::check(&response, &self.endpoint, PATH, self.message.to(), &self.identity)
+        match PostError::check(&response, &self.endpoint, PATH, self.message.to(), &self.identity) {
+            Err(PostError::Failed(error)) if response.status >= 500 => {
+                let reason =
+                    String::from_utf8_lossy(&response.body[..response.body.len().min(REASON_BYTES_MAX)]);
+                Err(PostError::Refused(format!("{error}: {}", reason.trim())))
+            }
+            result => result,
+        }
     }
 
     fn write(&mut self, socket: &mut CancellableSocket, envelope: &[u8]) -> Result<(), WriteError> {

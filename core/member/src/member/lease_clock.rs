@@ -1,0 +1,84 @@
+//! The clock by which leases expire. It leaves out the time in which renewals cannot be answered.
+//!
+//! A renewal needs a turn of the main loop, and may have to wait until the entries that were committed before it are
+//! applied. Each such wait counts as at most one *step*, however long it takes. So a single stall expires no lease that
+//! its client renews, and an endless series of stalls still expires the leases of dead clients.
+
+use std::mem::take;
+
+/// The number of steps in an election timeout. A step is then no shorter than a heartbeat interval, which is the longest
+/// pause of an idle main loop, and the shortest TTL lasts for more steps than a forwarded renewal takes.
+const STEPS_PER_ELECTION: u64 = 5;
+
+#[derive(Debug, Default)]
+pub(super) struct LeaseClock {
+    step_ms: u64,
+    /// The member's time at the last update, and how much of it has not counted.
+    updated_ms: u64,
+    skipped_ms: u64,
+    /// The time that may still count in the current step.
+    left_ms: u64,
+    /// The next step begins when this index is applied.
+    awaited_index: u64,
+    /// Until this time, renewals may still wait at a follower that applies a long entry.
+    followers_busy_until_ms: u64,
+    has_applied_long_entry: bool,
+}
+
+impl LeaseClock {
+    pub fn new(election_ms: u64) -> LeaseClock {
+        LeaseClock { step_ms: election_ms.div_ceil(STEPS_PER_ELECTION), ..LeaseClock::default() }
+    }
+
+    pub fn now_ms(&self) -> u64 {
+        self.updated_ms - self.skipped_ms
+    }
+
+    /// The member's time at which this clock reads `ms`, unless it stops before.
+    pub fn member_ms(&self, ms: u64) -> u64 {
+        ms.saturating_add(self.skipped_ms)
+    }
+
+    pub fn update(&mut self, member_ms: u64, applied_index: u64, commit: u64) {
+        let elapsed_ms = member_ms.saturating_sub(self.updated_ms);
+        let counted_ms = elapsed_ms.min(self.left_ms);
+        self.updated_ms += elapsed_ms;
+        self.skipped_ms += elapsed_ms - counted_ms;
+        self.left_ms -= counted_ms;
+        if applied_index >= self.awaited_index
+            && (take(&mut self.has_applied_long_entry) || member_ms >= self.followers_busy_until_ms)
+        {
+            (self.awaited_index, self.left_ms) = (commit, self.step_ms);
+        }
+    }
+
+    /// Records a long entry that has just ended. Followers do not say when they have applied it, so they get twice the
+    /// time that it took here.
+    pub fn wait_for_followers(&mut self, took_ms: u64) {
+        self.followers_busy_until_ms = self.followers_busy_until_ms.max(self.updated_ms + took_ms);
+        self.has_applied_long_entry = true;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Updates the clock every 100 ms for `ms`, and returns how much has counted.
+    fn run(clock: &mut LeaseClock, ms: u64, applied_index: u64, commit: u64) -> u64 {
+        let before_ms = clock.now_ms();
+        (0..ms / 100).for_each(|_| clock.update(clock.updated_ms + 100, applied_index, commit));
+        clock.now_ms() - before_ms
+    }
+
+    #[test]
+    fn only_a_wait_for_the_same_entries_stops_the_clock() {
+        let mut clock = LeaseClock::new(1000);
+        clock.update(0, 0, 0);
+        assert_eq!(run(&mut clock, 5000, 0, 0), 5000);
+        assert_eq!((0..50).map(|index| run(&mut clock, 100, index, index + 1)).sum::<u64>(), 5000);
+        assert_eq!(run(&mut clock, 60_000, 49, 50), 200);
+        assert_eq!(run(&mut clock, 5000, 50, 50), 4900);
+        assert_eq!(clock.member_ms(clock.now_ms() + 1), clock.updated_ms + 1);
+    }
+}
