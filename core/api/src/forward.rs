@@ -1,7 +1,8 @@
 //! Forwards the requests that only the leader can answer, by HTTP on the peer port.
 //!
-//! A call has at most one request in flight. The request is repeated until the leader gives a definite response (a
-//! result or a final refusal) or the call expires.
+//! A request is repeated until a leader gives a definite response (a result or a final refusal) or the call expires. A
+//! renewal or a TTL query can safely be served twice, so it goes to each new leader at once, even while the previous
+//! one still owes its response. A promotion has at most one request in flight.
 
 use crate::{
     continuation::{ClusterStep, Continuation, LeaseStep},
@@ -17,7 +18,7 @@ use call::{
 use prost::Message;
 use proto::{etcdserverpb as pb, leasepb};
 use state::Reject;
-use std::time::Duration;
+use std::{mem, time::Duration};
 
 /// Milliseconds before a failed request is repeated.
 const RETRY_MS: u64 = 50;
@@ -26,27 +27,41 @@ const LEADER_POLL_MS: u64 = 100;
 /// Maximum bytes of a response from the leader. The limit is high because a response can list all keys of a lease.
 const RESPONSE_BYTES_MAX: usize = 100 << 20;
 
-/// Sends the requests that are due to the leader. If this member has become the leader, returns their waits instead, so
-/// that the caller can serve them locally.
-pub fn send_due(env: &mut Env<'_>) -> Vec<Wait> {
-    let mut local = Vec::new();
-    for ticket in env.waits.take_due_forwards(env.now_ms) {
-        let Some(wait) = env.waits.get(ticket) else { continue };
-        let is_renewal = matches!(wait.next, Continuation::Lease(LeaseStep::Renew { .. }));
-        match env.member.state().members().get(env.leader_id()) {
-            Some(leader) if !env.is_leader() => {
-                let left_ms =
-                    (wait.since_ms + env.member.settings().request_timeout_ms).saturating_sub(env.now_ms);
-                env.outbox.requests.push(request(ticket, &wait.next, leader.peer_urls.clone(), left_ms));
-            }
-            // A new leader can renew only after it has taken over the lease deadlines.
-            Some(_) if !is_renewal || env.member.deadlines().is_primary() => {
-                local.extend(env.waits.take(ticket))
-            }
-            _ => env.waits.schedule_forward(ticket, env.now_ms + LEADER_POLL_MS),
+#[derive(Debug, Default)]
+pub struct Forwarder {
+    /// The term of the last leader that could answer lease requests.
+    lessor_term: u64,
+}
+
+impl Forwarder {
+    /// Sends the requests that are due to the leader. If this member has become the leader, returns their waits
+    /// instead, so that the caller can serve them locally.
+    pub fn send_due(&mut self, env: &mut Env<'_>) -> Vec<Wait> {
+        let status = env.member.consensus().status();
+        // A new leader can answer lease requests only after it has taken over the lease deadlines.
+        let has_lessor = status.leader != 0 && (!env.is_leader() || env.member.deadlines().is_primary());
+        if has_lessor && mem::replace(&mut self.lessor_term, status.term) != status.term {
+            env.waits.restart_forwards(is_about_lease);
         }
+        let mut local = Vec::new();
+        for ticket in env.waits.take_due_forwards(env.now_ms) {
+            let Some(wait) = env.waits.get(ticket) else { continue };
+            match env.member.state().members().get(status.leader) {
+                Some(leader) if !env.is_leader() => {
+                    let left_ms =
+                        (wait.since_ms + env.member.settings().request_timeout_ms).saturating_sub(env.now_ms);
+                    env.outbox.requests.push(request(ticket, &wait.next, leader.peer_urls.clone(), left_ms));
+                }
+                Some(_) if has_lessor || !is_about_lease(wait) => local.extend(env.waits.take(ticket)),
+                _ => env.waits.schedule_forward(ticket, env.now_ms + LEADER_POLL_MS),
+            }
+        }
+        local
     }
-    local
+}
+
+fn is_about_lease(wait: &Wait) -> bool {
+    matches!(wait.next, Continuation::Lease(_))
 }
 
 /// Ends the wait if the leader's response is definite, and schedules another attempt otherwise.

@@ -231,6 +231,17 @@ impl Waits {
         self.forwards.push((at_ms, ticket));
     }
 
+    /// Makes the selected requests to the leader due now, whether they are scheduled or in flight.
+    pub fn restart_forwards(&mut self, is_selected: impl Fn(&Wait) -> bool) {
+        let restarts = |slot: &usize| {
+            let wait = &self.slots[*slot];
+            wait.reason == WaitFor::Leader && is_selected(wait)
+        };
+        self.forwards.retain(|(_, ticket)| !self.calls.get(ticket).is_some_and(restarts));
+        self.forwards
+            .extend(self.calls.iter().filter(|(_, slot)| restarts(slot)).map(|(ticket, _)| (0, *ticket)));
+    }
+
     pub fn take_due_forwards(&mut self, now_ms: u64) -> Vec<Ticket> {
         self.forwards.extract_if(.., |(at_ms, _)| *at_ms <= now_ms).map(|(_, ticket)| ticket).collect()
     }

@@ -34,7 +34,7 @@ impl Services {
         self.maintenance.advance(env);
         self.leases.after_turn(env);
         self.timeouts.observe_leadership(env);
-        for wait in forward::send_due(env) {
+        for wait in self.forwarder.send_due(env) {
             self.serve_as_leader(wait, env);
         }
         self.watches.deliver(env);
@@ -56,9 +56,7 @@ impl Services {
             }
         }
         for ticket in mem::take(&mut env.out.cut_off) {
-            if let Some(wait) = env.waits.take(ticket) {
-                self.abandon(&wait, &status::leader_changed(), env);
-            }
+            self.on_read_cut_off(ticket, env);
         }
         env.waits.mark_readable(mem::take(&mut env.out.readable));
         let bytes_max = env.outbox.bytes() + READ_BYTES_PER_TURN;
@@ -74,6 +72,17 @@ impl Services {
         }
         for wait in env.waits.take_applied(env.member.applied_index()) {
             self.resume(wait, env);
+        }
+    }
+
+    /// Moves a read whose round has ended with its leader into the next round. The call keeps its deadline. A health
+    /// probe fails instead, because its caller asks whether the member can serve now.
+    fn on_read_cut_off(&mut self, ticket: Ticket, env: &mut Env<'_>) {
+        let Some(wait) = env.waits.get(ticket) else { return };
+        if !matches!(wait.next, Continuation::Probe) {
+            env.member.read(ticket);
+        } else if let Some(wait) = env.waits.take(ticket) {
+            self.abandon(&wait, &status::leader_changed(), env);
         }
     }
 

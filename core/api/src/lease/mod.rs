@@ -68,7 +68,7 @@ impl Leases {
     pub fn resume(&mut self, requester: Requester, step: LeaseStep, waited_for: WaitFor, env: &mut Env<'_>) {
         match (requester, step) {
             (_, LeaseStep::TimeToLive(request, credentials)) => match waited_for {
-                WaitFor::Read => read_time_to_live(requester, request, &credentials, env),
+                WaitFor::Read => read_time_to_live(requester, request, credentials, env),
                 _ => time_to_live_when_confirmed(requester, request, credentials, env),
             },
             (Requester::Peer(id), LeaseStep::Renew { lease }) => {
@@ -115,11 +115,6 @@ impl Leases {
             (Requester::Client(id), LeaseStep::TimeToLive(..), _) => env.fail(id, status),
             // The proposal to clear a checkpoint has ended with the leadership. The next leader gets the renewal.
             (Requester::Client(id), LeaseStep::Renew { .. }, WaitFor::Proposal) if !env.is_leader() => {
-                self.advance(id, env, |stream, _| stream.retry());
-            }
-            // A leader change has aborted the read index that precedes the permission check. Start the renewal again,
-            // so that an election does not end the client's keep-alive stream.
-            (Requester::Client(id), LeaseStep::CheckRenewal, _) if *status == status::leader_changed() => {
                 self.advance(id, env, |stream, _| stream.retry());
             }
             (Requester::Client(id), ..) => self.fail_stream(id, status, env),
@@ -233,7 +228,7 @@ fn time_to_live_when_confirmed(
     env: &mut Env<'_>,
 ) {
     match env.member.consensus().node().leads_alone() {
-        true => read_time_to_live(requester, request, &credentials, env),
+        true => read_time_to_live(requester, request, credentials, env),
         false => env.wait_for_read_index(
             requester,
             LeaseStep::TimeToLive(request, credentials),
@@ -245,7 +240,7 @@ fn time_to_live_when_confirmed(
 fn read_time_to_live(
     requester: Requester,
     request: pb::LeaseTimeToLiveRequest,
-    credentials: &Credentials,
+    credentials: Credentials,
     env: &mut Env<'_>,
 ) {
     let lease = env.member.state().leases().get(request.id);
@@ -260,11 +255,13 @@ fn read_time_to_live(
     });
     match (requester, found) {
         // The lease exists but has no remaining time here, which means that this member is not the leader.
-        (Requester::Client(id), None) if lease.is_some() => env.fail(id, &status::leader_changed()),
+        (Requester::Client(id), None) if lease.is_some() => {
+            env.forward(id, LeaseStep::TimeToLive(request, credentials))
+        }
         (Requester::Peer(id), None) if lease.is_some() => {
             env.outbox.respond(id, peer::text(500, "not a primary lessor"))
         }
-        (Requester::Client(id), found) => send_time_to_live(id, credentials, request.id, found, env),
+        (Requester::Client(id), found) => send_time_to_live(id, &credentials, request.id, found, env),
         (Requester::Peer(id), None) => env.outbox.respond(id, peer::text(404, "lease not found")),
         (Requester::Peer(id), Some(found)) => env.outbox.respond(id, peer::time_to_live(found)),
     }

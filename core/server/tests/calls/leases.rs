@@ -39,10 +39,7 @@ fn a_replaced_leader_does_not_report_a_live_lease_as_missing() {
     let request = pb::LeaseTimeToLiveRequest { id: LEASE, keys: false };
     let call = cluster.send(LEADER, "root", "LeaseTimeToLive", request.encode_to_vec());
     cluster.leader_is_cut_off = false;
-    assert_eq!(
-        cluster.response::<pb::LeaseTimeToLiveResponse>(call).unwrap_err(),
-        "etcdserver: leader changed"
-    );
+    assert_eq!(cluster.response::<pb::LeaseTimeToLiveResponse>(call).unwrap().granted_ttl, 100);
 }
 
 #[test]

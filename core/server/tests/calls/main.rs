@@ -6,6 +6,7 @@ mod hashes;
 mod hosts;
 mod leases;
 mod lifecycle;
+mod next_leader;
 mod restored;
 mod scrub;
 
