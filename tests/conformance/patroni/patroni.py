@@ -30,6 +30,8 @@ LEASE_SECONDS = 30
 # How long Patroni retries before it gives up the lock, and how long the test observes it while a member is down.
 RETRIED_SECONDS = 8
 WATCHED_SECONDS = 10
+# How many leaders of the members the primary must outlast.
+KILLS = 10
 NAMES = ["one", "two"]
 SECRET = "of no importance"
 
@@ -133,6 +135,24 @@ def leaders(members):
     return [n for n, one in enumerate(status) if one["leader"] == one["header"]["member_id"]]
 
 
+def kill_leaders(members: Members, programs: str, primary: Database) -> None:
+    """Kills one leader after another, and restarts each. The primary must keep its role all the time."""
+    # A demotion restarts PostgreSQL, so this also reveals one that falls between two checks.
+    started = primary.query("SELECT pg_postmaster_start_time()")
+    for kill in range(1, KILLS + 1):
+        leader, = until("a member leads", lambda: leaders(members))
+        members.kill(leader)
+        end = time.monotonic() + WATCHED_SECONDS
+        while time.monotonic() < end:
+            if not primary.is_a("primary"):
+                raise Failure(f"the primary lost its role after kill {kill} of the members' leader")
+            time.sleep(0.2)
+        members.start(leader, programs)
+        until("all members are back", lambda: len(members.status("--user", f"root:{SECRET}")) == 3)
+    if primary.query("SELECT pg_postmaster_start_time()") != started:
+        raise Failure("the primary was restarted while the members' leaders were killed")
+
+
 def scenario(members, programs, one, two):
     one.start()
     until("the first database leads", lambda: one.is_a("primary"))
@@ -142,14 +162,8 @@ def scenario(members, programs, one, two):
     one.writes("a")
     until("what was written is on both", lambda: two.has(["a"]))
 
-    leader, = until("a member leads", lambda: leaders(members))
-    members.kill(leader)
-    time.sleep(WATCHED_SECONDS)
+    kill_leaders(members, programs, one)
     one.writes("b")
-    # A WAL file's name begins with the timeline, which every promotion increments.
-    if not one.query("SELECT pg_walfile_name(pg_current_wal_lsn())")[0].startswith("00000001"):
-        raise Failure("the first database had to stop leading, since one of three members was gone")
-    members.start(leader, programs)
 
     tool = os.path.join(os.path.dirname(sys.executable), "patronictl")
     command = [tool, "-c", one.settings, "switchover", "books", "--leader", one.name, "--candidate", two.name, "--force"]
@@ -191,7 +205,7 @@ def main():
             database.end()
         for n in range(3 if members else 0):
             members.kill(n)
-    print("one database led at any time, and nothing was lost")
+    print(f"the primary outlasted {KILLS} kills of the leader, one database led at any time, and nothing was lost")
 
 
 if __name__ == "__main__":
