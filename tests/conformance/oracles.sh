@@ -10,6 +10,7 @@
 #   target/oracle/{common,e2e}.test                etcd's own end-to-end tests
 #   target/oracle/{common,e2e}-proxy.test          the same through a proxy
 #   target/oracle/robustness.test                  etcd's fault injection and linearizability tests
+#   target/oracle/etcd-gofail                      the Go member of those tests
 #   target/oracle/last-release/etcd                3.6, for mixed clusters
 #   target/oracle/next-release/etcd                3.8, for data that is downgraded
 set -euo pipefail
@@ -93,6 +94,7 @@ if [ $# != 0 ]; then
             *-proxy) suite "$name.test" "go.etcd.io/etcd/tests/v3/${name%-proxy}" 'e2e cluster_proxy' ;;
             *) suite "$name.test" "go.etcd.io/etcd/tests/v3/$name" ;;
         esac
+        [ "$name" != robustness ] || build etcd-gofail ./suites/gofail
     done
     exit $status
 fi

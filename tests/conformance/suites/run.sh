@@ -12,7 +12,8 @@
 #   SHARD     runs the tests whose position modulo SHARDS is SHARD (0/1: all); TEST... runs only the named tests
 #
 # For robustness, QUORATE_ROUNDS is the number of exploratory rounds, and QUORATE_AT_ONCE how many run at a time. A
-# round is random, so it is not retried: a second attempt would only hide the failure.
+# round is random, so it is not retried: a second attempt would only hide the failure. In the odd rounds, one member of
+# each cluster of three is Go etcd. It has no failpoints, so those clusters get only the faults that need none.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 root=$(cd "$here/../../.." && pwd)
@@ -37,6 +38,14 @@ for program in etcd etcdctl etcdutl; do ln -s "$programs/$program" "$out/bin/$pr
 # The previous release is built without failpoints: a robustness round that chose it would skip its three-member
 # scenarios.
 [ "$suite" = robustness ] || ln -s "$oracle/last-release/etcd" "$out/bin/etcd-last-release"
+# The programs of the rounds beside a Go member. The suite ends the name of a cluster's third member with `-test-2`.
+if [ "$suite" = robustness ]; then
+    mkdir "$out/beside-go"
+    ln -s "$programs"/{etcdctl,etcdutl} "$out/beside-go"
+    printf '#!/bin/bash\n[[ "$* " != *"-test-2 "* ]] || exec %q "$@"\nexec %q "$@"\n' \
+        "$(realpath "$oracle/etcd-gofail")" "$programs/etcd" >"$out/beside-go/etcd"
+    chmod +x "$out/beside-go/etcd"
+fi
 stamp=$("$here/../stamp.sh")
 records=$(realpath -m "${CARGO_TARGET_DIR:-$root/target}/conformance/suites")
 # Results of Go's own programs stay out of the report.
@@ -72,12 +81,13 @@ fi
 # attempt TEST[.ROUND]: runs the test and prints ok, skipped or failed. The verdict comes from the test's result line,
 # because the exit code also reports servers that the test has stopped but not waited for.
 attempt() {
-    local log=$out/$1.log test=${1%.*}
+    local log=$out/$1.log test=${1%.*} bin=$out/bin
+    [[ $1 != TestRobustnessExploratory.*[13579] ]] || bin=$out/beside-go
     export TMPDIR=$scratch/$BASHPID
     export RESULTS_DIR=$TMPDIR/results
     mkdir "$TMPDIR"
     "${network[@]}" timeout -k 10 $((LIMIT + 10)) "$oracle/$suite.test" -test.run "^$test\$" -test.timeout "${LIMIT}s" -test.v \
-        -bin-dir "$out/bin" >"$log" 2>&1 </dev/null || true
+        -bin-dir "$bin" >"$log" 2>&1 </dev/null || true
     if grep -q "^--- PASS: $test " "$log"; then
         echo ok
     elif grep -q "^--- SKIP: $test " "$log"; then
