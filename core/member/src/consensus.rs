@@ -1,29 +1,33 @@
 //! The consensus stage: queues proposals and reads, and passes them to raft in batches, once per turn.
 //!
-//! Local and forwarded proposals wait while no leader is known, too many bytes are uncommitted, or the backend is
-//! behind. The caller's deadline ends the wait. Linearizable reads share ReadIndex rounds. One round is in flight at a
-//! time, and each request has a unique ID, which raft calls its context.
+//! Local and forwarded proposals wait while no leader is known, the leadership is being handed over, too many bytes are
+//! uncommitted, or the backend is behind. The caller's deadline ends the wait. A proposal that a change of leader has
+//! lost is made again if that is safe; `in_flight.rs` has the proof.
+//!
+//! Linearizable reads share ReadIndex rounds. One round is in flight at a time, and each request has a unique ID, which
+//! raft calls its context.
 //!
 //! A leader has *stalled* if it has run no turn for a long time. After a stall it appends nothing until a read round
 //! confirms that it still leads. Another leader may have been elected meanwhile, which would overwrite those entries.
 //! If there is a new leader, the queued proposals are forwarded to it, except those that are tied to a term.
+
+mod in_flight;
+mod proposals;
+mod queue;
+
+pub use queue::PROPOSALS_QUEUED_MAX;
 
 use crate::{
     raft::{Node, Persist, RaftStatus, ReadIndex, Refused, Role},
     request_id::RequestIds,
 };
 use bytes::Bytes;
+use proposals::{Proposals, is_misdirected, step_forwarded};
 use proto::raftpb;
-
-/// Maximum number of queued proposals. Further ones are dropped, as raft drops proposals that it cannot accept.
-pub const PROPOSALS_QUEUED_MAX: usize = 20_000;
+use queue::Proposal;
 
 /// Maximum number of queued configuration changes. Only one at a time can take effect.
 pub const CHANGES_QUEUED_MAX: usize = 100;
-
-/// Maximum bytes of proposals in one message to the leader, because a large message delays the messages behind it. A
-/// single proposal above this size is sent in a message of its own.
-const FORWARD_BYTES_MAX: usize = 1 << 20;
 
 /// An unconfirmed read round is retried after this long.
 pub const READ_RETRY_MS: u64 = 500;
@@ -76,23 +80,11 @@ struct Round {
 }
 
 #[derive(Debug)]
-struct Proposal {
-    request_id: u64,
-    data: Bytes,
-    /// If set, the proposal is dropped unless this member appends it as the leader of this term.
-    term: Option<u64>,
-}
-
-#[derive(Debug)]
 pub struct Consensus {
     node: Node,
-    proposals: Vec<Proposal>,
-    /// Proposals that other members have forwarded to this member, each with its time of arrival.
-    forwarded: Vec<(u64, raftpb::Message)>,
-    /// Total size of `proposals` and `forwarded`.
-    queued_bytes: u64,
-    /// A limit in bytes that applies separately to each of: the queued proposals, a leader's uncommitted entries, and a
-    /// follower's unapplied entries.
+    proposals: Proposals,
+    /// A limit in bytes that applies separately to each of: the queued proposals, the copies of proposals in flight, a
+    /// leader's uncommitted entries, and a follower's unapplied entries.
     bytes_max: u64,
     /// The backend is behind: proposals wait until it has caught up.
     held: bool,
@@ -115,9 +107,7 @@ impl Consensus {
         let standing = node.status();
         Consensus {
             node,
-            proposals: Vec::new(),
-            forwarded: Vec::new(),
-            queued_bytes: 0,
+            proposals: Proposals::default(),
             bytes_max: u64::MAX,
             held: false,
             changes: Vec::new(),
@@ -190,9 +180,10 @@ impl Consensus {
     /// follower with a large apply backlog takes no new entries from an append. The leader resends them.
     pub fn step(&mut self, message: &raftpb::Message) -> Result<(), Refused> {
         match message.r#type() {
-            raftpb::MessageType::MsgProp if !self.may_propose() => {
-                if self.reserve(bytes(message)) {
-                    self.forwarded.push((self.now_ms, message.clone()));
+            raftpb::MessageType::MsgProp if self.may_propose() => step_forwarded(&mut self.node, message),
+            raftpb::MessageType::MsgProp => {
+                if !is_misdirected(&self.node, message) {
+                    self.proposals.queue.push_forwarded(message, self.now_ms, self.bytes_max);
                 }
                 Ok(())
             }
@@ -218,40 +209,43 @@ impl Consensus {
         self.node.unapplied_bytes() >= self.bytes_max && (can_apply || append.log_term() == append.term())
     }
 
-    /// Queues a proposal; false when the queue is full.
+    /// Queues a proposal whose data is from [`crate::proposal::encode`]; false when the queue is full.
     pub fn propose(&mut self, request_id: u64, data: Bytes) -> bool {
-        self.queue(Proposal { request_id, data, term: None })
+        self.queue(request_id, data, None)
     }
 
     /// Like [`Consensus::propose`], for a decision that only the leader of the current term may make. The proposal is
     /// never forwarded. If this member does not lead that term when the proposal leaves the queue, it is dropped.
     pub fn propose_as_leader(&mut self, request_id: u64, data: Bytes) -> bool {
-        self.queue(Proposal { request_id, data, term: Some(self.status().term) })
+        self.queue(request_id, data, Some(self.status().term))
     }
 
-    fn queue(&mut self, proposal: Proposal) -> bool {
-        let fits = self.reserve(proposal.data.len() as u64);
-        if fits {
-            self.proposals.push(proposal);
-        }
-        fits
+    fn queue(&mut self, request_id: u64, data: Bytes, term: Option<u64>) -> bool {
+        let proposal = Proposal { request_id, data, term, since_ms: self.now_ms, is_repeat: false };
+        self.proposals.queue.push(proposal, self.bytes_max)
     }
 
-    /// Reserves queue space, or returns false if there is none. An empty queue accepts a proposal of any size.
-    fn reserve(&mut self, bytes: u64) -> bool {
-        let count = self.proposals.len() + self.forwarded.len();
-        let fits = count == 0 || count < PROPOSALS_QUEUED_MAX && self.queued_bytes + bytes <= self.bytes_max;
-        self.queued_bytes += if fits { bytes } else { 0 };
-        fits
+    /// Records whether a peer honors term tags. Only the proposals to such a leader are tagged and can be made again. The
+    /// record may be outdated, so the transport must keep tagged proposals away from a process that ignores the tag.
+    pub fn set_honors_tags(&mut self, peer: u64, honors: bool) {
+        match honors {
+            true => self.proposals.honoring.insert(peer),
+            false => self.proposals.honoring.remove(&peer),
+        };
+    }
+
+    /// The number of proposals that were made again after a change of leader had lost them.
+    pub fn repeated_proposals(&self) -> u64 {
+        self.proposals.repeated
     }
 
     /// The number of proposals that wait for the backend to catch up.
     pub fn held_back(&self) -> usize {
-        if self.held { self.proposals.len() + self.forwarded.len() } else { 0 }
+        if self.held { self.proposals.queue.len() } else { 0 }
     }
 
     fn has_proposals(&self) -> bool {
-        !self.proposals.is_empty() || !self.forwarded.is_empty()
+        !self.proposals.queue.is_empty()
     }
 
     fn knows_leader(&self) -> bool {
@@ -262,8 +256,14 @@ impl Consensus {
         !self.waiting_reads.is_empty() || self.stalled
     }
 
+    /// False also while this member hands over its leadership, because raft would drop proposals.
+    fn has_open_leader(&self) -> bool {
+        self.knows_leader() && self.node.transferee().is_none()
+    }
+
     fn may_propose(&self) -> bool {
-        !self.held && self.knows_leader() && self.node.uncommitted_bytes() < self.bytes_max
+        let has_room = !self.held && self.node.uncommitted_bytes() < self.bytes_max;
+        has_room && self.has_open_leader() && !self.proposals.in_flight.has_earlier_than(self.status().term)
     }
 
     /// Queues a configuration change; false when too many wait.
@@ -286,7 +286,7 @@ impl Consensus {
 
     /// True if another turn would make progress.
     pub fn has_queued(&self) -> bool {
-        let changes = !self.changes.is_empty() && self.knows_leader();
+        let changes = !self.changes.is_empty() && self.has_open_leader();
         let reads = self.round.is_none() && self.needs_round();
         reads || changes || self.has_proposals() && self.may_propose() || self.node.has_output()
     }
@@ -301,6 +301,7 @@ impl Consensus {
         self.begin_round(now_ms);
         loop {
             while let Some(output) = self.node.poll() {
+                self.proposals.observe(&output);
                 turn.persist.extend(output.persist);
                 turn.messages.extend(output.messages);
                 turn.committed.extend(output.committed);
@@ -322,34 +323,19 @@ impl Consensus {
     }
 
     fn submit(&mut self, turn: &mut Turn) {
-        if !self.knows_leader() {
+        if !self.has_open_leader() {
             return;
         }
         if self.has_proposals() && self.may_propose() {
-            self.queued_bytes = 0;
-            for (_, message) in std::mem::take(&mut self.forwarded) {
-                // Invalid messages are dropped silently. If this member no longer leads, raft forwards the others.
-                let _ = self.node.step(&message);
-            }
-            let led_term = self.is_leader().then(|| self.status().term);
-            let outdated =
-                self.proposals.extract_if(.., |queued| queued.term.is_some() && queued.term != led_term);
-            turn.dropped.extend(outdated.map(|proposal| proposal.request_id));
-            while !self.proposals.is_empty() {
-                let count =
-                    if self.is_leader() { self.proposals.len() } else { one_message(&self.proposals) };
-                let (ids, batch): (Vec<u64>, Vec<Bytes>) = self
-                    .proposals
-                    .drain(..count)
-                    .map(|proposal| (proposal.request_id, proposal.data))
-                    .unzip();
-                if !self.node.propose(batch) {
-                    turn.dropped.extend(ids);
-                }
-            }
+            self.proposals.submit(&mut self.node, self.bytes_max, turn);
         }
+        // A lost change is not proposed again: the check that it keeps the quorum counted the leader that is now gone.
         for change in std::mem::take(&mut self.changes) {
-            if !self.node.propose_conf_change(&change) {
+            let is_accepted = match self.proposals.can_tag(&self.node) {
+                true => self.node.propose_conf_change_tagged(&change),
+                false => self.node.propose_conf_change(&change),
+            };
+            if !is_accepted {
                 turn.dropped.push(change.id());
             }
         }
@@ -416,47 +402,31 @@ impl Consensus {
         }
     }
 
-    /// Drops queued proposals whose callers no longer wait.
+    /// Drops the queued proposals, and the copies of those in flight, whose callers no longer wait.
     pub fn forget_proposals(&mut self, gone: impl Fn(u64) -> bool) {
-        let queued_bytes = &mut self.queued_bytes;
-        self.proposals.retain(|Proposal { request_id, data, .. }| {
-            let stays = !gone(*request_id);
-            *queued_bytes -= if stays { 0 } else { data.len() as u64 };
-            stays
-        });
+        self.proposals.queue.forget(&gone);
+        self.proposals.in_flight.forget(&gone);
         self.changes.retain(|change| !gone(change.id()));
     }
 
-    /// Drops forwarded proposals that have been queued for more than `timeout_ms`. Their senders no longer wait.
-    pub fn expire_forwarded(&mut self, timeout_ms: u64) {
-        let expired = self.forwarded.partition_point(|(since_ms, _)| self.now_ms - since_ms > timeout_ms);
-        self.queued_bytes -= self.forwarded.drain(..expired).map(|(_, message)| bytes(&message)).sum::<u64>();
+    /// Drops the forwarded proposals, and the copies of proposals in flight, that are older than `timeout_ms`.
+    pub fn expire(&mut self, timeout_ms: u64) {
+        let cutoff_ms = self.now_ms.saturating_sub(timeout_ms);
+        self.proposals.queue.expire_forwarded(cutoff_ms);
+        self.proposals.in_flight.expire(cutoff_ms);
     }
 
-    /// Request IDs of the proposals that are queued because there is no leader.
+    /// Request IDs of the proposals that raft has never had, and that are queued because there is no leader.
     pub fn unproposed(&self) -> impl Iterator<Item = u64> {
         let leaderless = self.status().leader == 0;
-        let proposals = self.proposals.iter().map(|proposal| proposal.request_id);
-        proposals.chain(self.changes.iter().map(|change| change.id())).filter(move |_| leaderless)
+        let proposals = self.proposals.queue.own().iter().filter(|proposal| !proposal.is_repeat);
+        let ids = proposals.map(|proposal| proposal.request_id);
+        ids.chain(self.changes.iter().map(|change| change.id())).filter(move |_| leaderless)
     }
 
     pub fn is_leader(&self) -> bool {
         self.status().role == Role::Leader
     }
-}
-
-fn bytes(message: &raftpb::Message) -> u64 {
-    message.entries.iter().map(|entry| entry.data().len() as u64).sum()
-}
-
-/// Returns how many proposals from the front of the list fit into one message to the leader; always at least 1.
-fn one_message(proposals: &[Proposal]) -> usize {
-    let mut bytes = 0;
-    let fits = proposals.iter().take_while(|proposal| {
-        bytes += proposal.data.len();
-        bytes <= FORWARD_BYTES_MAX
-    });
-    fits.count().max(1)
 }
 
 #[cfg(test)]

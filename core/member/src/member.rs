@@ -198,7 +198,7 @@ impl Member {
     /// One heartbeat interval has passed.
     pub fn tick(&mut self) {
         self.consensus.tick();
-        self.consensus.expire_forwarded(self.settings.request_timeout_ms);
+        self.consensus.expire(self.settings.request_timeout_ms);
     }
 
     /// Makes a sole voter campaign without waiting for an election timeout. The campaign starts once all committed
@@ -280,6 +280,11 @@ impl Member {
     /// A message to this peer was lost.
     pub fn report_unreachable(&mut self, peer: u64) {
         self.consensus.node_mut().report_unreachable(peer);
+    }
+
+    /// See [`Consensus::set_honors_tags`].
+    pub fn set_honors_tags(&mut self, peer: u64, honors: bool) {
+        self.consensus.set_honors_tags(peer, honors);
     }
 
     /// Returns a new unique ID for uses other than a proposal, such as a lease whose client chose no ID.

@@ -1,6 +1,7 @@
-//! Constructors for proto2 raft messages with every scalar present, as etcd writes them.
+//! Constructors for proto2 raft messages with every scalar present, as etcd writes them, and the term tag of
+//! a proposal.
 
-use crate::raftpb::{ConfState, Entry, EntryType, HardState};
+use crate::raftpb::{ConfState, Entry, EntryType, HardState, Message, MessageType};
 use bytes::Bytes;
 
 impl Entry {
@@ -13,6 +14,16 @@ impl Entry {
             index: Some(index),
             data: if data.is_empty() { None } else { Some(data) },
         }
+    }
+}
+
+impl Message {
+    /// The term tag of a proposal: the only term in which its entries may be appended.
+    ///
+    /// The tag is in `log_term`, which etcd leaves 0 in a proposal and never reads. It cannot be in `term`, because a Go
+    /// member panics when it forwards a proposal that has one.
+    pub fn term_tag(&self) -> Option<u64> {
+        self.log_term.filter(|term| *term != 0 && self.r#type() == MessageType::MsgProp)
     }
 }
 

@@ -89,6 +89,12 @@ pub enum PeerEvent {
     Unreachable(u64),
     Connected(u64),
     Disconnected(u64),
+    /// A peer has shown whether it honors the term tag of a proposal. A driver that reports `true` must never deliver a
+    /// tagged proposal twice, or to a process that ignores the tag, even if the peer restarts as another program.
+    TermTags {
+        id: u64,
+        honored: bool,
+    },
     /// A peer reports that the cluster has removed the local member.
     Removed,
     Addresses(assembly::Addresses),

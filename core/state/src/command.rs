@@ -134,13 +134,23 @@ pub fn request_id(mut data: &[u8]) -> Option<u64> {
         let (tag, wire_type) = decode_key(&mut data).ok()?;
         match (tag, wire_type) {
             (1, WireType::Varint) => id = decode_varint(&mut data).ok()?,
-            (100, WireType::LengthDelimited) if id == 0 => {
-                id = pb::RequestHeader::decode(take(&mut data).ok()?).ok()?.id;
-            }
+            (100, WireType::LengthDelimited) if id == 0 => id = header_id(take(&mut data).ok()?)?,
             _ => skip_field(wire_type, tag, &mut data, DecodeContext::default()).ok()?,
         }
     }
     Some(id).filter(|id| *id != 0)
+}
+
+/// Reads the ID of a `RequestHeader`. Decoding the whole header would allocate the user's name.
+fn header_id(mut header: &[u8]) -> Option<u64> {
+    let mut id = 0;
+    while !header.is_empty() {
+        match decode_key(&mut header).ok()? {
+            (1, WireType::Varint) => id = decode_varint(&mut header).ok()?,
+            (tag, wire_type) => skip_field(wire_type, tag, &mut header, DecodeContext::default()).ok()?,
+        }
+    }
+    Some(id)
 }
 
 fn read_internal(data: &Bytes) -> Result<Request<'_>, Unreadable> {

@@ -130,6 +130,9 @@ pub enum Event {
     Active(u64),
     /// The peer `id` is no longer active: a stream, POST request or snapshot transfer to it failed, or it was removed.
     Inactive { id: u64, reason: String },
+    /// The peer `id` has shown whether it honors the term tag of a proposal. A tagged proposal never reaches the raft of
+    /// a process that does not.
+    TermTags { id: u64, honored: bool },
     /// A request on the peer port for a path other than raft's. Its body has at most [`BODY_BYTES_MAX`] bytes.
     Http { id: RequestId, request: HttpRequest },
     /// The result of a [`Request`].

@@ -216,7 +216,7 @@ impl Plan {
                 self.faults = vec![FaultKind::BrokenLink, FaultKind::IsolateLeader];
                 (self.voters_die, self.pause_between_faults) = (true, 1000 * MS);
             }
-            Bug::InvitedRetry => {
+            Bug::InvitedRetry | Bug::IgnoredTermTag => {
                 (self.initial_members, self.clients, self.drift_ppm_max) = (3, 5, 20_000);
                 self.faults = vec![FaultKind::Pause, FaultKind::SlowLinks];
             }

@@ -48,10 +48,12 @@ pub enum Bug {
     MarkClearedEarly,
     /// A follower forwards a proposal again, although the first copy may be committed.
     RepeatedProposal,
+    /// A member promises to honor the term tags of proposals, but appends and forwards them in any term.
+    IgnoredTermTag,
 }
 
 impl Bug {
-    pub const ALL: [Bug; 16] = [
+    pub const ALL: [Bug; 17] = [
         Bug::SkippedSync,
         Bug::ReusedReadContext,
         Bug::LostVote,
@@ -68,6 +70,7 @@ impl Bug {
         Bug::DamagedMemberVotes,
         Bug::MarkClearedEarly,
         Bug::RepeatedProposal,
+        Bug::IgnoredTermTag,
     ];
 }
 
@@ -168,6 +171,9 @@ impl Plant {
     }
 
     pub fn received(&mut self, message: &mut raftpb::Message) {
+        if self.bug == Some(Bug::IgnoredTermTag) && message.term_tag().is_some() {
+            message.log_term = Some(0);
+        }
         if self.bug == Some(Bug::ReusedReadContext)
             && message.r#type() == raftpb::MessageType::MsgHeartbeatResp
             && let Some(context) = &self.context

@@ -206,6 +206,7 @@ fn totals(metrics: &Metrics, member: &Member) {
     raise(&metrics.mvcc_txn, operations.txns);
     metrics.put_size.set(operations.put_bytes as i64);
     raise(&metrics.read_indexes_failed, totals.reads_cut_off);
+    raise(&metrics.proposals_repeated.with([]), member.consensus().repeated_proposals());
     metrics.lease_ttl.raise(&totals.lease_ttls, totals.lease_seconds as f64);
     raise(&metrics.lease_granted, totals.leases_granted);
     raise(&metrics.lease_revoked, totals.leases_revoked);

@@ -197,6 +197,7 @@ impl Peers {
             Event::Removed => PeerEvent::Removed,
             Event::Active(id) => PeerEvent::Connected(id),
             Event::Inactive { id, .. } => PeerEvent::Disconnected(id),
+            Event::TermTags { id, honored } => PeerEvent::TermTags { id, honored },
             Event::Http { id, request } => PeerEvent::Request { id, request },
             Event::Response { token, result } => PeerEvent::Response { token, result },
             Event::SnapshotAccepted { from, took } => {

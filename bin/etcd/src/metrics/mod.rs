@@ -156,6 +156,7 @@ families! {
     db_unchecked_pages: Labelled<Gauge, 0> = labelled("quorate_db_pages_without_checksum", "Database pages that Go etcd or an earlier release wrote, and in which damage can go unnoticed.", []),
     db_verified_age: Labelled<Gauge, 0> = labelled("quorate_db_verified_age_seconds", "Time since a background pass or the start finished verifying all database pages.", []),
     log_lines_dropped: Labelled<Counter, 0> = labelled("quorate_log_lines_dropped_total", "Log lines dropped because an output was blocked.", []),
+    proposals_repeated: Labelled<Counter, 0> = labelled("quorate_proposals_repeated_total", "Writes that were proposed again because a change of leader had lost them.", []),
     no_leader: Labelled<Gauge, 1> = labelled("quorate_no_leader_info", "1 while this member reports that it has no leader.", ["reason"]),
     repairing: Labelled<Gauge, 2> = labelled("quorate_member_repairing", "1 for each member, this one or another, that is repairing damaged data.", ["member_id", "step"]),
     last_repair: Labelled<Gauge, 0> = labelled("quorate_last_repair_timestamp_seconds", "When this process finished the repair of its damaged data, in seconds since 1970; 0 if it has made none.", []),

@@ -1,6 +1,9 @@
 //! The consensus stage on one node.
 
-use super::*;
+use super::{
+    proposals::{FORWARD_BYTES_MAX, one_message},
+    *,
+};
 use crate::raft::{NodeConfig, NodeLog};
 
 fn stage() -> Consensus {
@@ -232,7 +235,7 @@ fn forgotten_reads_are_not_asked_for() {
 
 #[test]
 fn forwarded_proposals_leave_in_messages_of_a_size() {
-    let proposal = |size: &usize| Proposal { request_id: 0, data: vec![0; *size].into(), term: None };
+    let proposal = |size: &usize| Proposal { data: vec![0; *size].into(), ..Proposal::default() };
     let proposals = |sizes: &[usize]| sizes.iter().map(proposal).collect::<Vec<_>>();
     let half = FORWARD_BYTES_MAX / 2;
     assert_eq!(one_message(&proposals(&[half, half, 1])), 2);

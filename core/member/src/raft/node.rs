@@ -4,6 +4,7 @@
 //! first. A follower sends votes and append responses only after its disk has synced. It sends heartbeat responses and
 //! forwarded requests at once, so a ReadIndex round never waits for a follower's disk.
 
+mod forward;
 mod repair;
 mod shortcuts;
 

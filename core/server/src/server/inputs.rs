@@ -127,6 +127,7 @@ impl Server {
                 self.api.connected_mut().active(id, self.now_ms)
             }
             PeerEvent::Disconnected(id) => self.api.connected_mut().inactive(id),
+            PeerEvent::TermTags { id, honored } => self.member.set_honors_tags(id, honored),
             PeerEvent::Removed => self.departure = self.departure.or(Some((self.now_ms, Rejoin::Removed))),
             PeerEvent::Addresses(addresses) => self.caretaker.on_addresses(addresses),
             PeerEvent::Request { id, request } => self.on_peer_request(id, &request),

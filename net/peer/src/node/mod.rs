@@ -29,6 +29,7 @@ mod role;
 mod server;
 mod slots;
 mod snapshot;
+mod term_tags;
 mod writer;
 
 use crate::{
@@ -282,7 +283,7 @@ impl Node {
             return;
         }
         let cx = &mut self.cx;
-        let queued = if let Some(writer) = self.writers.select(to, kind) {
+        let queued = if let Some(writer) = self.writers.select(&message) {
             writer.push(message)
         } else if cx.peers.contains(to) {
             self.pipelines.push(message)
@@ -365,7 +366,9 @@ impl Node {
     fn serve(&mut self, key: usize, serving: Serving) -> bool {
         let cx = &mut self.cx;
         match self.server.serve(cx, key, serving) {
-            Some(Handover::Stream { peer, kind }) => self.writers.attach(cx, key, peer, kind),
+            Some(Handover::Stream { peer, kind, honors_tags }) => {
+                self.writers.attach(cx, key, peer, kind, honors_tags)
+            }
             Some(Handover::Snapshot { head, sender }) => {
                 if let Err(response) = self.snapshots.receive(cx, key, &head, sender) {
                     let closing = server::queue_response(cx, key, &response, head.response_mode.with_close());

@@ -1,6 +1,7 @@
 //! Descriptions of outgoing connections and requests. They pass from the component that needs a connection or a
 //! response, through the dialler and the HTTP client, and back.
 
+use super::term_tags;
 use crate::{Request, RequestError, endpoint::Endpoint, wire::StreamKind};
 use bytes::Bytes;
 use proto::raftpb::MessageType;
@@ -54,6 +55,14 @@ pub(super) struct Post {
     pub(super) from: u64,
     pub(super) kind: MessageType,
     pub(super) bytes: u64,
+    /// True for a proposal with a term tag.
+    pub(super) is_tagged: bool,
+}
+
+impl Post {
+    pub(super) fn path(&self) -> &'static str {
+        if self.is_tagged { term_tags::PATH } else { "/raft" }
+    }
 }
 
 /// A probe in flight.

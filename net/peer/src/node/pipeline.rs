@@ -4,6 +4,7 @@
 use super::{
     context::{Context, Task},
     outgoing::{Exchange, ExchangeError, Post, Purpose},
+    term_tags,
 };
 use crate::{Event, ReceivedResponse, endpoint::Endpoint, post_error::PostError};
 use bytes::BytesMut;
@@ -78,7 +79,11 @@ impl Pipelines {
         let Some(pipeline) = self.by_peer.get_mut(&to) else { return };
         pipeline.in_flight -= 1;
         let result = match result {
-            Ok(response) => PostError::check(&response, endpoint, "/raft", to, &cx.identity),
+            Ok(response) if post.is_tagged && term_tags::is_unserved(response.status) => {
+                cx.outbox.push(Event::TermTags { id: to, honored: false });
+                return cx.outbox.message_dropped(to, post.kind);
+            }
+            Ok(response) => PostError::check(&response, endpoint, post.path(), to, &cx.identity),
             Err(error) => Err(PostError::Failed(error.to_string())),
         };
         // A peer refuses a message by the sender that it names. For a forwarded message, the refusal says nothing about
@@ -105,17 +110,14 @@ impl Pipelines {
 
 fn post(cx: &mut Context, message: &Message, endpoint: Endpoint) {
     let bytes = message.encoded_len() as u64;
+    let is_tagged = message.term_tag().is_some();
+    let post = Post { peer: message.to(), from: message.from(), kind: message.r#type(), bytes, is_tagged };
     let mut request = BytesMut::new();
     let headers = ["Content-Type: application/protobuf\r\n", &cx.identity.headers];
-    put_request(&mut request, "POST", "/raft", endpoint.authority(), &headers, Framing::Length(bytes));
+    put_request(&mut request, "POST", post.path(), endpoint.authority(), &headers, Framing::Length(bytes));
     message.encode(&mut request).expect("a BytesMut grows");
     cx.queue(Task::Exchange(Exchange {
-        purpose: Purpose::Post(Post {
-            peer: message.to(),
-            from: message.from(),
-            kind: message.r#type(),
-            bytes,
-        }),
+        purpose: Purpose::Post(post),
         endpoint,
         request: request.freeze(),
         response_bytes_max: RESPONSE_BYTES_MAX,

@@ -6,6 +6,7 @@ use super::{
     inbound, mismatch,
     outgoing::Target,
     role::{CloseReason, Reading, Role, StreamState},
+    term_tags,
 };
 use crate::{
     batch::Batch,
@@ -143,7 +144,7 @@ impl Readers {
 pub(super) fn request_stream(cx: &mut Context, key: usize, peer: u64, kind: StreamKind, endpoint: Endpoint) {
     let connection = &mut cx.connections[key];
     let path = format!("{}/{:x}", kind.path(), cx.identity.member_id);
-    let to = format!("X-Raft-To: {peer:x}\r\n");
+    let to = format!("X-Raft-To: {peer:x}\r\n{}: 1\r\n", term_tags::HEADER);
     let headers = [cx.identity.headers.as_str(), &to];
     put_request(&mut connection.output, "GET", &path, endpoint.authority(), &headers, Framing::Length(0));
     connection.role = Role::Reading(Reading { peer, kind, endpoint, state: StreamState::Requested });

@@ -9,6 +9,7 @@ use super::{
     mismatch, probe,
     role::{CloseReason, Role, Serving},
     slots::NON_MEMBERS,
+    term_tags,
 };
 use crate::{
     BODY_BYTES_MAX, Event, Mode, RequestId,
@@ -68,7 +69,7 @@ enum Responder {
 
 /// A validated request whose connection another component must take over.
 pub(super) enum Handover {
-    Stream { peer: u64, kind: StreamKind },
+    Stream { peer: u64, kind: StreamKind, honors_tags: bool },
     Snapshot { head: RequestHead, sender: u64 },
 }
 
@@ -140,7 +141,7 @@ impl Server {
     fn on_request(&mut self, cx: &mut Context, key: usize, head: RequestHead, body: Bytes) -> Serving {
         let manner = head.response_mode;
         match head.path.as_str() {
-            MESSAGES => {
+            path if takes_messages(path) => {
                 let response = with_headers(receive_message(cx, key, &head, body), cluster_header(cx));
                 // etcd closes the connection after a message that it could not process.
                 let manner = if response.status == 500 { manner.with_close() } else { manner };
@@ -225,6 +226,10 @@ fn assign_slot(cx: &mut Context, key: usize, pool: u64) {
     }
 }
 
+fn takes_messages(path: &str) -> bool {
+    matches!(path, MESSAGES | term_tags::PATH)
+}
+
 /// Routes a request by its head.
 fn on_head(cx: &mut Context, key: usize, head: RequestHead) -> ControlFlow<Handover, Serving> {
     if cx.config.mode == Mode::Newcomer && (head.path == MESSAGES || head.path.starts_with("/raft/")) {
@@ -237,7 +242,7 @@ fn on_head(cx: &mut Context, key: usize, head: RequestHead) -> ControlFlow<Hando
         return on_stream_request(cx, key, &head);
     }
     let sender = match head.path.as_str() {
-        MESSAGES | SNAPSHOTS => match check_sender(cx, &head) {
+        MESSAGES | term_tags::PATH | SNAPSHOTS => match check_sender(cx, &head) {
             Ok(sender) => sender,
             Err(response) => {
                 if head.path == SNAPSHOTS {
@@ -256,7 +261,7 @@ fn on_head(cx: &mut Context, key: usize, head: RequestHead) -> ControlFlow<Hando
     if head.expects_continue && cx.connections[key].input.is_empty() {
         cx.connections[key].output.extend_from_slice(b"HTTP/1.1 100 Continue\r\n\r\n");
     }
-    let bytes_max = if head.path == MESSAGES { FRAME_BYTES_MAX as usize } else { BODY_BYTES_MAX };
+    let bytes_max = if takes_messages(&head.path) { FRAME_BYTES_MAX as usize } else { BODY_BYTES_MAX };
     Continue(Serving::Body { body: Body::new(head.framing), head, bytes: BytesMut::new(), bytes_max })
 }
 
@@ -325,7 +330,7 @@ fn on_stream_request(cx: &mut Context, key: usize, head: &RequestHead) -> Contro
         Ok((peer, kind)) => {
             let output = &mut cx.connections[key].output;
             put_response_head(output, 200, &headers, ResponseMode::default(), Framing::Chunked);
-            Break(Handover::Stream { peer, kind })
+            Break(Handover::Stream { peer, kind, honors_tags: head.header(term_tags::HEADER) == Some("1") })
         }
         Err((status, text)) => Continue(queue_response(
             cx,
@@ -436,7 +441,7 @@ fn respond_to_snapshot(responder: &SyncSender<HttpResponse>, response: HttpRespo
 }
 
 fn reject_body(cx: &mut Context, key: usize, head: &RequestHead, error: ParseError) -> Serving {
-    let raft = head.path == MESSAGES;
+    let raft = takes_messages(&head.path);
     if raft {
         log::warn!(
             "local-member-id":% = hex(cx.identity.member_id), error:% = error;
@@ -462,7 +467,7 @@ fn next_timeout(serving: &mut Serving, has_input: bool, read_timeout: Duration) 
             *begun = has_input;
             Some(read_timeout)
         }
-        Serving::Body { head, .. } => (head.path == MESSAGES).then_some(read_timeout),
+        Serving::Body { head, .. } => takes_messages(&head.path).then_some(read_timeout),
         Serving::Closing { lingering: false } => Some(read_timeout),
         Serving::Waiting { .. } => Some(RESPONSE_TIMEOUT),
     }

@@ -9,6 +9,7 @@ use super::{
     role::{CloseReason, Role},
 };
 use crate::{
+    Event,
     identity::hex,
     wire::{Encoder, StreamKind},
 };
@@ -44,30 +45,39 @@ pub(super) struct Writer {
     encoder: Encoder,
     queue: VecDeque<Message>,
     heartbeat_at: Instant,
+    /// True if the reader has promised to honor the term tags of proposals.
+    honors_tags: bool,
 }
 
 impl Writers {
     /// Returns the best open stream for a message, or `None` if the message must be sent as a POST request (the
     /// pipeline).
-    pub(super) fn select(&mut self, to: u64, kind: MessageType) -> Option<&mut Writer> {
-        let [append, message] = self.by_peer.get_mut(&to)?;
-        match kind {
+    pub(super) fn select(&mut self, sent: &Message) -> Option<&mut Writer> {
+        let [append, message] = self.by_peer.get_mut(&sent.to())?;
+        match sent.r#type() {
             MessageType::MsgSnap => None,
             MessageType::MsgApp => append.as_mut().or(message.as_mut()),
-            _ => message.as_mut(),
+            _ => message.as_mut().filter(|writer| writer.honors_tags || sent.term_tag().is_none()),
         }
     }
 
     /// Takes over a connection whose response head is queued. The new stream replaces an existing stream of the same
     /// kind.
-    pub(super) fn attach(&mut self, cx: &mut Context, key: usize, id: u64, kind: StreamKind) {
+    pub(super) fn attach(
+        &mut self,
+        cx: &mut Context,
+        key: usize,
+        id: u64,
+        kind: StreamKind,
+        honors_tags: bool,
+    ) {
         let connection = &mut cx.connections[key];
         connection.role = Role::Writing { peer: id, kind };
         connection.deadline = Some(cx.now + cx.config.write_timeout);
         // A stream does not count against the connection limits, so it is never evicted. Only a newer stream replaces
         // it.
         cx.connections.release_slot(key);
-        if let Some(older) = self.insert(key, id, kind, cx.now) {
+        if let Some(older) = self.insert(key, id, kind, honors_tags, cx.now) {
             cx.connections.discard(older.key);
             log::warn!(
                 "stream-writer-type" = kind.name(), "local-member-id":% = hex(cx.identity.member_id),
@@ -77,6 +87,7 @@ impl Writers {
                 cx.outbox.mark_unreachable(id);
             }
         }
+        cx.outbox.push(Event::TermTags { id, honored: honors_tags });
         cx.peers.activate(&mut cx.outbox, id);
         log::info!(
             "stream-writer-type" = kind.name(), "local-member-id":% = hex(cx.identity.member_id),
@@ -86,9 +97,23 @@ impl Writers {
     }
 
     /// Adds an open stream. Returns the stream that it replaces, if any.
-    fn insert(&mut self, key: usize, peer: u64, kind: StreamKind, now: Instant) -> Option<Writer> {
+    fn insert(
+        &mut self,
+        key: usize,
+        peer: u64,
+        kind: StreamKind,
+        honors_tags: bool,
+        now: Instant,
+    ) -> Option<Writer> {
         let heartbeat_at = now + HEARTBEAT_INTERVAL;
-        let writer = Writer { peer, key, encoder: Encoder::new(kind), queue: VecDeque::new(), heartbeat_at };
+        let writer = Writer {
+            peer,
+            key,
+            encoder: Encoder::new(kind),
+            queue: VecDeque::new(),
+            heartbeat_at,
+            honors_tags,
+        };
         self.by_peer.entry(peer).or_default()[kind as usize].replace(writer)
     }
 
@@ -215,10 +240,15 @@ mod tests {
         let selected = |open: &[StreamKind]| {
             let mut writers = Writers::default();
             for (key, kind) in open.iter().enumerate() {
-                writers.insert(key, 2, *kind, Instant::now());
+                writers.insert(key, 2, *kind, false, Instant::now());
             }
             [MessageType::MsgApp, MessageType::MsgProp, MessageType::MsgSnap]
-                .map(|kind| writers.select(2, kind).map(|writer| open[writer.key]))
+                .map(|kind| proto::raftpb::Message {
+                    r#type: Some(kind as i32),
+                    to: Some(2),
+                    ..Default::default()
+                })
+                .map(|message| writers.select(&message).map(|writer| open[writer.key]))
         };
         assert_eq!(selected(&[]), [None; 3]);
         assert_eq!(selected(&[Message]), [Some(Message), Some(Message), None]);

@@ -119,6 +119,7 @@ impl Fleet {
         if works {
             if peer.connected_at.replace(self.now).is_none() {
                 self.notify(sender, PeerEvent::Connected(id));
+                self.notify(sender, PeerEvent::TermTags { id, honored: true });
             }
             self.note_contact(sender.slot, id);
         } else if peer

@@ -240,6 +240,13 @@ impl World {
             }
             return;
         }
+        // The transport keeps a tagged proposal away from a process that ignores tags.
+        if message.term_tag().is_some() && !self.honors_tags(to) {
+            return;
+        }
+        if let Some(from) = self.slot_of(message.from()).filter(|_| message.term() != 0) {
+            self.peer_event(to, PeerEvent::TermTags { id: message.from(), honored: self.honors_tags(from) });
+        }
         self.machines[to].plant.received(&mut message);
         self.peer_event(to, PeerEvent::Connected(message.from()));
         let event = match message.r#type() {
@@ -250,6 +257,11 @@ impl World {
             _ => PeerEvent::Messages(vec![message]),
         };
         self.peer_event(to, event);
+    }
+
+    /// One start in five imitates Go etcd or an earlier build, which ignore the term tags of proposals.
+    fn honors_tags(&self, slot: usize) -> bool {
+        (self.machines[slot].incarnation + slot as u64) % 5 != 4
     }
 
     pub(super) fn peer_event(&mut self, slot: usize, event: PeerEvent) {

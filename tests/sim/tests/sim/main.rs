@@ -104,6 +104,11 @@ fn a_hasty_progress_notification_is_found() {
 }
 
 #[test]
+fn an_ignored_term_tag_is_found() {
+    assert!(finds(Bug::IgnoredTermTag, 200).starts_with("one write was done twice"));
+}
+
+#[test]
 fn a_write_that_its_client_repeats_is_found() {
     assert!(finds(Bug::InvitedRetry, 200).starts_with("one write was done twice"));
 }

@@ -1,0 +1,100 @@
+//! Keeps copies of this member's uncommitted proposals, and returns those that can never be committed.
+//!
+//! A returned proposal is proposed again, and must not take effect twice. The proof, for a proposal made in term T:
+//!
+//! 1. It is appended at most once, and only as an entry of term T. Either this member appended it as the leader of T,
+//!    or sent it once with the term tag T. The transport never repeats a proposal, and delivers a tagged one only to a
+//!    process that honors the tag. Such a process appends it as the leader of T or drops it, and never forwards it
+//!    (`step_forwarded`). No copy is kept of a proposal that leaves without a tag.
+//! 2. Terms never decrease along the log. Once an entry of a later term is committed, every entry of term T that will
+//!    ever be committed lies before it.
+//! 3. [`InFlight::observe`] has seen every entry that was committed since the proposal was made, and none had its request
+//!    ID. A snapshot hides entries, so it discards all copies. The entries are examined when raft commits them, so the
+//!    proof does not depend on the database or on what applying them does.
+//!
+//! Discarding a copy is always safe: its write succeeds or times out. That happens at the limits, when the caller has
+//! gone, and after the request timeout.
+//!
+//! Proposing again never reorders a member's writes. A committed proposal discards the copies of all earlier ones, and
+//! no proposal is made in a new term while copies of an earlier term remain.
+
+use super::queue::{PROPOSALS_QUEUED_MAX, Proposal};
+use proto::raftpb;
+use state::command::request_id;
+use std::collections::VecDeque;
+
+#[derive(Debug, Default)]
+pub(super) struct InFlight {
+    /// The term in which all of `copies` were proposed.
+    term: u64,
+    /// In ascending order of request IDs, which is the order in which they were proposed.
+    copies: VecDeque<Proposal>,
+    /// Total size of `copies`.
+    bytes: u64,
+    /// The request ID of the newest copy that was kept.
+    newest_id: u64,
+}
+
+impl InFlight {
+    /// True while the outcome of proposals from a term before `term` is unknown.
+    pub fn has_earlier_than(&self, term: u64) -> bool {
+        self.term < term && !self.copies.is_empty()
+    }
+
+    /// Keeps a copy of a proposal that only the leader of `term` can append. Its data must carry its request ID. At the
+    /// limits, which equal those of the queue, the oldest copies are discarded.
+    pub fn keep(&mut self, proposal: Proposal, term: u64, bytes_max: u64) {
+        debug_assert_eq!(request_id(&proposal.data), Some(proposal.request_id));
+        // Request IDs can wrap around.
+        if term != self.term || proposal.request_id <= self.newest_id {
+            self.clear();
+        }
+        (self.term, self.newest_id) = (term, proposal.request_id);
+        self.bytes += proposal.data.len() as u64;
+        self.copies.push_back(proposal);
+        while self.copies.len() > PROPOSALS_QUEUED_MAX || self.bytes > bytes_max && self.copies.len() > 1 {
+            self.discard_oldest();
+        }
+    }
+
+    /// Takes the next committed entries. Returns the proposals that are now known to be lost, oldest first.
+    pub fn observe(&mut self, committed: &[raftpb::Entry]) -> Vec<Proposal> {
+        for entry in committed {
+            if self.copies.is_empty() {
+                break;
+            }
+            if entry.term() > self.term {
+                self.bytes = 0;
+                return std::mem::take(&mut self.copies).into();
+            }
+            // The ID of another member lies below all copies or above the newest, unless the two members draw from one
+            // range. Copies are then discarded needlessly, which is safe.
+            let id = request_id(entry.data()).filter(|id| *id <= self.newest_id);
+            while self.copies.front().is_some_and(|oldest| Some(oldest.request_id) <= id) {
+                self.discard_oldest();
+            }
+        }
+        Vec::new()
+    }
+
+    pub fn clear(&mut self) {
+        self.copies.clear();
+        self.bytes = 0;
+    }
+
+    pub fn forget(&mut self, gone: impl Fn(u64) -> bool) {
+        self.copies.retain(|copy| !gone(copy.request_id));
+        self.bytes = self.copies.iter().map(|copy| copy.data.len() as u64).sum();
+    }
+
+    /// Discards the copies of proposals that were first queued before `cutoff_ms`.
+    pub fn expire(&mut self, cutoff_ms: u64) {
+        while self.copies.front().is_some_and(|oldest| oldest.since_ms < cutoff_ms) {
+            self.discard_oldest();
+        }
+    }
+
+    fn discard_oldest(&mut self) {
+        self.bytes -= self.copies.pop_front().map_or(0, |oldest| oldest.data.len() as u64);
+    }
+}

@@ -1,0 +1,92 @@
+//! The proposals that raft does not have yet, bounded in number and in bytes.
+
+use bytes::Bytes;
+use proto::raftpb;
+
+/// Maximum number of queued proposals. Further ones are dropped, as raft drops proposals that it cannot accept.
+pub const PROPOSALS_QUEUED_MAX: usize = 20_000;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Proposal {
+    pub request_id: u64,
+    pub data: Bytes,
+    /// If set, the proposal is dropped unless this member appends it as the leader of this term.
+    pub term: Option<u64>,
+    /// The time at which the proposal was first queued.
+    pub since_ms: u64,
+    /// True if the proposal was lost in an earlier term.
+    pub is_repeat: bool,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Queue {
+    own: Vec<Proposal>,
+    /// Proposals that other members have forwarded to this member, each with its time of arrival.
+    forwarded: Vec<(u64, raftpb::Message)>,
+    /// Total size of `own` and `forwarded`.
+    bytes: u64,
+}
+
+impl Queue {
+    pub fn len(&self) -> usize {
+        self.own.len() + self.forwarded.len()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    pub fn own(&self) -> &[Proposal] {
+        &self.own
+    }
+
+    /// Returns false if the queue is full.
+    pub fn push(&mut self, proposal: Proposal, bytes_max: u64) -> bool {
+        let fits = self.reserve(proposal.data.len() as u64, bytes_max);
+        if fits {
+            self.own.push(proposal);
+        }
+        fits
+    }
+
+    /// Drops the message if the queue is full.
+    pub fn push_forwarded(&mut self, message: &raftpb::Message, now_ms: u64, bytes_max: u64) {
+        if self.reserve(bytes(message), bytes_max) {
+            self.forwarded.push((now_ms, message.clone()));
+        }
+    }
+
+    /// Reserves space, or returns false if there is none. An empty queue accepts a proposal of any size.
+    fn reserve(&mut self, bytes: u64, bytes_max: u64) -> bool {
+        let fits = self.is_empty() || self.len() < PROPOSALS_QUEUED_MAX && self.bytes + bytes <= bytes_max;
+        self.bytes += if fits { bytes } else { 0 };
+        fits
+    }
+
+    /// Puts lost proposals before all others. They may exceed the limits, because they already occupy their memory.
+    pub fn put_back(&mut self, lost: Vec<Proposal>) {
+        self.bytes += lost.iter().map(|proposal| proposal.data.len() as u64).sum::<u64>();
+        self.own.splice(..0, lost.into_iter().map(|proposal| Proposal { is_repeat: true, ..proposal }));
+    }
+
+    /// Empties the queue. Returns the forwarded proposals, and moves the member's own to the caller as they are read.
+    pub fn drain(&mut self) -> (impl Iterator<Item = raftpb::Message>, std::vec::Drain<'_, Proposal>) {
+        self.bytes = 0;
+        (self.forwarded.drain(..).map(|(_, message)| message), self.own.drain(..))
+    }
+
+    pub fn forget(&mut self, gone: impl Fn(u64) -> bool) {
+        let gone = self.own.extract_if(.., |proposal| gone(proposal.request_id));
+        self.bytes -= gone.map(|proposal| proposal.data.len() as u64).sum::<u64>();
+    }
+
+    /// Drops the forwarded proposals that arrived before `cutoff_ms`.
+    pub fn expire_forwarded(&mut self, cutoff_ms: u64) {
+        let expired = self.forwarded.partition_point(|(since_ms, _)| *since_ms < cutoff_ms);
+        self.bytes -= self.forwarded.drain(..expired).map(|(_, message)| bytes(&message)).sum::<u64>();
+    }
+}
+
+fn bytes(message: &raftpb::Message) -> u64 {
+    message.entries.iter().map(|entry| entry.data().len() as u64).sum()
+}
