@@ -8,6 +8,8 @@
 #   run.sh --auto [ROUNDS]    only the clusters that repair themselves; builds Go's etcd and etcdctl if they are missing
 #   run.sh --damage [N]       only N damages (100) to one member's files at a time, a fifth of them beside Go members;
 #                             builds Go's etcd if it is missing, and uses the earlier releases that are there
+#   run.sh --failover [N]     only N kills and N pauses (20) of the leader under Go's client, then the same with Go's etcd;
+#                             needs Go and an idle machine
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 root=$(cd "$here/../.." && pwd)
@@ -70,6 +72,17 @@ if [ "${1:-}" = --auto ]; then
     plan auto-mixed "${programs[@]}" &
     plan auto "${programs[@]}" --rounds "${2:-20}"
     wait $!
+    exit $status
+fi
+if [ "${1:-}" = --failover ]; then
+    if ! command -v go >/dev/null; then
+        say "SKIPPED the failover drill: no Go"
+        exit 3
+    fi
+    "$here/../conformance/oracles.sh" --current
+    client=$(realpath -m "$target/drill")
+    CGO_ENABLED=0 go -C "$here/../conformance" build -mod=mod -o "$client" ./drill
+    plan failover --server "$bin/etcd" "$oracle/etcd" --client "$client" --rounds "${2:-20}"
     exit $status
 fi
 if [ "${1:-}" = --damage ]; then

@@ -30,7 +30,8 @@ cluster damage   --server ETCD --etcdctl ETCDCTL    load, one member's files dam
                  [--rounds 100] [--seed S]          with DIR as for mixed, a fifth of the rounds (or N) have Go members
                  [--go DIR [--beside-go N]]
 cluster roll     --from ETCD --to ETCD              an upgrade under load, member by member, and back
-cluster failover --server ETCD... [--rounds 20]     write downtime after the leader is killed, for each server
+cluster failover --server ETCD... --client DRILL    failed and slow calls of Go's client while the leader is killed or
+                 [--rounds 20]                      paused, for each server; DRILL is built from tests/conformance/drill
 cluster lagging  --server ETCD [--writes 1000000]   a member misses that many writes and catches up by snapshot
 cluster auto     --server ETCD --etcdctl ETCDCTL    hosts with the packaged units are destroyed and replaced, without
                  --go DIR [--rounds 20]             a command; DIR has Go's etcd and etcdctl

@@ -25,6 +25,10 @@ impl Release {
         parse(&text).ok_or_else(|| format!("{named} --version says '{}'", text.trim()))
     }
 
+    pub fn is_ours(self) -> bool {
+        self.ours
+    }
+
     /// Returns the flags that make this release snapshot every `count` entries and keep `catch_up` entries for slow
     /// followers. Release 3.4 has no flag for `catch_up`. Quorate is also told to announce `lowest`, the oldest release
     /// in the cluster.

@@ -27,7 +27,7 @@ pub fn check(plan: &str, arguments: &Arguments) -> Result<(), Failure> {
         "damage" => arguments.only(&["dir", "server", "etcdctl", "go", "rounds", "beside-go", "seed"]),
         "mixed" => arguments.only(&["dir", "ours", "go", "release"]),
         "roll" => arguments.only(&["dir", "from", "to"]),
-        "failover" => arguments.only(&["dir", "server", "rounds"]),
+        "failover" => arguments.only(&["dir", "server", "client", "rounds"]),
         "lagging" => arguments.only(&["dir", "server", "writes"]),
         "auto" => arguments.only(&["dir", "server", "etcdctl", "go", "rounds"]),
         "auto-mixed" => arguments.only(&["dir", "server", "etcdctl", "go"]),

@@ -1,0 +1,154 @@
+// Command drill is the client of `cluster failover`. It starts 100 puts and 100 gets a second through clientv3, whether or
+// not earlier calls have ended, until its standard input closes.
+//
+// It prints "ready" once it is connected. At the end it prints four numbers: the failed calls, the slowest call in
+// milliseconds, the lost writes and the repeated writes. Every put has a key of its own, so a version above 1 is a repeated
+// write. Every get reads the key that was acknowledged last, and counts it as lost if it is missing.
+package main
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"io"
+	"log"
+	"math/rand/v2"
+	"os"
+	"strings"
+	"sync"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+)
+
+const (
+	interval = 10 * time.Millisecond
+	deadline = 5 * time.Second
+	// Limits the calls before and after the measurement.
+	patience = time.Minute
+	// All rounds write below this prefix, so a later round also finds a write that is repeated late.
+	prefix = "drill/"
+)
+
+var (
+	endpoints = flag.String("endpoints", "", "client URLs, separated by commas")
+	round     = flag.String("round", "", "a name that no earlier round on this cluster had")
+)
+
+type tally struct {
+	sync.Mutex
+	failed       int
+	slowest      time.Duration
+	acknowledged []string
+	lost         map[string]bool
+}
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		log.Fatal(err)
+	}
+	return value
+}
+
+// measure runs a call with the deadline, and returns true if it succeeds.
+func (t *tally) measure(call func(context.Context) error) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), deadline)
+	defer cancel()
+	begun := time.Now()
+	err := call(ctx)
+	took := time.Since(begun)
+	t.Lock()
+	defer t.Unlock()
+	t.slowest = max(t.slowest, took)
+	if err != nil {
+		if t.failed++; t.failed == 1 {
+			log.Printf("round %s: the first failure, after %v: %v", *round, took, err)
+		}
+	}
+	return err == nil
+}
+
+func (t *tally) put(client *clientv3.Client, key string) {
+	if t.measure(func(ctx context.Context) error {
+		_, err := client.Put(ctx, key, "")
+		return err
+	}) {
+		t.Lock()
+		defer t.Unlock()
+		t.acknowledged = append(t.acknowledged, key)
+	}
+}
+
+func (t *tally) get(client *clientv3.Client) {
+	t.Lock()
+	key := t.acknowledged[len(t.acknowledged)-1]
+	t.Unlock()
+	t.measure(func(ctx context.Context) error {
+		response, err := client.Get(ctx, key)
+		if err == nil && response.Count == 0 {
+			t.Lock()
+			defer t.Unlock()
+			t.lost[key] = true
+		}
+		return err
+	})
+}
+
+// load returns when the standard input is closed and all calls have ended.
+func (t *tally) load(client *clientv3.Client) {
+	closed := make(chan struct{})
+	go func() {
+		must(io.Copy(io.Discard, os.Stdin))
+		close(closed)
+	}()
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	ticks := time.Tick(interval)
+	for n := 0; ; n++ {
+		select {
+		case <-closed:
+			return
+		case <-ticks:
+			calls.Go(func() { t.put(client, fmt.Sprint(prefix, *round, "/", n)) })
+			// The client alternates between its endpoints. The pause makes puts and gets reach both.
+			calls.Go(func() {
+				time.Sleep(rand.N(2 * interval))
+				t.get(client)
+			})
+		}
+	}
+}
+
+// audit records the acknowledged keys that are missing, and returns the number of keys that were written twice.
+func (t *tally) audit(client *clientv3.Client) (twice int) {
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	stored := map[string]bool{}
+	for _, kv := range must(client.Get(ctx, prefix, clientv3.WithPrefix())).Kvs {
+		stored[string(kv.Key)] = true
+		if kv.Version > 1 {
+			twice++
+		}
+	}
+	for _, key := range t.acknowledged {
+		if !stored[key] {
+			t.lost[key] = true
+		}
+	}
+	return twice
+}
+
+func main() {
+	flag.Parse()
+	client := must(clientv3.New(clientv3.Config{Endpoints: strings.Split(*endpoints, ","), Logger: zap.NewNop()}))
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	first := prefix + *round
+	must(client.Put(ctx, first, ""))
+	fmt.Println("ready")
+	t := tally{acknowledged: []string{first}, lost: map[string]bool{}}
+	t.load(client)
+	twice := t.audit(client)
+	fmt.Println(t.failed, t.slowest.Milliseconds(), len(t.lost), twice)
+}
