@@ -104,7 +104,9 @@ impl Probe {
                 value.resize(value.len().max(self.value_bytes), b' ');
                 Some(Call::Put { key, value: value.into(), lease: 0 })
             }
-            Step::Delete => Some(Call::Delete { keys: Keys::One(key) }),
+            // This key never exists, so the probes' keys stay. If a deletion empties the store, etcd's hash of that
+            // revision changes with a compaction at it, and the operator's comparison would fail.
+            Step::Delete => Some(Call::Delete { keys: Keys::one("p") }),
             Step::Get => Some(Call::Get { keys: Keys::One(key), revision: 0, serializable: false }),
         }
     }
