@@ -3,7 +3,7 @@
 //!
 //! All events of such a call are queued in order until the login is applied or the request timeout has passed.
 
-use call::{CallId, Event};
+use call::{CallId, Event, Metadata};
 use rustc_hash::FxHashMap;
 
 /// Maximum number of events queued for one deferred call; the call fails if more arrive. Only a client that keeps
@@ -60,6 +60,17 @@ impl DeferredCalls {
         Intercepted::Queued
     }
 
+    /// Lets the timeout of the calls with such metadata pass now.
+    pub fn expire_if(&mut self, expires: impl Fn(&Metadata) -> bool) {
+        for deferred in self.calls.values_mut() {
+            if let Event::Call { metadata, .. } | Event::Open { metadata, .. } = &deferred.events[0]
+                && expires(metadata)
+            {
+                deferred.until_ms = 0;
+            }
+        }
+    }
+
     /// Removes the calls whose login is now applied or whose timeout has passed, and returns their queued events.
     pub fn release(&mut self, applied: u64, now_ms: u64) -> Vec<Event> {
         let ready = |deferred: &DeferredCall| deferred.index <= applied || deferred.until_ms <= now_ms;
@@ -93,5 +104,17 @@ mod tests {
         deferred.defer(id(4), 9, 100, Event::HalfClose { id: id(4) });
         assert_eq!(deferred.release(0, 100).len(), 1, "its time is up");
         assert!(deferred.is_empty());
+    }
+
+    #[test]
+    fn only_the_chosen_calls_expire() {
+        let mut deferred = DeferredCalls::default();
+        for (stream, headers) in [(1, vec![("hasleader".into(), "true".into())]), (2, Vec::new())] {
+            let id = CallId { connection: 1, stream };
+            let metadata = Metadata { headers: headers.into(), ..Metadata::default() };
+            deferred.defer(id, 7, 100, Event::Open { id, method: 0, metadata });
+        }
+        deferred.expire_if(crate::metadata::requires_leader);
+        assert!(matches!(deferred.release(0, 1)[..], [Event::Open { id: CallId { stream: 1, .. }, .. }]));
     }
 }

@@ -17,7 +17,7 @@ use self::{
 use crate::{
     continuation::{AuthStep, Continuation, Grant, Login},
     env::Env,
-    headers,
+    headers, metadata,
     methods::Route,
     request::Call,
     status,
@@ -54,13 +54,15 @@ impl Auth {
     }
 
     /// Returns the event if it can be handled now. If this member has not yet applied the login that issued the call's
-    /// token, queues the event and returns `None`.
+    /// token, queues the event and returns `None`. As in etcd, a call that lacks the leader that it requires does not wait.
     pub fn defer_until_login(&mut self, event: Event, env: &mut Env<'_>) -> Option<Event> {
         if let Event::Call { id, method, metadata, .. } | Event::Open { id, method, metadata } = &event {
             let credentials = Credentials::from_metadata(metadata);
             return match credentials.token().and_then(|token| env.tokens.required_index(token)) {
                 Some(index)
-                    if index > env.member.applied_index() && Route::of(*method) != Route::Authenticate =>
+                    if index > env.member.applied_index()
+                        && Route::of(*method) != Route::Authenticate
+                        && metadata::check_leader(metadata, env.member).is_ok() =>
                 {
                     self.deferred.defer(*id, index, env.server_deadline().server_ms, event);
                     None
@@ -76,6 +78,11 @@ impl Auth {
                 None
             }
         }
+    }
+
+    /// Ends the wait of the deferred calls that require a leader. They are refused when they start.
+    pub fn on_no_leader(&mut self) {
+        self.deferred.expire_if(metadata::requires_leader);
     }
 
     pub fn release_deferred(&mut self, env: &Env<'_>) -> Vec<Event> {

@@ -236,6 +236,8 @@ impl Services {
     }
 
     pub fn on_no_leader(&mut self, env: &mut Env<'_>) {
+        self.auth.on_no_leader();
+        self.start_deferred_calls(env);
         self.watches.on_no_leader(env);
         self.leases.on_no_leader(env);
         let (concurrency, mut keys) = self.concurrency();
