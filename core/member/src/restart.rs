@@ -47,11 +47,18 @@ impl Layout {
     }
 
     /// Deletes released segments and snapshot files beyond these counts, and returns their names. Freeing a segment is
-    /// slow, so do not call this on the log writer's thread.
-    pub fn purge(&self, disk: &dyn Disk, wals_max: usize, snapshots_max: usize) -> wal::Result<Vec<String>> {
+    /// slow, so do not call this on the log writer's thread. The received database with the index `installing` stays.
+    pub fn purge(
+        &self,
+        disk: &dyn Disk,
+        wals_max: usize,
+        snapshots_max: usize,
+        installing: Option<u64>,
+    ) -> wal::Result<Vec<String>> {
         let mut gone = wal::purge(disk, &self.wal_dir, "wal", wals_max)?;
         gone.extend(wal::purge(disk, &self.snap_dir, "snap", snapshots_max)?);
-        gone.extend(wal::purge(disk, &self.snap_dir, "snap.db", snapshots_max)?);
+        let spared = installing.map(|index| format!("{index:016x}.snap.db"));
+        gone.extend(wal::purge_except(disk, &self.snap_dir, "snap.db", snapshots_max, spared.as_deref())?);
         Ok(gone)
     }
 }

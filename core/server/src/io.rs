@@ -35,7 +35,10 @@ pub enum Output {
     /// Reported with [`JobResult::Secret`].
     Secret(SecretJob),
     /// Delete the oldest log segments and snapshot files beyond the configured counts. The driver reports no result.
-    Purge,
+    /// The received database with the index `installing` must stay.
+    Purge {
+        installing: Option<u64>,
+    },
     /// Raft messages for other members. The list is not empty.
     Messages(Vec<Message>),
     /// Reported with [`PeerEvent::SnapshotSent`].

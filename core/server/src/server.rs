@@ -264,7 +264,7 @@ impl Server {
         let connected = self.api.connected_mut().active_count();
         (0..self.timers.take_advance(connected, has_leader, now_ms)).for_each(|_| self.member.tick());
         if self.timers.take_purge(now_ms) {
-            driver.execute(Output::Purge);
+            driver.execute(Output::Purge { installing: self.member.installing_index() });
         }
         driver.observe(Phase::Ticked, self);
         Ok(())

@@ -31,7 +31,7 @@ mod writer;
 
 pub use directory::{move_segments, segment_names};
 pub use encoder::{PENDING_MAX_BYTES, Written};
-pub use purge::purge;
+pub use purge::{purge, purge_except};
 pub use records::{Record, find_metadata, visit_records};
 pub use remains::Remains;
 pub use replay::Replay;

@@ -10,8 +10,19 @@ use std::{io, path::Path, sync::Arc};
 /// Deletes all but the newest `keep` of etcd's files with `suffix` in `dir`, oldest first, stopping at the first locked
 /// one. Returns the deleted names.
 pub fn purge(disk: &dyn Disk, dir: &Path, suffix: &str, keep: usize) -> Result<Vec<String>> {
+    purge_except(disk, dir, suffix, keep, None)
+}
+
+/// Like [`purge`], but neither deletes nor counts the file with the name `spared`.
+pub fn purge_except(
+    disk: &dyn Disk,
+    dir: &Path,
+    suffix: &str,
+    keep: usize,
+    spared: Option<&str>,
+) -> Result<Vec<String>> {
     let mut names = disk.list(dir).inspect_err(warn).unwrap_or_default();
-    names.retain(|name| is_numbered(name, suffix));
+    names.retain(|name| is_numbered(name, suffix) && Some(name.as_str()) != spared);
     let is_log = suffix == "wal";
     let mut deleted = Vec::new();
     for (at, name) in names.iter().enumerate().take(names.len().saturating_sub(keep)) {

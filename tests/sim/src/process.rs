@@ -43,7 +43,9 @@ pub enum Due {
     Read(u64),
     /// The preallocation of the next log segment finishes.
     Segment,
-    Purge,
+    Purge {
+        installing: Option<u64>,
+    },
     Peer(PeerEvent),
 }
 
@@ -55,7 +57,7 @@ impl Due {
             Due::Commit => "commit",
             Due::Read(_) => "read",
             Due::Segment => "segment",
-            Due::Purge => "purge",
+            Due::Purge { .. } => "purge",
             Due::Peer(_) => "event of the transport",
         }
     }
@@ -236,7 +238,7 @@ impl Process {
             Due::Commit => host.results.extend(host.commit.end()?),
             Due::Read(number) => host.results.push_back(JobResult::Read(host.read.end(number)?)),
             Due::Segment => host.log.prepared(),
-            Due::Purge => host.commit.purge()?,
+            Due::Purge { installing } => host.commit.purge(installing)?,
             Due::Peer(event) => host.peer_events.push(event),
         }
         self.plan_turn(cx.now, cx);

@@ -200,8 +200,8 @@ impl CommitStage {
     }
 
     /// Deletes old log segments and snapshot files.
-    pub fn purge(&self) -> Result<(), Fault> {
-        self.layout.purge(&*self.disk, 2, 2).map(drop).map_err(Fault::from)
+    pub fn purge(&self, installing: Option<u64>) -> Result<(), Fault> {
+        self.layout.purge(&*self.disk, 2, 2, installing).map(drop).map_err(Fault::from)
     }
 
     pub fn queue(&mut self, batch: Batch) {

@@ -130,6 +130,7 @@ enum FileJob {
     Purge {
         wals_max: usize,
         snapshots_max: usize,
+        installing: Option<u64>,
     },
 }
 
@@ -189,8 +190,8 @@ impl Stages {
     }
 
     /// Deletes the oldest WAL segments and snapshot files beyond these limits.
-    pub fn purge(&self, wals_max: usize, snapshots_max: usize) {
-        let _ = self.file_jobs.send(FileJob::Purge { wals_max, snapshots_max });
+    pub fn purge(&self, wals_max: usize, snapshots_max: usize, installing: Option<u64>) {
+        let _ = self.file_jobs.send(FileJob::Purge { wals_max, snapshots_max, installing });
     }
 
     pub fn commit(&self, batch: Batch) {
@@ -247,10 +248,12 @@ fn run_file_jobs(
                     return;
                 }
             }
-            FileJob::Purge { wals_max, snapshots_max } => match layout.purge(disk, wals_max, snapshots_max) {
-                Ok(names) => to_main.send(Done::Purged(names)),
-                Err(fault) => super::fault::die(&fault),
-            },
+            FileJob::Purge { wals_max, snapshots_max, installing } => {
+                match layout.purge(disk, wals_max, snapshots_max, installing) {
+                    Ok(names) => to_main.send(Done::Purged(names)),
+                    Err(fault) => super::fault::die(&fault),
+                }
+            }
         }
     }
 }

@@ -252,9 +252,13 @@ impl Driver for Shell {
             }
             Output::Read(job) => readers.submit(job),
             Output::Secret(job) => secrets.submit(job),
-            Output::Purge => {
+            Output::Purge { installing } => {
                 let limit = |files: u64| if files == 0 { usize::MAX } else { files as usize };
-                stages.purge(limit(self.config.storage.wals_max), limit(self.config.storage.snapshots_max));
+                stages.purge(
+                    limit(self.config.storage.wals_max),
+                    limit(self.config.storage.snapshots_max),
+                    installing,
+                );
             }
             Output::Messages(messages) => self.peers.send(messages),
             Output::Snapshot(job) => self.peers.send_snapshot(job),

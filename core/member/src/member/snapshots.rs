@@ -102,6 +102,11 @@ impl Member {
         }
     }
 
+    /// The index of the received snapshot that waits for the log or the committer, if there is one.
+    pub fn installing_index(&self) -> Option<u64> {
+        self.snapshots.received.front().map(|received| received.index)
+    }
+
     pub fn is_sending_snapshot(&self, peer: u64) -> bool {
         self.snapshots.sending.contains(&peer)
     }

@@ -68,11 +68,22 @@ fn files_beyond_a_number_are_deleted() {
     };
     let before = (count(&world, "d/member/wal", ".wal"), count(&world, "d/member/snap", ".snap"));
     assert!(before.0 > 2 && before.1 > 3, "{before:?}");
-    let names = layout().purge(&*world.disk, 2, 3).unwrap();
+    let names = layout().purge(&*world.disk, 2, 3, None).unwrap();
     let gone = (before.0 - 2) + (before.1 - 3);
     assert_eq!(names.len(), gone);
     assert_eq!(count(&world, "d/member/wal", ".wal"), 2);
     assert_eq!(count(&world, "d/member/snap", ".snap"), 3);
+}
+
+#[test]
+fn a_database_that_is_being_installed_is_not_deleted() {
+    let world = World::start(Arc::new(SimDisk::new()), 0);
+    let name = |index: u64| format!("{index:016x}.snap.db");
+    for index in 1..=4 {
+        world.disk.open(&layout().snap_dir.join(name(index)), disk::OpenMode::Truncate).unwrap();
+    }
+    assert_eq!(layout().purge(&*world.disk, 2, 2, Some(1)).unwrap(), [name(2)]);
+    assert_eq!(layout().purge(&*world.disk, 2, 2, None).unwrap(), [name(1)]);
 }
 
 /// Slow-request logs look up a request's entry and latency breakdown in this way.

@@ -104,6 +104,11 @@ impl Server {
             {
                 driver.execute(Output::Response(id, text_error(503, "this member is being repaired")));
             }
+            // Otherwise a member with a hung disk would collect databases, each of which it would have to keep.
+            PeerEvent::SnapshotReceived { id, .. } if self.member.installing_index().is_some() => {
+                let response = text_error(503, "this member is still installing an earlier snapshot");
+                driver.execute(Output::Response(id, response));
+            }
             PeerEvent::Messages(mut messages) => {
                 if self.upkeep.repair().is_some() {
                     messages.retain(|message| self.upkeep.passes(message, &self.member, self.now_ms));

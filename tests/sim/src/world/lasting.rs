@@ -43,6 +43,9 @@ impl World {
                         let next = self.now + self.draw.below(5 * SECOND);
                         self.demand_writes(&demand, next);
                     }
+                    if self.is_over() {
+                        return;
+                    }
                     self.afflict(*ailment, &mut unharmed, &mut demand);
                 }
                 self.demand_writes(&demand, self.now + liveness.duration);
