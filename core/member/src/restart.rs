@@ -353,7 +353,7 @@ fn sync_directories(disk: &dyn Disk, layout: &Layout) -> Result<(), Error> {
 
 fn add_change(member: &state::member::Member) -> raftpb::ConfChange {
     raftpb::ConfChange {
-        id: Some(0),
+        id: None,
         r#type: Some(raftpb::ConfChangeType::ConfChangeAddNode as i32),
         node_id: Some(member.id),
         context: Some(state::member::add_context(member)),
@@ -362,7 +362,7 @@ fn add_change(member: &state::member::Member) -> raftpb::ConfChange {
 
 fn remove_change(id: u64) -> raftpb::ConfChange {
     raftpb::ConfChange {
-        id: Some(0),
+        id: None,
         r#type: Some(raftpb::ConfChangeType::ConfChangeRemoveNode as i32),
         node_id: Some(id),
         context: None,
@@ -501,4 +501,17 @@ fn choose_snapshot(
 fn consistent_index(root: &ReadTx) -> Result<u64, Error> {
     let row = root.get(backend::Bucket::Meta.name(), meta::CONSISTENT_INDEX)?;
     Ok(row.and_then(|row| row[..].try_into().ok()).map_or(0, u64::from_be_bytes))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each founder writes the first entries itself, and tools compare the members' logs byte by byte.
+    #[test]
+    fn local_changes_have_no_id_field_as_in_go() {
+        let member = state::member::Member { id: 7, ..Default::default() };
+        assert!(add_change(&member).encode_to_vec().starts_with(b"\x10\x00\x18\x07\x22"));
+        assert_eq!(remove_change(7).encode_to_vec(), b"\x10\x01\x18\x07");
+    }
 }
