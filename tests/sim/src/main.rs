@@ -111,6 +111,7 @@ struct Totals {
     streams_cut: u64,
     removals: u64,
     shutdowns: u64,
+    repeated_proposals: u64,
     faults: BTreeMap<FaultKind, u64>,
     lies: BTreeMap<Lie, u64>,
     database_repairs: u64,
@@ -133,6 +134,7 @@ impl Totals {
         self.streams_cut += report.streams_cut;
         self.removals += report.removals;
         self.shutdowns += report.shutdowns;
+        self.repeated_proposals += report.repeated_proposals;
         self.database_repairs += report.database_repairs;
         self.log_repairs += report.log_repairs;
         report.ending.into_iter().for_each(|ending| *self.endings.entry(ending).or_default() += 1);

@@ -145,6 +145,8 @@ pub struct Report {
     pub streams_cut: u64,
     pub removals: u64,
     pub shutdowns: u64,
+    /// Proposals that were made again after a change of leader, by processes that stopped later in the run.
+    pub repeated_proposals: u64,
     pub faults: BTreeMap<FaultKind, u64>,
     pub lies: BTreeMap<Lie, u64>,
     /// Starts of a process with a damaged database, and with a new log after a damaged one.

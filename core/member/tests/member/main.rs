@@ -32,6 +32,7 @@ mod compaction;
 mod damage;
 mod image;
 mod limits;
+mod repeats;
 mod restart;
 mod settings;
 

@@ -7,6 +7,7 @@ mod hosts;
 mod leases;
 mod lifecycle;
 mod next_leader;
+mod repeats;
 mod restored;
 mod scrub;
 

@@ -7,4 +7,5 @@ mod requests;
 mod snapshots;
 mod streams;
 mod successors;
+mod term_tags;
 mod unix;

@@ -206,7 +206,7 @@ fn streams_that_break_are_dialled_again() {
 }
 
 /// Requests a stream and returns its connection, positioned after the response head.
-fn open_stream(member: &Member, path: &str) -> BufReader<TcpStream> {
+pub fn open_stream(member: &Member, path: &str) -> BufReader<TcpStream> {
     let mut stream = member.connect();
     stream.write_all(&get(path, &format!("{MEMBER_HEADERS}X-Raft-To: {:x}\r\n", member.id))).unwrap();
     let mut reader = BufReader::new(stream);
@@ -219,7 +219,7 @@ fn open_stream(member: &Member, path: &str) -> BufReader<TcpStream> {
 }
 
 /// Reads messages from a `message` stream, skipping link heartbeats.
-fn read_messages(reader: &mut BufReader<TcpStream>, count: usize) -> Vec<Message> {
+pub fn read_messages(reader: &mut BufReader<TcpStream>, count: usize) -> Vec<Message> {
     let (mut bytes, mut messages) = (Vec::new(), Vec::new());
     while messages.len() < count {
         let mut line = String::new();

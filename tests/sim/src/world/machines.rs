@@ -114,6 +114,8 @@ impl World {
     /// Stops the process, and schedules a restart after `down`.
     pub(super) fn stop(&mut self, slot: usize, crash: Crash, down: Option<Micros>) {
         let machine = &mut self.machines[slot];
+        let consensus = machine.process.as_ref().map(|process| process.member().consensus());
+        self.report.repeated_proposals += consensus.map_or(0, |consensus| consensus.repeated_proposals());
         (machine.last_promise, machine.process) = (machine.promise(), None);
         machine.disk.crash(crash);
         if crash != Crash::Killed {

@@ -45,6 +45,7 @@ fn no_seed_breaks_a_promise() {
     assert!(sum(|r| r.leases_ended) > SEEDS / 2, "leases end");
     assert!(sum(|r| r.changes) > 20 * SEEDS, "members come and go");
     assert!(sum(|r| r.retries) > SEEDS / 2, "clients retry");
+    assert!(sum(|r| r.repeated_proposals) > SEEDS / 4, "members propose lost writes again");
     assert!(sum(|r| r.commits_torn) > 2, "commit indexes are lost");
     assert!(sum(|r| r.hash_requests) > SEEDS, "corruption checks run");
     assert!(sum(|r| r.chunked_responses) > 10, "responses come in chunks");
@@ -105,7 +106,8 @@ fn a_hasty_progress_notification_is_found() {
 
 #[test]
 fn an_ignored_term_tag_is_found() {
-    assert!(finds(Bug::IgnoredTermTag, 200).starts_with("one write was done twice"));
+    let mut violations = (0..40).filter_map(|seed| report(seed, Some(Bug::IgnoredTermTag)).violation);
+    assert!(violations.any(|text| text.starts_with("one write was done twice")));
 }
 
 #[test]
