@@ -198,6 +198,8 @@ impl Member {
     /// One heartbeat interval has passed.
     pub fn tick(&mut self) {
         self.consensus.tick();
+        self.batches.tick();
+        self.queue.tick();
         self.consensus.expire(self.settings.request_timeout_ms);
     }
 
@@ -332,7 +334,7 @@ impl Member {
                 Ok(())
             }
             ReadDone::Rows => {
-                self.queue.rows = Rows::Ready;
+                self.queue.rows_loaded();
                 Ok(())
             }
             ReadDone::Previous => Ok(()),
@@ -346,6 +348,7 @@ impl Member {
         if self.lacks_database() {
             return self.turn_without_database(out);
         }
+        self.release_batches(out);
         self.leader_duties(out);
         self.begin_confirmation();
         self.consensus.hold(self.batches.is_backlogged());

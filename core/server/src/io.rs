@@ -90,6 +90,8 @@ pub enum PeerEvent {
     },
     /// Messages to the peer with this ID were dropped.
     Unreachable(u64),
+    /// The connections to this peer have closed, and it has refused a new one. Reported once for each such loss.
+    Refused(u64),
     Connected(u64),
     Disconnected(u64),
     /// A peer has shown whether it honors the term tag of a proposal. A driver that reports `true` must never deliver a

@@ -23,7 +23,8 @@ impl Shutdown {
     /// Returns true when the shutdown is complete. `drained` is true if no call is open.
     pub fn advance(&mut self, drained: bool, member: &mut Member, peers: &Connected, now_ms: u64) -> bool {
         // Wait for open calls during the leadership transfer too, because peers can still forward new requests then.
-        if !drained && now_ms - self.began_ms < member.settings().request_timeout_ms {
+        // The last batch reaches the database file only if the log has its entries.
+        if !(drained && member.is_logged()) && now_ms - self.began_ms < member.settings().request_timeout_ms {
             return false;
         }
         let elapsed_ms = now_ms - self.since_ms;
@@ -51,7 +52,8 @@ impl Shutdown {
     }
 }
 
-/// Starts to transfer leadership to the voter that has been connected longest, and returns that voter.
+/// Starts to transfer leadership to the voter that has been connected longest, and returns that voter. A voter with a
+/// poor disk is the last choice.
 fn start_transfer(member: &mut Member, peers: &Connected) -> Option<u64> {
     let id = member.settings().member_id;
     let local = hex(id);
@@ -70,7 +72,9 @@ fn start_transfer(member: &mut Member, peers: &Connected) -> Option<u64> {
         );
         return None;
     }
-    let Some(transferee) = peers.longest_active(&voters) else {
+    let willing: Vec<u64> =
+        voters.iter().copied().filter(|id| !member.consensus().node().is_reluctant(*id)).collect();
+    let Some(transferee) = peers.longest_active(&willing).or_else(|| peers.longest_active(&voters)) else {
         log::warn!("local-member-id":% = local, error = "etcdserver: unhealthy cluster"; "leadership transfer failed");
         return None;
     };

@@ -5,6 +5,7 @@
 
 mod clones;
 mod context;
+mod handover;
 mod hashes;
 pub mod repair;
 mod restored;
@@ -13,6 +14,7 @@ mod status;
 mod survey;
 
 pub use context::{Context, Outputs, Response};
+pub use handover::{Handover, Reason};
 pub use scrub::ScrubConfig;
 pub use status::Process;
 
@@ -69,6 +71,7 @@ pub struct Upkeep {
     support: Support,
     needs_restart: bool,
     scrub: Scrub,
+    handover: Handover,
     out: Outputs,
 }
 
@@ -86,6 +89,7 @@ impl Upkeep {
             support: Support::default(),
             needs_restart: false,
             scrub: Scrub::new(config.scrub),
+            handover: Handover::default(),
             out,
         }
     }
@@ -120,6 +124,7 @@ impl Upkeep {
             hashes.tick(&self.process, cx, &mut self.out)?;
         }
         self.scrub.tick(cx);
+        self.handover.tick(cx.member);
         Ok(())
     }
 
@@ -231,6 +236,10 @@ impl Upkeep {
     /// Takes a slice that a reader has verified for the background pass.
     pub fn on_slice(&mut self, slice: backend::Slice) {
         self.scrub.on_slice(slice);
+    }
+
+    pub fn handover(&self) -> &Handover {
+        &self.handover
     }
 
     /// The time since all pages of the database were last verified.

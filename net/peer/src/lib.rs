@@ -114,6 +114,9 @@ pub enum Event {
     /// Messages to the member with this ID were dropped. Reported at most once per member and iteration of the peer
     /// thread.
     Unreachable(u64),
+    /// Both streams from the member with this ID have closed, and it has refused a new connection. So its process has
+    /// most likely ended. Reported once until a stream is open again.
+    Refused(u64),
     /// The result of [`Transport::send_snapshot`]. Reported exactly once for each call.
     SnapshotSent { to: u64, delivered: bool, took: Duration },
     /// A received database is durable as `<index>.snap.db`. The caller must pass the message to raft, then send 204 or

@@ -184,6 +184,7 @@ impl Peers {
     fn translate(&self, event: Event, metrics: &Metrics) -> Option<PeerEvent> {
         Some(match event {
             Event::Messages(batch) => PeerEvent::Messages(batch.take()),
+            Event::Refused(id) => PeerEvent::Refused(id),
             Event::Unreachable(id) => PeerEvent::Unreachable(id),
             Event::SnapshotSent { to, delivered, took } => {
                 if delivered {

@@ -23,6 +23,8 @@ pub(super) struct ApplyQueue {
     pub entries: VecDeque<raftpb::Entry>,
     pub applied_index: u64,
     pub rows: Rows,
+    /// Ticks for which the current rows have been loading.
+    pub loading_ticks: u64,
     pub long_entry_next: bool,
     /// Raft output that was produced while a long entry was being applied.
     pub deferred: Turn,
@@ -34,6 +36,14 @@ pub(super) struct ApplyQueue {
 impl ApplyQueue {
     pub fn new(applied_index: u64) -> Self {
         ApplyQueue { applied_index, ..ApplyQueue::default() }
+    }
+
+    pub fn tick(&mut self) {
+        self.loading_ticks += u64::from(self.rows == Rows::Loading);
+    }
+
+    pub fn rows_loaded(&mut self) {
+        (self.rows, self.loading_ticks) = (Rows::Ready, 0);
     }
 
     pub fn has_ready_entry(&self) -> bool {

@@ -3,10 +3,14 @@
 //!
 //! Reads should not wait for a slow disk, so backpressure has three steps. First batches grow, then proposals wait, and
 //! only then does applying pause, which also delays linearizable reads.
+//!
+//! Entries may be applied before a slow log has them. Their batch goes to the committer only after that, because a
+//! restart cannot use a database that is ahead of its log.
 
 use super::Member;
 use crate::outputs::Outputs;
-use backend::{Place, ReadTx};
+use backend::{Batch, Place, ReadTx};
+use std::collections::VecDeque;
 
 /// Maximum number of batches in flight. Applying pauses when it is reached.
 const IN_FLIGHT_MAX: u64 = 10;
@@ -30,6 +34,10 @@ pub(super) struct Batches {
     last_seal_ms: u64,
     /// Total size of the entries in the open batch.
     open_bytes: usize,
+    /// Sealed batches that wait for the log, each with the index of its last entry.
+    unlogged: VecDeque<(u64, Batch)>,
+    /// Ticks for which the committer has had work without finishing a batch.
+    wait_ticks: u64,
 }
 
 impl Batches {
@@ -50,12 +58,17 @@ impl Batches {
     pub fn committed(&self) -> u64 {
         self.committed
     }
+
+    pub fn tick(&mut self) {
+        self.wait_ticks += u64::from(self.in_flight() > self.unlogged.len() as u64);
+    }
 }
 
 impl Member {
     /// Records that the committer has finished the oldest batch. `root` is a read transaction that sees the result.
     pub fn committed(&mut self, root: ReadTx, out: &mut Outputs) {
         self.batches.committed += 1;
+        self.batches.wait_ticks = 0;
         self.state.committed(root);
         self.write_marker(out);
         self.send_snapshots(out);
@@ -97,8 +110,27 @@ impl Member {
         }
         if let Some(batch) = self.state.seal() {
             self.batches.sealed += 1;
+            self.batches.unlogged.push_back((self.queue.applied_index, batch));
+            self.release_batches(out);
+        }
+    }
+
+    /// Hands the committer the sealed batches whose entries the log has.
+    pub(super) fn release_batches(&mut self, out: &mut Outputs) {
+        let persisted = self.consensus.node().persisted_index();
+        while let Some((_, batch)) = self.batches.unlogged.pop_front_if(|(index, _)| *index <= persisted) {
             out.commit.push(batch);
         }
+    }
+
+    /// True if the log has all applied entries.
+    pub fn is_logged(&self) -> bool {
+        self.queue.applied_index <= self.consensus.node().persisted_index()
+    }
+
+    /// How long the member has been waiting for its database file: to commit a batch, or to read rows for an entry.
+    pub fn database_wait_ticks(&self) -> u64 {
+        self.batches.wait_ticks.max(self.queue.loading_ticks)
     }
 
     /// Counts the size of an applied entry, and seals the open batch if it is full.

@@ -4,17 +4,21 @@
 //! first. A follower sends votes and append responses only after its disk has synced. It sends heartbeat responses and
 //! forwarded requests at once, so a ReadIndex round never waits for a follower's disk.
 
+mod election;
 mod forward;
+mod pace;
 mod repair;
 mod shortcuts;
+mod slow_log;
 
 pub use repair::LostEntries;
 
 use super::{convert, guard, log_window::LogWindow, slog_bridge};
 use bytes::Bytes;
+use election::Election;
+use pace::Pace;
 use proto::raftpb;
 use raft::{Config, ProgressState, RawNode, ReadOnlyOption, SnapshotStatus, StateRole, eraftpb};
-use seeded::Xorshift;
 use std::collections::VecDeque;
 
 /// Maximum bytes of entries in one append message. The value is etcd's.
@@ -22,6 +26,9 @@ const MESSAGE_BYTES_MAX: u64 = 1024 * 1024;
 
 /// Maximum number of append messages in flight to one peer. The value is etcd's.
 const INFLIGHT_MESSAGES_MAX: usize = 512;
+
+/// The duration of a sync is taken as a forecast for this many election timeouts.
+const PACE_MEMORY_TIMEOUTS: u64 = 10;
 
 /// How the node is set up. Ticks are heartbeat intervals.
 #[derive(Clone, Debug)]
@@ -105,21 +112,18 @@ pub struct PeerProgress {
 
 pub struct Node {
     raw: RawNode<LogWindow>,
-    election_ticks: usize,
-    /// The random number generator for election timeouts.
-    jitter: Xorshift,
-    /// The term and role for which the current election timeout was chosen.
-    jitter_for: Option<(u64, StateRole)>,
+    election: Election,
     /// Messages that wait for the disk, by the number of the job they wait for.
     held: VecDeque<(u64, Vec<raftpb::Message>)>,
-    /// The numbers of the [`Persist`] jobs that are not durable yet.
-    outstanding: VecDeque<u64>,
+    /// The [`Persist`] jobs that are not durable yet.
+    pace: Pace,
+    /// The last committed entry that [`Node::poll`] has returned, or that a snapshot covers.
+    handed: u64,
+    applied: u64,
     /// The latest term that was handed to the log writer.
     logged_term: u64,
     /// The number of the job that records `logged_term`.
     term_job: u64,
-    /// Ticks for which jobs have been outstanding without any becoming durable. Detects a hanging disk.
-    disk_ticks: usize,
     /// A hard state in which only the commit index changed. It is written with the next job.
     lazy_state: Option<raftpb::HardState>,
     /// Messages from `held` whose job is now durable. The next poll returns them.
@@ -154,14 +158,13 @@ impl Node {
             RawNode::new(&settings, window, &slog_bridge::logger()).expect("a valid raft configuration");
         let mut node = Node {
             raw,
-            election_ticks: config.election_ticks,
-            jitter: Xorshift::new(config.seed),
-            jitter_for: None,
+            election: Election::new(config),
             held: VecDeque::new(),
-            outstanding: VecDeque::new(),
+            pace: Pace::new(PACE_MEMORY_TIMEOUTS * config.election_ticks as u64),
+            handed: log.index,
+            applied: log.index,
             logged_term: log.hard_state.term(),
             term_job: 0,
-            disk_ticks: 0,
             lazy_state: None,
             released: Vec::new(),
             abstains: false,
@@ -172,16 +175,15 @@ impl Node {
     }
 
     pub fn tick(&mut self) {
-        if self.raw.raft.state != StateRole::Leader && !self.may_campaign() {
-            return;
+        self.pace.tick(self.raw.raft.raft_log.committed);
+        self.election.tick();
+        if self.raw.raft.state == StateRole::Leader {
+            self.probe_inactive_peers();
+            self.raw.tick();
+        } else {
+            self.tick_election();
         }
-        self.probe_inactive_peers();
-        self.raw.tick();
         self.redraw_election_timeout();
-        self.disk_ticks = if self.outstanding.is_empty() { 0 } else { self.disk_ticks + 1 };
-        if self.disk_ticks >= self.election_ticks {
-            self.transfer_to_best_follower();
-        }
     }
 
     /// Switches peers that have not responded for an election timeout to probing. Otherwise hundreds of messages of a
@@ -189,33 +191,12 @@ impl Node {
     fn probe_inactive_peers(&mut self) {
         let raft = &self.raw.raft;
         // Run just before the raft crate resets `recent_active`.
-        if raft.state != StateRole::Leader || raft.election_elapsed + 1 < self.election_ticks {
+        if raft.election_elapsed + 1 < self.election_ticks() {
             return;
         }
         let silent = raft.prs().iter().filter(|(id, peer)| **id != raft.id && !peer.recent_active);
         let silent: Vec<u64> = silent.map(|(id, _)| *id).collect();
         silent.into_iter().for_each(|id| self.raw.report_unreachable(id));
-    }
-
-    /// Transfers leadership to the active voter with the longest log. Called when the leader's disk hangs: it cannot
-    /// complete writes, but its heartbeats would prevent an election. (Go etcd's leader stops sending heartbeats in
-    /// that case.)
-    fn transfer_to_best_follower(&mut self) {
-        let raft = &self.raw.raft;
-        if raft.state != StateRole::Leader || raft.lead_transferee.is_some() {
-            return;
-        }
-        let voters = raft.prs().conf().voters();
-        let heard = raft.prs().iter().filter(|(id, peer)| {
-            **id != raft.id
-                && voters.contains(**id)
-                && peer.recent_active
-                && peer.state == ProgressState::Replicate
-        });
-        if let Some((id, _)) = heard.max_by_key(|(id, peer)| (peer.matched, **id)) {
-            let id = *id;
-            self.raw.transfer_leader(id);
-        }
     }
 
     /// Proposes a batch of normal entries. Returns false if raft drops the whole batch, for example because there is no
@@ -256,15 +237,11 @@ impl Node {
                 std::mem::take(&mut message.term) < self.raw.raft.term
             }
             eraftpb::MessageType::MsgSnapshot => self.contradicts(message.get_snapshot().get_metadata()),
-            // Vote requests leave only after the log is persisted, so a response before that is stale or forged.
-            // A non-voter ignores all vote responses, because it must not win an election.
             eraftpb::MessageType::MsgRequestVoteResponse
-            | eraftpb::MessageType::MsgRequestPreVoteResponse => {
-                !self.has_persisted_all() || !self.raw.raft.promotable() || self.abstains
-            }
+            | eraftpb::MessageType::MsgRequestPreVoteResponse => self.ignores_votes(),
             _ => false,
         };
-        if ignored {
+        if ignored || !self.passes_election(&message) {
             return Ok(());
         }
         self.adopt_commit_of_candidate(&mut message);
@@ -326,21 +303,9 @@ impl Node {
         convert::conf_state_out(&state)
     }
 
-    /// Everything up to `index` is applied.
-    pub fn applied(&mut self, index: u64) {
-        self.raw.advance_apply_to(index);
-    }
-
-    pub fn applied_index(&self) -> u64 {
-        self.raw.raft.raft_log.applied
-    }
-
     /// The job with this number, and all before it, are durable.
     pub fn persisted(&mut self, number: u64) {
-        while self.outstanding.front().is_some_and(|n| *n <= number) {
-            self.outstanding.pop_front();
-        }
-        self.disk_ticks = 0;
+        self.pace.finish(number);
         if !self.leads_as_removed() {
             self.raw.on_persist_ready(number);
         }
@@ -348,6 +313,8 @@ impl Node {
             let (_, messages) = self.held.pop_front().expect("front was there");
             self.released.extend(messages);
         }
+        self.report_applied();
+        self.count_early_votes();
     }
 
     /// True while a received snapshot is not applied. The member must not campaign then. The raft crate reads the
@@ -368,13 +335,6 @@ impl Node {
         log.persisted == log.last_index()
     }
 
-    /// False while a received snapshot is unapplied, or while a sole voter has unpersisted entries. A sole voter wins
-    /// as soon as it campaigns, and the raft crate requires a new leader's log to be fully persisted.
-    fn may_campaign(&self) -> bool {
-        let is_ready = !self.abstains && !self.awaits_snapshot();
-        is_ready && (!self.raw.raft.prs().is_singleton() || self.has_persisted_all())
-    }
-
     /// True for a leader that has applied its own removal. It keeps leading, and its heartbeats tell the others that
     /// the removal is committed. It must commit nothing more: on a commit, the raft crate looks up the leader's own
     /// progress record, which the removal has deleted.
@@ -390,7 +350,7 @@ impl Node {
     }
 
     pub fn has_output(&self) -> bool {
-        self.raw.has_ready() || !self.released.is_empty()
+        self.raw.has_ready() || !self.released.is_empty() || self.early_entry().is_some()
     }
 
     /// Returns the pending output, if any.
@@ -402,6 +362,7 @@ impl Node {
         if self.raw.has_ready() {
             self.take_ready(&mut output);
         }
+        self.hand_out_early(&mut output.committed);
         Some(output)
     }
 
@@ -411,14 +372,14 @@ impl Node {
         if self.raw.raft.term != self.logged_term {
             (self.logged_term, self.term_job) = (self.raw.raft.term, job);
         }
-        self.outstanding.front().copied().unwrap_or(job) > self.term_job
+        self.pace.oldest().unwrap_or(job) > self.term_job
     }
 
     fn take_ready(&mut self, output: &mut Output) {
         let mut ready = self.raw.ready();
         let number = ready.number();
         let as_leader = ready.take_messages().into_iter().map(convert::message_out);
-        output.committed = ready.take_committed_entries().into_iter().map(convert::entry_out).collect();
+        output.committed = self.hand_out(ready.take_committed_entries());
         output.reads = ready
             .take_read_states()
             .into_iter()
@@ -427,8 +388,9 @@ impl Node {
                 Some(ReadIndex { context, index: state.index })
             })
             .collect();
-        let (mut after_sync, others): (Vec<_>, Vec<_>) =
-            ready.take_persisted_messages().into_iter().map(convert::message_out).partition(needs_durability);
+        let messages = ready.take_persisted_messages().into_iter().map(convert::message_out);
+        let (mut after_sync, mut others): (Vec<_>, Vec<_>) = messages.partition(|m| self.needs_durability(m));
+        self.election.announce(&mut others);
         // Hold back a leader's messages until its term is durable. This matters for a sole voter, which becomes the
         // leader before its term is on disk. After a crash it could reuse the term for different entries, and a learner
         // would keep the entries from before the crash.
@@ -442,6 +404,7 @@ impl Node {
         let snapshot = (!ready.snapshot().is_empty()).then(|| ready.snapshot().clone());
         if let Some(snapshot) = &snapshot {
             self.raw.mut_store().restore(snapshot);
+            self.handed = snapshot.get_metadata().index;
         }
         let fresh = ready.take_entries();
         let entries: Vec<_> = fresh.iter().map(convert::clone_entry).map(convert::entry_out).collect();
@@ -451,13 +414,13 @@ impl Node {
         // A change of only the commit index needs no sync, and is written with the next job.
         self.lazy_state = hard_state.or(self.lazy_state);
         if sync {
-            self.outstanding.push_back(number);
+            self.pace.begin(number, entries.first().map(raftpb::Entry::index));
             let snapshot = snapshot.as_ref().map(convert::snapshot_out);
             output.persist = Some(Persist { number, entries, hard_state: self.lazy_state.take(), snapshot });
         }
-        match self.outstanding.back() {
+        match self.pace.newest() {
             Some(_) if after_sync.is_empty() => {}
-            Some(last_job) => self.held.push_back((*last_job, after_sync)),
+            Some(last_job) => self.held.push_back((last_job, after_sync)),
             None => {
                 if !self.leads_as_removed() {
                     self.raw.on_persist_ready(number);
@@ -514,13 +477,6 @@ impl Node {
         peers
     }
 
-    /// Campaigns immediately. The raft crate ignores this while a committed configuration change is unapplied.
-    pub fn campaign(&mut self) {
-        // An error only means that no campaign started.
-        let _ = (!self.abstains).then(|| self.raw.campaign());
-        self.redraw_election_timeout();
-    }
-
     pub fn transfer_leader(&mut self, to: u64) {
         self.raw.transfer_leader(to);
     }
@@ -534,8 +490,9 @@ impl Node {
         self.raw.report_snapshot(peer, status);
     }
 
-    /// Forgets log entries up to `index`; peers behind that will be sent `snapshot`.
+    /// Forgets the durable log entries up to `index`; peers behind that will be sent `snapshot`.
     pub fn compact(&mut self, index: u64, snapshot: &raftpb::Snapshot) {
+        let index = index.min(self.persisted_index());
         self.raw.mut_store().set_snapshot(snapshot);
         self.raw.mut_store().compact(index);
     }
@@ -568,30 +525,27 @@ impl Node {
         self.log_bytes(u64::MAX) - self.log_bytes(self.raw.raft.raft_log.applied)
     }
 
+    /// The bytes of the entries that are not committed, or not durable here.
     pub fn uncommitted_bytes(&self) -> u64 {
-        self.log_bytes(u64::MAX) - self.log_bytes(self.raw.raft.raft_log.committed)
+        self.log_bytes(u64::MAX)
+            - self.log_bytes(self.raw.raft.raft_log.committed.min(self.persisted_index()))
     }
 
-    /// Replaces the raft crate's random election timeout with a seeded one, so that simulations are reproducible.
-    ///
-    /// Call this after every operation that may change the term or role. It compares both with their values at the
-    /// previous call, so it would miss a role that changed and changed back.
-    fn redraw_election_timeout(&mut self) {
-        let now = Some((self.raw.raft.term, self.raw.raft.state));
-        if now == self.jitter_for {
-            return;
+    pub fn unpersisted_bytes(&self) -> u64 {
+        self.log_bytes(u64::MAX) - self.log_bytes(self.persisted_index())
+    }
+
+    /// True if the message must wait for the disk, as votes and append responses must. A heartbeat response only states
+    /// that no newer leader is known here. Forwarded requests and pre-votes promise nothing. A candidate describes its
+    /// entries, so those must be durable.
+    fn needs_durability(&self, message: &raftpb::Message) -> bool {
+        use raftpb::MessageType as T;
+        match message.r#type() {
+            T::MsgHeartbeatResp | T::MsgReadIndex | T::MsgProp | T::MsgPreVoteResp => false,
+            T::MsgVote => !self.has_persisted_all(),
+            _ => true,
         }
-        self.jitter_for = now;
-        let ticks = self.election_ticks + self.jitter.below(self.election_ticks as u64) as usize;
-        self.raw.raft.set_randomized_election_timeout(ticks);
     }
-}
-
-/// True if the message must wait for the disk, as votes and append responses must. A heartbeat response only states
-/// that no newer leader is known here, and a forwarded request promises nothing.
-fn needs_durability(message: &raftpb::Message) -> bool {
-    use raftpb::MessageType as T;
-    !matches!(message.r#type(), T::MsgHeartbeatResp | T::MsgReadIndex | T::MsgProp)
 }
 
 #[cfg(test)]

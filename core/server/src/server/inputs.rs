@@ -127,6 +127,8 @@ impl Server {
             }
             PeerEvent::SnapshotSent { to, delivered } => self.member.snapshot_sent(to, delivered),
             PeerEvent::Unreachable(id) => self.member.report_unreachable(id),
+            PeerEvent::Refused(_) if self.upkeep.is_suspended(&self.member) => {}
+            PeerEvent::Refused(id) => self.member.node_mut().peer_died(id),
             PeerEvent::Connected(id) => {
                 self.member.resume_snapshots(id);
                 self.api.connected_mut().active(id, self.now_ms)

@@ -9,6 +9,7 @@ use super::{
     term_tags,
 };
 use crate::{
+    Event,
     batch::Batch,
     endpoint::Endpoint,
     identity::{Incompatible, hex, parse_id},
@@ -19,7 +20,7 @@ use crate::{
 use bytes::BytesMut;
 use link::http1::{Framing, ResponseHead, put_request, response_head};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     time::{Duration, Instant},
 };
 
@@ -30,11 +31,15 @@ const REFUSAL_BYTES_MAX: usize = 64 << 10;
 /// A link heartbeat is the frame that keeps an idle stream alive. As in etcd, each one adds this many bytes to the
 /// metric of received bytes.
 const HEARTBEAT_BYTES: u64 = 2;
+/// The end of a dial error if nothing listens at the address.
+const REFUSED: &str = "connect: connection refused";
 const UNSUPPORTED: &str = "unsupported stream type";
 
 #[derive(Default)]
 pub(super) struct Readers {
     schedules: BTreeMap<(u64, StreamKind), DialSchedule>,
+    /// The streams that have closed and are not open again. A report of the member's death removes them.
+    lost: BTreeSet<(u64, StreamKind)>,
 }
 
 struct DialSchedule {
@@ -63,6 +68,7 @@ impl Readers {
 
     pub(super) fn remove(&mut self, id: u64) {
         self.schedules.retain(|(peer, _), _| *peer != id);
+        self.lost.retain(|(peer, _)| *peer != id);
     }
 
     pub(super) fn dial_due(&mut self, cx: &mut Context) {
@@ -87,6 +93,9 @@ impl Readers {
         cx.connections[key].deadline = Some(cx.now + cx.config.read_timeout);
         match advance(cx, key, &mut reading) {
             Step::Wait => {
+                if matches!(reading.state, StreamState::Open { .. }) {
+                    self.lost.remove(&(reading.peer, reading.kind));
+                }
                 cx.connections[key].role = Role::Reading(reading);
                 return true;
             }
@@ -109,6 +118,7 @@ impl Readers {
             "remote-peer-id":% = hex(id), error:% = reason;
             "lost TCP streaming connection with remote peer"
         );
+        self.lost.insert((id, kind));
         if *reason != CloseReason::Eof {
             cx.peers.deactivate(&mut cx.outbox, id, kind.name(), "read", &reason.to_string());
         }
@@ -125,6 +135,10 @@ impl Readers {
         error: &str,
     ) {
         cx.peers.endpoint_failed(id, endpoint);
+        if error.ends_with(REFUSED) && StreamKind::ALL.iter().all(|kind| self.lost.contains(&(id, *kind))) {
+            self.lost.retain(|(peer, _)| *peer != id);
+            cx.outbox.push(Event::Refused(id));
+        }
         if error != UNSUPPORTED {
             cx.peers.deactivate(&mut cx.outbox, id, kind.name(), "dial", error);
         }

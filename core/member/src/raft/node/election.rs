@@ -1,0 +1,251 @@
+//! Decides when the node campaigns, and who should lead after it.
+//!
+//! **Slow disks.** A vote request leaves while the candidate's own vote is being synced, so an election takes one sync
+//! instead of two. The answers count only once that vote is durable. Without a leader, the election timer stands still
+//! during the node's own syncs, and then allows for equally slow voters.
+//!
+//! **A dead leader.** A follower with proof that its leader's process has ended forgets that leader and asks for
+//! pre-votes at once. Members that still hear the leader ignore it, so the election needs a majority with such proof. No
+//! read depends on a leader's lease. All followers learn of the death together, so each gives way to a rival with a
+//! longer log, or with an equal log and a lower ID.
+//!
+//! **Reluctance.** A member that would be a poor leader campaigns only after the others have had their chance. Its
+//! heartbeat responses say so in `reject_hint`, which other builds and Go ignore there.
+
+use super::{Node, NodeConfig};
+use proto::raftpb;
+use raft::{
+    INVALID_ID, ProgressState, StateRole,
+    eraftpb::{Message, MessageType},
+};
+use seeded::Xorshift;
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+};
+
+/// A reluctant member waits this many election timeouts longer than the others.
+const RELUCTANT_TIMEOUTS: usize = 2;
+/// Slow syncs lengthen the election timeout by at most this many times its configured value.
+const SLOW_TIMEOUTS_MAX: usize = 5;
+/// The `reject_hint` of a reluctant member's heartbeat response.
+const RELUCTANT: u64 = 1;
+
+#[derive(Debug)]
+pub struct Election {
+    /// The minimum election timeout.
+    ticks: usize,
+    /// The random number generator for election timeouts.
+    jitter: Xorshift,
+    /// The term and role for which the current election timeout was chosen.
+    jitter_for: Option<(u64, StateRole)>,
+    /// The latest vote of each voter that arrived before this candidate's own vote was durable.
+    early_votes: BTreeMap<u64, Message>,
+    /// Requests for a pre-vote that arrived in this tick or the last. Their senders may have noticed a death first.
+    recent_requests: BTreeMap<u64, (Message, bool)>,
+    /// The ticks for which rivals are still compared after the leader's death.
+    succession_ticks: usize,
+    is_reluctant: bool,
+    reluctant_peers: BTreeSet<u64>,
+}
+
+impl Election {
+    pub fn new(config: &NodeConfig) -> Election {
+        Election {
+            ticks: config.election_ticks,
+            jitter: Xorshift::new(config.seed),
+            jitter_for: None,
+            early_votes: BTreeMap::new(),
+            recent_requests: BTreeMap::new(),
+            succession_ticks: 0,
+            is_reluctant: false,
+            reluctant_peers: BTreeSet::new(),
+        }
+    }
+
+    pub fn tick(&mut self) {
+        self.succession_ticks = self.succession_ticks.saturating_sub(1);
+        self.recent_requests.retain(|_, (_, is_old)| !std::mem::replace(is_old, true));
+    }
+
+    /// Marks a reluctant member's heartbeat responses.
+    pub fn announce(&self, messages: &mut [raftpb::Message]) {
+        if self.is_reluctant {
+            let responses =
+                messages.iter_mut().filter(|m| m.r#type() == raftpb::MessageType::MsgHeartbeatResp);
+            responses.for_each(|response| response.reject_hint = Some(RELUCTANT));
+        }
+    }
+}
+
+impl Node {
+    /// The minimum election timeout.
+    pub fn election_ticks(&self) -> usize {
+        self.election.ticks
+    }
+
+    pub fn set_reluctant(&mut self, is_reluctant: bool) {
+        self.election.is_reluctant = is_reluctant;
+    }
+
+    /// True if `peer` has told this leader that it would be a poor leader.
+    pub fn is_reluctant(&self, peer: u64) -> bool {
+        self.election.reluctant_peers.contains(&peer)
+    }
+
+    /// The voters that could take over from this leader at once, the longest log first.
+    pub fn successors(&self) -> Vec<u64> {
+        let raft = &self.raw.raft;
+        let is_voter = |id: u64| id != raft.id && raft.prs().conf().voters().contains(id);
+        let fit = raft.prs().iter().filter(|(id, peer)| {
+            is_voter(**id)
+                && !self.is_reluctant(**id)
+                && peer.recent_active
+                && peer.state == ProgressState::Replicate
+                && peer.matched >= raft.raft_log.committed
+        });
+        let mut fit: Vec<_> = fit.map(|(id, peer)| (Reverse(peer.matched), *id)).collect();
+        fit.sort_unstable();
+        fit.into_iter().map(|(_, id)| id).collect()
+    }
+
+    /// Takes proof that the process of `peer` has ended. Without pre-votes nothing happens, because one mistaken
+    /// follower could then depose a healthy leader.
+    pub fn peer_died(&mut self, peer: u64) {
+        let raft = &mut self.raw.raft;
+        if raft.state != StateRole::Follower || raft.leader_id != peer || !raft.pre_vote {
+            return;
+        }
+        log::info!(
+            "local-member-id":% = notation::hex(raft.id), "leader-member-id":% = notation::hex(peer);
+            "the leader has closed its connections and refuses new ones; not waiting for the election timeout"
+        );
+        raft.leader_id = INVALID_ID;
+        self.election.succession_ticks = self.election.ticks;
+        if self.raw.raft.promotable() && self.may_campaign() && !self.election.is_reluctant {
+            self.campaign();
+        }
+        for (request, _) in std::mem::take(&mut self.election.recent_requests).into_values() {
+            if !self.abstains && self.passes_election(&request) {
+                self.step_with_shortcuts(request);
+                self.redraw_election_timeout();
+            }
+        }
+    }
+
+    /// Looks at a validated message. Returns false if raft must not see it now.
+    pub(super) fn passes_election(&mut self, message: &Message) -> bool {
+        let raft = &self.raw.raft;
+        let is_member = || raft.prs().get(message.from).is_some();
+        match message.msg_type {
+            MessageType::MsgHeartbeatResponse if message.reject_hint == RELUCTANT && is_member() => {
+                self.election.reluctant_peers.insert(message.from);
+            }
+            MessageType::MsgHeartbeatResponse => _ = self.election.reluctant_peers.remove(&message.from),
+            MessageType::MsgRequestVoteResponse if self.is_syncing_own_vote(message.term) && is_member() => {
+                self.election.early_votes.insert(message.from, message.clone());
+                return false;
+            }
+            MessageType::MsgRequestPreVote if raft.leader_id != INVALID_ID && is_member() => {
+                let request = Message { entries: Default::default(), ..message.clone() };
+                self.election.recent_requests.insert(message.from, (request, false));
+            }
+            MessageType::MsgRequestPreVote if self.is_rival(message) => return self.gives_way_to(message),
+            _ => {}
+        }
+        true
+    }
+
+    fn is_syncing_own_vote(&self, term: u64) -> bool {
+        let raft = &self.raw.raft;
+        let is_syncing =
+            self.logged_term != term || self.pace.oldest().is_some_and(|job| job <= self.term_job);
+        raft.state == StateRole::Candidate && raft.term == term && is_syncing
+    }
+
+    /// Counts the votes that have waited for this candidate's own.
+    pub(super) fn count_early_votes(&mut self) {
+        if self.election.early_votes.is_empty() || self.is_syncing_own_vote(self.raw.raft.term) {
+            return;
+        }
+        for vote in std::mem::take(&mut self.election.early_votes).into_values() {
+            if !self.ignores_votes() {
+                self.step_with_shortcuts(vote);
+                self.redraw_election_timeout();
+            }
+        }
+    }
+
+    /// Vote requests leave only after the entries are persisted, so a response before that is stale or forged. A
+    /// non-voter ignores all vote responses, because it must not win an election.
+    pub(super) fn ignores_votes(&self) -> bool {
+        !self.has_persisted_all() || !self.raw.raft.promotable() || self.abstains
+    }
+
+    fn is_rival(&self, request: &Message) -> bool {
+        let raft = &self.raw.raft;
+        self.election.succession_ticks > 0
+            && raft.state == StateRole::PreCandidate
+            && request.term == raft.term + 1
+    }
+
+    /// Ends this node's own campaign if the rival comes first.
+    fn gives_way_to(&mut self, request: &Message) -> bool {
+        let raft = &mut self.raw.raft;
+        let own = (raft.raft_log.last_term(), raft.raft_log.last_index(), Reverse(raft.id));
+        let gives_way = (request.log_term, request.index, Reverse(request.from)) > own;
+        if gives_way {
+            raft.become_follower(raft.term, INVALID_ID);
+        }
+        gives_way
+    }
+
+    /// Advances the election timer of a node that does not lead.
+    pub(super) fn tick_election(&mut self) {
+        let is_leaderless = self.raw.raft.leader_id == INVALID_ID;
+        if !self.may_campaign() || is_leaderless && self.pace.oldest().is_some() {
+            return;
+        }
+        let ticks = self.election.ticks;
+        // A voter may have to finish another sync before it can begin that of its vote.
+        let for_voters = if is_leaderless { 2 * self.sync_ticks() as usize } else { 0 };
+        let for_others = if self.election.is_reluctant { RELUCTANT_TIMEOUTS * ticks } else { 0 };
+        let raft = &mut self.raw.raft;
+        let timeout =
+            raft.randomized_election_timeout() + for_voters.min(SLOW_TIMEOUTS_MAX * ticks) + for_others;
+        if raft.election_elapsed + 1 < timeout {
+            raft.election_elapsed += 1;
+        } else {
+            raft.tick();
+        }
+    }
+
+    /// False while a received snapshot is unapplied, or while a sole voter has unpersisted entries. A sole voter wins
+    /// as soon as it campaigns, and the raft crate requires a new leader's log to be fully persisted.
+    pub(super) fn may_campaign(&self) -> bool {
+        let is_ready = !self.abstains && !self.awaits_snapshot();
+        is_ready && (!self.raw.raft.prs().is_singleton() || self.has_persisted_all())
+    }
+
+    /// Campaigns immediately. The raft crate ignores this while a committed configuration change is unapplied.
+    pub fn campaign(&mut self) {
+        // An error only means that no campaign started.
+        let _ = (!self.abstains).then(|| self.raw.campaign());
+        self.redraw_election_timeout();
+    }
+
+    /// Replaces the raft crate's random election timeout with a seeded one, so that simulations are reproducible.
+    ///
+    /// Call this after every operation that may change the term or role. It compares both with their values at the
+    /// previous call, so it would miss a role that changed and changed back.
+    pub(super) fn redraw_election_timeout(&mut self) {
+        let (election, raft) = (&mut self.election, &mut self.raw.raft);
+        let now = Some((raft.term, raft.state));
+        if now == election.jitter_for {
+            return;
+        }
+        election.jitter_for = now;
+        let ticks = election.ticks + election.jitter.below(election.ticks as u64) as usize;
+        raft.set_randomized_election_timeout(ticks);
+    }
+}

@@ -1,0 +1,79 @@
+//! Keeps a slow log from delaying this member's clients.
+//!
+//! An entry is committed once any majority has stored it, but the raft crate hands out only entries that the local log
+//! has too. While that log is slow, the node hands out the others itself. These rules keep that safe:
+//!
+//! - Raft still counts and acknowledges the local copy only when it is durable.
+//! - The database never gets ahead of the log: the member keeps a batch until [`Node::persisted_index`] covers it.
+//! - A membership change waits for the log, and so do the entries after it.
+//! - Raft learns of an applied entry, and the window drops it, only when it is durable.
+//! - Entries that are not durable count towards the limits on uncommitted and unapplied bytes.
+
+use super::{Node, convert};
+use proto::raftpb;
+use raft::eraftpb::{Entry, EntryType};
+
+impl Node {
+    /// The last entry that the local log has durably.
+    pub fn persisted_index(&self) -> u64 {
+        self.raw.raft.raft_log.persisted
+    }
+
+    /// How long the oldest write to the log has been waiting.
+    pub fn log_wait_ticks(&self) -> u64 {
+        self.pace.wait()
+    }
+
+    /// The whole ticks that a write to the log takes at present.
+    pub fn sync_ticks(&self) -> u64 {
+        self.pace.sync_ticks()
+    }
+
+    /// For how long the other members have been committing entries several times as fast as this log stores them.
+    pub fn outrun_ticks(&self) -> u64 {
+        self.pace.outrun_ticks()
+    }
+
+    /// Everything up to `index` is applied.
+    pub fn applied(&mut self, index: u64) {
+        self.applied = index;
+        self.report_applied();
+    }
+
+    /// The last entry that is both applied and durable.
+    pub fn applied_index(&self) -> u64 {
+        self.raw.raft.raft_log.applied
+    }
+
+    pub(super) fn report_applied(&mut self) {
+        let index = self.applied.min(self.persisted_index());
+        if index > self.applied_index() {
+            self.raw.advance_apply_to(index);
+        }
+    }
+
+    /// The next committed entry, if it may be applied before the local log has it.
+    pub(super) fn early_entry(&self) -> Option<&Entry> {
+        let log = &self.raw.raft.raft_log;
+        let waits_for_log = (log.persisted..log.committed).contains(&self.handed);
+        if !waits_for_log || self.sync_ticks() == 0 || self.abstains || self.awaits_snapshot() {
+            return None;
+        }
+        self.raw.store().entry(self.handed + 1).filter(|entry| entry.entry_type == EntryType::EntryNormal)
+    }
+
+    /// Adds the committed entries that the log does not have yet.
+    pub(super) fn hand_out_early(&mut self, committed: &mut Vec<raftpb::Entry>) {
+        while let Some(entry) = self.early_entry() {
+            committed.push(convert::entry_out(convert::clone_entry(entry)));
+            self.handed += 1;
+        }
+    }
+
+    /// Converts the entries that the raft crate hands out, without those that were handed out early.
+    pub(super) fn hand_out(&mut self, entries: Vec<Entry>) -> Vec<raftpb::Entry> {
+        let early = entries.partition_point(|entry| entry.index <= self.handed);
+        self.handed = entries.last().map_or(0, |entry| entry.index).max(self.handed);
+        entries.into_iter().skip(early).map(convert::entry_out).collect()
+    }
+}

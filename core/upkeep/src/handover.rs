@@ -1,0 +1,118 @@
+//! Makes a member with a poor disk give up the leadership, and leave the next elections to others.
+//!
+//! A leader hands over only to a voter that is caught up and reports no such trouble itself. So it stays while all disks
+//! are slow. Times are counted in ticks, which a pause of the whole process does not advance.
+
+use member::Member;
+use notation::hex;
+use std::fmt;
+
+/// A log is slow once the others have outrun it for this many election timeouts.
+const OUTRUN_TIMEOUTS: u64 = 3;
+/// A database hangs once it has kept the member waiting for this many election timeouts, and [`SYNCS_PER_BATCH`].
+const DATABASE_TIMEOUTS: u64 = 3;
+/// A batch may take as long as this many syncs of the log, since the two often share a disk.
+const SYNCS_PER_BATCH: u64 = 4;
+/// Election timeouts for which a leader with a hanging database waits to hear whether the other databases hang too.
+const HEARING_TIMEOUTS: u64 = 2;
+/// A reason still keeps a member from leading for this many election timeouts after it was last seen.
+const MEMORY_TIMEOUTS: u64 = 5;
+/// Election timeouts between two attempts. Writes wait during an attempt, which takes up to one timeout.
+const RETRY_TIMEOUTS: u64 = 5;
+
+/// Why a member should not lead.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reason {
+    SlowLog,
+    HungDatabase,
+}
+
+impl fmt::Display for Reason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Reason::SlowLog => "its log is much slower than the logs of the other members",
+            Reason::HungDatabase => "its database file does not respond",
+        })
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Trouble {
+    reason: Reason,
+    first_seen: u64,
+    last_seen: u64,
+}
+
+#[derive(Debug, Default)]
+pub struct Handover {
+    now: u64,
+    trouble: Option<Trouble>,
+    next_attempt: u64,
+    /// The voter of the last attempt. The next attempt prefers another.
+    last_successor: u64,
+    attempts: u64,
+}
+
+impl Handover {
+    pub fn tick(&mut self, member: &mut Member) {
+        self.now += 1;
+        let (now, timeout) = (self.now, member.consensus().node().election_ticks() as u64);
+        let reason = diagnose(member, timeout);
+        self.remember(reason, timeout, member);
+        member.node_mut().set_reluctant(self.trouble.is_some());
+
+        let Some(trouble) = self.trouble.filter(|_| reason.is_some()) else { return };
+        let hearing = if trouble.reason == Reason::HungDatabase { HEARING_TIMEOUTS * timeout } else { 0 };
+        let consensus = member.consensus();
+        let is_due = now >= self.next_attempt.max(trouble.first_seen + hearing);
+        if !is_due || !consensus.is_leader() || consensus.node().transferee().is_some() {
+            return;
+        }
+        let successors = consensus.node().successors();
+        let Some(&successor) = successors.iter().min_by_key(|id| **id == self.last_successor) else { return };
+        log::warn!(
+            "local-member-id":% = hex(member.settings().member_id), "transferee-member-id":% = hex(successor),
+            reason:% = trouble.reason; "handing over the leadership because of this member's disk"
+        );
+        (self.next_attempt, self.last_successor) = (now + RETRY_TIMEOUTS * timeout, successor);
+        self.attempts += 1;
+        member.transfer_leader(successor);
+    }
+
+    fn remember(&mut self, reason: Option<Reason>, timeout: u64, member: &Member) {
+        let (now, id) = (self.now, member.settings().member_id);
+        if let Some(reason) = reason {
+            if self.trouble.is_none() {
+                log::warn!("local-member-id":% = hex(id), reason:% = reason; "this member should not lead");
+            }
+            let first_seen = self.trouble.map_or(now, |trouble| trouble.first_seen);
+            self.trouble = Some(Trouble { reason, first_seen, last_seen: now });
+        } else if self
+            .trouble
+            .take_if(|trouble| now - trouble.last_seen > MEMORY_TIMEOUTS * timeout)
+            .is_some()
+        {
+            log::info!("local-member-id":% = hex(id); "this member is fit to lead again");
+        }
+    }
+
+    pub fn reason(&self) -> Option<Reason> {
+        self.trouble.map(|trouble| trouble.reason)
+    }
+
+    /// The hand-overs begun since the process started.
+    pub fn attempts(&self) -> u64 {
+        self.attempts
+    }
+}
+
+fn diagnose(member: &Member, timeout: u64) -> Option<Reason> {
+    let node = member.consensus().node();
+    // Writes stop at this limit, so there is no time to wait and see.
+    let is_at_limit = node.unpersisted_bytes() >= member.settings().log_bytes_max && node.outrun_ticks() > 0;
+    if is_at_limit || node.outrun_ticks() >= OUTRUN_TIMEOUTS * timeout {
+        return Some(Reason::SlowLog);
+    }
+    let patience = DATABASE_TIMEOUTS * timeout + SYNCS_PER_BATCH * node.sync_ticks();
+    (member.database_wait_ticks() >= patience).then_some(Reason::HungDatabase)
+}
