@@ -3,6 +3,7 @@
 //! Every member reports what it sees, whether or not it was started with `auto`. Only the [`leader`] acts on the reports.
 //! It keeps no durable state of its own, so the next leader continues from the membership as it finds it.
 
+mod failing;
 mod leader;
 mod lookout;
 mod notes;
@@ -97,6 +98,7 @@ impl Context<'_> {
 #[derive(Debug, Default)]
 pub struct Caretaker {
     config: Config,
+    started_ms: u64,
     seen: Observations,
     /// Set while this member leads.
     leader: Option<Leader>,
@@ -108,8 +110,8 @@ pub struct Caretaker {
 }
 
 impl Caretaker {
-    pub fn new(config: Config) -> Caretaker {
-        Caretaker { config, ..Caretaker::default() }
+    pub fn new(config: Config, now_ms: u64) -> Caretaker {
+        Caretaker { config, started_ms: now_ms, ..Caretaker::default() }
     }
 
     pub fn is_auto(&self) -> bool {
@@ -135,6 +137,11 @@ impl Caretaker {
     /// Records that a raft message of this peer has arrived.
     pub fn on_heard(&mut self, peer: u64, now_ms: u64) {
         self.seen.on_heard(peer, now_ms);
+    }
+
+    /// Records that the connection to this peer has begun or ended.
+    pub fn on_connection(&mut self, peer: u64, is_connected: bool, now_ms: u64) {
+        self.seen.on_connection(peer, is_connected, now_ms);
     }
 
     pub fn on_addresses(&mut self, addresses: Addresses) {
@@ -247,6 +254,9 @@ impl Caretaker {
             members: list_members(member),
             is_unused: lookout::is_unused(member),
             silent_ms: members.iter().map(|peer| (peer.id, self.seen.silent_ms(peer.id))).collect(),
+            unsteady_ms: members.iter().map(|peer| (peer.id, self.seen.losses(peer.id).span_ms())).collect(),
+            uptime_ms: Some(now_ms - self.started_ms),
+            disk_wait_ms: failing::disk_wait_ms(member),
             sender_is_removed: is_own_cluster && members.is_removed(query.member_id),
             obstacle,
         })

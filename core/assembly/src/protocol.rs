@@ -104,6 +104,8 @@ pub struct EmptyReport {
 }
 
 /// The report of a running member.
+///
+/// Many fields: a message.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct MemberReport {
@@ -125,6 +127,12 @@ pub struct MemberReport {
     pub is_unused: bool,
     /// For each peer, the time since this member last had contact with it.
     pub silent_ms: BTreeMap<u64, u64>,
+    /// For each peer, the time over which this member has lost its connection again and again.
+    pub unsteady_ms: BTreeMap<u64, u64>,
+    /// The time since this process started; `None` from an earlier release.
+    pub uptime_ms: Option<u64>,
+    /// How long the log or the database has had work without finishing any.
+    pub disk_wait_ms: u64,
     /// True if the cluster has removed the ID in the query.
     pub sender_is_removed: bool,
     /// Why the leader has not admitted the applicant yet.

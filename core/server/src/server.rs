@@ -82,7 +82,7 @@ impl Server {
             corruption: Corruption::new(id, config.corruption_checks, now_ms),
             now_ms,
             has_more_results: false,
-            caretaker: Caretaker::new(config.assembly),
+            caretaker: Caretaker::new(config.assembly, now_ms),
             upkeep,
             is_serving: false,
             departure: None,

@@ -4,6 +4,7 @@
 //! come and go. The only workload is a few writes. `safety` has the checks that hold at all times, and `closing` those
 //! that hold after the last fault.
 
+mod ailments;
 mod clients;
 mod closing;
 mod faults;
@@ -123,6 +124,8 @@ enum Event {
     /// The time for the next random fault has come.
     NextFault,
     Fault(Fault, usize),
+    /// The next crash of the loop that began at this time.
+    CrashAgain(usize, Micros),
     Heal,
     Recover,
 }
@@ -137,6 +140,8 @@ struct Fleet {
     trace: Trace,
     network: Network,
     hosts: Vec<Host>,
+    /// The last ailment of each host, which may have ended.
+    ailments: BTreeMap<usize, ailments::Ailment>,
     addresses_made: u64,
     requests: BTreeMap<RequestId, InFlight>,
     requests_made: u64,
@@ -197,6 +202,7 @@ impl Fleet {
             draw,
             trace,
             hosts: Vec::new(),
+            ailments: BTreeMap::new(),
             addresses_made: 0,
             requests: BTreeMap::new(),
             requests_made: 0,
@@ -294,6 +300,9 @@ impl Fleet {
             Event::Input { slot, .. } if self.hosts[slot].paused_until > time => {
                 self.schedule.postpone(self.hosts[slot].paused_until, made, event)
             }
+            Event::Input { slot, ref input, .. } if self.is_stuck(slot, input) => {
+                self.schedule.postpone(time + ELECTION / 10, made, event)
+            }
             Event::Input { slot, input, .. } => self.input(slot, input),
             Event::Snapshot { sender, to, transfer } => self.end_snapshot(sender, to, *transfer),
             Event::Response(id, response) => self.end_request(id, response),
@@ -303,6 +312,7 @@ impl Fleet {
             Event::Write => self.write(),
             Event::NextFault => self.next_fault(),
             Event::Fault(fault, slot) => self.inject(fault, slot),
+            Event::CrashAgain(slot, since) => self.crash_again(slot, since),
             Event::Heal => self.heal(),
             Event::Recover => self.recover(),
         }

@@ -1,16 +1,19 @@
 //! The leader's cycle: inspect the cluster, take at most one step, and wait until that step is applied.
 //!
 //! An inspection is void if the membership changes before it ends. A step goes straight into the leader's own log, so it
-//! is never forwarded to a later leader that has decided otherwise. A healthy cluster is not inspected.
+//! is never forwarded to a later leader that has decided otherwise. A healthy cluster is inspected only
+//! while a spare waits, because a hung disk shows in nothing but its member's report.
 
 use super::{
-    Context, Event, Outputs, Requester, STOP_REQUESTS_MAX, list_members,
+    Context, Event, Outputs, Requester, STOP_REQUESTS_MAX,
+    failing::{self, Disks, HUNG_TIMEOUTS},
+    list_members,
     policy::{self, Finding, Findings, UNREACHABLE_TIMEOUTS},
     step::{Step, StepKind},
 };
 use crate::{
     Auto,
-    protocol::{Host, Verdict},
+    protocol::{Host, MemberReport, Verdict},
     quorum,
     round::{Answer, Round},
 };
@@ -18,7 +21,7 @@ use call::peer;
 use notation::GoDuration;
 use proto::etcdserverpb::AlarmType;
 use state::member::Member;
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 /// A member that has stored all entries still counts as behind if it has more than this many left to apply. It refuses
 /// writes from that number on.
@@ -35,6 +38,8 @@ const STUCK_LEARNER_TIMEOUTS: u64 = 600;
 const CONTESTED_DOUBLINGS_MAX: u32 = 3;
 /// The time after which a silent learner is removed if voters are never replaced.
 const SILENT_LEARNER_MS: u64 = 300_000;
+/// While a spare waits, a cluster that seems healthy is inspected once in this many election timeouts.
+const ROUTINE_TIMEOUTS: u64 = 5;
 
 #[derive(Debug)]
 struct Inspection {
@@ -68,6 +73,8 @@ pub(super) struct Leader {
     cleared: u32,
     /// The ID and the last stored index of a lagging learner, and the time since which they are unchanged.
     lagging: Option<((u64, u64), u64)>,
+    disks: Disks,
+    next_routine_ms: u64,
 }
 
 impl Leader {
@@ -162,11 +169,15 @@ impl Leader {
         let has_candidate = cx.seen.applicants().next().is_some()
             || members.iter().any(|member| member.is_learner && member.attributes.is_auto);
         let is_whole = members.voters().count() >= auto.size
-            && members.voters().all(|voter| cx.seen.silent_ms(voter.id) == 0);
+            && !self.disks.has_slow
+            && members
+                .voters()
+                .all(|voter| cx.seen.silent_ms(voter.id) == 0 && cx.seen.losses(voter.id).span_ms() == 0);
         if is_whole || !has_candidate {
             self.obstacle = (is_whole && has_candidate).then(|| policy::full_text(auto));
         }
-        has_candidate && !is_whole || self.overdue_learner(auto, cx).is_some()
+        has_candidate && (!is_whole || cx.now_ms >= self.next_routine_ms)
+            || self.overdue_learner(auto, cx).is_some()
     }
 
     fn watch_learner(&mut self, cx: &Context<'_>) {
@@ -205,11 +216,16 @@ impl Leader {
     fn decide(&mut self, inspection: &Inspection, cx: &mut Context<'_>) -> Option<Step> {
         // After an outage of the whole network, the members that reconnect last must not count as dead.
         let is_settled = cx.now_ms >= self.elected_ms + UNREACHABLE_TIMEOUTS * cx.election_ms();
-        let findings = inspection.findings(is_settled, cx);
+        self.next_routine_ms = cx.now_ms + ROUTINE_TIMEOUTS * cx.election_ms();
+        self.disks.record(&inspection.disk_waits_ms(cx), cx.now_ms, cx.election_ms());
+        let findings = inspection.findings(is_settled, &self.disks, cx);
         if let Some(auto) = &cx.config.auto {
             let repair = findings.next_repair(auto, self.overdue_learner(auto, cx));
             self.obstacle = repair.as_ref().err().cloned();
             if let Ok(step) = repair {
+                if matches!(step.kind, StepKind::Remove | StepKind::Clear) {
+                    inspection.explain_removal(&step, &self.disks, cx);
+                }
                 return Some(step);
             }
         }
@@ -254,7 +270,7 @@ impl Inspection {
         Inspection { round, started_ms: cx.now_ms, commit: cx.member.consensus().status().commit, members }
     }
 
-    fn findings<'a>(&self, is_settled: bool, cx: &'a Context<'_>) -> Findings<'a> {
+    fn findings<'a>(&self, is_settled: bool, disks: &Disks, cx: &'a Context<'_>) -> Findings<'a> {
         let (state, settings) = (cx.member.state(), cx.member.settings());
         let finding = |member: &'a Member| Finding {
             member,
@@ -266,6 +282,11 @@ impl Inspection {
                 }
             },
             unreachable_ms: if is_settled { self.unreachable_ms(member.id, cx) } else { 0 },
+            failing_ms: if is_settled {
+                self.hung_ms(member.id, disks, cx).max(self.looping_ms(member.id, cx))
+            } else {
+                0
+            },
         };
         let has_answered = |host: &&Host| matches!(self.round.answers.get(&host.peer_urls), Some(Answer::Empty(report)) if report.host == **host);
         Findings {
@@ -280,13 +301,14 @@ impl Inspection {
         let progress = cx.member.consensus().node().progress();
         let has_stored = progress.iter().any(|peer| peer.id == member.id && peer.matched >= self.commit);
         if member.id == cx.member.settings().member_id {
-            return has_stored;
+            return has_stored && failing::disk_wait_ms(cx.member) < HUNG_TIMEOUTS * cx.election_ms();
         }
         let has_applied = match self.round.answers.get(&member.peer_urls) {
             Some(Answer::Member(report)) => {
                 report.member_id == member.id
                     && report.members.iter().map(configuration).eq(self.members.iter().map(configuration))
                     && self.commit.saturating_sub(report.applied_index) <= UNAPPLIED_ENTRIES_MAX
+                    && report.disk_wait_ms < HUNG_TIMEOUTS * cx.election_ms()
             }
             // Go etcd does not say what it has applied.
             Some(Answer::Foreign) => true,
@@ -295,15 +317,57 @@ impl Inspection {
         has_stored && has_applied && cx.seen.heard_ms(member.id) > self.started_ms
     }
 
-    fn unreachable_ms(&self, id: u64, cx: &Context<'_>) -> u64 {
-        let (members, cluster_id) = (cx.member.state().members(), cx.member.settings().cluster_id);
-        let own_ms = cx.seen.silent_ms(id);
-        let reports = members.voters().filter_map(|voter| self.round.member(cluster_id, voter.id));
-        let reports = reports.filter(|report| report.member_id != cx.member.settings().member_id);
-        let mut silences: Vec<u64> =
-            reports.filter_map(|report| report.silent_ms.get(&id).copied()).collect();
-        silences.push(own_ms);
-        silences.sort_unstable();
-        silences.into_iter().nth_back(quorum(members.voters().count()) - 1).map_or(0, |ms| ms.min(own_ms))
+    fn report(&self, id: u64, cx: &Context<'_>) -> Option<&MemberReport> {
+        self.round.member(cx.member.settings().cluster_id, id)
     }
+
+    fn unreachable_ms(&self, id: u64, cx: &Context<'_>) -> u64 {
+        agreed_ms(cx.seen.silent_ms(id), |voter| self.report(voter, cx)?.silent_ms.get(&id).copied(), cx)
+    }
+
+    fn disk_waits_ms(&self, cx: &Context<'_>) -> BTreeMap<u64, u64> {
+        let reported = |peer: &peer::Member| Some((peer.id, self.report(peer.id, cx)?.disk_wait_ms));
+        let own = (cx.member.settings().member_id, failing::disk_wait_ms(cx.member));
+        self.members.iter().filter_map(reported).chain([own]).collect()
+    }
+
+    /// How long the member's disk has hung while those of the leader and a majority were fast.
+    fn hung_ms(&self, id: u64, disks: &Disks, cx: &Context<'_>) -> u64 {
+        let fast_ms = |voter| disks.fast_ms(voter, cx.now_ms);
+        let others_ms = agreed_ms(fast_ms(cx.member.settings().member_id), |voter| Some(fast_ms(voter)), cx);
+        let hung_ms = self.report(id, cx).map_or(0, |report| report.disk_wait_ms.min(others_ms));
+        if hung_ms >= HUNG_TIMEOUTS * cx.election_ms() { hung_ms } else { 0 }
+    }
+
+    /// How long a majority has lost the member again and again. It must be gone now, or have restarted at the last loss:
+    /// a process that has outlived its connections has a bad network, and is not in a crash loop.
+    fn looping_ms(&self, id: u64, cx: &Context<'_>) -> u64 {
+        let losses = cx.seen.losses(id);
+        let has_crashed = match self.report(id, cx) {
+            Some(report) => report.uptime_ms.is_some_and(|ms| ms <= cx.now_ms - losses.last_ms),
+            None => self.unreachable_ms(id, cx) > 0,
+        };
+        let reported = |voter| self.report(voter, cx)?.unsteady_ms.get(&id).copied();
+        if has_crashed { agreed_ms(losses.span_ms(), reported, cx) } else { 0 }
+    }
+
+    fn explain_removal(&self, step: &Step, disks: &Disks, cx: &Context<'_>) {
+        let (id, name) = (step.member_id, step.name.as_str());
+        let (reason, ms) = match (self.hung_ms(id, disks, cx), self.looping_ms(id, cx)) {
+            (0, 0) => return,
+            (0, ms) => ("it restarts again and again", ms),
+            (ms, _) => ("its disk hangs", ms),
+        };
+        let duration = GoDuration::from(Duration::from_millis(ms));
+        log::warn!("member-id":% = notation::hex(id), name, reason, duration:%, see = "docs/auto.md"; "replacing a failing member");
+    }
+}
+
+/// The longest time that the leader and a majority of the voters, including the leader, have all measured.
+fn agreed_ms(own_ms: u64, reported_ms: impl Fn(u64) -> Option<u64>, cx: &Context<'_>) -> u64 {
+    let voters = || cx.member.state().members().voters().map(|voter| voter.id);
+    let others = voters().filter(|id| *id != cx.member.settings().member_id);
+    let mut times: Vec<u64> = others.filter_map(reported_ms).chain([own_ms]).collect();
+    times.sort_unstable();
+    times.into_iter().nth_back(quorum(voters().count()) - 1).map_or(0, |ms| ms.min(own_ms))
 }

@@ -40,6 +40,9 @@ pub(super) fn list(config: &Config, local: &Member, seen: &Observations, now_ms:
                 None => "spare".into(),
             });
         }
+        if auto.is_some() && seen.losses(member.id).span_ms() > 0 {
+            parts.push(format!("has kept disconnecting for {}", seconds(seen.losses(member.id).span_ms())));
+        }
         if member.peer_urls == placeholder_urls(member.id) {
             parts.push("its successor has its address".into());
         }

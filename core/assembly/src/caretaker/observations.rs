@@ -2,6 +2,7 @@
 //!
 //! All times start again with the process. That can only delay a replacement or an expiry.
 
+use super::failing::Losses;
 use crate::protocol::Host;
 use api::connected::Connected;
 use member::Member;
@@ -20,6 +21,7 @@ struct Peer {
     heard_ms: u64,
     /// The number of its reservation, and when that number was first seen.
     reservation: (u64, u64),
+    losses: Losses,
 }
 
 #[derive(Debug, Default)]
@@ -38,11 +40,18 @@ impl Observations {
         self.ticked_ms = now_ms;
         self.peers.retain(|id, _| members.get(*id).is_some());
         for listed in members.iter() {
-            let fresh = Peer { contact_ms: now_ms, heard_ms: now_ms, reservation: (0, now_ms) };
+            let fresh = Peer {
+                contact_ms: now_ms,
+                heard_ms: now_ms,
+                reservation: (0, now_ms),
+                losses: Losses::default(),
+            };
             let peer = self.peers.entry(listed.id).or_insert(fresh);
             if listed.id == settings.member_id || connected.is_active(listed.id) {
                 peer.contact_ms = now_ms;
+                peer.losses.on_connected(now_ms);
             }
+            peer.losses.tick(now_ms, settings.election_ms);
             if peer.reservation.0 != listed.attributes.stop_reservation {
                 peer.reservation = (listed.attributes.stop_reservation, now_ms);
             }
@@ -58,6 +67,18 @@ impl Observations {
         if let Some(peer) = self.peers.get_mut(&id) {
             (peer.contact_ms, peer.heard_ms) = (now_ms, now_ms);
         }
+    }
+
+    pub fn on_connection(&mut self, id: u64, is_connected: bool, now_ms: u64) {
+        match self.peers.get_mut(&id) {
+            Some(peer) if is_connected => peer.losses.on_connected(now_ms),
+            Some(peer) => peer.losses.on_disconnected(now_ms),
+            None => {}
+        }
+    }
+
+    pub fn losses(&self, id: u64) -> Losses {
+        self.peers.get(&id).map_or_else(Losses::default, |peer| peer.losses)
     }
 
     /// Records an application, or returns the reason for refusing it.

@@ -26,6 +26,8 @@ pub(super) struct Finding<'a> {
     pub is_starting: bool,
     /// How long a majority of the voters, including the leader, has had no contact with the member.
     pub unreachable_ms: u64,
+    /// How long the member has had a hung disk or has been in a crash loop.
+    pub failing_ms: u64,
 }
 
 #[derive(Debug)]
@@ -42,14 +44,20 @@ pub(super) fn full_text(auto: &Auto) -> String {
     format!("it has its {} voters; this host stays ready as a spare", auto.size)
 }
 
+impl Finding<'_> {
+    /// True if the member is current and not about to stop.
+    fn is_dependable(&self) -> bool {
+        self.is_current && !self.member.is_reserved()
+    }
+}
+
 impl Findings<'_> {
     fn voters(&self) -> impl Iterator<Item = &Finding<'_>> {
         self.members.iter().filter(|found| !found.member.is_learner)
     }
 
-    /// The number of voters that are current and not about to stop.
     fn dependable(&self) -> usize {
-        self.voters().filter(|found| found.is_current && !found.member.is_reserved()).count()
+        self.voters().filter(|found| found.is_dependable()).count()
     }
 
     fn may_grow(&self, auto: &Auto) -> bool {
@@ -57,11 +65,17 @@ impl Findings<'_> {
         voters < auto.size && (voters == 1 || self.dependable() >= quorum(voters + 1))
     }
 
-    /// The voters that were started with `auto` and have been unreachable for at least `for_ms`.
+    /// The voters that were started with `auto` and have been unreachable or failing for at least `for_ms`. A failing
+    /// voter may still help the quorum, so it counts only while a quorum of the others is sound.
     fn replaceable(&self, auto: &Auto, for_ms: u64) -> impl Iterator<Item = &Finding<'_>> {
         let for_ms =
             auto.replace_after_ms.map_or(u64::MAX, |_| for_ms.max(UNREACHABLE_TIMEOUTS * auto.election_ms));
-        self.voters().filter(move |found| found.member.attributes.is_auto && found.unreachable_ms >= for_ms)
+        let sound = self.voters().filter(|found| found.is_dependable() && found.failing_ms == 0).count();
+        let can_spare = sound >= quorum(self.voters().count());
+        self.voters().filter(move |found| {
+            found.member.attributes.is_auto
+                && (found.unreachable_ms >= for_ms || can_spare && found.failing_ms >= for_ms)
+        })
     }
 
     /// Returns the next change of membership, or the reason why there is none. `overdue` is a learner that has been silent
@@ -77,11 +91,19 @@ impl Findings<'_> {
             return Err("the CORRUPT alarm is active; see docs/recovery.md".into());
         }
         match self.members.iter().find(|found| found.member.is_learner && found.member.attributes.is_auto) {
+            Some(learner) if self.should_yield(learner, auto) => {
+                Ok(Step::new(StepKind::Clear, learner.member))
+            }
             Some(learner) => self
                 .advance_learner(learner, auto)
                 .ok_or_else(|| format!("{} is joining first", learner.member.name_or_id())),
             None => self.admit(auto),
         }
+    }
+
+    /// True if a learner has been failing for as long as a voter may, and another newcomer waits.
+    fn should_yield(&self, learner: &Finding<'_>, auto: &Auto) -> bool {
+        !self.applicants.is_empty() && auto.replace_after_ms.is_some_and(|ms| learner.failing_ms >= ms.max(1))
     }
 
     fn advance_learner(&self, learner: &Finding<'_>, auto: &Auto) -> Option<Step> {
@@ -94,9 +116,9 @@ impl Findings<'_> {
             return Some(Step::new(StepKind::Promote, successor));
         }
         let dead = self.replaceable(auto, auto.replace_after_ms?).max_by_key(
-            |Finding { member, unreachable_ms, .. }| {
+            |Finding { member, unreachable_ms, failing_ms, .. }| {
                 let is_namesake = member.attributes.name == successor.attributes.name;
-                (is_namesake, member.peer_urls == placeholder_urls(member.id), *unreachable_ms)
+                (is_namesake, member.peer_urls == placeholder_urls(member.id), *unreachable_ms, *failing_ms)
             },
         )?;
         Some(Step { successor: Some(successor.id), ..Step::new(StepKind::Remove, dead.member) })
@@ -188,7 +210,9 @@ fn kept_text(member: &Member, auto: &Auto) -> String {
     } else if auto.replace_after_ms.is_none() {
         format!("{name} is not replaced, because --quorate-replace-after is 0; {by_hand}")
     } else {
-        format!("no majority reports {name} as unreachable yet (Go members do not report); {by_hand}")
+        format!(
+            "no majority reports {name} as unreachable or failing yet (Go members do not report); {by_hand}"
+        )
     }
 }
 

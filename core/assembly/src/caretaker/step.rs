@@ -15,10 +15,10 @@ pub enum StepKind {
     Vacate,
     /// Adds a newcomer as a learner.
     Admit,
-    /// Removes a dead voter whose successor has caught up.
+    /// Removes a dead or failing voter whose successor has caught up.
     Remove,
     Promote,
-    /// Removes a learner that has fallen silent or does not catch up.
+    /// Removes a learner that has fallen silent, is failing, or does not catch up.
     Clear,
     /// Reserves a member for stopping.
     Reserve,

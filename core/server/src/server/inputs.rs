@@ -131,9 +131,13 @@ impl Server {
             PeerEvent::Refused(id) => self.member.node_mut().peer_died(id),
             PeerEvent::Connected(id) => {
                 self.member.resume_snapshots(id);
+                self.caretaker.on_connection(id, true, self.now_ms);
                 self.api.connected_mut().active(id, self.now_ms)
             }
-            PeerEvent::Disconnected(id) => self.api.connected_mut().inactive(id),
+            PeerEvent::Disconnected(id) => {
+                self.caretaker.on_connection(id, false, self.now_ms);
+                self.api.connected_mut().inactive(id)
+            }
             PeerEvent::TermTags { id, honored } => self.member.set_honors_tags(id, honored),
             PeerEvent::Removed => self.departure = self.departure.or(Some((self.now_ms, Rejoin::Removed))),
             PeerEvent::Addresses(addresses) => self.caretaker.on_addresses(addresses),

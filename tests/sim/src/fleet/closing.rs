@@ -31,6 +31,7 @@ impl Fleet {
         self.network.heal();
         self.network.set_link_quality(LinkQuality::RELIABLE);
         for slot in 0..self.hosts.len() {
+            self.cure(slot);
             let host = &mut self.hosts[slot];
             host.wrong_list = None;
             if host.presence == Presence::Absent && self.draw.percent(30) {

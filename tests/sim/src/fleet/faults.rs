@@ -82,13 +82,16 @@ impl Fleet {
             Fault::NewAddress => host.member().is_some() && !host.lacks_auto && self.survives_loss(slot),
             Fault::WithoutAuto => host.member().is_some_and(Member::is_published),
             Fault::StopRequests | Fault::MoveLeader => self.members().next().is_some(),
+            Fault::HungLog | Fault::HungDatabase | Fault::CrashLoop => {
+                host.member().is_some_and(Member::is_published) && !self.ailments.contains_key(&slot)
+            }
             Fault::LostMajority => self.may_lose_majority(),
             _ => true,
         }
     }
 
     /// True if a majority remains without this host, in every membership that a remaining voter may still use or is about
-    /// to get. Only voters in contact with the leader count, because it may remove the others at any moment. Before the
+    /// to get. Only sound voters in contact with the leader count, because it may remove the others at any moment. Before the
     /// first election, any host may be lost.
     pub(super) fn survives_loss(&self, lost: usize) -> bool {
         let Some(cluster) = self.cluster() else { return true };
@@ -96,9 +99,12 @@ impl Fleet {
         let remaining = |id: u64| {
             let host = &self.hosts[self.host_of(id).filter(|slot| *slot != lost)?];
             let is_in_contact = id == leader || self.now < cluster.last_contact(leader, id) + ELECTION / 2;
+            let is_failing = self.has_hung(id, 0, self.now.saturating_sub(3 * ELECTION))
+                || self.may_be_looping(leader, id, 0);
             let is_registered = cluster.members()?.get(id)?.peer_urls[0] == host.url;
-            host.member()
-                .filter(|_| is_in_contact && is_registered && !cluster.proposed_removals.contains(&id))
+            host.member().filter(|_| {
+                is_in_contact && !is_failing && is_registered && !cluster.proposed_removals.contains(&id)
+            })
         };
         let has_quorum =
             |ids: Vec<u64>| ids.iter().filter_map(|id| remaining(*id)).count() >= quorum(ids.len());
@@ -163,6 +169,10 @@ impl Fleet {
                     let id = self.hosts[slot].identity.member;
                     self.with_process(leader, |process, _| process.server.member_mut().transfer_leader(id));
                 }
+            }
+            Fault::HungLog | Fault::HungDatabase | Fault::CrashLoop => {
+                let duration = self.draw.between(SECOND, 30 * SECOND);
+                self.afflict(slot, fault, duration);
             }
             Fault::LostMajority => self.lose_majority(),
         }

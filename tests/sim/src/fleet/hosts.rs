@@ -58,6 +58,8 @@ pub(super) struct Host {
     /// True if a power loss is injected into the disk. A disk error is then no violation.
     pub has_disk_fault: bool,
     pub paused_until: Micros,
+    /// When the last program ended.
+    pub stopped: Micros,
     /// The answer that the source gives this host until the given time.
     pub wrong_list: Option<(Micros, Addresses)>,
     /// The last list that the newcomer has received.
@@ -198,7 +200,7 @@ impl Fleet {
         };
         host.end_program();
         host.disk.crash(crash);
-        host.has_disk_fault = false;
+        (host.has_disk_fault, host.stopped) = (false, self.now);
         self.tell(format_args!(
             "h{slot} {}.",
             if crash == Crash::Killed { "is killed" } else { "loses power" }
@@ -383,6 +385,8 @@ impl Fleet {
     }
 
     fn exited(&mut self, slot: usize, exit: Exit) {
+        // An exit waits for the disk, so the host returns only when that works again.
+        self.cure(slot);
         self.hosts[slot].end_program();
         // The cluster may remove a member before it learns that the member has restarted without `auto`.
         self.hosts[slot].lacks_auto = false;

@@ -36,10 +36,15 @@ pub enum Fault {
     MoveLeader,
     /// A majority is destroyed, and an operator recovers the cluster.
     LostMajority,
+    /// No write of the log ends, while the process keeps running.
+    HungLog,
+    HungDatabase,
+    /// A process is killed soon after each start.
+    CrashLoop,
 }
 
 impl Fault {
-    pub const ALL: [Fault; 16] = {
+    pub const ALL: [Fault; 19] = {
         use Fault::*;
         [
             Crash,
@@ -58,6 +63,9 @@ impl Fault {
             StopRequests,
             MoveLeader,
             LostMajority,
+            HungLog,
+            HungDatabase,
+            CrashLoop,
         ]
     };
 }

@@ -17,6 +17,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Maximum age of the facts on which a leader acts: two election timeouts on a slow clock.
 const EVIDENCE_AGE_MAX: Micros = ELECTION * 21 / 10;
 
+/// The least time for which a disk must hang before its member is replaced.
+const HUNG_AFTER: Micros = 10 * ELECTION;
+
 /// The least time in which a member can measure `duration`, with a fast clock that it reads once per tick.
 pub(super) fn shortest(duration: Micros) -> Micros {
     duration - duration * DRIFT_PPM_MAX / 1_000_000 - ELECTION / 8
@@ -41,6 +44,8 @@ struct Contact {
     last: Micros,
     /// The end of the last silence that was long enough for a replacement.
     silence_ended: Option<Micros>,
+    /// The first contact after the last lost connection.
+    regained: Micros,
 }
 
 /// The record of one cluster ID.
@@ -64,6 +69,8 @@ pub(super) struct Cluster {
     progress: BTreeMap<u64, Progress>,
     /// The contacts by the IDs of the observer and its peer.
     contacts: BTreeMap<(u64, u64), Contact>,
+    /// The times at which an observer has lost its connection to a peer, by the IDs of both.
+    losses: BTreeMap<(u64, u64), Vec<Micros>>,
     /// The members whose removal has been in a leader's log.
     pub proposed_removals: BTreeSet<u64>,
 }
@@ -97,6 +104,14 @@ impl Cluster {
         let ended = self.contacts.get(&(observer, peer)).and_then(|contact| contact.silence_ended);
         observer != peer
             && (now - self.last_contact(observer, peer) >= self.replace_after || ended >= Some(since))
+    }
+
+    /// True if the observer's last lost connection to the peer is not back, or has only just come back.
+    fn was_away(&self, observer: u64, peer: u64, now: Micros) -> bool {
+        let lost = self.losses.get(&(observer, peer)).and_then(|losses| losses.last());
+        let contact = self.contacts.get(&(observer, peer));
+        contact
+            .is_none_or(|contact| lost >= Some(&contact.last) || contact.regained + EVIDENCE_AGE_MAX >= now)
     }
 
     fn check_membership(&self, members: &Membership, size: usize) -> Result<(), String> {
@@ -195,12 +210,32 @@ impl Fleet {
     pub(super) fn note_contact(&mut self, slot: usize, peer: u64) {
         let Identity { cluster, member } = self.hosts[slot].identity;
         let cluster = self.clusters.get_mut(&cluster).expect("a recorded cluster");
-        let first = Contact { last: cluster.started, silence_ended: None };
+        let first = Contact { last: cluster.started, silence_ended: None, regained: cluster.started };
         let contact = cluster.contacts.entry((member, peer)).or_insert(first);
         if self.now - contact.last >= cluster.replace_after {
             contact.silence_ended = Some(self.now);
         }
+        if cluster.losses.get(&(member, peer)).and_then(|losses| losses.last()) >= Some(&contact.last) {
+            contact.regained = self.now;
+        }
         contact.last = self.now;
+    }
+
+    pub(super) fn note_loss(&mut self, observer: Identity, peer: u64) {
+        let cluster = self.clusters.get_mut(&observer.cluster).expect("a recorded cluster");
+        cluster.losses.entry((observer.member, peer)).or_default().push(self.now);
+    }
+
+    /// True if the observer has lost the peer at least three times over `duration`, and the peer has crashed or is gone.
+    pub(super) fn may_be_looping(&self, observer: u64, peer: u64, duration: Micros) -> bool {
+        let Some(cluster) =
+            self.clusters.values().find(|cluster| cluster.losses.contains_key(&(observer, peer)))
+        else {
+            return false;
+        };
+        let [first, _, .., last] = cluster.losses[&(observer, peer)][..] else { return false };
+        let has_crashed = self.hosts.iter().any(|host| host.identity.member == peer && host.stopped > 0);
+        last - first >= duration && (has_crashed || cluster.was_away(observer, peer, self.now))
     }
 
     /// A member that holds entries of the current cluster may give up its data only after its removal.
@@ -279,8 +314,14 @@ impl Fleet {
             ensure(has_successor, || format!("{id:x} is promoted before it has caught up"))?;
         } else if !target.is_learner {
             ensure(has_successor, || format!("{id:x} is removed without a successor that has caught up"))?;
-            let has_missed = |observer| cluster.was_silent(observer, id, since, self.now);
-            ensure(has_missed(host.identity.member) && on_majority(&has_missed), || {
+            let has_missed = |observer| {
+                cluster.was_silent(observer, id, since, self.now)
+                    || self.may_be_looping(observer, id, cluster.replace_after)
+            };
+            let hung_for = cluster.replace_after.max(shortest(HUNG_AFTER));
+            let is_hung = self.has_hung(id, hung_for, since)
+                && on_majority(&|voter| !self.has_hung(voter, HUNG_AFTER, self.now));
+            ensure(is_hung || has_missed(host.identity.member) && on_majority(&has_missed), || {
                 format!("{id:x} is removed before a majority has missed it for long enough")
             })?;
         }

@@ -1,4 +1,4 @@
-//! Failures from the public trackers of other systems, as scripts. The seed still decides all timing, names and addresses,
+//! Failures as scripts, most from the public trackers of other systems. The seed still decides all timing, names and addresses,
 //! and all checks of a random run apply.
 
 use super::{Count, ELECTION, Fault, Fleet, hosts::Presence, recovery::Recovery, safety::ensure};
@@ -24,10 +24,16 @@ pub enum Scenario {
     SimultaneousReboots,
     /// Old members and newcomers connect while a survivor is being recovered (k3s#5693).
     ContactDuringRecovery,
+    /// A voter's log hangs for good, and a spare takes its place.
+    HungLog,
+    HungDatabase,
+    CrashLoop,
+    /// All databases hang again and again and recover at different times, and no voter is replaced.
+    SlowDisks,
 }
 
 impl Scenario {
-    pub const ALL: [Scenario; 7] = {
+    pub const ALL: [Scenario; 11] = {
         use Scenario::*;
         [
             NewcomerDies,
@@ -37,6 +43,10 @@ impl Scenario {
             FoundingAlone,
             SimultaneousReboots,
             ContactDuringRecovery,
+            HungLog,
+            HungDatabase,
+            CrashLoop,
+            SlowDisks,
         ]
     };
 }
@@ -51,6 +61,10 @@ impl Fleet {
             Scenario::FoundingAlone => self.founding_alone(),
             Scenario::SimultaneousReboots => self.simultaneous_reboots(),
             Scenario::ContactDuringRecovery => self.contact_during_recovery(),
+            Scenario::HungLog => self.failing_voter(Fault::HungLog),
+            Scenario::HungDatabase => self.failing_voter(Fault::HungDatabase),
+            Scenario::CrashLoop => self.failing_voter(Fault::CrashLoop),
+            Scenario::SlowDisks => self.slow_disks(),
         };
         self.check(result);
     }
@@ -82,6 +96,26 @@ impl Fleet {
         self.cue("the removal", |fleet| fleet.counted(Count::Step(StepKind::Remove)) == 1)?;
         self.replace(second, Presence::Destroyed);
         self.await_write()
+    }
+
+    fn failing_voter(&mut self, fault: Fault) -> Result<(), String> {
+        let voters = self.assemble(3, 1)?;
+        let slot = *self.draw.pick(&voters);
+        self.afflict(slot, fault, 10 * CUE_WITHIN);
+        self.cue("the replacement", |fleet| fleet.voters().len() == 3 && !fleet.voters().contains(&slot))?;
+        self.await_write()
+    }
+
+    fn slow_disks(&mut self) -> Result<(), String> {
+        let voters = self.assemble(3, 1)?;
+        for _ in 0..4 {
+            for slot in &voters {
+                let duration = self.draw.between(14 * ELECTION, 20 * ELECTION);
+                self.afflict(*slot, Fault::HungDatabase, duration);
+            }
+            self.run_for(21 * ELECTION);
+        }
+        ensure(self.counted(Count::Step(StepKind::Admit)) == 0, || "a slow member has got a successor".into())
     }
 
     fn stepwise_shrinking(&mut self) -> Result<(), String> {

@@ -127,6 +127,7 @@ impl Fleet {
             .take_if(|at| reached.is_some() || self.now >= *at + self.plan.read_timeout)
             .is_some()
         {
+            self.note_loss(sender.identity, id);
             self.notify(sender, PeerEvent::Disconnected(id));
         }
     }

@@ -18,12 +18,14 @@ fn urls(number: u64) -> Vec<String> {
 }
 
 /// Inspects a cluster with one letter per member: V current voter, R current and reserved, s silent for ten seconds, d dead,
-/// g dead and not under `auto`, L current learner, l lagging learner. One applicant waits at the address of `applicant`.
+/// g dead and not under `auto`, L current learner, l lagging learner, h with a disk that has hung for
+/// ten seconds, F current but in a long crash loop, f learner with a disk that has hung for long.
+/// One applicant waits at the address of `applicant`.
 fn inspect<R>(cluster: &str, applicant: u64, decide: impl FnOnce(Findings<'_>) -> R) -> R {
     let member = |(id, kind): (u64, char)| {
         let (name, stop_reservation) = (format!("m{id}"), u64::from(kind == 'R'));
         let attributes = Attributes { name, is_auto: kind != 'g', stop_reservation, ..Attributes::default() };
-        Member { id, peer_urls: urls(id), is_learner: "Ll".contains(kind), attributes }
+        Member { id, peer_urls: urls(id), is_learner: "Llf".contains(kind), attributes }
     };
     let members: Vec<Member> = (1..).zip(cluster.chars()).map(member).collect();
     let members = members.iter().zip(cluster.chars()).map(|(member, kind)| Finding {
@@ -33,6 +35,11 @@ fn inspect<R>(cluster: &str, applicant: u64, decide: impl FnOnce(Findings<'_>) -
         unreachable_ms: match kind {
             's' => 10_000,
             'd' | 'g' => 300_000,
+            _ => 0,
+        },
+        failing_ms: match kind {
+            'h' => 10_000,
+            'F' | 'f' => 300_000,
             _ => 0,
         },
     });
@@ -57,6 +64,14 @@ fn repairs() {
         ("VVdl", 3, 9, "m4 is joining first"),
         ("VVgL", 3, 9, "m4 is joining first"),
         ("VVdL", 3, 9, "Remove m3"),
+        ("VVh", 3, 9, "Admit new"),
+        ("VVhL", 3, 9, "m4 is joining first"),
+        ("VVFL", 3, 9, "Remove m3"),
+        ("VFFL", 3, 9, "m4 is joining first"),
+        ("VhFL", 3, 9, "m4 is joining first"),
+        ("VRFL", 3, 9, "m4 is joining first"),
+        ("VFdL", 3, 9, "Remove m3"),
+        ("VVdf", 3, 9, "Clear m4"),
         ("VRdL", 3, 9, "too few"),
         ("VsdL", 3, 9, "too few"),
         ("VVL", 3, 9, "Promote m3"),

@@ -1,0 +1,103 @@
+//! Recognizes members that are reachable but do not work: the disk hangs, or the process restarts again and again.
+//!
+//! Being behind is no evidence, so a member that catches up, receives a snapshot or repairs itself never counts.
+
+use member::Member;
+use std::collections::BTreeMap;
+
+/// A disk is slow while a write has waited for this many election timeouts.
+const SLOW_TIMEOUTS: u64 = 2;
+/// A disk hangs once a write has waited for this many election timeouts. No cluster works on disks that are so slow.
+pub(super) const HUNG_TIMEOUTS: u64 = 10;
+/// A peer has recovered from a crash loop once it has stayed connected for this many election timeouts.
+const STEADY_TIMEOUTS: u64 = 60;
+/// A crash loop takes at least this many lost connections. A restart and a repair make fewer.
+const LOSSES_MIN: u32 = 3;
+
+/// How long the member's log or database has had work without finishing any.
+pub(super) fn disk_wait_ms(member: &Member) -> u64 {
+    let node = member.consensus().node();
+    node.log_wait_ticks().max(member.database_wait_ticks()) * member.settings().election_ms
+        / node.election_ticks() as u64
+}
+
+/// A series of lost connections to one peer, without a steady connection in between.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Losses {
+    count: u32,
+    first_ms: u64,
+    pub last_ms: u64,
+    connected_ms: Option<u64>,
+}
+
+impl Losses {
+    pub fn on_connected(&mut self, now_ms: u64) {
+        self.connected_ms.get_or_insert(now_ms);
+    }
+
+    pub fn on_disconnected(&mut self, now_ms: u64) {
+        if self.connected_ms.take().is_some() {
+            self.first_ms = if self.count == 0 { now_ms } else { self.first_ms };
+            (self.count, self.last_ms) = (self.count.saturating_add(1), now_ms);
+        }
+    }
+
+    pub fn tick(&mut self, now_ms: u64, election_ms: u64) {
+        if self.connected_ms.is_some_and(|since_ms| now_ms >= since_ms + STEADY_TIMEOUTS * election_ms) {
+            self.count = 0;
+        }
+    }
+
+    /// The time from the first loss to the last; 0 if there are too few for a crash loop.
+    pub fn span_ms(&self) -> u64 {
+        if self.count >= LOSSES_MIN { self.last_ms - self.first_ms } else { 0 }
+    }
+}
+
+/// The leader's record of slow disks. One disk can be blamed only for the time in which a majority of them was fast.
+#[derive(Debug, Default)]
+pub(super) struct Disks {
+    /// When each member last reported a slow disk, or else when it first reported.
+    fast_since_ms: BTreeMap<u64, u64>,
+    /// True if a disk was slow in the last inspection.
+    pub has_slow: bool,
+}
+
+impl Disks {
+    /// Takes the waits that members have reported in one inspection, and forgets the other members.
+    pub fn record(&mut self, waits_ms: &BTreeMap<u64, u64>, now_ms: u64, election_ms: u64) {
+        self.fast_since_ms.retain(|id, _| waits_ms.contains_key(id));
+        self.has_slow = false;
+        for (id, wait_ms) in waits_ms {
+            let since_ms = self.fast_since_ms.entry(*id).or_insert(now_ms);
+            if *wait_ms >= SLOW_TIMEOUTS * election_ms {
+                (*since_ms, self.has_slow) = (now_ms, true);
+            }
+        }
+    }
+
+    pub fn fast_ms(&self, id: u64, now_ms: u64) -> u64 {
+        self.fast_since_ms.get(&id).map_or(0, |since_ms| now_ms - since_ms)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_crash_loop_takes_three_losses_and_ends_with_a_steady_connection() {
+        let (mut losses, mut now_ms) = (Losses::default(), 0);
+        // Seconds for which the peer is up, and then down.
+        let spans = [(900, 1), (5, 1), (5, 300), (59, 1), (60, 1)].map(|(up, down)| {
+            losses.on_connected(now_ms);
+            now_ms += up * 1000;
+            losses.tick(now_ms, 1000);
+            losses.on_disconnected(now_ms);
+            now_ms += down * 1000;
+            losses.on_disconnected(now_ms);
+            losses.span_ms() / 1000
+        });
+        assert_eq!(spans, [0, 0, 12, 371, 0]);
+    }
+}
