@@ -158,6 +158,8 @@ fn storage(flags: &Flags) -> Storage {
             .filter(|megabytes| *megabytes > 0)
             .map(|megabytes| megabytes.saturating_mul(1 << 20)),
         scrub_interval: flags.duration("quorate-scrub-interval").to_std(),
+        disarms: flags.bool("quorate-disarm"),
+        reclaim: flags.duration("quorate-reclaim").to_std(),
     }
 }
 

@@ -280,6 +280,10 @@ pub struct Storage {
     pub defragment_from_bytes: Option<u64>,
     /// How often all pages of the database are verified; zero for never.
     pub scrub_interval: Duration,
+    /// True if NOSPACE alarms end by themselves.
+    pub disarms: bool,
+    /// History older than this is compacted when the database nears its quota; zero for never.
+    pub reclaim: Duration,
 }
 
 #[derive(Clone, Debug)]

@@ -143,6 +143,7 @@ fn timing_feature_and_tls_errors_match_etcd() {
             "--feature-gates LeaseCheckpointPersist=true",
             "enabling feature gate LeaseCheckpointPersist requires enabling feature gate LeaseCheckpoint",
         ),
+        ("--quorate-reclaim -1s", "--quorate-reclaim must be at least 1ms (set to -1s)"),
         ("--quorate-scrub-interval -1s", "--quorate-scrub-interval must be at least 1ms (set to -1s)"),
         ("--compact-hash-check-time 0", "--compact-hash-check-time must be >0 (set to 0s)"),
         ("--tls-min-version x", "unexpected TLS version \"x\" (must be one of: TLS1.2, TLS1.3)"),

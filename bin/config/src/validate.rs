@@ -237,6 +237,7 @@ fn check_intervals(flags: &Flags) -> Result<(), Invalid> {
         "corrupt-check-time",
         "downgrade-check-time",
         "quorate-hash-check-interval",
+        "quorate-reclaim",
         "quorate-scrub-interval",
     ] {
         let given = flags.duration(flag);

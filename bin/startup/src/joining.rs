@@ -1,5 +1,5 @@
 //! Checks before a member without a WAL joins a running cluster: the cluster's members must match `--initial-cluster`,
-//! and its version must be compatible.
+//! its version must be compatible, and its database must fit into the quota.
 
 use super::lost;
 use config::Config;
@@ -58,9 +58,21 @@ pub(super) fn join(
     if cluster.members.iter().filter(|m| m.is_learner).count() as i64 > config.cluster.learners_max {
         return Err("membership: too many learner members in cluster".to_owned());
     }
+    check_quota(config, &others, dialer)?;
     let remotes = cluster.members.into_iter().filter(|member| member.id != member_id);
     let remotes = remotes.map(|member| Remote { id: member.id, peer_urls: member.peer_urls });
     Ok((Bootstrap::Join { member_id, cluster_id: cluster.id }, remotes.collect()))
+}
+
+/// Checks the quota against the database of the first member that tells its size.
+fn check_quota(config: &Config, others: &[&MatchedMember<'_>], dialer: &Dialer) -> Result<(), String> {
+    let mut urls = others.iter().flat_map(|member| member.urls);
+    match urls
+        .find_map(|url| bootstrap::database_size(url.as_str(), dialer, config.timing.election_timeout()))
+    {
+        Some((size, quota)) => state::space::check_new_quota(config.storage.quota_bytes, size, quota),
+        None => Ok(()),
+    }
 }
 
 /// Logs the `--initial-cluster` that matches the running cluster, or the command that adds this member to it.

@@ -46,6 +46,8 @@ const OUTPUT_BYTES_MAX: usize = 1 << 20;
 
 /// Time between two purges of old log segments and snapshot files. The value is etcd's.
 const PURGE_INTERVAL_MS: u64 = 30_000;
+/// How long a database must have room before its NOSPACE alarm ends. The other members need time to make room too.
+const DISARM_AFTER_MS: u64 = 60_000;
 
 pub fn layout(config: &Config) -> Layout {
     Layout {
@@ -120,6 +122,10 @@ pub fn server_config(
             hash_check_ms: positive_ms(config.corruption.hash_check),
             repair: None,
             scrub: positive_ms(config.storage.scrub_interval).map(upkeep::ScrubConfig::every),
+            space: upkeep::SpaceConfig {
+                disarm_after_ms: config.storage.disarms.then_some(DISARM_AFTER_MS),
+                reclaim_ms: positive_ms(config.storage.reclaim),
+            },
         },
         member: member_settings(config, member_id, cluster_id, budget.limit()),
         raft: NodeConfig {

@@ -238,7 +238,9 @@ impl Caretaker {
             )),
             _ if token_differs => None,
             (Some(host), _) => {
-                self.seen.on_application(host, now_ms).err().or_else(|| self.leader.as_ref()?.obstacle())
+                let accepted = check_quota(query.quota_bytes, member)
+                    .and_then(|()| self.seen.on_application(host, now_ms));
+                accepted.err().or_else(|| self.leader.as_ref()?.obstacle())
             }
         };
         Report::Member(MemberReport {
@@ -259,8 +261,14 @@ impl Caretaker {
             disk_wait_ms: failing::disk_wait_ms(member),
             sender_is_removed: is_own_cluster && members.is_removed(query.member_id),
             obstacle,
+            quota_bytes: settings.quota_bytes,
         })
     }
+}
+
+/// Refuses a future voter whose quota cannot hold the database.
+fn check_quota(quota_bytes: Option<u64>, local: &Member) -> Result<(), String> {
+    state::space::check_new_quota(quota_bytes, local.state().root().size(), local.settings().quota_bytes)
 }
 
 fn list_members(member: &Member) -> Vec<peer::Member> {

@@ -62,6 +62,8 @@ pub struct Auto {
     pub election_ms: u64,
     /// The release that this host reports.
     pub release: state::Version,
+    /// `--quota-backend-bytes`; `None` for no quota.
+    pub quota_bytes: Option<u64>,
 }
 
 fn quorum(voters: usize) -> usize {

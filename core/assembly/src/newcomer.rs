@@ -182,6 +182,7 @@ impl Newcomer {
             member_id: self.host().learner_id(),
             peer_urls: None,
             applicant: Some(self.host().clone()),
+            quota_bytes: self.auto.quota_bytes,
             token: self.auto.token.clone(),
         };
         let listed = addresses.iter().flatten();

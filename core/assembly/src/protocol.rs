@@ -82,6 +82,8 @@ pub struct Query {
     pub peer_urls: Option<Urls>,
     /// The sender's `--initial-cluster-token`.
     pub token: String,
+    /// The applicant's quota; `None` if it has none, or does not say.
+    pub quota_bytes: Option<u64>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -137,6 +139,8 @@ pub struct MemberReport {
     pub sender_is_removed: bool,
     /// Why the leader has not admitted the applicant yet.
     pub obstacle: Option<String>,
+    /// The member's quota; `None` if it has none, or does not say.
+    pub quota_bytes: Option<u64>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -89,11 +89,11 @@ impl Committer {
     }
 
     /// Starts or restarts an incremental defragmentation. The caller advances it with [`Committer::defragment_step`]
-    /// between commits. With `reserve_space`, the defragmentation is abandoned if the disk's free space is less than
-    /// twice the size of the copy.
+    /// between commits. It is abandoned before it fills the disk. With `reserve_space`, it is also abandoned if the
+    /// disk's free space is less than twice the size of the copy.
     pub fn begin_defragmentation(&mut self, reserve_space: bool) {
         self.abandon_defragmentation();
-        self.defragmentation = Some(Defragmentation::begin(&self.store, reserve_space));
+        self.defragmentation = Some(Defragmentation::begin_beside_writers(&self.store, reserve_space));
     }
 
     pub fn is_defragmenting(&self) -> bool {

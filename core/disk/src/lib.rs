@@ -46,6 +46,13 @@ pub enum LockKind {
     SharedFlock,
 }
 
+/// The size of a file system, and the part of it that this process may still fill.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Space {
+    pub free_bytes: u64,
+    pub total_bytes: u64,
+}
+
 /// A directory tree. Paths are absolute or relative to the process's working directory, and taken as they are
 /// (a trailing space is part of the name).
 pub trait Disk: Send + Sync + Debug {
@@ -62,6 +69,10 @@ pub trait Disk: Send + Sync + Debug {
     fn remove_dir_all(&self, path: &Path) -> io::Result<()>;
     /// Makes creations, renames and removals in `dir` durable.
     fn sync_dir(&self, dir: &Path) -> io::Result<()>;
+    /// Measures the file system that holds `path`. Returns `None` if it has no known size.
+    fn space(&self, _path: &Path) -> Option<Space> {
+        None
+    }
     /// Gives the file `to` the owner and the mode of the file `from`, which it is going to replace. Changes nothing if
     /// this process may not set that owner.
     fn copy_access(&self, _from: &Path, _to: &Path) -> io::Result<()> {

@@ -10,7 +10,7 @@ use nix::{
     errno::Errno,
     fcntl::{FallocateFlags, FcntlArg, Flock, FlockArg, PosixFadviseAdvice, fallocate, fcntl, posix_fadvise},
     libc,
-    sys::statvfs::fstatvfs,
+    sys::statvfs::{fstatvfs, statvfs},
 };
 use rustix::io::{ReadWriteFlags, preadv2};
 use std::{
@@ -88,6 +88,15 @@ impl Disk for RealDisk {
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
         fs::File::open(dir).map_err(failed("open", dir))?.sync_all().map_err(failed("sync", dir))
+    }
+
+    fn space(&self, path: &Path) -> Option<Space> {
+        let file_system = statvfs(path).ok().filter(|file_system| file_system.blocks() > 0)?;
+        let bytes = |blocks: u64| blocks.saturating_mul(file_system.fragment_size());
+        Some(Space {
+            free_bytes: bytes(file_system.blocks_available()),
+            total_bytes: bytes(file_system.blocks()),
+        })
     }
 
     fn copy_access(&self, from: &Path, to: &Path) -> io::Result<()> {

@@ -182,6 +182,12 @@ impl State {
 }
 
 impl Disk for SimDisk {
+    fn space(&self, _: &Path) -> Option<crate::Space> {
+        let state = self.lock();
+        let total_bytes = state.capacity?;
+        Some(crate::Space { free_bytes: total_bytes.saturating_sub(state.tree.bytes()), total_bytes })
+    }
+
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
         let mut state = self.lock();
         let found = state.tree.find(path)?;

@@ -365,9 +365,7 @@ impl Member {
         self.queue.release_reads(&mut out.readable);
         self.compact(out);
         self.backend_duties(out);
-        if self.space.is_measuring_refill() {
-            self.consider_defragmentation(out);
-        }
+        self.consider_defragmentation(out);
         self.prepare_snapshots(out);
         self.watches.catch_up(&mut self.state, out);
         Ok(())

@@ -21,7 +21,7 @@ pub struct Outputs {
     pub ask_versions: bool,
     /// Jobs for the reader threads, which may finish in any order.
     pub reads: Vec<ReadJob>,
-    /// Requests a defragmentation. Report it with [`crate::Member::defragmented`].
+    /// Requests a defragmentation. Report it with [`crate::Member::defragmentation_ended`].
     pub defragment: bool,
     /// Requests a background defragmentation because much of the file is free. No client waits for it.
     pub return_space: bool,

@@ -6,7 +6,7 @@
 use backend::{HashScope, Place, ReadTx, Slice, View};
 use bytes::{Bytes, BytesMut};
 use mvcc::{
-    Change, CompactionRead, HashKv, HashWork,
+    Census, Change, CompactionRead, HashKv, HashWork,
     watch::{CatchUp, ColdRow, REVISIONS_PER_PASS_MAX},
 };
 use sha2::{Digest, Sha256};
@@ -55,6 +55,12 @@ pub enum ReadJob {
     Scrub {
         root: ReadTx,
         from: Place,
+        bytes: u64,
+    },
+    /// Advances a census by about `bytes` of rows.
+    Census {
+        root: ReadTx,
+        census: Box<Census>,
         bytes: u64,
     },
 }
@@ -128,6 +134,7 @@ pub enum ReadDone {
         chunks: Vec<Chunk>,
     },
     Scrub(Slice),
+    Census(Box<Census>),
 }
 
 /// A chunk of an image, and the number of image bytes after it.
@@ -220,5 +227,9 @@ pub fn run(job: ReadJob) -> Result<ReadDone, state::Error> {
             ReadDone::Image { tag, image, chunks }
         }
         ReadJob::Scrub { root, from, bytes } => ReadDone::Scrub(root.scrub(&from, bytes)?),
+        ReadJob::Census { root, mut census, bytes } => {
+            census.read_slice(&root, bytes).map_err(fault)?;
+            ReadDone::Census(census)
+        }
     })
 }

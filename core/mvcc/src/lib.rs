@@ -7,6 +7,7 @@
 //! Invariants: all changes of one [`Write`] share one main revision; only compaction removes rows; the index never
 //! refers to a removed row.
 
+mod census;
 mod error;
 mod history;
 mod index;
@@ -21,6 +22,7 @@ mod store;
 mod versions;
 pub mod watch;
 
+pub use census::Census;
 pub use error::{Error, Reject};
 pub use history::history;
 pub use index::KeyInfo;

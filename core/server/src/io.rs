@@ -26,19 +26,14 @@ pub enum Output {
     Install(InstallJob),
     /// Reported with [`JobResult::Defragmented`]. `requested` is true if a client waits for it; `root` is a read
     /// transaction on the database before the defragmentation.
-    Defragment {
-        requested: bool,
-        root: ReadTx,
-    },
+    Defragment { requested: bool, root: ReadTx },
     /// Reported with [`JobResult::Read`].
     Read(ReadJob),
     /// Reported with [`JobResult::Secret`].
     Secret(SecretJob),
     /// Delete the oldest log segments and snapshot files beyond the configured counts. The driver reports no result.
     /// The received database with the index `installing` must stay.
-    Purge {
-        installing: Option<u64>,
-    },
+    Purge { installing: Option<u64> },
     /// Raft messages for other members. The list is not empty.
     Messages(Vec<Message>),
     /// Reported with [`PeerEvent::SnapshotSent`].
@@ -51,6 +46,7 @@ pub enum Output {
     MessageRefused(Refused),
     /// [`assembly::Event::LookUp`] is reported with [`PeerEvent::Addresses`].
     Assembly(assembly::Event),
+    /// [`upkeep::Event::MeasureDisks`] is reported with [`JobResult::DiskSpace`].
     Upkeep(upkeep::Event),
     /// The cluster knows this member's name and URLs, and its data can be trusted. This is output once.
     AcceptClients,
@@ -65,6 +61,7 @@ pub enum JobResult {
     /// After an error the database is unchanged.
     Defragmented(Result<ReadTx, String>),
     Read(ReadDone),
+    DiskSpace(upkeep::DiskSpace),
     Secret {
         ticket: u64,
         result: SecretResult,

@@ -27,6 +27,25 @@ const LARGE_BYTES: u64 = 256 << 20;
 const REFILL_MS: u64 = 15 * 60_000;
 /// The time over which that rate is measured.
 const REFILL_WINDOW_MS: u64 = 10_000;
+/// A file is nearly full from this percentage of its quota on. Below it, a NOSPACE alarm can end.
+pub const NEARLY_FULL_PERCENT: u64 = 90;
+/// A nearly full file is defragmented when this percentage of the quota is free.
+const NEARLY_FULL_FREE_PERCENT: u64 = 5;
+/// A nearly full file needs more free bytes than this, too. A fresh copy has fewer, so it is not copied again.
+const NEARLY_FULL_FREE_BYTES_MIN: u64 = 128 << 10;
+/// The pause between two defragmentations is divided by this while the file is nearly full.
+const NEARLY_FULL_SPEEDUP: u64 = 10;
+
+/// The facts about a database file that decide on its defragmentation.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct FileState {
+    pub size: u64,
+    pub used: u64,
+    /// True while a compaction is about to free more, or a snapshot is about to replace the file.
+    pub is_changing: bool,
+    /// True while any member has a NOSPACE alarm.
+    pub has_alarm: bool,
+}
 
 /// One member's space limits and the actions it has started. It is not replicated.
 #[derive(Debug)]
@@ -34,7 +53,9 @@ pub struct Space {
     quota_bytes: Option<u64>,
     free_bytes_min: u64,
     alarm_in_flight: bool,
-    next_defragmentation_ms: u64,
+    is_defragmenting: bool,
+    /// The start of the last automatic defragmentation, and the pause that follows it.
+    last_defragmentation: (u64, u64),
     /// The time and the free bytes at the start of the current measurement.
     refill_from: Option<(u64, u64)>,
 }
@@ -45,7 +66,8 @@ impl Space {
             quota_bytes,
             free_bytes_min,
             alarm_in_flight: false,
-            next_defragmentation_ms: 0,
+            is_defragmenting: false,
+            last_defragmentation: (0, 0),
             refill_from: None,
         }
     }
@@ -65,27 +87,41 @@ impl Space {
         self.alarm_in_flight = false;
     }
 
-    /// True if the caller must defragment now: more than a third of the file and more than `free_bytes_min` are free,
-    /// no compaction is about to free more, enough time has passed since the last defragmentation, and the space is
-    /// not being refilled.
-    pub fn begin_defragmentation(&mut self, size: u64, used: u64, compacting: bool, now_ms: u64) -> bool {
-        let worthwhile = size - used > self.free_bytes_min.max(size / 3);
-        if !worthwhile || compacting || now_ms < self.next_defragmentation_ms {
+    /// True if the caller must defragment now: enough of the file is free and stays so, and enough time has passed since
+    /// the last defragmentation. Call this regularly, also if nothing is committed.
+    #[inline]
+    pub fn begin_defragmentation(&mut self, file: FileState, now_ms: u64) -> bool {
+        let FileState { size, used, .. } = file;
+        let is_urgent = self.is_urgent(file);
+        let worthwhile = is_urgent || size - used > self.free_bytes_min.max(size / 3);
+        let (started_ms, pause_ms) = self.last_defragmentation;
+        let due_ms = started_ms + if is_urgent { pause_ms / NEARLY_FULL_SPEEDUP } else { pause_ms };
+        if !worthwhile || file.is_changing || self.is_defragmenting || now_ms < due_ms {
             self.refill_from = None;
             return false;
         }
         // The quota applies to the file's size, so a file near the quota does not wait.
-        if used > LARGE_BYTES && self.has_room(LARGE_BYTES, size) && self.may_refill(size - used, now_ms) {
+        let may_wait = !is_urgent && used > LARGE_BYTES && self.has_room(LARGE_BYTES, size);
+        if may_wait && self.may_refill(size - used, now_ms) {
             return false;
         }
-        self.refill_from = None;
-        self.next_defragmentation_ms = now_ms + DEFRAGMENT_INTERVAL_MS.max(used / DEFRAGMENT_BYTES_PER_MS);
+        (self.refill_from, self.is_defragmenting) = (None, true);
+        self.last_defragmentation = (now_ms, DEFRAGMENT_INTERVAL_MS.max(used / DEFRAGMENT_BYTES_PER_MS));
         true
     }
 
-    /// True if [`Space::begin_defragmentation`] must be called again even if nothing is committed.
-    pub fn is_measuring_refill(&self) -> bool {
-        self.refill_from.is_some()
+    /// Records that a defragmentation has finished or failed.
+    pub fn end_defragmentation(&mut self) {
+        self.is_defragmenting = false;
+    }
+
+    /// True if the file is nearly full, and a defragmentation would make much room or let an alarm end.
+    fn is_urgent(&self, FileState { size, used, has_alarm, .. }: FileState) -> bool {
+        let (free, quota) = (size - used, self.quota_bytes);
+        reaches(size, NEARLY_FULL_PERCENT, quota)
+            && free > self.free_bytes_min.min(NEARLY_FULL_FREE_BYTES_MIN)
+            && (reaches(free, NEARLY_FULL_FREE_PERCENT, quota)
+                || has_alarm && !reaches(used, NEARLY_FULL_PERCENT, quota))
     }
 
     /// False once the free space has shrunk too slowly over a whole window.
@@ -97,6 +133,26 @@ impl Space {
         }
         self.refill_from = Some((now_ms, free));
         free_before.saturating_sub(free) / elapsed_ms * REFILL_MS >= free
+    }
+}
+
+/// True if there is a quota, and `bytes` are at least this percentage of it.
+#[inline]
+pub fn reaches(bytes: u64, percent: u64, quota_bytes: Option<u64>) -> bool {
+    quota_bytes.is_some_and(|quota| u128::from(bytes) * 100 >= u128::from(quota) * u128::from(percent))
+}
+
+/// Refuses a new member whose quota cannot hold the database of a running one. A quota that is no lower than that member's
+/// is accepted, so that the members of a full cluster remain replaceable. `None` stands for no quota, or an unknown one.
+pub fn check_new_quota(new: Option<u64>, database_bytes: u64, running: Option<u64>) -> Result<(), String> {
+    match new {
+        Some(quota) if quota <= database_bytes && running.is_none_or(|running| quota < running) => {
+            Err(format!(
+                "the new member's quota of {quota} bytes is below the database's size of {database_bytes} bytes, so it \
+             would stop all writes; start it with the cluster's --quota-backend-bytes"
+            ))
+        }
+        _ => Ok(()),
     }
 }
 
@@ -159,6 +215,48 @@ mod tests {
         RequestOp { request: Some(Request::RequestPut(put)) }
     }
 
+    fn file(size: u64, used: u64) -> FileState {
+        FileState { size, used, ..FileState::default() }
+    }
+
+    #[test]
+    fn a_nearly_full_file_is_defragmented_for_less_gain() {
+        const MB: u64 = 1_000_000;
+        for (size, used, has_alarm, due) in [
+            (89, 70, true, false),
+            (90, 85, false, true),
+            (92, 89, false, false),
+            (92, 89, true, true),
+            (100, 97, true, false),
+        ] {
+            let file = FileState { has_alarm, ..file(size * MB, used * MB) };
+            assert_eq!(
+                Space::new(Some(100 * MB), FREE_BYTES_MIN).begin_defragmentation(file, 0),
+                due,
+                "{file:?}"
+            );
+        }
+        let (mut space, full) = (Space::new(Some(100 * MB), FREE_BYTES_MIN), file(100 * MB, 80 * MB));
+        assert!(space.begin_defragmentation(full, 0));
+        assert!(!space.begin_defragmentation(full, 60_000), "a slow copy is not started again");
+        space.end_defragmentation();
+        assert!(!space.begin_defragmentation(full, 2999));
+        assert!(space.begin_defragmentation(full, 3000));
+    }
+
+    #[test]
+    fn a_new_quota_must_hold_the_database_or_match_the_running_one() {
+        for (new, running, is_accepted) in [
+            (Some(101), Some(200), true),
+            (Some(100), Some(200), false),
+            (Some(100), None, false),
+            (Some(90), Some(90), true),
+            (None, Some(90), true),
+        ] {
+            assert_eq!(check_new_quota(new, 100, running).is_ok(), is_accepted, "{new:?} {running:?}");
+        }
+    }
+
     #[test]
     fn a_txn_costs_its_more_expensive_branch() {
         let nested = TxnRequest { failure: vec![put("k", "12345")], ..TxnRequest::default() };
@@ -185,7 +283,7 @@ mod tests {
 
     #[test]
     fn defragmentation_needs_free_space_and_is_rate_limited() {
-        let mut space = Space::new(Some(2 * GB), 100);
+        let mut space = Space::new(Some(2 * GB + GB / 4), 100);
         for (size, used, compacting, now_ms, due) in [
             (110, 10, false, 0, false),
             (900, 600, false, 0, false),
@@ -196,11 +294,9 @@ mod tests {
             (2 * GB, GB, false, 229_999, false),
             (2 * GB, GB, false, 230_000, true),
         ] {
-            assert_eq!(
-                space.begin_defragmentation(size, used, compacting, now_ms),
-                due,
-                "{size} {used} {now_ms}"
-            );
+            let file = FileState { is_changing: compacting, ..file(size, used) };
+            assert_eq!(space.begin_defragmentation(file, now_ms), due, "{size} {used} {now_ms}");
+            space.end_defragmentation();
         }
     }
 
@@ -208,18 +304,16 @@ mod tests {
     fn a_large_database_is_not_defragmented_while_writes_refill_it() {
         let mut space = Space::new(None, 100);
         for second in 0..=60 {
-            assert!(!space.begin_defragmentation(3 * GB, GB + second * 5_000_000, false, second * 1000));
+            assert!(!space.begin_defragmentation(file(3 * GB, GB + second * 5_000_000), second * 1000));
         }
         // The writes slow down from 5 MB to 1 MB a second.
-        assert!(!space.begin_defragmentation(3 * GB, 1_309_000_000, false, 69_000));
-        assert!(space.is_measuring_refill());
-        assert!(space.begin_defragmentation(3 * GB, 1_310_000_000, false, 70_000));
-        assert!(!space.is_measuring_refill());
+        assert!(!space.begin_defragmentation(file(3 * GB, 1_309_000_000), 69_000));
+        assert!(space.begin_defragmentation(file(3 * GB, 1_310_000_000), 70_000));
 
         // Writes that extend the file, because the free pages are too scattered, refill nothing.
         let mut space = Space::new(None, 100);
-        assert!(!space.begin_defragmentation(3 * GB, GB, false, 0));
-        assert!(space.begin_defragmentation(4 * GB, 2 * GB, false, 10_000));
+        assert!(!space.begin_defragmentation(file(3 * GB, GB), 0));
+        assert!(space.begin_defragmentation(file(4 * GB, 2 * GB), 10_000));
     }
 
     #[test]

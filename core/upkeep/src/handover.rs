@@ -13,7 +13,7 @@ const OUTRUN_TIMEOUTS: u64 = 3;
 const DATABASE_TIMEOUTS: u64 = 3;
 /// A batch may take as long as this many syncs of the log, since the two often share a disk.
 const SYNCS_PER_BATCH: u64 = 4;
-/// Election timeouts for which a leader with a hanging database waits to hear whether the other databases hang too.
+/// Election timeouts for which a leader with a hanging database or a full disk waits to hear whether the others have one too.
 const HEARING_TIMEOUTS: u64 = 2;
 /// A reason still keeps a member from leading for this many election timeouts after it was last seen.
 const MEMORY_TIMEOUTS: u64 = 5;
@@ -25,6 +25,7 @@ const RETRY_TIMEOUTS: u64 = 5;
 pub enum Reason {
     SlowLog,
     HungDatabase,
+    FullDisk,
 }
 
 impl fmt::Display for Reason {
@@ -32,6 +33,7 @@ impl fmt::Display for Reason {
         f.write_str(match self {
             Reason::SlowLog => "its log is much slower than the logs of the other members",
             Reason::HungDatabase => "its database file does not respond",
+            Reason::FullDisk => "its disk is about to fill",
         })
     }
 }
@@ -54,15 +56,15 @@ pub struct Handover {
 }
 
 impl Handover {
-    pub fn tick(&mut self, member: &mut Member) {
+    pub fn tick(&mut self, member: &mut Member, is_disk_nearly_full: bool) {
         self.now += 1;
         let (now, timeout) = (self.now, member.consensus().node().election_ticks() as u64);
-        let reason = diagnose(member, timeout);
+        let reason = diagnose(member, timeout).or(is_disk_nearly_full.then_some(Reason::FullDisk));
         self.remember(reason, timeout, member);
         member.node_mut().set_reluctant(self.trouble.is_some());
 
         let Some(trouble) = self.trouble.filter(|_| reason.is_some()) else { return };
-        let hearing = if trouble.reason == Reason::HungDatabase { HEARING_TIMEOUTS * timeout } else { 0 };
+        let hearing = if trouble.reason == Reason::SlowLog { 0 } else { HEARING_TIMEOUTS * timeout };
         let consensus = member.consensus();
         let is_due = now >= self.next_attempt.max(trouble.first_seen + hearing);
         if !is_due || !consensus.is_leader() || consensus.node().transferee().is_some() {

@@ -10,12 +10,14 @@ mod hashes;
 pub mod repair;
 mod restored;
 mod scrub;
+mod space;
 mod status;
 mod survey;
 
 pub use context::{Context, Outputs, Response};
 pub use handover::{Handover, Reason};
 pub use scrub::ScrubConfig;
+pub use space::{DiskSpace, Disks, Obstacle, Space, SpaceConfig, SpaceNotice, Usage, Volume};
 pub use status::Process;
 
 use call::{
@@ -45,6 +47,7 @@ pub struct Config {
     pub repair: Option<repair::Plan>,
     /// `None` disables the background pass over the database.
     pub scrub: Option<ScrubConfig>,
+    pub space: SpaceConfig,
 }
 
 /// Work and news for the driver.
@@ -52,11 +55,17 @@ pub struct Config {
 pub enum Event {
     /// A comparison of hashes has ended. `compared` peers had a comparable hash, and `differing` peers are known to
     /// have other keys than this member.
-    HashesCompared { compared: usize, differing: usize },
+    HashesCompared {
+        compared: usize,
+        differing: usize,
+    },
     /// The transport must exchange messages with these members, although the local state may not list them.
     Introduce(Vec<peer::Member>),
     /// Record this with [`repair::Files::advance`] before the turn goes on.
     Repair(Progress),
+    /// Run [`DiskSpace::measure`], and pass the result to [`Upkeep::on_disk_space`].
+    MeasureDisks,
+    Space(SpaceNotice),
 }
 
 #[derive(Debug)]
@@ -72,6 +81,7 @@ pub struct Upkeep {
     needs_restart: bool,
     scrub: Scrub,
     handover: Handover,
+    space: Space,
     out: Outputs,
 }
 
@@ -90,6 +100,7 @@ impl Upkeep {
             needs_restart: false,
             scrub: Scrub::new(config.scrub),
             handover: Handover::default(),
+            space: Space::new(config.space),
             out,
         }
     }
@@ -112,6 +123,7 @@ impl Upkeep {
         }
         self.clones.tick(&self.process, cx, &mut self.out);
         self.support.tick(cx);
+        self.space.tick(self.may_serve(), cx, &mut self.out);
         if let Some(repair) = &mut self.repair {
             let rests = self.needs_restart || self.clones.is_undecided(&self.process, cx.member);
             let progress = if rests { None } else { repair.tick(cx, &mut self.out)? };
@@ -124,7 +136,7 @@ impl Upkeep {
             hashes.tick(&self.process, cx, &mut self.out)?;
         }
         self.scrub.tick(cx);
-        self.handover.tick(cx.member);
+        self.handover.tick(cx.member, self.space.disks().is_about_to_fill());
         Ok(())
     }
 
@@ -190,7 +202,9 @@ impl Upkeep {
         self.clones.observe(request);
         if request.path == status::PATH {
             let response = match request.method.as_str() {
-                "GET" => http::json(&Status::of(&self.process, cx)),
+                "GET" => {
+                    http::json(&Status { disarms: self.space.disarms(), ..Status::of(&self.process, cx) })
+                }
                 _ => http::method_not_allowed("GET"),
             };
             self.out
@@ -212,6 +226,7 @@ impl Upkeep {
 
     pub fn on_response(&mut self, token: u64, response: &Response, cx: &mut Context<'_>) {
         self.clones.on_response((token, response), &self.process, cx, &mut self.out);
+        self.space.on_response(token, response, &mut self.out);
         if let Some(repair) = &mut self.repair {
             repair.on_response(token, response, cx, &mut self.out);
         }
@@ -240,6 +255,19 @@ impl Upkeep {
 
     pub fn handover(&self) -> &Handover {
         &self.handover
+    }
+
+    /// Takes a census that a reader has advanced.
+    pub fn on_census(&mut self, census: Box<mvcc::Census>) {
+        self.space.on_census(census);
+    }
+
+    pub fn on_disk_space(&mut self, measured: DiskSpace) {
+        self.space.on_disk_space(measured, &mut self.out);
+    }
+
+    pub fn space(&self) -> &Space {
+        &self.space
     }
 
     /// The time since all pages of the database were last verified.

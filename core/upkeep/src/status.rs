@@ -52,6 +52,11 @@ pub struct Status {
     pub counts: Counts,
     /// True while a compaction has rows left to delete.
     pub is_compacting: bool,
+    /// True if the member ends its NOSPACE alarm by itself.
+    pub disarms: bool,
+    /// The size of the database file, and its quota.
+    pub database_bytes: u64,
+    pub quota_bytes: Option<u64>,
 }
 
 impl Status {
@@ -67,6 +72,9 @@ impl Status {
             revision: state.revision(),
             counts: Counts::of(cx.member),
             is_compacting: state.mvcc().compactions_queued() > 0,
+            disarms: false,
+            database_bytes: state.root().size(),
+            quota_bytes: settings.quota_bytes,
         }
     }
 }

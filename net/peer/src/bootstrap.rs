@@ -89,6 +89,13 @@ pub fn version(url: &str, dialer: &Dialer, timeout: Duration) -> Result<Versions
     serde_json::from_slice(&response.body).map_err(|error| error.to_string())
 }
 
+/// Fetches the size of a member's database and its quota. Returns `None` if the member does not tell them, like Go etcd.
+pub fn database_size(url: &str, dialer: &Dialer, timeout: Duration) -> Option<(u64, Option<u64>)> {
+    let response = get(url, "/quorate/process", dialer, timeout).ok()?;
+    let status: serde_json::Value = serde_json::from_slice(&response.body).ok()?;
+    Some((status.get("database_bytes")?.as_u64()?, status.get("quota_bytes")?.as_u64()))
+}
+
 /// Fetches from a peer URL whether the cluster is being downgraded. etcd 3.4 lacks this endpoint.
 ///
 /// # Errors

@@ -106,6 +106,7 @@ impl Boot {
                         .is_some(),
                 },
                 repair: None,
+                space: upkeep::SpaceConfig::default(),
             },
             assembly: self.assembly.clone(),
             raft: member::raft::NodeConfig { seed, ..defaults.raft },

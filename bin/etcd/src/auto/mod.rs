@@ -32,6 +32,7 @@ fn host_settings(config: &Config, auto: &Auto) -> assembly::Auto {
         replace_after_ms: auto.replace_after.map(|after| after.as_millis() as u64),
         election_ms: config.timing.election_timeout().as_millis() as u64,
         release: config.cluster.release,
+        quota_bytes: config.storage.quota_bytes,
     }
 }
 

@@ -42,6 +42,10 @@ impl Disk for FailpointDisk {
         RealDisk.open(path, mode)
     }
 
+    fn space(&self, path: &Path) -> Option<::disk::Space> {
+        RealDisk.space(path)
+    }
+
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
         RealDisk.create_dir_all(path)
     }

@@ -50,6 +50,23 @@ pub fn gauges(metrics: &Metrics, member: &Member, server: &Server, config: &Conf
     }
 }
 
+/// Sets the gauges of the database's parts and of the disks. A disk of unknown size has 0 bytes.
+pub fn space(metrics: &Metrics, space: &upkeep::Space, member: &Member, now_ms: u64) {
+    let usage = space.usage(member, now_ms);
+    for (part, bytes) in
+        [("data", usage.data_bytes), ("history", usage.history_bytes), ("free", usage.free_bytes)]
+    {
+        metrics.db_part_bytes.with([part]).set(bytes as i64);
+    }
+    metrics.db_full_in.with([]).set(usage.full_in_ms.map_or(-1, |ms| (ms / 1000) as i64));
+    for volume in upkeep::Volume::ALL {
+        let (free, total) =
+            space.disks().space(volume).map_or((0, 0), |disk| (disk.free_bytes, disk.total_bytes));
+        metrics.disk_free_bytes.with([volume.name()]).set(free as i64);
+        metrics.disk_size_bytes.with([volume.name()]).set(total as i64);
+    }
+}
+
 /// Updates the metrics of client calls. `slow_applies` is the number of main loop iterations that were slow to apply
 /// their entries.
 pub fn calls(metrics: &Metrics, api: &Api, slow_applies: u64) {

@@ -1,5 +1,5 @@
-//! Threads for blocking disk work, called stages: `wal` writes the log, `wal-prepare` preallocates segments and purges
-//! old files, and `commit` writes the database.
+//! Threads for blocking disk work, called stages: `wal` writes the log, `wal-prepare` preallocates segments, purges
+//! old files and measures free space, and `commit` writes the database.
 //!
 //! Only `wal` accesses the open segment, and only `commit` the write transaction. Each thread has a job channel. All
 //! results return through one channel and wake the main loop once per batch. A disk fault ends the process at once,
@@ -47,6 +47,7 @@ pub enum Done {
     },
     /// The names of the deleted files.
     Purged(Vec<String>),
+    DiskSpace(upkeep::DiskSpace),
     Committed {
         root: ReadTx,
         took: CommitTiming,
@@ -127,6 +128,7 @@ impl ResultSender {
 enum FileJob {
     /// Preallocate the next WAL segment.
     Segment(PathBuf),
+    MeasureDisks,
     Purge {
         wals_max: usize,
         snapshots_max: usize,
@@ -194,6 +196,10 @@ impl Stages {
         let _ = self.file_jobs.send(FileJob::Purge { wals_max, snapshots_max, installing });
     }
 
+    pub fn measure_disks(&self) {
+        let _ = self.file_jobs.send(FileJob::MeasureDisks);
+    }
+
     pub fn commit(&self, batch: Batch) {
         let _ = self.commit.send(commit::Work::Batch(batch));
     }
@@ -248,6 +254,7 @@ fn run_file_jobs(
                     return;
                 }
             }
+            FileJob::MeasureDisks => to_main.send(Done::DiskSpace(upkeep::DiskSpace::measure(disk, layout))),
             FileJob::Purge { wals_max, snapshots_max, installing } => {
                 match layout.purge(disk, wals_max, snapshots_max, installing) {
                     Ok(names) => to_main.send(Done::Purged(names)),

@@ -218,6 +218,7 @@ impl Driver for Shell {
         observe::peers(metrics, server.member(), &peers.totals(), peers.heartbeats.late);
         observe::gauges(metrics, server.member(), &clients.rpc, config);
         metrics.db_verified_age.with([]).set((server.upkeep().scrub_age_ms() / 1000) as i64);
+        observe::space(metrics, server.upkeep().space(), server.member(), self.clock.now_ms());
         auto::observe(server.caretaker(), metrics);
         damage::observe(server, metrics);
         observe::calls(metrics, server.api(), self.timer.slow_applies);
@@ -275,6 +276,8 @@ impl Driver for Shell {
                 self.metrics.hash_comparisons.with([]).add(compared as u64);
                 self.metrics.hash_mismatches.with([]).set(differing as i64);
             }
+            Output::Upkeep(upkeep::Event::MeasureDisks) => stages.measure_disks(),
+            Output::Upkeep(upkeep::Event::Space(notice)) => notice.log(),
             Output::Upkeep(upkeep::Event::Introduce(members)) => self.peers.introduce(members),
             Output::Upkeep(upkeep::Event::Repair(progress)) => {
                 damage::advance(progress, self.clock.unix_ms(), &self.metrics)

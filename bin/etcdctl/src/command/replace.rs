@@ -49,6 +49,18 @@ pub async fn run(run: &mut Invocation) -> Outcome {
     Replacement { client: session.client().await?, session, options }.run().await
 }
 
+/// Refuses a successor whose quota cannot hold the database. etcd before 3.6 reports no quota.
+fn check_quota(successor: &pb::StatusResponse, voter: &pb::StatusResponse) -> Result<(), String> {
+    let quota =
+        |status: &pb::StatusResponse| u64::try_from(status.db_size_quota).ok().filter(|bytes| *bytes > 0);
+    let size = voter.db_size.unsigned_abs();
+    // A voter that does not tell its quota may be full itself.
+    let running =
+        if voter.db_size_quota == 0 && !voter.errors.is_empty() { quota(successor) } else { quota(voter) };
+    state::space::check_new_quota(quota(successor), size, running)
+        .map_err(|cause| format!("the new member gets no vote: {cause}, and run this command again"))
+}
+
 struct Replacement {
     session: Session,
     client: Client,
@@ -143,7 +155,7 @@ impl Replacement {
         ))
     }
 
-    /// Waits until the successor has started and lags by at most `LAG_ENTRIES_MAX` entries.
+    /// Waits until the successor has started and lags by at most `LAG_ENTRIES_MAX` entries. Fails if its quota is too small.
     async fn wait_for_catch_up(&self, id: u64) -> Outcome {
         loop {
             let members = self.members().await?;
@@ -151,26 +163,27 @@ impl Replacement {
             let member = member
                 .ok_or_else(|| Failure::new(exit::ERROR, "the new member was removed by another client"))?;
             if !member.client_ur_ls.is_empty() {
-                match self.lag(member).await {
-                    Some(entries) if entries > LAG_ENTRIES_MAX => {}
-                    // Stop waiting also if the lag is unknown: the successor has joined, and the cluster checks its
-                    // progress at the promotion.
-                    Some(_) | None => return Ok(()),
+                // Stop waiting also if the lag is unknown: the successor has joined, and the cluster checks its progress
+                // at the promotion.
+                let Some((successor, voter)) = self.statuses(member).await else { return Ok(()) };
+                check_quota(&successor, &voter).map_err(|cause| Failure::new(exit::ERROR, cause))?;
+                if voter.raft_index.saturating_sub(successor.raft_applied_index) <= LAG_ENTRIES_MAX {
+                    return Ok(());
                 }
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// Returns the number of committed entries that the member has not applied, or `None` if a status call fails.
-    async fn lag(&self, member: &pb::Member) -> Option<u64> {
+    /// Returns the status of `member` and that of an endpoint, or `None` if a call fails.
+    async fn statuses(&self, member: &pb::Member) -> Option<(pb::StatusResponse, pb::StatusResponse)> {
         let theirs = status_of(&self.session, member).await?;
         let ours = self
             .client
             .call(&method::STATUS, CallOptions::with_timeout(POLL_INTERVAL * 4), pb::StatusRequest {})
             .await
             .ok()?;
-        Some(ours.raft_index.saturating_sub(theirs.raft_applied_index))
+        Some((theirs, ours))
     }
 
     async fn remove(&self, id: u64) -> Outcome {
@@ -207,5 +220,32 @@ impl Replacement {
                 Err(error) => return Err(Failure::new(exit::ERROR, error)),
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_successor_needs_a_quota_that_holds_the_database() {
+        let status = |db_size_quota| pb::StatusResponse { db_size: 100, db_size_quota, ..Default::default() };
+        for (successor, voter, is_accepted) in [
+            (50, 200, false),
+            (50, -1, false),
+            (50, 0, false),
+            (150, 200, true),
+            (90, 90, true),
+            (0, 200, true),
+            (-1, 200, true),
+        ] {
+            assert_eq!(
+                check_quota(&status(successor), &status(voter)).is_ok(),
+                is_accepted,
+                "{successor} {voter}"
+            );
+        }
+        let full = pb::StatusResponse { errors: vec!["alarm:NOSPACE".into()], ..status(0) };
+        assert_eq!(check_quota(&status(90), &full), Ok(()));
     }
 }

@@ -5,7 +5,7 @@
 //! while a spare waits, because a hung disk shows in nothing but its member's report.
 
 use super::{
-    Context, Event, Outputs, Requester, STOP_REQUESTS_MAX,
+    Context, Event, Outputs, Requester, STOP_REQUESTS_MAX, check_quota,
     failing::{self, Disks, HUNG_TIMEOUTS},
     list_members,
     policy::{self, Finding, Findings, UNREACHABLE_TIMEOUTS},
@@ -306,6 +306,8 @@ impl Inspection {
         let has_applied = match self.round.answers.get(&member.peer_urls) {
             Some(Answer::Member(report)) => {
                 report.member_id == member.id
+                    // The database may have outgrown the quota of a spare.
+                    && (!member.is_learner || check_quota(report.quota_bytes, cx.member).is_ok())
                     && report.members.iter().map(configuration).eq(self.members.iter().map(configuration))
                     && self.commit.saturating_sub(report.applied_index) <= UNAPPLIED_ENTRIES_MAX
                     && report.disk_wait_ms < HUNG_TIMEOUTS * cx.election_ms()

@@ -23,6 +23,8 @@ const TARGET_SUFFIX: &str = ".tmp.defrag";
 const SHRINK_BYTES: u64 = 16 << 20;
 /// Bytes that each row counts towards the size of a chunk in addition to its key and value.
 const ROW_BYTES: usize = 100;
+/// A copy beside other writers starts only if it leaves its own size free, or this many bytes: two segments of the log.
+const SPARE_BYTES_MAX: u64 = 128 << 20;
 
 /// A defragmentation in progress. Every commit to the store must also be passed to [`Defragmentation::mirror`].
 #[derive(Debug)]
@@ -32,6 +34,8 @@ pub struct Defragmentation {
     /// The new file, or the error that ended the copy.
     copy: Result<Store>,
     copied: Copied,
+    /// The copy is abandoned when the disk has fewer free bytes than this.
+    free_bytes_min: u64,
 }
 
 /// The part of the database that is already copied: all buckets before `bucket`, and the keys of `bucket` up to and
@@ -107,12 +111,44 @@ impl Defragmentation {
         name.push(TARGET_SUFFIX);
         let target = PathBuf::from(name);
         let copy = create(store, &target, reserve_space);
-        Defragmentation { disk: store.disk.clone(), target, copy, copied: Copied::default() }
+        Defragmentation {
+            disk: store.disk.clone(),
+            target,
+            copy,
+            copied: Copied::default(),
+            free_bytes_min: 0,
+        }
+    }
+
+    /// Like [`Defragmentation::begin`], on a disk whose other writers must not run out of space. The copy is abandoned
+    /// at its first step if it would not leave them enough, and later if they have used up half of that.
+    pub fn begin_beside_writers(store: &Store, reserve_space: bool) -> Defragmentation {
+        let copy_bytes = store.reader().size_in_use();
+        let spare_bytes = copy_bytes.min(SPARE_BYTES_MAX);
+        let room = check_room(&*store.disk, &store.path, copy_bytes + spare_bytes);
+        let mut defragmentation = Defragmentation::begin(store, reserve_space && room.is_ok());
+        defragmentation.free_bytes_min = spare_bytes / 2;
+        if let Err(error) = room {
+            defragmentation.copy = Err(error);
+        }
+        defragmentation
+    }
+
+    /// Ends the copy, and frees its space at once, if the disk is running out of space.
+    fn give_way(&mut self) {
+        if self.copy.is_ok()
+            && self.free_bytes_min > 0
+            && let Err(error) = check_room(&*self.disk, &self.target, self.free_bytes_min)
+        {
+            self.abandon();
+            self.copy = Err(error);
+        }
     }
 
     /// Copies the next chunk. After the last chunk, replaces the store's file with the copy. A failure of the copy
     /// gives [`Progress::Abandoned`]; after an `Err` the store is unusable.
     pub fn step(&mut self, store: &mut Store) -> Result<Progress> {
+        self.give_way();
         let step = match &mut self.copy {
             Ok(copy) => match read_chunk(store, &mut self.copied) {
                 Ok(chunk) => write_chunk(copy, &chunk, store.options.no_sync).map(|()| chunk.is_last),
@@ -147,6 +183,7 @@ impl Defragmentation {
     /// Repeats a commit of the store in the copy. `change` must apply that commit's changes to the keys for which
     /// [`Copied::covers`] is true.
     pub fn mirror(&mut self, change: impl FnOnce(&mut WriteTx<'_>, &Copied) -> Result<()>) {
+        self.give_way();
         let Ok(copy) = &mut self.copy else { return };
         let mut tx = copy.begin();
         let mirrored = change(&mut tx, &self.copied).and_then(|()| tx.commit());
@@ -159,6 +196,16 @@ impl Defragmentation {
     pub fn abandon(&mut self) {
         self.copy = Err(ended());
         let _ = self.disk.remove_file(&self.target);
+    }
+}
+
+fn check_room(disk: &dyn Disk, path: &Path, needed_bytes: u64) -> Result<()> {
+    match disk.space(parent(path)).filter(|space| space.free_bytes < needed_bytes) {
+        Some(space) => Err(Error::Io(std::io::Error::other(format!(
+            "no space left on device: the defragmentation needs {needed_bytes} free bytes, and the disk has {}",
+            space.free_bytes
+        )))),
+        None => Ok(()),
     }
 }
 

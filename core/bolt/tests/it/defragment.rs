@@ -85,3 +85,40 @@ fn an_error_in_the_copy_leaves_the_store_usable() {
         assert!(store.defragment().unwrap());
     }
 }
+
+#[test]
+fn a_copy_leaves_room_for_other_writers() {
+    let disk = SimDisk::new();
+    let mut store = open(&disk, CACHE_BYTES).unwrap();
+    let mut tx = store.begin();
+    tx.create_bucket_if_missing(b"key").unwrap();
+    for row in 0u16..2000 {
+        tx.put(b"key", &row.to_be_bytes(), &[7; 100], true).unwrap();
+    }
+    tx.commit().unwrap();
+    let used = store.reader().size_in_use();
+    let leave_free = |bytes: u64| {
+        disk.set_capacity(Some(u64::MAX));
+        let space = disk.space(Path::new("")).unwrap();
+        disk.set_capacity(Some(space.total_bytes - space.free_bytes + bytes));
+    };
+    // The free space at the start, and after the first step.
+    for (before, later, succeeds) in
+        [(used * 3 / 2, used * 3, false), (used * 3, used / 3, false), (used * 3, used * 2, true)]
+    {
+        leave_free(before);
+        let mut defragmentation = Defragmentation::begin_beside_writers(&store, false);
+        let mut progress = defragmentation.step(&mut store).unwrap();
+        leave_free(later);
+        while matches!(progress, Progress::InProgress) {
+            progress = defragmentation.step(&mut store).unwrap();
+        }
+        match progress {
+            Progress::Abandoned(reason) => {
+                assert!(!succeeds && reason.to_string().contains("the defragmentation needs"))
+            }
+            _ => assert!(succeeds),
+        }
+        assert_eq!(disk.list(Path::new("")).unwrap().len(), 1, "nothing is left of the copy");
+    }
+}

@@ -10,6 +10,8 @@
 use super::Member;
 use crate::outputs::Outputs;
 use backend::{Batch, Place, ReadTx};
+use proto::etcdserverpb::AlarmType;
+use state::space::FileState;
 use std::collections::VecDeque;
 
 /// Maximum number of batches in flight. Applying pauses when it is reached.
@@ -72,18 +74,28 @@ impl Member {
         self.state.committed(root);
         self.write_marker(out);
         self.send_snapshots(out);
-        self.consider_defragmentation(out);
     }
 
     pub(super) fn consider_defragmentation(&mut self, out: &mut Outputs) {
-        let (root, compacting) = (self.state.root(), self.compaction.is_active());
-        out.return_space |=
-            self.space.begin_defragmentation(root.size(), root.size_in_use(), compacting, self.now_ms);
+        let root = self.state.root();
+        let file = FileState {
+            size: root.size(),
+            used: root.size_in_use(),
+            is_changing: self.compaction.is_active() || self.snapshots.installing(),
+            has_alarm: self.state.alarms().any(AlarmType::Nospace),
+        };
+        out.return_space |= self.space.begin_defragmentation(file, self.now_ms);
     }
 
     /// Switches reads to `root`, a read transaction on the defragmented file. The content is unchanged.
     pub fn defragmented(&mut self, root: ReadTx) {
         self.state.defragmented(root);
+    }
+
+    /// Takes the result of a defragmentation job, and returns it without the read transaction.
+    pub fn defragmentation_ended(&mut self, result: Result<ReadTx, String>) -> Result<(), String> {
+        self.space.end_defragmentation();
+        result.map(|root| self.defragmented(root))
     }
 
     /// Seals the open batch. Its changes are durable once [`Member::batches_committed`] reaches the returned count.

@@ -23,7 +23,12 @@ pub(super) enum InternalProposal {
     Checkpoint,
     Alarm,
     CorruptAlarm,
-    AutoCompaction { revision: i64 },
+    Disarm,
+    /// A leader's proposal whose result nothing waits for.
+    LeaderDecision,
+    AutoCompaction {
+        revision: i64,
+    },
 }
 
 impl InternalProposal {
@@ -35,8 +40,9 @@ impl InternalProposal {
             | Self::DowngradeEnd
             | Self::Revoke
             | Self::Checkpoint
+            | Self::LeaderDecision
             | Self::AutoCompaction { .. } => true,
-            Self::Publish | Self::Alarm | Self::CorruptAlarm => false,
+            Self::Publish | Self::Alarm | Self::CorruptAlarm | Self::Disarm => false,
         }
     }
 
@@ -111,7 +117,10 @@ impl Member {
             InternalProposal::Publish => self.versions.publish_again(),
             InternalProposal::ClusterVersion | InternalProposal::DowngradeEnd => self.versions.check_now(),
             InternalProposal::Revoke => self.expiry.revoked(),
-            InternalProposal::Checkpoint | InternalProposal::CorruptAlarm => {}
+            InternalProposal::Checkpoint
+            | InternalProposal::CorruptAlarm
+            | InternalProposal::Disarm
+            | InternalProposal::LeaderDecision => {}
             InternalProposal::Alarm => self.space.end_alarm(),
             InternalProposal::AutoCompaction { revision } => {
                 let compacted = matches!(result, Some(Ok(_) | Err(Reject::Compacted)));
@@ -131,9 +140,11 @@ impl Member {
         self.proposer.internal.retain(|_, (kind, _)| !kind.needs_leader());
     }
 
-    /// Proposes the NOSPACE alarm for this member, unless one is in flight.
+    /// Proposes the NOSPACE alarm for this member, unless one is in flight. A learner proposes none: it takes no writes
+    /// from clients, and its quota must not stop those of the voters.
     pub fn raise_no_space(&mut self, out: &mut Outputs) {
-        if !self.space.begin_alarm() {
+        let is_voter = self.state.members().get(self.settings.member_id).is_some_and(|own| !own.is_learner);
+        if !is_voter || !self.space.begin_alarm() {
             return;
         }
         out.notices.push(Notice::QuotaExceeded);
@@ -145,6 +156,29 @@ impl Member {
         if !self.propose_internal(InternalProposal::Alarm, Payload::Alarm(&request)) {
             self.space.end_alarm();
         }
+    }
+
+    /// Proposes to end a member's NOSPACE alarm. Ending another member's alarm is a leader's decision.
+    pub fn disarm_no_space(&mut self, member_id: u64) {
+        let request = pb::AlarmRequest {
+            action: pb::alarm_request::AlarmAction::Deactivate as i32,
+            member_id,
+            alarm: pb::AlarmType::Nospace as i32,
+        };
+        let is_own = member_id == self.settings.member_id;
+        let kind = if is_own { InternalProposal::Disarm } else { InternalProposal::LeaderDecision };
+        self.propose_internal(kind, Payload::Alarm(&request));
+    }
+
+    /// Proposes a compaction that is dropped if this member's leadership ends first. Returns false if it is refused.
+    pub fn compact_as_leader(&mut self, revision: i64) -> bool {
+        let request = pb::CompactionRequest { revision, physical: false };
+        self.propose_internal(InternalProposal::LeaderDecision, Payload::Compaction(&request))
+    }
+
+    /// True if this member leads, and has applied all entries of earlier terms.
+    pub fn is_settled_leader(&self) -> bool {
+        self.consensus.is_leader() && self.state.applied_term() == self.consensus.status().term
     }
 
     /// Proposes the CORRUPT alarm for a member, or for the whole cluster if the ID is 0.

@@ -66,7 +66,7 @@ impl Server {
                 self.with_api(Api::state_replaced);
             }
             JobResult::Defragmented(root) => {
-                let outcome = root.map(|root| self.member.defragmented(root));
+                let outcome = self.member.defragmentation_ended(root);
                 self.with_api(|api, cx| api.defragmented(&outcome, cx));
             }
             JobResult::Read(
@@ -84,6 +84,8 @@ impl Server {
                 self.upkeep.on_own_hash(tag, hash)
             }
             JobResult::Read(ReadDone::Scrub(slice)) => self.upkeep.on_slice(slice),
+            JobResult::Read(ReadDone::Census(census)) => self.upkeep.on_census(census),
+            JobResult::DiskSpace(measured) => self.upkeep.on_disk_space(measured),
             JobResult::Read(done) => self.with_api(|api, cx| api.read_done(done, cx)),
             JobResult::Secret { ticket, result } => {
                 self.with_api(|api, cx| api.secret_done(ticket, result, cx))

@@ -31,6 +31,7 @@ fn with_auto(config: &mut Config) {
         replace_after_ms: None,
         election_ms: 1000,
         release: config.member.release,
+        quota_bytes: None,
     });
 }
 

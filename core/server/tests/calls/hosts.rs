@@ -53,6 +53,7 @@ pub struct Host {
     pub garbles_entries: bool,
     /// The number of peers that were compared and that differ, for each comparison of hashes.
     pub comparisons: Vec<(usize, usize)>,
+    pub space_notices: Vec<upkeep::SpaceNotice>,
 }
 
 impl Host {
@@ -95,7 +96,23 @@ impl Hosts {
         configure: impl Fn(&mut Config),
     ) -> usize {
         let peer_urls = vec![url(&cluster.name)];
-        let new = || Ok(Bootstrap::NewCluster(cluster));
+        self.boot(disk, peer_urls, Bootstrap::NewCluster(cluster), configure)
+    }
+
+    /// Starts a member that the first host's cluster has added.
+    pub fn join(&mut self, address: &str, member_id: u64, configure: impl Fn(&mut Config)) -> usize {
+        let bootstrap = Bootstrap::Join { member_id, cluster_id: self.all[0].member().settings().cluster_id };
+        self.boot(Arc::new(SimDisk::new()), vec![url(address)], bootstrap, configure)
+    }
+
+    fn boot(
+        &mut self,
+        disk: Arc<dyn Disk>,
+        peer_urls: Vec<String>,
+        bootstrap: Bootstrap,
+        configure: impl Fn(&mut Config),
+    ) -> usize {
+        let new = || Ok(bootstrap);
         let opened =
             restart::open(&disk, &layout(), bolt::Options::default(), state::Options::default(), new)
                 .unwrap();
@@ -113,6 +130,7 @@ impl Hosts {
             disk_snapshots: 0,
             garbles_entries: false,
             comparisons: Vec::new(),
+            space_notices: Vec::new(),
         });
         self.all.len() - 1
     }
@@ -183,6 +201,7 @@ impl Hosts {
             Output::Request(request) => self.request(from, request),
             Output::Response(id, response) => self.respond(id, Some(response)),
             Output::AcceptClients => self.all[from].accepts_clients = true,
+            Output::Upkeep(upkeep::Event::Space(notice)) => self.all[from].space_notices.push(notice),
             Output::Upkeep(upkeep::Event::HashesCompared { compared, differing }) => {
                 self.all[from].comparisons.push((compared, differing));
             }

@@ -10,6 +10,7 @@ mod next_leader;
 mod repeats;
 mod restored;
 mod scrub;
+mod space;
 
 use cluster::{Cluster, FOLLOWER, LEADER};
 use proto::{

@@ -127,6 +127,7 @@ impl Fleet {
             replace_after_ms: Some(self.plan.replace_after / MS),
             election_ms: ELECTION / MS,
             release: boot::state_options().release,
+            quota_bytes: None,
         }
     }
 

@@ -73,6 +73,11 @@ impl Driver for SimDriver<'_, '_> {
             Output::Upkeep(upkeep::Event::Repair(progress)) => {
                 host.fault = host.files.advance(progress, host.clock.unix_ms(cx.now)).err().map(Into::into)
             }
+            Output::Upkeep(upkeep::Event::MeasureDisks) => {
+                let measured = upkeep::DiskSpace::measure(&*host.files.disk, &host.files.layout);
+                host.results.push_back(JobResult::DiskSpace(measured));
+            }
+            Output::Upkeep(upkeep::Event::Space(notice)) => notice.log(),
             Output::AcceptClients => host.is_serving = true,
             // The leader refuses a new member's proposals until it has applied that member's addition. This is
             // harmless, because the member proposes again.

@@ -129,6 +129,8 @@ pub const ROWS: &[Row] = &[
     row("quorate-repair", Kind::Bool, "true", Quorate, "Repair a damaged log or database from the other members. If false, a damaged member exits."),
     row("quorate-repairs-per-hour", Kind::Uint, "10", Quorate, "A member that is damaged again after this many repairs within an hour exits."),
     row("quorate-scrub-interval", Kind::Duration, "24h", Quorate, "How often the checksums of all database pages are verified on the disk; 0 for never.").unit("duration"),
+    row("quorate-disarm", Kind::Bool, "true", Quorate, "End this member's NOSPACE alarm when its database has been below 90 % of the quota for a minute."),
+    row("quorate-reclaim", Kind::Duration, "0s", Quorate, "Compact history older than this when the database nears its quota; 0 for never.").unit("duration"),
     row("config-file", Kind::Text, "", Hidden, "").unit("path").no_yaml(),
     row("version", Kind::Bool, "false", Hidden, "").no_yaml(),
     ignored("cluster-active-size"),

@@ -35,6 +35,7 @@ impl Shell {
                 observe::read(&self.metrics, &done, took);
                 JobResult::Read(done)
             }
+            Done::DiskSpace(measured) => JobResult::DiskSpace(measured),
             Done::Secret { ticket, result } => JobResult::Secret { ticket, result },
             Done::Purged(names) => {
                 notices::purged(&names);

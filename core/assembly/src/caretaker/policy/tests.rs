@@ -10,6 +10,7 @@ fn auto(size: usize) -> Auto {
         replace_after_ms: Some(300_000),
         election_ms: 1000,
         release: state::Options::default().release,
+        quota_bytes: None,
     }
 }
 

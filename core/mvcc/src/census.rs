@@ -1,0 +1,62 @@
+//! Measures which share of the stored rows is current data, and which share is history that a compaction could remove.
+//!
+//! The index does not know the sizes of rows, so a census reads them all. It reads in slices, each from the newest
+//! commit, because a commit that is held for long keeps freed pages from being reused. The result is an estimate if the
+//! rows change meanwhile.
+
+use crate::{Error, row};
+use backend::{Bucket, ReadTx, row_key::RowKey};
+use rustc_hash::{FxBuildHasher, FxHashMap};
+use std::hash::BuildHasher;
+
+/// About this many keys are tracked at most, which takes a few MB. Of a larger key space, a sample is tracked.
+const KEYS_MAX: usize = 200_000;
+
+#[derive(Debug, Default)]
+pub struct Census {
+    /// One key in this many is tracked.
+    stride: u64,
+    /// The bytes of each tracked key's newest row, by the hash of the key.
+    newest: FxHashMap<u64, usize>,
+    /// The bytes of all rows that were read.
+    all_bytes: u64,
+    /// The key of the row at which the next slice starts.
+    next: Vec<u8>,
+    is_complete: bool,
+}
+
+impl Census {
+    /// `keys` is the number of keys in the index.
+    pub fn new(keys: usize) -> Census {
+        Census { stride: (keys / KEYS_MAX + 1) as u64, ..Census::default() }
+    }
+
+    /// Reads about `bytes` of further rows.
+    pub fn read_slice(&mut self, root: &ReadTx, bytes: u64) -> Result<(), Error> {
+        let mut cursor = root.cursor(Bucket::Key.name())?;
+        cursor.seek(&self.next)?;
+        let end = self.all_bytes + bytes;
+        while let Some((key, value)) = cursor.next()? {
+            if self.all_bytes >= end {
+                self.next = key.to_vec();
+                return Ok(());
+            }
+            let row_bytes = key.len() + value.len();
+            self.all_bytes += row_bytes as u64;
+            let hash = FxBuildHasher.hash_one(row::user_key(&value));
+            if RowKey::decode(&key).is_none_or(|row| row.tombstone) {
+                self.newest.remove(&hash);
+            } else if hash.is_multiple_of(self.stride) {
+                self.newest.insert(hash, row_bytes);
+            }
+        }
+        self.is_complete = true;
+        Ok(())
+    }
+
+    /// The share of current data, from 0 to 1. Returns `None` until the last slice is read.
+    pub fn data_share(&self) -> Option<f64> {
+        let data_bytes = self.newest.values().sum::<usize>() as u64 * self.stride;
+        self.is_complete.then(|| (data_bytes as f64 / self.all_bytes.max(1) as f64).min(1.0))
+    }
+}

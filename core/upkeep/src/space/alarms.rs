@@ -1,0 +1,134 @@
+//! Ends NOSPACE alarms whose cause is gone, and reports those that nobody will end.
+//!
+//! Only a member knows the size of its own file, so it disarms only its own alarm. The leader disarms the alarms of
+//! members that the cluster does not have. A disarming that comes too early or too late does no harm: the next write
+//! over the quota raises the alarm again. CORRUPT alarms are left to the operator.
+
+use super::{SpaceNotice, notify};
+use crate::{
+    Context, Outputs, Response,
+    status::{self, Status},
+};
+use proto::etcdserverpb::AlarmType;
+use state::space::{NEARLY_FULL_PERCENT, reaches};
+use std::collections::BTreeMap;
+
+/// The longest wait before the alarm of a non-member is disarmed. Tools that test alarms raise and list such alarms.
+const NON_MEMBER_MS: u64 = 10_000;
+/// The time from the first sight of an alarm to the first check whether it will end. Operators often act before that.
+const FIRST_CHECK_MS: u64 = 10_000;
+/// The time between two such checks, each of which may log a line.
+const CHECK_INTERVAL_MS: u64 = 600_000;
+
+/// The reason why an alarm does not end by itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Obstacle {
+    GoMember,
+    SwitchedOff,
+    Unreachable,
+}
+
+impl Obstacle {
+    pub(super) fn reason(self) -> &'static str {
+        match self {
+            Obstacle::GoMember => "its member is Go etcd or an older Quorate",
+            Obstacle::SwitchedOff => "--quorate-disarm=false is set, or its member is an older Quorate",
+            Obstacle::Unreachable => "its member does not answer",
+        }
+    }
+
+    pub(super) fn action(self) -> &'static str {
+        match self {
+            Obstacle::GoMember => {
+                "run `etcdctl compact`, `etcdctl defrag --cluster` and `etcdctl alarm disarm`"
+            }
+            Obstacle::SwitchedOff => "run `etcdctl alarm disarm` when all databases have room",
+            Obstacle::Unreachable => "start or remove that member, or run `etcdctl alarm disarm`",
+        }
+    }
+}
+
+#[derive(Debug)]
+struct Alarm {
+    /// When this member proposes to disarm the alarm. `None` while it has no reason or no right to.
+    disarm_ms: Option<u64>,
+    check_ms: u64,
+    /// The token of the request that asks the alarm's member whether it disarms.
+    question: Option<u64>,
+}
+
+#[derive(Debug)]
+pub(super) struct Alarms {
+    disarm_after_ms: Option<u64>,
+    /// The active NOSPACE alarms, by member ID.
+    active: BTreeMap<u64, Alarm>,
+}
+
+impl Alarms {
+    pub fn new(disarm_after_ms: Option<u64>) -> Alarms {
+        Alarms { disarm_after_ms, active: BTreeMap::new() }
+    }
+
+    pub fn tick(&mut self, cx: &mut Context<'_>, out: &mut Outputs) {
+        let listed = cx.member.state().alarms().list(AlarmType::Nospace as i32);
+        self.active.retain(|id, _| listed.iter().any(|alarm| alarm.member_id == *id));
+        for id in listed.iter().map(|alarm| alarm.member_id) {
+            let new = Alarm { disarm_ms: None, check_ms: cx.now_ms + FIRST_CHECK_MS, question: None };
+            let alarm = self.active.entry(id).or_insert(new);
+            if let Some(after_ms) = self.disarm_after_ms {
+                alarm.disarm_if_due(id, after_ms, cx, out);
+            }
+            if cx.now_ms >= alarm.check_ms {
+                alarm.check(id, self.disarm_after_ms.is_some(), cx, out);
+            }
+        }
+    }
+
+    pub fn on_response(&mut self, token: u64, response: &Response, out: &mut Outputs) {
+        let Some((&id, _)) = self.active.iter().find(|(_, alarm)| alarm.question == Some(token)) else {
+            return;
+        };
+        let obstacle = match status::parse::<Status>(response) {
+            Some(status) if status.member_id == id && status.disarms => return,
+            Some(status) if status.member_id == id => Obstacle::SwitchedOff,
+            _ if response.as_ref().is_ok_and(|response| response.status == 404) => Obstacle::GoMember,
+            _ => Obstacle::Unreachable,
+        };
+        notify(SpaceNotice::AlarmStays { id, obstacle }, out);
+    }
+}
+
+impl Alarm {
+    fn disarm_if_due(&mut self, id: u64, after_ms: u64, cx: &mut Context<'_>, out: &mut Outputs) {
+        let (settings, state) = (cx.member.settings(), cx.member.state());
+        let is_member = state.members().get(id).is_some();
+        let (may_disarm, wait_ms) = if id == settings.member_id {
+            (!reaches(state.root().size(), NEARLY_FULL_PERCENT, settings.quota_bytes), after_ms)
+        } else {
+            (!is_member && cx.member.is_settled_leader(), after_ms.min(NON_MEMBER_MS))
+        };
+        self.disarm_ms = may_disarm.then(|| self.disarm_ms.unwrap_or(cx.now_ms + wait_ms));
+        if self.disarm_ms.is_some_and(|due_ms| cx.now_ms >= due_ms)
+            && cx.member.consensus().status().leader != 0
+        {
+            // The proposal may be lost.
+            self.disarm_ms = Some(cx.now_ms + settings.request_timeout_ms);
+            cx.member.disarm_no_space(id);
+            notify(SpaceNotice::Disarming { id, is_member }, out);
+        }
+    }
+
+    fn check(&mut self, id: u64, disarms: bool, cx: &Context<'_>, out: &mut Outputs) {
+        self.check_ms = cx.now_ms + CHECK_INTERVAL_MS;
+        let settings = cx.member.settings();
+        match cx.member.state().members().get(id).filter(|_| id != settings.member_id) {
+            Some(peer) => {
+                let timeout_ms = settings.request_timeout_ms;
+                self.question =
+                    Some(status::get(&peer.peer_urls, status::PATH, String::new(), timeout_ms, cx, out));
+            }
+            None if disarms => {}
+            None => notify(SpaceNotice::AlarmStays { id, obstacle: Obstacle::SwitchedOff }, out),
+        }
+    }
+}
