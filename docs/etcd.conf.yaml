@@ -28,6 +28,8 @@ election-timeout: 1000
 # Keeps one hour of history. Leave both out under Kubernetes, which compacts by itself.
 auto-compaction-mode: periodic
 auto-compaction-retention: 1h
+# Under Kubernetes, set this in their place. It compacts older history when the database nears its quota.
+# quorate-reclaim: 5m
 
 # 8 GiB. The default is 2 GiB.
 quota-backend-bytes: 8589934592

@@ -78,6 +78,18 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The database of {{ $labels.instance }} is above 90 % of its quota. At 100 %, writes fail.
+      - alert: EtcdDiskFillingUp
+        expr: min by (job, instance) (quorate_disk_free_bytes{job="etcd"} / (quorate_disk_size_bytes > 0)) <= 0.1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: At most 10 % of the disk of {{ $labels.instance }} is free.
+      - alert: EtcdDiskNearlyFull
+        expr: min by (job, instance) (quorate_disk_free_bytes{job="etcd"} / (quorate_disk_size_bytes > 0)) <= 0.05
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: At most 5 % of the disk of {{ $labels.instance }} is free. The member exits when a write fails.
       - alert: EtcdFileDescriptorsLow
         expr: process_open_fds{job="etcd"} / process_max_fds > 0.8
         for: 10m

@@ -62,6 +62,8 @@ spec:
             - /usr/local/bin/etcd
             - --initial-cluster-state=auto
             - --quorate-cluster-size=3
+            # When the database nears its quota, history older than this is compacted.
+            - --quorate-reclaim=5m
             - --quorate-peers-dns=http://etcd-peers.$(NAMESPACE).svc:2380
             - --initial-cluster-token=etcd.$(NAMESPACE)
             - --data-dir=/var/lib/etcd/data

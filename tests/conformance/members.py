@@ -48,7 +48,8 @@ class Certificates:
 class Members:
     """`programs` is a directory with `etcd` and `etcdctl`; six ports are used from `port` on."""
 
-    def __init__(self, programs, port, directory):
+    def __init__(self, programs, port, directory, flags=()):
+        self.flags = flags
         self.tool, self.directory, self.certificates = os.path.join(programs, "etcdctl"), directory, Certificates(directory)
         self.clients = [f"127.0.0.1:{port + 2 * n}" for n in range(3)]
         self.peers = [f"http://127.0.0.1:{port + 2 * n + 1}" for n in range(3)]
@@ -67,7 +68,7 @@ class Members:
                  "--listen-peer-urls", self.peers[n], "--initial-advertise-peer-urls", self.peers[n],
                  "--initial-cluster", ",".join(f"m{n}={url}" for n, url in enumerate(self.peers)),
                  "--cert-file", path("server.crt"), "--key-file", path("server.key"),
-                 "--client-cert-auth", "--trusted-ca-file", path("ca.crt")],
+                 "--client-cert-auth", "--trusted-ca-file", path("ca.crt"), *self.flags],
                 stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
     def stop(self, n):

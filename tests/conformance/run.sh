@@ -251,8 +251,10 @@ clients() {
         && timeout 600 micromamba create -q -y -p "$logs/kubernetes-programs" -c conda-forge kubernetes-server=1.34.3 \
             >"$logs/kubernetes-install.log" 2>&1; then
         step kubernetes 600 python3 "$here/kubernetes/kubernetes.py" "$oracle" "$bin" "$logs/kubernetes-programs/bin" "$port" '{}'
+        step kubernetes-full 900 python3 "$here/kubernetes/full.py" "$bin" "$logs/kubernetes-programs/bin" "$port" '{}'
     else
         skip kubernetes "no Go etcd, no OpenSSL, no Python, or no micromamba that has Kubernetes"
+        skip kubernetes-full "as for kubernetes"
     fi
     # Patroni elects the PostgreSQL primary through the cluster.
     if [ -d "$logs/venv" ] && have openssl && install pg_lsclusters postgresql; then

@@ -155,6 +155,27 @@ tests:
           - exp_labels: {severity: warning, instance: a}
             exp_annotations: {summary: "The 99th percentile of log syncs on a is 1.0 s."}
 
+  - name: one disk fills up, and another has no known size
+    interval: 1m
+    input_series:
+      - {series: 'quorate_disk_free_bytes{job="etcd", instance="a", disk="wal"}', values: 11x9 9x9 4x9}
+      - {series: 'quorate_disk_size_bytes{job="etcd", instance="a", disk="wal"}', values: 100x29}
+      - {series: 'quorate_disk_free_bytes{job="etcd", instance="b", disk="wal"}', values: 0x29}
+      - {series: 'quorate_disk_size_bytes{job="etcd", instance="b", disk="wal"}', values: 0x29}
+    alert_rule_test:
+      - {eval_time: 14m, alertname: EtcdDiskFillingUp, exp_alerts: []}
+      - eval_time: 15m
+        alertname: EtcdDiskFillingUp
+        exp_alerts:
+          - exp_labels: {severity: warning, job: etcd, instance: a}
+            exp_annotations: {summary: "At most 10 % of the disk of a is free."}
+      - {eval_time: 20m, alertname: EtcdDiskNearlyFull, exp_alerts: []}
+      - eval_time: 21m
+        alertname: EtcdDiskNearlyFull
+        exp_alerts:
+          - exp_labels: {severity: critical, job: etcd, instance: a}
+            exp_annotations: {summary: "At most 5 % of the disk of a is free. The member exits when a write fails."}
+
   - name: the database and the descriptors approach their limits
     interval: 1m
     input_series:
