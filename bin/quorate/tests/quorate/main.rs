@@ -2,6 +2,7 @@
 
 mod cloned;
 mod cluster;
+mod quota;
 mod recover;
 mod repair;
 mod stoppable;
