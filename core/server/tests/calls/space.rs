@@ -110,7 +110,9 @@ fn no_alarm_ends_if_disarming_is_switched_off() {
     hosts.pass_seconds(70);
     assert_eq!(alarms(&hosts.all[0]), [7, follower]);
     let stays = [7, follower].map(|id| SpaceNotice::AlarmStays { id, obstacle: Obstacle::SwitchedOff });
-    assert!(hosts.all.iter().all(|host| host.space_notices == stays));
+    for Host { space_notices, .. } in &hosts.all {
+        assert!(space_notices.len() == 2 && stays.iter().all(|notice| space_notices.contains(notice)));
+    }
 }
 
 #[test]
