@@ -28,6 +28,19 @@ pub enum Reason {
     FullDisk,
 }
 
+impl Reason {
+    pub const ALL: [Reason; 3] = [Reason::SlowLog, Reason::HungDatabase, Reason::FullDisk];
+
+    /// The value of a metric's label.
+    pub fn label(self) -> &'static str {
+        match self {
+            Reason::SlowLog => "slow-log",
+            Reason::HungDatabase => "hung-database",
+            Reason::FullDisk => "full-disk",
+        }
+    }
+}
+
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {

@@ -67,6 +67,13 @@ pub fn space(metrics: &Metrics, space: &upkeep::Space, member: &Member, now_ms: 
     }
 }
 
+pub fn handovers(metrics: &Metrics, handover: &upkeep::Handover) {
+    raise(&metrics.handovers.with([]), handover.attempts());
+    for reason in upkeep::Reason::ALL {
+        metrics.unfit_to_lead.with([reason.label()]).set(i64::from(handover.reason() == Some(reason)));
+    }
+}
+
 /// Updates the metrics of client calls. `slow_applies` is the number of main loop iterations that were slow to apply
 /// their entries.
 pub fn calls(metrics: &Metrics, api: &Api, slow_applies: u64) {

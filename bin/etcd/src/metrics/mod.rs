@@ -161,6 +161,8 @@ families! {
     db_full_in: Labelled<Gauge, 0> = labelled("quorate_db_full_in_seconds", "Time until the database reaches its quota at the current growth, if nothing is compacted; -1 without growth.", []),
     disk_free_bytes: Labelled<Gauge, 1> = labelled("quorate_disk_free_bytes", "Free bytes on the disk of the WAL or of the database.", ["disk"]),
     disk_size_bytes: Labelled<Gauge, 1> = labelled("quorate_disk_size_bytes", "Size of the disk of the WAL or of the database; 0 if it is unknown.", ["disk"]),
+    unfit_to_lead: Labelled<Gauge, 1> = labelled("quorate_unfit_to_lead", "1 while this member's disk makes it leave the leadership to others.", ["reason"]),
+    handovers: Labelled<Counter, 0> = labelled("quorate_leader_handovers_total", "Transfers of the leadership that this member has begun because of its disk.", []),
     no_leader: Labelled<Gauge, 1> = labelled("quorate_no_leader_info", "1 while this member reports that it has no leader.", ["reason"]),
     repairing: Labelled<Gauge, 2> = labelled("quorate_member_repairing", "1 for each member, this one or another, that is repairing damaged data.", ["member_id", "step"]),
     last_repair: Labelled<Gauge, 0> = labelled("quorate_last_repair_timestamp_seconds", "When this process finished the repair of its damaged data, in seconds since 1970; 0 if it has made none.", []),

@@ -221,6 +221,7 @@ impl Driver for Shell {
         observe::space(metrics, server.upkeep().space(), server.member(), self.clock.now_ms());
         auto::observe(server.caretaker(), metrics);
         damage::observe(server, metrics);
+        observe::handovers(metrics, server.upkeep().handover());
         observe::calls(metrics, server.api(), self.timer.slow_applies);
         for (call, origin, request) in clients.http.drain(..) {
             let later = clients.web.request((call, &origin), &request, config, metrics, server);

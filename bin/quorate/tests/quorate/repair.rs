@@ -17,7 +17,8 @@ fn filled(name: &str, size: usize) -> Cluster {
     cluster.expect(&format!("put key {VALUE} @1"), 0, "OK");
     for n in 1..=size {
         cluster.expect(&format!("put later {n} @{n}"), 0, "OK");
-        cluster.expect(&format!("defrag @{n}"), 0, "Finished");
+        // A backup waits until the database file has all applied entries.
+        cluster.expect(&format!("snapshot save backup-{n} @{n}"), 0, "saved");
     }
     cluster
 }

@@ -130,8 +130,8 @@ impl Member {
     /// Hands the committer the sealed batches whose entries the log has.
     pub(super) fn release_batches(&mut self, out: &mut Outputs) {
         let persisted = self.consensus.node().persisted_index();
-        while let Some((_, batch)) = self.batches.unlogged.pop_front_if(|(index, _)| *index <= persisted) {
-            out.commit.push(batch);
+        while self.batches.unlogged.front().is_some_and(|(index, _)| *index <= persisted) {
+            out.commit.extend(self.batches.unlogged.pop_front().map(|(_, batch)| batch));
         }
     }
 

@@ -549,4 +549,6 @@ impl Node {
 }
 
 #[cfg(test)]
+mod disk_tests;
+#[cfg(test)]
 mod tests;

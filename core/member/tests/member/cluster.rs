@@ -1,5 +1,6 @@
 //! Three-member tests: forwarding, snapshots, leadership and versions.
 
+mod slow_disks;
 mod stalls;
 
 use super::{Fault, Settings, SimDisk, TURNS_MAX, World, events, from_the_first, layout};

@@ -38,8 +38,9 @@ const UNSUPPORTED: &str = "unsupported stream type";
 #[derive(Default)]
 pub(super) struct Readers {
     schedules: BTreeMap<(u64, StreamKind), DialSchedule>,
-    /// The streams that have closed and are not open again. A report of the member's death removes them.
-    lost: BTreeSet<(u64, StreamKind)>,
+    open: BTreeSet<(u64, StreamKind)>,
+    /// The members that have closed a stream, and whose end has not been reported since.
+    closed: BTreeSet<u64>,
 }
 
 struct DialSchedule {
@@ -68,7 +69,8 @@ impl Readers {
 
     pub(super) fn remove(&mut self, id: u64) {
         self.schedules.retain(|(peer, _), _| *peer != id);
-        self.lost.retain(|(peer, _)| *peer != id);
+        self.open.retain(|(peer, _)| *peer != id);
+        self.closed.remove(&id);
     }
 
     pub(super) fn dial_due(&mut self, cx: &mut Context) {
@@ -94,7 +96,7 @@ impl Readers {
         match advance(cx, key, &mut reading) {
             Step::Wait => {
                 if matches!(reading.state, StreamState::Open { .. }) {
-                    self.lost.remove(&(reading.peer, reading.kind));
+                    self.open.insert((reading.peer, reading.kind));
                 }
                 cx.connections[key].role = Role::Reading(reading);
                 return true;
@@ -118,7 +120,8 @@ impl Readers {
             "remote-peer-id":% = hex(id), error:% = reason;
             "lost TCP streaming connection with remote peer"
         );
-        self.lost.insert((id, kind));
+        self.open.remove(&(id, kind));
+        self.closed.insert(id);
         if *reason != CloseReason::Eof {
             cx.peers.deactivate(&mut cx.outbox, id, kind.name(), "read", &reason.to_string());
         }
@@ -135,8 +138,8 @@ impl Readers {
         error: &str,
     ) {
         cx.peers.endpoint_failed(id, endpoint);
-        if error.ends_with(REFUSED) && StreamKind::ALL.iter().all(|kind| self.lost.contains(&(id, *kind))) {
-            self.lost.retain(|(peer, _)| *peer != id);
+        let is_connected = StreamKind::ALL.iter().any(|kind| self.open.contains(&(id, *kind)));
+        if error.ends_with(REFUSED) && !is_connected && self.closed.remove(&id) {
             cx.outbox.push(Event::Refused(id));
         }
         if error != UNSUPPORTED {

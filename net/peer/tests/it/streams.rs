@@ -151,6 +151,16 @@ fn a_stopped_member_is_reported_unreachable() {
     member.wait("an unreachable peer", |event| matches!(event, Event::Unreachable(2)).then_some(()));
 }
 
+#[test]
+fn the_end_of_a_connected_member_is_reported() {
+    let (first, second) = (Member::start(1), Member::start(2));
+    first.add_peer(&second);
+    second.add_peer(&first);
+    first.wait_active(2);
+    drop(second);
+    first.wait("the refusal", |event| matches!(event, Event::Refused(2)).then_some(()));
+}
+
 /// The second URL of a member is tried when the first fails.
 #[test]
 fn the_next_url_is_tried_after_a_failure() {

@@ -42,7 +42,7 @@ impl Pace {
         if self.outrun_ticks > 0 && self.is_outrun() == Some(false) {
             self.outrun_ticks = 0;
         }
-        while self.jobs.pop_front_if(|job| job.number <= number).is_some() {}
+        self.jobs.drain(..self.jobs.partition_point(|job| job.number <= number));
     }
 
     pub fn tick(&mut self, commit: u64) {

@@ -46,18 +46,11 @@ fn a_single_node_elects_itself_and_commits_only_what_is_persisted() {
 
 /// Delivers messages between nodes 1, 2, … until all are quiet, persisting and applying at once.
 fn exchange(nodes: &mut [Node]) {
-    exchange_while(nodes, |_| true);
-}
-
-/// Like `exchange`, but a node persists only if `disk_works` returns true for its ID.
-fn exchange_while(nodes: &mut [Node], disk_works: impl Fn(u64) -> bool) {
     loop {
         let mut sent = Vec::new();
         for node in nodes.iter_mut() {
             while let Some(output) = node.poll() {
-                if let Some(job) = output.persist
-                    && disk_works(node.raw.raft.id)
-                {
+                if let Some(job) = output.persist {
                     node.persisted(job.number);
                 }
                 if let Some(last) = output.committed.last() {
@@ -157,34 +150,6 @@ fn a_leader_that_is_removed_may_still_persist() {
     nodes[0].persisted(job.number);
     exchange(&mut nodes);
     assert!(!nodes[0].propose(vec![Bytes::from_static(b"y")]));
-}
-
-/// Without the transfer, the leader's heartbeats would prevent an election although the leader cannot complete writes.
-#[test]
-fn a_leader_whose_disk_hangs_transfers_leadership() {
-    let mut nodes = [1, 2].map(|id| {
-        let config = NodeConfig { id, election_ticks: 10, pre_vote: true, seed: id };
-        let conf_state = raftpb::ConfState::simple(vec![1, 2], vec![]);
-        Node::new(&config, NodeLog { conf_state, ..NodeLog::default() }).unwrap()
-    });
-    (0..20).for_each(|_| nodes[0].tick());
-    exchange(&mut nodes);
-    assert!(nodes[0].propose(vec![Bytes::from_static(b"x")]));
-    let output = nodes[0].poll().unwrap();
-    assert!(output.persist.is_some());
-    output.messages.iter().for_each(|message| nodes[1].step(message).unwrap());
-    let mut ticks = 0;
-    while nodes[0].status().role == Role::Leader {
-        nodes[0].tick();
-        exchange_while(&mut nodes, |id| id != 1);
-        ticks += 1;
-    }
-    // The transfer may take one more tick, because the raft crate resets `recent_active` at each election timeout.
-    assert!((10..=11).contains(&ticks), "{ticks}");
-    // Let the old leader's disk recover: its vote for the new leader must be persisted before it is sent.
-    nodes[0].persisted(u64::MAX);
-    exchange(&mut nodes);
-    assert_eq!(nodes.map(|node| node.status().leader), [2, 2]);
 }
 
 /// The leader must not keep streaming entries to a peer whose responses are lost.

@@ -1,0 +1,241 @@
+//! Tests of nodes with slow logs, and of the election after a leader's death.
+
+use super::*;
+
+const TIMEOUT: u64 = 10;
+const HANGS: u64 = u64::MAX / 2;
+
+struct Host {
+    node: Node,
+    sync_ticks: u64,
+    /// The last job of the sync in progress, and the tick at which the sync ends.
+    syncing: Option<(u64, u64)>,
+    queued: Option<u64>,
+    applied: u64,
+    is_down: bool,
+}
+
+impl Host {
+    fn sync(&mut self, now: u64) {
+        for _ in 0..2 {
+            if self.syncing.is_none() {
+                self.syncing = self.queued.take().map(|job| (job, now + self.sync_ticks));
+            }
+            if let Some((job, _)) = self.syncing.take_if(|(_, end)| *end <= now) {
+                self.node.persisted(job);
+            }
+        }
+    }
+
+    fn run(&mut self, now: u64, sent: &mut Vec<raftpb::Message>) {
+        self.sync(now);
+        while let Some(output) = self.node.poll() {
+            self.queued = output.persist.map(|job| job.number).or(self.queued);
+            for entry in output.committed {
+                assert_eq!(entry.index(), self.applied + 1, "each entry is handed out once");
+                self.applied += 1;
+                self.node.applied(self.applied);
+            }
+            sent.extend(output.messages);
+            self.sync(now);
+        }
+    }
+}
+
+struct Group {
+    hosts: Vec<Host>,
+    now: u64,
+}
+
+impl Group {
+    /// Voters 1 to `voters`, of which 1 leads.
+    fn new(voters: u64, seed: u64) -> Group {
+        let host = |id| {
+            let config =
+                NodeConfig { id, election_ticks: TIMEOUT as usize, pre_vote: true, seed: seed * 16 + id * 2 };
+            let conf_state = raftpb::ConfState::simple((1..=voters).collect(), vec![]);
+            let node = Node::new(&config, NodeLog { conf_state, ..NodeLog::default() }).unwrap();
+            Host { node, sync_ticks: 0, syncing: None, queued: None, applied: 0, is_down: false }
+        };
+        let mut group = Group { hosts: (1..=voters).map(host).collect(), now: 0 };
+        group.node(1).campaign();
+        group.settle();
+        group
+    }
+
+    fn host(&mut self, id: u64) -> &mut Host {
+        &mut self.hosts[id as usize - 1]
+    }
+
+    fn node(&mut self, id: u64) -> &mut Node {
+        &mut self.host(id).node
+    }
+
+    /// Delivers messages until all nodes are quiet. No time passes.
+    fn settle(&mut self) {
+        for _ in 0..1000 {
+            let mut sent = Vec::new();
+            self.hosts.iter_mut().filter(|host| !host.is_down).for_each(|host| host.run(self.now, &mut sent));
+            if sent.is_empty() {
+                return;
+            }
+            sent.retain(|message| !self.host(message.to()).is_down);
+            sent.iter().for_each(|message| self.node(message.to()).step(message).unwrap());
+        }
+        panic!("the nodes find no rest");
+    }
+
+    fn pass(&mut self, ticks: u64) {
+        for _ in 0..ticks {
+            self.now += 1;
+            self.hosts.iter_mut().filter(|host| !host.is_down).for_each(|host| host.node.tick());
+            self.settle();
+        }
+    }
+
+    fn write(&mut self, id: u64) {
+        assert!(self.node(id).propose(vec![Bytes::from_static(b"x")]));
+        self.settle();
+    }
+
+    /// The ID and term of the running leader.
+    fn leader(&self) -> Option<(u64, u64)> {
+        let statuses = self.hosts.iter().filter(|host| !host.is_down).map(|host| host.node.status());
+        statuses
+            .filter(|status| status.role == Role::Leader)
+            .map(|status| (status.leader, status.term))
+            .next()
+    }
+}
+
+#[test]
+fn equally_slow_logs_are_not_outrun() {
+    let mut group = Group::new(3, 0);
+    group.hosts.iter_mut().for_each(|host| host.sync_ticks = 25);
+    for _ in 0..100 {
+        group.write(1);
+        group.pass(3);
+        assert!(group.hosts.iter().all(|host| host.node.outrun_ticks() == 0));
+    }
+    assert_eq!(group.leader(), Some((1, 1)));
+    assert!(group.hosts.iter().all(|host| host.applied > 60));
+}
+
+#[test]
+fn syncs_longer_than_the_election_timeout_still_elect_a_leader() {
+    for seed in 0..20 {
+        let mut group = Group::new(3, seed);
+        (group.host(2).sync_ticks, group.host(3).sync_ticks, group.host(1).is_down) = (25, 20, true);
+        group.pass(20 * TIMEOUT);
+        let leader = group.leader().expect("a leader");
+        group.write(leader.0);
+        group.pass(10 * TIMEOUT);
+        assert_eq!((group.leader(), group.host(leader.0).applied), (Some(leader), 3), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_candidate_wins_only_when_its_own_vote_is_durable() {
+    let mut group = Group::new(3, 0);
+    group.host(2).sync_ticks = 3;
+    group.node(1).transfer_leader(2);
+    group.settle();
+    assert_eq!((group.node(3).status().vote, group.leader()), (2, None));
+    group.pass(3);
+    assert_eq!(group.leader(), Some((2, 2)));
+}
+
+#[test]
+fn committed_entries_do_not_wait_for_a_slow_log() {
+    for slow in [1, 2] {
+        let mut group = Group::new(3, 0);
+        group.host(slow).sync_ticks = 7;
+        group.write(1);
+        group.pass(2);
+        group.write(1);
+        let host = group.host(slow);
+        assert_eq!((host.applied, host.node.applied_index(), host.node.persisted_index()), (3, 1, 1));
+        host.node.compact(3, &raftpb::Snapshot::default());
+        assert!(host.node.entry(2).is_some(), "the window keeps what the log lacks");
+        group.pass(14);
+        assert_eq!(group.node(slow).applied_index(), 3);
+
+        assert!(group.node(slow).outrun_ticks() > 0);
+        group.host(slow).sync_ticks = 0;
+        group.write(1);
+        assert_eq!(group.node(slow).outrun_ticks(), 0);
+    }
+}
+
+#[test]
+fn a_hung_log_is_no_copy_and_holds_back_a_membership_change() {
+    let mut group = Group::new(3, 0);
+    (group.host(1).sync_ticks, group.host(3).is_down) = (HANGS, true);
+    group.write(1);
+    group.pass(5);
+    assert_eq!((group.host(1).applied, group.node(1).outrun_ticks()), (1, 0));
+    group.host(3).is_down = false;
+    assert!(group.node(1).propose_conf_change(&raftpb::ConfChange::default()));
+    group.write(1);
+    group.pass(5);
+    assert_eq!((group.host(1).applied, group.host(2).applied), (2, 4));
+}
+
+#[test]
+fn a_reluctant_or_lagging_voter_is_no_successor() {
+    let mut group = Group::new(5, 0);
+    group.node(2).set_reluctant(true);
+    group.host(3).sync_ticks = HANGS;
+    group.write(1);
+    group.pass(1);
+    assert_eq!(group.node(1).successors(), [4, 5]);
+    group.node(2).set_reluctant(false);
+    group.pass(1);
+    assert_eq!(group.node(1).successors(), [2, 4, 5]);
+}
+
+#[test]
+fn a_reluctant_voter_wins_only_if_no_other_can() {
+    for (seed, has_longest_log) in (0..20).flat_map(|seed| [(seed, false), (seed, true)]) {
+        let mut group = Group::new(3, seed);
+        group.node(2).set_reluctant(true);
+        group.host(3).is_down = has_longest_log;
+        group.write(1);
+        (group.host(1).is_down, group.host(3).is_down) = (true, false);
+        group.pass(5 * TIMEOUT);
+        assert_eq!(group.leader(), Some((if has_longest_log { 2 } else { 3 }, 2)), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_dead_leader_is_replaced_without_a_tick_or_a_split_vote() {
+    for order in [[2, 3], [3, 2]] {
+        for (lagging, at_once) in
+            [None, Some(2), Some(3)].into_iter().flat_map(|id| [(id, false), (id, true)])
+        {
+            let mut group = Group::new(3, 0);
+            lagging.into_iter().for_each(|id| group.host(id).is_down = true);
+            group.write(1);
+            (1..=3).for_each(|id| group.host(id).is_down = id == 1);
+            group.node(order[0]).peer_died(1);
+            if !at_once {
+                group.settle();
+                assert_eq!(group.leader(), None, "one follower is no majority");
+            }
+            group.node(order[1]).peer_died(1);
+            group.settle();
+            let successor = if lagging == Some(2) { 3 } else { 2 };
+            assert_eq!(group.leader(), Some((successor, 2)), "{order:?} {lagging:?} {at_once}");
+        }
+    }
+}
+
+#[test]
+fn a_minority_that_is_refused_does_not_depose_the_leader() {
+    let mut group = Group::new(5, 0);
+    [2, 3].into_iter().for_each(|id| group.node(id).peer_died(1));
+    group.node(4).peer_died(5);
+    group.settle();
+    group.pass(3 * TIMEOUT);
+    assert!(group.hosts.iter().all(|host| (host.node.status().leader, host.node.status().term) == (1, 1)));
+}
