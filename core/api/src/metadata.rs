@@ -19,12 +19,14 @@ pub fn client_version(metadata: &Metadata) -> Option<&[u8]> {
     first(metadata, "client-api-version").map(|version| &version[..])
 }
 
-/// Refuses a call that requires a leader while there is none.
+/// Refuses a call that requires a leader while there is none. As in etcd, a dead leader still counts for an election
+/// timeout. Its clients reconnect at once, and Go's client ends a watch for good on this error.
 pub fn check_leader(metadata: &Metadata, member: &Member) -> Result<(), Status> {
     if metadata.headers.is_empty() {
         return Ok(());
     }
-    if requires_leader(metadata) && member.consensus().status().leader == 0 {
+    let consensus = member.consensus();
+    if requires_leader(metadata) && consensus.status().leader == 0 && !consensus.node().expects_successor() {
         return Err(status::no_leader());
     }
     Ok(())

@@ -83,11 +83,14 @@ impl Cluster {
 
     /// Starts a call with the client certificate of `user`.
     pub fn send(&mut self, to: usize, user: &str, name: &str, body: Vec<u8>) -> CallId {
+        self.send_with(to, Metadata { common_name: Some(user.into()), ..Metadata::default() }, name, body)
+    }
+
+    pub fn send_with(&mut self, to: usize, metadata: Metadata, name: &str, body: Vec<u8>) -> CallId {
         self.calls += 1;
         let (id, body) = (CallId { connection: 1, stream: self.calls }, body.into());
         let methods = api::table();
         let method = methods.iter().position(|method| method.path.ends_with(&format!("/{name}"))).unwrap();
-        let metadata = Metadata { common_name: Some(user.into()), ..Metadata::default() };
         let events = match methods[method].client_stream {
             true => vec![Event::Open { id, method, metadata }, Event::Message { id, body }],
             false => vec![Event::Call { id, method, metadata, body }],

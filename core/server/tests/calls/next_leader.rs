@@ -1,8 +1,9 @@
 //! Calls that wait for a silent leader, and continue under the next one without a timer.
 
 use crate::cluster::{Cluster, FOLLOWER, LEADER};
-use call::CallId;
+use call::{CallId, Metadata};
 use proto::{Message, etcdserverpb as pb, v3electionpb::LeaderRequest};
+use server::PeerEvent;
 
 const LEASE: i64 = 7;
 const THIRD: usize = 2;
@@ -81,6 +82,27 @@ fn a_read_without_a_next_leader_ends_at_its_deadline() {
     let range = pb::RangeRequest { key: "k".into(), ..Default::default() };
     let call = cluster.send(FOLLOWER, "root", "Range", range.encode_to_vec());
     assert_eq!(cluster.response::<()>(call).unwrap_err(), "etcdserver: request timed out");
+}
+
+#[test]
+fn a_call_that_requires_a_leader_is_refused_only_an_election_timeout_after_its_death() {
+    let mut cluster = Cluster::start();
+    cluster.follower_is_cut_off = true;
+    let leader = cluster.processes[LEADER].server.member().settings().member_id;
+    cluster.processes[FOLLOWER].driver.peer_events.push(PeerEvent::Refused(leader));
+    cluster.run();
+    assert_eq!(cluster.processes[FOLLOWER].server.member().consensus().status().leader, 0);
+    let read = |cluster: &mut Cluster| {
+        let headers = vec![("hasleader".into(), "true".into())].into();
+        let range = pb::RangeRequest { key: "k".into(), serializable: true, ..Default::default() };
+        let metadata = Metadata { headers, ..Metadata::default() };
+        let call = cluster.send_with(FOLLOWER, metadata, "Range", range.encode_to_vec());
+        cluster.response::<()>(call)
+    };
+    assert_eq!(read(&mut cluster), Ok(()));
+    cluster.turn_ms = 10;
+    (0..25).for_each(|_| cluster.run());
+    assert_eq!(read(&mut cluster).unwrap_err(), "etcdserver: no leader");
 }
 
 #[test]

@@ -133,6 +133,11 @@ impl Node {
         }
     }
 
+    /// True for an election timeout after this node has had proof of its leader's death.
+    pub fn expects_successor(&self) -> bool {
+        self.election.succession_ticks > 0
+    }
+
     /// Looks at a validated message. Returns false if raft must not see it now.
     pub(super) fn passes_election(&mut self, message: &Message) -> bool {
         let raft = &self.raw.raft;
@@ -184,9 +189,7 @@ impl Node {
 
     fn is_rival(&self, request: &Message) -> bool {
         let raft = &self.raw.raft;
-        self.election.succession_ticks > 0
-            && raft.state == StateRole::PreCandidate
-            && request.term == raft.term + 1
+        self.expects_successor() && raft.state == StateRole::PreCandidate && request.term == raft.term + 1
     }
 
     /// Ends this node's own campaign if the rival comes first.
