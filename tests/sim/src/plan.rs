@@ -13,7 +13,7 @@ use seeded::Rng;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FaultKind {
-    /// A process is killed, and its writes survive.
+    /// A process is killed, and its writes survive. Its host refuses connections.
     Kill,
     /// A machine loses power; unsynced writes are lost or torn.
     PowerLoss,
@@ -45,10 +45,12 @@ pub enum FaultKind {
     /// One machine is cut off long enough for its member to end all streams opened with `hasleader`. No other fault
     /// starts meanwhile.
     LongIsolation,
+    /// Some members are refused a connection to the leader, although it runs.
+    FalseRefusal,
 }
 
 impl FaultKind {
-    pub const ALL: [FaultKind; 16] = [
+    pub const ALL: [FaultKind; 17] = [
         FaultKind::Kill,
         FaultKind::PowerLoss,
         FaultKind::PowerLossEverywhere,
@@ -65,6 +67,7 @@ impl FaultKind {
         FaultKind::LinkQuality,
         FaultKind::Shutdown,
         FaultKind::LongIsolation,
+        FaultKind::FalseRefusal,
     ];
 }
 
@@ -233,7 +236,7 @@ impl Plan {
                 self.lies = vec![Lie::ZeroedSector];
             }
             Bug::RepeatedProposal => (self.initial_members, self.link_quality.repeated_permille) = (3, 20),
-            Bug::SkippedSync | Bug::AppliedTwice | Bug::StaleLeaseExpiry => {}
+            Bug::SkippedSync | Bug::HandoverByLogAlone | Bug::AppliedTwice | Bug::StaleLeaseExpiry => {}
         }
     }
 

@@ -50,10 +50,13 @@ pub enum Bug {
     RepeatedProposal,
     /// A member promises to honor the term tags of proposals, but appends and forwards them in any term.
     IgnoredTermTag,
+    /// A leader hands over when its log has finished no sync for an election timeout, whatever the other disks do, and
+    /// never for a hung database. Only liveness runs can find this.
+    HandoverByLogAlone,
 }
 
 impl Bug {
-    pub const ALL: [Bug; 17] = [
+    pub const ALL: [Bug; 18] = [
         Bug::SkippedSync,
         Bug::ReusedReadContext,
         Bug::LostVote,
@@ -71,6 +74,7 @@ impl Bug {
         Bug::MarkClearedEarly,
         Bug::RepeatedProposal,
         Bug::IgnoredTermTag,
+        Bug::HandoverByLogAlone,
     ];
 }
 
@@ -83,6 +87,10 @@ pub struct Plant {
     context: Option<bytes::Bytes>,
     /// Lease IDs and deadlines, saved while this member was the leader.
     deadlines: Vec<(i64, u64)>,
+    /// The last durable entry, and the time since which the log has been waiting to store a later one.
+    log_wait: (u64, u64),
+    /// True if the bug has begun the current hand-over.
+    hands_over: bool,
 }
 
 impl Plant {
@@ -162,6 +170,32 @@ impl Plant {
         batch
     }
 
+    /// True if the message never leaves the process.
+    pub fn withholds(&self, message: &raftpb::Message) -> bool {
+        self.bug == Some(Bug::HandoverByLogAlone)
+            && message.r#type() == raftpb::MessageType::MsgTimeoutNow
+            && !self.hands_over
+    }
+
+    fn hand_over_by_log_alone(&mut self, member: &mut Member, now_ms: u64) {
+        member.node_mut().set_reluctant(false);
+        let (node, settings) = (member.consensus().node(), member.settings());
+        if node.log_wait_ticks() == 0 || node.persisted_index() != self.log_wait.0 {
+            self.log_wait = (node.persisted_index(), now_ms);
+        }
+        self.hands_over &= node.transferee().is_some();
+        if node.transferee().is_some() || now_ms < self.log_wait.1 + settings.election_ms {
+            return;
+        }
+        let peers = node.progress().into_iter();
+        let replicating =
+            peers.filter(|peer| peer.id != settings.member_id && peer.state == "StateReplicate");
+        if let Some(peer) = replicating.max_by_key(|peer| peer.matched) {
+            self.hands_over = true;
+            member.transfer_leader(peer.id);
+        }
+    }
+
     pub fn sent(&mut self, message: &raftpb::Message) {
         if message.r#type() == raftpb::MessageType::MsgHeartbeat
             && let Some(context) = message.context.as_ref().filter(|context| !context.is_empty())
@@ -199,6 +233,9 @@ impl Plant {
     pub fn before_turn(&mut self, member: &mut Member, now_ms: u64) {
         if self.bug == Some(Bug::DamagedMemberVotes) && member.consensus().status().term > 0 {
             member.node_mut().set_abstaining(false);
+        }
+        if self.bug == Some(Bug::HandoverByLogAlone) {
+            self.hand_over_by_log_alone(member, now_ms);
         }
         if self.bug != Some(Bug::StaleLeaseExpiry) {
             return;

@@ -12,6 +12,7 @@ mod lasting;
 mod lies;
 mod machines;
 mod peer_requests;
+mod refusals;
 mod torn_commit;
 
 use self::{calls::OpenCall, peer_requests::PeerRequest};

@@ -77,6 +77,7 @@ impl World {
                 let until = &mut self.machines[slot].paused_until;
                 *until = (self.now + pause_ms * MS).max(*until);
             }
+            FaultKind::FalseRefusal => self.feign_death(leader),
             FaultKind::FullDisk => self.fill_disk(slot),
             FaultKind::HangingDisk => self.hang_disk(leader),
             FaultKind::LinkQuality => {

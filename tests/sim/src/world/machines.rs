@@ -135,6 +135,9 @@ impl World {
             self.schedule.at(self.now + down, Event::Start(slot));
         }
         self.break_calls(slot);
+        if crash == Crash::Killed {
+            self.report_death(slot);
+        }
     }
 
     /// Handles the fault of a running process as the production driver does: damage is marked, and the member restarts.
@@ -312,6 +315,9 @@ impl World {
 
     fn send(&mut self, from: usize, message: raftpb::Message) {
         let Some(to) = self.slot_of(message.to()) else { return };
+        if self.machines[from].plant.withholds(&message) {
+            return;
+        }
         self.machines[from].plant.sent(&message);
         self.check_debt(from, &message);
         let granted = message.r#type() == MessageType::MsgVoteResp && !message.reject();
