@@ -27,6 +27,7 @@ pub struct Features {
     pub tokens: Option<Tokens>,
     pub auto_compaction: Option<Policy>,
     pub quota_bytes: Option<u64>,
+    pub space: upkeep::SpaceConfig,
     /// The changes at which a batch is full. With a few, the backlog of a hung database fills within seconds.
     pub batch_changes_max: Option<usize>,
     /// How far the machine's wall clock is ahead, in milliseconds.
@@ -106,7 +107,7 @@ impl Boot {
                         .is_some(),
                 },
                 repair: None,
-                space: upkeep::SpaceConfig::default(),
+                space: self.features.space,
             },
             assembly: self.assembly.clone(),
             raft: member::raft::NodeConfig { seed, ..defaults.raft },

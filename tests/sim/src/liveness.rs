@@ -7,6 +7,7 @@ use crate::{
 };
 use member::auto_compaction::Policy;
 use seeded::Rng;
+use upkeep::SpaceConfig;
 
 /// How long a client of a healthy member may need for one request, with all its retries, while the disks of a majority
 /// are fast. The election timeout is one second. The bound allows for noticing a hung disk, an election with several
@@ -16,6 +17,10 @@ const WAIT_MAX: Micros = 15 * SECOND;
 /// How many syncs are added to [`WAIT_MAX`] when all disks are slow. An election and the first write of its term take
 /// up to eight syncs in a row, and votes may split.
 const SYNCS_MAX: u64 = 20;
+
+/// The time that is added to [`WAIT_MAX`] when the members must make room by themselves: for history to grow old, for
+/// the pauses before a compaction and a defragmentation, and for the alarm to end.
+const MAKING_ROOM: Micros = 15 * SECOND;
 
 /// The longest sync of a slow disk: two and a half election timeouts.
 const SYNC_MAX: Micros = 2500 * MS;
@@ -103,8 +108,16 @@ impl Liveness {
         if draw.percent(20) {
             liveness.value_bytes = draw.between(1000, 3000) as usize;
             liveness.features.quota_bytes = Some(draw.between(200, 400) << 10);
+            let reclaim_ms = draw.percent(60).then(|| draw.between(500, 4000));
+            let disarms = reclaim_ms.is_some() || draw.percent(50);
+            liveness.features.space = SpaceConfig { disarm_after_ms: disarms.then_some(2000), reclaim_ms };
         }
         liveness
+    }
+
+    /// True if the members must make room by themselves when the quota refuses puts.
+    pub fn makes_room(&self) -> bool {
+        self.features.space.reclaim_ms.is_some()
     }
 
     /// The duration of a sync on a healthy member. Fast disks count as 0.
@@ -122,6 +135,6 @@ impl Liveness {
 
     /// How long a probe of a healthy member may need for one request, with all its attempts.
     pub fn wait_max(&self) -> Micros {
-        WAIT_MAX + SYNCS_MAX * self.sync()
+        WAIT_MAX + SYNCS_MAX * self.sync() + if self.makes_room() { MAKING_ROOM } else { 0 }
     }
 }

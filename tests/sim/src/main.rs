@@ -155,6 +155,7 @@ struct LivenessTotals {
     wait_percent_max: u64,
     logins: u64,
     refused_puts: u64,
+    resumptions: u64,
     clock_steps: u64,
 }
 
@@ -170,6 +171,7 @@ impl LivenessTotals {
         self.wait_percent_max = self.wait_percent_max.max(report.wait_percent_max);
         self.logins += report.logins;
         self.refused_puts += report.refused_puts;
+        self.resumptions += report.resumptions;
         self.clock_steps += report.clock_steps;
     }
 }

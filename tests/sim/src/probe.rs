@@ -48,6 +48,10 @@ pub struct Probe {
     pub accepts_full: bool,
     pub logins: u64,
     pub refused_puts: u64,
+    /// True from a put that the quota has refused until a put succeeds.
+    is_full: bool,
+    /// How often a put has succeeded after a refused one.
+    pub resumptions: u64,
 }
 
 impl Probe {
@@ -65,9 +69,11 @@ impl Probe {
             since: 0,
             wrote_at: 0,
             last_result: None,
-            accepts_full: true,
+            accepts_full: !liveness.makes_room(),
             logins: 0,
             refused_puts: 0,
+            is_full: false,
+            resumptions: 0,
         }
     }
 
@@ -128,7 +134,7 @@ impl Probe {
                 self.complete_step(called, scene.now)
             }
             CallResult::Full => {
-                self.refused_puts += 1;
+                (self.refused_puts, self.is_full) = (self.refused_puts + 1, true);
                 if self.accepts_full {
                     (self.step, self.since) = (Step::Delete, scene.now);
                 }
@@ -144,6 +150,7 @@ impl Probe {
 
     fn complete_step(&mut self, called: Micros, now: Micros) {
         self.since = now;
+        self.resumptions += u64::from(self.step == Step::Put && std::mem::take(&mut self.is_full));
         self.step = match self.step {
             Step::Put | Step::Delete => {
                 self.wrote_at = called;

@@ -162,6 +162,8 @@ pub struct Report {
     pub logins: u64,
     /// Puts of probes that the quota refused.
     pub refused_puts: u64,
+    /// Puts of probes that succeeded after a refused one.
+    pub resumptions: u64,
     pub clock_steps: u64,
 }
 
@@ -449,6 +451,7 @@ impl World {
         self.report.locks_passed_on = self.evidence.locks.iter().filter(|held| !entered(held)).count() as u64;
         self.report.logins = self.probes.iter().map(|probe| probe.logins).sum();
         self.report.refused_puts = self.probes.iter().map(|probe| probe.refused_puts).sum();
+        self.report.resumptions = self.probes.iter().map(|probe| probe.resumptions).sum();
         self.report.trace = self.trace.hash();
         self.report.steps = self.trace.steps();
         self.report.violation = self.evidence.violation().cloned();

@@ -11,6 +11,7 @@ use crate::{
     stages::{DiskPace, Pace},
 };
 use disk::sim::Crash;
+use proto::etcdserverpb::AlarmType;
 use std::collections::BTreeSet;
 
 /// The members whose clients must make progress, and the bound on their waits.
@@ -20,6 +21,7 @@ struct Demand {
     /// Time before this moment does not count as waiting.
     from: Micros,
     wait_max: Micros,
+    makes_room: bool,
 }
 
 impl World {
@@ -31,6 +33,7 @@ impl World {
             slots: (0..self.machines.len()).collect(),
             from: self.end_passing_faults(),
             wait_max: liveness.wait_max(),
+            makes_room: liveness.makes_room(),
         };
         if liveness.begins_calm {
             self.demand_writes(&demand, demand.from + SECOND);
@@ -161,6 +164,7 @@ impl World {
     }
 
     fn check_wait(&mut self, slot: usize, demand: &Demand) {
+        self.probes[slot].accepts_full = !demand.makes_room || self.has_lasting_alarm(slot, demand);
         let probe = &self.probes[slot];
         let wait = self.now.saturating_sub(probe.since.max(demand.from));
         self.report.wait_percent_max = self.report.wait_percent_max.max(100 * wait / demand.wait_max);
@@ -172,6 +176,16 @@ impl World {
                 wait / SECOND,
             ));
         }
+    }
+
+    /// True if the member on `slot` knows of a NOSPACE alarm of a faulty member. Only that member can end it.
+    fn has_lasting_alarm(&self, slot: usize, demand: &Demand) -> bool {
+        let Some(process) = &self.machines[slot].process else { return false };
+        let alarms = process.member().state().alarms().list(AlarmType::Nospace as i32);
+        alarms
+            .iter()
+            .filter_map(|alarm| self.slot_of(alarm.member_id))
+            .any(|owner| !demand.slots.contains(&owner))
     }
 
     /// Runs the administrator's script to its end.

@@ -19,6 +19,7 @@ fn healthy_members_make_progress() {
     assert!(sum(|r| r.slow_runs) > SEEDS / 10, "all disks are slow");
     assert!(sum(|r| r.logins) > SEEDS, "clients log in");
     assert!(sum(|r| r.clock_steps) > SEEDS, "wall clocks step");
+    assert!(sum(|r| r.resumptions) > 0, "writes go on after the quota has refused them");
     let ailments: BTreeSet<Ailment> = reports.iter().flat_map(|r| r.ailments.keys().copied()).collect();
     assert_eq!(ailments, BTreeSet::from(Ailment::ALL), "every kind of fault stayed");
 }
