@@ -25,6 +25,9 @@ const IN_FLIGHT_PROPOSING: u64 = 8;
 /// committer needs fewer commits.
 const IN_FLIGHT_PARTIAL: u64 = 2;
 
+/// A batch is slow if it takes an election timeout longer than this many syncs of the log.
+const SYNCS_PER_SLOW_BATCH: u64 = 4;
+
 /// A batch is full at this many bytes of entries, regardless of the number of changes.
 const BATCH_BYTES_MAX: usize = 16 << 20;
 
@@ -40,6 +43,8 @@ pub(super) struct Batches {
     unlogged: VecDeque<(u64, Batch)>,
     /// Ticks for which the committer has had work without finishing a batch.
     wait_ticks: u64,
+    /// Ticks spent on the latest batches, if each of them was slow and held proposals back.
+    stalled_ticks: u64,
 }
 
 impl Batches {
@@ -69,8 +74,13 @@ impl Batches {
 impl Member {
     /// Records that the committer has finished the oldest batch. `root` is a read transaction that sees the result.
     pub fn committed(&mut self, root: ReadTx, out: &mut Outputs) {
-        self.batches.committed += 1;
-        self.batches.wait_ticks = 0;
+        let (node, batches) = (self.consensus.node(), &mut self.batches);
+        // A batch that is slow only because it shares a slow disk with the log does not count.
+        let was_slow =
+            batches.wait_ticks >= node.election_ticks() as u64 + SYNCS_PER_SLOW_BATCH * node.sync_ticks();
+        let ticks = batches.stalled_ticks + std::mem::take(&mut batches.wait_ticks);
+        batches.stalled_ticks = if was_slow && batches.is_backlogged() { ticks } else { 0 };
+        batches.committed += 1;
         self.state.committed(root);
         self.write_marker(out);
         self.send_snapshots(out);
@@ -141,8 +151,9 @@ impl Member {
     }
 
     /// How long the member has been waiting for its database file: to commit a batch, or to read rows for an entry.
+    /// Slow batches that hold proposals back one after another count as one wait.
     pub fn database_wait_ticks(&self) -> u64 {
-        self.batches.wait_ticks.max(self.queue.loading_ticks)
+        (self.batches.stalled_ticks + self.batches.wait_ticks).max(self.queue.loading_ticks)
     }
 
     /// Counts the size of an applied entry, and seals the open batch if it is full.
