@@ -230,13 +230,19 @@ impl Plan {
                 (self.initial_members, self.watchers, self.faults) = (3, 8, vec![FaultKind::LongIsolation])
             }
             Bug::IgnoredRemoval => (self.initial_members, self.reconfigures) = (5, true),
+            Bug::HandoverByLogAlone => {
+                // With much longer syncs, the successor rarely catches up before the hand-over times out.
+                if let Some(Liveness { trouble: Trouble::SlowDisks(sync), .. }) = &mut self.liveness {
+                    *sync = 1300 * MS;
+                }
+            }
             Bug::HastyProgress => self.watch_pause = 20 * MS,
             Bug::HoleTakenForEnd | Bug::DamagedMemberVotes | Bug::MarkClearedEarly => {
                 (self.initial_members, self.reconfigures, self.duration) = (3, false, 20 * SECOND);
                 self.lies = vec![Lie::ZeroedSector];
             }
             Bug::RepeatedProposal => (self.initial_members, self.link_quality.repeated_permille) = (3, 20),
-            Bug::SkippedSync | Bug::HandoverByLogAlone | Bug::AppliedTwice | Bug::StaleLeaseExpiry => {}
+            Bug::SkippedSync | Bug::AppliedTwice | Bug::StaleLeaseExpiry => {}
         }
     }
 
