@@ -67,7 +67,11 @@ impl Services {
                 self.resume(wait, env);
             }
         }
-        for wait in env.waits.take_committed(env.member.batches_committed()) {
+        // No batch is sealed while a snapshot is being installed, so the file may lack applied entries until then.
+        let is_installing = env.member.installing_index().is_some();
+        let committed =
+            if is_installing { Vec::new() } else { env.waits.take_committed(env.member.batches_committed()) };
+        for wait in committed {
             self.resume(wait, env);
         }
         for wait in env.waits.take_applied(env.member.applied_index()) {

@@ -45,3 +45,12 @@ fn a_leader_that_hands_over_while_all_disks_are_slow_is_found() {
 fn a_leader_that_stays_with_a_hung_database_is_found() {
     assert!(finds_handover_by_log_alone(|report| report.ailments.contains_key(&Ailment::HungDatabase)));
 }
+
+/// In seed 263 the leader's database commits slowly, but never hangs. In seed 556 a member with a hung log is asked for
+/// a backup while it installs a snapshot.
+#[test]
+fn rare_seeds_pass() {
+    for seed in [263, 556] {
+        sound(seed);
+    }
+}
