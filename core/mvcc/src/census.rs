@@ -9,7 +9,7 @@ use backend::{Bucket, ReadTx, row_key::RowKey};
 use rustc_hash::{FxBuildHasher, FxHashMap};
 use std::hash::BuildHasher;
 
-/// About this many keys are tracked at most, which takes a few MB. Of a larger key space, a sample is tracked.
+/// About this many keys are tracked at most, which takes a few MB. A larger key space is sampled.
 const KEYS_MAX: usize = 200_000;
 
 #[derive(Debug, Default)]
