@@ -502,7 +502,7 @@ impl Member {
     ) {
         self.queue.applied_index = entry.index();
         if entry.data().is_empty() && entry.r#type() == raftpb::EntryType::EntryNormal {
-            self.first_entry_of_term(entry);
+            self.reached_term(entry.term());
         }
         let weight = EntryCost { rows: changes, bytes: entry.data().len(), index: entry.index() };
         self.stats.heaviest = self.stats.heaviest.max(weight);
@@ -560,15 +560,12 @@ impl Member {
         }
     }
 
-    /// Starts a new leader's lease and version duties when it has applied the empty entry of its term. Only then does
-    /// its state include all entries of earlier terms.
-    fn first_entry_of_term(&mut self, entry: &raftpb::Entry) {
+    /// Starts a new leader's lease and version duties when its state has reached its term, by the term's empty entry or
+    /// by a snapshot. Only then does the state include all entries of earlier terms.
+    fn reached_term(&mut self, term: u64) {
         let standing = self.consensus.status();
         // A later empty entry must not revive the leases whose revocation is under way.
-        if standing.role == Role::Leader
-            && standing.term == entry.term()
-            && !self.expiry.deadlines.is_primary()
-        {
+        if standing.role == Role::Leader && standing.term == term && !self.expiry.deadlines.is_primary() {
             self.take_over_leases();
             self.versions.check_now();
         }

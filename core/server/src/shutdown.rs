@@ -1,5 +1,5 @@
-//! A graceful shutdown: first the open calls finish, then a leader transfers its leadership. Each step may take one
-//! request timeout.
+//! A graceful shutdown: first the open calls finish, then a leader transfers its leadership, then a slow log catches up
+//! with the applied entries. Each step may take one request timeout.
 
 use api::connected::Connected;
 use member::Member;
@@ -13,18 +13,30 @@ pub struct Shutdown {
     /// When the whole shutdown started.
     began_ms: u64,
     transferee: Option<u64>,
+    /// When the wait for the log started.
+    logging_since_ms: Option<u64>,
 }
 
 impl Shutdown {
     pub fn begin(now_ms: u64) -> Shutdown {
-        Shutdown { since_ms: now_ms, began_ms: now_ms, transferee: None }
+        Shutdown { since_ms: now_ms, began_ms: now_ms, transferee: None, logging_since_ms: None }
     }
 
     /// Returns true when the shutdown is complete. `drained` is true if no call is open.
     pub fn advance(&mut self, drained: bool, member: &mut Member, peers: &Connected, now_ms: u64) -> bool {
-        // Wait for open calls during the leadership transfer too, because peers can still forward new requests then.
+        if self.logging_since_ms.is_none() && !self.hand_over(drained, member, peers, now_ms) {
+            return false;
+        }
         // The last batch reaches the database file only if the log has its entries.
-        if !(drained && member.is_logged()) && now_ms - self.began_ms < member.settings().request_timeout_ms {
+        member.node_mut().stop_applying_early();
+        let since_ms = *self.logging_since_ms.get_or_insert(now_ms);
+        member.is_logged() || now_ms - since_ms >= member.settings().request_timeout_ms
+    }
+
+    /// Returns true when the first two steps are complete.
+    fn hand_over(&mut self, drained: bool, member: &mut Member, peers: &Connected, now_ms: u64) -> bool {
+        // Wait for open calls during the leadership transfer too, because peers can still forward new requests then.
+        if !drained && now_ms - self.began_ms < member.settings().request_timeout_ms {
             return false;
         }
         let elapsed_ms = now_ms - self.since_ms;

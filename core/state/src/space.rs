@@ -31,7 +31,7 @@ const REFILL_WINDOW_MS: u64 = 10_000;
 pub const NEARLY_FULL_PERCENT: u64 = 90;
 /// A nearly full file is defragmented when this percentage of the quota is free.
 const NEARLY_FULL_FREE_PERCENT: u64 = 5;
-/// A nearly full file needs more free bytes than this, too. A fresh copy has fewer, so it is not copied again.
+/// A nearly full file needs more free bytes than this, too.
 const NEARLY_FULL_FREE_BYTES_MIN: u64 = 128 << 10;
 /// The pause between two defragmentations is divided by this while the file is nearly full.
 const NEARLY_FULL_SPEEDUP: u64 = 10;
@@ -56,6 +56,8 @@ pub struct Space {
     is_defragmenting: bool,
     /// The start of the last automatic defragmentation, and the pause that follows it.
     last_defragmentation: (u64, u64),
+    /// The bytes that the last defragmentation has left free, and that another one would not remove either.
+    leftover_bytes: u64,
     /// The time and the free bytes at the start of the current measurement.
     refill_from: Option<(u64, u64)>,
 }
@@ -68,6 +70,7 @@ impl Space {
             alarm_in_flight: false,
             is_defragmenting: false,
             last_defragmentation: (0, 0),
+            leftover_bytes: 0,
             refill_from: None,
         }
     }
@@ -110,14 +113,14 @@ impl Space {
         true
     }
 
-    /// Records that a defragmentation has finished or failed.
-    pub fn end_defragmentation(&mut self) {
-        self.is_defragmenting = false;
+    /// Records that a defragmentation has ended. `leftover_bytes` are free in the new file; 0 after a failure.
+    pub fn end_defragmentation(&mut self, leftover_bytes: u64) {
+        (self.is_defragmenting, self.leftover_bytes) = (false, leftover_bytes);
     }
 
     /// True if the file is nearly full, and a defragmentation would make much room or let an alarm end.
     fn is_urgent(&self, FileState { size, used, has_alarm, .. }: FileState) -> bool {
-        let (free, quota) = (size - used, self.quota_bytes);
+        let (free, quota) = ((size - used).saturating_sub(self.leftover_bytes), self.quota_bytes);
         reaches(size, NEARLY_FULL_PERCENT, quota)
             && free > self.free_bytes_min.min(NEARLY_FULL_FREE_BYTES_MIN)
             && (reaches(free, NEARLY_FULL_FREE_PERCENT, quota)
@@ -239,9 +242,15 @@ mod tests {
         let (mut space, full) = (Space::new(Some(100 * MB), FREE_BYTES_MIN), file(100 * MB, 80 * MB));
         assert!(space.begin_defragmentation(full, 0));
         assert!(!space.begin_defragmentation(full, 60_000), "a slow copy is not started again");
-        space.end_defragmentation();
+        space.end_defragmentation(0);
         assert!(!space.begin_defragmentation(full, 2999));
         assert!(space.begin_defragmentation(full, 3000));
+        space.end_defragmentation(6 * MB);
+        assert!(
+            !space.begin_defragmentation(file(96 * MB, 90 * MB), 60_000),
+            "another copy would gain nothing"
+        );
+        assert!(space.begin_defragmentation(file(96 * MB, 85 * MB), 60_000));
     }
 
     #[test]
@@ -296,7 +305,7 @@ mod tests {
         ] {
             let file = FileState { is_changing: compacting, ..file(size, used) };
             assert_eq!(space.begin_defragmentation(file, now_ms), due, "{size} {used} {now_ms}");
-            space.end_defragmentation();
+            space.end_defragmentation(0);
         }
     }
 

@@ -53,6 +53,8 @@ pub struct Machine {
     /// The time since which the running process has had no leader.
     pub leaderless_since: Option<Micros>,
     pub paused_until: Micros,
+    /// The longest passing hang of the log. A hang begins only with the next write.
+    pub longest_hang: Micros,
     /// The injected disk fault. While it is set, a process failure is not a violation.
     pub disk_fault: Option<DiskFault>,
     pub pace: DiskPace,
@@ -85,6 +87,7 @@ impl Machine {
             removed_since: None,
             leaderless_since: None,
             paused_until: 0,
+            longest_hang: 0,
             disk_fault: None,
             pace: DiskPace::default(),
             plant: Plant::new(bug),

@@ -104,7 +104,7 @@ impl Member {
 
     /// Takes the result of a defragmentation job, and returns it without the read transaction.
     pub fn defragmentation_ended(&mut self, result: Result<ReadTx, String>) -> Result<(), String> {
-        self.space.end_defragmentation();
+        self.space.end_defragmentation(result.as_ref().map_or(0, |root| root.size() - root.size_in_use()));
         result.map(|root| self.defragmented(root))
     }
 

@@ -167,6 +167,10 @@ impl Member {
         self.restart_compaction(out);
         self.watches.hub.fall_behind(seen);
         self.consensus.node_mut().applied(received.index);
+        // A member that won an election without a database has skipped the first entry of its term.
+        if let Some(term) = self.consensus.node().term_of(received.index) {
+            self.reached_term(term);
+        }
         // The snapshot may cover the entry with the attributes, whose result then never arrives.
         self.versions.publish_again();
         out.notices.push(Notice::SnapshotInstalled { index: received.index });

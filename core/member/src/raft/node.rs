@@ -5,8 +5,8 @@
 //! forwarded requests at once, so a ReadIndex round never waits for a follower's disk.
 
 mod election;
-mod forward;
 mod pace;
+mod proposals;
 mod repair;
 mod shortcuts;
 mod slow_log;
@@ -14,7 +14,6 @@ mod slow_log;
 pub use repair::LostEntries;
 
 use super::{convert, guard, log_window::LogWindow, slog_bridge};
-use bytes::Bytes;
 use election::Election;
 use pace::Pace;
 use proto::raftpb;
@@ -120,6 +119,7 @@ pub struct Node {
     /// The last committed entry that [`Node::poll`] has returned, or that a snapshot covers.
     handed: u64,
     applied: u64,
+    applies_early: bool,
     /// The latest term that was handed to the log writer.
     logged_term: u64,
     /// The number of the job that records `logged_term`.
@@ -163,6 +163,7 @@ impl Node {
             pace: Pace::new(PACE_MEMORY_TIMEOUTS * config.election_ticks as u64),
             handed: log.index,
             applied: log.index,
+            applies_early: true,
             logged_term: log.hard_state.term(),
             term_job: 0,
             lazy_state: None,
@@ -197,28 +198,6 @@ impl Node {
         let silent = raft.prs().iter().filter(|(id, peer)| **id != raft.id && !peer.recent_active);
         let silent: Vec<u64> = silent.map(|(id, _)| *id).collect();
         silent.into_iter().for_each(|id| self.raw.report_unreachable(id));
-    }
-
-    /// Proposes a batch of normal entries. Returns false if raft drops the whole batch, for example because there is no
-    /// leader or a leadership transfer is in progress.
-    pub fn propose(&mut self, batch: Vec<Bytes>) -> bool {
-        let entries = batch.into_iter().map(|data| eraftpb::Entry { data, ..Default::default() });
-        let mut message = eraftpb::Message::default();
-        message.set_msg_type(eraftpb::MessageType::MsgPropose);
-        message.from = self.raw.raft.id;
-        message.set_entries(entries.collect::<Vec<_>>().into());
-        self.raw.raft.step(message).is_ok()
-    }
-
-    pub fn propose_conf_change(&mut self, change: &raftpb::ConfChange) -> bool {
-        let data = proto::Message::encode_to_vec(change);
-        let entry = raftpb::Entry::new(raftpb::EntryType::EntryConfChange, 0, 0, data.into());
-        let Ok(entry) = convert::entry_in(&entry) else { return false };
-        let mut message = eraftpb::Message::default();
-        message.set_msg_type(eraftpb::MessageType::MsgPropose);
-        message.from = self.raw.raft.id;
-        message.set_entries(vec![entry].into());
-        self.raw.raft.step(message).is_ok()
     }
 
     /// Handles a peer's message. Refused messages and responses from unknown members change nothing.

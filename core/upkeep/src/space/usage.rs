@@ -130,7 +130,7 @@ fn action(usage: &Usage, config: SpaceConfig, member: &Member) -> String {
     let compact = format!("`etcdctl compact {}`", member.state().revision());
     if is_much(usage.data_bytes) {
         "delete keys and compact, or raise --quota-backend-bytes on every member".into()
-    } else if !is_much(usage.data_bytes + usage.history_bytes) {
+    } else if !is_much(usage.data_bytes + usage.history_bytes) && usage.free_bytes >= usage.history_bytes {
         "none, if the disk has room for a defragmentation; writes reuse the free space meanwhile".into()
     } else if config.reclaim_ms.is_some() {
         format!(

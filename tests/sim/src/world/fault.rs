@@ -101,6 +101,8 @@ impl World {
             let hang_ms = self.draw.between(500, 5000);
             self.trace.tell(self.now, format_args!("The disk of m{slot} hangs for {hang_ms} ms."));
             process.hang_log(hang_ms * MS);
+            let longest = &mut self.machines[slot].longest_hang;
+            *longest = (hang_ms * MS).max(*longest);
         }
     }
 

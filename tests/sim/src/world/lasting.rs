@@ -126,6 +126,11 @@ impl World {
             }
             self.demand_writes(demand, demand.from);
         }
+        // A leader whose passing hang outlasts the other faults is right to hand over.
+        let hang = self.machines.iter().map(|machine| machine.longest_hang).max().unwrap_or(0);
+        if hang > 0 {
+            self.demand_writes(demand, self.now + hang);
+        }
         let term = self.highest_term();
         self.demand_writes(demand, self.now + liveness.duration);
         if !self.is_over() && self.highest_term() != term {

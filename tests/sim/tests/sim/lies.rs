@@ -34,6 +34,15 @@ fn five_voters_survive_lying_disks() {
     check(5);
 }
 
+/// In these runs a member wins an election without a database, and still leads when it gets one.
+#[test]
+fn a_leader_that_gets_its_database_expires_leases() {
+    for seed in [271, 556] {
+        let report = run_lying(seed, Some(5), None, Print::Nothing);
+        assert_eq!(report.violation, None, "replay: sim --lying 5 --seed {seed} --story");
+    }
+}
+
 fn is_found(bug: Bug, symptom: &str) -> bool {
     (0..300).filter_map(|seed| report(seed, Some(bug)).violation).any(|text| text.contains(symptom))
 }

@@ -1,6 +1,7 @@
 //! Tests of nodes with slow logs, and of the election after a leader's death.
 
 use super::*;
+use bytes::Bytes;
 
 const TIMEOUT: u64 = 10;
 const HANGS: u64 = u64::MAX / 2;
@@ -165,6 +166,16 @@ fn committed_entries_do_not_wait_for_a_slow_log() {
         group.write(1);
         assert_eq!(group.node(slow).outrun_ticks(), 0);
     }
+}
+
+#[test]
+fn a_member_that_stops_lets_its_log_catch_up() {
+    let mut group = Group::new(3, 0);
+    group.host(1).sync_ticks = 7;
+    group.node(1).stop_applying_early();
+    group.write(1);
+    group.pass(6);
+    assert_eq!((group.host(1).applied, group.host(2).applied), (1, 2));
 }
 
 #[test]

@@ -52,11 +52,21 @@ impl Node {
         }
     }
 
+    /// Lets the log catch up with the applied entries, for good.
+    pub fn stop_applying_early(&mut self) {
+        self.applies_early = false;
+    }
+
     /// The next committed entry, if it may be applied before the local log has it.
     pub(super) fn early_entry(&self) -> Option<&Entry> {
         let log = &self.raw.raft.raft_log;
         let waits_for_log = (log.persisted..log.committed).contains(&self.handed);
-        if !waits_for_log || self.sync_ticks() == 0 || self.abstains || self.awaits_snapshot() {
+        if !waits_for_log
+            || !self.applies_early
+            || self.sync_ticks() == 0
+            || self.abstains
+            || self.awaits_snapshot()
+        {
             return None;
         }
         self.raw.store().entry(self.handed + 1).filter(|entry| entry.entry_type == EntryType::EntryNormal)

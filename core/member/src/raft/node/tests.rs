@@ -1,6 +1,7 @@
 //! Tests of single nodes and of nodes that exchange messages.
 
 use super::*;
+use bytes::Bytes;
 
 fn single() -> Node {
     let config = NodeConfig { id: 1, election_ticks: 10, pre_vote: true, seed: 3 };

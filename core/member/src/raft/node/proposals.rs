@@ -1,0 +1,55 @@
+//! Passes this member's proposals to raft, with or without a term tag ([`raftpb::Message::term_tag`]).
+//!
+//! Each function returns false if raft drops the whole proposal, for example because there is no leader.
+
+use super::Node;
+use crate::raft::convert;
+use bytes::Bytes;
+use proto::raftpb;
+use raft::eraftpb;
+
+/// The tag of a proposal that the leader of any term may append.
+const NO_TAG: u64 = 0;
+
+impl Node {
+    /// Proposes a batch of normal entries.
+    pub fn propose(&mut self, batch: Vec<Bytes>) -> bool {
+        self.step_proposal(normal_entries(batch), NO_TAG)
+    }
+
+    /// Like [`Node::propose`], but only the leader of the current term may append the entries.
+    pub fn propose_tagged(&mut self, batch: Vec<Bytes>) -> bool {
+        self.step_proposal(normal_entries(batch), self.raw.raft.term)
+    }
+
+    pub fn propose_conf_change(&mut self, change: &raftpb::ConfChange) -> bool {
+        change_entry(change).is_some_and(|entry| self.step_proposal(vec![entry], NO_TAG))
+    }
+
+    /// Like [`Node::propose_conf_change`], but only the leader of the current term may append the change.
+    pub fn propose_conf_change_tagged(&mut self, change: &raftpb::ConfChange) -> bool {
+        change_entry(change).is_some_and(|entry| self.step_proposal(vec![entry], self.raw.raft.term))
+    }
+
+    /// A leader appends the entries at once. A follower passes the message on with all its fields.
+    fn step_proposal(&mut self, entries: Vec<eraftpb::Entry>, tag: u64) -> bool {
+        let raft = &mut self.raw.raft;
+        let message = eraftpb::Message {
+            msg_type: eraftpb::MessageType::MsgPropose,
+            from: raft.id,
+            log_term: tag,
+            entries: entries.into(),
+            ..Default::default()
+        };
+        raft.step(message).is_ok()
+    }
+}
+
+fn normal_entries(batch: Vec<Bytes>) -> Vec<eraftpb::Entry> {
+    batch.into_iter().map(|data| eraftpb::Entry { data, ..Default::default() }).collect()
+}
+
+fn change_entry(change: &raftpb::ConfChange) -> Option<eraftpb::Entry> {
+    let data = proto::Message::encode_to_vec(change).into();
+    convert::entry_in(&raftpb::Entry::new(raftpb::EntryType::EntryConfChange, 0, 0, data)).ok()
+}
