@@ -30,7 +30,8 @@ pub struct Leases {
     /// Renewals of leases that have expired and are being revoked. They are retried after each turn.
     expired: Vec<(Requester, KeepAlive)>,
     /// Renewals that wait for a confirmation of the leadership, in the order in which they began to wait.
-    unconfirmed: VecDeque<(Requester, KeepAlive)>,
+    /// Each has the time at which its wait began.
+    unconfirmed: VecDeque<(Requester, KeepAlive, u64)>,
 }
 
 impl Leases {
@@ -80,11 +81,18 @@ impl Leases {
 
     /// Retries the renewals that wait for a confirmation or a revocation.
     pub fn after_turn(&mut self, env: &mut Env<'_>) {
-        while let Some(&(requester, request)) = self.unconfirmed.front()
-            && !env.member.awaits_confirmation(request.confirmation)
-        {
-            self.unconfirmed.pop_front();
-            self.retry(requester, request, env);
+        while let Some(&(requester, request, since_ms)) = self.unconfirmed.front() {
+            if !env.member.awaits_confirmation(request.confirmation) {
+                self.unconfirmed.pop_front();
+                self.retry(requester, request, env);
+            } else if env.now_ms >= since_ms + env.member.settings().request_timeout_ms {
+                // Raft stands still. The client must try another member before its lease expires.
+                self.unconfirmed.pop_front();
+                let step = LeaseStep::Renew { lease: request.lease };
+                self.fail(requester, &step, WaitFor::Read, &status::timeout(), env);
+            } else {
+                break;
+            }
         }
         for (requester, request) in mem::take(&mut self.expired) {
             self.retry(requester, request, env);
@@ -134,7 +142,9 @@ impl Leases {
         match stream.serve(env) {
             Ok(StreamState::Open) => {}
             Ok(StreamState::AwaitsRevocation(request)) => self.expired.push((id.into(), request)),
-            Ok(StreamState::AwaitsConfirmation(request)) => self.unconfirmed.push_back((id.into(), request)),
+            Ok(StreamState::AwaitsConfirmation(request)) => {
+                self.unconfirmed.push_back((id.into(), request, env.now_ms))
+            }
             Ok(StreamState::Finished) => {
                 self.close(id);
                 env.finish(id);
@@ -152,7 +162,7 @@ impl Leases {
     fn renew_for_peer(&mut self, id: RequestId, request: KeepAlive, env: &mut Env<'_>) {
         let KeepAlive { lease, confirmation } = request;
         if env.member.awaits_confirmation(confirmation) {
-            return self.unconfirmed.push_back((id.into(), request));
+            return self.unconfirmed.push_back((id.into(), request, env.now_ms));
         }
         let response = match env.member.renew(lease) {
             Renewal::Renewed { ttl } => peer::renewed(lease, ttl),

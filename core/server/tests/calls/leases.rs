@@ -1,6 +1,6 @@
 //! Lease calls to a leader that has to confirm its leadership.
 
-use crate::cluster::{Cluster, FOLLOWER, LEADER};
+use crate::cluster::{Cluster, FOLLOWER, LEADER, Process};
 use call::Event;
 use proto::{Message, etcdserverpb as pb};
 
@@ -31,6 +31,17 @@ fn a_replaced_leader_passes_a_renewal_to_its_successor() {
     let call = cluster.send(LEADER, "root", "LeaseKeepAlive", keep_alive());
     cluster.leader_is_cut_off = false;
     assert_eq!(cluster.response::<pb::LeaseKeepAliveResponse>(call).unwrap().ttl, 100);
+}
+
+#[test]
+fn a_renewal_times_out_on_a_leader_whose_raft_stands_still() {
+    let mut cluster = cluster_with_replaced_leader();
+    let call = cluster.send(LEADER, "root", "LeaseKeepAlive", keep_alive());
+    let Process { server, driver, .. } = &mut cluster.processes[LEADER];
+    driver.now_ms += server.member().settings().request_timeout_ms;
+    server.turn_for_clients_only(driver).unwrap();
+    cluster.leader_is_cut_off = false;
+    assert_eq!(cluster.response::<()>(call).unwrap_err(), "etcdserver: request timed out");
 }
 
 #[test]
