@@ -106,7 +106,10 @@ impl Member {
 
     /// Waits for the first event that `select` maps to a value. Earlier events are dropped.
     pub fn wait<T>(&self, what: &str, mut select: impl FnMut(Event) -> Option<T>) -> T {
+        // Periodic events must not prolong the wait.
+        let deadline = std::time::Instant::now() + 3 * TIMEOUT;
         loop {
+            assert!(std::time::Instant::now() < deadline, "member {} waited for {what}", self.id);
             match self.events.recv_timeout(TIMEOUT) {
                 Ok(event) => {
                     if let Some(found) = select(event) {

@@ -155,7 +155,9 @@ fn a_stopped_member_is_reported_unreachable() {
 fn the_end_of_a_connected_member_is_reported() {
     let (first, second) = (Member::start(1), Member::start(2));
     first.add_peer(&second);
-    second.add_peer(&first);
+    // The second cannot reach the first, so it becomes active only by a stream that the first reads.
+    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+    second.transport.add_peer(1, vec![format!("http://{}", silent.local_addr().unwrap())]);
     first.wait_active(2);
     drop(second);
     first.wait("the refusal", |event| matches!(event, Event::Refused(2)).then_some(()));
