@@ -1,7 +1,7 @@
 //! Lease calls to a leader that has to confirm its leadership.
 
 use crate::cluster::{Cluster, FOLLOWER, LEADER, Process};
-use call::Event;
+use call::{Event, ResponsePart};
 use proto::{Message, etcdserverpb as pb};
 
 const LEASE: i64 = 7;
@@ -40,8 +40,13 @@ fn a_renewal_times_out_on_a_leader_whose_raft_stands_still() {
     let Process { server, driver, .. } = &mut cluster.processes[LEADER];
     driver.now_ms += server.member().settings().request_timeout_ms;
     server.turn_for_clients_only(driver).unwrap();
-    cluster.leader_is_cut_off = false;
-    assert_eq!(cluster.response::<()>(call).unwrap_err(), "etcdserver: request timed out");
+    let mut failures = Vec::new();
+    driver.responses.drain(|id, part, _| {
+        if let ResponsePart::Fail(status) = part {
+            failures.push((id, status.message));
+        }
+    });
+    assert_eq!(failures, [(call, "etcdserver: request timed out".to_owned())]);
 }
 
 #[test]
