@@ -11,6 +11,7 @@ mod observations;
 mod policy;
 mod relocation;
 mod step;
+mod stopping;
 
 pub use lookout::Rejoin;
 pub use notes::MemberNote;
@@ -122,8 +123,8 @@ impl Caretaker {
     pub fn tick(&mut self, member: &mut Member, connected: &Connected, now_ms: u64) -> Option<Rejoin> {
         self.seen.tick(member, connected, now_ms);
         let term = member.consensus().is_leader().then(|| member.consensus().status().term);
-        if let Some(deposed) = self.leader.take_if(|leader| Some(leader.term()) != term) {
-            deposed.resign(&mut self.out);
+        if let Some(mut deposed) = self.leader.take_if(|leader| Some(leader.term()) != term) {
+            deposed.stop_requests.on_deposed(&mut self.out);
         }
         let mut cx = Context { config: &self.config, member, seen: &self.seen, out: &mut self.out, now_ms };
         if let Some(term) = term {
@@ -170,7 +171,12 @@ impl Caretaker {
             REPORT_PATH => protocol::parse(request).map(|query| json(&self.report(query, member, now_ms))),
             _ => match (protocol::parse::<StopQuery>(request), &mut self.leader) {
                 (Ok(query), Some(leader)) if query.cluster_id == member.settings().cluster_id => {
-                    return leader.ask_stoppable(Requester::Peer(id), query.member, now_ms, &mut self.out);
+                    return leader.stop_requests.push(
+                        Requester::Peer(id),
+                        query.member,
+                        now_ms,
+                        &mut self.out,
+                    );
                 }
                 (query, _) => query.map(|_| json(&Verdict::No("the leader has changed".into()))),
             },
@@ -183,7 +189,7 @@ impl Caretaker {
         let (requester, settings) = (Requester::Local { token }, member.settings());
         let name = name.map_or_else(|| notation::hex(settings.member_id), str::to_owned);
         if let Some(leader) = &mut self.leader {
-            return leader.ask_stoppable(requester, name, now_ms, &mut self.out);
+            return leader.stop_requests.push(requester, name, now_ms, &mut self.out);
         }
         match member.state().members().get(member.consensus().status().leader) {
             None => self.out.answer(requester, Verdict::No("the cluster has no leader".into())),

@@ -5,15 +5,16 @@
 //! while a spare waits, because a hung disk shows in nothing but its member's report.
 
 use super::{
-    Context, Event, Outputs, Requester, STOP_REQUESTS_MAX, check_quota,
+    Context, Event, check_quota,
     failing::{self, Disks, HUNG_TIMEOUTS},
     list_members,
     policy::{self, Finding, Findings, UNREACHABLE_TIMEOUTS},
     step::{Step, StepKind},
+    stopping::{self, StopRequests},
 };
 use crate::{
     Auto,
-    protocol::{Host, MemberReport, Verdict},
+    protocol::{Host, MemberReport},
     quorum,
     round::{Answer, Round},
 };
@@ -50,15 +51,6 @@ struct Inspection {
     members: Vec<peer::Member>,
 }
 
-#[derive(Debug)]
-struct StopRequest {
-    requester: Requester,
-    name: String,
-    arrived_ms: u64,
-    /// Set once its reservation is in the log.
-    is_reserving: bool,
-}
-
 #[derive(Debug, Default)]
 pub(super) struct Leader {
     term: u64,
@@ -66,7 +58,7 @@ pub(super) struct Leader {
     inspection: Option<Inspection>,
     /// The step that is in the log but not applied, with its index.
     pending: Option<(u64, Step)>,
-    stop_requests: Vec<StopRequest>,
+    pub stop_requests: StopRequests,
     /// Why no applicant was admitted last time.
     obstacle: Option<String>,
     /// The number of learners removed since the last promotion.
@@ -94,27 +86,9 @@ impl Leader {
         self.inspection.as_mut().map(|inspection| &mut inspection.round)
     }
 
-    pub fn ask_stoppable(&mut self, requester: Requester, name: String, now_ms: u64, out: &mut Outputs) {
-        if self.stop_requests.len() >= STOP_REQUESTS_MAX {
-            return out.answer(requester, Verdict::No("too many requests".into()));
-        }
-        self.stop_requests.push(StopRequest { requester, name, arrived_ms: now_ms, is_reserving: false });
-    }
-
-    pub fn resign(mut self, out: &mut Outputs) {
-        self.answer(|_| true, &Verdict::No("the leader has changed".into()), out);
-    }
-
-    fn answer(&mut self, which: impl Fn(&mut StopRequest) -> bool, verdict: &Verdict, out: &mut Outputs) {
-        self.stop_requests
-            .extract_if(.., which)
-            .for_each(|request| out.answer(request.requester, verdict.clone()));
-    }
-
     pub fn tick(&mut self, cx: &mut Context<'_>) {
-        let (now_ms, timeout_ms) = (cx.now_ms, cx.member.settings().request_timeout_ms);
-        let is_late = |request: &mut StopRequest| now_ms >= request.arrived_ms + timeout_ms;
-        self.answer(is_late, &Verdict::No("the leader could not decide in time".into()), cx.out);
+        let now_ms = cx.now_ms;
+        self.stop_requests.refuse_late(cx);
         if let Some((_, step)) = self.pending.take_if(|(index, _)| *index <= cx.member.applied_index()) {
             self.finish(step, cx);
         }
@@ -131,14 +105,10 @@ impl Leader {
             now_ms <= done.started_ms + INSPECTION_TIMEOUTS_MAX * cx.election_ms()
                 && done.members == list_members(cx.member)
         });
-        if let Some(step) = expired_reservation(cx).or_else(|| self.decide(&inspection?, cx)) {
+        if let Some(step) = stopping::expired_reservation(cx).or_else(|| self.decide(&inspection?, cx)) {
             self.pending = step.append(cx.member).map(|index| (index, step));
             if self.pending.is_none() {
-                self.answer(
-                    |request| request.is_reserving,
-                    &Verdict::No("the member is starting, or the leader is changing".into()),
-                    cx.out,
-                );
+                self.stop_requests.on_not_appended(cx.out);
             }
         } else if self.inspection.is_none() && (self.needs_repair(cx) || !self.stop_requests.is_empty()) {
             self.inspection = Some(Inspection::start(cx));
@@ -146,13 +116,8 @@ impl Leader {
     }
 
     fn finish(&mut self, step: Step, cx: &mut Context<'_>) {
-        let mut verdict = Verdict::No(format!("{} has restarted or left meanwhile", step.name));
+        self.stop_requests.on_applied(&step, cx);
         if step.has_taken_effect(cx.member.state().members()) {
-            let lifetime = GoDuration::from(Duration::from_millis(cx.config.stop_reservation_ms));
-            verdict = Verdict::Yes(format!(
-                "{} is safe to stop; no other member will be until it is back or replaced, or {lifetime} has passed",
-                step.name
-            ));
             match step.kind {
                 StepKind::Clear => self.cleared = CONTESTED_DOUBLINGS_MAX.min(self.cleared + 1),
                 StepKind::Promote => self.cleared = 0,
@@ -160,7 +125,6 @@ impl Leader {
             }
             cx.out.events.push(Event::Step(step));
         }
-        self.answer(|request| request.is_reserving, &verdict, cx.out);
     }
 
     fn needs_repair(&mut self, cx: &Context<'_>) -> bool {
@@ -229,18 +193,8 @@ impl Leader {
                 return Some(step);
             }
         }
-        let (mut step, mut refusals) = (None, Vec::new());
-        self.stop_requests.retain_mut(|request| {
-            if request.arrived_ms > inspection.started_ms || step.is_some() {
-                return true;
-            }
-            match findings.reserve(&request.name) {
-                Ok(reservation) => (step, request.is_reserving) = (Some(reservation), true),
-                Err(verdict) => refusals.push((request.requester, verdict)),
-            }
-            request.is_reserving
-        });
-        refusals.into_iter().for_each(|(requester, verdict)| cx.out.answer(requester, verdict));
+        let (step, answers) = self.stop_requests.decide(&findings, inspection.started_ms);
+        answers.into_iter().for_each(|(requester, verdict)| cx.out.answer(requester, verdict));
         step
     }
 }
@@ -248,14 +202,6 @@ impl Leader {
 /// The part of a member that changes of membership set. Members may disagree on the name of one that has never started.
 fn configuration(member: &peer::Member) -> (u64, bool, &[String]) {
     (member.id, member.is_learner, &member.peer_urls)
-}
-
-fn expired_reservation(cx: &Context<'_>) -> Option<Step> {
-    let has_expired = |member: &&Member| {
-        member.is_reserved()
-            && cx.seen.reservation_age_ms(member.id, cx.now_ms) >= cx.config.stop_reservation_ms
-    };
-    cx.member.state().members().iter().find(has_expired).map(|member| Step::new(StepKind::Expire, member))
 }
 
 impl Inspection {

@@ -5,11 +5,7 @@
 //! successor died. In this order no quorum ever depends on the successor, except when a single voter gets its second.
 
 use super::step::{Step, StepKind, placeholder_urls};
-use crate::{
-    Auto,
-    protocol::{Host, Verdict},
-    quorum,
-};
+use crate::{Auto, protocol::Host, quorum};
 use state::member::Member;
 
 /// A voter counts as unreachable, and a successor may start to catch up, after this many election timeouts.
@@ -52,7 +48,7 @@ impl Finding<'_> {
 }
 
 impl Findings<'_> {
-    fn voters(&self) -> impl Iterator<Item = &Finding<'_>> {
+    pub fn voters(&self) -> impl Iterator<Item = &Finding<'_>> {
         self.members.iter().filter(|found| !found.member.is_learner)
     }
 
@@ -162,43 +158,6 @@ impl Findings<'_> {
             None => full_text(auto),
         }
     }
-
-    /// Returns the step that reserves the member with this name or ID, or the refusal.
-    pub fn reserve(&self, name: &str) -> Result<Step, Verdict> {
-        let members = || self.members.iter().map(|found| found.member);
-        let id = u64::from_str_radix(name, 16).ok();
-        let named: Vec<_> =
-            members().filter(|member| Some(member.id) == id || member.name_or_id() == name).collect();
-        let target = match named[..] {
-            [] => return Err(Verdict::UnknownMember(format!("the cluster has no member {name:?}"))),
-            [target] => target,
-            _ => return Err(Verdict::No(format!("several members are named {name:?}; wait, or give an ID"))),
-        };
-        if self.members.iter().any(|found| found.member.id == target.id && found.is_starting) {
-            return Err(Verdict::No(format!("{} is still starting", target.name_or_id())));
-        }
-        if let Some(other) = members().find(|other| other.id != target.id && other.is_reserved()) {
-            return Err(Verdict::No(format!(
-                "{} was allowed to stop and is not back yet",
-                other.name_or_id()
-            )));
-        }
-        let others = || self.voters().filter(|found| found.member.id != target.id);
-        let (left, needed) =
-            (others().filter(|found| found.is_current).count(), quorum(self.voters().count()));
-        if left >= needed {
-            return Ok(Step::new(StepKind::Reserve, target));
-        }
-        let lagging = others().filter(|found| !found.is_current);
-        let lagging: Vec<_> =
-            lagging.map(|found| format!("; {} is down or behind", found.member.name_or_id())).collect();
-        Err(Verdict::No(format!(
-            "without {}, {left} of {} voters would work, and a quorum needs {needed}{}",
-            target.name_or_id(),
-            self.voters().count(),
-            lagging.concat()
-        )))
-    }
 }
 
 /// Explains why a member that is in a newcomer's way is not replaced.
@@ -217,4 +176,4 @@ fn kept_text(member: &Member, auto: &Auto) -> String {
 }
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

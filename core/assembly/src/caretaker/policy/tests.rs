@@ -22,7 +22,7 @@ fn urls(number: u64) -> Vec<String> {
 /// g dead and not under `auto`, L current learner, l lagging learner, h with a disk that has hung for
 /// ten seconds, F current but in a long crash loop, f learner with a disk that has hung for long.
 /// One applicant waits at the address of `applicant`.
-fn inspect<R>(cluster: &str, applicant: u64, decide: impl FnOnce(Findings<'_>) -> R) -> R {
+pub fn inspect<R>(cluster: &str, applicant: u64, decide: impl FnOnce(Findings<'_>) -> R) -> R {
     let member = |(id, kind): (u64, char)| {
         let (name, stop_reservation) = (format!("m{id}"), u64::from(kind == 'R'));
         let attributes = Attributes { name, is_auto: kind != 'g', stop_reservation, ..Attributes::default() };
@@ -103,12 +103,4 @@ fn without_replacement_a_cluster_still_grows() {
         inspect(cluster, 9, |findings| findings.next_repair(&never, None).ok().map(|step| step.kind))
     };
     assert_eq!(["VVd", "VVdL", "VV"].map(next), [None, None, Some(StepKind::Admit)]);
-}
-
-#[test]
-fn the_first_member_may_stop_only_if_a_quorum_of_voters_stays() {
-    let may_stop = |cluster| inspect(cluster, 9, |findings| findings.reserve("m1").is_ok());
-    assert_eq!(["VVV", "RVV", "dVV", "VVVVd", "LVV"].map(may_stop), [true; 5]);
-    assert_eq!(["V", "VVs", "VVsL", "VVL", "VVVVR", "lVV"].map(may_stop), [false; 6]);
-    assert!(matches!(inspect("VVV", 9, |findings| findings.reserve("x")), Err(Verdict::UnknownMember(_))));
 }
