@@ -10,7 +10,8 @@ use super::{
 const SOURCES: [&str; 5] =
     ["initial-cluster", "discovery-srv", "quorate-peers-dns", "quorate-peers-file", "quorate-peers-command"];
 /// The flags that have no effect without `auto`.
-const AUTO_ONLY: [&str; 5] = [
+const AUTO_ONLY: [&str; 6] = [
+    "quorate-founding",
     "quorate-cluster-size",
     "quorate-replace-after",
     "quorate-peers-dns",
@@ -27,6 +28,8 @@ pub struct Auto {
     pub size: usize,
     /// How long a member must be unreachable before it is replaced; `None` for never.
     pub replace_after: Option<Duration>,
+    /// False if a host without data only joins a running cluster.
+    pub may_found: bool,
     pub source: PeerSource,
 }
 
@@ -135,7 +138,8 @@ impl Auto {
                 INTERVAL_MIN
             ));
         }
-        Ok(Some(Auto { size, replace_after: (after.0 != 0).then(|| after.to_std()), source }))
+        let may_found = flags.bool("quorate-founding");
+        Ok(Some(Auto { size, replace_after: (after.0 != 0).then(|| after.to_std()), may_found, source }))
     }
 }
 
@@ -193,6 +197,7 @@ mod tests {
             (LIST, "--quorate-cluster-size 0", "must be at least 1"),
             (LIST, "--quorate-replace-after -1s", "must be 0 or at least 1ms"),
             (LIST, "--quorate-stop-reservation 0", "must be at least 1ms"),
+            ("--initial-cluster-state new", "--quorate-founding=false", "needs --initial-cluster-state=auto"),
             (LIST, "--max-learners 0", "join as learners"),
             (LIST, "--discovery-srv-name x", "needs --discovery-srv"),
             (LIST, "--initial-advertise-peer-urls http://0.0.0.0:1", "cannot reach"),

@@ -2,6 +2,8 @@
 
 mod founding;
 mod joining;
+#[cfg(test)]
+mod tests;
 
 use crate::{
     Addresses, Auto, LOOKUP_TIMEOUTS, Urls,
@@ -48,6 +50,8 @@ pub struct Beginning {
 #[derive(Debug)]
 pub struct Newcomer {
     auto: Auto,
+    /// False after [`Newcomer::forbid_founding`].
+    may_found: bool,
     dir: DataDir,
     rng: Rng,
     /// Every change is durable before a request or report shows it.
@@ -80,6 +84,7 @@ impl Newcomer {
         let mut newcomer = Newcomer {
             ticket: dir.read_ticket()?.unwrap_or_default(),
             auto,
+            may_found: true,
             dir,
             rng: Rng::new(seed),
             lookup: Lookup::default(),
@@ -102,6 +107,11 @@ impl Newcomer {
         }
         newcomer.dir.write_ticket(&newcomer.ticket)?;
         Ok(newcomer)
+    }
+
+    /// Makes the host wait for a running cluster, even if all listed hosts are empty.
+    pub fn forbid_founding(&mut self) {
+        self.may_found = false;
     }
 
     pub fn on_addresses(&mut self, addresses: Addresses) {
@@ -132,6 +142,9 @@ impl Newcomer {
     /// Call this after every input, and once per heartbeat interval. It may write the ticket; an error ends the process.
     pub fn turn(&mut self, now_ms: u64) -> io::Result<Vec<Action>> {
         let (mut actions, election_ms) = (Vec::new(), self.auto.election_ms);
+        if let Some((round, _)) = &mut self.round {
+            round.identify_foreign(&mut self.requests, election_ms);
+        }
         if let Some((mut round, addresses)) = self.round.take_if(|(round, _)| round.is_complete()) {
             joining::ignore_unlisted_clusters(&mut round, &addresses);
             let before = self.ticket.clone();
@@ -212,13 +225,21 @@ impl Newcomer {
         }
         if self.ticket.joins_only {
             return Err(format!(
-                "this host has seen a cluster, but none of its members answers; if all their data is lost, restore a \
-                 backup (docs/recovery.md), or delete {} on every host and restart them to found an empty cluster",
-                self.dir.ticket_path().display()
+                "this host has seen a cluster, but none of its members answers; {}; to found an empty cluster \
+                 instead, delete {} on every host and restart them{}",
+                self.lost_data_advice(),
+                self.dir.ticket_path().display(),
+                if self.may_found { "" } else { " without --quorate-founding=false" }
             ));
         }
         let addresses =
             addresses.map_err(|error| format!("cannot find out where the other hosts are: {error}"))?;
+        if !self.may_found {
+            return Err(format!(
+                "no listed host runs a cluster, and --quorate-founding=false forbids founding an empty one; {}",
+                self.lost_data_advice()
+            ));
+        }
         let reports = founding::listed_reports(&host, &self.auto, &addresses, round)?;
         self.listed = reports.iter().map(|report| report.host.clone()).collect();
         match founding::advance(&self.ticket.plans, &reports, round)? {
@@ -229,6 +250,14 @@ impl Newcomer {
             Progress::Agreed(_) | Progress::Pending => {}
         }
         Err("all listed hosts are present; agreeing with them on a new cluster".into())
+    }
+
+    fn lost_data_advice(&self) -> String {
+        format!(
+            "start the members that have data; if the data of this host belongs in {}, mount its volume and restart; \
+             if all data is lost, restore a backup (docs/auto.md)",
+            self.dir.path.display()
+        )
     }
 
     fn apply_to_cluster(&mut self, round: &Round) -> Result<Beginning, String> {
@@ -255,6 +284,14 @@ impl Newcomer {
 }
 
 fn found(plan: &Plan, host: &Host, round: &Round) -> Beginning {
+    let founders: Vec<&str> = plan.founders().iter().map(|founder| founder.name.as_str()).collect();
+    log::warn!(
+        "cluster-id":% = notation::hex(plan.cluster_id()), founders:serde,
+        action = "if these hosts had data, stop them, and mount their volumes or restore a backup; otherwise set \
+                  --quorate-founding=false once the cluster runs",
+        see = "docs/auto.md";
+        "founding a new, empty cluster"
+    );
     let running = round.members().find(|report| report.cluster_id == plan.cluster_id());
     let members = running.iter().flat_map(|report| &report.members);
     Beginning {

@@ -6,7 +6,7 @@ use crate::{
 };
 use call::{
     http::json_text,
-    peer::{ReceivedResponse, Request, RequestError},
+    peer::{ReceivedResponse, Request, RequestError, Versions},
 };
 use serde::Serialize;
 use std::{
@@ -25,6 +25,8 @@ pub(crate) enum Answer {
     Member(MemberReport),
     /// The server does not know the request. Go etcd answers this way.
     Foreign,
+    /// A server that knows neither the request nor etcd's `/version`. Only [`Round::identify_foreign`] finds this out.
+    NotEtcd,
     /// A member whose `--initial-cluster-token` differs from that of the asking newcomer.
     OtherToken,
     Failed(String),
@@ -39,6 +41,18 @@ impl Answer {
                 Ok(Report::Member(report)) if report.token_differs => Answer::OtherToken,
                 Ok(Report::Member(report)) => Answer::Member(report),
                 Err(error) => Answer::Failed(format!("invalid response: {error}")),
+            },
+            failed => Answer::Failed(failure_text(failed)),
+        }
+    }
+
+    /// Classifies a host that does not know the query by its response to `GET /version`.
+    fn parse_version(response: &Response) -> Answer {
+        match response {
+            Ok(received) if received.status < 500 => match serde_json::from_slice::<Versions>(&received.body)
+            {
+                Ok(versions) if !versions.server.is_empty() => Answer::Foreign,
+                _ => Answer::NotEtcd,
             },
             failed => Answer::Failed(failure_text(failed)),
         }
@@ -79,13 +93,28 @@ impl Requests {
         self.last_token
     }
 
+    fn get(&mut self, urls: &Urls, path: &str, timeout_ms: u64) -> u64 {
+        self.last_token += 1;
+        self.unsent.push(Request {
+            token: self.last_token,
+            urls: urls.clone(),
+            method: "GET",
+            path: path.to_owned(),
+            headers: Vec::new(),
+            body: Default::default(),
+            timeout: Duration::from_millis(timeout_ms),
+            response_bytes_max: RESPONSE_BYTES_MAX,
+        });
+        self.last_token
+    }
+
     /// Asks each host at all its URLs at once, so that a dead URL does not use up the time of the others.
     pub fn start_round(&mut self, hosts: BTreeSet<&Urls>, query: &Query, timeout_ms: u64) -> Round {
         let targets =
             hosts.into_iter().flat_map(|urls| urls.iter().map(move |url| (vec![url.clone()], urls)));
         let pending =
             targets.map(|(url, urls)| (self.post(&url, REPORT_PATH, query, timeout_ms), urls.clone()));
-        Round { pending: pending.collect(), answers: BTreeMap::new() }
+        Round { pending: pending.collect(), ..Round::default() }
     }
 }
 
@@ -93,6 +122,8 @@ impl Requests {
 pub(crate) struct Round {
     /// The hosts that have not answered, by the token of their request.
     pending: BTreeMap<u64, Urls>,
+    /// True once the pending requests are those of [`Round::identify_foreign`].
+    is_identifying: bool,
     pub answers: BTreeMap<Urls, Answer>,
 }
 
@@ -103,7 +134,17 @@ impl Round {
             if response.is_ok() {
                 self.pending.retain(|_, other| *other != urls);
             }
-            self.answers.insert(urls, Answer::parse(response));
+            let parse = if self.is_identifying { Answer::parse_version } else { Answer::parse };
+            self.answers.insert(urls, parse(response));
+        }
+    }
+
+    /// Extends a complete round, once: asks the hosts that answered 404 for their version, since any web server answers so.
+    pub fn identify_foreign(&mut self, requests: &mut Requests, timeout_ms: u64) {
+        if self.is_complete() && !std::mem::replace(&mut self.is_identifying, true) {
+            let foreign = self.answers.iter().filter(|(_, answer)| matches!(answer, Answer::Foreign));
+            self.pending =
+                foreign.map(|(urls, _)| (requests.get(urls, "/version", timeout_ms), urls.clone())).collect();
         }
     }
 

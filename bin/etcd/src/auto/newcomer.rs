@@ -71,6 +71,9 @@ fn run(
         super::host_settings(config, auto),
         u64::from_le_bytes(seed),
     )?;
+    if !auto.may_found {
+        newcomer.forbid_founding();
+    }
     log::info!(
         name = config.member.name, "advertise-peer-urls":serde = config.advertise.peer_urls, "cluster-size" = auto.size;
         "this host has no data; looking for its cluster"

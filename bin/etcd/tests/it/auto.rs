@@ -167,6 +167,25 @@ fn a_waiting_host_reports_to_systemd_refuses_clients_and_can_be_stopped() {
 }
 
 #[test]
+fn a_founding_is_a_warning_and_can_be_forbidden() {
+    let ports = free_ports();
+    let call = host("http", ports, &[ports], &[FILE, "--quorate-cluster-size=1"]);
+    let mut node = start(call.env("ETCD_QUORATE_FOUNDING", "false"), ports);
+    node.await_log("--quorate-founding=false forbids", 1);
+    kill(&mut node);
+    node.call.command.env_remove("ETCD_QUORATE_FOUNDING");
+    node.member = node.call.start();
+    node.await_log(SERVING, 1);
+    let is_warning =
+        |line: &str| line.contains(r#""level":"warn""#) && line.contains("founding a new, empty");
+    assert!(node.log().lines().any(is_warning));
+    kill(&mut node);
+    node.call.command.arg("--quorate-founding=false");
+    node.member = node.call.start();
+    node.await_log(SERVING, 1);
+}
+
+#[test]
 fn a_host_finds_itself_behind_a_name() {
     let ports = free_ports();
     let source = format!("--quorate-peers-dns=http://localhost:{}", ports[1]);

@@ -26,8 +26,13 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// An error quotes this many bytes from the end of the command's standard error.
 const STDERR_BYTES_MAX: usize = 1024;
 
-/// Returns the standard output of a command that succeeds within the limits.
-pub(super) fn run(line: &str, timeout: Duration, bytes_max: usize) -> Result<Vec<u8>, String> {
+/// Parses the standard output of a command that succeeds within the limits. Every error quotes the standard error.
+pub(super) fn run<T>(
+    line: &str,
+    timeout: Duration,
+    bytes_max: usize,
+    parse: impl FnOnce(&[u8]) -> Result<T, String>,
+) -> Result<T, String> {
     let not_started = |error: io::Error| format!("cannot run {SHELL}: {}", os_error(&error));
     let guard = shell("read _; kill -s KILL 0", 0).stdin(Stdio::piped()).spawn().map_err(not_started)?;
     let group = guard.id() as i32;
@@ -43,7 +48,7 @@ pub(super) fn run(line: &str, timeout: Duration, bytes_max: usize) -> Result<Vec
     _ = killpg(Pid::from_raw(group), Signal::SIGKILL);
     // This reaps the guard. If this process is PID 1, it also reaps the command's orphans.
     while waitpid(Pid::from_raw(-group), None).is_ok() {}
-    result.map_err(|error| match String::from_utf8_lossy(&stderr).trim() {
+    result.and_then(|stdout| parse(&stdout)).map_err(|error| match String::from_utf8_lossy(&stderr).trim() {
         "" => error,
         stderr => format!("{error}; stderr: {stderr}"),
     })
@@ -96,6 +101,10 @@ mod tests {
     use super::*;
 
     const LONG: Duration = Duration::from_secs(600);
+
+    fn run(line: &str, timeout: Duration, bytes_max: usize) -> Result<Vec<u8>, String> {
+        super::run(line, timeout, bytes_max, |stdout| Ok(stdout.to_vec()))
+    }
 
     #[test]
     fn failures_are_explained() {

@@ -3,6 +3,7 @@
 //! Discovery runs only for a member without a WAL, and may block indefinitely.
 
 mod command;
+mod host_list;
 mod records;
 mod service;
 pub mod source;

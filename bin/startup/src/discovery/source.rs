@@ -1,12 +1,12 @@
 //! Looks up the hosts' peer URLs on the thread `peer-source`, because DNS, files and commands can block.
 
-use super::command;
+use super::{command, host_list};
 use crate::discovery;
 use assembly::{Addresses, Urls};
 use client::srv;
 use config::{PeerSource, bracketed};
 use initial_cluster::InitialMembers;
-use notation::{Url, os_error, quote};
+use notation::{Url, os_error};
 use std::{
     collections::BTreeSet,
     fs::{self, File},
@@ -22,8 +22,6 @@ use std::{
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 /// Limit on the bytes of a file or of a command's output: about a thousand lines.
 const LIST_BYTES_MAX: usize = 64 << 10;
-/// An error quotes this many characters of an invalid line.
-const QUOTED_CHARS_MAX: usize = 200;
 
 /// A handle to the lookup thread, which ends after the handle is dropped.
 pub struct Lookups {
@@ -63,10 +61,9 @@ fn look_up(source: &PeerSource) -> Addresses {
             Err(error) => Err(format!("--quorate-peers-dns {url}: {error}")),
         },
         PeerSource::File(path) => read(path)
-            .and_then(|bytes| parse(&bytes))
+            .and_then(|bytes| host_list::parse(&bytes))
             .map_err(|error| format!("--quorate-peers-file {}: {error}", path.display())),
-        PeerSource::Command(line) => command::run(line, COMMAND_TIMEOUT, LIST_BYTES_MAX)
-            .and_then(|bytes| parse(&bytes))
+        PeerSource::Command(line) => command::run(line, COMMAND_TIMEOUT, LIST_BYTES_MAX, from_output)
             .map_err(|error| format!("--quorate-peers-command: {error}")),
     }
 }
@@ -117,28 +114,10 @@ fn read(path: &Path) -> Result<Vec<u8>, String> {
     if bytes.len() > LIST_BYTES_MAX { Err(format!("more than {LIST_BYTES_MAX} bytes")) } else { Ok(bytes) }
 }
 
-/// Parses lines of `name=URL`. One invalid line fails the whole list, because a partial list could hide a cluster.
-fn parse(bytes: &[u8]) -> Addresses {
-    let mut members = InitialMembers::default();
-    for (number, line) in (1..).zip(String::from_utf8_lossy(bytes).lines()) {
-        let line = line.split('#').next().unwrap_or_default().trim();
-        if line.is_empty() {
-            continue;
-        }
-        let Some((name, url)) = parse_line(line) else {
-            let shown: String = line.chars().take(QUOTED_CHARS_MAX).collect();
-            return Err(format!("line {number} is not of the form name=http://host:port: {}", quote(shown)));
-        };
-        members.0.entry(name.to_owned()).or_default().push(url);
-    }
-    Ok(grouped(&members))
-}
-
-fn parse_line(line: &str) -> Option<(&str, Url)> {
-    let (name, url) = line.split_once('=')?;
-    let url = Url::parse(url.trim()).ok()?;
-    let has_address = url.scheme().is_unix() || !url.host().is_empty() && url.port().parse::<u16>().is_ok();
-    (has_address && !name.is_empty()).then_some((name.trim(), url))
+/// A command that lists no host has failed, whatever its exit status: a pipeline reports only that of its last part.
+fn from_output(stdout: &[u8]) -> Addresses {
+    let hosts = host_list::parse(stdout)?;
+    if hosts.is_empty() { Err("it printed no host".to_owned()) } else { Ok(hosts) }
 }
 
 #[cfg(test)]
@@ -146,13 +125,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_are_grouped_by_name_and_an_invalid_one_is_named() {
-        let hosts = parse(b"# hosts\n\nx=http://b:1\r\ny = http://a:2 # new\ny=http://a:1\nx=http://b:1");
-        assert_eq!(hosts.expect("valid"), [vec!["http://a:1", "http://a:2"], vec!["http://b:1"]]);
-        for line in ["http://b:1", "=http://b:1", "b=http://:1", "b=http://b:", "b=http://b:1,c=http://c:1"] {
-            let error = parse(format!("a=http://a:1\n{line}\n").as_bytes()).expect_err(line);
-            assert!(error.starts_with("line 2 ") && error.contains(line), "{error}");
-        }
+    fn a_command_without_usable_output_shows_its_stderr() {
+        let run = |line: &str| command::run(line, Duration::from_secs(600), LIST_BYTES_MAX, from_output);
+        assert_eq!(run("echo denied >&2 | sort"), Err("it printed no host; stderr: denied".into()));
+        let error = run("echo None; echo denied >&2").expect_err("no URL");
+        assert!(error.starts_with("line 1 ") && error.ends_with("; stderr: denied"), "{error}");
+        assert_eq!(run("echo http://a:1; echo note >&2").expect("valid"), [["http://a:1"]]);
     }
 
     #[test]

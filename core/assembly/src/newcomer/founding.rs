@@ -91,6 +91,7 @@ fn empty_report<'a>(auto: &Auto, answer: Option<&'a Answer>) -> Result<&'a Empty
         Some(Answer::Member(_)) => Err("has founded a cluster that has no leader yet".into()),
         Some(Answer::OtherToken) => Err("runs a cluster that has another --initial-cluster-token".into()),
         Some(Answer::Foreign) => Err("does not support auto".into()),
+        Some(Answer::NotEtcd) => Err("is a web server, but no peer port of etcd; correct the list".into()),
         Some(Answer::Failed(error)) => Err(format!("does not answer ({error})")),
         None => Err("has not been asked yet".into()),
     }

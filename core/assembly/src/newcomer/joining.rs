@@ -75,6 +75,9 @@ pub(super) fn obstacle(report: &MemberReport, round: &Round) -> String {
             "its leader {name} is Go etcd or an older Quorate, which admits and replaces no member; run `etcdctl \
              move-leader` to a member that was started with auto"
         ),
+        Some(Answer::NotEtcd) => {
+            format!("a web server that is not etcd answers at the peer URL of its leader {name}")
+        }
         Some(Answer::Failed(error)) => format!("its leader {name} does not answer ({error})"),
         _ => "asking its leader".into(),
     };

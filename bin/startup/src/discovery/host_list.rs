@@ -1,0 +1,138 @@
+//! Parses the list of hosts in a file or in a command's output, in the forms in which editors and tools write one.
+//!
+//! One invalid entry fails the whole list, because a partial list could hide a cluster.
+
+use assembly::{Addresses, Urls};
+use notation::{Url, quote};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// An error quotes this many characters of an invalid line.
+const QUOTED_CHARS_MAX: usize = 200;
+const BYTE_ORDER_MARK: char = '\u{feff}';
+/// Word processors replace the straight quotes by the curly ones.
+const QUOTES: [char; 6] = ['"', '\'', '‘', '’', '“', '”'];
+
+/// Returns the URLs of each host, sorted. Entries with one name are one host, and a bare URL is a host of its own.
+pub(super) fn parse(bytes: &[u8]) -> Addresses {
+    // Joining two files leaves a byte order mark in the middle.
+    let text = decode(bytes).replace(BYTE_ORDER_MARK, "").replace("\r\n", "\n");
+    let mut hosts: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    for (number, line) in (1..).zip(text.split(['\n', '\r'])) {
+        let line = line.split('#').next().unwrap_or_default().trim();
+        for entry in entries(&line.replace(QUOTES, "")) {
+            let (name, url) = parse_entry(entry).ok_or_else(|| {
+                let shown: String = line.chars().take(QUOTED_CHARS_MAX).collect();
+                format!(
+                    "line {number} is not of the form http://host:port or name=http://host:port: {}",
+                    quote(shown)
+                )
+            })?;
+            hosts.entry(name.unwrap_or(&url).to_owned()).or_default().insert(url);
+        }
+    }
+    Ok(hosts.into_values().map(Urls::from_iter).collect::<BTreeSet<_>>().into_iter().collect())
+}
+
+/// Decodes UTF-8 or UTF-16. Without a byte order mark, the zero byte of the first character reveals UTF-16.
+fn decode(bytes: &[u8]) -> String {
+    let unit: fn([u8; 2]) -> u16 = match bytes {
+        [0xff, 0xfe, ..] | [1..=0x7f, 0, ..] => u16::from_le_bytes,
+        [0xfe, 0xff, ..] | [0, 1..=0x7f, ..] => u16::from_be_bytes,
+        _ => return String::from_utf8_lossy(bytes).into_owned(),
+    };
+    // A last odd byte becomes an invalid character, so that a cut port number is not read as another.
+    let units = bytes.chunks(2).map(|pair| pair.try_into().map_or(char::REPLACEMENT_CHARACTER as u16, unit));
+    String::from_utf16_lossy(&units.collect::<Vec<_>>())
+}
+
+/// Splits a line at commas, and at white space between URLs. Drops the brackets and dashes of a JSON or YAML list.
+fn entries(line: &str) -> Vec<&str> {
+    let line = line.strip_prefix("- ").unwrap_or(line);
+    let mut entries = Vec::new();
+    for part in line.trim_start_matches('[').trim_end_matches(']').split(',').map(str::trim) {
+        match part.matches("://").count() {
+            0 | 1 => entries.extend(Some(part).filter(|part| !part.is_empty())),
+            _ => entries.extend(part.split_whitespace()),
+        }
+    }
+    entries
+}
+
+/// Returns the name, if there is one, and the normalized URL.
+fn parse_entry(entry: &str) -> Option<(Option<&str>, String)> {
+    let before_url = entry.split("://").next().unwrap_or_default();
+    let (name, url) = match before_url.rfind('=') {
+        Some(at) => (Some(entry[..at].trim()), entry[at + 1..].trim()),
+        None => (None, entry),
+    };
+    let url = Url::parse(url.trim_end_matches('/')).ok()?;
+    let has_address = url.scheme().is_unix() || !url.host().is_empty() && url.port().parse::<u16>().is_ok();
+    // In `a:1 b=http://b:1`, the first word is an invalid entry, and no part of the name.
+    let is_name = |name: &str| !(name.is_empty() || name.contains(':') && name.contains(char::is_whitespace));
+    (has_address && name.is_none_or(is_name)).then(|| (name, url.to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn urls_are_grouped_by_name() {
+        let hosts =
+            parse(b"# hosts\n\nx=http://b:1\r\nmy y = http://a:2 # new\nmy y=http://a:1\nx=http://b:1");
+        assert_eq!(hosts.expect("valid"), [vec!["http://a:1", "http://a:2"], vec!["http://b:1"]]);
+    }
+
+    #[test]
+    fn every_way_to_save_a_list_gives_the_same_hosts() {
+        for text in [
+            "# our hosts\r\na=http://a:1\r\nb=http://[::1]:2\r\n",
+            "a=http://a:1\rb=http://[::1]:2\r",
+            "a=http://a:1\n\u{feff}b=http://[::1]:2",
+            "a=http://a:1, b=http://[::1]:2,",
+            "http://a:1/\nhttp://[::1]:2/",
+            "http://a:1\thttp://[::1]:2",
+            "a=http://a:1 b=http://[::1]:2",
+            "\"a=http://a:1\"\nb='http://[::1]:2/'",
+            "“http://a:1”,‘http://[::1]:2’",
+            "ETCD_INITIAL_CLUSTER=\"a=http://a:1,b=http://[::1]:2\"",
+            "[\"http://a:1\", \"http://[::1]:2\"]",
+            "[\n  \"http://a:1\",\n  \"http://[::1]:2\"\n]",
+            "- http://a:1\n- http://[::1]:2",
+        ] {
+            for text in [text.to_owned(), format!("{BYTE_ORDER_MARK}{text}")] {
+                let mut encoded = vec![text.clone().into_bytes()];
+                if !text.starts_with('“') {
+                    encoded.push(text.encode_utf16().flat_map(u16::to_le_bytes).collect());
+                    encoded.push(text.encode_utf16().flat_map(u16::to_be_bytes).collect());
+                }
+                for bytes in encoded {
+                    assert_eq!(
+                        parse(&bytes).expect(&text),
+                        [["http://[::1]:2"], ["http://a:1"]],
+                        "{bytes:?}"
+                    );
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn an_invalid_entry_fails_the_list_and_its_line_is_named() {
+        for line in [
+            "b:1",
+            "=http://b:1",
+            "b=http://:1",
+            "b=http://b:",
+            "b=http://b:1/path",
+            "b=http://b:1,c",
+            "b:1 c=http://c:1",
+            "b=http://b:1 c:1",
+        ] {
+            let error = parse(format!("a=http://a:1\r\n{line}\r\n").as_bytes()).expect_err(line);
+            assert!(error.starts_with("line 2 ") && error.contains(line), "{error}");
+        }
+        let whole: Vec<u8> = "http://a:12".encode_utf16().flat_map(u16::to_le_bytes).collect();
+        assert!(parse(&whole[..whole.len() - 1]).is_err());
+    }
+}

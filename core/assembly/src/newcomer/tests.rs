@@ -1,0 +1,100 @@
+//! Runs one newcomer, which alone is enough to found a cluster, against scripted hosts.
+
+use super::*;
+use call::peer::ReceivedResponse;
+use disk::sim::SimDisk;
+use member::restart::Layout;
+use std::sync::Arc;
+
+const OWN: &str = "http://own:1";
+const OTHER: &str = "http://other:1";
+
+struct Trial {
+    newcomer: Newcomer,
+    now_ms: u64,
+}
+
+impl Trial {
+    fn new() -> Trial {
+        let layout = Layout { wal_dir: "d/wal".into(), snap_dir: "d/snap".into(), segment_bytes: 4096 };
+        let dir = DataDir { disk: Arc::new(SimDisk::new()), path: "d".into(), layout };
+        let auto = Auto {
+            name: "own".into(),
+            peer_urls: vec![OWN.into()],
+            token: String::new(),
+            size: 1,
+            replace_after_ms: None,
+            election_ms: 1000,
+            release: state::Options::default().release,
+            quota_bytes: None,
+        };
+        Trial { newcomer: Newcomer::open(dir, auto, 1).unwrap(), now_ms: 0 }
+    }
+
+    /// Runs for some rounds. [`OTHER`] answers `GET /version` with `version`, and everything else with 404. Returns the
+    /// reason for waiting, or `None` if the newcomer has founded a cluster.
+    fn run(&mut self, list: &[&str], version: (u16, &'static str)) -> Option<&str> {
+        for _ in 0..100 {
+            self.now_ms += 100;
+            for action in self.newcomer.turn(self.now_ms).unwrap() {
+                match action {
+                    Action::LookUp => {
+                        self.newcomer.on_addresses(Ok(list.iter().map(|url| vec![url.to_string()]).collect()))
+                    }
+                    Action::Request(request) => self.answer(request, version),
+                    Action::Waiting(_) => {}
+                    Action::Begin(_) => return None,
+                }
+            }
+        }
+        Some(&self.newcomer.waiting.0)
+    }
+
+    fn answer(
+        &mut self,
+        Request { token, urls, method, path, body, .. }: Request,
+        version: (u16, &'static str),
+    ) {
+        let (status, body) = match (urls[0].as_str(), path.as_str()) {
+            (OWN, _) => {
+                let request = HttpRequest {
+                    method: method.into(),
+                    path,
+                    query: String::new(),
+                    headers: Vec::new(),
+                    body,
+                };
+                (200, self.newcomer.on_request(&request).body)
+            }
+            (_, "/version") => (version.0, version.1.into()),
+            _ => (404, "404 page not found\n".into()),
+        };
+        self.newcomer.on_response(token, Ok(ReceivedResponse { status, headers: Vec::new(), body }));
+    }
+}
+
+#[test]
+fn a_web_server_delays_the_founding_only_while_it_is_listed() {
+    for version in [(404, "404 page not found\n"), (200, "<html>"), (200, r#"{"version":"1"}"#), (502, "")] {
+        let mut trial = Trial::new();
+        let reason = trial.run(&[OWN, OTHER], version).unwrap();
+        assert!(reason.contains(OTHER) && !reason.contains("Go etcd"), "{reason}");
+        assert_eq!(trial.run(&[OWN], version), None);
+    }
+}
+
+#[test]
+fn go_etcd_forbids_the_founding_for_good() {
+    let (mut trial, version) = (Trial::new(), (200, r#"{"etcdserver":"3.5.21","etcdcluster":"3.5.0"}"#));
+    assert!(trial.run(&[OWN, OTHER], version).unwrap().contains("is Go etcd"));
+    assert!(trial.run(&[OWN], version).unwrap().contains("has seen a cluster"));
+}
+
+#[test]
+fn a_host_that_may_not_found_says_what_to_do() {
+    let mut trial = Trial::new();
+    trial.newcomer.forbid_founding();
+    let reason = trial.run(&[OWN], (404, "")).unwrap();
+    assert!(reason.contains("mount its volume") && reason.contains("restore a backup"), "{reason}");
+    assert!(trial.newcomer.listed.is_empty() && trial.newcomer.ticket.plans.is_empty());
+}
