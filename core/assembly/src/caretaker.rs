@@ -10,15 +10,17 @@ mod notes;
 mod observations;
 mod policy;
 mod relocation;
+mod rivalry;
 mod step;
 mod stopping;
 
 pub use lookout::Rejoin;
 pub use notes::MemberNote;
+pub use rivalry::Side;
 pub use step::{Step, StepKind};
 
 use crate::{
-    Addresses, Config, Urls,
+    Addresses, Config, Lineage, Urls,
     protocol::{self, MemberReport, Query, REPORT_PATH, Report, STOPPABLE_PATH, StopQuery, Verdict},
     round::{Requests, Response, failure_text},
 };
@@ -48,6 +50,8 @@ pub enum Event {
     Introduce(Vec<peer::Member>),
     /// The transport must dial this listed member at these URLs, until the membership gives it new ones.
     Redirect { id: u64, urls: Urls },
+    /// Call [`crate::DataDir::write_lineage`] before the turn goes on.
+    Record { cluster_id: u64, lineage: Lineage },
     /// A change that this member proposed has been applied.
     Step(Step),
     /// The answer to [`Caretaker::ask_stoppable`].
@@ -111,8 +115,13 @@ pub struct Caretaker {
 }
 
 impl Caretaker {
-    pub fn new(config: Config, now_ms: u64) -> Caretaker {
-        Caretaker { config, started_ms: now_ms, ..Caretaker::default() }
+    /// Call this before the member's first turn.
+    pub fn new(mut config: Config, member: &mut Member, now_ms: u64) -> Caretaker {
+        if config.auto.is_some() {
+            Lookout::postpone_elections(member);
+        }
+        let lookout = Lookout::new(take(&mut config.lineage));
+        Caretaker { config, lookout, started_ms: now_ms, ..Caretaker::default() }
     }
 
     pub fn is_auto(&self) -> bool {
@@ -214,6 +223,30 @@ impl Caretaker {
         notes::list(&self.config, member, &self.seen, now_ms)
     }
 
+    /// The number of rival clusters that need an operator.
+    pub fn dispute_count(&self) -> usize {
+        self.lookout.rivalry.disputes().len()
+    }
+
+    /// Describes the local cluster, and then each rival that needs an operator.
+    pub fn sides(&self, member: &Member) -> Vec<Side> {
+        self.lookout.rivalry.sides(&rivalry::report(&self.lookout.rivalry, member, &self.seen))
+    }
+
+    /// Makes the rivals of the local cluster give up their data. Returns their IDs, or the reason for refusing.
+    pub fn keep_cluster(&mut self, member: &Member) -> Result<Vec<u64>, String> {
+        let own = rivalry::report(&self.lookout.rivalry, member, &self.seen);
+        let losers = self.lookout.rivalry.keep(&own)?;
+        let ids: Vec<String> = losers.iter().map(|id| notation::hex(*id)).collect();
+        log::warn!("rival-cluster-ids":serde = ids; "an operator has kept this cluster; its rivals will set their data aside");
+        self.out.events.push(Event::Record {
+            cluster_id: own.cluster_id,
+            lineage: self.lookout.rivalry.lineage().clone(),
+        });
+        self.lookout.search();
+        Ok(losers)
+    }
+
     /// The number of newcomers that wait for a place.
     pub fn applicant_count(&self) -> usize {
         self.seen.applicants().count()
@@ -232,6 +265,10 @@ impl Caretaker {
         let is_own_cluster = query.cluster_id == settings.cluster_id;
         let auto = self.config.auto.as_ref();
         let has_token = auto.is_some_and(|auto| auto.token == query.token);
+        if has_token && query.applicant.is_none() && self.lookout.rivalry.is_news(&query, settings.cluster_id)
+        {
+            self.lookout.search();
+        }
         if let Some(urls) = query.peer_urls.filter(|_| is_own_cluster && has_token && self.leader.is_some()) {
             self.relocation.on_claim(query.member_id, urls, members);
         }
@@ -250,16 +287,11 @@ impl Caretaker {
             }
         };
         Report::Member(MemberReport {
-            cluster_id: settings.cluster_id,
-            former_cluster_ids: self.config.former_cluster_ids.clone(),
             cluster_version: members.version().map(|version| version.to_string()),
-            member_id: settings.member_id,
             size: auto.map(|auto| auto.size),
             is_starting: !member.is_published(),
             token_differs,
-            leader: self.seen.live_leader(member).unwrap_or(0),
             applied_index: member.applied_index(),
-            members: list_members(member),
             is_unused: lookout::is_unused(member),
             silent_ms: members.iter().map(|peer| (peer.id, self.seen.silent_ms(peer.id))).collect(),
             unsteady_ms: members.iter().map(|peer| (peer.id, self.seen.losses(peer.id).span_ms())).collect(),
@@ -268,6 +300,7 @@ impl Caretaker {
             sender_is_removed: is_own_cluster && members.is_removed(query.member_id),
             obstacle,
             quota_bytes: settings.quota_bytes,
+            ..rivalry::report(&self.lookout.rivalry, member, &self.seen)
         })
     }
 }

@@ -45,13 +45,6 @@ impl DataDir {
         self.path.join(TICKET_FILE)
     }
 
-    /// Reads the IDs that the cluster had before `etcdctl cluster recover`.
-    pub fn former_cluster_ids(&self) -> io::Result<Vec<u64>> {
-        let bytes = self.read(&self.path.join("member/recovered-from"))?.unwrap_or_default();
-        let parse = |id| u64::from_str_radix(id, 16).map_err(io::Error::other);
-        String::from_utf8_lossy(&bytes).split_whitespace().map(parse).collect()
-    }
-
     fn read(&self, path: &Path) -> io::Result<Option<Vec<u8>>> {
         if !self.disk.exists(path)? {
             return Ok(None);

@@ -12,12 +12,14 @@
 
 mod caretaker;
 mod data_dir;
+mod lineage;
 mod newcomer;
 pub mod protocol;
 mod round;
 
-pub use caretaker::{Caretaker, Event, MemberNote, Rejoin, Step, StepKind};
+pub use caretaker::{Caretaker, Event, MemberNote, Rejoin, Side, Step, StepKind};
 pub use data_dir::{DataDir, TICKET_FILE, finish_start, has_data, set_aside};
+pub use lineage::Lineage;
 pub use newcomer::{Action, Beginning, Newcomer};
 pub use protocol::Verdict;
 
@@ -37,13 +39,13 @@ pub struct Config {
     pub auto: Option<Auto>,
     /// The lifetime of a reservation to stop.
     pub stop_reservation_ms: u64,
-    /// The IDs that this cluster had before `etcdctl cluster recover`.
-    pub former_cluster_ids: Vec<u64>,
+    /// The result of [`DataDir::read_lineage`].
+    pub lineage: Lineage,
 }
 
 impl Default for Config {
     fn default() -> Config {
-        Config { auto: None, stop_reservation_ms: 600_000, former_cluster_ids: Vec::new() }
+        Config { auto: None, stop_reservation_ms: 600_000, lineage: Lineage::default() }
     }
 }
 

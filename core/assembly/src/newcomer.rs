@@ -146,6 +146,7 @@ impl Newcomer {
             round.identify_foreign(&mut self.requests, election_ms);
         }
         if let Some((mut round, addresses)) = self.round.take_if(|(round, _)| round.is_complete()) {
+            joining::ignore_defeated_clusters(&mut round);
             joining::ignore_unlisted_clusters(&mut round, &addresses);
             let before = self.ticket.clone();
             let decision = self.decide(&round, addresses);
@@ -197,6 +198,7 @@ impl Newcomer {
             applicant: Some(self.host().clone()),
             quota_bytes: self.auto.quota_bytes,
             token: self.auto.token.clone(),
+            ..Query::default()
         };
         let listed = addresses.iter().flatten();
         let planned = self.ticket.plans.iter().flat_map(Plan::founders).filter(|_| self.target == 0);

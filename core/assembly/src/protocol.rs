@@ -1,12 +1,12 @@
 //! The JSON messages on the peer port. Later releases may add fields, which readers ignore.
 
-use crate::Urls;
+use crate::{Lineage, Urls};
 use call::{
     HttpRequest, HttpResponse,
     http::{method_not_allowed, text_error},
     peer::Member,
 };
-use member::restart::{InitialMember, NewCluster};
+use member::restart::{InitialMember, NewCluster, restored::EntryId};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use state::member::{cluster_id, member_id};
 use std::collections::BTreeMap;
@@ -84,6 +84,9 @@ pub struct Query {
     pub token: String,
     /// The applicant's quota; `None` if it has none, or does not say.
     pub quota_bytes: Option<u64>,
+    /// The sender's record. Anybody can send a query, so the recipient only takes it as a reason to ask the hosts itself.
+    #[serde(skip_serializing_if = "Lineage::is_empty")]
+    pub lineage: Lineage,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -105,6 +108,15 @@ pub struct EmptyReport {
     pub plan: Option<Plan>,
 }
 
+/// The extent of a member's log and keys.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct Position {
+    pub last: EntryId,
+    /// The last entry that the member knows to be committed.
+    pub committed: EntryId,
+    pub revision: i64,
+}
+
 /// The report of a running member.
 ///
 /// Many fields: a message.
@@ -112,7 +124,13 @@ pub struct EmptyReport {
 #[serde(default)]
 pub struct MemberReport {
     pub cluster_id: u64,
+    /// The ancestors in `lineage`, where earlier releases look for them.
     pub former_cluster_ids: Vec<u64>,
+    pub lineage: Lineage,
+    /// The rivals of which the member has logged an error.
+    pub disputes: Vec<u64>,
+    /// `None` from an earlier release.
+    pub position: Option<Position>,
     pub cluster_version: Option<String>,
     pub member_id: u64,
     /// The member's `--quorate-cluster-size`; `None` without `auto`.

@@ -148,6 +148,10 @@ impl Round {
         }
     }
 
+    pub fn includes(&self, host: &Urls) -> bool {
+        self.answers.contains_key(host) || self.pending.values().any(|urls| urls == host)
+    }
+
     pub fn is_complete(&self) -> bool {
         self.pending.is_empty()
     }

@@ -71,6 +71,7 @@ impl Server {
         if config.assembly.auto.is_some() {
             member.publish_as_auto();
         }
+        let caretaker = Caretaker::new(config.assembly, &mut member, now_ms);
         Ok(Server {
             member,
             api: Api::new(config.api, config.budget, unix_ms ^ id),
@@ -82,7 +83,7 @@ impl Server {
             corruption: Corruption::new(id, config.corruption_checks, now_ms),
             now_ms,
             has_more_results: false,
-            caretaker: Caretaker::new(config.assembly, now_ms),
+            caretaker,
             upkeep,
             is_serving: false,
             departure: None,
@@ -164,6 +165,11 @@ impl Server {
             notes.push(MemberNote { id: Some(id), name, peer_urls, note: step.to_string() });
         }
         notes
+    }
+
+    /// See [`Caretaker::keep_cluster`]. The decision is durable before this turn's responses are delivered.
+    pub fn keep_cluster(&mut self) -> Result<Vec<u64>, String> {
+        self.caretaker.keep_cluster(&self.member)
     }
 
     pub fn caretaker(&self) -> &Caretaker {

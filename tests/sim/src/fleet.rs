@@ -6,9 +6,11 @@
 
 mod ailments;
 mod clients;
+mod cloning;
 mod closing;
 mod faults;
 mod hosts;
+mod mistake;
 mod peers;
 mod plan;
 mod plant;
@@ -57,6 +59,8 @@ pub enum Count {
     StopAllowed,
     StopRefused,
     Recovery,
+    /// An operator has run `etcdctl cluster keep`.
+    Kept,
     Step(StepKind),
     Fault(Fault),
     Exempt(Exemption),
@@ -71,9 +75,6 @@ pub enum Exemption {
     FoundersLost,
     /// A write was acknowledged, but the survivor of a lost majority did not know it as committed.
     WriteOfLostMajority,
-    /// A member from before a recovery has outlived the survivor, which alone knew the former cluster ID. The operator
-    /// wipes its disk.
-    OutlivedSurvivor,
 }
 
 /// The result of one seed.
@@ -153,6 +154,8 @@ struct Fleet {
     /// The number of hosts that were lost before the first election.
     founders_lost: usize,
     recovery: recovery::Recovery,
+    /// Set after a recovery.
+    split: Option<mistake::Split>,
     /// The total duration of all snapshot transfers that had a recipient.
     copying: Micros,
     /// True once all faults have ended.
@@ -165,6 +168,7 @@ struct Fleet {
 /// Runs one seed to its end. A `scenario` replaces the random faults.
 pub fn run(seed: u64, scenario: Option<Scenario>, bug: Option<Bug>, print: Print) -> Report {
     let mut draw = Rng::new(seed);
+    let scenario = scenario.or(bug.and_then(Bug::scenario));
     let mut plan = if scenario.is_some() { Plan::calm(&mut draw) } else { Plan::draw(&mut draw) };
     if let (Some(bug), None) = (bug, scenario) {
         plan.provoke(bug);
@@ -211,6 +215,7 @@ impl Fleet {
             current: None,
             founders_lost: 0,
             recovery: recovery::Recovery::NotNeeded,
+            split: None,
             copying: 0,
             closing: false,
             is_over: false,

@@ -5,10 +5,11 @@ pub mod rejoin;
 
 use crate::{
     config::{Auto, Config},
+    host::fault,
     metrics::Metrics,
     startup::settings,
 };
-use assembly::{Caretaker, DataDir, Step, StepKind};
+use assembly::{Caretaker, DataDir, Lineage, Step, StepKind};
 use disk::RealDisk;
 use notation::{Url, hex};
 use std::sync::Arc;
@@ -37,20 +38,24 @@ fn host_settings(config: &Config, auto: &Auto) -> assembly::Auto {
 }
 
 /// Builds the caretaker's settings, also for a member without `auto`. Call this after the data directory is opened.
-pub fn caretaker_settings(config: &Config) -> assembly::Config {
+pub fn caretaker_settings(config: &Config, cluster_id: u64) -> assembly::Config {
     assembly::Config {
         auto: config.cluster.auto().map(|auto| host_settings(config, auto)),
         stop_reservation_ms: config.cluster.stop_reservation.as_millis() as u64,
-        former_cluster_ids: former_cluster_ids(config),
+        lineage: read_lineage(config, cluster_id),
     }
 }
 
-/// Reads the IDs that `etcdctl cluster recover` has recorded. The member itself works without them.
-fn former_cluster_ids(config: &Config) -> Vec<u64> {
-    data_dir(config).former_cluster_ids().unwrap_or_else(|error| {
-        log::warn!(error:%; "failed to read member/recovered-from; members from before the recovery will not rejoin by themselves");
-        Vec::new()
+/// The member itself works without this record, and adopts that of its peers.
+fn read_lineage(config: &Config, cluster_id: u64) -> Lineage {
+    data_dir(config).read_lineage(cluster_id).unwrap_or_else(|error| {
+        log::warn!(error:%; "failed to read member/recovered-from, recovered-at or lineage.json; members from before a recovery may not rejoin by themselves");
+        Lineage::default()
     })
+}
+
+pub fn write_lineage(config: &Config, cluster_id: u64, lineage: Lineage) {
+    data_dir(config).write_lineage(cluster_id, lineage).unwrap_or_else(|error| fault::die(&error));
 }
 
 pub fn record_step(step: &Step, metrics: &Metrics) {
@@ -69,6 +74,7 @@ pub fn record_step(step: &Step, metrics: &Metrics) {
 
 /// Updates the gauge before a scrape, and creates the counters, so that a rate includes their first increment.
 pub fn observe(caretaker: &Caretaker, metrics: &Metrics) {
+    metrics.rival_clusters.with([]).set(caretaker.dispute_count() as i64);
     if caretaker.is_auto() {
         metrics.auto_newcomers.with([]).set(caretaker.applicant_count() as i64);
         for kind in StepKind::ALL {

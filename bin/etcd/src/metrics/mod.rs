@@ -150,6 +150,7 @@ families! {
     // Metrics that etcd does not have.
     auto_newcomers: Labelled<Gauge, 0> = labelled("quorate_auto_newcomers_waiting", "Hosts without data that wait for a place in the cluster.", []),
     auto_steps: Labelled<Counter, 1> = labelled("quorate_auto_steps_total", "Automatic changes of the membership that this member has made.", ["step"]),
+    rival_clusters: Labelled<Gauge, 0> = labelled("quorate_rival_clusters", "Other clusters that continue the data of this one after a recovery, and need an operator.", []),
     certificate_days_left: Labelled<Gauge, 1> = labelled("quorate_certificate_days_left", "Whole days until the first certificate in a file expires; negative afterwards.", ["file"]),
     hash_comparisons: Labelled<Counter, 0> = labelled("quorate_hash_comparisons_total", "Hashes of peers that this member has compared with its own.", []),
     hash_mismatches: Labelled<Gauge, 0> = labelled("quorate_hash_mismatch_peers", "Peers whose keys differ from this member's.", []),

@@ -85,7 +85,7 @@ pub(super) fn assemble(
 
     let (id, alone) = (opened.member_id, opened.log.conf_state.voters == [opened.member_id]);
     let api = settings::api_config(&config, tokens, clock.unix_ms().saturating_sub(clock.now_ms()));
-    let caretaker = auto::caretaker_settings(&config);
+    let caretaker = auto::caretaker_settings(&config, opened.cluster_id);
     let mut settings =
         settings::server_config(&config, (id, opened.cluster_id), api, caretaker, budget, rpc.workers())?;
     settings.upkeep.repair = repair;

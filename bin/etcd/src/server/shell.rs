@@ -269,6 +269,9 @@ impl Driver for Shell {
             Output::Assembly(assembly::Event::LookUp) => self.peers.look_up(),
             Output::Assembly(assembly::Event::Introduce(members)) => self.peers.introduce(members),
             Output::Assembly(assembly::Event::Redirect { id, urls }) => self.peers.redirect(id, urls),
+            Output::Assembly(assembly::Event::Record { cluster_id, lineage }) => {
+                auto::write_lineage(&self.config, cluster_id, lineage)
+            }
             Output::Assembly(assembly::Event::Step(step)) => auto::record_step(&step, &self.metrics),
             Output::Assembly(assembly::Event::Verdict { token, verdict }) => {
                 self.clients.web.operator.answer(token, verdict)

@@ -1,4 +1,4 @@
-//! Serves the endpoints under `/quorate/`, which etcd lacks: stop reservations, notes on members, and the end of the log.
+//! Serves the endpoints under `/quorate/`, which etcd lacks: stop reservations, notes on members, rivals, and the end of the log.
 
 use super::http::{Headers, OperatorRoute, Port};
 use crate::config::Config;
@@ -33,7 +33,8 @@ impl Operator {
         let allowed = server.with_api(|api, cx| match route {
             // Recovery needs this when there is no leader, and then no user can log in.
             OperatorRoute::Log => Ok(()),
-            OperatorRoute::Members => api.require_user(origin, request, cx),
+            OperatorRoute::Members | OperatorRoute::Rivals => api.require_user(origin, request, cx),
+            OperatorRoute::Keep => api.require_root(origin, request, cx),
             OperatorRoute::Stoppable => api.require_root(origin, request, cx),
         });
         let response = match (allowed, route) {
@@ -47,6 +48,8 @@ impl Operator {
             (Ok(()), OperatorRoute::Log) => {
                 json(&survivor(server.member(), config, super::port(origin.listener_tag)))
             }
+            (Ok(()), OperatorRoute::Rivals) => json(&server.caretaker().sides(server.member())),
+            (Ok(()), OperatorRoute::Keep) => keep(&request.query, server),
             (Ok(()), OperatorRoute::Members) => json(&server.member_notes()),
             (Ok(()), OperatorRoute::Stoppable) => match query_values(&request.query, "member").pop() {
                 // A mistyped query must not get a yes that is meant for the local member.
@@ -80,6 +83,19 @@ impl Operator {
 
     pub fn deliver(&mut self, outbox: &mut Outbox) {
         self.answered.drain(..).for_each(|(call, response)| outbox.http(call, response));
+    }
+}
+
+/// Keeps the local cluster. The query must name it, because a load balancer may lead to either side.
+fn keep(query: &str, server: &mut Server) -> HttpResponse {
+    let own = server.member().settings().cluster_id;
+    match query.strip_prefix("cluster=").and_then(|id| u64::from_str_radix(id, 16).ok()) {
+        None => text_error(400, "the only parameter is cluster=ID, in hexadecimal"),
+        Some(id) if id != own => text_error(409, &format!("this member belongs to cluster {own:x}")),
+        Some(_) => match server.keep_cluster() {
+            Ok(losers) => json(&serde_json::json!({ "defeated": losers })),
+            Err(reason) => text_error(412, &reason),
+        },
     }
 }
 

@@ -28,6 +28,7 @@ pub enum Action {
     MemberPromote,
     MemberReplace,
     MemberStoppable,
+    ClusterKeep,
     ClusterRecover,
     SnapshotSave,
     DowngradeValidate,

@@ -14,6 +14,7 @@ mod downgrade;
 mod elect;
 mod endpoint;
 mod get;
+mod keep;
 mod lease;
 mod lock;
 mod make_mirror;
@@ -99,6 +100,7 @@ async fn dispatch(mut run: Invocation, argv: &[Arg]) -> Outcome {
         Action::MemberReplace => replace::run(run).await,
         Action::MemberPromote => member::promote(run).await,
         Action::MemberStoppable => stoppable::run(run).await,
+        Action::ClusterKeep => keep::run(run).await,
         Action::ClusterRecover => recover::run(run).await,
         Action::SnapshotSave => snapshot::save(run).await,
         Action::DowngradeValidate => downgrade::run(run, downgrade::Step::Validate).await,

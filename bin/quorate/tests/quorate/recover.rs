@@ -101,3 +101,43 @@ fn under_auto_the_others_join_the_recovered_member() {
     }
     assert!(cluster.dir.join(format!("m{other}/aside")).exists());
 }
+
+#[test]
+fn after_a_recovery_by_mistake_root_keeps_either_side() {
+    const ROOT: &str = "--user root:secret";
+    let flags = "--initial-cluster-state auto --quorate-replace-after 1s --bcrypt-cost 4";
+    for (winner, losers) in [(1, &[2, 3][..]), (2, &[1])] {
+        let mut cluster = Cluster::new(&format!("keep-{winner}"), 3, flags);
+        cluster.expect("cluster keep @1", 0, "has no rival");
+        for line in
+            ["user add root:secret", "user add guest:secret", "user grant-role root root", "auth enable"]
+        {
+            cluster.expect(&format!("{line} @1"), 0, "");
+        }
+        cluster.kill(&[1, 2, 3]);
+        cluster.expect("cluster recover --data-dir m1 --lost m2,m3", 0, "Recovered");
+        [2, 3].into_iter().for_each(|n| cluster.start(n, flags));
+        cluster.until(&format!("put side from-2 {ROOT} @2"), 0, "OK");
+        cluster.start(1, flags);
+        cluster.until(&format!("put side from-1 {ROOT} @1"), 0, "OK");
+        for n in 1..=3 {
+            cluster.until(&format!("cluster keep {ROOT} @{n}"), 0, "Revisions that only it has");
+        }
+        let comparison = cluster.until(&format!("cluster keep {ROOT} @{winner}"), 0, "(original)");
+        let id = comparison.split("Cluster ").nth(1).and_then(|rest| rest.split(' ').next()).expect("an ID");
+        cluster.until(&format!("cluster keep {id} {ROOT} @{}", losers[0]), 1, "belongs to cluster");
+        cluster.until(&format!("cluster keep {id} --user guest:secret @{winner}"), 1, "needs the role root");
+
+        // The losers are down at the time, and the winner restarts before they return.
+        cluster.kill(losers);
+        assert!((1..=3).all(|n| !cluster.dir.join(format!("m{n}/aside/1")).exists()));
+        cluster.until(&format!("cluster keep {id} {ROOT} @{winner}"), 0, "is kept");
+        cluster.kill(&[winner]);
+        [&[winner], losers].concat().into_iter().for_each(|n| cluster.start(n, flags));
+        for n in 1..=3 {
+            cluster.until(&format!("get side {ROOT} @{n}"), 0, &format!("from-{winner}"));
+            cluster.until(&format!("cluster keep {ROOT} @{n}"), 0, "has no rival");
+            assert_eq!(cluster.dir.join(format!("m{n}/aside/1")).exists(), losers.contains(&n));
+        }
+    }
+}

@@ -2,10 +2,16 @@
 //! that the source lists now.
 //!
 //! A member with a leader asks too while a voter is missing. An operator may have recovered the cluster from that voter.
+//! For the same reason, a member that starts asks before it takes part in an election. And a recovered cluster looks for
+//! the old one now and then, since each may have replaced the other's members. [`Rivalry`] judges the answers.
 
-use super::{Context, Event, step::placeholder_urls};
+use super::{
+    Context, Event,
+    rivalry::{self, Rivalry},
+    step::placeholder_urls,
+};
 use crate::{
-    Addresses, Auto, LOOKUP_TIMEOUTS, Urls,
+    Addresses, Auto, LOOKUP_TIMEOUTS, Lineage, Urls,
     protocol::{Plan, Query},
     quorum,
     round::{Answer, Round},
@@ -15,12 +21,20 @@ use std::{collections::BTreeSet, fmt};
 
 /// A founding has failed once this many rounds in a row say so. Until then, the other founders may still follow.
 const FAILED_FOUNDING_ROUNDS: u32 = 4;
+/// A member that starts stays out of elections for at most this many election timeouts. One round takes up to one, and an
+/// ordinary election begins after one or two.
+const START_TIMEOUTS_MAX: usize = 3;
+/// Election timeouts between two searches for a rival. Each costs a lookup, and they never end.
+const SEARCH_TIMEOUTS: u64 = 60;
+/// The same while the cluster has fewer voters than it should, as it has right after a recovery.
+const EAGER_SEARCH_TIMEOUTS: u64 = 5;
 
 /// The reason why a member under `auto` sets its data aside and becomes a newcomer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rejoin {
     Removed,
     Recovered,
+    Defeated,
     FoundingFailed,
     Cloned,
 }
@@ -30,14 +44,31 @@ impl fmt::Display for Rejoin {
         f.write_str(match self {
             Rejoin::Removed => "the cluster has replaced or removed this member",
             Rejoin::Recovered => "the cluster was recovered from the data of another member",
+            Rejoin::Defeated => "an operator has kept a rival cluster; the writes that only this cluster acknowledged are given up",
             Rejoin::FoundingFailed => "the cluster that this member founded can never elect a leader",
             Rejoin::Cloned => "the data is a copy of another running member's",
         })
     }
 }
 
+/// The progress of a search, which asks the listed hosts even though the member may have a leader.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Search {
+    /// The search waits for a lookup. A member begins with one.
+    #[default]
+    Wanted,
+    Listed,
+    /// The round in flight includes the listed hosts.
+    Asking,
+    Done {
+        at_ms: u64,
+    },
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Lookout {
+    pub rivalry: Rivalry,
+    search: Search,
     addresses: Vec<Urls>,
     is_looking_up: bool,
     next_lookup_ms: u64,
@@ -49,12 +80,36 @@ pub(super) struct Lookout {
 }
 
 impl Lookout {
+    /// Call this before the member's first tick.
+    pub fn postpone_elections(member: &mut Member) {
+        // A founder or a learner that has just joined has no membership yet, and a sole voter has nobody to ask.
+        if member.state().members().voters().count() > 1 {
+            let ticks = START_TIMEOUTS_MAX * member.consensus().node().election_ticks();
+            member.node_mut().postpone_elections(ticks);
+        }
+    }
+
+    pub fn new(lineage: Lineage) -> Lookout {
+        Lookout { rivalry: Rivalry::new(lineage), ..Lookout::default() }
+    }
+
+    /// Asks the listed hosts soon, unless a search is under way.
+    pub fn search(&mut self) {
+        if matches!(self.search, Search::Done { .. }) {
+            self.search = Search::Wanted;
+        }
+    }
+
     pub fn round_mut(&mut self) -> Option<&mut Round> {
         self.round.as_mut()
     }
 
     pub fn on_addresses(&mut self, addresses: Addresses) {
         self.is_looking_up = false;
+        if self.search == Search::Wanted {
+            // A member that starts is waiting for this round.
+            (self.search, self.next_round_ms) = (Search::Listed, 0);
+        }
         match addresses {
             Ok(addresses) => self.addresses = addresses,
             Err(error) => log::warn!(error; "failed to find out where the other hosts are"),
@@ -71,12 +126,16 @@ impl Lookout {
             peer.is_some_and(|peer| peer.peer_urls == placeholder_urls(id))
         };
         let has_leader = is_published && cx.seen.live_leader(cx.member).is_some_and(|id| !has_no_address(id));
-        if has_leader {
+        self.rivalry.log(cx.member.settings().cluster_id, now_ms);
+        self.plan_search(auto, cx);
+        let is_searching = !matches!(self.search, Search::Done { .. });
+        if has_leader && !is_searching {
             // The addresses will be out of date at the next loss of the leader. An ordinary election needs no lookup.
             (self.addresses, self.next_lookup_ms) = (Vec::new(), now_ms + election_ms);
         }
         let misses_voter = cx.member.state().members().voters().any(|voter| cx.seen.silent_ms(voter.id) > 0);
-        if self.round.is_none() && (now_ms < self.next_round_ms || has_leader && !misses_voter) {
+        let is_calm = has_leader && !misses_voter && !is_searching && self.rivalry.urls().next().is_none();
+        if self.round.is_none() && (now_ms < self.next_round_ms || is_calm) {
             return None;
         }
         if !self.is_looking_up && now_ms >= self.next_lookup_ms {
@@ -84,21 +143,74 @@ impl Lookout {
             cx.out.events.push(Event::LookUp);
         }
         if self.round.is_none() {
-            let peer_urls = (!is_published).then(|| auto.peer_urls.clone());
-            let query = Query { peer_urls, token: auto.token.clone(), ..cx.query() };
-            let known = cx.member.state().members().iter().map(|member| &member.peer_urls);
-            self.round = Some(cx.out.requests.start_round(
-                known.chain(&self.addresses).collect(),
-                &query,
-                election_ms,
-            ));
-            self.next_round_ms = now_ms + election_ms;
+            self.start_round(auto, cx);
+        }
+        // A silent host makes each round last an election timeout, so a member that starts avoids a second one.
+        let has_asked_all = |round: &Round| self.addresses.iter().all(|urls| round.includes(urls));
+        if self.search == Search::Listed && !has_leader && self.round.as_ref().is_some_and(has_asked_all) {
+            self.search = Search::Asking;
         }
         let round = self.round.take_if(|round| round.is_complete())?;
         if !has_leader {
             self.follow_moved_peers(&round, cx);
         }
-        self.evaluate(&round, cx)
+        let reason = self.evaluate(&round, cx);
+        if reason.is_none() {
+            self.end_search(&round, cx);
+        }
+        reason
+    }
+
+    fn plan_search(&mut self, auto: &Auto, cx: &Context<'_>) {
+        let is_whole = cx.member.state().members().voters().count() >= auto.size;
+        let pause_ms = cx.election_ms() * if is_whole { SEARCH_TIMEOUTS } else { EAGER_SEARCH_TIMEOUTS };
+        if matches!(self.search, Search::Done { at_ms } if cx.now_ms >= at_ms + pause_ms)
+            && !self.rivalry.lineage().is_empty()
+        {
+            self.search();
+        }
+    }
+
+    fn start_round(&mut self, auto: &Auto, cx: &mut Context<'_>) {
+        let peer_urls = (!cx.member.is_published()).then(|| auto.peer_urls.clone());
+        let lineage = self.rivalry.lineage().clone();
+        let query = Query { peer_urls, token: auto.token.clone(), lineage, ..cx.query() };
+        let known = cx.member.state().members().iter().map(|member| &member.peer_urls);
+        let hosts = known.chain(&self.addresses).chain(self.rivalry.urls()).collect();
+        self.round = Some(cx.out.requests.start_round(hosts, &query, cx.election_ms()));
+        self.next_round_ms = cx.now_ms + cx.election_ms();
+        if self.search == Search::Listed {
+            self.search = Search::Asking;
+        }
+    }
+
+    /// Lets the member take part in elections once it has asked the listed hosts. If all voters answer as the members
+    /// that they were, none of them has been recovered, and it need not wait for the list.
+    fn end_search(&mut self, round: &Round, cx: &mut Context<'_>) {
+        let (cluster_id, members) = (cx.member.settings().cluster_id, cx.member.state().members());
+        if self.search == Search::Asking
+            || members.voters().all(|voter| round.member(cluster_id, voter.id).is_some())
+        {
+            cx.member.node_mut().postpone_elections(0);
+        }
+        if self.search == Search::Asking {
+            self.search = Search::Done { at_ms: cx.now_ms };
+        }
+    }
+
+    /// Returns a reason to give up the data for a rival. Has the driver record what the member has learned.
+    fn face_rivals(&mut self, round: &Round, cx: &mut Context<'_>) -> Option<Rejoin> {
+        let (before, own) =
+            (self.rivalry.lineage().clone(), rivalry::report(&self.rivalry, cx.member, cx.seen));
+        let reason = self.rivalry.evaluate(&own, round, cx.now_ms, cx.election_ms());
+        if *self.rivalry.lineage() != before {
+            cx.out
+                .events
+                .push(Event::Record { cluster_id: own.cluster_id, lineage: self.rivalry.lineage().clone() });
+            // The queries of the next round tell the peers.
+            self.search = Search::Wanted;
+        }
+        reason
     }
 
     /// If a majority has new addresses, only this lets it elect the leader that can register them.
@@ -122,13 +234,13 @@ impl Lookout {
     }
 
     fn evaluate(&mut self, round: &Round, cx: &mut Context<'_>) -> Option<Rejoin> {
+        if let Some(reason) = self.face_rivals(round, cx) {
+            return Some(reason);
+        }
         let (settings, known) = (cx.member.settings(), cx.member.state().members());
         let peers = || round.members().filter(|report| report.cluster_id == settings.cluster_id);
         if peers().any(|report| report.sender_is_removed) {
             return Some(Rejoin::Removed);
-        }
-        if round.members().any(|report| report.former_cluster_ids.contains(&settings.cluster_id)) {
-            return Some(Rejoin::Recovered);
         }
         if let Some(latest) = peers().max_by_key(|report| report.applied_index) {
             let mut unknown = latest.members.clone();

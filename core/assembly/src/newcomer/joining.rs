@@ -8,6 +8,20 @@ use crate::{
 };
 use state::Version;
 
+/// Drops the reports of a cluster that an operator has given up for another. Its members are about to become newcomers.
+pub(super) fn ignore_defeated_clusters(round: &mut Round) {
+    let is_defeated = |report: &&MemberReport| {
+        round.members().any(|other| {
+            other.lineage.decision_against(report.cluster_id)
+                > report.lineage.decision_against(other.cluster_id)
+        })
+    };
+    let defeated: Vec<u64> = round.members().filter(is_defeated).map(|report| report.cluster_id).collect();
+    round.answers.retain(
+        |_, answer| !matches!(answer, Answer::Member(report) if defeated.contains(&report.cluster_id)),
+    );
+}
+
 /// If listed hosts run a cluster with a leader, drops the reports of other clusters. A wrong entry that has since left the
 /// list may have led to those.
 pub(super) fn ignore_unlisted_clusters(round: &mut Round, addresses: &Addresses) {
@@ -30,9 +44,14 @@ pub(super) fn choose_cluster(round: &Round, release: Version) -> Result<&MemberR
     };
     if let Some(other) = with_leader().find(|other| other.cluster_id != report.cluster_id) {
         let (low, high) = (report.cluster_id.min(other.cluster_id), report.cluster_id.max(other.cluster_id));
-        return Err(format!(
-            "the listed hosts run two clusters, {low:x} and {high:x}; list the hosts of only one"
-        ));
+        let is_disputed = round.members().any(|member| {
+            !member.disputes.is_empty() || member.former_cluster_ids.iter().any(|id| [low, high].contains(id))
+        });
+        let advice = match is_disputed {
+            true => "both continue the same data after a recovery; choose one with `etcdctl cluster keep`",
+            false => "list the hosts of only one",
+        };
+        return Err(format!("the listed hosts run two clusters, {low:x} and {high:x}; {advice}"));
     }
     match report.cluster_version.as_deref().and_then(|text| Version::parse(text).ok()) {
         Some(version) if version > release.minor_only() => {

@@ -12,7 +12,7 @@ mod switch;
 mod tests;
 
 pub use survivor::{Peer, Survivor};
-pub use switch::{finish, is_unfinished};
+pub use switch::{RECOVERED_AT, RECOVERED_FROM, finish, is_unfinished};
 
 use super::restored::{self, EntryId, Log};
 use super::{Layout, choose_snapshot, consistent_index, implied_commit};
@@ -161,6 +161,19 @@ pub struct Recovered {
     pub aside: PathBuf,
 }
 
+/// The place in the old cluster's history from which a recovery has continued. It is stored in [`RECOVERED_AT`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct RecoveryPoint {
+    /// The IDs of the old cluster, and of the survivor in it.
+    pub cluster_id: u64,
+    pub member_id: u64,
+    /// The survivor's last entry.
+    pub last: EntryId,
+    /// The revision after that entry, and the revision at which the new cluster began.
+    pub old_revision: i64,
+    pub revision: i64,
+}
+
 /// New data that is durable beside the old data, but not yet in effect. The member cannot start while this exists.
 #[derive(Debug)]
 #[must_use = "the old data stays in effect until `commit`"]
@@ -236,6 +249,9 @@ fn write(
     restored::write_database(disk, &new.backend(), &members, first, bump).map_err(Error::Database)?;
     let log = Log { dir: &new.wal_dir, snap_dir: &new.snap_dir, segment_bytes: new.segment_bytes, first };
     log.write(disk, &members, member_id)?;
-    let aside = paths.seal(&**disk, old.survivor.cluster_id, cluster_id)?;
+    let Survivor { cluster_id: old_cluster, member_id: old_member, last, .. } = old.survivor;
+    let point =
+        RecoveryPoint { cluster_id: old_cluster, member_id: old_member, last, old_revision, revision };
+    let aside = paths.seal(&**disk, &point, cluster_id)?;
     Ok(Recovered { cluster_id, member_id, old_revision, revision, aside })
 }

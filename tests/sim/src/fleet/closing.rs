@@ -80,7 +80,7 @@ impl Fleet {
         let cleared = self.counted(Count::Step(StepKind::Clear));
         let backoff = if cleared == 0 { 0 } else { (3 * ELECTION) << cleared.min(3) };
         self.until(reserved + backoff + self.plan.replace_after + missing * REPAIR_WITHIN, |fleet| {
-            fleet.wipe_stranded();
+            fleet.answer_alert();
             fleet.check_whole()
         })
     }

@@ -166,7 +166,7 @@ impl Fleet {
             assembly: assembly::Config {
                 auto: (!self.hosts[slot].lacks_auto).then(|| self.auto(slot)),
                 stop_reservation_ms: self.plan.stop_reservation / MS,
-                former_cluster_ids: dir.former_cluster_ids()?,
+                lineage: dir.read_lineage(self.hosts[slot].identity.cluster)?,
             },
             fast_ppm: self.draw.between(0, 2 * DRIFT_PPM_MAX) as i64 - DRIFT_PPM_MAX as i64,
             snapshot_entries: self.plan.snapshot_entries,
@@ -226,6 +226,7 @@ impl Fleet {
         if matches!(self.hosts[slot].program, Program::Newcomer(_)) {
             return self.newcomer_input(slot, input).unwrap_or_else(|error| self.failed(slot, &error));
         }
+        self.plant_surrender(slot, &input);
         match input {
             Input::Due(due) => self.due(slot, due),
             Input::Message(sender, message) => self.receive(sender, slot, *message),
@@ -350,6 +351,11 @@ impl Fleet {
                 .transport
                 .introduce(members.iter().map(|member| (member.id, &member.peer_urls))),
             assembly::Event::Redirect { id, urls } => self.hosts[slot].transport.redirect(id, &urls),
+            assembly::Event::Record { cluster_id, lineage } => {
+                if let Err(error) = self.hosts[slot].data_dir().write_lineage(cluster_id, lineage) {
+                    self.failed(slot, &error);
+                }
+            }
             assembly::Event::Step(step) => {
                 self.tell(format_args!(
                     "h{slot} has {}: {} ({:x}).",
@@ -385,7 +391,7 @@ impl Fleet {
         }
     }
 
-    fn exited(&mut self, slot: usize, exit: Exit) {
+    pub(super) fn exited(&mut self, slot: usize, exit: Exit) {
         // An exit waits for the disk, so the host returns only when that works again.
         self.cure(slot);
         self.hosts[slot].end_program();
@@ -394,6 +400,7 @@ impl Fleet {
         if let Exit::Rejoin(reason) = exit {
             self.tell(format_args!("h{slot} sets its data aside: {reason}."));
             self.check(self.check_rejoin(slot));
+            self.check(self.check_surrender(slot, reason));
             self.count(if reason == Rejoin::FoundingFailed {
                 Count::AbandonedFounding
             } else {

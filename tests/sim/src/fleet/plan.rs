@@ -147,6 +147,7 @@ impl Plan {
         (self.lists_differ, self.start_spread) = (bug == Bug::PartialList, MS);
         self.faults = match bug {
             Bug::PartialList => vec![Fault::Partition],
+            Bug::HastySurrender => Vec::new(),
             Bug::EarlyRemoval => vec![Fault::LostHost],
             Bug::CountedLearner => vec![Fault::LostHost, Fault::StopRequests],
         };

@@ -1,9 +1,10 @@
 //! Bugs planted in a fleet. As in [`crate::plant`], the code under test is unchanged, and each bug is imitated at its
 //! boundary.
 
-use super::{Fleet, hosts::Program};
-use assembly::{Auto, Newcomer, Verdict};
+use super::{Fleet, Input, Scenario, hosts::Program};
+use assembly::{Auto, Newcomer, Rejoin, Verdict};
 use proto::raftpb::{ConfChange, ConfChangeType};
+use server::Exit;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bug {
@@ -13,10 +14,17 @@ pub enum Bug {
     EarlyRemoval,
     /// A learner counts towards the quorum that must remain when a member stops.
     CountedLearner,
+    /// A member gives up its data as soon as it meets a cluster that was recovered from its own.
+    HastySurrender,
 }
 
 impl Bug {
-    pub const ALL: [Bug; 3] = [Bug::PartialList, Bug::EarlyRemoval, Bug::CountedLearner];
+    pub const ALL: [Bug; 4] = [Bug::PartialList, Bug::EarlyRemoval, Bug::CountedLearner, Bug::HastySurrender];
+
+    /// The script that exposes the bug, if random faults cannot.
+    pub(super) fn scenario(self) -> Option<Scenario> {
+        (self == Bug::HastySurrender).then_some(Scenario::RecoveryByMistake)
+    }
 }
 
 impl Fleet {
@@ -45,6 +53,13 @@ impl Fleet {
             let r#type = Some(ConfChangeType::ConfChangeRemoveNode as i32);
             let change = ConfChange { r#type, node_id, ..ConfChange::default() };
             self.with_process(slot, |process, _| process.server.member_mut().append_change(change));
+        }
+    }
+
+    /// Called before a member's input.
+    pub(super) fn plant_surrender(&mut self, slot: usize, input: &Input) {
+        if self.bug == Some(Bug::HastySurrender) && self.shows_recovery(slot, input) {
+            self.exited(slot, Exit::Rejoin(Rejoin::Recovered));
         }
     }
 

@@ -1,19 +1,24 @@
 //! Destroys a majority, and plays the operator who runs `etcdctl cluster recover`. All other hosts keep running.
 
-use super::{Count, Event, Exemption, Fleet, hosts::Presence, quorum};
+use super::{
+    Count, Event, Exemption, Fleet,
+    hosts::{Identity, Presence},
+    mistake::Split,
+    quorum,
+};
 use crate::{boot, schedule::SECOND};
 use disk::Disk;
 use member::restart::recover;
-use std::sync::Arc;
+use std::{error::Error, sync::Arc};
 
 /// Exceeds the number of writes in a run.
-const REVISION_BUMP: i64 = 1_000_000;
+pub(super) const REVISION_BUMP: i64 = 1_000_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Recovery {
     NotNeeded,
     Pending,
-    Done { survivor_id: u64 },
+    Done,
 }
 
 impl Fleet {
@@ -39,44 +44,38 @@ impl Fleet {
         self.check(result);
     }
 
-    fn try_recover(&mut self) -> Result<(), Box<dyn std::error::Error>> {
-        let layout = boot::layout();
+    fn try_recover(&mut self) -> Result<(), Box<dyn Error>> {
+        let Split { survivor, .. } = self.recover_from(self.best_survivor()?)?;
+        let uncertain =
+            self.clients.acknowledged.extract_if(.., |(_, revision)| *revision > survivor.revision).count();
+        (0..uncertain).for_each(|_| self.exempt(Exemption::WriteOfLostMajority));
+        Ok(())
+    }
+
+    /// The host of the voter with the most up-to-date log.
+    pub(super) fn best_survivor(&self) -> Result<usize, Box<dyn Error>> {
         let mut logs = Vec::new();
         for slot in self.voters() {
             let copy: Arc<dyn Disk> = Arc::new(self.hosts[slot].disk.fork());
-            let last = recover::inspect(&copy, &layout)?.last;
-            logs.push((last.term, last.index, slot));
+            logs.push((recover::inspect(&copy, &boot::layout())?.last, slot));
         }
-        let (_, _, slot) = logs.into_iter().max().ok_or("no voter has survived")?;
+        Ok(logs.into_iter().max().ok_or("no voter has survived")?.1)
+    }
+
+    /// Stops the member on `slot`, recovers the cluster from it, and starts it again.
+    pub(super) fn recover_from(&mut self, slot: usize) -> Result<Split, Box<dyn Error>> {
         self.stop(slot);
-        let disk = self.hosts[slot].data_dir().disk;
+        let (disk, layout) = (self.hosts[slot].data_dir().disk, boot::layout());
         let survivor = recover::inspect(&disk, &layout)?;
         let recovered =
             recover::prepare(&disk, &layout, self.draw.number(), REVISION_BUMP)?.commit(&*disk)?;
         self.tell(format_args!("The operator recovers the cluster from h{slot}."));
         self.count(Count::Recovery);
-        let uncertain =
-            self.clients.acknowledged.extract_if(.., |(_, revision)| *revision > survivor.revision).count();
-        (0..uncertain).for_each(|_| self.exempt(Exemption::WriteOfLostMajority));
         self.clusters.entry(survivor.cluster_id).or_default().is_superseded = true;
         self.clusters.insert(recovered.cluster_id, self.new_cluster());
-        (self.current, self.recovery) =
-            (Some(recovered.cluster_id), Recovery::Done { survivor_id: recovered.member_id });
+        (self.current, self.recovery) = (Some(recovered.cluster_id), Recovery::Done);
+        self.hosts[slot].identity = Identity { cluster: recovered.cluster_id, member: recovered.member_id };
         self.start(slot);
-        Ok(())
-    }
-
-    /// Applies [`Exemption::OutlivedSurvivor`].
-    pub(super) fn wipe_stranded(&mut self) {
-        if !matches!(self.recovery, Recovery::Done { survivor_id } if self.host_of(survivor_id).is_none()) {
-            return;
-        }
-        let is_stranded = |slot: &usize| {
-            self.clusters.get(&self.hosts[*slot].identity.cluster).is_some_and(|old| old.is_superseded)
-        };
-        for slot in self.present().filter(is_stranded).collect::<Vec<_>>() {
-            self.exempt(Exemption::OutlivedSurvivor);
-            self.replace(slot, Presence::Destroyed);
-        }
+        Ok(self.split.insert(Split { survivor, recovered, winner: None }).clone())
     }
 }

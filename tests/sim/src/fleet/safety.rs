@@ -238,11 +238,13 @@ impl Fleet {
         last - first >= duration && (has_crashed || cluster.was_away(observer, peer, self.now))
     }
 
-    /// A member that holds entries of the current cluster may give up its data only after its removal.
+    /// A member that holds entries of the current cluster may give up its data only after its removal, or as a clone.
     pub(super) fn check_rejoin(&self, slot: usize) -> Result<(), String> {
         let is_member = self.members().any(|member| member.id == self.hosts[slot].identity.member);
         let has_entries = self.cluster().is_some_and(|cluster| cluster.witnesses.contains(&slot));
-        ensure(!(is_member && has_entries), || format!("h{slot} gives up its data although it is a member"))
+        ensure(!(is_member && has_entries) || self.is_clone(slot), || {
+            format!("h{slot} gives up its data although it is a member")
+        })
     }
 
     /// Records a member's state after its turn, and checks the changes that it has proposed as the leader.

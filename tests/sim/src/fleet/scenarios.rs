@@ -30,10 +30,16 @@ pub enum Scenario {
     CrashLoop,
     /// All databases hang again and again and recover at different times, and no voter is replaced.
     SlowDisks,
+    /// The lost members return with their data after a recovery, and give it up without an operator.
+    LostMembersReturn,
+    /// The majority goes on beside a member that was recovered by mistake, until the operator keeps one side.
+    RecoveryByMistake,
+    /// A host starts from a copy of a running host's disk.
+    ClonedDisk,
 }
 
 impl Scenario {
-    pub const ALL: [Scenario; 11] = {
+    pub const ALL: [Scenario; 14] = {
         use Scenario::*;
         [
             NewcomerDies,
@@ -47,6 +53,9 @@ impl Scenario {
             HungDatabase,
             CrashLoop,
             SlowDisks,
+            LostMembersReturn,
+            RecoveryByMistake,
+            ClonedDisk,
         ]
     };
 }
@@ -65,18 +74,21 @@ impl Fleet {
             Scenario::HungDatabase => self.failing_voter(Fault::HungDatabase),
             Scenario::CrashLoop => self.failing_voter(Fault::CrashLoop),
             Scenario::SlowDisks => self.slow_disks(),
+            Scenario::LostMembersReturn => self.lost_members_return(),
+            Scenario::RecoveryByMistake => self.recovery_by_mistake(),
+            Scenario::ClonedDisk => self.cloned_disk(),
         };
         self.check(result);
     }
 
-    fn cue(&mut self, name: &str, has_come: impl Fn(&Fleet) -> bool) -> Result<(), String> {
+    pub(super) fn cue(&mut self, name: &str, has_come: impl Fn(&Fleet) -> bool) -> Result<(), String> {
         self.until(CUE_WITHIN, |fleet| {
             ensure(has_come(fleet), || format!("the script still waits for {name}"))
         })
     }
 
     /// Founds a cluster and returns the hosts of its voters.
-    fn assemble(&mut self, size: usize, spares: usize) -> Result<Vec<usize>, String> {
+    pub(super) fn assemble(&mut self, size: usize, spares: usize) -> Result<Vec<usize>, String> {
         (self.plan.size, self.plan.spares) = (size, spares);
         self.launch();
         self.cue("the first write", |fleet| fleet.counted(Count::Write) > 0)?;

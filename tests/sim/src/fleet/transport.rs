@@ -8,6 +8,7 @@ use super::{
     Event, Fleet, Input,
     hosts::{Host, Identity, Program},
     peers::Transport,
+    safety::ensure,
 };
 use crate::{
     boot,
@@ -134,6 +135,9 @@ impl Fleet {
 
     pub(super) fn send(&mut self, slot: usize, message: Message) {
         let (sender, id) = (self.sender(slot), message.to());
+        self.check(ensure(!self.is_clone(slot), || {
+            format!("h{slot} is a clone, and sends {}", brief(&message))
+        }));
         if !self.hosts[slot].transport.peers.contains_key(&id) {
             return;
         }

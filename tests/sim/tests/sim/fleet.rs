@@ -71,3 +71,8 @@ fn a_removal_before_the_successor_has_caught_up_is_found() {
 fn counting_a_learner_is_found() {
     assert_found(Bug::CountedLearner, "the other voters are no quorum");
 }
+
+#[test]
+fn a_serving_cluster_that_gives_up_its_writes_is_found() {
+    assert_found(Bug::HastySurrender, "sets acknowledged writes aside");
+}

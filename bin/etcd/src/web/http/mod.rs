@@ -64,6 +64,8 @@ pub enum Handled {
 pub enum OperatorRoute {
     Log,
     Members,
+    Rivals,
+    Keep,
     Stoppable,
 }
 
@@ -124,6 +126,8 @@ fn route(
         Survivor::PATH => return operator(request, "GET", OperatorRoute::Log),
         "/quorate/members" if client => return operator(request, "GET", OperatorRoute::Members),
         "/quorate/stoppable" if client => return operator(request, "POST", OperatorRoute::Stoppable),
+        "/quorate/rivals" if client => return operator(request, "GET", OperatorRoute::Rivals),
+        "/quorate/keep" if client => return operator(request, "POST", OperatorRoute::Keep),
         "/version" if client => get(request, || json(&facts.versions)),
         "/debug/vars" if client => get(request, || vars::variables(facts)),
         "/debug/requests" if client && rules.requests => return later(Deferred::Requests),

@@ -94,18 +94,33 @@ pub const CLUSTER: Command = Command {
     short: "Commands for the whole cluster (see `etcdctl cluster --help`)",
     long: "Commands for the whole cluster",
     group: group::MAINTENANCE,
-    children: &[Command {
-        long: "Re-forms a cluster whose majority is lost for good (not in Go's etcdctl). Compares the survivors'\n\
+    children: &[
+        Command {
+            long: "Chooses between two clusters that continue the same data, after a recovery whose \"lost\" members came\n\
+               back (not in Go's etcdctl). Without an ID it compares the clusters and changes nothing. With an ID,\n\
+               the members of the other cluster set their data aside and join this one, also those that start later.\n\
+               One endpoint must belong to the cluster that is kept. It needs --initial-cluster-state=auto.\n",
+            example: "  etcdctl cluster keep\n  etcdctl cluster keep 8e9e05c52164694d --endpoints 10.0.0.2:2379",
+            ..leaf(
+                "keep [clusterID]",
+                "Chooses the winner after a recovery by mistake",
+                &[],
+                Action::ClusterKeep,
+            )
+        },
+        Command {
+            long: "Re-forms a cluster whose majority is lost for good (not in Go's etcdctl). Compares the survivors'\n\
                logs, and turns the most up-to-date one into a new cluster with one member. The old data is kept.\n\
                Begin with --dry-run, which prints the next commands.\n",
-        example: "  etcdctl cluster recover --dry-run --endpoints 10.0.0.1:2379,10.0.0.2:2379\n  \
+            example: "  etcdctl cluster recover --dry-run --endpoints 10.0.0.1:2379,10.0.0.2:2379\n  \
                   etcdctl cluster recover --dry-run --data-dir /var/lib/etcd",
-        ..leaf(
-            "recover [options]",
-            "Re-forms a cluster that has lost its majority",
-            &RECOVER_FLAGS,
-            Action::ClusterRecover,
-        )
-    }],
+            ..leaf(
+                "recover [options]",
+                "Re-forms a cluster that has lost its majority",
+                &RECOVER_FLAGS,
+                Action::ClusterRecover,
+            )
+        },
+    ],
     ..Command::NONE
 };

@@ -219,6 +219,20 @@ fn a_reluctant_voter_wins_only_if_no_other_can() {
 }
 
 #[test]
+fn a_node_that_postpones_elections_neither_campaigns_nor_votes_until_its_time_is_up() {
+    let mut group = Group::new(3, 0);
+    group.host(1).is_down = true;
+    group.pass(TIMEOUT - 1);
+    group.node(2).peer_died(1);
+    group.settle();
+    group.node(2).postpone_elections(5 * TIMEOUT as usize);
+    group.pass(5 * TIMEOUT - 1);
+    assert_eq!([2, 3].map(|id| group.node(id).status().term), [1, 1]);
+    group.pass(5 * TIMEOUT);
+    assert!(group.leader().is_some_and(|(_, term)| term > 1));
+}
+
+#[test]
 fn a_dead_leader_is_replaced_without_a_tick_or_a_split_vote() {
     for order in [[2, 3], [3, 2]] {
         for (lagging, at_once) in

@@ -45,6 +45,8 @@ pub struct Election {
     recent_requests: BTreeMap<u64, (Message, bool)>,
     /// The ticks for which rivals are still compared after the leader's death.
     succession_ticks: usize,
+    /// The ticks for which the node neither campaigns nor votes. See [`Node::postpone_elections`].
+    postponed_ticks: usize,
     is_reluctant: bool,
     reluctant_peers: BTreeSet<u64>,
 }
@@ -58,6 +60,7 @@ impl Election {
             early_votes: BTreeMap::new(),
             recent_requests: BTreeMap::new(),
             succession_ticks: 0,
+            postponed_ticks: 0,
             is_reluctant: false,
             reluctant_peers: BTreeSet::new(),
         }
@@ -65,6 +68,7 @@ impl Election {
 
     pub fn tick(&mut self) {
         self.succession_ticks = self.succession_ticks.saturating_sub(1);
+        self.postponed_ticks = self.postponed_ticks.saturating_sub(1);
         self.recent_requests.retain(|_, (_, is_old)| !std::mem::replace(is_old, true));
     }
 
@@ -82,6 +86,12 @@ impl Node {
     /// The minimum election timeout.
     pub fn election_ticks(&self) -> usize {
         self.election.ticks
+    }
+
+    /// Keeps the node from campaigning and voting for this many ticks; 0 ends that, and so does a leader. The
+    /// election timer runs, so that a short delay costs no time.
+    pub fn postpone_elections(&mut self, ticks: usize) {
+        self.election.postponed_ticks = ticks;
     }
 
     pub fn set_reluctant(&mut self, is_reluctant: bool) {
@@ -141,6 +151,9 @@ impl Node {
     /// Looks at a validated message. Returns false if raft must not see it now.
     pub(super) fn passes_election(&mut self, message: &Message) -> bool {
         let raft = &self.raw.raft;
+        if raft.leader_id != INVALID_ID {
+            self.election.postponed_ticks = 0;
+        }
         let is_member = || raft.prs().get(message.from).is_some();
         match message.msg_type {
             MessageType::MsgHeartbeatResponse if message.reject_hint == RELUCTANT && is_member() => {
@@ -154,6 +167,11 @@ impl Node {
             MessageType::MsgRequestPreVote if raft.leader_id != INVALID_ID && is_member() => {
                 let request = Message { entries: Default::default(), ..message.clone() };
                 self.election.recent_requests.insert(message.from, (request, false));
+            }
+            MessageType::MsgRequestPreVote | MessageType::MsgRequestVote
+                if self.election.postponed_ticks > 0 =>
+            {
+                return false;
             }
             MessageType::MsgRequestPreVote if self.is_rival(message) => return self.gives_way_to(message),
             _ => {}
@@ -218,7 +236,7 @@ impl Node {
             raft.randomized_election_timeout() + for_voters.min(SLOW_TIMEOUTS_MAX * ticks) + for_others;
         if raft.election_elapsed + 1 < timeout {
             raft.election_elapsed += 1;
-        } else {
+        } else if self.election.postponed_ticks == 0 {
             raft.tick();
         }
     }

@@ -7,6 +7,7 @@
 //! The fence is a directory with the name of a log segment. The member therefore never looks empty, and a program that
 //! does not call [`finish`], such as Go etcd, fails to open the log instead of mixing old and new files.
 
+use super::RecoveryPoint;
 use crate::restart::Layout;
 use disk::{Disk, File, LockKind, OpenMode, ancestors::parent};
 use std::{
@@ -20,7 +21,9 @@ const FENCE: &str = "ffffffffffffffff-0000000000000000.wal";
 /// The file in the fence that names the directory for the old data. [`finish`] locks it.
 const ASIDE_NAME: &str = "aside-name";
 /// The file in `member/` that lists the former cluster IDs in hexadecimal, one per line.
-const RECOVERED_FROM: &str = "recovered-from";
+pub const RECOVERED_FROM: &str = "recovered-from";
+/// The file in `member/` with a [`RecoveryPoint`] in JSON on each line. Recoveries by earlier releases have none.
+pub const RECOVERED_AT: &str = "recovered-at";
 /// Bytes copied at a time.
 const CHUNK_BYTES: usize = 1 << 20;
 
@@ -31,7 +34,7 @@ pub(super) struct Paths {
     member: PathBuf,
     /// The parent of all directories with old data.
     pub aside: PathBuf,
-    /// Holds the new `snap` and [`RECOVERED_FROM`], and a copy of the old log under `old`.
+    /// Holds the new `snap`, [`RECOVERED_FROM`] and [`RECOVERED_AT`], and a copy of the old log under `old`.
     pub staging: PathBuf,
     /// Holds the new `wal` and [`ASIDE_NAME`].
     pub wal_staging: PathBuf,
@@ -80,20 +83,25 @@ impl Paths {
 
     /// Copies the old log, records the old cluster's ID, and makes the staging directories durable. Returns the
     /// directory that will keep the old data.
-    pub fn seal(&self, disk: &dyn Disk, old_cluster: u64, new_cluster: u64) -> io::Result<PathBuf> {
+    pub fn seal(&self, disk: &dyn Disk, point: &RecoveryPoint, new_cluster: u64) -> io::Result<PathBuf> {
         let old_wal = self.staging.join("old/member/wal");
         disk.create_dir_all(&old_wal)?;
         for name in segments(disk, &self.layout.wal_dir)? {
             copy(disk, &self.layout.wal_dir.join(&name), &old_wal.join(&name))?;
         }
-        let mut former = String::new();
-        if disk.exists(&self.member.join(RECOVERED_FROM))? {
-            former = read(&*disk.open(&self.member.join(RECOVERED_FROM), OpenMode::Read)?)?;
-            write(disk, &old_wal.with_file_name(RECOVERED_FROM), &former)?;
+        let added = [
+            (RECOVERED_FROM, notation::hex(point.cluster_id)),
+            (RECOVERED_AT, serde_json::to_string(point)?),
+        ];
+        for (name, line) in added {
+            let mut former = String::new();
+            if disk.exists(&self.member.join(name))? {
+                former = read(&*disk.open(&self.member.join(name), OpenMode::Read)?)?;
+                write(disk, &old_wal.with_file_name(name), &former)?;
+            }
+            let lines: Vec<&str> = former.lines().chain([line.as_str()]).collect();
+            write(disk, &self.staging.join(name), &(lines.join("\n") + "\n"))?;
         }
-        let id = notation::hex(old_cluster);
-        let ids: Vec<&str> = former.lines().chain([id.as_str()]).collect();
-        write(disk, &self.staging.join(RECOVERED_FROM), &(ids.join("\n") + "\n"))?;
         let name = format!("before-recovery-{new_cluster:x}");
         write(disk, &self.wal_staging.join(ASIDE_NAME), &name)?;
         let staged = old_wal.ancestors().take_while(|dir| dir.starts_with(&self.staging));
@@ -132,8 +140,10 @@ impl Paths {
             remove(disk, snap_dir)?;
             rename(disk, &self.staging.join("snap"), snap_dir)?;
         }
-        if disk.exists(&self.staging.join(RECOVERED_FROM))? {
-            rename(disk, &self.staging.join(RECOVERED_FROM), &self.member.join(RECOVERED_FROM))?;
+        for name in [RECOVERED_FROM, RECOVERED_AT] {
+            if disk.exists(&self.staging.join(name))? {
+                rename(disk, &self.staging.join(name), &self.member.join(name))?;
+            }
         }
         // The new log has a single segment.
         if let Some(new) = segments(disk, &self.fence.join("wal"))?.pop() {

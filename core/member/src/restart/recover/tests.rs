@@ -67,6 +67,9 @@ fn check(disk: &Arc<dyn Disk>, dirs: &Layout, old: &Survivor, new: &Recovered) {
     assert_eq!((opened.cluster_id, opened.state.revision()), (new.cluster_id, 7 + BUMP));
     assert_eq!(opened.log.conf_state.voters, [new.member_id]);
     assert_eq!(former_ids(&**disk), Some(format!("{:x}\n", old.cluster_id)));
+    let point = disk::small_file::read(&**disk, Path::new("/d/member/recovered-at")).unwrap().unwrap();
+    let point: RecoveryPoint = serde_json::from_slice(&point).unwrap();
+    assert_eq!((point.member_id, point.last, point.revision), (old.member_id, old.last, new.revision));
     assert_eq!(&inspect(disk, &layout(&new.aside, "member/wal")).unwrap(), old);
 }
 

@@ -1,0 +1,104 @@
+//! `cluster keep`: compares the clusters that continue the same data after a recovery, and chooses the one that stays.
+
+use client::{Client, metrics};
+use serde_json::Value;
+
+use super::{bad_args, text};
+use crate::cli::Invocation;
+use crate::session::Session;
+use cobra::exit::{self, Failure, Outcome, write_line};
+
+pub async fn run(run: &mut Invocation) -> Outcome {
+    let winner = match run.args.as_slice() {
+        [] => None,
+        [id] => Some(u64::from_str_radix(&text(id), 16).map_err(|_| {
+            bad_args("the cluster ID must be hexadecimal; run the command without it to see the IDs")
+        })?),
+        _ => return Err(bad_args("at most one cluster ID is needed")),
+    };
+    let (method, path) = match winner {
+        Some(id) => ("POST", format!("/quorate/keep?cluster={id:x}")),
+        None => ("GET", "/quorate/rivals".to_owned()),
+    };
+    let session = Session::open(run)?;
+    let (mut errors, mut calm) = (Vec::new(), None);
+    for endpoint in &session.config.endpoints {
+        match (ask(&session, endpoint, method, &path).await, winner) {
+            (Ok(answer), Some(id)) => return write_line(&kept(id, &answer)),
+            (Ok(answer), None) if items(&answer).len() > 1 => return write_line(&comparison(items(&answer))),
+            // Another endpoint may have met a rival that this one has not.
+            (Ok(answer), None) => {
+                calm = Some(format!("Cluster {} has no rival.", hex(&answer[0]["cluster_id"])))
+            }
+            (Err(error), _) => errors.push(format!("{endpoint}: {error}")),
+        }
+    }
+    match calm {
+        Some(line) => write_line(&line),
+        None => Err(Failure::new(exit::ERROR, errors.join("; "))),
+    }
+}
+
+async fn ask(session: &Session, endpoint: &str, method: &'static str, path: &str) -> Result<Value, String> {
+    // Log in at the same endpoint, since the two clusters do not know each other's tokens.
+    let client = Client::connect(session.config_for(endpoint)).await.map_err(|error| error.to_string())?;
+    let page = metrics::request(&client, method, endpoint, path, session.call())
+        .await
+        .map_err(|error| error.to_string())?;
+    let reason = page.body.trim();
+    match page.status {
+        200 => serde_json::from_str(reason).map_err(|error| format!("invalid response: {error}")),
+        401 | 403 if method == "POST" => Err(format!("{reason}; this command needs the role root")),
+        404 => Err("it is Go etcd, a proxy or an older Quorate, which knows no rivals".to_owned()),
+        409 => Err(format!("{reason}; give --endpoints of the cluster to keep")),
+        _ => Err(reason.to_owned()),
+    }
+}
+
+fn items(list: &Value) -> &[Value] {
+    list.as_array().map_or(&[], Vec::as_slice)
+}
+
+fn hex(id: &Value) -> String {
+    format!("{:x}", id.as_u64().unwrap_or_default())
+}
+
+fn joined(list: &Value) -> String {
+    items(list).iter().filter_map(Value::as_str).collect::<Vec<_>>().join(",")
+}
+
+fn kept(winner: u64, answer: &Value) -> String {
+    let losers: Vec<String> = items(&answer["defeated"]).iter().map(hex).collect();
+    format!(
+        "Cluster {winner:x} is kept. The members of {} set their data aside and join it, now or when they return.\n\
+         Restart the clients that have used them and cache keys.",
+        losers.join(" and ")
+    )
+}
+
+fn comparison(sides: &[Value]) -> String {
+    let mut lines = vec![
+        "These clusters continue the same data. Only the writes of the one that you keep stay.".to_owned(),
+    ];
+    for side in sides {
+        let id = hex(&side["cluster_id"]);
+        if side["answers"] != true {
+            lines.push(format!("\nCluster {id}: does not answer."));
+            continue;
+        }
+        let origin = if side["is_recovered"] == true { "recovered" } else { "original" };
+        let leader = if side["has_leader"] == true { "has a leader" } else { "has no leader" };
+        lines.push(format!("\nCluster {id} ({origin}): seen at {}; {leader}.", joined(&side["names"])));
+        lines.extend(
+            side["own_revisions"].as_i64().map(|count| format!("  Revisions that only it has: {count}")),
+        );
+        lines.push(match side["has_leader"] == true {
+            true => format!(
+                "  To keep it: etcdctl cluster keep {id} --endpoints {}",
+                joined(&side["client_urls"])
+            ),
+            false => "  To keep it, first start a majority of its members, or recover it.".to_owned(),
+        });
+    }
+    lines.join("\n")
+}

@@ -1,0 +1,350 @@
+//! Decides what a member does about a *rival*: another cluster that continues the same data, because an operator has
+//! recovered a cluster whose majority was not lost for good.
+//!
+//! A member of the old cluster gives up its data by itself only if no acknowledged write goes with it, and no member that
+//! it reaches has a leader. Otherwise both clusters go on and report a *dispute*, until an operator keeps one. The winner
+//! records that decision in its [`Lineage`], and each loser obeys when it next asks one of the winner's members.
+
+#[cfg(test)]
+mod tests;
+
+use super::{Rejoin, list_members, observations::Observations};
+use crate::{
+    Lineage, Urls,
+    protocol::{MemberReport, Position, Query},
+    quorum,
+    round::{Answer, Round},
+};
+use member::{
+    Member,
+    restart::{recover::RecoveryPoint, restored::EntryId},
+};
+use notation::hex;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A doubt becomes a dispute after this many election timeouts. By then the members that started together have answered,
+/// and a leader that was only paused has stepped down.
+const DOUBT_TIMEOUTS: u64 = 5;
+/// A rival counts as out of sight when it has not answered for this many election timeouts.
+const SIGHT_TIMEOUTS: u64 = 10;
+/// The error about a dispute is logged again after this long.
+const REMINDER_MS: u64 = 60_000;
+
+/// One cluster in a dispute, as `etcdctl cluster keep` shows it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Side {
+    pub cluster_id: u64,
+    /// False for a rival that is out of sight. The other fields are empty then.
+    pub answers: bool,
+    pub has_leader: bool,
+    pub is_recovered: bool,
+    /// The names and client URLs of the members that answer.
+    pub names: Vec<String>,
+    pub client_urls: Vec<String>,
+    /// The number of revisions that the other side lacks, if it is known.
+    pub own_revisions: Option<i64>,
+}
+
+/// The reason why the old cluster may not give up its data, from the weakest to the strongest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Claim {
+    None,
+    /// A majority may hold entries that the recovered cluster lacks.
+    Doubt,
+    Leader,
+    /// Entries that the recovered cluster lacks are committed, or the dispute is on record.
+    Certain,
+}
+
+#[derive(Debug)]
+struct Sighting {
+    first_ms: u64,
+    last_ms: u64,
+    /// Since when this cluster has had a leader in every round that saw the rival.
+    led_since_ms: Option<u64>,
+    is_dispute: bool,
+    /// The rival's members that answered last, by the URLs at which they did.
+    reports: BTreeMap<Urls, MemberReport>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Rivalry {
+    lineage: Lineage,
+    sightings: BTreeMap<u64, Sighting>,
+    /// The disputes of the last error in the log, and its time.
+    logged: (Vec<u64>, u64),
+}
+
+/// The part of the local member's report that concerns rivals.
+pub(super) fn report(rivalry: &Rivalry, member: &Member, seen: &Observations) -> MemberReport {
+    MemberReport {
+        cluster_id: member.settings().cluster_id,
+        member_id: member.settings().member_id,
+        former_cluster_ids: rivalry.lineage.ancestors.keys().copied().collect(),
+        lineage: rivalry.lineage.clone(),
+        disputes: rivalry.disputes(),
+        position: Some(position(member)),
+        leader: seen.live_leader(member).unwrap_or(0),
+        members: list_members(member),
+        ..MemberReport::default()
+    }
+}
+
+fn position(member: &Member) -> Position {
+    let (node, state) = (member.consensus().node(), member.state());
+    let applied = EntryId { term: state.consistent_term(), index: state.consistent_index() };
+    let entry = |index| node.term_of(index).map_or(applied, |term| EntryId { term, index }.max(applied));
+    Position {
+        last: entry(node.last_index()),
+        committed: entry(node.status().commit),
+        revision: state.revision(),
+    }
+}
+
+impl Rivalry {
+    pub fn new(lineage: Lineage) -> Rivalry {
+        Rivalry { lineage, ..Rivalry::default() }
+    }
+
+    pub fn lineage(&self) -> &Lineage {
+        &self.lineage
+    }
+
+    /// The IDs of the rivals that need an operator. A rival on record needs one even while it is out of sight.
+    pub fn disputes(&self) -> Vec<u64> {
+        let recorded = self.lineage.rivals.iter().filter(|id| self.lineage.decision_against(**id) == 0);
+        let seen = self.sightings.iter().filter(|(_, sighting)| sighting.is_dispute).map(|(id, _)| id);
+        recorded.chain(seen).copied().collect::<BTreeSet<_>>().into_iter().collect()
+    }
+
+    /// The addresses of the rivals in sight.
+    pub fn urls(&self) -> impl Iterator<Item = &Urls> {
+        self.sightings.values().flat_map(|sighting| sighting.reports.keys())
+    }
+
+    /// True if the sender of a query claims to be a rival, or a peer whose record has more than the local one.
+    pub fn is_news(&self, query: &Query, cluster_id: u64) -> bool {
+        if query.cluster_id != cluster_id {
+            return self.is_related(cluster_id, query.cluster_id, &query.lineage);
+        }
+        let mut merged = self.lineage.clone();
+        merged.merge(&query.lineage);
+        merged != self.lineage
+    }
+
+    fn is_related(&self, own_id: u64, other_id: u64, other: &Lineage) -> bool {
+        let names = |lineage: &Lineage, id| {
+            lineage.ancestors.contains_key(&id)
+                || lineage.rivals.contains(&id)
+                || lineage.defeated.contains_key(&id)
+        };
+        names(other, own_id)
+            || names(&self.lineage, other_id)
+            || other.ancestors.keys().any(|id| self.lineage.ancestors.contains_key(id))
+    }
+
+    /// Evaluates a complete round. `own` is the local member's current report. Returns a reason to give up the data.
+    pub fn evaluate(
+        &mut self,
+        own: &MemberReport,
+        round: &Round,
+        now_ms: u64,
+        election_ms: u64,
+    ) -> Option<Rejoin> {
+        let mut others: BTreeMap<u64, BTreeMap<Urls, MemberReport>> = BTreeMap::new();
+        for (urls, answer) in &round.answers {
+            match answer {
+                Answer::Member(report) if report.cluster_id == own.cluster_id => {
+                    self.lineage.merge(&lineage_of([report]))
+                }
+                Answer::Member(report) => {
+                    _ = others.entry(report.cluster_id).or_default().insert(urls.clone(), report.clone())
+                }
+                _ => {}
+            }
+        }
+        self.sightings.retain(|_, sighting| now_ms < sighting.last_ms + SIGHT_TIMEOUTS * election_ms);
+        let mut may_yield = false;
+        for (id, reports) in others {
+            let theirs = lineage_of(reports.values());
+            if !self.is_related(own.cluster_id, id, &theirs) {
+                continue;
+            }
+            let (won, lost) = (self.lineage.decision_against(id), theirs.decision_against(own.cluster_id));
+            if lost > won {
+                return Some(Rejoin::Defeated);
+            }
+            let claim = match theirs.ancestors.get(&own.cluster_id) {
+                _ if won > 0
+                    || self.lineage.rivals.contains(&id)
+                    || theirs.rivals.contains(&own.cluster_id) =>
+                {
+                    Claim::Certain
+                }
+                Some(point) => claim(own, round, point.as_ref()),
+                // The members of an ancestor judge for themselves, and report a dispute.
+                None if self.lineage.ancestors.contains_key(&id) => Claim::None,
+                // Both clusters were recovered from the same one.
+                None => Claim::Certain,
+            };
+            may_yield |= claim == Claim::None && theirs.ancestors.contains_key(&own.cluster_id);
+            let is_reported = reports.values().any(|report| report.disputes.contains(&own.cluster_id));
+            let fresh = || Sighting {
+                first_ms: now_ms,
+                last_ms: now_ms,
+                led_since_ms: None,
+                is_dispute: false,
+                reports: BTreeMap::new(),
+            };
+            let sighting = self.sightings.entry(id).or_insert_with(fresh);
+            (sighting.last_ms, sighting.reports) = (now_ms, reports);
+            sighting.led_since_ms = (claim == Claim::Leader).then(|| sighting.led_since_ms.unwrap_or(now_ms));
+            let has_lasted = |since_ms: u64| now_ms >= since_ms + DOUBT_TIMEOUTS * election_ms;
+            if claim == Claim::Certain || sighting.led_since_ms.is_some_and(has_lasted) {
+                self.lineage.rivals.insert(id);
+            }
+            sighting.is_dispute = has_lasted(sighting.first_ms) && (claim > Claim::None || is_reported);
+        }
+        // With two recovered clusters in sight, one may lack writes that the other has.
+        (may_yield && self.disputes().is_empty()).then_some(Rejoin::Recovered)
+    }
+
+    /// Logs the disputes when they change, and once a minute.
+    pub fn log(&mut self, cluster_id: u64, now_ms: u64) {
+        let disputes = self.disputes();
+        if disputes == self.logged.0 && (disputes.is_empty() || now_ms < self.logged.1 + REMINDER_MS) {
+            return;
+        }
+        if disputes.is_empty() {
+            log::info!("no other cluster is known to continue this cluster's data any longer");
+        } else {
+            let rivals: Vec<String> = disputes.iter().map(|id| hex(*id)).collect();
+            let action = match disputes.iter().all(|id| self.is_defeated(*id, cluster_id)) {
+                true => {
+                    "this cluster was kept, but the other has not given up; stop its members and move their data aside"
+                }
+                false => "run `etcdctl cluster keep` to compare the clusters and to choose one",
+            };
+            log::error!(
+                "cluster-id":% = hex(cluster_id), "rival-cluster-ids":serde = rivals,
+                "rival-peer-urls":serde = self.urls().flatten().collect::<Vec<_>>(), action, see = "docs/auto.md";
+                "two clusters continue the same data after a recovery; each may have acknowledged writes that the other lacks"
+            );
+        }
+        self.logged = (disputes, now_ms);
+    }
+
+    /// The number of the rival's decision against the local cluster; 0 if none is known.
+    fn decision_of(&self, rival_id: u64, own_id: u64) -> u64 {
+        let reports =
+            self.sightings.get(&rival_id).into_iter().flat_map(|sighting| sighting.reports.values());
+        reports.map(|report| report.lineage.decision_against(own_id)).max().unwrap_or(0)
+    }
+
+    fn is_defeated(&self, rival_id: u64, own_id: u64) -> bool {
+        self.lineage.decision_against(rival_id) > self.decision_of(rival_id, own_id)
+    }
+
+    /// Describes the local cluster, and then each rival in a dispute.
+    pub fn sides(&self, own: &MemberReport) -> Vec<Side> {
+        let seen =
+            |id: u64| self.sightings.get(&id).into_iter().flat_map(|sighting| sighting.reports.values());
+        let disputes = self.disputes();
+        let first = disputes.first().map(|id| (*id, lineage_of(seen(*id))));
+        let local = side(own.cluster_id, vec![own], first.as_ref().map(|(id, lineage)| (*id, lineage)));
+        let rivals =
+            disputes.iter().map(|id| side(*id, seen(*id).collect(), Some((own.cluster_id, &self.lineage))));
+        [local].into_iter().chain(rivals).collect()
+    }
+
+    /// Decides for the local cluster, against all known rivals and ancestors. Returns their IDs, or why it refuses.
+    pub fn keep(&mut self, own: &MemberReport) -> Result<Vec<u64>, String> {
+        let Lineage { ancestors, rivals, .. } = &self.lineage;
+        let losers: BTreeSet<u64> =
+            ancestors.keys().chain(rivals).chain(self.sightings.keys()).copied().collect();
+        if losers.is_empty() {
+            return Err(format!("cluster {:x} has met no rival", own.cluster_id));
+        }
+        if own.leader == 0 {
+            return Err(format!(
+                "cluster {:x} has no leader; start a majority of its members first, or recover it (docs/recovery.md)",
+                own.cluster_id
+            ));
+        }
+        for id in &losers {
+            let number = self.decision_of(*id, own.cluster_id).saturating_add(1);
+            self.lineage.defeated.insert(*id, number.max(self.lineage.decision_against(*id)));
+        }
+        // The losers get the time to give up before they count as a dispute again.
+        self.sightings
+            .values_mut()
+            .for_each(|sighting| (sighting.first_ms, sighting.is_dispute) = (sighting.last_ms, false));
+        Ok(losers.into_iter().collect())
+    }
+}
+
+/// Merges the records of some members of one cluster.
+fn lineage_of<'a>(reports: impl IntoIterator<Item = &'a MemberReport>) -> Lineage {
+    let mut lineage = Lineage::default();
+    for report in reports {
+        lineage.merge(&report.lineage);
+        let ancestors = report.former_cluster_ids.iter().map(|id| (*id, None)).collect();
+        lineage.merge(&Lineage { ancestors, ..Lineage::default() });
+    }
+    lineage
+}
+
+/// Weighs what the local member and its peers have, against a cluster that was recovered at `point`.
+fn claim(own: &MemberReport, round: &Round, point: Option<&RecoveryPoint>) -> Claim {
+    let is_peer =
+        |report: &&MemberReport| report.cluster_id == own.cluster_id && report.member_id != own.member_id;
+    let reports = || round.members().filter(is_peer).chain([own]);
+    let leader = if reports().any(|report| report.leader != 0) { Claim::Leader } else { Claim::None };
+    let Some(point) = point else { return leader };
+    let positions = || reports().filter_map(|report| report.position);
+    if positions().any(|at| at.committed.term > point.last.term || at.committed.index > point.last.index) {
+        return Claim::Certain;
+    }
+    // A follower may not have learned that its last entries are committed. That takes a majority that holds them.
+    let voters = || own.members.iter().filter(|member| !member.is_learner);
+    let possible_holders =
+        voters().filter(|voter| match reports().find(|report| report.member_id == voter.id) {
+            Some(report) => report.position.is_none_or(|at| at.last > point.last),
+            // A voter is gone if another member or an empty host has its address.
+            None => {
+                voter.id != point.member_id
+                    && !matches!(
+                        round.answers.get(&voter.peer_urls),
+                        Some(Answer::Empty(_) | Answer::Member(_))
+                    )
+            }
+        });
+    let is_in_doubt =
+        positions().any(|at| at.last > point.last) && possible_holders.count() >= quorum(voters().count());
+    leader.max(if is_in_doubt { Claim::Doubt } else { Claim::None })
+}
+
+/// Describes a cluster from the reports of its members. `other` has the ID and the record of the opposite side.
+fn side(cluster_id: u64, mut reports: Vec<&MemberReport>, other: Option<(u64, &Lineage)>) -> Side {
+    reports.sort_by_key(|report| report.member_id);
+    reports.dedup_by_key(|report| report.member_id);
+    let lineage = lineage_of(reports.iter().copied());
+    let common_revision = other.and_then(|(other_id, other)| match other.ancestors.get(&cluster_id) {
+        Some(point) => Some(point.as_ref()?.old_revision),
+        None => Some(lineage.ancestors.get(&other_id)?.as_ref()?.revision),
+    });
+    let revision = reports.iter().filter_map(|report| Some(report.position?.revision)).max();
+    let members =
+        || reports.iter().filter_map(|report| report.members.iter().find(|m| m.id == report.member_id));
+    Side {
+        cluster_id,
+        answers: !reports.is_empty(),
+        has_leader: reports.iter().any(|report| report.leader != 0),
+        is_recovered: !lineage.ancestors.is_empty(),
+        names: members().map(|member| member.name.clone()).collect(),
+        client_urls: members().flat_map(|member| member.client_urls.clone()).collect(),
+        own_revisions: revision.zip(common_revision).map(|(now, common)| now.saturating_sub(common).max(0)),
+    }
+}

@@ -1,0 +1,136 @@
+//! The old cluster has the voters 1 to 3, and was recovered from member 1 at index 10.
+
+use super::*;
+use call::peer;
+
+const OLD: u64 = 0xa;
+const NEW: u64 = 0xb;
+const ELECTION_MS: u64 = 1000;
+const LATER_MS: u64 = DOUBT_TIMEOUTS * ELECTION_MS;
+
+fn urls(host: u64) -> Urls {
+    vec![format!("http://h{host}:1")]
+}
+
+fn entry(index: u64) -> EntryId {
+    EntryId { term: 2, index }
+}
+
+fn old(member_id: u64, last: u64, committed: u64) -> MemberReport {
+    let member = |id| peer::Member { id, peer_urls: urls(id), ..peer::Member::default() };
+    let position = Position { last: entry(last), committed: entry(committed), revision: committed as i64 };
+    let members = (1..=3).map(member).collect();
+    MemberReport { cluster_id: OLD, member_id, members, position: Some(position), ..MemberReport::default() }
+}
+
+fn recovered() -> MemberReport {
+    let point =
+        RecoveryPoint { cluster_id: OLD, member_id: 1, last: entry(10), old_revision: 10, revision: 100 };
+    let lineage = Lineage { ancestors: [(OLD, Some(point))].into(), ..Lineage::default() };
+    let position = Some(Position { revision: 107, ..Position::default() });
+    MemberReport { cluster_id: NEW, member_id: 1, leader: 1, lineage, position, ..MemberReport::default() }
+}
+
+/// Each member answers at the address that has its number.
+fn meet(rivalry: &mut Rivalry, own: &MemberReport, others: &[&MemberReport], now_ms: u64) -> Option<Rejoin> {
+    let mut round = Round::default();
+    round
+        .answers
+        .extend(others.iter().map(|&report| (urls(report.member_id), Answer::Member(report.clone()))));
+    rivalry.evaluate(own, &round, now_ms, ELECTION_MS)
+}
+
+fn with_record(report: &MemberReport, rivalry: &Rivalry) -> MemberReport {
+    MemberReport { lineage: rivalry.lineage.clone(), disputes: rivalry.disputes(), ..report.clone() }
+}
+
+#[test]
+fn a_member_yields_only_if_no_acknowledged_write_can_be_lost() {
+    let successor = MemberReport { member_id: 3, ..recovered() };
+    for (case, own, third, yields) in [
+        ("nothing new", old(2, 10, 9), None, true),
+        ("its own commit", old(2, 11, 11), None, false),
+        ("it lags behind a peer's commit", old(2, 8, 8), Some(old(3, 11, 11)), false),
+        (
+            "it is cut off from a leader",
+            old(2, 8, 8),
+            Some(MemberReport { leader: 3, ..old(3, 10, 10) }),
+            false,
+        ),
+        ("a silent voter may have the entry", old(2, 11, 10), None, false),
+        ("a majority has the entry", old(2, 11, 10), Some(old(3, 11, 10)), false),
+        ("no other voter has the entry", old(2, 11, 10), Some(old(3, 10, 10)), true),
+        ("the other voter has yielded", old(2, 11, 10), Some(successor), true),
+    ] {
+        let recovered = recovered();
+        let others: Vec<_> = [&recovered].into_iter().chain(&third).collect();
+        let mut rivalry = Rivalry::default();
+        assert_eq!(meet(&mut rivalry, &own, &others, 0), yields.then_some(Rejoin::Recovered), "{case}");
+        if !yields {
+            assert_eq!(meet(&mut rivalry, &own, &others, LATER_MS), None, "{case}");
+            assert_eq!(rivalry.disputes(), [NEW], "{case}");
+        }
+    }
+}
+
+#[test]
+fn a_lasting_leader_is_remembered_but_one_that_was_paused_is_not() {
+    let leading = MemberReport { leader: 2, ..old(2, 10, 10) };
+    for (led_ms, outcome) in [(ELECTION_MS, Some(Rejoin::Recovered)), (LATER_MS, None)] {
+        let mut rivalry = Rivalry::default();
+        assert_eq!(
+            [0, led_ms].map(|now_ms| meet(&mut rivalry, &leading, &[&recovered()], now_ms)),
+            [None; 2]
+        );
+        let mut restarted = Rivalry::new(rivalry.lineage);
+        assert_eq!(meet(&mut restarted, &old(2, 10, 10), &[&recovered()], 0), outcome);
+    }
+}
+
+#[test]
+fn a_follower_that_reaches_only_the_recovered_member_learns_of_the_dispute_there() {
+    let (mut serving, mut new) = (Rivalry::default(), Rivalry::new(recovered().lineage));
+    meet(&mut serving, &old(3, 12, 12), &[&recovered()], 0);
+    assert_eq!(meet(&mut new, &recovered(), &[&with_record(&old(3, 12, 12), &serving)], 0), None);
+    let revisions: Vec<_> =
+        new.sides(&recovered()).iter().map(|side| (side.cluster_id, side.own_revisions)).collect();
+    assert_eq!(revisions, [(NEW, Some(7)), (OLD, Some(2))]);
+    assert_eq!(meet(&mut Rivalry::default(), &old(2, 8, 8), &[&with_record(&recovered(), &new)], 0), None);
+}
+
+#[test]
+fn if_both_sides_were_kept_a_third_command_decides() {
+    let (ours, theirs) = (MemberReport { leader: 2, ..old(2, 12, 12) }, recovered());
+    let (mut first, mut second) = (Rivalry::default(), Rivalry::new(theirs.lineage.clone()));
+    assert!(first.keep(&ours).unwrap_err().contains("no rival"));
+    meet(&mut first, &ours, &[&theirs], 0);
+    assert!(first.keep(&old(2, 12, 12)).unwrap_err().contains("no leader"));
+    assert_eq!((first.keep(&ours), second.keep(&theirs)), (Ok(vec![NEW]), Ok(vec![OLD])));
+    assert!(first.disputes().is_empty());
+
+    assert_eq!(meet(&mut first, &ours, &[&with_record(&theirs, &second)], LATER_MS), None);
+    assert_eq!(meet(&mut second, &theirs, &[&with_record(&ours, &first)], LATER_MS), None);
+    assert_eq!(first.disputes(), [NEW]);
+    first.keep(&ours).unwrap();
+    assert_eq!(meet(&mut first, &ours, &[&with_record(&theirs, &second)], LATER_MS), None);
+    assert_eq!(meet(&mut second, &theirs, &[&with_record(&ours, &first)], LATER_MS), Some(Rejoin::Defeated));
+}
+
+#[test]
+fn two_recoveries_of_one_cluster_are_rivals_and_a_stranger_is_none() {
+    let mut rivalry = Rivalry::new(recovered().lineage);
+    let sibling = MemberReport { cluster_id: 0xc, member_id: 2, ..recovered() };
+    let stranger = MemberReport { cluster_id: 0xd, leader: 3, ..old(3, 99, 99) };
+    assert_eq!(meet(&mut rivalry, &recovered(), &[&sibling, &stranger], 0), None);
+    assert_eq!(rivalry.keep(&recovered()), Ok(vec![OLD, 0xc]));
+}
+
+#[test]
+fn after_a_recovery_by_an_earlier_release_only_a_leader_keeps_the_data() {
+    let earlier =
+        MemberReport { cluster_id: NEW, member_id: 1, former_cluster_ids: vec![OLD], ..Default::default() };
+    for (leader, outcome) in [(0, Some(Rejoin::Recovered)), (2, None)] {
+        let own = MemberReport { leader, ..old(2, 12, 12) };
+        assert_eq!(meet(&mut Rivalry::default(), &own, &[&earlier], 0), outcome);
+    }
+}

@@ -1,0 +1,40 @@
+//! A cloned disk: a new host starts from a volume snapshot of a running host, and must never act as that host's member.
+
+use super::{Count, ELECTION, Fleet, hosts::Presence, safety::ensure};
+use crate::machine::power_loss;
+
+impl Fleet {
+    pub(super) fn cloned_disk(&mut self) -> Result<(), String> {
+        let (size, spares) = (*self.draw.pick(&[1, 3, 3, 5]), self.draw.below(2) as usize);
+        let voters = self.assemble(size, spares)?;
+        let original = self.draw.below(self.hosts.len() as u64) as usize;
+        let (disk, identity) = (self.hosts[original].disk.fork(), self.hosts[original].identity);
+        disk.crash(power_loss(&mut self.draw));
+        let age = *self.draw.pick(&[0, ELECTION, 15 * ELECTION]);
+        self.run_for(age);
+
+        let clone = self.add_host(None, None);
+        self.tell(format_args!("h{clone} has a copy of the disk of h{original}."));
+        (self.hosts[clone].disk, self.hosts[clone].identity) = (disk, identity);
+        self.start(clone);
+        // An election tempts the clone to vote.
+        if let Some(leader) = self.leader().filter(|leader| *leader != original) {
+            self.restart(leader, 3 * ELECTION);
+        }
+        self.cue("the clone to become a newcomer", |fleet| fleet.hosts[clone].identity.member == 0)?;
+        ensure(self.counted(Count::SetAside) == u64::from(voters.contains(&original)), || {
+            "the original has given up its data".into()
+        })?;
+        self.await_whole()?;
+        self.await_write()?;
+        if let Some(lost) = voters.into_iter().find(|slot| self.survives_loss(*slot)) {
+            self.withdraw(lost, Presence::Destroyed);
+        }
+        Ok(())
+    }
+
+    /// True if an earlier host runs the same member as the one on `slot`.
+    pub(super) fn is_clone(&self, slot: usize) -> bool {
+        self.host_of(self.hosts[slot].identity.member).is_some_and(|original| original < slot)
+    }
+}

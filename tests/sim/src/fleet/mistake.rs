@@ -1,0 +1,179 @@
+//! A recovery by mistake: the operator recovers a cluster whose majority is only down or cut off, and later keeps one side.
+//!
+//! Until that command, no member may set a write aside that its cluster has acknowledged and the other lacks.
+
+use super::{Count, ELECTION, Fault, Fleet, Input, hosts::Program, recovery::REVISION_BUMP, safety::ensure};
+use crate::boot;
+use assembly::Rejoin;
+use disk::Disk;
+use member::restart::recover::{self, Recovered, Survivor};
+use std::sync::Arc;
+
+/// The faults that strike both clusters while they are rivals. None of them destroys data.
+const FAULTS: [Fault; 7] = {
+    use Fault::*;
+    [Crash, Crash, CrashEverywhere, Pause, Partition, Isolation, BrokenLink]
+};
+
+/// The two clusters of a recovery, and the operator's decision between them.
+#[derive(Clone, Debug)]
+pub(super) struct Split {
+    pub survivor: Survivor,
+    pub recovered: Recovered,
+    pub winner: Option<u64>,
+}
+
+impl Fleet {
+    /// The ordinary case: the lost members return after the recovery, and need no operator.
+    pub(super) fn lost_members_return(&mut self) -> Result<(), String> {
+        let size = *self.draw.pick(&[3, 5]);
+        let voters = self.assemble(size, 0)?;
+        voters.iter().for_each(|slot| self.stop(*slot));
+        let survivor = self.best_survivor().map_err(|error| error.to_string())?;
+        self.recover_from(survivor).map_err(|error| error.to_string())?;
+        self.await_write()?;
+        voters.iter().for_each(|slot| self.start(*slot));
+        self.await_whole()?;
+        ensure(self.counted(Count::Kept) == 0, || "the returning members have needed an operator".into())
+    }
+
+    pub(super) fn recovery_by_mistake(&mut self) -> Result<(), String> {
+        let (size, spares) = (*self.draw.pick(&[3, 3, 5]), self.draw.below(4) as usize);
+        let voters = self.assemble(size, spares)?;
+        let survivor = *self.draw.pick(&voters);
+        let split = self.split_off(survivor, &voters)?;
+        let clusters = [split.survivor.cluster_id, split.recovered.cluster_id];
+        self.disturb();
+        for cluster in clusters {
+            self.cue("both leaders to report the dispute", |fleet| {
+                fleet.leader_of(cluster).is_some_and(|slot| fleet.has_dispute(slot))
+            })?;
+        }
+        let winner = *self.draw.pick(&clusters);
+        let loser = clusters[usize::from(winner == clusters[0])];
+        for slot in self.hosts_of(loser) {
+            if self.draw.percent(50) {
+                self.restart(slot, 20 * ELECTION);
+            }
+        }
+        self.until(20 * ELECTION, |fleet| ensure(fleet.keep(winner), || "the command is refused".into()))?;
+        self.disturb();
+        self.until(90 * ELECTION, |fleet| {
+            ensure(fleet.hosts_of(loser).is_empty(), || "a loser keeps its data".into())
+        })?;
+        // The recovery has raised the revision above all of the old cluster's.
+        self.clients.acknowledged.retain(|(_, revision)| match winner == clusters[0] {
+            true => *revision < REVISION_BUMP,
+            false => *revision <= split.survivor.revision || *revision > REVISION_BUMP,
+        });
+        self.cue("the alerts to end", |fleet| !fleet.present().any(|slot| fleet.has_dispute(slot)))
+    }
+
+    /// Recovers the cluster from a voter that is cut off, and returns once the majority has acknowledged another write.
+    fn split_off(&mut self, survivor: usize, voters: &[usize]) -> Result<Split, String> {
+        // A host on the survivor's side of the partition can join the recovered cluster.
+        let is_near = |slot: &usize| *slot == survivor || !voters.contains(slot) && self.draw.percent(50);
+        let (near, far): (Vec<_>, Vec<_>) = (0..self.hosts.len()).partition(is_near);
+        for (a, b) in near.iter().flat_map(|a| far.iter().map(move |b| (*a, *b))) {
+            self.network.cut((a, b));
+            self.network.cut((b, a));
+        }
+        if self.draw.percent(40) {
+            voters
+                .iter()
+                .filter(|slot| **slot != survivor)
+                .for_each(|slot| self.restart(*slot, 5 * ELECTION));
+        }
+        let split = self.recover_from(survivor).map_err(|error| error.to_string())?;
+        self.cue("a write of the majority", |fleet| fleet.has_unique_write(&split))?;
+        // In the longer time, each side may replace the other's members.
+        let apart = *self.draw.pick(&[0, ELECTION, 20 * ELECTION]);
+        self.run_for(apart);
+        Ok(split)
+    }
+
+    /// Heals the network, and then injects some faults.
+    fn disturb(&mut self) {
+        self.heal();
+        for _ in 0..self.draw.below(6) {
+            let (fault, slot) = (*self.draw.pick(&FAULTS), self.draw.below(self.hosts.len() as u64) as usize);
+            self.inject(fault, slot);
+            let pause = self.draw.below(3 * ELECTION);
+            self.run_for(pause);
+        }
+    }
+
+    fn hosts_of(&self, cluster: u64) -> Vec<usize> {
+        self.present().filter(|slot| self.hosts[*slot].identity.cluster == cluster).collect()
+    }
+
+    fn leader_of(&self, cluster: u64) -> Option<usize> {
+        let leads =
+            |slot: &usize| self.hosts[*slot].member().is_some_and(|member| member.consensus().is_leader());
+        self.hosts_of(cluster).into_iter().find(leads)
+    }
+
+    fn has_dispute(&self, slot: usize) -> bool {
+        matches!(&self.hosts[slot].program, Program::Member(process) if process.server.caretaker().dispute_count() > 0)
+    }
+
+    /// True if the old cluster has acknowledged a write that the recovered one lacks.
+    fn has_unique_write(&self, split: &Split) -> bool {
+        let unique = split.recovered.old_revision + 1..REVISION_BUMP;
+        self.clients.acknowledged.iter().any(|(_, revision)| unique.contains(revision))
+    }
+
+    /// Runs `etcdctl cluster keep`, and returns whether it has succeeded.
+    fn keep(&mut self, winner: u64) -> bool {
+        let Some(slot) = self.leader_of(winner).filter(|slot| self.hosts[*slot].paused_until <= self.now)
+        else {
+            return false;
+        };
+        if !matches!(self.with_process(slot, |process, _| process.server.keep_cluster()), Some(Ok(_))) {
+            return false;
+        }
+        self.tell(format_args!("The operator keeps cluster {winner:x}."));
+        self.count(Count::Kept);
+        self.split.iter_mut().for_each(|split| split.winner = Some(winner));
+        self.clusters.iter_mut().for_each(|(id, cluster)| cluster.is_superseded = *id != winner);
+        self.current = Some(winner);
+        // The response leaves with the end of the member's next turn.
+        self.run_for(ELECTION / 5);
+        true
+    }
+
+    /// Plays the operator who answers the alert of the current cluster, after a recovery that was no mistake.
+    pub(super) fn answer_alert(&mut self) {
+        let is_undecided = self.split.as_ref().is_some_and(|split| split.winner.is_none());
+        if let Some(leader) = self.leader().filter(|slot| is_undecided && self.has_dispute(*slot)) {
+            self.keep(self.hosts[leader].identity.cluster);
+        }
+    }
+
+    /// Checks a member that gives up its data for the other cluster.
+    pub(super) fn check_surrender(&self, slot: usize, reason: Rejoin) -> Result<(), String> {
+        let (Some(split), Rejoin::Recovered | Rejoin::Defeated) = (&self.split, reason) else {
+            return Ok(());
+        };
+        let cluster = self.hosts[slot].identity.cluster;
+        if split.winner.is_some_and(|winner| winner != cluster) {
+            return Ok(());
+        }
+        ensure(reason == Rejoin::Recovered && cluster == split.survivor.cluster_id, || {
+            format!("h{slot} gives up its data although no operator has decided against its cluster")
+        })?;
+        let copy: Arc<dyn Disk> = Arc::new(self.hosts[slot].disk.fork());
+        let is_ahead =
+            recover::inspect(&copy, &boot::layout()).is_ok_and(|own| own.last > split.survivor.last);
+        ensure(!(is_ahead && self.has_unique_write(split)), || {
+            format!("h{slot} sets acknowledged writes aside without the operator's command")
+        })
+    }
+
+    /// True if `input` shows the member on `slot` that its cluster was recovered.
+    pub(super) fn shows_recovery(&self, slot: usize, input: &Input) -> bool {
+        let Input::Response(_, Ok(response)) = input else { return false };
+        let former = format!("\"former_cluster_ids\":[{}", self.hosts[slot].identity.cluster);
+        String::from_utf8_lossy(&response.body).contains(&former)
+    }
+}
