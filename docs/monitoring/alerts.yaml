@@ -45,6 +45,11 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The keys of {{ $labels.instance }} differ from those of {{ $value }} of its peers. See docs/recovery.md.
+      - alert: EtcdRivalCluster
+        expr: quorate_rival_clusters{job="etcd"} > 0
+        labels: {severity: critical}
+        annotations:
+          summary: Another cluster continues the same data as {{ $labels.instance }}. Choose one with etcdctl cluster keep.
       - alert: EtcdRepairStuck
         expr: max by (job, member_id) (quorate_member_repairing{job="etcd"}) > 0
         for: 5m

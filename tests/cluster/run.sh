@@ -72,6 +72,7 @@ if [ "${1:-}" = --auto ]; then
     plan auto-mixed "${programs[@]}" &
     plan auto "${programs[@]}" --rounds "${2:-20}"
     wait $!
+    plan auto-rivals "${programs[@]}"
     exit $status
 fi
 if [ "${1:-}" = --failover ]; then

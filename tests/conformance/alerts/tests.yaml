@@ -210,6 +210,19 @@ tests:
             exp_annotations: {summary: "The keys of a differ from those of 2 of its peers. See docs/recovery.md."}
       - {eval_time: 2m, alertname: EtcdMembersDiffer, exp_alerts: []}
 
+  - name: a cluster has a rival until an operator keeps one
+    interval: 1m
+    input_series:
+      - {series: 'quorate_rival_clusters{job="etcd", instance="a"}', values: 0 1 0}
+    alert_rule_test:
+      - {eval_time: 0m, alertname: EtcdRivalCluster, exp_alerts: []}
+      - eval_time: 1m
+        alertname: EtcdRivalCluster
+        exp_alerts:
+          - exp_labels: {severity: critical, job: etcd, instance: a}
+            exp_annotations: {summary: "Another cluster continues the same data as a. Choose one with etcdctl cluster keep."}
+      - {eval_time: 2m, alertname: EtcdRivalCluster, exp_alerts: []}
+
   - name: a repair takes long, as a peer sees it, and then ends
     interval: 1m
     input_series:

@@ -82,9 +82,11 @@ pub(super) struct Lookout {
 impl Lookout {
     /// Call this before the member's first tick.
     pub fn postpone_elections(member: &mut Member) {
-        // A founder or a learner that has just joined has no membership yet, and a sole voter has nobody to ask.
-        if member.state().members().voters().count() > 1 {
-            let ticks = START_TIMEOUTS_MAX * member.consensus().node().election_ticks();
+        let (node, voters) = (member.consensus().node(), member.state().members().voters().count());
+        // The database may lack a membership that the log has. A founder's entries have term 1, and a sole voter has nobody
+        // to ask.
+        if voters > 1 || voters == 0 && node.term_of(node.last_index()) > Some(1) {
+            let ticks = START_TIMEOUTS_MAX * node.election_ticks();
             member.node_mut().postpone_elections(ticks);
         }
     }
@@ -146,7 +148,8 @@ impl Lookout {
             self.start_round(auto, cx);
         }
         // A silent host makes each round last an election timeout, so a member that starts avoids a second one.
-        let has_asked_all = |round: &Round| self.addresses.iter().all(|urls| round.includes(urls));
+        let known = cx.member.state().members().iter().map(|member| &member.peer_urls);
+        let has_asked_all = |round: &Round| known.chain(&self.addresses).all(|urls| round.includes(urls));
         if self.search == Search::Listed && !has_leader && self.round.as_ref().is_some_and(has_asked_all) {
             self.search = Search::Asking;
         }
@@ -189,7 +192,8 @@ impl Lookout {
     fn end_search(&mut self, round: &Round, cx: &mut Context<'_>) {
         let (cluster_id, members) = (cx.member.settings().cluster_id, cx.member.state().members());
         if self.search == Search::Asking
-            || members.voters().all(|voter| round.member(cluster_id, voter.id).is_some())
+            || !members.is_empty()
+                && members.voters().all(|voter| round.member(cluster_id, voter.id).is_some())
         {
             cx.member.node_mut().postpone_elections(0);
         }

@@ -3,6 +3,7 @@
 //! The group launches and destroys hosts, and a client writes through each of them. It never requests a membership
 //! change. A host's number gives its address and its name.
 
+mod disks;
 mod unit;
 mod writer;
 

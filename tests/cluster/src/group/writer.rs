@@ -56,6 +56,11 @@ impl Writes {
         Ok(())
     }
 
+    /// Forgets the writes at these revisions, which an operator has given up.
+    pub fn give_up(&self, revisions: std::ops::Range<i64>) {
+        self.acknowledged().retain(|(_, revision)| !revisions.contains(revision));
+    }
+
     fn acknowledged(&self) -> MutexGuard<'_, Vec<(String, i64)>> {
         self.acknowledged.lock().expect("no writer panics")
     }

@@ -3,6 +3,7 @@
 
 mod auto;
 mod auto_mixed;
+mod auto_rivals;
 mod corruption;
 mod damage;
 mod failover;
@@ -30,6 +31,7 @@ pub fn check(plan: &str, arguments: &Arguments) -> Result<(), Failure> {
         "failover" => arguments.only(&["dir", "server", "client", "rounds"]),
         "lagging" => arguments.only(&["dir", "server", "writes"]),
         "auto" => arguments.only(&["dir", "server", "etcdctl", "go", "rounds"]),
+        "auto-rivals" => arguments.only(&["dir", "server", "etcdctl", "go"]),
         "auto-mixed" => arguments.only(&["dir", "server", "etcdctl", "go"]),
         _ => Err(format!("there is no plan {plan}")),
     }
@@ -49,6 +51,7 @@ pub async fn run(plan: &str, arguments: &Arguments) -> Result<String, Failure> {
         "failover" => failover::run(arguments, &directory).await,
         "lagging" => lagging::run(arguments, &directory).await,
         "auto" => auto::run(arguments, &directory).await,
+        "auto-rivals" => auto_rivals::run(arguments, &directory).await,
         "auto-mixed" => auto_mixed::run(arguments, &directory).await,
         _ => Err(format!("there is no plan {plan}")),
     }

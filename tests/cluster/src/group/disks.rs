@@ -1,0 +1,42 @@
+//! An operator's actions on the disks and members of a [`Group`].
+
+use super::{Group, MEMBER_UNIT};
+use crate::Failure;
+use crate::network::namespace;
+use std::path::PathBuf;
+use tokio::process::Command;
+
+impl Group {
+    /// Starts a stopped member with the data that its host has.
+    pub fn resume_member(&mut self, number: usize) -> Result<(), Failure> {
+        let unit = self.start_unit(number, &self.hosts[&number].instance, "member", MEMBER_UNIT)?;
+        self.hosts.get_mut(&number).expect("a launched host").member = Some(unit);
+        Ok(())
+    }
+
+    fn disk_of(&self, number: usize) -> PathBuf {
+        self.directory.join(&self.hosts[&number].instance).join("disk")
+    }
+
+    /// Gives the next host that is launched a copy of this host's disk.
+    pub async fn clone_disk(&self, number: usize) -> Result<(), Failure> {
+        let next = self.directory.join(format!("i-{:02}", self.launched + 1));
+        std::fs::create_dir_all(&next).map_err(|e| format!("{}: {e}", next.display()))?;
+        output(Command::new("cp").arg("-a").arg(self.disk_of(number)).arg(next)).await.map(drop)
+    }
+
+    /// Runs `etcdctl` on a host, in the directory that holds the data directory `default`. Returns its output.
+    pub async fn etcdctl_on(&self, number: usize, line: &str) -> Result<String, Failure> {
+        let mut command = Command::new("ip");
+        command.args(["netns", "exec", &namespace(number)]).arg(self.directory.join("bin/etcdctl"));
+        output(command.args(line.split(' ')).current_dir(self.disk_of(number))).await
+    }
+}
+
+async fn output(command: &mut Command) -> Result<String, Failure> {
+    let output = command.output().await.map_err(|e| format!("{command:?}: {e}"))?;
+    match output.status.success() {
+        true => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
+        false => Err(format!("{command:?}: {}", String::from_utf8_lossy(&output.stderr))),
+    }
+}
