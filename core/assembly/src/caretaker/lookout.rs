@@ -148,8 +148,10 @@ impl Lookout {
             self.start_round(auto, cx);
         }
         // A silent host makes each round last an election timeout, so a member that starts avoids a second one.
-        let known = cx.member.state().members().iter().map(|member| &member.peer_urls);
-        let has_asked_all = |round: &Round| known.chain(&self.addresses).all(|urls| round.includes(urls));
+        let has_asked_all = |round: &Round| {
+            let known = cx.member.state().members().iter().map(|member| &member.peer_urls);
+            known.chain(&self.addresses).all(|urls| round.includes(urls))
+        };
         if self.search == Search::Listed && !has_leader && self.round.as_ref().is_some_and(has_asked_all) {
             self.search = Search::Asking;
         }

@@ -189,8 +189,11 @@ impl Rivalry {
                 // Both clusters were recovered from the same one.
                 None => Claim::Certain,
             };
-            may_yield |= claim == Claim::None && theirs.ancestors.contains_key(&own.cluster_id);
-            let is_reported = reports.values().any(|report| report.disputes.contains(&own.cluster_id));
+            let is_ancestor = theirs.ancestors.contains_key(&own.cluster_id);
+            may_yield |= is_ancestor && claim == Claim::None;
+            // Only the recovered side repeats the other's report. Otherwise a doubt could never end.
+            let is_reported =
+                !is_ancestor && reports.values().any(|report| report.disputes.contains(&own.cluster_id));
             let fresh = || Sighting {
                 first_ms: now_ms,
                 last_ms: now_ms,

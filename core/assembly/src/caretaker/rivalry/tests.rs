@@ -134,3 +134,18 @@ fn after_a_recovery_by_an_earlier_release_only_a_leader_keeps_the_data() {
         assert_eq!(meet(&mut Rivalry::default(), &own, &[&earlier], 0), outcome);
     }
 }
+
+#[test]
+fn a_doubt_that_both_sides_report_ends_when_the_silent_voter_answers() {
+    let (own, mut doubting, mut new) =
+        (old(2, 11, 10), Rivalry::default(), Rivalry::new(recovered().lineage));
+    for now_ms in [0, LATER_MS] {
+        assert_eq!(meet(&mut doubting, &own, &[&recovered()], now_ms), None);
+        assert_eq!(meet(&mut new, &recovered(), &[&with_record(&own, &doubting)], now_ms), None);
+    }
+    assert_eq!(new.disputes(), [OLD]);
+    let others = [&with_record(&recovered(), &new), &old(3, 10, 10)];
+    assert_eq!(meet(&mut doubting, &own, &others, LATER_MS), Some(Rejoin::Recovered));
+    meet(&mut new, &recovered(), &[], LATER_MS + SIGHT_TIMEOUTS * ELECTION_MS);
+    assert!(new.disputes().is_empty());
+}
