@@ -380,7 +380,7 @@ impl Member {
         let queued = self.consensus.has_queued()
             || self.expiry.has_more()
             || self.expiry.confirmations.is_due()
-            || self.watches.hub.has_cold_rows()
+            || self.watches.has_work()
             || self.may_apply()
             || self.queue.may_read();
         let queued = queued.then_some(self.now_ms);

@@ -6,8 +6,8 @@
 
 use crate::{Error, row};
 use backend::{Bucket, ReadTx, row_key::RowKey};
-use rustc_hash::{FxBuildHasher, FxHashMap};
-use std::hash::BuildHasher;
+use rustc_hash::FxBuildHasher;
+use std::{collections::BTreeMap, hash::BuildHasher};
 
 /// About this many keys are tracked at most, which takes a few MB. A larger key space is sampled.
 const KEYS_MAX: usize = 200_000;
@@ -16,8 +16,9 @@ const KEYS_MAX: usize = 200_000;
 pub struct Census {
     /// One key in this many is tracked.
     stride: u64,
-    /// The bytes of each tracked key's newest row, by the hash of the key.
-    newest: FxHashMap<u64, usize>,
+    /// The bytes of each tracked key's newest row, by the hash of the key. Clients can choose these hashes, so a hash
+    /// table would let them cause collisions.
+    newest: BTreeMap<u64, usize>,
     /// The bytes of all rows that were read.
     all_bytes: u64,
     /// The key of the row at which the next slice starts.

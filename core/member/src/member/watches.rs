@@ -17,7 +17,15 @@ pub(super) struct Watches {
 }
 
 impl Watches {
+    /// True if [`Watches::catch_up`] would make progress without new input.
+    pub fn has_work(&self) -> bool {
+        self.hub.has_cold_rows()
+            || self.hub.has_closed()
+            || !self.history_in_flight && self.hub.may_catch_up()
+    }
+
     pub fn catch_up(&mut self, state: &mut State, out: &mut Outputs) {
+        self.hub.remove_closed();
         if self.hub.has_cold_rows() {
             out.reads.push(ReadJob::Previous(self.hub.take_cold_rows()));
         }

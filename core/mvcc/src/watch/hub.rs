@@ -1,12 +1,17 @@
 //! The watch hub: tracks watchers and queues their responses. A *synced* watcher gets changes as they are applied. A
 //! watcher that has fallen behind gets them from a *pass over history*, which reads past changes from the backend.
 
-use super::{ColdRow, Delivery, Event, StreamId, delivery, held::Held, ranges::Ranges};
+use super::{
+    ColdRow, Delivery, Event, StreamId,
+    held::Held,
+    ranges::Ranges,
+    stream::{Behind, Stream},
+};
 use crate::{Change, Error, KeyRange, Mvcc, RangeEnd};
 use backend::Buffer;
 use rustc_hash::FxHashMap;
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, btree_map},
     sync::Weak,
 };
 
@@ -16,12 +21,18 @@ pub const WATCHERS_PER_PASS_MAX: usize = 512;
 /// Maximum number of main revisions that one pass over history reads.
 pub const REVISIONS_PER_PASS_MAX: usize = 1000;
 
-/// Limit on the bytes of events queued for one stream between two calls of [`Hub::take`]. Beyond it, the stream's
-/// watchers fall behind and later read from history. The limit is needed because thousands of watchers on a stream
-/// could each match every change of a turn.
-pub const QUEUED_BYTES_MAX: usize = 1 << 20;
+/// Maximum number of watchers that one call of [`Hub::remove_closed`] or [`Hub::catch_up`] handles, about a
+/// millisecond of work.
+pub const WATCHERS_PER_SLICE: usize = 1024;
 
-/// Like [`QUEUED_BYTES_MAX`], but for all streams together, because there may be thousands of streams.
+/// [`Hub::close`] removes this many watchers itself, so that a typical stream needs no further turn.
+const WATCHERS_PER_CLOSE: usize = 16;
+
+/// Limit on the matches between one entry's changes and watchers, beyond one for each change. They take 16 MB. A large
+/// deletion under a prefix with many watchers would otherwise need memory for the product of the two numbers.
+const MATCHES_MAX: usize = 1 << 20;
+
+/// Like [`super::QUEUED_BYTES_MAX`], but for all streams together, because there may be thousands of streams.
 pub const ALL_QUEUED_BYTES_MAX: usize = 16 << 20;
 
 /// Approximate limit on the bytes of events that one pass over history queues for all its watchers. Sending that much
@@ -29,7 +40,7 @@ pub const ALL_QUEUED_BYTES_MAX: usize = 16 << 20;
 pub const PASS_QUEUED_BYTES_MAX: usize = 2 << 20;
 
 /// Estimated bytes of memory per watcher, excluding its range.
-const WATCHER_BYTES: usize = 400;
+const WATCHER_BYTES: usize = 500;
 
 /// Which events a watcher does not want.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -108,32 +119,32 @@ impl Watcher {
         change.revision.main >= self.next
             && !(if change.tombstone { self.filters.no_delete } else { self.filters.no_put })
     }
-}
 
-#[derive(Debug, Default)]
-struct Stream {
-    /// Maps each watch ID to the watcher's key in [`Hub::watchers`], in ID order.
-    watchers: BTreeMap<i64, usize>,
-    next_id: i64,
-    blocked: bool,
-    /// The [`Hub::epoch`] in which events were last queued for this stream, and the bytes queued in that epoch.
-    queued: (u64, usize),
-}
-
-impl Stream {
-    /// Whether [`QUEUED_BYTES_MAX`] bytes have been queued for the stream since the last [`Hub::take`].
-    fn is_full(&self, epoch: u64) -> bool {
-        self.queued.0 == epoch && self.queued.1 >= QUEUED_BYTES_MAX
+    /// Makes a synced watcher read history, from `revision` at the earliest. The caller removes it from [`Ranges`].
+    fn fall_behind(&mut self, key: usize, revision: i64, stream: &mut Stream, behind: &mut Behind) {
+        self.state = WatcherState::Behind;
+        self.next = self.next.max(revision);
+        stream.synced_count -= 1;
+        behind.add(stream, self.next, key);
     }
 
-    /// Adds the size of a delivery of `events` to the stream's queued bytes, and returns that size.
-    fn queue(&mut self, epoch: u64, events: &[Event]) -> usize {
-        if self.queued.0 != epoch {
-            self.queued = (epoch, 0);
+    /// Makes a watcher that is in neither table synced if it has seen `revision`, and lagging otherwise.
+    fn register(
+        &mut self,
+        key: usize,
+        revision: i64,
+        stream: &mut Stream,
+        synced: &mut Ranges,
+        behind: &mut Behind,
+    ) {
+        if self.next > revision {
+            self.state = WatcherState::Synced;
+            stream.synced_count += 1;
+            synced.insert(&self.range, key);
+        } else {
+            self.state = WatcherState::Behind;
+            behind.add(stream, self.next, key);
         }
-        let bytes = delivery::bytes(events);
-        self.queued.1 += bytes;
-        bytes
     }
 }
 
@@ -148,34 +159,6 @@ pub struct CatchUp {
     watchers: Vec<usize>,
 }
 
-/// Watchers waiting for history.
-#[derive(Debug, Default)]
-struct Behind {
-    /// (next revision, watcher key) of the watchers whose streams are not blocked.
-    due: BTreeSet<(i64, usize)>,
-    /// Number of waiting watchers whose streams are blocked. They are kept out of `due`, so that a pass does not have
-    /// to skip them.
-    parked: usize,
-}
-
-impl Behind {
-    fn add(&mut self, next: i64, key: usize, blocked: bool) {
-        if blocked {
-            self.parked += 1;
-        } else {
-            self.due.insert((next, key));
-        }
-    }
-
-    fn remove(&mut self, next: i64, key: usize, blocked: bool) {
-        if blocked {
-            self.parked -= 1;
-        } else {
-            self.due.remove(&(next, key));
-        }
-    }
-}
-
 /// All watchers of a member. Each is identified by a number, its *watcher key*. These numbers are never reused, so a
 /// pass in flight cannot serve the wrong watcher.
 #[derive(Debug, Default)]
@@ -184,6 +167,8 @@ pub struct Hub {
     /// Approximate bytes of memory of all watchers.
     bytes: usize,
     streams: FxHashMap<StreamId, Stream>,
+    /// The watcher keys of closed streams. These watchers get no events, and wait for [`Hub::remove_closed`].
+    closed: Vec<btree_map::IntoValues<i64, usize>>,
     synced: Ranges,
     behind: Behind,
     next_key: usize,
@@ -201,14 +186,33 @@ pub struct Hub {
 
 impl Hub {
     pub fn open(&mut self, stream: StreamId) {
-        self.streams.entry(stream).or_default();
+        self.streams.entry(stream).or_insert_with(|| Stream::new(stream));
     }
 
+    /// Ends a stream. If it has many watchers, [`Hub::remove_closed`] frees them in slices.
     pub fn close(&mut self, stream: StreamId) {
-        let Some(closed) = self.streams.remove(&stream) else { return };
+        let Some(mut closed) = self.streams.remove(&stream) else { return };
         self.held.close(stream);
-        for key in closed.watchers.into_values() {
-            self.drop_watcher(key, closed.blocked);
+        self.behind.remove_all(&mut closed);
+        let mut keys = closed.watchers.into_values();
+        keys.by_ref().take(WATCHERS_PER_CLOSE).for_each(|key| self.drop_watcher(key));
+        if keys.len() > 0 {
+            self.closed.push(keys);
+        }
+    }
+
+    pub fn has_closed(&self) -> bool {
+        !self.closed.is_empty()
+    }
+
+    /// Frees up to [`WATCHERS_PER_SLICE`] watchers of closed streams.
+    pub fn remove_closed(&mut self) {
+        for _ in 0..WATCHERS_PER_SLICE {
+            let Some(keys) = self.closed.last_mut() else { return };
+            match keys.next() {
+                Some(key) => self.drop_watcher(key),
+                None => drop(self.closed.pop()),
+            }
         }
     }
 
@@ -220,15 +224,8 @@ impl Hub {
 
     /// Sets whether a stream is blocked by backpressure. The watchers of a blocked stream fall behind.
     pub fn set_blocked(&mut self, stream: StreamId, blocked: bool) {
-        let Some(stream) = self.streams.get_mut(&stream).filter(|stream| stream.blocked != blocked) else {
-            return;
-        };
-        stream.blocked = blocked;
-        for key in stream.watchers.values() {
-            let behind = |watcher: &&Watcher| watcher.state == WatcherState::Behind;
-            let Some(watcher) = self.watchers.get(key).filter(behind) else { continue };
-            self.behind.remove(watcher.next, *key, !blocked);
-            self.behind.add(watcher.next, *key, blocked);
+        if let Some(stream) = self.streams.get_mut(&stream) {
+            self.behind.set_blocked(stream, blocked);
         }
     }
 
@@ -243,7 +240,7 @@ impl Hub {
 
     /// Number of watchers that are waiting for a pass over history.
     pub fn slow_count(&self) -> usize {
-        self.behind.due.len() + self.behind.parked
+        self.behind.count()
     }
 
     pub fn stream_count(&self) -> usize {
@@ -280,13 +277,7 @@ impl Hub {
         }
         let Some(stream) = self.streams.get_mut(&stream_id) else { return Err(Refused::EmptyRange) };
         let watch_id = match request.watch_id {
-            0 => {
-                while stream.watchers.contains_key(&stream.next_id) {
-                    stream.next_id += 1;
-                }
-                stream.next_id += 1;
-                stream.next_id - 1
-            }
+            0 => stream.assign_id(),
             id if stream.watchers.contains_key(&id) => return Err(Refused::DuplicateId),
             id => id,
         };
@@ -294,13 +285,11 @@ impl Hub {
         self.next_key += 1;
         stream.watchers.insert(watch_id, key);
         let start = if request.start_revision == 0 { revision + 1 } else { request.start_revision };
-        let state = if start > revision { WatcherState::Synced } else { WatcherState::Behind };
-        match state {
-            WatcherState::Synced => self.synced.insert(&request.range, key),
-            _ => self.behind.add(start, key, stream.blocked),
+        if request.start_revision > revision {
+            stream.future_starts.insert((start, key));
         }
         self.bytes += request.bytes();
-        let watcher = Watcher {
+        let mut watcher = Watcher {
             stream: stream_id,
             watch_id,
             range: request.range,
@@ -310,9 +299,10 @@ impl Hub {
             fragment: request.fragment,
             progress_notify: request.progress_notify,
             filters: request.filters,
-            state,
+            state: WatcherState::Reading,
             sent: false,
         };
+        watcher.register(key, revision, stream, &mut self.synced, &mut self.behind);
         self.watchers.insert(key, watcher);
         self.out.push(Delivery::Created { stream: stream_id, watch_id, revision });
         Ok(watch_id)
@@ -322,17 +312,21 @@ impl Hub {
     pub fn cancel(&mut self, stream_id: StreamId, watch_id: i64, revision: i64) {
         let Some(stream) = self.streams.get_mut(&stream_id) else { return };
         let Some(key) = stream.watchers.remove(&watch_id) else { return };
-        let blocked = stream.blocked;
-        self.drop_watcher(key, blocked);
+        self.drop_watcher(key);
         self.out.push(Delivery::Canceled { stream: stream_id, watch_id, revision });
     }
 
-    fn drop_watcher(&mut self, key: usize, blocked: bool) {
+    fn drop_watcher(&mut self, key: usize) {
         let Some(watcher) = self.watchers.remove(&key) else { return };
         self.bytes -= bytes(&watcher.range);
+        if watcher.state == WatcherState::Synced {
+            self.synced.remove(&watcher.range, key);
+        }
+        let Some(stream) = self.streams.get_mut(&watcher.stream) else { return };
+        stream.future_starts.remove(&(watcher.start, key));
         match watcher.state {
-            WatcherState::Synced => self.synced.remove(&watcher.range, key),
-            WatcherState::Behind => self.behind.remove(watcher.next, key, blocked),
+            WatcherState::Synced => stream.synced_count -= 1,
+            WatcherState::Behind => self.behind.remove(stream, watcher.next, key),
             WatcherState::Reading | WatcherState::Compacted => {}
         }
     }
@@ -341,10 +335,7 @@ impl Hub {
     /// watcher that is not synced or starts after `revision`.
     pub fn progress(&mut self, stream_id: StreamId, revision: i64) {
         let Some(stream) = self.streams.get(&stream_id) else { return };
-        let ready = |key: &usize| {
-            self.watchers.get(key).is_some_and(|w| w.state == WatcherState::Synced && revision >= w.start)
-        };
-        if !stream.watchers.is_empty() && !stream.blocked && stream.watchers.values().all(ready) {
+        if !stream.is_blocked() && stream.has_reached(revision) {
             self.out.push(Delivery::Progress { stream: stream_id, watch_id: -1, revision });
         }
     }
@@ -358,7 +349,7 @@ impl Hub {
             let quiet = !std::mem::take(&mut watcher.sent);
             let due =
                 watcher.progress_notify && watcher.state == WatcherState::Synced && revision >= watcher.start;
-            if due && quiet && !stream.blocked {
+            if due && quiet && !stream.is_blocked() {
                 let watch_id = watcher.watch_id;
                 self.out.push(Delivery::Progress { stream: stream_id, watch_id, revision });
             }
@@ -374,6 +365,9 @@ impl Hub {
         let mut matched = std::mem::take(&mut self.matched);
         for (at, change) in changes.iter().enumerate() {
             self.synced.lookup(change.key(), |key| matched.push((key, at)));
+            if matched.len() > MATCHES_MAX + changes.len() {
+                matched.drain(..).for_each(|(key, _)| self.unsync(key, revision));
+            }
         }
         matched.sort_unstable();
         let mut encoded: Vec<Option<(Event, Option<Event>)>> = vec![None; changes.len()];
@@ -383,6 +377,16 @@ impl Hub {
         matched.clear();
         self.matched = matched;
         Ok(())
+    }
+
+    /// Makes a watcher read history from `revision` on, if it is synced. The watcher of a closed stream is freed.
+    #[cold]
+    fn unsync(&mut self, key: usize, revision: i64) {
+        let is_synced = |watcher: &&mut Watcher| watcher.state == WatcherState::Synced;
+        let Some(watcher) = self.watchers.get_mut(&key).filter(is_synced) else { return };
+        let Some(stream) = self.streams.get_mut(&watcher.stream) else { return self.drop_watcher(key) };
+        watcher.fall_behind(key, revision, stream, &mut self.behind);
+        self.synced.remove(&watcher.range, key);
     }
 
     /// Queues one watcher's events of a revision. If they cannot be queued now, the watcher falls back to history.
@@ -398,12 +402,12 @@ impl Hub {
         let key = group[0].0;
         let Some(watcher) = self.watchers.get_mut(&key) else { return Ok(()) };
         let Some(stream) = self.streams.get_mut(&watcher.stream) else { return Ok(()) };
-        if self.paused || stream.blocked || stream.is_full(self.epoch) || self.queued >= ALL_QUEUED_BYTES_MAX
+        if self.paused
+            || stream.is_blocked()
+            || stream.is_full(self.epoch)
+            || self.queued >= ALL_QUEUED_BYTES_MAX
         {
-            watcher.state = WatcherState::Behind;
-            watcher.next = watcher.next.max(revision);
-            self.behind.add(watcher.next, key, stream.blocked);
-            self.synced.remove(&watcher.range, key);
+            self.unsync(key, revision);
             return Ok(());
         }
         let mut events = Vec::new();
@@ -434,48 +438,46 @@ impl Hub {
     pub fn fall_behind(&mut self, seen: i64) {
         self.synced = Ranges::default();
         for (key, watcher) in &mut self.watchers {
-            if watcher.state == WatcherState::Synced {
-                watcher.state = WatcherState::Behind;
-                watcher.next = watcher.next.max(seen + 1);
-                let blocked = self.streams.get(&watcher.stream).is_some_and(|stream| stream.blocked);
-                self.behind.add(watcher.next, *key, blocked);
+            if watcher.state == WatcherState::Synced
+                && let Some(stream) = self.streams.get_mut(&watcher.stream)
+            {
+                watcher.fall_behind(*key, seen + 1, stream, &mut self.behind);
             }
         }
     }
 
+    /// True if [`Hub::catch_up`] has watchers to handle.
+    pub fn may_catch_up(&self) -> bool {
+        !self.paused && self.behind.first().is_some()
+    }
+
     /// Starts a pass over history for lagging watchers, after notifying those whose next revision was compacted.
-    /// Returns `None` if nothing needs reading.
+    /// Returns `None` if none of the first [`WATCHERS_PER_SLICE`] lagging watchers needs reading.
     pub fn catch_up(&mut self, revision: i64, compact_revision: i64) -> Option<CatchUp> {
         if self.paused {
             return None;
         }
         let mut chosen = Vec::new();
         let mut from = i64::MAX;
-        let mut promoted = Vec::new();
-        for (next, key) in self.behind.due.iter().copied() {
-            let Some(watcher) = self.watchers.get_mut(&key) else { continue };
+        for _ in 0..WATCHERS_PER_SLICE {
+            let Some((next, key)) = self.behind.first() else { break };
+            let watcher = self.watchers.get_mut(&key).expect("a lagging watcher exists");
+            let stream = self.streams.get_mut(&watcher.stream).expect("a closed stream does not lag");
+            self.behind.remove(stream, next, key);
             if next < compact_revision {
                 watcher.state = WatcherState::Compacted;
                 let (stream, watch_id) = (watcher.stream, watcher.watch_id);
                 self.out.push(Delivery::Compacted { stream, watch_id, compact_revision });
-                promoted.push((next, key));
-                continue;
+            } else if next > revision {
+                watcher.register(key, revision, stream, &mut self.synced, &mut self.behind);
+            } else {
+                watcher.state = WatcherState::Reading;
+                from = from.min(next);
+                chosen.push(key);
+                if chosen.len() >= WATCHERS_PER_PASS_MAX {
+                    break;
+                }
             }
-            promoted.push((next, key));
-            if next > revision {
-                watcher.state = WatcherState::Synced;
-                self.synced.insert(&watcher.range, key);
-                continue;
-            }
-            watcher.state = WatcherState::Reading;
-            from = from.min(next);
-            chosen.push(key);
-            if chosen.len() >= WATCHERS_PER_PASS_MAX {
-                break;
-            }
-        }
-        for entry in promoted {
-            self.behind.due.remove(&entry);
         }
         (!chosen.is_empty()).then_some(CatchUp { from, to: revision, watchers: chosen })
     }
@@ -512,7 +514,7 @@ impl Hub {
             if wanted.peek().is_some() && (stream.is_full(self.epoch) || self.queued >= queued_max) {
                 // The queue is full; a later pass reads these revisions again for this watcher.
                 watcher.state = WatcherState::Behind;
-                self.behind.add(watcher.next, key, stream.blocked);
+                self.behind.add(stream, watcher.next, key);
                 continue;
             }
             let mut wanted: Vec<usize> = wanted.collect();
@@ -530,13 +532,7 @@ impl Hub {
                 self.out.push(Delivery::Events { stream, watch_id, revision: next - 1, fragment, events });
             }
             watcher.next = watcher.next.max(next);
-            if watcher.next > revision {
-                watcher.state = WatcherState::Synced;
-                self.synced.insert(&watcher.range, key);
-            } else {
-                watcher.state = WatcherState::Behind;
-                self.behind.add(watcher.next, key, stream.blocked);
-            }
+            watcher.register(key, revision, stream, &mut self.synced, &mut self.behind);
         }
         Ok(())
     }

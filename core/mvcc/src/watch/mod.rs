@@ -14,11 +14,14 @@ mod delivery;
 mod event;
 mod held;
 mod hub;
+mod intervals;
 mod ranges;
+mod stream;
 
 pub use delivery::{Delivery, StreamId};
 pub use event::{ColdRow, Event};
 pub use hub::{
-    ALL_QUEUED_BYTES_MAX, CatchUp, Create, Filters, Hub, PASS_QUEUED_BYTES_MAX, QUEUED_BYTES_MAX,
-    REVISIONS_PER_PASS_MAX, Refused,
+    ALL_QUEUED_BYTES_MAX, CatchUp, Create, Filters, Hub, PASS_QUEUED_BYTES_MAX, REVISIONS_PER_PASS_MAX,
+    Refused, WATCHERS_PER_SLICE,
 };
+pub use stream::QUEUED_BYTES_MAX;

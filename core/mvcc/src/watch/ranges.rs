@@ -1,62 +1,40 @@
 //! Finds the watchers of a key: single keys in a hash map, and ranges in an interval tree.
-//!
-//! The tree is an array of the distinct intervals, sorted by start, with the maximum end of every subrange. It is
-//! rebuilt on the first lookup after a change, because lookups are far more frequent than changes of watchers.
 
+use super::intervals::{End, Interval, Intervals};
 use crate::{KeyRange, RangeEnd};
 use bytes::Bytes;
-use std::collections::{BTreeMap, HashMap};
-
-/// The exclusive end of an interval; `None` if it has no upper bound.
-type End = Option<Bytes>;
+use std::collections::{BTreeSet, HashMap};
 
 #[derive(Debug, Default)]
 pub struct Ranges {
-    keys: HashMap<Bytes, Vec<usize>>,
-    intervals: BTreeMap<(Bytes, End), Vec<usize>>,
-    tree: Tree,
-    /// True if `tree` must be rebuilt because an interval was added or removed.
-    stale: bool,
+    /// Clients choose the keys, so the hasher is randomly keyed. Iterating over this map would break determinism.
+    keys: HashMap<Bytes, BTreeSet<usize>>,
+    intervals: Intervals,
 }
 
-fn interval(range: &KeyRange) -> Option<(Bytes, End)> {
+fn interval(range: &KeyRange) -> Option<Interval> {
     match &range.end {
         RangeEnd::Single => None,
-        RangeEnd::Before(end) => Some((range.key.clone(), Some(end.clone()))),
-        RangeEnd::Open => Some((range.key.clone(), None)),
+        RangeEnd::Before(end) => Some((range.key.clone(), End::Before(end.clone()))),
+        RangeEnd::Open => Some((range.key.clone(), End::Open)),
     }
 }
 
 impl Ranges {
     pub fn insert(&mut self, range: &KeyRange, watcher: usize) {
         match interval(range) {
-            None => self.keys.entry(range.key.clone()).or_default().push(watcher),
-            Some(interval) => {
-                let watchers = self.intervals.entry(interval).or_default();
-                self.stale |= watchers.is_empty();
-                watchers.push(watcher);
-            }
+            None => drop(self.keys.entry(range.key.clone()).or_default().insert(watcher)),
+            Some(interval) => self.intervals.insert(interval, watcher),
         }
     }
 
     pub fn remove(&mut self, range: &KeyRange, watcher: usize) {
-        match interval(range) {
-            None => {
-                if let Some(watchers) = self.keys.get_mut(&range.key) {
-                    watchers.retain(|w| *w != watcher);
-                    if watchers.is_empty() {
-                        self.keys.remove(&range.key);
-                    }
-                }
-            }
-            Some(interval) => {
-                if let Some(watchers) = self.intervals.get_mut(&interval) {
-                    watchers.retain(|w| *w != watcher);
-                    if watchers.is_empty() {
-                        self.intervals.remove(&interval);
-                        self.stale = true;
-                    }
-                }
+        if let Some(interval) = interval(range) {
+            self.intervals.remove(&interval, watcher);
+        } else if let Some(watchers) = self.keys.get_mut(&range.key) {
+            watchers.remove(&watcher);
+            if watchers.is_empty() {
+                self.keys.remove(&range.key);
             }
         }
     }
@@ -66,87 +44,12 @@ impl Ranges {
     }
 
     /// Calls `found` with every watcher whose range holds `key`.
-    pub fn lookup(&mut self, key: &[u8], mut found: impl FnMut(usize)) {
+    pub fn lookup(&self, key: &[u8], mut found: impl FnMut(usize)) {
+        let mut found = |watchers: &BTreeSet<usize>| watchers.iter().copied().for_each(&mut found);
         if let Some(watchers) = self.keys.get(key) {
-            watchers.iter().copied().for_each(&mut found);
+            found(watchers);
         }
-        if self.intervals.is_empty() {
-            return;
-        }
-        if self.stale {
-            self.tree = Tree::build(self.intervals.keys().cloned().collect());
-            self.stale = false;
-        }
-        let intervals = &self.intervals;
-        self.tree.stab(key, &mut |interval| {
-            if let Some(watchers) = intervals.get(interval) {
-                watchers.iter().copied().for_each(&mut found);
-            }
-        });
-    }
-}
-
-/// Intervals sorted by start, with an implicit binary tree over them. Node 1 covers all intervals, and the children
-/// `2n` and `2n + 1` each cover half of node `n`'s intervals.
-#[derive(Debug, Default)]
-struct Tree {
-    intervals: Vec<(Bytes, End)>,
-    /// For each node, the greatest end among its intervals. The outer `None` marks an unused node.
-    ends: Vec<Option<End>>,
-}
-
-impl Tree {
-    fn build(intervals: Vec<(Bytes, End)>) -> Tree {
-        let mut tree = Tree { ends: vec![None; intervals.len().next_power_of_two() * 2], intervals };
-        if !tree.intervals.is_empty() {
-            tree.fill(1, 0, tree.intervals.len());
-        }
-        tree
-    }
-
-    fn fill(&mut self, node: usize, low: usize, high: usize) {
-        if high - low == 1 {
-            self.ends[node] = Some(self.intervals[low].1.clone());
-            return;
-        }
-        let middle = low + (high - low) / 2;
-        self.fill(node * 2, low, middle);
-        self.fill(node * 2 + 1, middle, high);
-        let (left, right) = (self.ends[node * 2].clone(), self.ends[node * 2 + 1].clone());
-        self.ends[node] = match (left.flatten(), right.flatten()) {
-            (Some(a), Some(b)) => Some(Some(a.max(b))),
-            _ => Some(None),
-        };
-    }
-
-    /// Calls `found` with every interval that contains `key`.
-    fn stab(&self, key: &[u8], found: &mut dyn FnMut(&(Bytes, End))) {
-        let high = self.intervals.partition_point(|(start, _)| start[..] <= *key);
-        if high > 0 {
-            self.walk(1, 0, self.intervals.len(), high, key, found);
-        }
-    }
-
-    fn walk(
-        &self,
-        node: usize,
-        low: usize,
-        high: usize,
-        limit: usize,
-        key: &[u8],
-        found: &mut dyn FnMut(&(Bytes, End)),
-    ) {
-        let beyond = |end: &End| end.as_ref().is_none_or(|end| end[..] > *key);
-        if low >= limit || !self.ends[node].as_ref().is_some_and(beyond) {
-            return;
-        }
-        if high - low == 1 {
-            found(&self.intervals[low]);
-            return;
-        }
-        let middle = low + (high - low) / 2;
-        self.walk(node * 2, low, middle, limit, key, found);
-        self.walk(node * 2 + 1, middle, high, limit, key, found);
+        self.intervals.lookup(key, &mut found);
     }
 }
 

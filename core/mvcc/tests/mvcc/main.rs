@@ -1,6 +1,7 @@
 //! The key space through its public interface, on a real backend file in memory.
 
 mod golden;
+mod many_watchers;
 mod model;
 mod properties;
 mod scripts;

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 
 const STREAM: u64 = 3;
 
-fn create(key: &str, end: &str, start_revision: i64) -> Create {
+pub fn create(key: &str, end: &str, start_revision: i64) -> Create {
     Create {
         range: range(key, end),
         start_revision,

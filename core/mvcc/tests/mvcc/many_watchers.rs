@@ -1,0 +1,81 @@
+//! The hub's work on very many watchers is divided into slices, and its memory is bounded.
+
+use crate::{watch::create, world::World};
+use mvcc::{
+    history,
+    watch::{Delivery, Hub, WATCHERS_PER_SLICE},
+};
+
+fn hub_with(count: usize, key: &str, end: &str, start_revision: i64, revision: i64) -> Hub {
+    let mut hub = Hub::default();
+    hub.open(1);
+    for _ in 0..count {
+        hub.create(1, create(key, end, start_revision), revision).unwrap();
+    }
+    hub.take();
+    hub
+}
+
+#[test]
+fn the_watchers_of_a_closed_stream_are_silent_and_freed_in_slices() {
+    for (end, start_revision) in [("", 0), ("b", 0), ("", 1)] {
+        let mut world = World::new();
+        let mut hub = hub_with(3 * WATCHERS_PER_SLICE, "a", end, start_revision, 1);
+        hub.close(1);
+        assert_eq!((hub.stream_count(), hub.slow_count(), hub.may_catch_up()), (0, 0, false));
+        for _ in 0..3 {
+            let changes = world.put("a", "v");
+            hub.notify(&changes, &world.mvcc, &world.buffer).unwrap();
+            assert!(hub.take().is_empty() && hub.has_closed());
+            let before = hub.watcher_count();
+            hub.remove_closed();
+            assert_eq!(hub.watcher_count(), before.saturating_sub(WATCHERS_PER_SLICE));
+        }
+        assert_eq!((hub.watcher_count(), hub.bytes(), hub.has_closed()), (0, 0, false));
+    }
+}
+
+#[test]
+fn compacted_watchers_are_notified_in_slices() {
+    let mut hub = hub_with(WATCHERS_PER_SLICE + 1, "a", "", 1, 9);
+    for expected in [WATCHERS_PER_SLICE, 1] {
+        assert!(hub.may_catch_up() && hub.catch_up(9, 5).is_none());
+        assert_eq!(hub.take().len(), expected);
+    }
+    assert!(!hub.may_catch_up());
+}
+
+#[test]
+fn a_canceled_watcher_no_longer_holds_back_progress() {
+    for start_revision in [2, 100] {
+        let mut hub = hub_with(1, "a", "", 0, 9);
+        let id = hub.create(1, create("a", "", start_revision), 9).unwrap();
+        hub.progress(1, 9);
+        assert_eq!(hub.take().len(), 1, "only the creation");
+        hub.cancel(1, id, 9);
+        hub.progress(1, 9);
+        assert!(matches!(hub.take()[..], [Delivery::Canceled { .. }, Delivery::Progress { .. }]));
+    }
+}
+
+/// The deletion has more than a million matches. They are not collected; each watcher reads its events from history.
+#[test]
+fn a_large_deletion_reaches_many_watchers_through_history() {
+    let (keys, watchers) = (1100, 1000);
+    let mut world = World::new();
+    (0..keys).for_each(|n| drop(world.put(&format!("a{n}"), "")));
+    let mut hub = hub_with(watchers, "a", "b", 0, world.mvcc.revision());
+    let changes = world.delete("a", "b");
+    hub.notify(&changes, &world.mvcc, &world.buffer).unwrap();
+    assert_eq!((hub.take().len(), hub.slow_count()), (0, watchers));
+    let (revision, mut served) = (world.mvcc.revision(), 0);
+    while let Some(pass) = hub.catch_up(revision, 0) {
+        let (changes, next) = history(&world.buffer.view(), pass.from, pass.to + 1, 10).unwrap();
+        hub.caught_up(pass, &changes, next, revision, &world.mvcc, &world.buffer).unwrap();
+        for delivery in hub.take() {
+            assert!(matches!(delivery, Delivery::Events { events, .. } if events.len() == keys));
+            served += 1;
+        }
+    }
+    assert_eq!(served, watchers);
+}
