@@ -14,8 +14,11 @@ use crate::{
 use bytes::Bytes;
 use call::{Batch, Budget, CallId, Charge, Event, HttpRequest, Metadata, Method, ResponsePart, Status, code};
 use rpc::Counts;
-use rustc_hash::FxHashMap;
-use std::{collections::VecDeque, sync::Arc, time::Instant};
+use std::{
+    collections::{BTreeSet, HashMap},
+    sync::Arc,
+    time::Instant,
+};
 
 /// The size limit of a JSON value is this many times the gRPC message limit, because a message is larger as JSON with
 /// base64 than as protobuf.
@@ -98,15 +101,16 @@ pub struct Gateway {
     routes: Routes,
     limits: Limits,
     counts: Arc<Counts>,
-    calls: FxHashMap<CallId, Call>,
+    calls: HashMap<CallId, Call>,
     /// Calls that [`Gateway::take`] has not admitted yet. They stay here while `admitted` is at [`Limits::calls_max`].
-    waiting: VecDeque<CallId>,
+    /// Their IDs ascend in the order of arrival.
+    waiting: BTreeSet<CallId>,
     /// The number of unfinished calls that have left `waiting`.
     admitted: usize,
     /// Maps the ID of each HTTP exchange to the ID of its call.
-    clients: FxHashMap<CallId, CallId>,
+    clients: HashMap<CallId, CallId>,
     /// WebSocket state, by the ID of the HTTP exchange.
-    sockets: FxHashMap<CallId, Socket>,
+    sockets: HashMap<CallId, Socket>,
     turn: Turn,
 }
 
@@ -119,11 +123,11 @@ impl Gateway {
             routes: routes(served),
             limits,
             counts,
-            calls: FxHashMap::default(),
-            waiting: VecDeque::new(),
+            calls: HashMap::default(),
+            waiting: BTreeSet::new(),
             admitted: 0,
-            clients: FxHashMap::default(),
-            sockets: FxHashMap::default(),
+            clients: HashMap::default(),
+            sockets: HashMap::default(),
             turn: Turn::default(),
         }
     }
@@ -131,7 +135,7 @@ impl Gateway {
     /// Admits queued calls and takes the accumulated output.
     pub fn take(&mut self) -> Turn {
         while self.admitted < self.limits.calls_max
-            && let Some(id) = self.waiting.pop_front()
+            && let Some(id) = self.waiting.pop_first()
         {
             if let Some(call) = self.calls.get_mut(&id) {
                 (call.admitted, self.admitted) = (true, self.admitted + 1);
@@ -255,7 +259,7 @@ impl Gateway {
             sent: (0, 0),
             route,
         };
-        self.waiting.push_back(id);
+        self.waiting.insert(id);
         self.calls.insert(id, call);
         self.clients.insert(client, id);
         self.feed(client, if body_consumed { b"" } else { &request.body }, !open);
@@ -275,7 +279,7 @@ impl Gateway {
         let call = self.calls.remove(&id)?;
         match call.admitted {
             true => self.admitted -= 1,
-            false => self.waiting.retain(|waiting| *waiting != id),
+            false => drop(self.waiting.remove(&id)),
         }
         if let Some((method, began)) = call.announced {
             self.counts.handled(method, code, began);

@@ -232,7 +232,6 @@ impl Connection {
             }
             Err(fatal) => {
                 log::debug!(peer:? = self.peer, code:? = fatal.code, reason = fatal.reason; "HTTP/2 error");
-                session.abandon(self.id, cx.events);
                 self.close_soon(cx.now);
             }
         }
@@ -377,14 +376,16 @@ impl Connection {
         }
     }
 
-    /// Emits [`Event::Closed`] for the open calls of a connection that is being closed.
-    pub(crate) fn abandon(&mut self, events: &mut Vec<Event>) {
-        match &mut self.protocol {
-            Protocol::Grpc(session) => session.abandon(self.id, events),
-            Protocol::Http(exchange) if exchange.has_request() => {
-                events.push(Event::Closed { id: CallId { connection: self.id, stream: 0 } });
-            }
-            Protocol::Http(_) | Protocol::Unknown | Protocol::Lingering => {}
+    /// Cancels the calls of a closing HTTP/2 connection. Adds those that need an [`Event::Closed`] to `abandoned`.
+    pub(crate) fn abandon_streams(&mut self, abandoned: &mut Vec<CallId>) {
+        if let Protocol::Grpc(session) = &mut self.protocol {
+            session.abandon(self.id, abandoned);
         }
+    }
+
+    /// The HTTP/1.1 request whose response is unfinished.
+    pub(crate) fn open_request(&self) -> Option<CallId> {
+        let is_open = matches!(&self.protocol, Protocol::Http(exchange) if exchange.has_request());
+        is_open.then_some(CallId { connection: self.id, stream: 0 })
     }
 }

@@ -80,7 +80,9 @@ pub fn run(chunks: &[&[u8]], service: Service, plain_http: PlainHttp) -> (String
         };
         let result = session.receive(&mut input, &mut cx, &mut out);
         if result.is_err() {
-            session.abandon(7, &mut events);
+            let mut abandoned = Vec::new();
+            session.abandon(7, &mut abandoned);
+            events.extend(abandoned.into_iter().map(|id| Event::Closed { id }));
         }
         tail.extend_from_slice(input.rest());
         for event in &events {

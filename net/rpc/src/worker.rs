@@ -34,6 +34,9 @@ const READ_BYTES_MAX: usize = 32 << 10;
 /// A turn stops reading once it has produced this many events, which bounds the main loop's work per turn to about a
 /// millisecond. The last read may exceed the limit.
 pub(crate) const EVENTS_PER_TURN: usize = 128;
+/// A turn reports this many calls of closed connections, or as many as it has other events, so that clients cannot open
+/// calls faster than they are released. A connection may leave behind 262,144 calls.
+const ABANDONED_PER_TURN: usize = 512;
 /// A turn also stops reading once it has read this many bytes from all connections together.
 const BYTES_PER_TURN: usize = 16 << 20;
 /// The number of write rounds in one flush. A round writes one connection's output buffer, and then refills the buffer
@@ -54,7 +57,7 @@ const SWEEP_MAX: Duration = Duration::from_secs(1);
 const SWEEP_MIN: Duration = Duration::from_millis(20);
 
 /// The number of low bits of [`CallId::connection`] that hold the connection's slot, its index in `connections`. The
-/// bits above hold the worker's `generation` and then its `number`.
+/// bits above hold a generation and then the worker's number.
 const SLOT_BITS: u32 = 24;
 const GENERATION_MASK: u64 = u32::MAX as u64;
 
@@ -80,16 +83,32 @@ impl SweepTimer {
     }
 }
 
+/// Generates the values of [`CallId::connection`].
+#[derive(Debug)]
+struct ConnectionIds {
+    worker: u64,
+    /// Incremented for each new connection, so that a reused slot gets a new ID.
+    generation: u64,
+}
+
+impl ConnectionIds {
+    fn assign(&mut self, slot: usize) -> u64 {
+        assert!(slot < OTHER_TOKENS);
+        self.generation = (self.generation + 1) & GENERATION_MASK;
+        self.worker << CallId::WORKER_SHIFT | self.generation << SLOT_BITS | slot as u64
+    }
+}
+
 #[derive(Debug)]
 pub(crate) struct ConnectionWorker {
-    number: u64,
+    ids: ConnectionIds,
     poll: Poll,
     readiness: Events,
     pub(crate) service: Arc<Service>,
     pub(crate) counts: Arc<Counts>,
     connections: Slab<Connection>,
-    /// Incremented for each new connection, so that a reused slot gets a new ID.
-    generation: u64,
+    /// The calls of closed HTTP/2 connections that still need an [`Event::Closed`].
+    abandoned: Vec<CallId>,
     scratch: Box<[u8]>,
     /// The slots of the connections that wait to be read.
     ready: VecDeque<usize>,
@@ -109,13 +128,13 @@ impl ConnectionWorker {
     pub(crate) fn new(number: usize, service: Arc<Service>) -> io::Result<ConnectionWorker> {
         let sweep_timer = SweepTimer::new(&service.limits, Instant::now());
         Ok(ConnectionWorker {
-            number: number as u64,
+            ids: ConnectionIds { worker: number as u64, generation: 0 },
             poll: Poll::new().map_err(notation::os_context("create an epoll instance for clients"))?,
             readiness: Events::with_capacity(READINESS_PER_TURN),
             counts: Arc::new(Counts::new(service.methods.len())),
             service,
             connections: Slab::new(),
-            generation: 0,
+            abandoned: Vec::new(),
             scratch: vec![0; READ_BYTES_MAX].into_boxed_slice(),
             ready: VecDeque::new(),
             dirty: Vec::new(),
@@ -159,11 +178,23 @@ impl ConnectionWorker {
         if now >= self.sweep_timer.next {
             self.sweep(now);
         }
+        if reads && !self.abandoned.is_empty() {
+            self.report_abandoned();
+        }
         Ok(now)
     }
 
+    fn report_abandoned(&mut self) {
+        let left = self.abandoned.len().saturating_sub(self.events.len().max(ABANDONED_PER_TURN));
+        self.events.extend(self.abandoned.drain(left..).map(|id| Event::Closed { id }));
+        if left == 0 {
+            self.abandoned.shrink_to(ABANDONED_PER_TURN);
+        }
+    }
+
     fn timeout(&self, wanted: Option<Duration>, reads: bool) -> Option<Duration> {
-        if reads && !self.ready.is_empty() || !self.dirty.is_empty() || !self.events.is_empty() {
+        let has_input = !self.ready.is_empty() || !self.abandoned.is_empty();
+        if reads && has_input || !self.dirty.is_empty() || !self.events.is_empty() {
             return Some(Duration::ZERO);
         }
         if self.connections.is_empty() {
@@ -202,11 +233,9 @@ impl ConnectionWorker {
     }
 
     pub(crate) fn add(&mut self, accepted: Accepted, now: Instant) {
-        self.generation = (self.generation + 1) & GENERATION_MASK;
         let entry = self.connections.vacant_entry();
         let slot = entry.key();
-        assert!(slot < OTHER_TOKENS);
-        let id = self.number << CallId::WORKER_SHIFT | self.generation << SLOT_BITS | slot as u64;
+        let id = self.ids.assign(slot);
         let connection = entry.insert(Connection::new(id, accepted, &self.service.limits.budget, now));
         if let Err(error) = connection.stream.register(self.poll.registry(), Token(slot)) {
             log::warn!(error:% = error; "failed to watch a connection");
@@ -271,6 +300,9 @@ impl ConnectionWorker {
         if disposition == Disposition::Close || connection.flags.dead {
             return self.close_slot(slot);
         }
+        if connection.flags.closing {
+            connection.abandon_streams(&mut self.abandoned);
+        }
         self.schedule(slot);
     }
 
@@ -299,7 +331,8 @@ impl ConnectionWorker {
 
     fn close_slot(&mut self, slot: usize) {
         let mut connection = self.connections.remove(slot);
-        connection.abandon(&mut self.events);
+        connection.abandon_streams(&mut self.abandoned);
+        self.events.extend(connection.open_request().map(|id| Event::Closed { id }));
         connection.stream.deregister(self.poll.registry());
         self.recycle(std::mem::take(&mut connection.out));
         // Close the socket before lowering the count, so that the next accept has a free file descriptor.

@@ -115,6 +115,17 @@ impl Stream {
         }
     }
 
+    /// Counts a call as cancelled. Returns true if the stream was announced and so needs an [`Event::Closed`].
+    fn record_cancellation(&self, counts: &Counts) -> bool {
+        match self {
+            Stream::Call(call) => {
+                counts.handled(call.method, code::CANCELLED, call.began);
+                call.announced()
+            }
+            Stream::Web(exchange) => exchange.announced(),
+        }
+    }
+
     fn sent_bytes(&mut self) -> &mut SentBytes {
         match self {
             Stream::Call(call) => &mut call.sent_bytes,
@@ -307,19 +318,8 @@ impl Session {
 
     fn on_reset(&mut self, stream: u32, state: &Stream, cx: &mut Context) {
         self.partial_bytes -= state.buffered_bytes();
-        if self.record_cancellation(state) {
+        if state.record_cancellation(&self.counts) {
             cx.events.push(Event::Closed { id: cx.id(stream) });
-        }
-    }
-
-    /// Counts a call as cancelled. Returns true if the stream was announced and so needs an [`Event::Closed`].
-    fn record_cancellation(&self, state: &Stream) -> bool {
-        match state {
-            Stream::Call(call) => {
-                self.counts.handled(call.method, code::CANCELLED, call.began);
-                call.announced()
-            }
-            Stream::Web(exchange) => exchange.announced(),
         }
     }
 
@@ -330,11 +330,11 @@ impl Session {
         }
     }
 
-    /// Cancels all calls because the connection is closing.
-    pub(crate) fn abandon(&mut self, connection: u64, events: &mut Vec<Event>) {
+    /// Cancels all calls because the connection is closing. Adds those that need an [`Event::Closed`] to `abandoned`.
+    pub(crate) fn abandon(&mut self, connection: u64, abandoned: &mut Vec<CallId>) {
         for (stream, state) in self.http2.abandon() {
-            if self.record_cancellation(&state) {
-                events.push(Event::Closed { id: CallId { connection, stream } });
+            if state.record_cancellation(&self.counts) {
+                abandoned.push(CallId { connection, stream });
             }
         }
         self.partial_bytes = 0;

@@ -295,9 +295,9 @@ impl<T> Connection<T> {
     }
 
     /// Removes all streams of a closing connection, and returns those that the application has not finished.
-    pub(crate) fn abandon(&mut self) -> Vec<(u32, T)> {
+    pub(crate) fn abandon(&mut self) -> impl Iterator<Item = (u32, T)> {
         self.backlog.clear();
-        self.streams.drain().filter_map(|stream| Some((stream.id, stream.state?))).collect()
+        self.streams.drain().filter_map(|stream| Some((stream.id, stream.state?)))
     }
 
     /// Restarts the keepalive timer; call it whenever bytes arrive.

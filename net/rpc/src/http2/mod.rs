@@ -10,6 +10,7 @@ mod frame;
 pub(crate) mod hpack;
 mod keepalive;
 mod request;
+mod stream_index;
 mod streams;
 #[cfg(test)]
 mod windows;

@@ -1,8 +1,10 @@
 //! The table of a connection's open streams.
 
-use super::flow::{Inbound, Outbound};
+use super::{
+    flow::{Inbound, Outbound},
+    stream_index::StreamIndex,
+};
 use bytes::BytesMut;
-use rustc_hash::FxHashMap;
 use slab::Slab;
 
 /// The slot of an open stream; valid until the stream ends.
@@ -49,14 +51,14 @@ impl<T> Stream<T> {
 #[derive(Debug)]
 pub(super) struct Streams<T> {
     slots: Slab<Stream<T>>,
-    index: FxHashMap<u32, usize>,
+    index: StreamIndex,
     /// The ID and slot of the last lookup. Consecutive frames often belong to one stream.
     recent: (u32, usize),
 }
 
 impl<T> Streams<T> {
     pub(super) fn new() -> Streams<T> {
-        Streams { slots: Slab::new(), index: FxHashMap::default(), recent: (0, 0) }
+        Streams { slots: Slab::new(), index: StreamIndex::default(), recent: (0, 0) }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -65,7 +67,7 @@ impl<T> Streams<T> {
 
     pub(super) fn find(&mut self, id: u32) -> Option<Key> {
         if self.recent.0 != id {
-            self.recent = (id, *self.index.get(&id)?);
+            self.recent = (id, self.index.get(id)?);
         }
         Some(Key(self.recent.1))
     }
@@ -81,25 +83,24 @@ impl<T> Streams<T> {
     pub(super) fn insert(&mut self, stream: Stream<T>) -> Key {
         let id = stream.id;
         let slot = self.slots.insert(stream);
-        let before = self.index.insert(id, slot);
-        assert!(before.is_none(), "stream {id} opened twice");
+        self.index.push(id, slot);
         self.recent = (id, slot);
         Key(slot)
     }
 
     pub(super) fn remove(&mut self, key: Key) -> Stream<T> {
         let stream = self.slots.remove(key.0);
-        self.index.remove(&stream.id);
+        self.index.remove(stream.id);
         self.recent = (0, 0);
         if self.slots.is_empty() && self.slots.capacity() > SLOTS_KEPT {
             self.slots = Slab::new();
-            self.index = FxHashMap::default();
+            self.index = StreamIndex::default();
         }
         stream
     }
 
     pub(super) fn drain(&mut self) -> impl Iterator<Item = Stream<T>> + '_ {
-        self.index.clear();
+        self.index = StreamIndex::default();
         self.recent = (0, 0);
         self.slots.drain()
     }

@@ -134,3 +134,20 @@ fn idle_time_does_not_count_towards_the_timeout_of_the_next_request() {
     harness.sweep_at(720_000);
     assert_eq!(harness.worker.service.open(), 0);
 }
+
+#[test]
+fn the_calls_of_a_closed_connection_are_reported_in_slices() {
+    let mut harness = Harness::new();
+    let calls = |count| (0..count).map(|stream| CallId { connection: 1, stream: stream as u32 });
+    harness.worker.abandoned.extend(calls(2 * ABANDONED_PER_TURN + 1));
+    let mut closed = Vec::new();
+    for expected in [ABANDONED_PER_TURN, ABANDONED_PER_TURN, 1] {
+        assert_eq!(harness.worker.timeout(None, true), Some(Duration::ZERO), "nothing else wakes the worker");
+        let slice = harness.poll_with_excess(0);
+        assert_eq!(slice.len(), expected);
+        closed.extend(slice);
+    }
+    closed.sort_unstable();
+    assert!(closed.into_iter().eq(calls(2 * ABANDONED_PER_TURN + 1)));
+    assert_eq!(harness.worker.timeout(None, true), None);
+}
