@@ -114,8 +114,8 @@ pub fn check_leased_keys(
     let caller = env.caller(credentials).map_err(status::of_auth)?;
     let (auth, leases) = (env.member.state().auth(), env.member.state().leases());
     let checked = auth.check_authenticated(&caller).and_then(|()| match lease {
-        Some(id) => auth.check_keys(&caller, access, leases.get(id).into_iter().flat_map(|l| &l.keys)),
-        None => auth.check_keys(&caller, access, leases.iter().flat_map(|lease| &lease.keys)),
+        Some(id) => auth.check_leased(&caller, access, leases.get(id)),
+        None => auth.check_leased(&caller, access, leases.iter()),
     });
     checked.map_err(status::of_auth)
 }

@@ -3,8 +3,7 @@
 //! Every change except enabling authentication increments the auth revision. A rejected request changes nothing.
 
 use super::{
-    Account, Auth, Caller, ENABLED_KEY, Event, ROOT, Refusal, Request, Response, has_no_password, has_role,
-    ranges,
+    Auth, Caller, ENABLED_KEY, Event, ROOT, Refusal, Request, Response, has_no_password, has_role, ranges,
 };
 use crate::version::{V3_4, Version};
 use backend::{Bucket, Buffer};
@@ -86,16 +85,14 @@ impl Auth {
     fn put_user(&mut self, buffer: &mut Buffer, row: User) {
         buffer.put(Bucket::AuthUsers, row.name.clone(), row.encode_to_vec().into());
         let name = String::from_utf8_lossy(&row.name).into_owned();
-        let account = self.account(row);
-        self.users.insert(name, account);
+        self.insert_user(&name, row);
     }
 
     /// Stores a role, and recomputes the permissions of its users.
     fn put_role(&mut self, buffer: &mut Buffer, name: &str, row: Role) {
         buffer.put(Bucket::AuthRoles, row.name.clone(), row.encode_to_vec().into());
         self.roles.insert(name.to_owned(), row);
-        let with_role = |account: &&Account| has_role(&account.row, name);
-        let rows: Vec<User> = self.users.values().filter(with_role).map(|a| a.row.clone()).collect();
+        let rows: Vec<User> = self.users_with(name).cloned().collect();
         for row in rows {
             let name = String::from_utf8_lossy(&row.name).into_owned();
             let account = self.account(row);
@@ -168,7 +165,7 @@ impl Auth {
             log::error!("user-name" = user.as_str(); "cannot delete 'root' user");
             return Err(Refusal::InvalidManagement);
         }
-        let Account { row, .. } = self.users.remove(&user).ok_or(Refusal::UserNotFound)?;
+        let row = self.remove_user(&user).ok_or(Refusal::UserNotFound)?;
         buffer.delete(Bucket::AuthUsers, row.name);
         self.raise_revision(buffer);
         log::info!("user-name" = user.as_str(), "user-roles":? = row.roles; "deleted a user");
@@ -265,9 +262,7 @@ impl Auth {
         }
         let row = self.roles.remove(name).ok_or(Refusal::RoleNotFound)?;
         buffer.delete(Bucket::AuthRoles, row.name);
-        let with_role = |account: &&Account| has_role(&account.row, name);
-        let rows: Vec<User> =
-            self.users.values().filter(with_role).map(|account| without_role(&account.row, name)).collect();
+        let rows: Vec<User> = self.users_with(name).map(|user| without_role(user, name)).collect();
         for row in rows {
             self.put_user(buffer, row);
         }

@@ -2,8 +2,8 @@
 //!
 //! All checks pass while authentication is disabled.
 
-use super::{Auth, Caller, ROOT, Refusal, has_role};
-use crate::{Leases, command::Put};
+use super::{Account, Auth, Caller, Refusal, ranges::Ranges};
+use crate::{Leases, command::Put, lease::Lease};
 use bytes::Bytes;
 use proto::etcdserverpb::{DeleteRangeRequest, RequestOp, TxnRequest, request_op::Request};
 
@@ -12,6 +12,15 @@ use proto::etcdserverpb::{DeleteRangeRequest, RequestOp, TxnRequest, request_op:
 pub enum Access {
     Read,
     Write,
+}
+
+impl Account {
+    fn ranges(&self, access: Access) -> &Ranges {
+        match access {
+            Access::Read => &self.reads,
+            Access::Write => &self.writes,
+        }
+    }
 }
 
 impl Auth {
@@ -29,7 +38,7 @@ impl Auth {
             return Err(Refusal::UserEmpty);
         }
         let account = self.users.get(&caller.name).ok_or(Refusal::UserNotFound)?;
-        if has_role(&account.row, ROOT) { Ok(()) } else { Err(Refusal::Denied) }
+        if account.is_root { Ok(()) } else { Err(Refusal::Denied) }
     }
 
     /// Requires `access` to a key or range, given as in a request.
@@ -43,22 +52,23 @@ impl Auth {
         if !self.enabled {
             return Ok(());
         }
+        let account = self.current_account(caller)?;
+        if account.is_root || account.ranges(access).cover(key, range_end) {
+            Ok(())
+        } else {
+            Err(Refusal::Denied)
+        }
+    }
+
+    /// Returns the account of a caller that has logged in since the last change of users or roles.
+    fn current_account(&self, caller: &Caller) -> Result<&Account, Refusal> {
         if caller.revision == 0 {
             return Err(Refusal::UserEmpty);
         }
         if caller.revision < self.revision {
             return Err(Refusal::OldRevision);
         }
-        let account = self.users.get(&caller.name).ok_or(Refusal::Denied)?;
-        let allowed = match access {
-            Access::Read => &account.reads,
-            Access::Write => &account.writes,
-        };
-        if has_role(&account.row, ROOT) || allowed.cover(key, range_end) {
-            Ok(())
-        } else {
-            Err(Refusal::Denied)
-        }
+        self.users.get(&caller.name).ok_or(Refusal::Denied)
     }
 
     /// Requires `access` to all of `keys`, or the role `root`.
@@ -74,10 +84,27 @@ impl Auth {
         keys.try_for_each(|key| self.check(caller, access, key, b""))
     }
 
+    /// Like [`Auth::check_keys`], for the keys of these leases. It does not visit every key.
+    pub fn check_leased<'a>(
+        &self,
+        caller: &Caller,
+        access: Access,
+        leases: impl IntoIterator<Item = &'a Lease>,
+    ) -> Result<(), Refusal> {
+        if self.check_root(caller).is_ok() {
+            return Ok(());
+        }
+        for lease in leases.into_iter().filter(|lease| !lease.keys.is_empty()) {
+            if !self.current_account(caller)?.ranges(access).cover_all(&lease.keys) {
+                return Err(Refusal::Denied);
+            }
+        }
+        Ok(())
+    }
+
     /// Requires write access to all keys of the lease, because revoking it deletes them. An unknown lease has no keys.
     pub fn check_lease(&self, caller: &Caller, leases: &Leases, lease: i64) -> Result<(), Refusal> {
-        let keys = leases.get(lease).into_iter().flat_map(|lease| &lease.keys);
-        self.check_keys(caller, Access::Write, keys)
+        self.check_leased(caller, Access::Write, leases.get(lease))
     }
 
     pub(crate) fn check_put(

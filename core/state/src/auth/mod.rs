@@ -25,7 +25,7 @@ use proto::{
     Message,
     authpb::{Permission, Role, User, permission::Type},
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 const ENABLED_KEY: &[u8] = b"authEnabled";
 const REVISION_KEY: &[u8] = b"authRevision";
@@ -48,6 +48,8 @@ pub enum Event {
 #[derive(Clone, Debug)]
 struct Account {
     row: User,
+    /// True if the user has the role `root`.
+    is_root: bool,
     /// The keys that the user may read through any of its roles.
     reads: Ranges,
     /// The keys that the user may write through any of its roles.
@@ -60,6 +62,8 @@ pub struct Auth {
     revision: u64,
     users: BTreeMap<String, Account>,
     roles: BTreeMap<String, Role>,
+    /// A pair of role and user for each role that a user has.
+    grants: BTreeSet<(String, String)>,
 }
 
 impl Auth {
@@ -73,7 +77,13 @@ impl Auth {
             }
             None => 0,
         };
-        let mut auth = Auth { enabled, revision, users: BTreeMap::new(), roles: BTreeMap::new() };
+        let mut auth = Auth {
+            enabled,
+            revision,
+            users: BTreeMap::new(),
+            roles: BTreeMap::new(),
+            grants: BTreeSet::new(),
+        };
         if revision == 0 {
             auth.revision = FIRST_REVISION;
             auth.put_revision(buffer);
@@ -84,8 +94,7 @@ impl Auth {
         }
         for (key, row) in rows::all(root, Bucket::AuthUsers)? {
             let user = User::decode(row).map_err(|e| Error::row(Bucket::AuthUsers, e.to_string()))?;
-            let account = auth.account(user);
-            auth.users.insert(rows::text(Bucket::AuthUsers, &key)?.to_owned(), account);
+            auth.insert_user(rows::text(Bucket::AuthUsers, &key)?, user);
         }
         Ok(auth)
     }
@@ -130,6 +139,28 @@ impl Auth {
         buffer.put(Bucket::Auth, Bytes::from_static(REVISION_KEY), rows::be64(self.revision));
     }
 
+    /// Adds or replaces a user in memory.
+    fn insert_user(&mut self, name: &str, row: User) {
+        self.remove_user(name);
+        self.grants.extend(row.roles.iter().map(|role| (role.clone(), name.to_owned())));
+        let account = self.account(row);
+        self.users.insert(name.to_owned(), account);
+    }
+
+    fn remove_user(&mut self, name: &str) -> Option<User> {
+        let Account { row, .. } = self.users.remove(name)?;
+        for role in &row.roles {
+            self.grants.remove(&(role.clone(), name.to_owned()));
+        }
+        Some(row)
+    }
+
+    /// The users that have this role, ascending by name.
+    fn users_with(&self, role: &str) -> impl Iterator<Item = &User> {
+        let grants = self.grants.range((role.to_owned(), String::new())..);
+        grants.take_while(move |(granted, _)| granted == role).map(|(_, user)| &self.users[user].row)
+    }
+
     /// Merges the permissions of the user's roles, skipping roles that do not exist.
     fn account(&self, row: User) -> Account {
         let permissions =
@@ -140,7 +171,7 @@ impl Auth {
             Ranges::new(granted.map(|permission| (&permission.key, &permission.range_end)))
         };
         let (reads, writes) = (merged(Type::Read), merged(Type::Write));
-        Account { row, reads, writes }
+        Account { is_root: has_role(&row, ROOT), row, reads, writes }
     }
 }
 

@@ -3,6 +3,7 @@
 //! Invariant: the ranges are sorted, and neither overlap nor touch.
 
 use bytes::Bytes;
+use std::collections::BTreeSet;
 
 /// A range end of one zero byte means that the range is unbounded.
 const OPEN: &[u8] = b"\0";
@@ -38,10 +39,27 @@ impl Ranges {
         Ranges(merged)
     }
 
+    /// True if these ranges contain all of `keys`. The work depends on the ranges that hold keys, not on the keys.
+    pub fn cover_all(&self, keys: &BTreeSet<Bytes>) -> bool {
+        let mut next = keys.first();
+        while let Some(key) = next {
+            match self.last_from(key) {
+                Some((_, None)) => return true,
+                Some((_, Some(end))) if key < end => next = keys.range::<Bytes, _>(end..).next(),
+                _ => return false,
+            }
+        }
+        true
+    }
+
+    /// The last range that begins at or before `key`.
+    fn last_from(&self, key: &[u8]) -> Option<&Range> {
+        self.0[..self.0.partition_point(|(begin, _)| begin[..] <= *key)].last()
+    }
+
     /// True if these ranges contain all keys of a request's range.
     pub fn cover(&self, key: &[u8], range_end: &[u8]) -> bool {
-        let before = self.0.partition_point(|(begin, _)| begin[..] <= *key);
-        let Some((_, last)) = before.checked_sub(1).map(|at| &self.0[at]) else { return false };
+        let Some((_, last)) = self.last_from(key) else { return false };
         let Some(last) = last else { return true };
         match range_end {
             [] => *key < last[..],
@@ -97,6 +115,17 @@ mod tests {
         assert!(open.cover(b"m", b"\0") && open.cover(b"z", b"") && open.cover(b"m", b"zz"));
         assert!(!open.cover(b"l", b"\0") && !open.cover(b"c", b""));
         assert!(!Ranges::default().cover(b"a", b""));
+    }
+
+    #[test]
+    fn a_set_is_covered_if_each_key_is() {
+        let (allowed, all) =
+            (ranges(&[("b", "d"), ("f", ""), ("m", "\0")]), ["a", "b", "c", "d", "f", "f\0", "m", "z"]);
+        for subset in 0..1 << all.len() {
+            let chosen = all.iter().enumerate().filter(|(at, _)| subset >> at & 1 == 1);
+            let keys: BTreeSet<Bytes> = chosen.map(|(_, key)| Bytes::from(*key)).collect();
+            assert_eq!(allowed.cover_all(&keys), keys.iter().all(|key| allowed.cover(key, b"")), "{keys:?}");
+        }
     }
 
     #[test]
