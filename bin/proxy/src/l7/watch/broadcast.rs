@@ -18,7 +18,7 @@ use client::{
 };
 use proto::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchResponse};
 use std::{
-    collections::HashMap,
+    collections::{BTreeMap, BTreeSet, HashMap},
     sync::{
         Arc, Mutex, MutexGuard, PoisonError,
         atomic::{AtomicU64, Ordering},
@@ -38,12 +38,20 @@ pub struct Broadcasts {
     next: AtomicU64,
 }
 
+/// Identifies a watcher: the ID of its client's stream, and its watch ID.
+type WatcherKey = (usize, i64);
+
 /// The broadcasts of one range of keys.
 #[derive(Debug, Default)]
 struct Group {
-    broadcasts: Vec<Broadcast>,
+    /// The broadcasts by their numbers.
+    broadcasts: HashMap<u64, Broadcast>,
+    /// The `next_revision` and the number of each broadcast.
+    by_revision: BTreeSet<(i64, u64)>,
+    /// The number of each watcher's broadcast.
+    homes: HashMap<WatcherKey, u64>,
     /// Watchers whose upstream watch has ended. They stay here until their clients cancel them.
-    ended: Vec<Watcher>,
+    ended: BTreeMap<WatcherKey, Watcher>,
     /// True once the group has become empty and was removed from `Broadcasts::ranges`. No watcher may join it then.
     removed: bool,
     /// This group's current contribution to [`metrics::WATCHERS_COALESCING`].
@@ -52,12 +60,11 @@ struct Group {
 
 #[derive(Debug)]
 struct Broadcast {
-    number: u64,
     /// The first revision that has not been delivered.
     next_revision: i64,
     /// Whether the upstream watch has sent its first response.
     started: bool,
-    watchers: Vec<Watcher>,
+    watchers: BTreeMap<WatcherKey, Watcher>,
     task: Option<AbortHandle>,
 }
 
@@ -80,13 +87,11 @@ impl Broadcasts {
             let client = self.upstream.client_of(caller);
             let run = Arc::clone(self).run(client, range, Arc::clone(&shared), number, next_revision);
             let task = Some(crate::task::spawn(run).abort_handle());
-            group.broadcasts.push(Broadcast {
-                number,
-                next_revision,
-                started: false,
-                watchers: vec![watcher],
-                task,
-            });
+            group.by_revision.insert((next_revision, number));
+            group
+                .broadcasts
+                .insert(number, Broadcast { next_revision, started: false, watchers: BTreeMap::new(), task });
+            group.attach(number, watcher);
             return;
         }
     }
@@ -95,7 +100,7 @@ impl Broadcasts {
     pub async fn remove(&self, range: &Range, stream: usize, id: i64) -> Option<Watcher> {
         let shared = Arc::clone(self.ranges().get(range)?);
         let mut group = shared.lock().await;
-        let watcher = group.remove(stream, id);
+        let watcher = group.remove((stream, id));
         self.remove_if_empty(range, &mut group);
         watcher
     }
@@ -164,12 +169,11 @@ impl Group {
     /// Adds the watcher to an existing broadcast. Gives the watcher back if no broadcast is suitable.
     async fn join(&mut self, watcher: Watcher) -> Option<Watcher> {
         let first = watcher.next_revision;
-        let fits = |broadcast: &&mut Broadcast| {
-            broadcast.next_revision <= first && (broadcast.next_revision != 0 || first == 0)
-        };
-        let Some(broadcast) = self.broadcasts.iter_mut().find(fits) else { return Some(watcher) };
+        // A `next_revision` of 0 stands for the current revision, which is not known yet.
+        let fitting = self.by_revision.range((first.min(1), 0)..=(first, u64::MAX)).next_back();
+        let Some(&(_, number)) = fitting else { return Some(watcher) };
         // The upstream `created` response has already been delivered, so synthesize one for this watcher.
-        if broadcast.started {
+        if self.broadcasts[&number].started {
             let created = WatchResponse {
                 header: Some(ResponseHeader { revision: first, ..ResponseHeader::default() }),
                 watch_id: watcher.id,
@@ -178,85 +182,86 @@ impl Group {
             };
             watcher.stream.send(created).await;
         }
-        broadcast.watchers.push(watcher);
+        self.attach(number, watcher);
         self.update_metric();
         None
     }
 
-    fn remove(&mut self, stream: usize, id: i64) -> Option<Watcher> {
-        let own = |watcher: &Watcher| watcher.id == id && watcher.stream.id() == stream;
-        if let Some(found) = self.ended.iter().position(own) {
-            return Some(self.ended.swap_remove(found));
+    fn attach(&mut self, number: u64, watcher: Watcher) {
+        let key = (watcher.stream.id(), watcher.id);
+        self.homes.insert(key, number);
+        self.broadcasts.get_mut(&number).expect("the broadcast exists").watchers.insert(key, watcher);
+    }
+
+    fn remove(&mut self, key: WatcherKey) -> Option<Watcher> {
+        let Some(number) = self.homes.remove(&key) else { return self.ended.remove(&key) };
+        let watchers = &mut self.broadcasts.get_mut(&number)?.watchers;
+        let watcher = watchers.remove(&key);
+        if watchers.is_empty()
+            && let Some(task) = self.take_broadcast(number).and_then(|broadcast| broadcast.task)
+        {
+            task.abort();
         }
-        for at in 0..self.broadcasts.len() {
-            let watchers = &mut self.broadcasts[at].watchers;
-            let Some(found) = watchers.iter().position(own) else { continue };
-            let watcher = watchers.swap_remove(found);
-            if watchers.is_empty()
-                && let Some(task) = self.broadcasts.swap_remove(at).task
-            {
-                task.abort();
-            }
-            return Some(watcher);
+        watcher
+    }
+
+    fn take_broadcast(&mut self, number: u64) -> Option<Broadcast> {
+        let broadcast = self.broadcasts.remove(&number)?;
+        self.by_revision.remove(&(broadcast.next_revision, number));
+        for key in broadcast.watchers.keys() {
+            self.homes.remove(key);
         }
-        None
+        Some(broadcast)
     }
 
     /// Delivers a notification to a broadcast's watchers. Returns false if the broadcast was removed or merged.
     async fn deliver(&mut self, number: u64, notification: &Notification) -> bool {
-        let Some(at) = self.position(number) else { return false };
-        let broadcast = &mut self.broadcasts[at];
+        let Some(broadcast) = self.broadcasts.get_mut(&number) else { return false };
         // Keep `next_revision` on the `created` response of a watch with an explicit start revision. Events older than
         // that response's revision may still follow.
         if broadcast.started || broadcast.next_revision == 0 {
+            self.by_revision.remove(&(broadcast.next_revision, number));
             broadcast.next_revision = broadcast.next_revision.max(notification.header.revision + 1);
+            self.by_revision.insert((broadcast.next_revision, number));
         }
         broadcast.started = true;
-        for watcher in &mut broadcast.watchers {
+        for watcher in broadcast.watchers.values_mut() {
             watcher.deliver(notification).await;
         }
         metrics::EVENTS_COALESCING.add(broadcast.watchers.len() as i64 - 1);
-        notification.canceled || !self.merge(at)
+        notification.canceled || !self.merge(number)
     }
 
-    fn position(&self, number: u64) -> Option<usize> {
-        self.broadcasts.iter().position(|broadcast| broadcast.number == number)
-    }
-
-    /// Tries to merge the broadcast at index `at` into another one, and returns whether it did. The source must have
-    /// fewer than [`UNMERGED_WATCHERS_MIN`] watchers, and the target must be at the same or an earlier revision.
-    fn merge(&mut self, at: usize) -> bool {
-        let Broadcast { number, next_revision, ref watchers, .. } = self.broadcasts[at];
-        if watchers.len() >= UNMERGED_WATCHERS_MIN {
+    /// Tries to merge a broadcast into another one, and returns whether it did. The source must have fewer than
+    /// [`UNMERGED_WATCHERS_MIN`] watchers, and the target must be at the same or an earlier revision.
+    fn merge(&mut self, number: u64) -> bool {
+        let source = &self.broadcasts[&number];
+        if source.watchers.len() >= UNMERGED_WATCHERS_MIN {
             return false;
         }
-        let fits = |other: &Broadcast| {
-            other.number != number && other.started && other.next_revision <= next_revision
-        };
-        let Some(other) = self.broadcasts.iter().position(fits) else { return false };
-        let watchers = std::mem::take(&mut self.broadcasts[at].watchers);
-        self.broadcasts[other].watchers.extend(watchers);
-        self.broadcasts.swap_remove(at);
+        let mut earlier = self.by_revision.range(..=(source.next_revision, u64::MAX)).rev();
+        let target = earlier.find(|(_, other)| *other != number && self.broadcasts[other].started);
+        let Some(&(_, target)) = target else { return false };
+        let source = self.take_broadcast(number).expect("the broadcast exists");
+        source.watchers.into_values().for_each(|watcher| self.attach(target, watcher));
         self.update_metric();
         true
     }
 
     /// Removes a broadcast and moves its watchers to `ended`. Sends each a cancellation, unless `cancel_sent` is set.
     async fn end(&mut self, number: u64, cancel_sent: bool) {
-        let Some(at) = self.position(number) else { return };
-        let mut watchers = self.broadcasts.swap_remove(at).watchers;
+        let Some(Broadcast { mut watchers, .. }) = self.take_broadcast(number) else { return };
         if !cancel_sent {
             let canceled = Notification { canceled: true, ..Notification::default() };
-            for watcher in &mut watchers {
+            for watcher in watchers.values_mut() {
                 watcher.deliver(&canceled).await;
             }
         }
-        self.ended.append(&mut watchers);
+        self.ended.extend(watchers);
     }
 
     fn update_metric(&mut self) {
-        let shared = |broadcast: &Broadcast| broadcast.watchers.len() as i64 - 1;
-        let coalescing = self.broadcasts.iter().map(shared).sum();
+        let coalescing = (self.homes.len() - self.broadcasts.len()) as i64;
         metrics::WATCHERS_COALESCING.add(coalescing - std::mem::replace(&mut self.coalescing, coalescing));
     }
 }
