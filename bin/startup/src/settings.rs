@@ -150,16 +150,21 @@ pub fn server_config(
         purge_interval_ms: PURGE_INTERVAL_MS,
         budget,
         outbox_batches,
+        hash_secret: random_number()?,
     })
 }
 
-fn process(config: &Config) -> Result<upkeep::Process, String> {
+fn random_number() -> Result<u64, String> {
     let mut number = [0; 8];
     aws_lc_rs::rand::fill(&mut number).map_err(|_| "the system has no random numbers")?;
+    Ok(u64::from_le_bytes(number))
+}
+
+fn process(config: &Config) -> Result<upkeep::Process, String> {
     let mut peer_urls: Vec<String> = config.advertise.peer_urls.iter().map(ToString::to_string).collect();
     peer_urls.dedup();
     Ok(upkeep::Process {
-        number: u64::from_le_bytes(number),
+        number: random_number()?,
         peer_urls,
         is_auto: config.cluster.auto().is_some(),
         build: format!("{} {}", config::version::OWN, config::version::commit()),

@@ -8,6 +8,7 @@ use crate::{
         credentials::Credentials,
         secret::{SecretJob, SecretResult},
     },
+    call_map::KeyedHash,
     connected::Connected,
     dispatch::Services,
     env::{Context, Shared},
@@ -31,9 +32,11 @@ pub struct Api {
 }
 
 impl Api {
-    /// `seed` spreads the progress notifications of watch streams over time.
-    pub fn new(config: Config, budget: Budget, seed: u64) -> Api {
-        Api { services: Services::new(seed), shared: Shared::new(config, budget) }
+    /// `seed` spreads the progress notifications of watch streams over time. `hash_secret` keys the hash tables of calls,
+    /// and affects no output.
+    pub fn new(config: Config, budget: Budget, seed: u64, hash_secret: u64) -> Api {
+        let hash = KeyedHash::new(hash_secret);
+        Api { services: Services::new(seed, hash), shared: Shared::new(config, budget, hash) }
     }
 
     /// Handles an event of a gRPC call. A plain HTTP request is returned to the caller.
@@ -123,6 +126,11 @@ impl Api {
         );
     }
 
+    /// True if tokens expire by the wall clock. [`Api::set_unix_origin`] must then precede the events of every turn.
+    pub fn needs_wall_clock(&self) -> bool {
+        self.shared.tokens.signed.is_some()
+    }
+
     /// Replaces [`Config::unix_origin_ms`], which changes when the wall clock steps.
     pub fn set_unix_origin(&mut self, unix_origin_ms: u64) {
         self.shared.config.unix_origin_ms = unix_origin_ms;
@@ -160,7 +168,7 @@ impl Api {
 
     /// True if another turn would make progress without new input.
     pub fn has_work(&self) -> bool {
-        self.shared.waits.has_readable() || self.services.ranges.has_work(&self.shared.backlogs)
+        self.shared.waits.has_readable() || self.services.ranges.has_work() || self.services.auth.has_work()
     }
 
     /// True if a graceful shutdown has no calls left to wait for. Idle watch and keep-alive streams do not count.
@@ -235,7 +243,7 @@ mod tests {
             unix_origin_ms: 0,
             tokens: crate::auth::tokens::Kind::None,
         };
-        let mut api = Api::new(config, Budget::new(usize::MAX), 1);
+        let mut api = Api::new(config, Budget::new(usize::MAX), 1, 1);
         assert!(!api.has_work());
         api.shared.waits.mark_readable([1]);
         assert!(api.has_work());

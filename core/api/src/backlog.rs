@@ -3,18 +3,18 @@
 //! This module only counts bytes. Each sender checks its stream's backlog before it produces more. The network reports
 //! sent bytes only once `call::SENT_REPORT_BYTES` have accumulated, so an idle stream's backlog may stay above zero.
 
+use crate::call_map::{CallMap, KeyedHash};
 use call::CallId;
-use rustc_hash::FxHashMap;
 
 #[derive(Debug)]
 pub struct Backlogs {
-    bytes: FxHashMap<CallId, usize>,
+    bytes: CallMap<usize>,
     bytes_max: usize,
 }
 
 impl Backlogs {
-    pub fn new(bytes_max: usize) -> Backlogs {
-        Backlogs { bytes: FxHashMap::default(), bytes_max }
+    pub fn new(bytes_max: usize, hash: KeyedHash) -> Backlogs {
+        Backlogs { bytes: CallMap::with_hasher(hash), bytes_max }
     }
 
     pub fn open(&mut self, id: CallId) {
@@ -25,10 +25,11 @@ impl Backlogs {
         self.bytes.remove(&id);
     }
 
-    pub fn add(&mut self, id: CallId, bytes: usize) {
-        if let Some(backlog) = self.bytes.get_mut(&id) {
-            *backlog += bytes;
-        }
+    /// Returns the new value of [`Backlogs::has_room`].
+    pub fn add(&mut self, id: CallId, bytes: usize) -> bool {
+        let Some(backlog) = self.bytes.get_mut(&id) else { return true };
+        *backlog += bytes;
+        *backlog < self.bytes_max / 2
     }
 
     pub fn subtract(&mut self, id: CallId, bytes: usize) {

@@ -4,6 +4,7 @@ use crate::{
     Config,
     auth::{credentials::Credentials, tokens::Tokens},
     backlog::Backlogs,
+    call_map::KeyedHash,
     connected::Connected,
     continuation::Continuation,
     headers,
@@ -46,12 +47,12 @@ pub struct Shared {
 }
 
 impl Shared {
-    pub fn new(config: Config, budget: Budget) -> Shared {
+    pub fn new(config: Config, budget: Budget, hash: KeyedHash) -> Shared {
         Shared {
             connected: Connected::default(),
-            waits: Waits::default(),
-            backlogs: Backlogs::new(config.backlog_bytes_max),
-            tokens: Tokens::new(config.tokens.clone(), config.unix_origin_ms),
+            waits: Waits::new(hash),
+            backlogs: Backlogs::new(config.backlog_bytes_max, hash),
+            tokens: Tokens::new(config.tokens.clone(), config.unix_origin_ms, &budget),
             timer: CallTimer::new(&config),
             config,
             budget,

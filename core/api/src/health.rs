@@ -10,6 +10,7 @@ use proto::health::{
     HealthCheckRequest, HealthCheckResponse, HealthListRequest, HealthListResponse,
     health_check_response::ServingStatus,
 };
+use std::collections::BTreeSet;
 
 /// The outcome of an HTTP health check.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,7 +22,7 @@ pub struct Probe {
 #[derive(Debug, Default)]
 pub struct Health {
     is_unavailable: bool,
-    watchers: Vec<CallId>,
+    watchers: BTreeSet<CallId>,
     finished_probes: Vec<Probe>,
 }
 
@@ -47,7 +48,7 @@ impl Health {
     pub fn watch(&mut self, mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
         let request: HealthCheckRequest = call.decode_for_stream()?;
         let response = if request.service.is_empty() {
-            self.watchers.push(call.id);
+            self.watchers.insert(call.id);
             self.response()
         } else {
             HealthCheckResponse { status: ServingStatus::ServiceUnknown as i32 }
@@ -57,7 +58,7 @@ impl Health {
     }
 
     pub fn cancel(&mut self, id: CallId) {
-        self.watchers.retain(|watcher| *watcher != id);
+        self.watchers.remove(&id);
     }
 
     pub fn set_defragmenting(&mut self, is_defragmenting: bool, env: &mut Env<'_>) {

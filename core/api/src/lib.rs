@@ -24,6 +24,8 @@ mod watch;
 
 // Shared by the services.
 mod backlog;
+mod call_map;
+mod call_queue;
 mod clients;
 pub mod connected;
 mod continuation;

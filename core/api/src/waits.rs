@@ -4,7 +4,11 @@
 //! the table until it completes or expires. The network then drops the response. A wait without a server deadline might
 //! never end, so canceling removes it at once.
 
-use crate::{continuation::Continuation, slow::CallTiming};
+use crate::{
+    call_map::{CallMap, KeyedHash},
+    continuation::Continuation,
+    slow::CallTiming,
+};
 use call::{CallId, peer::RequestId};
 use rustc_hash::FxHashMap;
 use slab::Slab;
@@ -122,7 +126,7 @@ pub struct Waits {
     calls: FxHashMap<Ticket, usize>,
     slots: Slab<Wait>,
     /// The waits without a server deadline, which must end when their call is canceled.
-    unbounded: FxHashMap<CallId, Ticket>,
+    unbounded: CallMap<Ticket>,
     server_timers: [VecDeque<(u64, Ticket)>; TIMER_QUEUES],
     client_timers: BinaryHeap<Reverse<(u64, Ticket)>>,
     /// The waits for [`WaitFor::Applied`] with their indexes, oldest first.
@@ -140,6 +144,10 @@ pub struct Waits {
 }
 
 impl Waits {
+    pub fn new(hash: KeyedHash) -> Waits {
+        Waits { unbounded: CallMap::with_hasher(hash), ..Waits::default() }
+    }
+
     #[inline]
     pub fn add(&mut self, ticket: Ticket, deadline: Deadline, wait: Wait) {
         let slot = self.slots.insert(wait);

@@ -2,6 +2,7 @@
 
 use crate::{
     auth::{access, credentials::Credentials},
+    call_map::{CallMap, KeyedHash},
     env::Env,
     headers, status,
 };
@@ -18,6 +19,7 @@ use prost::{
 use proto::etcdserverpb::{self as pb, watch_create_request::FilterType, watch_request::RequestUnion};
 use rustc_hash::FxHashMap;
 use state::{auth::Refusal, kv::HeaderFields};
+use std::collections::BTreeSet;
 
 /// Responses are fragmented at the request size limit plus this many bytes, as in etcd.
 const FRAGMENT_OVERHEAD_BYTES: usize = 512 * 1024;
@@ -36,21 +38,28 @@ struct Stream {
     is_blocked: bool,
     /// The number of events queued since the stream's backlog reached half of its limit.
     pending_events: usize,
-    wants_progress: bool,
 }
 
 #[derive(Debug, Default)]
 pub struct Watches {
-    by_call: FxHashMap<CallId, StreamId>,
+    by_call: CallMap<StreamId>,
     streams: FxHashMap<StreamId, Stream>,
     next_stream: StreamId,
+    /// The streams on which a watcher has asked for progress notifications, by their `next_progress_ms`.
+    progress_timers: BTreeSet<(u64, StreamId)>,
+    /// The sum of the streams' `pending_events`.
+    pending_events: usize,
     /// The random number generator that varies the streams' progress periods.
     jitter: seeded::Xorshift,
 }
 
 impl Watches {
-    pub fn new(seed: u64) -> Watches {
-        Watches { jitter: seeded::Xorshift::new(seed), ..Watches::default() }
+    pub fn new(seed: u64, hash: KeyedHash) -> Watches {
+        Watches {
+            by_call: CallMap::with_hasher(hash),
+            jitter: seeded::Xorshift::new(seed),
+            ..Watches::default()
+        }
     }
 
     pub fn contains(&self, id: CallId) -> bool {
@@ -70,7 +79,6 @@ impl Watches {
             period_ms,
             is_blocked: false,
             pending_events: 0,
-            wants_progress: false,
         };
         self.by_call.insert(id, self.next_stream);
         self.streams.insert(self.next_stream, stream);
@@ -80,7 +88,10 @@ impl Watches {
     pub fn close(&mut self, id: CallId, env: &mut Env<'_>) {
         if let Some(stream) = self.by_call.remove(&id) {
             env.member.hub_mut().close(stream);
-            self.streams.remove(&stream);
+            if let Some(closed) = self.streams.remove(&stream) {
+                self.progress_timers.remove(&(closed.next_progress_ms, stream));
+                self.pending_events -= closed.pending_events;
+            }
         }
     }
 
@@ -159,9 +170,9 @@ impl Watches {
             return self.refuse(stream, revision, &refused.to_string(), env);
         }
         if request.progress_notify
-            && let Some(stream) = self.streams.get_mut(&stream)
+            && let Some(state) = self.streams.get(&stream)
         {
-            stream.wants_progress = true;
+            self.progress_timers.insert((state.next_progress_ms, stream));
         }
     }
 
@@ -187,7 +198,7 @@ impl Watches {
     pub fn on_room(&mut self, id: CallId, env: &mut Env<'_>) {
         let Some(stream_id) = self.by_call.get(&id) else { return };
         let Some(stream) = self.streams.get_mut(stream_id) else { return };
-        stream.pending_events = 0;
+        self.pending_events -= std::mem::take(&mut stream.pending_events);
         if std::mem::take(&mut stream.is_blocked) {
             env.member.hub_mut().set_blocked(*stream_id, false);
         }
@@ -231,11 +242,13 @@ impl Watches {
                 let call = stream_state.call;
                 let limit = if fragment { fragment_bytes } else { usize::MAX };
                 env.member.times_mut().watched(events.len());
-                env.backlogs.add(call, send_events(env.outbox, call, header, watch_id, &events, limit));
-                if env.backlogs.has_room(call) {
+                let bytes = send_events(env.outbox, call, header, watch_id, &events, limit);
+                let has_room = env.backlogs.add(call, bytes);
+                if has_room {
                     return;
                 }
                 stream_state.pending_events += events.len();
+                self.pending_events += events.len();
                 if !stream_state.is_blocked && env.backlogs.is_over_limit(call) {
                     stream_state.is_blocked = true;
                     env.member.hub_mut().set_blocked(stream, true);
@@ -252,12 +265,13 @@ impl Watches {
     /// Requests the periodic progress notifications that are due.
     pub fn tick(&mut self, env: &mut Env<'_>) {
         let revision = env.member.state().revision();
-        for (id, stream) in &mut self.streams {
-            if stream.wants_progress && env.now_ms >= stream.next_progress_ms {
-                stream.next_progress_ms = env.now_ms + stream.period_ms;
-                env.member.times_mut().swept_watches();
-                env.member.hub_mut().progress_tick(*id, revision);
-            }
+        while let Some(&(_, id)) = self.progress_timers.first().filter(|(at_ms, _)| *at_ms <= env.now_ms) {
+            self.progress_timers.pop_first();
+            let stream = self.streams.get_mut(&id).expect("a closed stream has no timer");
+            stream.next_progress_ms = env.now_ms + stream.period_ms.max(1);
+            self.progress_timers.insert((stream.next_progress_ms, id));
+            env.member.times_mut().swept_watches();
+            env.member.hub_mut().progress_tick(id, revision);
         }
     }
 
@@ -270,7 +284,7 @@ impl Watches {
     }
 
     pub fn pending_events(&self) -> usize {
-        self.streams.values().map(|stream| stream.pending_events).sum()
+        self.pending_events
     }
 
     /// Sends the deliveries that the hub has queued.

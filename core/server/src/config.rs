@@ -20,6 +20,8 @@ pub struct Config {
     pub budget: Budget,
     /// The number of response batches in the outbox: one for each thread that owns client connections.
     pub outbox_batches: usize,
+    /// A random number that clients cannot learn. It keys hash tables, and affects no output.
+    pub hash_secret: u64,
 }
 
 impl Config {
@@ -77,6 +79,7 @@ impl Config {
             purge_interval_ms: 30_000,
             budget: Budget::new(1 << 30),
             outbox_batches: 1,
+            hash_secret: member_id,
         }
     }
 }

@@ -38,6 +38,8 @@ pub fn single_member_log() -> NodeLog {
 #[derive(Debug)]
 pub struct InlineDriver {
     pub now_ms: u64,
+    /// The Unix time at which `now_ms` was 0.
+    pub unix_origin_ms: u64,
     pub client_events: Vec<Event>,
     pub peer_events: Vec<PeerEvent>,
     pub job_results: VecDeque<JobResult>,
@@ -51,6 +53,7 @@ impl InlineDriver {
     pub fn new(committer: Committer, now_ms: u64) -> InlineDriver {
         InlineDriver {
             now_ms,
+            unix_origin_ms: 0,
             client_events: Vec::new(),
             peer_events: Vec::new(),
             job_results: VecDeque::new(),
@@ -97,6 +100,10 @@ impl InlineDriver {
 impl Driver for InlineDriver {
     fn now_ms(&self) -> u64 {
         self.now_ms
+    }
+
+    fn unix_ms(&self) -> u64 {
+        self.unix_origin_ms + self.now_ms
     }
 
     fn peer_events(&mut self) -> Vec<PeerEvent> {

@@ -74,7 +74,7 @@ impl Server {
         let caretaker = Caretaker::new(config.assembly, &mut member, now_ms);
         Ok(Server {
             member,
-            api: Api::new(config.api, config.budget, unix_ms ^ id),
+            api: Api::new(config.api, config.budget, unix_ms ^ id, config.hash_secret),
             out: Outputs::default(),
             outbox: Outbox::new(config.outbox_batches),
             timers,
@@ -222,6 +222,9 @@ impl Server {
     fn read_clock(&mut self, driver: &impl Driver) {
         self.now_ms = driver.now_ms();
         self.member.set_time(self.now_ms);
+        if self.api.needs_wall_clock() {
+            self.read_wall_clock(driver);
+        }
     }
 
     /// Follows the steps of the wall clock since the start.

@@ -83,7 +83,9 @@ impl Boot {
                 renews_before_apply: member_id.is_multiple_of(2),
                 tokens: self.features.tokens.map_or(Kind::None, |tokens| match tokens {
                     Tokens::Simple => Kind::Simple { ttl_ms: 1000 * users::TOKEN_TTL_S },
-                    Tokens::Signed => Kind::Signed(Arc::new(users::PlainTokens)),
+                    Tokens::Signed => {
+                        Kind::Signed(Arc::new(users::PlainTokens { is_slow: !member_id.is_multiple_of(3) }))
+                    }
                 }),
                 ..defaults.api
             },

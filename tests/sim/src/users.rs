@@ -7,7 +7,7 @@ use crate::{
 };
 use api::auth::{
     secret::{Secret, SecretResult, TOKEN_LETTERS},
-    tokens::Verify,
+    signed::{Claims, Verify},
 };
 use base64::{Engine, engine::general_purpose::STANDARD};
 use proto::{authpb, etcdserverpb as pb};
@@ -46,20 +46,34 @@ pub fn run_job(secret: Secret, unix_ms: u64, draw: &mut Rng) -> SecretResult {
         }
         Secret::Compare { .. } => SecretResult::Mismatch,
         Secret::Sign { user, revision } => {
-            SecretResult::Token(format!("{user} {revision} {}", unix_ms / 1000 + TOKEN_TTL_S))
+            let token = format!("{user} {revision} {}", unix_ms / 1000 + TOKEN_TTL_S);
+            let claims = read_token(&token).expect("user names have no spaces");
+            SecretResult::Token(token, claims)
         }
+        Secret::Verify { token } => SecretResult::Verified { claims: read_token(&token), token },
     }
 }
 
-/// Verifies the tokens of [`run_job`]: a user, an auth revision and the time of expiry.
+/// Reads a token of [`run_job`]: a user, an auth revision and the time of expiry.
+fn read_token(token: &str) -> Option<Claims> {
+    let mut words = token.split(' ');
+    let caller = Caller { name: words.next()?.into(), revision: words.next()?.parse().ok()? };
+    Some(Claims { caller, valid_s: 0..words.next()?.parse().ok()? })
+}
+
 #[derive(Debug)]
-pub struct PlainTokens;
+pub struct PlainTokens {
+    /// True if the member verifies tokens in jobs.
+    pub is_slow: bool,
+}
 
 impl Verify for PlainTokens {
-    fn verify(&self, token: &str, unix_s: u64) -> Option<Caller> {
-        let mut words = token.split(' ');
-        let caller = Caller { name: words.next()?.into(), revision: words.next()?.parse().ok()? };
-        (unix_s < words.next()?.parse().ok()?).then_some(caller)
+    fn verify(&self, token: &str) -> Option<Claims> {
+        read_token(token)
+    }
+
+    fn is_slow(&self) -> bool {
+        self.is_slow
     }
 }
 

@@ -18,8 +18,7 @@ use call::{
     Batch, Budget, CallId, Charge, Event, Origin, Outbox, ResponsePart,
     http::{text_error, with_headers},
 };
-use rustc_hash::FxHashMap;
-use std::{io, mem, sync::mpsc, thread};
+use std::{collections::HashMap, io, mem, sync::mpsc, thread};
 
 /// A job for the gateway thread. The `Charge` counts the job's data against the client memory budget until it is done.
 enum Job {
@@ -54,7 +53,7 @@ pub struct Gateway {
     worker: usize,
     jobs: mpsc::Sender<Job>,
     budget: Budget,
-    exchanges: FxHashMap<CallId, Exchange>,
+    exchanges: HashMap<CallId, Exchange>,
 }
 
 impl Gateway {
@@ -69,7 +68,7 @@ impl Gateway {
             .stack_size(state::STACK_BYTES)
             .spawn(move || work(gateway, &queue, &to_main))
             .map_err(notation::os_context("start thread gateway"))?;
-        Ok(Gateway { worker, jobs, budget, exchanges: FxHashMap::default() })
+        Ok(Gateway { worker, jobs, budget, exchanges: HashMap::default() })
     }
 
     /// Handles `event` and returns `None` if it belongs to the gateway. Returns any other event to the caller.

@@ -3,7 +3,7 @@
 //! The format is implemented here because JWT libraries lack ES512, which etcd supports; `aws_lc_rs` does the
 //! cryptography. A token is valid only if its header names the configured signing method.
 
-use api::auth::tokens::Verify;
+use api::auth::signed::{Claims, Verify};
 use aws_lc_rs::{
     hmac,
     rand::SystemRandom,
@@ -153,7 +153,7 @@ struct Header {
 
 /// The claims of a token that this member signs. The fields are in the order in which Go writes them.
 #[derive(Serialize)]
-struct Claims<'a> {
+struct SignedClaims<'a> {
     exp: u64,
     revision: u64,
     username: &'a str,
@@ -196,9 +196,9 @@ impl Keys {
     }
 
     /// Signs a token for a user at an auth revision.
-    pub fn sign(&self, username: &str, revision: u64) -> Result<String, String> {
+    pub fn sign(&self, username: &str, revision: u64) -> Result<(String, Claims), String> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let claims = Claims { exp: (now + self.ttl).as_secs(), revision, username };
+        let claims = SignedClaims { exp: (now + self.ttl).as_secs(), revision, username };
         let header = Header { alg: self.method.clone(), typ: "JWT".into() };
         let text = format!("{}.{}", encode(&header), encode(&claims));
         let signature = match &self.key {
@@ -208,12 +208,16 @@ impl Keys {
                 private.sign(text.as_bytes()).map_err(|_| "failed to sign a JWT token")?
             }
         };
-        Ok(format!("{text}.{}", URL_SAFE_NO_PAD.encode(signature)))
+        let caller = Caller { name: username.to_owned(), revision };
+        Ok((
+            format!("{text}.{}", URL_SAFE_NO_PAD.encode(signature)),
+            Claims { caller, valid_s: 0..claims.exp },
+        ))
     }
 }
 
 impl Verify for Keys {
-    fn verify(&self, token: &str, unix_s: u64) -> Option<Caller> {
+    fn verify(&self, token: &str) -> Option<Claims> {
         let (text, signature) = token.rsplit_once('.')?;
         let (header, claims) = text.split_once('.')?;
         let header: Header = serde_json::from_slice(&URL_SAFE_NO_PAD.decode(header).ok()?).ok()?;
@@ -226,9 +230,16 @@ impl Verify for Keys {
             Key::Pair { public, .. } => public.verify(text.as_bytes(), &signature).ok()?,
         }
         let claims: ParsedClaims = serde_json::from_slice(&URL_SAFE_NO_PAD.decode(claims).ok()?).ok()?;
-        let now = unix_s as f64;
-        let is_valid = claims.exp.is_none_or(|exp| now < exp) && claims.nbf.is_none_or(|nbf| now >= nbf);
-        is_valid.then_some(Caller { name: claims.username, revision: claims.revision as u64 })
+        let seconds = |time: f64| time.ceil() as u64;
+        Some(Claims {
+            caller: Caller { name: claims.username, revision: claims.revision as u64 },
+            valid_s: claims.nbf.map_or(0, seconds)..claims.exp.map_or(u64::MAX, seconds),
+        })
+    }
+
+    /// An HMAC takes a microsecond. Public-key signatures take from 20 to 400.
+    fn is_slow(&self) -> bool {
+        matches!(self.key, Key::Pair { .. })
     }
 }
 

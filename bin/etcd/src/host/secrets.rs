@@ -1,18 +1,23 @@
-//! Threads that hash and verify passwords and sign tokens. This work stays off the main loop because bcrypt takes tens
-//! of milliseconds by design.
+//! Threads that hash and verify passwords, and sign and verify tokens. This work stays off the main loop because bcrypt
+//! takes tens of milliseconds by design. Tokens are verified by a thread of their own, so that a flood of logins does not
+//! delay clients that have a token.
 //!
-//! The queue needs no limit of its own, because the API limits the number of jobs in flight.
+//! The queues need no limit of their own, because the API limits the number of jobs in flight.
 
 use super::{
     jwt::Keys,
     stages::{Done, ResultSender},
 };
-use api::auth::secret::{Secret, SecretJob, SecretResult, TOKEN_LETTERS};
+use api::auth::{
+    secret::{Secret, SecretJob, SecretResult, TOKEN_LETTERS},
+    signed::Verify,
+};
 use aws_lc_rs::{digest::SHA256_OUTPUT_LEN, hmac};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use std::{
     collections::HashSet,
     io,
+    ops::Range,
     sync::{Arc, Mutex, OnceLock, mpsc},
     thread,
 };
@@ -24,6 +29,7 @@ const LETTERS: &[u8; 52] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXY
 #[derive(Debug)]
 pub struct Secrets {
     jobs: mpsc::Sender<SecretJob>,
+    verifications: mpsc::Sender<SecretJob>,
 }
 
 /// The password cache is cleared when it reaches this many entries.
@@ -84,27 +90,33 @@ pub struct SecretSettings {
 
 impl Secrets {
     pub fn start(secret_settings: &SecretSettings, to_main: &ResultSender) -> io::Result<Secrets> {
-        let (jobs, queue) = mpsc::channel();
-        let queue = Arc::new(Mutex::new(queue));
         let cache = Arc::new(PasswordCache::default());
+        let start = |numbers: Range<usize>| {
+            let (jobs, queue) = mpsc::channel();
+            let queue = Arc::new(Mutex::new(queue));
+            for n in numbers {
+                let (queue, cache) = (queue.clone(), cache.clone());
+                let (secret_settings, to_main) = (secret_settings.clone(), to_main.clone());
+                thread::Builder::new()
+                    .name(format!("secret-{n}"))
+                    .spawn(move || {
+                        link::lower_thread_priority();
+                        work(&queue, &cache, &secret_settings, &to_main);
+                    })
+                    .map_err(notation::os_context(format!("start thread secret-{n}")))?;
+            }
+            io::Result::Ok(jobs)
+        };
         let threads = thread::available_parallelism().map_or(1, |n| n.get().min(THREADS_MAX));
-        for n in 0..threads {
-            let (queue, cache) = (queue.clone(), cache.clone());
-            let (secret_settings, to_main) = (secret_settings.clone(), to_main.clone());
-            thread::Builder::new()
-                .name(format!("secret-{n}"))
-                .spawn(move || {
-                    link::lower_thread_priority();
-                    work(&queue, &cache, &secret_settings, &to_main);
-                })
-                .map_err(notation::os_context(format!("start thread secret-{n}")))?;
-        }
-        Ok(Secrets { jobs })
+        let verifiers = usize::from(secret_settings.keys.as_ref().is_some_and(|keys| keys.is_slow()));
+        Ok(Secrets { jobs: start(0..threads)?, verifications: start(threads..threads + verifiers)? })
     }
 
     pub fn submit(&self, job: SecretJob) {
-        // The result is ignored: the threads receive jobs until this sender is dropped.
-        let _ = self.jobs.send(job);
+        let queue =
+            if matches!(job.secret, Secret::Verify { .. }) { &self.verifications } else { &self.jobs };
+        // The result is ignored: the threads receive jobs until the senders are dropped.
+        let _ = queue.send(job);
     }
 }
 
@@ -141,7 +153,11 @@ fn run_job(
         }
         Secret::Sign { user, revision } => {
             let keys = secret_settings.keys.as_ref().ok_or("no keys")?;
-            keys.sign(&user, revision).map(SecretResult::Token)
+            keys.sign(&user, revision).map(|(token, claims)| SecretResult::Token(token, claims))
+        }
+        Secret::Verify { token } => {
+            let claims = secret_settings.keys.as_ref().and_then(|keys| keys.verify(&token));
+            Ok(SecretResult::Verified { token, claims })
         }
     }
 }

@@ -19,8 +19,8 @@ use crate::{
 };
 use call::{Budget, CallId, Charge, Event, HttpRequest, Metadata, Outbox, ResponsePart, Status, code};
 use context::{Context, Sampler};
-use rustc_hash::FxHashSet;
 use std::{
+    collections::HashSet,
     io, mem,
     net::SocketAddr,
     sync::mpsc::{SyncSender, TrySendError},
@@ -90,7 +90,7 @@ pub struct Tracer {
     /// True if every call is traced, for `/debug/requests`.
     all: bool,
     sampler: Option<Sampler>,
-    traced: FxHashSet<CallId>,
+    traced: HashSet<CallId>,
     pending: Vec<TraceEvent>,
     sender: SyncSender<Vec<TraceEvent>>,
     thread: JoinHandle<()>,
@@ -108,7 +108,7 @@ impl Tracer {
             methods: api::table(),
             all: config.http.requests,
             sampler: config.tracing.as_ref().map(|tracing| Sampler::new(tracing.samples_per_million)),
-            traced: FxHashSet::default(),
+            traced: HashSet::default(),
             pending: Vec::new(),
             sender,
             thread,

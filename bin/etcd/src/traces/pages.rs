@@ -7,9 +7,8 @@ use super::{EventKind, Message};
 use crate::{host::requests, logging::time_text, web::http::Deferred};
 use call::CallId;
 use notation::path::query_values;
-use rustc_hash::FxHashMap;
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, HashMap, VecDeque},
     fmt::Write,
     sync::Arc,
     time::{Duration, SystemTime, UNIX_EPOCH},
@@ -49,7 +48,7 @@ struct Service {
 #[derive(Debug)]
 pub struct Pages {
     since: SystemTime,
-    active: FxHashMap<CallId, Call>,
+    active: HashMap<CallId, Call>,
     services: BTreeMap<&'static str, Service>,
 }
 
@@ -70,7 +69,7 @@ fn service(path: &'static str) -> &'static str {
 
 impl Pages {
     pub fn new() -> Pages {
-        Pages { since: SystemTime::now(), active: FxHashMap::default(), services: BTreeMap::new() }
+        Pages { since: SystemTime::now(), active: HashMap::default(), services: BTreeMap::new() }
     }
 
     pub fn record(&mut self, id: CallId, at: SystemTime, kind: &EventKind) {

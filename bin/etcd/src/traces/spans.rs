@@ -13,9 +13,8 @@ use otlp::messages::{
     Event, KIND_INTERNAL, KIND_SERVER, KeyValue, STATUS_ERROR, Scope, ScopeSpans, Span, Status as SpanStatus,
 };
 use proto::{Message, etcdserverpb::LeaseGrantResponse};
-use rustc_hash::FxHashMap;
 use std::{
-    collections::VecDeque,
+    collections::{HashMap, VecDeque},
     time::{SystemTime, UNIX_EPOCH},
 };
 
@@ -62,7 +61,7 @@ pub struct Spans {
     ids: Ids,
     /// The attributes `server.address` and `server.port`. Empty unless there is exactly one client URL.
     server: Vec<KeyValue>,
-    open: FxHashMap<CallId, Open>,
+    open: HashMap<CallId, Open>,
     /// Finished call spans that wait for export.
     calls: Vec<Span>,
     /// Finished child spans that wait for export.
@@ -84,7 +83,7 @@ impl Spans {
         Spans {
             ids: Ids::new(),
             server,
-            open: FxHashMap::default(),
+            open: HashMap::default(),
             calls: Vec::new(),
             operations: Vec::new(),
             dropped: 0,

@@ -1,6 +1,6 @@
 //! The proof of identity that a call carries.
 
-use super::tokens::Tokens;
+use super::{signed::Claims, tokens::Tokens};
 use crate::metadata;
 use bytes::Bytes;
 use call::{HttpRequest, Metadata, Origin};
@@ -14,6 +14,8 @@ pub struct Credentials(Option<Box<Proof>>);
 #[derive(Clone, Debug)]
 enum Proof {
     Token(Bytes),
+    /// A signed token that is already verified. A long-lived stream keeps it even if the cache evicts it.
+    Claims(Arc<Claims>),
     /// The common name in the client's certificate.
     Certificate(Arc<str>),
 }
@@ -40,6 +42,15 @@ impl Credentials {
         Credentials(token.map(|token| Box::new(Proof::Token(token.into()))))
     }
 
+    /// Replaces a signed token by its claims if they are cached.
+    pub fn resolve(mut self, tokens: &Tokens) -> Credentials {
+        let claims = tokens.signed.as_ref().and_then(|signed| signed.cached(self.token()?));
+        if let (Some(proof), Some(claims)) = (&mut self.0, claims) {
+            **proof = Proof::Claims(claims);
+        }
+        self
+    }
+
     /// A token that is not UTF-8 is returned as the empty string, which is never valid.
     pub fn token(&self) -> Option<&str> {
         match self.0.as_deref() {
@@ -53,15 +64,19 @@ impl Credentials {
         if !auth.is_enabled() {
             return Ok(Caller::default());
         }
-        if let Some(token) = self.token() {
-            return tokens.owner(token, auth.revision(), now_ms).ok_or_else(|| {
-                log::warn!("invalid auth token");
-                Refusal::InvalidToken
-            });
-        }
-        Ok(match self.0.as_deref() {
-            Some(Proof::Certificate(name)) => Caller { name: name.to_string(), revision: auth.revision() },
-            _ => Caller::default(),
+        let caller = match self.0.as_deref() {
+            None => Some(Caller::default()),
+            Some(Proof::Certificate(name)) => {
+                Some(Caller { name: name.to_string(), revision: auth.revision() })
+            }
+            Some(Proof::Claims(claims)) => tokens.claimed_owner(claims, now_ms),
+            Some(Proof::Token(_)) => {
+                self.token().and_then(|token| tokens.owner(token, auth.revision(), now_ms))
+            }
+        };
+        caller.ok_or_else(|| {
+            log::warn!("invalid auth token");
+            Refusal::InvalidToken
         })
     }
 }

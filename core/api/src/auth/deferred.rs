@@ -1,33 +1,53 @@
-//! Defers a call until this member has applied the login that issued the call's token. This is typically needed when
-//! the client has logged in at another member.
+//! Defers a call until this member can judge the call's token. That is typically needed when the client has logged in
+//! at another member.
 //!
-//! All events of such a call are queued in order until the login is applied or the request timeout has passed.
+//! All events of such a call are queued in order until its wait ends or the request timeout has passed. Invariant:
+//! `by_awaited` and `by_time` have exactly one item for each deferred call.
 
-use call::{CallId, Event, Metadata};
-use rustc_hash::FxHashMap;
+use crate::waits::Ticket;
+use call::{Budget, CallId, Charge, Event, Metadata};
+use std::collections::{BTreeMap, BTreeSet};
 
-/// Maximum number of events queued for one deferred call; the call fails if more arrive. Only a client that keeps
-/// sending without waiting for a response reaches this limit.
-const EVENTS_MAX: usize = 100;
+/// Maximum number of events queued for one deferred call; the call fails if more arrive. A client may send all its
+/// watches or renewals as soon as it has opened a stream.
+const EVENTS_MAX: usize = 100_000;
+/// The queued events may use a quarter of the memory budget, and at least this many bytes: a few large requests.
+const BYTES_MIN: usize = 8 << 20;
+/// [`DeferredCalls::release`] stops after the call with which it reaches this many events, about a millisecond of work.
+const EVENTS_PER_SLICE: usize = 512;
+
+const FIRST_CALL: CallId = CallId { connection: 0, stream: 0 };
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Awaited {
+    /// The entry with this index, which is the login that issued a simple token, must be applied.
+    Login(u64),
+    /// The job with this ticket must verify a signed token.
+    Verification(Ticket),
+}
 
 #[derive(Debug)]
 struct DeferredCall {
-    /// The log index of the login that the call waits for.
-    index: u64,
+    awaited: Awaited,
     until_ms: u64,
     events: Vec<Event>,
 }
 
 #[derive(Debug, Default)]
 pub struct DeferredCalls {
-    calls: FxHashMap<CallId, DeferredCall>,
+    calls: BTreeMap<CallId, DeferredCall>,
+    by_awaited: BTreeSet<(Awaited, CallId)>,
+    by_time: BTreeSet<(u64, CallId)>,
+    /// The memory of all queued events.
+    charge: Option<Charge>,
+    has_more: bool,
 }
 
 #[derive(Debug)]
 pub enum Intercepted {
     NotDeferred(Event),
     Queued,
-    /// The call has too many queued events and was dropped.
+    /// There was no room for the event, and its call was dropped.
     Overflow(CallId),
 }
 
@@ -36,83 +56,192 @@ impl DeferredCalls {
         self.calls.is_empty()
     }
 
-    /// Defers a new call until entry `index` is applied.
-    pub fn defer(&mut self, id: CallId, index: u64, until_ms: u64, event: Event) {
-        self.calls.insert(id, DeferredCall { index, until_ms, events: vec![event] });
+    /// True if the last [`DeferredCalls::release`] may have left calls whose wait has ended.
+    pub fn has_more(&self) -> bool {
+        self.has_more
+    }
+
+    pub fn defer(
+        &mut self,
+        id: CallId,
+        awaited: Awaited,
+        until_ms: u64,
+        event: Event,
+        budget: &Budget,
+    ) -> Intercepted {
+        self.calls.insert(id, DeferredCall { awaited, until_ms, events: Vec::with_capacity(1) });
+        self.by_awaited.insert((awaited, id));
+        self.by_time.insert((until_ms, id));
+        self.queue(id, event, budget)
     }
 
     /// Queues a later event of a call if that call is deferred.
-    pub fn intercept(&mut self, event: Event) -> Intercepted {
-        let id = match &event {
-            Event::Message { id, .. } | Event::HalfClose { id } => *id,
+    pub fn intercept(&mut self, event: Event, budget: &Budget) -> Intercepted {
+        match event {
+            Event::Message { id, .. } | Event::HalfClose { id } => self.queue(id, event, budget),
             Event::Closed { id } => {
-                self.calls.remove(id);
-                return Intercepted::NotDeferred(event);
+                self.remove(id);
+                Intercepted::NotDeferred(event)
             }
-            _ => return Intercepted::NotDeferred(event),
-        };
+            _ => Intercepted::NotDeferred(event),
+        }
+    }
+
+    fn queue(&mut self, id: CallId, event: Event, budget: &Budget) -> Intercepted {
         let Some(deferred) = self.calls.get_mut(&id) else { return Intercepted::NotDeferred(event) };
-        if deferred.events.len() == EVENTS_MAX {
-            self.calls.remove(&id);
+        let charge = self.charge.get_or_insert_with(|| budget.charge(0));
+        if deferred.events.len() == EVENTS_MAX || charge.bytes() > BYTES_MIN.max(budget.limit() / 4) {
+            self.remove(id);
             return Intercepted::Overflow(id);
         }
+        charge.set(charge.bytes() + bytes(&event));
         deferred.events.push(event);
         Intercepted::Queued
     }
 
-    /// Lets the timeout of the calls with such metadata pass now.
+    /// Ends the wait of the calls with such metadata.
     pub fn expire_if(&mut self, expires: impl Fn(&Metadata) -> bool) {
-        for deferred in self.calls.values_mut() {
+        for (id, deferred) in &mut self.calls {
             if let Event::Call { metadata, .. } | Event::Open { metadata, .. } = &deferred.events[0]
                 && expires(metadata)
             {
-                deferred.until_ms = 0;
+                deferred.expire(*id, &mut self.by_time);
             }
         }
     }
 
-    /// Removes the calls whose login is now applied or whose timeout has passed, and returns their queued events.
-    pub fn release(&mut self, applied: u64, now_ms: u64) -> Vec<Event> {
-        let ready = |deferred: &DeferredCall| deferred.index <= applied || deferred.until_ms <= now_ms;
-        self.calls
-            .extract_if(|_, deferred| ready(deferred))
-            .flat_map(|(_, deferred)| deferred.events)
-            .collect()
+    /// Ends the wait of the calls whose token this job has verified.
+    pub fn on_verified(&mut self, ticket: Ticket) {
+        let job = Awaited::Verification(ticket);
+        for (_, id) in self.by_awaited.range((job, FIRST_CALL)..).take_while(|(awaited, _)| *awaited == job) {
+            self.calls.get_mut(id).expect("an indexed call is deferred").expire(*id, &mut self.by_time);
+        }
     }
+
+    /// Removes a slice of the calls whose wait has ended, and returns their queued events.
+    pub fn release(&mut self, applied: u64, now_ms: u64) -> Vec<Event> {
+        let mut events = Vec::new();
+        while !self.is_empty() && events.len() < EVENTS_PER_SLICE {
+            let logged_in =
+                self.by_awaited.first().filter(|(awaited, _)| *awaited <= Awaited::Login(applied));
+            let expired = self.by_time.first().filter(|(until_ms, _)| *until_ms <= now_ms);
+            let Some(id) = logged_in.map(|(_, id)| *id).or(expired.map(|(_, id)| *id)) else { break };
+            events.extend(self.remove(id));
+        }
+        self.has_more = events.len() >= EVENTS_PER_SLICE;
+        events
+    }
+
+    fn remove(&mut self, id: CallId) -> Vec<Event> {
+        let Some(DeferredCall { awaited, until_ms, events }) = self.calls.remove(&id) else {
+            return Vec::new();
+        };
+        self.by_awaited.remove(&(awaited, id));
+        self.by_time.remove(&(until_ms, id));
+        if let Some(charge) = &mut self.charge {
+            charge.set(charge.bytes() - events.iter().map(bytes).sum::<usize>());
+        }
+        events
+    }
+}
+
+impl DeferredCall {
+    fn expire(&mut self, id: CallId, by_time: &mut BTreeSet<(u64, CallId)>) {
+        by_time.remove(&(self.until_ms, id));
+        self.until_ms = 0;
+        by_time.insert((0, id));
+    }
+}
+
+/// Estimated bytes of memory of a queued event.
+fn bytes(event: &Event) -> usize {
+    let headers = |metadata: &Metadata| -> usize {
+        metadata.headers.iter().map(|(name, value)| name.len() + value.len()).sum()
+    };
+    let content = match event {
+        Event::Call { metadata, body, .. } => headers(metadata) + body.len(),
+        Event::Open { metadata, .. } => headers(metadata),
+        Event::Message { body, .. } => body.len(),
+        _ => 0,
+    };
+    2 * size_of::<Event>() + content
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn id(stream: u32) -> CallId {
+        CallId { connection: 1, stream }
+    }
+
+    fn defer(deferred: &mut DeferredCalls, stream: u32, awaited: Awaited, budget: &Budget) {
+        let queued = deferred.defer(id(stream), awaited, 100, Event::HalfClose { id: id(stream) }, budget);
+        assert!(matches!(queued, Intercepted::Queued));
+    }
+
     #[test]
     fn a_call_waits_with_all_that_follows() {
-        let id = |stream| CallId { connection: 1, stream };
         let message = |stream| Event::Message { id: id(stream), body: "x".into() };
-        let mut deferred = DeferredCalls::default();
-        deferred.defer(id(1), 7, 100, Event::HalfClose { id: id(1) });
-        deferred.defer(id(2), 9, 100, Event::HalfClose { id: id(2) });
-        assert!(matches!(deferred.intercept(message(1)), Intercepted::Queued));
-        assert!(matches!(deferred.intercept(message(3)), Intercepted::NotDeferred(_)));
+        let (mut deferred, budget) = (DeferredCalls::default(), &Budget::new(1 << 30));
+        defer(&mut deferred, 1, Awaited::Login(7), budget);
+        defer(&mut deferred, 2, Awaited::Login(9), budget);
+        assert!(matches!(deferred.intercept(message(1), budget), Intercepted::Queued));
+        assert!(matches!(deferred.intercept(message(3), budget), Intercepted::NotDeferred(_)));
         assert!(deferred.release(6, 99).is_empty());
         assert!(matches!(deferred.release(7, 0)[..], [Event::HalfClose { .. }, Event::Message { .. }]));
-        assert!(matches!(deferred.intercept(message(1)), Intercepted::NotDeferred(_)), "it waits no more");
+        assert!(
+            matches!(deferred.intercept(message(1), budget), Intercepted::NotDeferred(_)),
+            "it waits no more"
+        );
         for _ in 1..EVENTS_MAX {
-            assert!(matches!(deferred.intercept(message(2)), Intercepted::Queued));
+            assert!(matches!(deferred.intercept(message(2), budget), Intercepted::Queued));
         }
-        assert!(matches!(deferred.intercept(message(2)), Intercepted::Overflow(_)));
-        deferred.defer(id(4), 9, 100, Event::HalfClose { id: id(4) });
+        assert!(matches!(deferred.intercept(message(2), budget), Intercepted::Overflow(_)));
+        defer(&mut deferred, 4, Awaited::Login(9), budget);
         assert_eq!(deferred.release(0, 100).len(), 1, "its time is up");
-        assert!(deferred.is_empty());
+        assert!(deferred.is_empty() && budget.used() == 0);
+    }
+
+    #[test]
+    fn a_verification_releases_its_own_calls_in_slices() {
+        let (mut deferred, budget) = (DeferredCalls::default(), &Budget::new(1 << 30));
+        for stream in 0..3 * (EVENTS_PER_SLICE as u32 + 1) {
+            defer(&mut deferred, stream, Awaited::Verification(u64::from(stream % 3)), budget);
+        }
+        assert!(deferred.release(u64::MAX, 1).is_empty());
+        deferred.on_verified(1);
+        for (count, has_more) in [(EVENTS_PER_SLICE, true), (1, false)] {
+            let events = deferred.release(0, 1);
+            assert!(
+                events.iter().all(|event| matches!(event, Event::HalfClose { id } if id.stream % 3 == 1))
+            );
+            assert_eq!((events.len(), deferred.has_more()), (count, has_more));
+        }
+    }
+
+    #[test]
+    fn queued_requests_are_charged_and_bounded() {
+        let (mut deferred, budget) = (DeferredCalls::default(), &Budget::new(1 << 20));
+        let body = bytes::Bytes::from(vec![0; BYTES_MIN / 2]);
+        let is_queued = [1, 2, 3].map(|stream| {
+            let call =
+                Event::Call { id: id(stream), method: 0, metadata: Metadata::default(), body: body.clone() };
+            matches!(deferred.defer(id(stream), Awaited::Login(7), 100, call, budget), Intercepted::Queued)
+        });
+        assert!(is_queued == [true, true, false] && budget.used() > BYTES_MIN);
+        [1, 2]
+            .into_iter()
+            .for_each(|stream| drop(deferred.intercept(Event::Closed { id: id(stream) }, budget)));
+        assert!(deferred.is_empty() && deferred.by_time.is_empty() && budget.used() == 0);
     }
 
     #[test]
     fn only_the_chosen_calls_expire() {
-        let mut deferred = DeferredCalls::default();
+        let (mut deferred, budget) = (DeferredCalls::default(), &Budget::new(1 << 30));
         for (stream, headers) in [(1, vec![("hasleader".into(), "true".into())]), (2, Vec::new())] {
-            let id = CallId { connection: 1, stream };
-            let metadata = Metadata { headers: headers.into(), ..Metadata::default() };
-            deferred.defer(id, 7, 100, Event::Open { id, method: 0, metadata });
+            let (id, metadata) = (id(stream), Metadata { headers: headers.into(), ..Metadata::default() });
+            deferred.defer(id, Awaited::Login(7), 100, Event::Open { id, method: 0, metadata }, budget);
         }
         deferred.expire_if(crate::metadata::requires_leader);
         assert!(matches!(deferred.release(0, 1)[..], [Event::Open { id: CallId { stream: 1, .. }, .. }]));

@@ -6,11 +6,11 @@ pub(crate) mod access;
 pub(crate) mod credentials;
 mod deferred;
 pub mod secret;
+pub mod signed;
 pub mod tokens;
 
 use self::{
-    credentials::Credentials,
-    deferred::{DeferredCalls, Intercepted},
+    deferred::{Awaited, DeferredCalls, Intercepted},
     secret::{Secret, SecretJob, SecretResult},
     tokens::Kind,
 };
@@ -24,7 +24,7 @@ use crate::{
     waits::{Deadline, Ticket, Wait, WaitFor},
 };
 use bytes::Bytes;
-use call::{CallId, Event, Status};
+use call::{CallId, Event, Metadata, Status};
 use member::proposal::Payload;
 use proto::etcdserverpb as pb;
 use state::{
@@ -43,7 +43,7 @@ const PASSWORD_BYTES_MAX: usize = 72;
 pub(crate) struct Auth {
     deferred: DeferredCalls,
     new_jobs: Vec<SecretJob>,
-    /// Number of jobs without a result yet, including those still in `new_jobs`.
+    /// Number of password and signing jobs without a result yet, including those still in `new_jobs`.
     jobs_in_flight: usize,
 }
 
@@ -53,24 +53,25 @@ impl Auth {
         env.is_auth_enabled() || !self.deferred.is_empty()
     }
 
-    /// Returns the event if it can be handled now. If this member has not yet applied the login that issued the call's
-    /// token, queues the event and returns `None`. As in etcd, a call that lacks the leader that it requires does not wait.
+    /// Returns the event if it can be handled now. If this member cannot yet judge the call's token, queues the event and
+    /// returns `None`.
     pub fn defer_until_login(&mut self, event: Event, env: &mut Env<'_>) -> Option<Event> {
-        if let Event::Call { id, method, metadata, .. } | Event::Open { id, method, metadata } = &event {
-            let credentials = Credentials::from_metadata(metadata);
-            return match credentials.token().and_then(|token| env.tokens.required_index(token)) {
-                Some(index)
-                    if index > env.member.applied_index()
-                        && Route::of(*method) != Route::Authenticate
-                        && metadata::check_leader(metadata, env.member).is_ok() =>
-                {
-                    self.deferred.defer(*id, index, env.server_deadline().server_ms, event);
-                    None
+        let intercepted = match &event {
+            Event::Call { id, method, metadata, .. } | Event::Open { id, method, metadata } => {
+                match self.awaited(Route::of(*method), metadata, env) {
+                    Ok(None) => return Some(event),
+                    Ok(Some(awaited)) => {
+                        self.deferred.defer(*id, awaited, env.server_deadline().server_ms, event, env.budget)
+                    }
+                    Err(status) => {
+                        env.fail(*id, &status);
+                        return None;
+                    }
                 }
-                _ => Some(event),
-            };
-        }
-        match self.deferred.intercept(event) {
+            }
+            _ => self.deferred.intercept(event, env.budget),
+        };
+        match intercepted {
             Intercepted::NotDeferred(event) => Some(event),
             Intercepted::Queued => None,
             Intercepted::Overflow(id) => {
@@ -80,6 +81,36 @@ impl Auth {
         }
     }
 
+    /// Returns what a new call must wait for, and starts the verification of its token if necessary. As in etcd, a call
+    /// that lacks the leader that it requires does not wait.
+    fn awaited(
+        &mut self,
+        route: Route,
+        metadata: &Metadata,
+        env: &mut Env<'_>,
+    ) -> Result<Option<Awaited>, Status> {
+        let Some(token) = metadata::token(metadata) else { return Ok(None) };
+        let token = std::str::from_utf8(&token).unwrap_or_default();
+        let may_wait =
+            || route != Route::Authenticate && metadata::check_leader(metadata, env.member).is_ok();
+        let Some(signed) = &mut env.tokens.signed else {
+            let index = env.tokens.required_index(token);
+            return Ok(index
+                .filter(|index| *index > env.member.applied_index() && may_wait())
+                .map(Awaited::Login));
+        };
+        if !signed.needs_job(token) || !may_wait() {
+            return Ok(None);
+        }
+        if let Some(ticket) = signed.job(token) {
+            return Ok(Some(Awaited::Verification(ticket)));
+        }
+        let ticket = env.member.next_id();
+        let token = signed.begin_job(token, ticket).ok_or_else(status::too_many_requests)?;
+        self.new_jobs.push(SecretJob { ticket, secret: Secret::Verify { token } });
+        Ok(Some(Awaited::Verification(ticket)))
+    }
+
     /// Ends the wait of the deferred calls that require a leader. They are refused when they start.
     pub fn on_no_leader(&mut self) {
         self.deferred.expire_if(metadata::requires_leader);
@@ -87,6 +118,10 @@ impl Auth {
 
     pub fn release_deferred(&mut self, env: &Env<'_>) -> Vec<Event> {
         self.deferred.release(env.member.applied_index(), env.now_ms)
+    }
+
+    pub fn has_work(&self) -> bool {
+        self.deferred.has_more()
     }
 
     pub fn is_idle(&self) -> bool {
@@ -176,6 +211,12 @@ impl Auth {
     }
 
     pub fn on_job_result(&mut self, ticket: Ticket, result: SecretResult, env: &mut Env<'_>) {
+        if let SecretResult::Verified { token, claims } = result {
+            if let Some(signed) = &mut env.tokens.signed {
+                signed.end_job(token, claims);
+            }
+            return self.deferred.on_verified(ticket);
+        }
         self.jobs_in_flight -= 1;
         let Some(Wait { requester, next: Continuation::Auth(step), timing, .. }) = env.waits.take(ticket)
         else {
@@ -280,7 +321,10 @@ fn continue_after_job(
             }
             env.propose(&Call { id, body: Bytes::new(), credentials, deadline }, Payload::Auth(&request))
         }
-        (AuthStep::SendSignedToken, SecretResult::Token(token)) => {
+        (AuthStep::SendSignedToken, SecretResult::Token(token, claims)) => {
+            if let Some(signed) = &mut env.tokens.signed {
+                signed.insert(token.as_str().into(), Some(claims));
+            }
             env.reply(id, &pb::AuthenticateResponse { header: headers::current(env.member), token });
             Ok(())
         }

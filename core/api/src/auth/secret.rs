@@ -1,9 +1,12 @@
-//! Jobs that hash or compare a password or sign a token. They are slow or need random numbers, so the driver runs them.
+//! Jobs that hash or compare a password or sign or verify a token. They are slow or need random numbers, so the driver
+//! runs them.
 //!
 //! The driver reports each job exactly once, with its ticket.
 
+use super::signed::Claims;
 use crate::waits::Ticket;
 use bytes::Bytes;
+use std::sync::Arc;
 
 /// The length of the random part of a simple token, before the dot.
 pub const TOKEN_LETTERS: usize = 16;
@@ -23,6 +26,10 @@ pub enum Secret {
         user: String,
         revision: u64,
     },
+    /// Check a token's signature. Calls wait for this, so it must not be queued behind password jobs.
+    Verify {
+        token: Arc<str>,
+    },
 }
 
 #[derive(Clone, PartialEq, Eq)]
@@ -32,7 +39,12 @@ pub enum SecretResult {
     /// The password is correct. The string has [`TOKEN_LETTERS`] random letters for a simple token.
     Match(String),
     Mismatch,
-    Token(String),
+    Token(String, Claims),
+    /// `claims` is `None` if the token is forged.
+    Verified {
+        token: Arc<str>,
+        claims: Option<Claims>,
+    },
     /// The job failed with this error text.
     Failed(String),
 }
@@ -50,6 +62,7 @@ impl std::fmt::Debug for Secret {
             Secret::Hash { .. } => "Hash",
             Secret::Compare { .. } => "Compare",
             Secret::Sign { .. } => "Sign",
+            Secret::Verify { .. } => "Verify",
         })
     }
 }
@@ -60,7 +73,8 @@ impl std::fmt::Debug for SecretResult {
             SecretResult::Hash(_) => "Hash",
             SecretResult::Match(_) => "Match",
             SecretResult::Mismatch => "Mismatch",
-            SecretResult::Token(_) => "Token",
+            SecretResult::Token(..) => "Token",
+            SecretResult::Verified { .. } => "Verified",
             SecretResult::Failed(reason) => reason,
         })
     }

@@ -4,18 +4,20 @@
 //! once no call to that member has used the token for one TTL. A signed token (JWT) contains its user, auth revision
 //! and expiry time. The driver signs and verifies such tokens.
 
+use super::signed::{Claims, SignedTokens, Verify};
+use call::Budget;
 use rustc_hash::FxHashMap;
 use state::auth::{Caller, Event};
-use std::{fmt::Debug, sync::Arc};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeSet, BinaryHeap, binary_heap::PeekMut},
+    sync::{Arc, Weak},
+};
 
-/// Milliseconds between two sweeps for expired tokens.
-const EXPIRY_INTERVAL_MS: u64 = 1000;
-
-/// Verifies signed tokens.
-pub trait Verify: Debug + Send + Sync {
-    /// Returns the token's user if the signature is valid and the token has not expired at `unix_s`.
-    fn verify(&self, token: &str, unix_s: u64) -> Option<Caller>;
-}
+/// Maximum number of simple tokens that one tick examines for expiry, about a millisecond of work.
+const EXAMINED_PER_TICK: usize = 2048;
+/// Each login examines this many, so that logins cannot add tokens faster than they are removed.
+const EXAMINED_PER_LOGIN: usize = 2;
 
 /// The kind of token that `--auth-token` selects.
 #[derive(Clone, Debug)]
@@ -30,7 +32,8 @@ pub enum Kind {
 
 #[derive(Debug)]
 struct Login {
-    user: String,
+    /// Points into [`Tokens::users`], so a logout invalidates all tokens of a user without visiting them.
+    user: Weak<str>,
     /// When the token expires. Each use of the token postpones this.
     until_ms: u64,
 }
@@ -40,13 +43,24 @@ pub struct Tokens {
     kind: Kind,
     /// The Unix time at which the member's clock was 0.
     unix_origin_ms: u64,
-    logins: FxHashMap<String, Login>,
-    next_expiry_ms: u64,
+    /// The simple tokens. Members draw them at random, so clients cannot cause collisions.
+    logins: FxHashMap<Arc<str>, Login>,
+    /// One item for each simple token, with a time at or before its expiry.
+    expiries: BinaryHeap<Reverse<(u64, Arc<str>)>>,
+    /// The users that have logged in since their last logout.
+    users: BTreeSet<Arc<str>>,
+    /// `None` unless tokens are signed.
+    pub(crate) signed: Option<SignedTokens>,
 }
 
 impl Tokens {
-    pub fn new(kind: Kind, unix_origin_ms: u64) -> Tokens {
-        Tokens { kind, unix_origin_ms, logins: FxHashMap::default(), next_expiry_ms: 0 }
+    pub fn new(kind: Kind, unix_origin_ms: u64, budget: &Budget) -> Tokens {
+        let signed = match &kind {
+            Kind::Signed(verifier) => Some(SignedTokens::new(verifier.clone(), budget)),
+            Kind::None | Kind::Simple { .. } => None,
+        };
+        let (logins, expiries, users) = Default::default();
+        Tokens { kind, unix_origin_ms, logins, expiries, users, signed }
     }
 
     pub fn set_unix_origin(&mut self, unix_origin_ms: u64) {
@@ -61,11 +75,16 @@ impl Tokens {
     pub fn observe(&mut self, event: Event, now_ms: u64) {
         match (event, &self.kind) {
             (Event::LoggedIn { user, token }, Kind::Simple { ttl_ms }) => {
-                self.logins.insert(token, Login { user, until_ms: now_ms + ttl_ms });
+                let (token, until_ms) = (Arc::<str>::from(token), now_ms + ttl_ms);
+                let user = self.users.get(user.as_str()).cloned().unwrap_or_else(|| user.into());
+                self.logins.insert(token.clone(), Login { user: Arc::downgrade(&user), until_ms });
+                self.users.insert(user);
+                self.expiries.push(Reverse((until_ms, token)));
+                self.remove_expired(EXAMINED_PER_LOGIN, now_ms);
             }
             (Event::LoggedIn { .. }, _) => {}
-            (Event::LoggedOut { user }, _) => self.logins.retain(|_, login| login.user != user),
-            (Event::Disabled, _) => self.logins.clear(),
+            (Event::LoggedOut { user }, _) => drop(self.users.remove(user.as_str())),
+            (Event::Disabled, _) => self.users.clear(),
         }
     }
 
@@ -80,17 +99,40 @@ impl Tokens {
             Kind::None => None,
             Kind::Simple { ttl_ms } => {
                 let login = self.logins.get_mut(token).filter(|login| now_ms <= login.until_ms)?;
+                let name = String::from(&*login.user.upgrade()?);
                 login.until_ms = now_ms + ttl_ms;
-                Some(Caller { name: login.user.clone(), revision })
+                Some(Caller { name, revision })
             }
-            Kind::Signed(keys) => keys.verify(token, (self.unix_origin_ms + now_ms) / 1000),
+            Kind::Signed(_) => {
+                let claims = self.signed.as_mut()?.verify_now(token)?;
+                self.claimed_owner(&claims, now_ms)
+            }
         }
     }
 
+    /// Returns the user of a verified token, if the token is valid at this time.
+    pub fn claimed_owner(&self, claims: &Claims, now_ms: u64) -> Option<Caller> {
+        claims.valid_s.contains(&((self.unix_origin_ms + now_ms) / 1000)).then(|| claims.caller.clone())
+    }
+
     pub fn tick(&mut self, now_ms: u64) {
-        if now_ms >= self.next_expiry_ms && !self.logins.is_empty() {
-            self.next_expiry_ms = now_ms + EXPIRY_INTERVAL_MS;
-            self.logins.retain(|_, login| now_ms <= login.until_ms);
+        self.remove_expired(EXAMINED_PER_TICK, now_ms);
+        if let Some(signed) = &mut self.signed {
+            signed.tick();
+        }
+    }
+
+    fn remove_expired(&mut self, examined_max: usize, now_ms: u64) {
+        for _ in 0..examined_max {
+            let Some(mut first) = self.expiries.peek_mut().filter(|first| first.0.0 < now_ms) else { return };
+            let Reverse((at_ms, token)) = &mut *first;
+            match self.logins.get(token).filter(|login| now_ms <= login.until_ms) {
+                Some(login) => *at_ms = login.until_ms,
+                None => {
+                    self.logins.remove(token);
+                    PeekMut::pop(first);
+                }
+            }
         }
     }
 }
@@ -107,6 +149,10 @@ fn login_index(token: &str) -> Option<u64> {
 mod tests {
     use super::*;
 
+    fn tokens(kind: Kind) -> Tokens {
+        Tokens::new(kind, 0, &Budget::new(1 << 20))
+    }
+
     fn log_in(tokens: &mut Tokens, user: &str, token: &str, now_ms: u64) {
         tokens.observe(Event::LoggedIn { user: user.into(), token: token.into() }, now_ms);
     }
@@ -117,7 +163,7 @@ mod tests {
 
     #[test]
     fn a_token_lives_while_it_is_used() {
-        let mut tokens = Tokens::new(Kind::Simple { ttl_ms: 100 }, 0);
+        let mut tokens = tokens(Kind::Simple { ttl_ms: 100 });
         log_in(&mut tokens, "alice", "abc.7", 0);
         assert_eq!(tokens.owner("abc.7", 5, 90), Some(Caller { name: "alice".into(), revision: 5 }));
         assert_eq!(name(&mut tokens, "abc.7", 190), Some("alice".into()), "its time began anew");
@@ -127,21 +173,35 @@ mod tests {
     }
 
     #[test]
+    fn tokens_expire_in_slices_and_a_used_one_stays() {
+        let mut tokens = tokens(Kind::Simple { ttl_ms: 100 });
+        (0..2 * EXAMINED_PER_TICK).for_each(|n| log_in(&mut tokens, "alice", &format!("a.{n}"), 0));
+        assert!(name(&mut tokens, "a.0", 50).is_some());
+        for (now_ms, left) in [(100, 2 * EXAMINED_PER_TICK), (101, EXAMINED_PER_TICK + 1), (150, 1), (151, 0)]
+        {
+            tokens.tick(now_ms);
+            assert_eq!((tokens.logins.len(), tokens.expiries.len()), (left, left), "{now_ms}");
+        }
+    }
+
+    #[test]
     fn a_logout_invalidates_all_tokens_of_the_user() {
-        let mut tokens = Tokens::new(Kind::Simple { ttl_ms: 100 }, 0);
+        let mut tokens = tokens(Kind::Simple { ttl_ms: 100 });
         for (user, token) in [("alice", "a.1"), ("bob", "b.2"), ("alice", "c.3")] {
             log_in(&mut tokens, user, token, 0);
         }
         tokens.observe(Event::LoggedOut { user: "alice".into() }, 0);
         let known = |tokens: &mut Tokens| ["a.1", "b.2", "c.3"].map(|token| name(tokens, token, 0).is_some());
         assert_eq!(known(&mut tokens), [false, true, false]);
+        log_in(&mut tokens, "alice", "d.4", 0);
+        assert_eq!(known(&mut tokens), [false, true, false], "a new login revives no token");
         tokens.observe(Event::Disabled, 0);
         assert_eq!(known(&mut tokens), [false; 3]);
     }
 
     #[test]
     fn the_login_of_a_token() {
-        let tokens = Tokens::new(Kind::Simple { ttl_ms: 1 }, 0);
+        let tokens = self::tokens(Kind::Simple { ttl_ms: 1 });
         for (token, from) in [
             ("abc.12", Some(13)),
             ("abc", None),
@@ -152,6 +212,6 @@ mod tests {
         ] {
             assert_eq!(tokens.required_index(token), from, "{token}");
         }
-        assert_eq!(Tokens::new(Kind::None, 0).required_index("abc.12"), None);
+        assert_eq!(self::tokens(Kind::None).required_index("abc.12"), None);
     }
 }

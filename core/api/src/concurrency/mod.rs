@@ -27,6 +27,7 @@ use bytes::{BufMut, Bytes};
 use call::{CallId, Metadata, ResponsePart, Status};
 use proto::etcdserverpb as pb;
 use rustc_hash::FxHashMap;
+use std::collections::BTreeMap;
 
 /// If a call names no lease, the server grants it a lease with this TTL in seconds, as etcd does. The server never
 /// renews that lease.
@@ -68,7 +69,7 @@ enum Phase {
 pub struct Concurrency {
     /// Keyed by `subcall.connection`.
     runs: FxHashMap<u64, Run>,
-    by_call: FxHashMap<CallId, u64>,
+    by_call: BTreeMap<CallId, u64>,
     runs_started: u64,
 }
 
@@ -103,7 +104,7 @@ impl Concurrency {
             subcall: CallId { connection, stream: 0 },
             ticket: env.wait(call.id, WaitFor::Recipe, Continuation::Recipe, call.deadline.client_only()),
             // Always keep the credentials, because authentication may be enabled while the call waits.
-            credentials: Credentials::from_metadata(metadata),
+            credentials: Credentials::from_metadata(metadata).resolve(env.tokens),
             requires_leader: recipe.is_stream() && metadata::requires_leader(metadata),
             may_have_written: false,
             recipe,

@@ -4,6 +4,7 @@ mod resume;
 
 use crate::{
     auth::{Auth, access, credentials::Credentials},
+    call_map::KeyedHash,
     clients::Clients,
     cluster::{self, Cluster},
     concurrency::{Concurrency, KeySpace},
@@ -43,8 +44,8 @@ pub struct Services {
 }
 
 impl Services {
-    pub fn new(seed: u64) -> Services {
-        Services { watches: Watches::new(seed), ..Services::default() }
+    pub fn new(seed: u64, hash: KeyedHash) -> Services {
+        Services { watches: Watches::new(seed, hash), leases: Leases::new(hash), ..Services::default() }
     }
 
     pub fn on_event(&mut self, event: Event, env: &mut Env<'_>) -> Option<(CallId, Origin, HttpRequest)> {
@@ -73,6 +74,7 @@ impl Services {
                 if env.backlogs.has_room(id) {
                     self.watches.on_room(id, env);
                     self.ranges.on_room(id);
+                    self.maintenance.on_room(id);
                     self.concurrency.on_room(id, &mut self.watches, env);
                 }
             }
@@ -96,8 +98,11 @@ impl Services {
         self.clients.count(metadata, false)?;
         metadata::check_leader(metadata, env.member)?;
         env.timer.current = CallTiming::start(route, metadata.peer, env.now_ms);
-        let credentials =
-            if env.is_auth_enabled() { Credentials::from_metadata(metadata) } else { Credentials::default() };
+        let credentials = if env.is_auth_enabled() {
+            Credentials::from_metadata(metadata).resolve(env.tokens)
+        } else {
+            Credentials::default()
+        };
         access::check_method(route, &credentials, env)?;
         // Add 2 ms so that the call cannot end early: the clock and the timeout are each rounded down by up to 1 ms.
         let client_ms = metadata.timeout.map(|t| (env.now_ms + 2).saturating_add(t.as_millis() as u64));
@@ -181,7 +186,7 @@ impl Services {
         self.clients.count(metadata, true)?;
         metadata::check_leader(metadata, env.member)?;
         // Authentication may be enabled while the stream is open, so its credentials are always kept.
-        let credentials = Credentials::from_metadata(metadata);
+        let credentials = Credentials::from_metadata(metadata).resolve(env.tokens);
         let requires_leader = metadata::requires_leader(metadata);
         match route {
             Route::Watch => {
@@ -232,6 +237,7 @@ impl Services {
         self.start_deferred_calls(env);
         self.fail_expired(env);
         self.ranges.tick(env);
+        self.maintenance.tick(env);
         self.watches.tick(env);
     }
 

@@ -8,6 +8,7 @@ mod keepalive;
 use self::keepalive::{KeepAlive, Stream, StreamState};
 use crate::{
     auth::{access, credentials::Credentials},
+    call_map::{CallMap, KeyedHash},
     continuation::LeaseStep,
     env::Env,
     headers, peer,
@@ -19,14 +20,16 @@ use bytes::Bytes;
 use call::{CallId, Status, peer::RequestId};
 use member::proposal::Payload;
 use proto::etcdserverpb as pb;
-use rustc_hash::FxHashMap;
 use state::{auth::Access, lease::Renewal};
-use std::{collections::VecDeque, mem};
+use std::{
+    collections::{BTreeSet, VecDeque},
+    mem,
+};
 
 /// The renewals in progress.
 #[derive(Debug, Default)]
 pub struct Leases {
-    streams: FxHashMap<CallId, Stream>,
+    streams: CallMap<Stream>,
     /// Renewals of leases that have expired and are being revoked. They are retried after each turn.
     expired: Vec<(Requester, KeepAlive)>,
     /// Renewals that wait for a confirmation of the leadership, in the order in which they began to wait.
@@ -35,6 +38,10 @@ pub struct Leases {
 }
 
 impl Leases {
+    pub fn new(hash: KeyedHash) -> Leases {
+        Leases { streams: CallMap::with_hasher(hash), ..Leases::default() }
+    }
+
     pub fn open(&mut self, id: CallId, credentials: Credentials, requires_leader: bool) {
         self.streams.insert(id, Stream::new(id, credentials, requires_leader));
     }
@@ -130,7 +137,8 @@ impl Leases {
     }
 
     pub fn on_no_leader(&mut self, env: &mut Env<'_>) {
-        for (id, _) in self.streams.extract_if(|_, stream| stream.requires_leader()) {
+        let ended = self.streams.extract_if(|_, stream| stream.requires_leader());
+        for id in ended.map(|(id, _)| id).collect::<BTreeSet<_>>() {
             env.fail(id, &status::no_leader());
         }
     }

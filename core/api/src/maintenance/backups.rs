@@ -1,13 +1,12 @@
 //! The Snapshot method: streams an image of the database as fast as its client reads.
 
-use crate::{continuation::MaintenanceStep, env::Env};
+use crate::{call_queue::StreamQueue, continuation::MaintenanceStep, env::Env};
 use call::CallId;
 use member::reader::{Chunk, ImageReader, ReadJob};
 use proto::etcdserverpb as pb;
 
 #[derive(Debug)]
 struct Backup {
-    id: CallId,
     image: Box<ImageReader>,
     /// The storage version of the image.
     version: String,
@@ -16,20 +15,23 @@ struct Backup {
 #[derive(Debug, Default)]
 pub struct Backups {
     /// The backups for which no reader job is running.
-    paused: Vec<Backup>,
+    waiting: StreamQueue<Backup>,
 }
 
 impl Backups {
     pub fn start(&mut self, id: CallId, env: &Env<'_>) {
         let state = env.member.state();
         let version = state.storage_version().map(|v| v.to_string()).unwrap_or_default();
-        self.paused.push(Backup { id, image: Box::new(ImageReader::new(state.root())), version });
+        self.waiting.push(
+            id,
+            Backup { image: Box::new(ImageReader::new(state.root())), version },
+            env.backlogs,
+        );
     }
 
     /// Starts a reader job for the next chunks of each backup whose client has read enough of the earlier ones.
     pub fn advance(&mut self, env: &mut Env<'_>) {
-        let ready: Vec<_> = self.paused.extract_if(.., |backup| env.backlogs.has_room(backup.id)).collect();
-        for Backup { id, image, version } in ready {
+        while let Some((id, Backup { image, version })) = self.waiting.pop_ready() {
             env.run_on_reader(id, MaintenanceStep::SendBackup { version }, |tag| ReadJob::Image {
                 tag,
                 image,
@@ -56,15 +58,19 @@ impl Backups {
         }
         match image.is_finished() {
             true => env.finish(id),
-            false => self.paused.push(Backup { id, image, version }),
+            false => self.waiting.push(id, Backup { image, version }, env.backlogs),
         }
     }
 
+    pub fn on_room(&mut self, id: CallId) {
+        self.waiting.on_room(id);
+    }
+
     pub fn cancel(&mut self, id: CallId) {
-        self.paused.retain(|backup| backup.id != id);
+        self.waiting.remove(id);
     }
 
     pub fn is_empty(&self) -> bool {
-        self.paused.is_empty()
+        self.waiting.is_empty()
     }
 }

@@ -3,6 +3,7 @@
 //! A hash occupies a reader thread until it has read everything, so only one is computed at a time.
 
 use crate::{
+    call_queue::CallQueue,
     continuation::MaintenanceStep,
     env::Env,
     headers, peer,
@@ -31,8 +32,9 @@ pub enum HashTarget {
 
 #[derive(Debug, Default)]
 pub struct Hashes {
-    /// Bounded by the number of open calls plus [`PEERS_MAX`].
-    queue: VecDeque<(Requester, HashTarget, CallTiming)>,
+    /// Requests from peers, which are corruption checks. They go before those from clients.
+    peers: VecDeque<(Requester, HashTarget, CallTiming)>,
+    clients: CallQueue<(Requester, HashTarget, CallTiming)>,
     running: Option<Ticket>,
 }
 
@@ -46,18 +48,18 @@ impl Hashes {
         self.start_next(env);
     }
 
-    /// Queues a request. Requests from peers, which are corruption checks, go before those from clients. Returns false
-    /// for a peer's request if [`PEERS_MAX`] of them are already queued.
+    /// Queues a request. Returns false for a peer's request if [`PEERS_MAX`] of them are already queued.
     fn enqueue(&mut self, requester: Requester, target: HashTarget, timing: CallTiming) -> bool {
-        let mut position = self.queue.len();
-        if let Requester::Peer(_) = requester {
-            position = self.queue.partition_point(|(other, ..)| matches!(other, Requester::Peer(_)));
-            if position >= PEERS_MAX {
-                return false;
-            }
+        match requester {
+            Requester::Client(id) => self.clients.push(id, 0, (requester, target, timing)),
+            Requester::Peer(_) if self.peers.len() >= PEERS_MAX => return false,
+            Requester::Peer(_) => self.peers.push_back((requester, target, timing)),
         }
-        self.queue.insert(position, (requester, target, timing));
         true
+    }
+
+    fn dequeue(&mut self) -> Option<(Requester, HashTarget, CallTiming)> {
+        self.peers.pop_front().or_else(|| Some(self.clients.pop()?.1))
     }
 
     /// Starts the next queued hash if the finished job, `ticket`, was the running hash.
@@ -69,7 +71,7 @@ impl Hashes {
 
     fn start_next(&mut self, env: &mut Env<'_>) {
         while self.running.is_none()
-            && let Some((requester, target, timing)) = self.queue.pop_front()
+            && let Some((requester, target, timing)) = self.dequeue()
         {
             env.timer.current = timing;
             self.running = start(requester, target, env);
@@ -77,11 +79,11 @@ impl Hashes {
     }
 
     pub fn cancel(&mut self, id: CallId) {
-        self.queue.retain(|(requester, ..)| *requester != Requester::Client(id));
+        self.clients.remove(id);
     }
 
     pub fn is_empty(&self) -> bool {
-        self.queue.is_empty()
+        self.peers.is_empty() && self.clients.is_empty()
     }
 }
 
@@ -130,7 +132,7 @@ mod tests {
         assert!((0..PEERS_MAX as u64).all(|id| add(Requester::Peer(RequestId(id)))));
         assert!(!add(Requester::Peer(RequestId(99))) && add(client(100)));
         hashes.cancel(CallId { connection: 1, stream: 1 });
-        let mut first = hashes.queue.iter().map(|(requester, ..)| *requester);
+        let mut first = std::iter::from_fn(|| hashes.dequeue()).map(|(requester, ..)| requester);
         assert!((0..PEERS_MAX as u64).all(|id| first.next() == Some(Requester::Peer(RequestId(id)))));
         assert!(first.eq((2..101).map(client)));
     }

@@ -121,6 +121,14 @@ impl Maintenance {
         self.transfers.advance(env);
     }
 
+    pub fn tick(&mut self, env: &Env<'_>) {
+        self.transfers.forget_ended(env);
+    }
+
+    pub fn on_room(&mut self, id: CallId) {
+        self.backups.on_room(id);
+    }
+
     pub fn cancel(&mut self, id: CallId) {
         self.backups.cancel(id);
         self.hashes.cancel(id);

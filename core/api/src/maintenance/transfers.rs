@@ -10,12 +10,12 @@ use crate::{
 use call::Status;
 use notation::{GoDuration, hex};
 use proto::etcdserverpb as pb;
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 #[derive(Debug, Default)]
 pub struct Transfers {
-    /// The waiting calls, each with the ID of its target.
-    pending: Vec<(Ticket, u64)>,
+    /// The waiting calls, by the ID of their target.
+    pending: BTreeSet<(u64, Ticket)>,
 }
 
 impl Transfers {
@@ -35,17 +35,25 @@ impl Transfers {
         env.member.transfer_leader(target_id);
         let ticket =
             env.wait(call.id, WaitFor::Transfer, MaintenanceStep::MoveLeader, call.deadline.client_only());
-        self.pending.push((ticket, target_id));
+        self.pending.insert((target_id, ticket));
         self.advance(env);
         Ok(())
     }
 
-    /// Responds to the calls whose target leads, and forgets those that have expired or were canceled.
+    /// Forgets the calls that have expired or were canceled.
+    pub fn forget_ended(&mut self, env: &Env<'_>) {
+        self.pending.retain(|(_, ticket)| env.waits.contains(*ticket));
+    }
+
+    /// Responds to the calls whose target leads.
     pub fn advance(&mut self, env: &mut Env<'_>) {
-        self.pending.retain(|&(ticket, target_id)| {
-            if target_id == env.leader_id()
-                && let Some(wait) = env.waits.take(ticket)
-            {
+        if self.pending.is_empty() {
+            return;
+        }
+        let target_id = env.leader_id();
+        while let Some(&(_, ticket)) = self.pending.range((target_id, 0)..=(target_id, Ticket::MAX)).next() {
+            self.pending.remove(&(target_id, ticket));
+            if let Some(wait) = env.waits.take(ticket) {
                 let local_id = env.member.settings().member_id;
                 log::info!(
                     "local-member-id":% = hex(local_id), "old-leader-member-id":% = hex(local_id),
@@ -55,7 +63,6 @@ impl Transfers {
                 );
                 env.reply(wait.requester.client(), &pb::MoveLeaderResponse { header: None });
             }
-            env.waits.contains(ticket)
-        });
+        }
     }
 }

@@ -7,9 +7,8 @@
 use crate::{continuation::FetchStep, env::Env, headers, status};
 use call::{CallId, Charge};
 use member::reader::ReadJob;
-use rustc_hash::FxHashMap;
 use state::{ChunkedResponse, KvReply};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 /// Maximum number of chunks that one turn requests from the reader threads.
 const CHUNKS_PER_TURN: usize = 4;
@@ -19,7 +18,7 @@ const VIEW_MS_MAX: u64 = 60_000;
 
 #[derive(Debug, Default)]
 pub struct ChunkedResponses {
-    responses: FxHashMap<CallId, Response>,
+    responses: BTreeMap<CallId, Response>,
     /// Calls whose clients have room for another chunk. It may contain duplicates and calls that have ended.
     ready: VecDeque<CallId>,
 }

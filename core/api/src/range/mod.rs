@@ -9,7 +9,7 @@ mod chunked;
 use self::chunked::ChunkedResponses;
 use crate::{
     auth::{access, credentials::Credentials},
-    backlog::Backlogs,
+    call_queue::{CallQueue, StreamQueue},
     continuation::{Continuation, FetchStep, ReadStep},
     env::Env,
     headers,
@@ -22,13 +22,11 @@ use call::{CallId, Charge, Status};
 use member::reader::{LARGE_ROWS, ReadDone, ReadJob};
 use prost::encoding::{WireType, encode_key, encode_varint};
 use proto::etcdserverpb as pb;
-use rustc_hash::FxHashMap;
 use state::{
     Bounds, Failure, Fetched, KvReply, KvResponse, RangeFetch, RangeStart, RangeStep, RangeTask,
     auth::Refusal,
     kv::{Invalid, RangeStream, StreamStep, check},
 };
-use std::collections::VecDeque;
 
 /// Once a turn has produced this many bytes of responses, further reads wait for the next turn. This keeps turns short.
 pub const READ_BYTES_PER_TURN: usize = 256 << 10;
@@ -53,7 +51,6 @@ struct Scan {
 /// A large response whose values have not been read yet.
 #[derive(Debug)]
 struct QueuedFetch {
-    id: CallId,
     step: FetchStep,
     fetch: Box<RangeFetch>,
     timing: CallTiming,
@@ -63,12 +60,11 @@ struct QueuedFetch {
 /// The reads in progress. Each collection is bounded by the number of open calls.
 #[derive(Debug, Default)]
 pub struct Ranges {
-    scans: Vec<Scan>,
-    /// The round-robin position in `scans`.
-    cursor: usize,
+    /// The scans take turns in this order.
+    scans: CallQueue<Scan>,
     /// The open RangeStream calls. A stream is taken out while a reader thread builds its next message.
-    streams: FxHashMap<CallId, Box<RangeStream>>,
-    queued_fetches: VecDeque<QueuedFetch>,
+    streams: StreamQueue<Box<RangeStream>>,
+    queued_fetches: CallQueue<QueuedFetch>,
     /// The large response that a reader thread is building. Only one is built at a time.
     running_fetch: Option<(Ticket, Charge)>,
     chunked: ChunkedResponses,
@@ -179,7 +175,7 @@ impl Ranges {
         match env.member.state_mut().begin_stream(request, message_bytes) {
             Ok(stream) => {
                 env.backlogs.open(id);
-                self.streams.insert(id, Box::new(stream));
+                self.streams.push(id, Box::new(stream), env.backlogs);
             }
             Err(failure) => self.fail(id, failure, env),
         }
@@ -214,15 +210,14 @@ impl Ranges {
 
     pub fn start_scan(&mut self, id: CallId, task: Box<RangeTask>, env: &Env<'_>) {
         let charge = env.budget.charge(task.bytes());
-        self.scans.push(Scan { id, task, timing: env.timer.current, charge });
+        self.scans.push(id, charge.bytes(), Scan { id, task, timing: env.timer.current, charge });
     }
 
     /// Does one turn's share of the pending work.
     pub fn advance(&mut self, env: &mut Env<'_>) {
         self.advance_scans(env);
-        let ready: Vec<CallId> = self.streams_with_room(env.backlogs).take(SLICES_PER_TURN).collect();
-        for id in ready {
-            self.advance_stream(id, env);
+        for _ in 0..SLICES_PER_TURN.min(self.streams.ready_count()) {
+            self.advance_stream(env);
         }
         self.start_queued_fetch(env);
         self.chunked.advance(env);
@@ -231,13 +226,12 @@ impl Ranges {
     fn advance_scans(&mut self, env: &mut Env<'_>) {
         let bytes_max = env.outbox.bytes() + READ_BYTES_PER_TURN;
         for _ in 0..SLICES_PER_TURN.min(self.scans.len()) {
-            if self.scans.is_empty() || env.outbox.bytes() >= bytes_max {
+            if env.outbox.bytes() >= bytes_max {
                 break;
             }
-            self.cursor = (self.cursor + 1) % self.scans.len();
-            let mut scan = self.scans.swap_remove(self.cursor);
+            let Some((id, mut scan)) = self.scans.pop() else { break };
             env.timer.current = scan.timing;
-            let (id, task) = (scan.id, &mut scan.task);
+            let task = &mut scan.task;
             match env.member.state_mut().step_range(task) {
                 Ok(RangeStep::Again) => self.requeue(scan, env),
                 Ok(RangeStep::Reply(reply)) => {
@@ -257,23 +251,19 @@ impl Ranges {
     fn requeue(&mut self, mut scan: Scan, env: &mut Env<'_>) {
         let bytes = scan.task.bytes();
         while !scan.charge.try_set(bytes) {
-            let sizes = self.scans.iter().map(|other| other.charge.bytes()).enumerate();
-            match sizes.max_by_key(|(_, size)| *size) {
-                Some((index, size)) if size > bytes => evict(self.scans.swap_remove(index), size, env),
-                _ => return evict(scan, bytes, env),
+            let larger = self.scans.largest().filter(|(size, _)| *size > bytes);
+            match larger.and_then(|(size, id)| Some((self.scans.remove(id)?, size))) {
+                Some((other, size)) => evict(other, size, env),
+                None => return evict(scan, bytes, env),
             }
         }
-        self.scans.push(scan);
+        self.scans.push(scan.id, bytes, scan);
     }
 
-    fn streams_with_room(&self, backlogs: &Backlogs) -> impl Iterator<Item = CallId> {
-        self.streams.keys().copied().filter(|id| backlogs.has_room(*id))
-    }
-
-    fn advance_stream(&mut self, id: CallId, env: &mut Env<'_>) {
-        let Some(mut stream) = self.streams.remove(&id) else { return };
+    fn advance_stream(&mut self, env: &mut Env<'_>) {
+        let Some((id, mut stream)) = self.streams.pop_ready() else { return };
         match env.member.state_mut().step_stream(&mut stream) {
-            Ok(StreamStep::Again) => drop(self.streams.insert(id, stream)),
+            Ok(StreamStep::Again) => self.streams.push(id, stream, env.backlogs),
             Ok(StreamStep::Chunk { reply, last }) => self.send_stream_message(id, stream, &reply, last, env),
             Ok(StreamStep::Fetch { fetch, last }) => {
                 self.fetch(id, FetchStep::StreamMessage { stream, is_last: last }, fetch, env)
@@ -304,7 +294,7 @@ impl Ranges {
         }
         stream.sent_bytes(len);
         env.backlogs.add(id, sent);
-        self.streams.insert(id, stream);
+        self.streams.push(id, stream, env.backlogs);
     }
 
     /// Starts a reader job that reads the values and builds the response. A large response is queued first.
@@ -314,7 +304,11 @@ impl Ranges {
             return;
         }
         let charge = env.budget.charge(fetch.bytes());
-        self.queued_fetches.push_back(QueuedFetch { id, step, fetch, timing: env.timer.current, charge });
+        self.queued_fetches.push(
+            id,
+            charge.bytes(),
+            QueuedFetch { step, fetch, timing: env.timer.current, charge },
+        );
         self.start_queued_fetch(env);
     }
 
@@ -325,14 +319,10 @@ impl Ranges {
         }
         // Do not count the memory of scans and queued fetches. That memory is released by running their fetches, so
         // waiting for its release here could deadlock.
-        let charges = self
-            .scans
-            .iter()
-            .map(|scan| &scan.charge)
-            .chain(self.queued_fetches.iter().map(|queued| &queued.charge));
-        let used_by_others = env.budget.used().saturating_sub(charges.map(Charge::bytes).sum());
+        let used_by_others =
+            env.budget.used().saturating_sub(self.scans.bytes() + self.queued_fetches.bytes());
         if used_by_others <= env.budget.limit() / 2
-            && let Some(QueuedFetch { id, step, fetch, timing, charge }) = self.queued_fetches.pop_front()
+            && let Some((id, QueuedFetch { step, fetch, timing, charge })) = self.queued_fetches.pop()
         {
             env.timer.current = timing;
             self.running_fetch = Some((start_fetch(id, step, fetch, env), charge));
@@ -374,6 +364,7 @@ impl Ranges {
     }
 
     pub fn on_room(&mut self, id: CallId) {
+        self.streams.on_room(id);
         self.chunked.on_room(id);
     }
 
@@ -385,17 +376,13 @@ impl Ranges {
     /// the call's `RangeStream` while a reader thread builds a message.
     pub fn cancel(&mut self, id: CallId, wait: Option<Wait>, env: &mut Env<'_>) {
         let state = env.member.state_mut();
-        for mut scan in self.scans.extract_if(.., |scan| scan.id == id) {
+        if let Some(mut scan) = self.scans.remove(id) {
             state.end_range(&mut scan.task);
         }
-        if let Some(mut stream) = self.streams.remove(&id) {
+        if let Some(mut stream) = self.streams.remove(id) {
             state.end_stream(&mut stream);
         }
-        let queued = self
-            .queued_fetches
-            .iter()
-            .position(|queued| queued.id == id)
-            .and_then(|index| self.queued_fetches.remove(index));
+        let queued = self.queued_fetches.remove(id);
         let next = queued.map(|queued| queued.step.into()).or(wait.map(|wait| wait.next));
         if let Some(Continuation::Fetch(FetchStep::StreamMessage { mut stream, .. })) = next {
             state.end_stream(&mut stream);
@@ -406,7 +393,7 @@ impl Ranges {
     /// Fails all scans and streams after a snapshot has replaced the state. Their pinned revisions need no release,
     /// because the pins belonged to the old state.
     pub fn on_state_replaced(&mut self, env: &mut Env<'_>) {
-        for id in self.scans.drain(..).map(|scan| scan.id).chain(self.streams.drain().map(|(id, _)| id)) {
+        while let Some(id) = self.scans.pop().map(|(id, _)| id).or_else(|| Some(self.streams.pop_any()?.0)) {
             env.fail(id, &status::leader_changed());
         }
     }
@@ -423,8 +410,8 @@ impl Ranges {
         self.fault.take()
     }
 
-    pub fn has_work(&self, backlogs: &Backlogs) -> bool {
-        !self.scans.is_empty() || self.streams_with_room(backlogs).next().is_some() || self.chunked.has_work()
+    pub fn has_work(&self) -> bool {
+        !self.scans.is_empty() || self.streams.ready_count() > 0 || self.chunked.has_work()
     }
 
     pub fn is_idle(&self) -> bool {
@@ -455,6 +442,7 @@ fn unchunked_bytes_max(env: &Env<'_>) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{backlog::Backlogs, call_map::KeyedHash};
     use disk::sim::SimDisk;
     use std::{path::Path, sync::Arc};
 
@@ -464,16 +452,18 @@ mod tests {
         let committer = backend::Committer::open(disk, Path::new("db"), bolt::Options::default());
         let root = committer.expect("a new file").reader();
         let mut state = state::State::open(root, state::Options::default()).expect("an empty state");
-        let (mut ranges, mut backlogs) = (Ranges::default(), Backlogs::new(1000));
-        assert!(!ranges.has_work(&backlogs));
+        let (mut ranges, mut backlogs) = (Ranges::default(), Backlogs::new(1000, KeyedHash::default()));
+        assert!(!ranges.has_work());
         let id = CallId { connection: 1, stream: 1 };
         let stream = state.begin_stream(pb::RangeRequest::default(), 1024).expect("a stream");
         backlogs.open(id);
-        ranges.streams.insert(id, Box::new(stream));
-        assert!(ranges.has_work(&backlogs), "nothing else would wake the loop for the next message");
+        ranges.streams.push(id, Box::new(stream), &backlogs);
+        assert!(ranges.has_work(), "nothing else would wake the loop for the next message");
+        let (_, stream) = ranges.streams.pop_ready().expect("it has room");
         backlogs.add(id, 500);
-        assert!(!ranges.has_work(&backlogs), "its client must read first");
-        backlogs.subtract(id, 1);
-        assert!(ranges.has_work(&backlogs));
+        ranges.streams.push(id, stream, &backlogs);
+        assert!(!ranges.has_work() && !ranges.is_idle(), "its client must read first");
+        ranges.on_room(id);
+        assert!(ranges.has_work());
     }
 }

@@ -1,5 +1,6 @@
 //! Three members on simulated disks, on one thread. Time passes only while a test waits for a response.
 
+use api::auth::secret::SecretJob;
 use bytes::Bytes;
 use call::{
     CallId, Event, HttpRequest, Metadata, ResponsePart,
@@ -26,6 +27,10 @@ pub struct Process {
 
 impl Process {
     pub fn start(name: &str) -> Process {
+        Process::start_with(name, |_| {})
+    }
+
+    fn start_with(name: &str, configure: fn(&mut Config)) -> Process {
         let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
         let layout = Layout {
             wal_dir: "d/member/wal".into(),
@@ -40,7 +45,8 @@ impl Process {
         let new = || Ok(Bootstrap::NewCluster(NewCluster { token: "t".into(), name: name.into(), members }));
         let opened =
             restart::open(&disk, &layout, bolt::Options::default(), state::Options::default(), new).unwrap();
-        let config = Config::for_tests(opened.member_id, opened.cluster_id);
+        let mut config = Config::for_tests(opened.member_id, opened.cluster_id);
+        configure(&mut config);
         let server = Server::new(config, opened.log, opened.state, 1).unwrap();
         Process { server, driver: InlineDriver::new(opened.committer, 1), exit: None }
     }
@@ -59,6 +65,8 @@ pub struct Cluster {
     pub last_entry: Vec<u8>,
     /// The time that passes before each turn.
     pub turn_ms: u64,
+    /// The password and token jobs of all members. The test runs them.
+    pub secret_jobs: Vec<SecretJob>,
     /// The number of calls started so far.
     calls: u32,
     /// The sender and token of each HTTP request between members, by request ID.
@@ -68,7 +76,12 @@ pub struct Cluster {
 
 impl Cluster {
     pub fn start() -> Cluster {
-        let mut cluster = Cluster { processes: NAMES.map(Process::start).into(), ..Cluster::default() };
+        Cluster::start_with(|_| {})
+    }
+
+    pub fn start_with(configure: fn(&mut Config)) -> Cluster {
+        let processes = NAMES.map(|name| Process::start_with(name, configure)).into();
+        let mut cluster = Cluster { processes, ..Cluster::default() };
         cluster.run();
         cluster.processes[LEADER].server.member_mut().campaign_once_applied();
         cluster.run();
@@ -153,6 +166,7 @@ impl Cluster {
                     ReceivedResponse { status: response.status, headers: Vec::new(), body: response.body };
                 (to, PeerEvent::Response { token, result: Ok(answer) })
             }
+            Output::Secret(job) => return self.secret_jobs.push(job),
             _ => return,
         };
         self.processes[to].driver.peer_events.push(event);

@@ -11,6 +11,7 @@ mod repeats;
 mod restored;
 mod scrub;
 mod space;
+mod tokens;
 
 use cluster::{Cluster, FOLLOWER, LEADER};
 use proto::{
@@ -25,6 +26,11 @@ const DENIED: &str = "etcdserver: permission denied";
 /// A cluster with authentication and one lease without keys. User `alice` has access to the key `own` only.
 fn cluster_with_users() -> Cluster {
     let mut cluster = Cluster::start();
+    add_users(&mut cluster);
+    cluster
+}
+
+fn add_users(cluster: &mut Cluster) {
     for name in ["root", "alice"] {
         let options = Some(UserAddOptions { no_password: true });
         cluster
@@ -38,7 +44,6 @@ fn cluster_with_users() -> Cluster {
     cluster.write("RoleGrantPermission", &pb::AuthRoleGrantPermissionRequest { name: "alice".into(), perm });
     cluster.write("LeaseGrant", &pb::LeaseGrantRequest { id: LEASE, ttl: 100 });
     cluster.write("AuthEnable", &pb::AuthEnableRequest {});
-    cluster
 }
 
 /// Attaches `key` to the lease while the follower is cut off. Then sends the follower a request as `alice`, reconnects

@@ -21,8 +21,8 @@ fn keys(method: &str, options: &[(&str, &Path)]) -> Result<Keys, String> {
     Keys::read(&all)
 }
 
-fn alice() -> Option<Caller> {
-    Some(Caller { name: "alice".into(), revision: 7 })
+fn alice() -> Option<Claims> {
+    Some(Claims { caller: Caller { name: "alice".into(), revision: 7 }, valid_s: 0..EXPIRES })
 }
 
 #[test]
@@ -32,17 +32,31 @@ fn tokens_of_go_are_read() {
         let text = fs::read_to_string(&path).unwrap();
         let token = text.lines().last().unwrap();
         let keys = keys(method, &[("pub-key", &path)]).unwrap();
-        assert_eq!(keys.verify(token, EXPIRES - 1), alice(), "{method}");
-        assert_eq!(keys.verify(token, EXPIRES), None, "{method}: its time is over");
+        assert_eq!(keys.verify(token), alice(), "{method}");
+        assert!(keys.is_slow());
         let changed = token.replacen("eyJleHAi", "eyJleHAj", 1);
-        assert_eq!(keys.verify(&changed, 0), None, "{method}: something else was signed");
+        assert_eq!(keys.verify(&changed), None, "{method}: something else was signed");
         assert_eq!(keys.sign("alice", 7).unwrap_err(), VERIFY_ONLY);
     }
     let secret = file("shared", b"secret");
     let token = "eyJhbGciOiJIUzI1NiIsInR5cCI6IkpXVCJ9.eyJleHAiOjQxMDI0NDQ4MDAsInJldmlzaW9uIjo3LCJ1c2VybmFtZSI6Im\
                  FsaWNlIn0.VnSkwiFBtVZp7-Fln-p2chaq81OAyDC0GV3V8dlBoJU";
-    assert_eq!(keys("HS256", &[("priv-key", &secret)]).unwrap().verify(token, 0), alice());
-    assert_eq!(keys("HS512", &[("priv-key", &secret)]).unwrap().verify(token, 0), None, "another method");
+    assert_eq!(keys("HS256", &[("priv-key", &secret)]).unwrap().verify(token), alice());
+    assert_eq!(keys("HS512", &[("priv-key", &secret)]).unwrap().verify(token), None, "another method");
+    fs::remove_file(secret).unwrap();
+}
+
+#[test]
+fn times_may_be_fractional_or_missing() {
+    let secret = file("times", b"secret");
+    let keys = keys("HS256", &[("priv-key", &secret)]).unwrap();
+    for (times, valid_s) in [("", 0..u64::MAX), (r#""nbf":1.5,"exp":9.5,"#, 2..10), (r#""exp":-1,"#, 0..0)] {
+        let claims = URL_SAFE_NO_PAD.encode(format!(r#"{{{times}"revision":7,"username":"alice"}}"#));
+        let text = format!("{}.{claims}", URL_SAFE_NO_PAD.encode(r#"{"alg":"HS256"}"#));
+        let signature = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, b"secret"), text.as_bytes());
+        let token = format!("{text}.{}", URL_SAFE_NO_PAD.encode(signature));
+        assert_eq!(keys.verify(&token).unwrap().valid_s, valid_s);
+    }
     fs::remove_file(secret).unwrap();
 }
 
@@ -66,11 +80,11 @@ fn our_tokens_are_read_by_their_keys_alone() {
     for method in METHODS.into_iter().chain(["HS384"]) {
         let [one, other] = [1, 2].map(|n| file(&format!("{method}-{n}"), &private_key(method)));
         let signed = keys(method, &[("priv-key", &one)]).unwrap();
-        let token = signed.sign("alice", 7).unwrap();
-        assert_eq!(signed.verify(&token, 0), alice(), "{method}");
+        let (token, claims) = signed.sign("alice", 7).unwrap();
+        assert_eq!(signed.verify(&token), Some(claims), "{method}");
         let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("golden/jwt/{method}.txt"));
         if method != "HS384" {
-            assert_eq!(keys(method, &[("priv-key", &other)]).unwrap().verify(&token, 0), None, "{method}");
+            assert_eq!(keys(method, &[("priv-key", &other)]).unwrap().verify(&token), None, "{method}");
             let mixed = keys(method, &[("priv-key", &one), ("pub-key", &golden)]);
             assert_eq!(mixed.unwrap_err(), KEY_MISMATCH, "{method}");
         }
