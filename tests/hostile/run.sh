@@ -1,5 +1,6 @@
 #!/bin/bash
-# Runs every attack against a local cluster; arguments are passed on to `hostile`. `--only NAME` runs one attack.
+# Runs every attack against a local cluster; arguments are passed on to `hostile`. `--only NAME` runs one attack,
+# and `--only growth` the loads that compare N items with 10 N.
 # `--descriptors N` sets the members' file descriptor limit, with which the connection attacks scale: 12500 gives 10,000
 # idle TLS sessions.
 set -euo pipefail

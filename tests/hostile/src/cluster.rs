@@ -165,6 +165,16 @@ impl Cluster {
         proc_status(&self.members[n], "VmRSS:").unwrap_or_default() << 10
     }
 
+    /// The CPU time that a member has used so far, including that of threads that have ended.
+    pub fn cpu_time(&self, n: usize) -> Result<Duration, String> {
+        let stat =
+            fs::read_to_string(format!("/proc/{}/stat", self.members[n].id())).map_err(|e| e.to_string())?;
+        // The user and system times are the 12th and 13th fields after the program's name, in hundredths of a second.
+        let times = stat.rsplit(')').next().unwrap_or_default().split_whitespace().skip(11).take(2);
+        let ticks: Result<u64, _> = times.map(str::parse::<u64>).sum();
+        ticks.map(|ticks| Duration::from_millis(10 * ticks)).map_err(|e| format!("{stat}: {e}"))
+    }
+
     pub fn threads(&self, n: usize) -> usize {
         proc_status(&self.members[n], "Threads:").unwrap_or_default() as usize
     }

@@ -60,6 +60,11 @@ pub fn window_update(stream: u32, bytes: u32) -> Vec<u8> {
 
 /// Encodes the HEADERS frame of a call, with every field as a literal.
 pub fn headers(stream: u32, path: &str, flags: u8) -> Vec<u8> {
+    headers_with(stream, path, flags, &[])
+}
+
+/// Like [`headers`], with metadata.
+pub fn headers_with(stream: u32, path: &str, flags: u8, metadata: &[(&str, &str)]) -> Vec<u8> {
     let mut block = Vec::new();
     let fields = [
         (":method", "POST"),
@@ -68,7 +73,7 @@ pub fn headers(stream: u32, path: &str, flags: u8) -> Vec<u8> {
         ("content-type", "application/grpc"),
         ("te", "trailers"),
     ];
-    for (name, value) in fields {
+    for (name, value) in fields.iter().chain(metadata) {
         block.push(0);
         for text in [name, value] {
             let mut rest = text.len();

@@ -1,6 +1,8 @@
 //! Generates a new CA, and one certificate that the members and all authenticated clients share.
 
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, ExtendedKeyUsagePurpose, IsCa, KeyPair};
+use rcgen::{
+    BasicConstraints, CertificateParams, CertifiedIssuer, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair,
+};
 use std::{fs, io, path::Path, sync::Arc};
 use tls::{Connector, KeyPairFiles, Settings, Versions};
 
@@ -9,6 +11,8 @@ pub const VERSIONS: [Versions; 2] =
     [Versions { tls12_only: true, tls13_only: false }, Versions { tls12_only: false, tls13_only: true }];
 /// The TLS 1.2 cipher suite, chosen because its records are simple to construct.
 const SUITE: &str = "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256";
+/// The common name of the shared certificate. With authentication on, it names the user.
+pub const COMMON_NAME: &str = "member";
 /// File names of the CA certificate, the shared certificate and its key.
 const FILES: [&str; 3] = ["authority.pem", "member.pem", "member.key"];
 
@@ -27,6 +31,7 @@ impl Identity {
             params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
             let ca = CertifiedIssuer::self_signed(params, KeyPair::generate()?)?;
             let mut params = CertificateParams::new(["127.0.0.1".to_owned()])?;
+            params.distinguished_name.push(DnType::CommonName, COMMON_NAME);
             params.extended_key_usages =
                 vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
             let key = KeyPair::generate()?;

@@ -2,12 +2,14 @@
 //!
 //! The cluster withstands an attack if every member is alive and within its memory limit, the leader and term are
 //! unchanged, and the probe clients were served in time. Attacks are bounded in bytes, count and time, and go to
-//! loopback addresses only. Some scale with the members' file descriptor limit.
+//! loopback addresses only. Some scale with the members' file descriptor limit. The loads of [`growth`] follow the
+//! attacks.
 //!
 //! Usage: `hostile --server PATH --dir DIR [--port N] [--only NAME] [--descriptors N]`.
 
 mod attacks;
 mod cluster;
+mod growth;
 mod http2;
 mod identity;
 mod probe;
@@ -28,6 +30,14 @@ const CONNECT_MAX: Duration = Duration::from_secs(3);
 struct Options {
     setup: Setup,
     only: Option<String>,
+}
+
+impl Options {
+    fn selects(&self, name: &str) -> bool {
+        self.only.as_deref().is_none_or(|only| {
+            only == name || only == "growth" && growth::ALL.iter().any(|load| load.name == name)
+        })
+    }
 }
 
 fn options() -> Result<Options, String> {
@@ -59,7 +69,7 @@ fn main() -> ExitCode {
         let ended = probe::run(args).map_err(|error| eprintln!("probe: {error}"));
         return if ended.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE };
     }
-    match options().and_then(|options| run(&options)) {
+    match options().and_then(|options| Ok(run(&options)? + run_growth(&options)?)) {
         Ok(0) => ExitCode::SUCCESS,
         Ok(failed) => {
             println!("{failed} cases failed");
@@ -76,8 +86,7 @@ fn main() -> ExitCode {
 fn run(options: &Options) -> Result<usize, String> {
     let mut cluster = Cluster::start(options.setup.clone())?;
     let mut failed = 0;
-    let chosen = |name: &str| options.only.as_deref().is_none_or(|only| only == name);
-    for attack in attacks::ALL.iter().filter(|attack| chosen(attack.name)) {
+    for attack in attacks::ALL.iter().filter(|attack| options.selects(attack.name)) {
         let (leader, term) = cluster.leader()?;
         let prepared = attack.prepare(&cluster, leader);
         let probe = Probe::start(&cluster, leader)?;
@@ -118,6 +127,18 @@ fn run(options: &Options) -> Result<usize, String> {
             // The next attack needs a healthy cluster.
             cluster = cluster.recreate()?;
         }
+    }
+    Ok(failed)
+}
+
+/// Runs the selected loads, each on a new cluster, and returns how many exceeded a limit.
+fn run_growth(options: &Options) -> Result<usize, String> {
+    let mut failed = 0;
+    for load in growth::ALL.iter().filter(|load| options.selects(load.name)) {
+        let cluster = Cluster::start(options.setup.clone())?;
+        let (figures, is_ok) = load.check(&cluster).unwrap_or_else(|error| (error, false));
+        println!("{:<7} {:<18} {figures}", if is_ok { "ok" } else { "FAILED" }, load.name);
+        failed += usize::from(!is_ok);
     }
     Ok(failed)
 }

@@ -1,0 +1,125 @@
+//! The client of a load: sends many requests in batches, and waits until the member has released them all.
+
+use crate::{
+    cluster::Cluster,
+    http2::{self, Connection, DATA, END_STREAM, HEADERS},
+};
+use proto::{
+    Message,
+    etcdserverpb::{WatchCreateRequest, WatchRequest, watch_request::RequestUnion},
+};
+use std::{
+    io::{self, Read, Write},
+    net::{SocketAddr, TcpStream},
+    thread,
+    time::{Duration, Instant},
+};
+use tls::Versions;
+
+pub const WATCH: &str = "/etcdserverpb.Watch/Watch";
+/// The client's first stream, a watch stream. The member releases it last when the connection closes.
+const WATCH_STREAM: u32 = 1;
+/// The number of requests that are in flight together.
+const BATCH: usize = 500;
+const RELEASE_MAX: Duration = Duration::from_secs(60);
+const POLL: Duration = Duration::from_millis(100);
+
+pub struct Client {
+    pub connection: Connection,
+    address: SocketAddr,
+}
+
+impl Client {
+    /// Connects with the certificate that the probe uses too.
+    pub fn connect(cluster: &Cluster, leader: usize) -> io::Result<Client> {
+        let address = cluster.client(leader);
+        let connector = cluster.identity().connector(Versions::default()).map_err(io::Error::other)?;
+        let mut connection = Connection::secure(address, &connector)?;
+        let stream = connection.stream();
+        connection.send(&http2::headers(stream, WATCH, 0))?;
+        let mut client = Client { connection, address };
+        let create = WatchCreateRequest { key: "unused".into(), ..Default::default() };
+        client.watch(0..1, |_| RequestUnion::CreateRequest(create.clone()))?;
+        Ok(client)
+    }
+
+    /// Sends `frames(connection, n)` for each `n`, and waits until the member has handled them.
+    pub fn send_all(
+        &mut self,
+        numbers: std::ops::Range<usize>,
+        mut frames: impl FnMut(&mut Connection, usize) -> Vec<u8>,
+    ) -> io::Result<()> {
+        for first in numbers.clone().step_by(BATCH) {
+            let batch = first..numbers.end.min(first + BATCH);
+            let bytes: Vec<u8> = batch.flat_map(|n| frames(&mut self.connection, n)).collect();
+            self.connection.send(&bytes)?;
+            call(&mut self.connection, "/grpc.health.v1.Health/Check", &())?;
+        }
+        Ok(())
+    }
+
+    /// Sends a request on the watch stream for each number.
+    pub fn watch(
+        &mut self,
+        numbers: std::ops::Range<usize>,
+        request: impl Fn(usize) -> RequestUnion,
+    ) -> io::Result<()> {
+        self.send_all(numbers, |_, n| {
+            http2::message(WATCH_STREAM, &WatchRequest { request_union: Some(request(n)) }.encode_to_vec(), 0)
+        })
+    }
+
+    /// Makes `count` unary calls, all of which must succeed.
+    pub fn call_all<M: Message>(
+        &mut self,
+        path: &str,
+        count: usize,
+        request: impl Fn(usize) -> M,
+    ) -> io::Result<()> {
+        for first in (0..count).step_by(BATCH) {
+            let batch = first..count.min(first + BATCH);
+            let frames = batch.clone().flat_map(|n| start(&mut self.connection, path, &request(n)));
+            let bytes: Vec<u8> = frames.collect();
+            self.connection.send(&bytes)?;
+            let (mut ended, mut answered) = (0, 0);
+            while ended < batch.len() {
+                let frame = self.connection.frame()?;
+                answered += usize::from(frame.kind == DATA);
+                ended += usize::from(frame.kind == HEADERS && frame.flags & END_STREAM != 0);
+            }
+            if answered < ended {
+                return Err(io::Error::other(format!("{path} was refused")));
+            }
+        }
+        Ok(())
+    }
+
+    /// Closes the connection, and waits until the member has no watcher left.
+    pub fn disconnect(self) -> io::Result<()> {
+        drop(self.connection);
+        let until = Instant::now() + RELEASE_MAX;
+        while Instant::now() < until {
+            thread::sleep(POLL);
+            let (mut socket, mut page) = (TcpStream::connect(self.address)?, String::new());
+            socket.set_read_timeout(Some(RELEASE_MAX))?;
+            socket.write_all(b"GET /metrics HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")?;
+            socket.read_to_string(&mut page)?;
+            if page.contains("\netcd_debugging_mvcc_watcher_total 0\n") {
+                return Ok(());
+            }
+        }
+        Err(io::Error::other("the member keeps the watchers of a closed connection"))
+    }
+}
+
+/// Returns the frames of a new call with one request.
+pub fn start(connection: &mut Connection, path: &str, request: &impl Message) -> Vec<u8> {
+    let stream = connection.stream();
+    [http2::headers(stream, path, 0), http2::message(stream, &request.encode_to_vec(), END_STREAM)].concat()
+}
+
+/// Makes a unary call, which must succeed.
+pub fn call(connection: &mut Connection, path: &str, request: &impl Message) -> io::Result<()> {
+    let response = connection.call(path, &request.encode_to_vec())?;
+    response.map(drop).ok_or_else(|| io::Error::other(format!("{path} was refused")))
+}
