@@ -10,6 +10,8 @@ pub enum Discovery {
     Nothing,
     /// The members register with another etcd cluster.
     Service(Box<Service>),
+    /// `--discovery` names a service of the removed v2 protocol. Only a member that has data can start.
+    V2,
     /// The members are listed in a domain's SRV records.
     Records {
         domain: String,
@@ -46,6 +48,7 @@ impl Discovery {
             return Discovery::Service(Box::new(Service::new(flags)));
         }
         match domain {
+            "" if !flags.text("discovery").is_empty() && flags.text("initial-cluster").is_empty() => Discovery::V2,
             "" => Discovery::Nothing,
             domain => Discovery::Records {
                 domain: domain.to_owned(),

@@ -3,7 +3,7 @@
 
 use super::{
     Config, Invalid,
-    flags::{Flags, environment, file, table},
+    flags::{Flags, environment, file, former, table},
     validate,
 };
 use notation::{GoDuration, os_error};
@@ -51,6 +51,7 @@ fn from_file(path: &str, given: &Flags) -> Result<Config, Invalid> {
         flags.take_from(given, name);
     }
     raise_raft_timeouts(&mut flags);
+    let warnings = former::translate(&mut flags).map_err(Invalid::Flag)?;
     let config = validate::set_up_log(&flags).and_then(|logging| Config::new(flags, logging));
     match &config {
         Ok(config) => {
@@ -59,7 +60,7 @@ fn from_file(path: &str, given: &Flags) -> Result<Config, Invalid> {
                 "loaded server configuration, other configuration command line flags and environment variables will \
                  be ignored if provided"
             );
-            warn_deprecated(&config.flags);
+            warn_deprecated(&config.flags, &warnings);
         }
         // The invalid file's logging settings may be installed already. Restore the defaults.
         Err(_) => logging::install(&logging::Settings::default()).unwrap_or_default(),
@@ -93,23 +94,24 @@ fn from_command_line(
     if flags.is_given("listen-client-urls") && !flags.is_given("advertise-client-urls") {
         flags.clear("advertise-client-urls");
     }
-    let discovery = !flags.text("discovery-srv").is_empty()
+    let discovery = !flags.text("discovery").is_empty()
+        || !flags.text("discovery-srv").is_empty()
         || !flags.text("discovery-srv-name").is_empty()
         || !flags.texts("discovery-endpoints").is_empty();
     if discovery && !flags.is_given("initial-cluster") {
         flags.clear("initial-cluster");
     }
-    if flags.text("discovery-fallback") == "proxy" {
-        let text = "v2 proxy is deprecated, and --discovery-fallback can't be configured as \"proxy\"";
-        return Ok(Err(Invalid::Flag(text.to_string())));
-    }
+    let warnings = match former::translate(&mut flags) {
+        Ok(warnings) => warnings,
+        Err(error) => return Ok(Err(Invalid::Flag(error))),
+    };
     let logging = match validate::set_up_log(&flags) {
         Ok(logging) => logging,
         Err(error) => return Ok(Err(error)),
     };
     let deprecated = flags.clone();
     let outcome = Config::new(flags, logging);
-    warn_deprecated(&deprecated);
+    warn_deprecated(&deprecated, &warnings);
     Ok(outcome)
 }
 
@@ -122,7 +124,11 @@ fn raise_raft_timeouts(flags: &mut Flags) {
     }
 }
 
-fn warn_deprecated(flags: &Flags) {
+/// Logs the warnings about `former` settings, then those about flags that etcd 3.7 deprecates.
+fn warn_deprecated(flags: &Flags, former: &[String]) {
+    for text in former {
+        log::warn!("{text}");
+    }
     for (_, text) in DEPRECATED.iter().filter(|(flag, _)| flags.is_given(flag)) {
         log::warn!("{text}");
     }

@@ -50,7 +50,6 @@ fn a_data_directory_may_end_in_a_space() {
 #[test]
 fn logging_errors_match_etcd() {
     for (line, text) in [
-        ("--logger capnslog", "--logger=capnslog is removed in v3.5"),
         ("--logger x", "unknown logger option \"x\""),
         ("--log-outputs stderr,default", "multi logoutput for \"default\" is not supported yet"),
         (
@@ -129,7 +128,7 @@ fn timing_feature_and_tls_errors_match_etcd() {
             "--listen-client-urls http://127.0.0.1:1",
             "--advertise-client-urls is required when --listen-client-urls is set explicitly",
         ),
-        ("--auto-compaction-mode=", "undefined auto-compaction-mode"),
+        ("--auto-compaction-mode= --auto-compaction-retention=1", "undefined auto-compaction-mode"),
         ("--auto-compaction-mode x", "unknown auto-compaction-mode \"x\""),
         (
             "--enable-distributed-tracing --distributed-tracing-sampling-rate -1",
@@ -154,10 +153,6 @@ fn timing_feature_and_tls_errors_match_etcd() {
         (
             "--tls-min-version TLS1.3 --cipher-suites x",
             "cipher suites cannot be configured when only TLS1.3 is enabled",
-        ),
-        (
-            "--discovery-fallback proxy",
-            "v2 proxy is deprecated, and --discovery-fallback can't be configured as \"proxy\"",
         ),
     ] {
         assert_eq!(error(line), text, "{line}");

@@ -62,7 +62,6 @@ fn warn_default_name(flags: &Flags) {
 fn logging_settings(flags: &Flags) -> Result<Settings, Invalid> {
     match flags.text("logger") {
         "zap" => {}
-        "capnslog" => return refuse("--logger=capnslog is removed in v3.5"),
         other => return refuse(format!("unknown logger option {}", quote(other))),
     }
     let outputs = flags.texts("log-outputs");

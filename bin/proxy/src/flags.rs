@@ -309,6 +309,18 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_flags_of_earlier_releases_are_all_there() {
+        for (command, flags) in [("gateway\t", &GATEWAY[..]), ("grpc-proxy\t", &GRPC_PROXY[..])] {
+            let lines = include_str!("../../../contract/flags-earlier.tsv").lines();
+            let earlier: Vec<_> = lines.filter_map(|line| line.strip_prefix(command)?.split('\t').next()).collect();
+            assert!(!earlier.is_empty());
+            for name in earlier {
+                assert!(flags.iter().any(|flag| flag.name == name), "{command}--{name}");
+            }
+        }
+    }
+
+    #[test]
     fn pings_have_a_minimum_interval_and_a_default_timeout() {
         let line =
             ["etcd", "grpc-proxy", "start", "--grpc-keepalive-interval=1ns", "--grpc-keepalive-timeout=0"];

@@ -113,12 +113,24 @@ mod tests {
         assert_eq!(parsed.positional, ["9"]);
     }
 
+    #[test]
+    fn errors_of_our_own_flags_name_the_cause() {
+        for (line, cause) in [
+            ("--quorate-reclaim=5", "missing unit in duration \"5\"; expected a number with a unit"),
+            ("--quorate-scrub-interval=1d", "unknown unit \"d\" in duration \"1d\"; expected"),
+            ("--quorate-client-memory-bytes=1GB", "expected a whole number from 0"),
+            ("--quorate-repair=no", "expected true or false"),
+        ] {
+            let Err(ParseError::Invalid(text)) = parse_words(line) else { panic!("{line} is accepted") };
+            assert!(text.contains(cause), "{text}");
+        }
+    }
+
     /// The expected error texts come from etcd 3.7.4 with the same input.
     #[test]
     fn errors_match_go() {
         for (line, text) in [
             ("--nope", "flag provided but not defined: -nope"),
-            ("--discovery=x", "flag provided but not defined: -discovery"),
             ("---name", "bad flag syntax: ---name"),
             ("--=x", "bad flag syntax: --=x"),
             ("-=x", "bad flag syntax: -=x"),

@@ -90,6 +90,11 @@ impl Gates {
         GATES.into_iter().map(|gate| (gate, self.is_on(gate.name)))
     }
 
+    /// The value of a gate that was set, by its name or with its stage.
+    pub(super) fn given(&self, name: &str) -> Option<bool> {
+        self.set.get(name).copied()
+    }
+
     /// Whether a gate is on. Panics for an unknown name; callers pass literals.
     pub(crate) fn is_on(&self, name: &str) -> bool {
         let gate = GATES.iter().find(|gate| gate.name == name);

@@ -6,6 +6,7 @@
 mod command_line;
 pub mod environment;
 pub mod file;
+pub(crate) mod former;
 pub mod gates;
 pub mod help;
 pub mod table;
@@ -39,7 +40,8 @@ impl Flags {
     /// Sets a flag from its text. The error is only the reason, such as `parse error`; the caller adds the flag's name.
     fn set(&mut self, row: &'static Row, text: &str) -> Result<(), String> {
         let value = &mut self.values[Flags::index(row.name)];
-        row.kind.set(value, text)?;
+        let cause = |reason| row.kind.cause(text).filter(|_| row.is_own()).unwrap_or(reason);
+        row.kind.set(value, text).map_err(cause)?;
         self.given.insert(row.name);
         Ok(())
     }

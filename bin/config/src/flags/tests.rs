@@ -41,7 +41,7 @@ fn contract() -> BTreeMap<&'static str, Known<'static>> {
         .collect()
 }
 
-fn contract_kind(kind: Kind) -> String {
+pub(super) fn contract_kind(kind: Kind) -> String {
     match kind {
         Kind::Bool => "bool".to_string(),
         Kind::Int => "int".to_string(),
@@ -65,7 +65,7 @@ fn contract_kind(kind: Kind) -> String {
 #[test]
 fn the_table_is_that_of_etcd() {
     let known = contract();
-    let ours: Vec<&Row> = table::flags().filter(|row| row.group != Group::Quorate).collect();
+    let ours: Vec<&Row> = table::flags().filter(|row| ![Group::Quorate, Group::Former].contains(&row.group)).collect();
     let names: BTreeSet<&str> = ours.iter().map(|row| row.name).collect();
     assert_eq!(names, known.keys().copied().collect());
     for row in ours {
@@ -89,7 +89,7 @@ fn the_table_is_that_of_etcd() {
 }
 
 /// A value that is not the default, as text for a flag and as JSON for a file.
-fn sample(row: &Row) -> (String, String) {
+pub(super) fn sample(row: &Row) -> (String, String) {
     let both = |text: &str| (text.to_string(), text.to_string());
     let quoted = |text: &str| (text.to_string(), format!("\"{text}\""));
     match row.kind {

@@ -72,6 +72,20 @@ impl Kind {
         }
     }
 
+    /// Explains why `text` is invalid, for the types whose error in Go is only `parse error`.
+    pub fn cause(self, text: &str) -> Option<String> {
+        Some(match self {
+            Kind::Bool => "expected true or false".to_owned(),
+            Kind::Int | Kind::Int64 => format!("expected a whole number of at most {}", i64::MAX),
+            Kind::Uint | Kind::Uint64 => format!("expected a whole number from 0 to {}", u64::MAX),
+            Kind::Duration => {
+                let error = parse_duration(text).err()?;
+                format!("{}; expected a number with a unit, such as 30s, 5m or 24h", error.trim_start_matches("time: "))
+            }
+            _ => return None,
+        })
+    }
+
     /// Parses `text` and stores the result in `value`. The error is only the reason, in Go's wording (such as
     /// `parse error`); the caller adds the flag's name. On error `value` is unchanged, except that a `ChoiceList` keeps
     /// the choices that precede the invalid one.

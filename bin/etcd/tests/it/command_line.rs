@@ -309,7 +309,12 @@ fn start_and_stop_log_lines_match_etcd() {
 /// If the process is not permitted to lock memory, startup fails, as in etcd.
 #[test]
 fn memory_is_locked_or_startup_fails() {
-    let mut call = Invocation::new("mlock", &format!("{} --memory-mlock", flags("a", free_ports(), "")));
+    lock_memory("--memory-mlock");
+    lock_memory("--experimental-memory-mlock");
+}
+
+fn lock_memory(flag: &str) {
+    let mut call = Invocation::new("mlock", &format!("{} {flag}", flags("a", free_ports(), "")));
     let mut member = call.start();
     let last = member.log.by_ref().map(|text| line(&text.expect("text")).1).find(|message| {
         ["ready to serve client requests", "failed to open database"].contains(&message.as_str())

@@ -86,7 +86,7 @@ fn the_last_requests_are_shown_while_debugging() {
 }
 
 /// Starts an OTLP collector that runs until the test ends.
-fn collector(port: u16) -> Receiver<ExportRequest> {
+pub fn collector(port: u16) -> Receiver<ExportRequest> {
     let export = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
     let limits = rpc::Limits {
         message_bytes_max: 4 << 20,
@@ -128,7 +128,7 @@ fn collector(port: u16) -> Receiver<ExportRequest> {
     spans
 }
 
-fn text<'a>(attributes: &'a [KeyValue], key: &str) -> &'a str {
+pub fn text<'a>(attributes: &'a [KeyValue], key: &str) -> &'a str {
     let found = attributes.iter().find(|attribute| attribute.key == key).and_then(|a| a.value.as_ref());
     match found.and_then(|value| value.value.as_ref()) {
         Some(Value::Text(text)) => text,

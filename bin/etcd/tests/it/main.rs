@@ -9,6 +9,7 @@ mod descriptors;
 mod diagnostics;
 mod directories;
 mod extremes;
+mod former_flags;
 mod host;
 mod metrics;
 mod node;

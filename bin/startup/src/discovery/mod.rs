@@ -33,6 +33,12 @@ pub fn prepare(config: &mut Config) -> Result<(), String> {
     }
     match &config.cluster.discovery {
         Discovery::Nothing => {}
+        Discovery::V2 if initialized => {}
+        Discovery::V2 => {
+            return Err("--discovery asks for v2 discovery, which etcd 3.7 removed; use --initial-cluster, or \
+                        --discovery-endpoints and --discovery-token"
+                .to_owned());
+        }
         Discovery::Service(service) if initialized => log::warn!(
             "discovery-token" = service.token, "discovery-endpoints":serde = service.endpoints;
             "discovery token is ignored since cluster already initialized; valid logs are found"

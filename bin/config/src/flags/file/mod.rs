@@ -9,7 +9,7 @@ mod yaml;
 
 use super::{
     Flags,
-    table::{self, Row},
+    table::{self, Group, Row},
     value::{Kind, Value},
 };
 use crate::Invalid;
@@ -92,7 +92,7 @@ pub fn parse(text: &str) -> Result<Flags, Invalid> {
 
 /// Applies the rules for defaults that are specific to the configuration file.
 fn complete(flags: &mut Flags) {
-    let discovery = !flags.text("discovery-srv").is_empty() || !flags.texts("discovery-endpoints").is_empty();
+    let discovery = !flags.text("discovery").is_empty() || !flags.text("discovery-srv").is_empty() || !flags.texts("discovery-endpoints").is_empty();
     let auto = flags.text("initial-cluster-state") == "auto";
     if (discovery || auto) && flags.text("initial-cluster") == table::find("initial-cluster").default {
         flags.clear("initial-cluster");
@@ -163,12 +163,36 @@ impl Reader {
             }
             return Ok(());
         }
-        let value = typed(row.kind, json).map_err(|(found, wanted)| mismatch(path, &found, wanted))?;
+        if let Some(value) = former_type(row, json) {
+            self.flags.put(row, value);
+            return Ok(());
+        }
+        let value = typed(row.kind, json).map_err(|(found, wanted)| match row.kind {
+            Kind::Duration if row.is_own() => {
+                format!("{path} must be a whole number of nanoseconds, such as 300000000000 for 5m (found {found})")
+            }
+            _ => mismatch(path, &found, wanted),
+        })?;
         match value {
             Some(value) => self.flags.put(row, value),
+            // An empty key must not override its successor's default.
+            None if row.group == Group::Former => {}
             None => drop(self.flags.given.insert(row.name)),
         }
         Ok(())
+    }
+}
+
+/// Converts a value that has another type than its flag, and is valid because of an earlier release.
+fn former_type(row: &Row, json: &Json) -> Option<Value> {
+    match json {
+        // In etcd 3.5.14, `allowed-cn` and `allowed-hostname` were single names.
+        Json::String(name) if row.name.contains("-cert-allowed-") => {
+            Some(Value::Texts(Some(name.clone()).filter(|name| !name.is_empty()).into_iter().collect()))
+        }
+        // YAML reads `on` and `off` without quotes as booleans.
+        Json::Bool(on) if row.name == "proxy" => Some(Value::Text(if *on { "on" } else { "off" }.to_owned())),
+        _ => None,
     }
 }
 

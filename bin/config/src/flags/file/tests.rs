@@ -111,3 +111,8 @@ fn a_byte_order_mark_tells_the_encoding() {
         assert!(decode(&bytes[..5]).is_err());
     }
 }
+
+#[test]
+fn a_duration_of_our_own_names_its_unit() {
+    assert!(error("quorate-reclaim: 5m").to_string().contains("quorate-reclaim must be a whole number of nanoseconds"));
+}

@@ -109,7 +109,7 @@ pub const ROWS: &[Row] = &[
         Kind::Choice(FALLBACKS),
         "exit",
         Clustering,
-        "Action if discovery fails; only exit is supported.",
+        "Action if discovery fails; proxy is taken for exit.",
     )
     .no_yaml(),
     row("discovery-srv", Kind::Text, "", Clustering, "DNS domain whose SRV records name the members."),

@@ -1,8 +1,9 @@
-//! The flag table: one row for each flag of etcd 3.7.4, each `quorate-…` flag and each file-only setting. It is the
-//! single source of types, defaults, help texts, variable names and file keys.
+//! The flag table: one row for each flag of etcd 3.7.4, each `quorate-…` flag, each file-only setting and each flag
+//! of an earlier release. It is the single source of types, defaults, help texts, variable names and file keys.
 
 mod clustering;
 mod file_only;
+pub(super) mod former;
 mod member;
 mod observing;
 mod running;
@@ -28,6 +29,8 @@ pub enum Group {
     Hidden,
     /// Settings that exist only in the configuration file.
     FileOnly,
+    /// Flags of etcd 3.4 to 3.6 that 3.7 lacks.
+    Former,
 }
 
 impl Group {
@@ -56,7 +59,7 @@ impl Group {
             Group::Features => "Features",
             Group::Unsafe => "Unsafe feature",
             Group::Quorate => "Quorate",
-            Group::Hidden | Group::FileOnly => "",
+            Group::Hidden | Group::FileOnly | Group::Former => "",
         }
     }
 }
@@ -93,6 +96,11 @@ impl Row {
         self
     }
 
+    /// True for a flag that etcd never had, whose errors need not have Go's wording.
+    pub(super) fn is_own(&self) -> bool {
+        self.name.starts_with("quorate-")
+    }
+
     /// The environment variable that sets the flag.
     pub fn variable(&self) -> String {
         variable_of(self.name)
@@ -118,7 +126,7 @@ pub fn variable_of(flag: &str) -> String {
 pub fn rows() -> impl Iterator<Item = &'static Row> {
     let groups =
         [member::ROWS, clustering::ROWS, security::ROWS, observing::ROWS, running::ROWS, file_only::ROWS];
-    groups.into_iter().flatten()
+    groups.into_iter().flatten().chain(former::FLAGS.iter().map(|former| &former.row))
 }
 
 /// The rows that can be set on the command line and in the environment.
@@ -150,7 +158,7 @@ mod tests {
         let mut seen: Vec<Group> = rows().map(|row| row.group).collect();
         seen.dedup();
         let mut expected = Group::LISTED.to_vec();
-        expected.extend([Group::Hidden, Group::FileOnly]);
+        expected.extend([Group::Hidden, Group::FileOnly, Group::Former]);
         assert_eq!(seen, expected);
     }
 
