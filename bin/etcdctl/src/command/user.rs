@@ -1,7 +1,5 @@
 //! `user` and its sub-commands. None is bounded by the command timeout.
 
-use std::io::BufRead;
-
 use client::{CallOptions, method};
 use proto::authpb::UserAddOptions;
 use proto::etcdserverpb as pb;
@@ -116,10 +114,10 @@ fn two_arguments(run: &Invocation, error: &str) -> Result<(String, String), Fail
     }
 }
 
-/// Prompts twice for a password, or with `--interactive=false` reads the first word of standard input.
+/// Prompts twice for a password, or with `--interactive=false` reads one line of standard input.
 fn new_password(run: &Invocation, user: &str) -> Result<String, Failure> {
     if !run.flags.bool("interactive") {
-        return Ok(word_of_stdin());
+        return prompt::password_line().map_err(|error| bad_args(format!("failed to read password: {error}")));
     }
     let ask = |question: String| {
         prompt::password(&question).map_err(|error| bad_args(format!("failed to ask password: {error}")))
@@ -133,44 +131,4 @@ fn new_password(run: &Invocation, user: &str) -> Result<String, Failure> {
         return Err(bad_args("given passwords are different"));
     }
     Ok(first)
-}
-
-fn word_of_stdin() -> String {
-    first_word(std::io::stdin().lock())
-}
-
-/// Returns the first word of the first line, or an empty string. Reading stops at the end of that line, so that a user
-/// at a terminal need not type EOF.
-fn first_word(input: impl BufRead) -> String {
-    let mut line = String::new();
-    // As in Go, a read error results in an empty password.
-    let _unreadable = input.take(PASSWORD_BYTES_MAX).read_line(&mut line);
-    line.split_whitespace().next().unwrap_or("").to_owned()
-}
-
-/// The maximum number of bytes read from standard input for a password.
-const PASSWORD_BYTES_MAX: u64 = 4096;
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use std::io::Read;
-
-    /// Simulates a terminal, and panics where a real read would block.
-    struct Terminal<'a>(&'a [u8]);
-
-    impl Read for Terminal<'_> {
-        fn read(&mut self, out: &mut [u8]) -> std::io::Result<usize> {
-            assert!(!self.0.is_empty(), "nothing more is typed");
-            self.0.read(out)
-        }
-    }
-
-    #[test]
-    fn a_password_ends_with_its_line() {
-        for (typed, word) in [("secret\n", "secret"), ("  secret word\n", "secret"), ("\n", "")] {
-            assert_eq!(first_word(std::io::BufReader::new(Terminal(typed.as_bytes()))), word);
-        }
-        assert_eq!(first_word(&b"unfinished"[..]), "unfinished");
-    }
 }
