@@ -1,4 +1,4 @@
-//! Renders `/metrics` on its own thread, because thousands of series take milliseconds, too long for the main loop.
+//! Renders and compresses `/metrics` on its own thread, because thousands of series take milliseconds, too long for the main loop.
 //!
 //! The thread also checks certificate expiry, which reads files.
 
@@ -11,7 +11,8 @@ use crate::{
     metrics::Metrics,
     web::http::{self, Headers},
 };
-use call::{CallId, http::with_headers};
+use call::{CallId, HttpRequest, HttpResponse, http::with_headers};
+use link::http1::gzip;
 use std::{
     io,
     sync::{
@@ -27,8 +28,15 @@ use tls::ExpiryMonitor;
 const CERTIFICATE_INTERVAL: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
+struct Scrape {
+    call: CallId,
+    headers: Headers,
+    accepts_gzip: bool,
+}
+
+#[derive(Debug)]
 pub struct Scraper {
-    requested: mpsc::Sender<(CallId, Headers)>,
+    requested: mpsc::Sender<Scrape>,
 }
 
 impl Scraper {
@@ -57,9 +65,10 @@ impl Scraper {
                     let requested: Vec<_> = std::iter::once(first).chain(queue.try_iter()).collect();
                     let text = http::scrape(&metrics);
                     metrics.scrapes.with(["200"]).add(requested.len() as u64 - 1);
-                    for (call, headers) in requested {
-                        to_main
-                            .send(Done::HttpResponse { call, response: with_headers(text.clone(), headers) });
+                    let mut packed = None;
+                    for Scrape { call, headers, accepts_gzip } in requested {
+                        let page = if accepts_gzip { &*packed.get_or_insert_with(|| compressed(&text)) } else { &text };
+                        to_main.send(Done::HttpResponse { call, response: with_headers(page.clone(), headers) });
                     }
                 }
             })
@@ -68,8 +77,15 @@ impl Scraper {
     }
 
     /// Queues a scrape. The response, with `headers` added, reaches the main loop as [`Done::HttpResponse`].
-    pub fn scrape(&self, call: CallId, headers: Headers) {
+    pub fn scrape(&self, call: CallId, headers: Headers, request: &HttpRequest) {
+        let encodings = request.headers.iter().filter(|(name, _)| name.eq_ignore_ascii_case("accept-encoding"));
+        let accepts_gzip = gzip::is_accepted(encodings.map(|(_, value)| &value[..]));
         // The result is ignored: the thread receives requests until this sender is dropped.
-        let _ = self.requested.send((call, headers));
+        let _ = self.requested.send(Scrape { call, headers, accepts_gzip });
     }
+}
+
+fn compressed(page: &HttpResponse) -> HttpResponse {
+    let packed = HttpResponse { body: gzip::compress(&page.body).into(), ..page.clone() };
+    with_headers(packed, vec![("Content-Encoding", "gzip".to_owned())])
 }

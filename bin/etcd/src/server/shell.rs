@@ -226,7 +226,7 @@ impl Driver for Shell {
         for (call, origin, request) in clients.http.drain(..) {
             let later = clients.web.request((call, &origin), &request, config, metrics, server);
             match (later, &mut clients.traces) {
-                (Some((Deferred::Scrape, headers)), _) => workers.scraper.scrape(call, headers),
+                (Some((Deferred::Scrape, headers)), _) => workers.scraper.scrape(call, headers, &request),
                 (Some((Deferred::Profile(wanted), headers)), _) => {
                     workers.profiler.begin(call, wanted, headers)
                 }

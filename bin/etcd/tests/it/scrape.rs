@@ -200,3 +200,33 @@ fn slow_requests_say_where_their_time_went() {
     assert!(put["request"].as_str().expect("text").ends_with("put:<key:\"k0\" value_size:5 >"), "{put}");
     assert_eq!(put["entries-applied"], 1);
 }
+
+#[test]
+fn metrics_are_compressed_on_request_by_members_and_proxies() {
+    let [client, peer, metrics, proxy, proxy_metrics] = free_ports();
+    let line = format!("{} --listen-metrics-urls {}", flags("a", [client, peer], ""), url(metrics));
+    let mut call = Invocation::new("gzip", &line);
+    let mut member = call.start();
+    member.until("ready to serve client requests");
+    let line = format!(
+        "grpc-proxy start --endpoints 127.0.0.1:{client} --listen-addr 127.0.0.1:{proxy} \
+         --advertise-client-url 127.0.0.1:{proxy} --metrics-addr {}",
+        url(proxy_metrics)
+    );
+    let mut call = Invocation::new("gzip-proxy", &line);
+    let mut running = call.start();
+    running.until("started gRPC proxy");
+    let pages = [client, metrics, proxy, proxy_metrics].map(|port| (port, "/metrics"));
+    for (port, path) in pages.into_iter().chain([(proxy, "/proxy/metrics")]) {
+        let ask = |coding: &str| send(port, &format!("GET {path}\r\nAccept-Encoding: {coding}\r\n"), "");
+        let plain = response(ask("gzip;q=0"));
+        assert!(plain.contains("\n# TYPE ") && !plain.to_lowercase().contains("content-encoding"), "{plain}");
+
+        let mut packed = Vec::new();
+        ask("gzip").read_to_end(&mut packed).expect("it answers");
+        let end = packed.windows(4).position(|four| four == b"\r\n\r\n").expect("headers end") + 4;
+        let head = String::from_utf8_lossy(&packed[..end]).to_lowercase();
+        assert!(head.contains("\r\ncontent-encoding: gzip\r\n"), "{head}");
+        assert!(response(flate2::read::GzDecoder::new(&packed[end..])).contains("\n# TYPE "));
+    }
+}

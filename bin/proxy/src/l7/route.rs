@@ -26,7 +26,7 @@ pub struct Services {
 impl Services {
     pub async fn handle(self: Arc<Self>, request: Request) -> Response {
         if request.version() != Version::HTTP_2 {
-            return self.web.handle(request.method(), request.uri().path()).await;
+            return self.web.handle(request.method(), request.uri().path(), request.headers()).await;
         }
         let content_type = request.headers().get(CONTENT_TYPE);
         let content_type = content_type.and_then(|value| value.to_str().ok()).unwrap_or_default();

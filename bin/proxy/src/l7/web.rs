@@ -9,11 +9,15 @@ use crate::{
     },
 };
 use client::{CallOptions, Client, method, watch::Watcher};
-use http::{Method, StatusCode, header::ALLOW};
+use http::{
+    HeaderMap, HeaderValue, Method, StatusCode,
+    header::{ACCEPT_ENCODING, ALLOW, CONTENT_ENCODING},
+};
+use link::http1::gzip;
 use proto::etcdserverpb::{RangeRequest, WatchCreateRequest};
 use serde_json::Value;
 use std::{sync::Arc, time::Duration};
-use tokio::time::timeout;
+use tokio::{task::spawn_blocking, time::timeout};
 
 const PERMISSION_DENIED: &str = "etcdserver: permission denied";
 const METRICS_TYPE: &str = "text/plain; version=0.0.4";
@@ -35,7 +39,7 @@ pub struct Web {
 }
 
 impl Web {
-    pub async fn handle(&self, method: &Method, path: &str) -> Response {
+    pub async fn handle(&self, method: &Method, path: &str, headers: &HeaderMap) -> Response {
         match path {
             "/health" => health(method, self.members_health()).await,
             "/proxy/health" => health(method, self.own_health()).await,
@@ -46,10 +50,10 @@ impl Web {
             )
             .await
             {
-                Ok(metrics) => respond(StatusCode::OK, METRICS_TYPE, metrics),
+                Ok(metrics) => metrics_page(METRICS_TYPE, metrics, headers).await,
                 Err(_) => error(StatusCode::INTERNAL_SERVER_ERROR, "Internal server error"),
             },
-            "/proxy/metrics" => respond(StatusCode::OK, OWN_METRICS_TYPE, metrics::text()),
+            "/proxy/metrics" => metrics_page(OWN_METRICS_TYPE, metrics::text(), headers).await,
             _ => error(StatusCode::NOT_FOUND, "404 page not found"),
         }
     }
@@ -70,6 +74,19 @@ impl Web {
     }
 }
 
+/// Responds with a page of metrics, compressed if the request's `headers` allow it.
+async fn metrics_page(content_type: &'static str, text: String, headers: &HeaderMap) -> Response {
+    if !gzip::is_accepted(headers.get_all(ACCEPT_ENCODING).iter().map(HeaderValue::as_bytes)) {
+        return respond(StatusCode::OK, content_type, text);
+    }
+    let Ok(packed) = spawn_blocking(move || gzip::compress(text.as_bytes())).await else {
+        return error(StatusCode::INTERNAL_SERVER_ERROR, "Internal server error");
+    };
+    let mut response = respond(StatusCode::OK, content_type, packed);
+    response.headers_mut().insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
+    response
+}
+
 /// Checks that a read gets a response. `permission denied` counts as healthy.
 async fn get(client: &Client) -> Result<(), String> {
     let request = RangeRequest { key: "a".into(), ..RangeRequest::default() };
@@ -83,7 +100,7 @@ async fn health(method: &Method, check: impl Future<Output = Result<(), String>>
     if method != Method::GET {
         log::warn!("status-code" = 405; "/health error");
         let mut response = error(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed");
-        response.headers_mut().insert(ALLOW, http::HeaderValue::from_static("GET"));
+        response.headers_mut().insert(ALLOW, HeaderValue::from_static("GET"));
         return response;
     }
     match check.await {

@@ -1,6 +1,7 @@
 //! Parses and serializes HTTP/1.1 requests and responses, without I/O. The caller limits body sizes and time.
 
 mod body;
+pub mod gzip;
 mod head;
 
 pub use body::{Body, Framing};
