@@ -1,14 +1,21 @@
-//! A thread that exports spans by OTLP, one batch at a time. A failed batch is logged and not retried.
+//! A thread that exports spans by OTLP, one batch at a time.
+//!
+//! A batch whose connection fails is sent once more on a new one, because a collector may close an idle connection just
+//! as the batch leaves. Any other failed batch is logged and dropped.
 
 pub mod messages;
 
 use http::uri::PathAndQuery;
 use messages::{ExportRequest, ExportResponse, KeyValue, Resource, ResourceSpans, ScopeSpans};
 use std::{
+    error::Error,
     io,
-    sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel},
     thread::{self, JoinHandle},
     time::Duration,
+};
+use tokio::{
+    sync::mpsc::{Receiver, Sender, channel, error::TrySendError},
+    time::timeout,
 };
 use tonic::{
     Status,
@@ -18,30 +25,28 @@ use tonic::{
 use tonic_prost::ProstCodec;
 
 const EXPORT: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
-/// Timeout for connecting, and for sending one batch.
+/// Timeout for one batch, including its connections and both attempts.
 const EXPORT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The export thread. One batch can be queued while another is in flight.
 #[derive(Debug)]
 pub struct Collector {
-    batches: SyncSender<Vec<ScopeSpans>>,
+    batches: Sender<Vec<ScopeSpans>>,
     thread: JoinHandle<()>,
 }
 
 impl Collector {
     /// Starts the thread. It connects when it has the first batch.
     pub fn start(address: &str, service_name: &str, instance_id: &str) -> io::Result<Collector> {
-        let (batches, queue) = sync_channel(1);
+        let (batches, queue) = channel(1);
         let mut attributes = vec![KeyValue::new("service.name", service_name)];
         if !instance_id.is_empty() {
             attributes.push(KeyValue::new("service.instance.id", instance_id));
         }
         let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(io::Error::other)?;
-        let endpoint = endpoint.connect_timeout(EXPORT_TIMEOUT).timeout(EXPORT_TIMEOUT);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let thread = thread::Builder::new().name("collector".into()).spawn(move || {
-            runtime
-                .block_on(async { export(endpoint.connect_lazy(), Resource { attributes }, &queue).await });
+            runtime.block_on(export(&endpoint, Resource { attributes }, queue));
         })?;
         Ok(Collector { batches, thread })
     }
@@ -50,27 +55,43 @@ impl Collector {
     pub fn offer(&self, batch: Vec<ScopeSpans>) -> Option<Vec<ScopeSpans>> {
         match self.batches.try_send(batch) {
             Err(TrySendError::Full(batch)) => Some(batch),
-            Ok(()) | Err(TrySendError::Disconnected(_)) => None,
+            Ok(()) | Err(TrySendError::Closed(_)) => None,
         }
     }
 
     /// Sends the remaining batches and joins the thread.
     pub fn finish(self, last: impl Iterator<Item = Vec<ScopeSpans>>) {
         for batch in last.filter(|batch| !batch.is_empty()) {
-            let _ = self.batches.send(batch);
+            let _ = self.batches.blocking_send(batch);
         }
         drop(self.batches);
         let _ = self.thread.join();
     }
 }
 
-/// Exports batches until their sender is dropped. Blocking on the channel is harmless here, because this thread has its
-/// own async runtime.
-async fn export(channel: Channel, resource: Resource, batches: &Receiver<Vec<ScopeSpans>>) {
-    let mut collector = Grpc::new(channel);
-    while let Ok(scope_spans) = batches.recv() {
+/// Exports batches until their sender is dropped. Waiting for a batch must not block the runtime, which meanwhile
+/// answers the collector's pings and notices a closed connection.
+async fn export(endpoint: &Endpoint, resource: Resource, mut batches: Receiver<Vec<ScopeSpans>>) {
+    let connect = || Grpc::new(endpoint.connect_lazy());
+    let mut collector = connect();
+    while let Some(scope_spans) = batches.recv().await {
         let resource_spans = vec![ResourceSpans { resource: Some(resource.clone()), scope_spans }];
-        match send(&mut collector, ExportRequest { resource_spans }).await {
+        let request = ExportRequest { resource_spans };
+        let attempts = async {
+            match send(&mut collector, request.clone()).await {
+                // A status that the collector sent has no source.
+                Err(status) if status.source().is_some() => {
+                    collector = connect();
+                    send(&mut collector, request).await
+                }
+                outcome => outcome,
+            }
+        };
+        let outcome = timeout(EXPORT_TIMEOUT, attempts).await.unwrap_or_else(|_| {
+            collector = connect();
+            Err(Status::deadline_exceeded("the collector did not respond in time"))
+        });
+        match outcome {
             Ok(ExportResponse { partial_success: Some(part) }) if part.rejected_spans > 0 => {
                 let (rejected, reason) = (part.rejected_spans, part.error_message);
                 log::warn!(rejected, reason; "traces export: the collector has rejected spans");
@@ -82,7 +103,7 @@ async fn export(channel: Channel, resource: Resource, batches: &Receiver<Vec<Sco
 }
 
 async fn send(collector: &mut Grpc<Channel>, request: ExportRequest) -> Result<ExportResponse, Status> {
-    collector.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
+    collector.ready().await.map_err(|error| Status::from_error(error.into()))?;
     let codec = ProstCodec::<ExportRequest, ExportResponse>::default();
     let path = PathAndQuery::from_static(EXPORT);
     Ok(collector.unary(tonic::Request::new(request), path, codec).await?.into_inner())

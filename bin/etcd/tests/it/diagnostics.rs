@@ -7,7 +7,8 @@ use otlp::messages::{ExportRequest, KeyValue, ScopeSpans, Span, Value};
 use prost::Message;
 use proto::etcdserverpb::PutRequest;
 use std::{
-    io::Read,
+    io::{self, Read},
+    net::{Shutdown, TcpListener, TcpStream},
     sync::mpsc::{self, Receiver},
     thread,
     time::Duration,
@@ -172,4 +173,44 @@ fn spans_reach_the_collector() {
     let refused =
         calls.iter().filter(|call| text(&call.attributes, "rpc.response.status_code") == "NOT_FOUND");
     assert_eq!(refused.count(), 1);
+}
+
+/// Forwards connections to `port`, except the first, which it closes after the first byte. Returns its own port, and the
+/// forwarded connections.
+fn relay(port: u16) -> (u16, Receiver<TcpStream>) {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let own = listener.local_addr().expect("an address").port();
+    let (sender, connections) = mpsc::channel();
+    thread::spawn(move || {
+        let mut incoming = listener.incoming().map(|near| near.expect("a connection"));
+        incoming.next().expect("it listens").read_exact(&mut [0]).expect("a request");
+        for near in incoming {
+            let far = TcpStream::connect(("127.0.0.1", port)).expect("it listens");
+            let copy = |socket: &TcpStream| socket.try_clone().expect("a descriptor");
+            _ = sender.send(copy(&near));
+            for (mut from, mut to) in [(copy(&near), copy(&far)), (far, near)] {
+                thread::spawn(move || {
+                    _ = io::copy(&mut from, &mut to);
+                    to.shutdown(Shutdown::Both)
+                });
+            }
+        }
+    });
+    (own, connections)
+}
+
+#[test]
+fn spans_survive_closed_connections() {
+    let [port] = free_ports();
+    let exported = collector(port);
+    let (port, connections) = relay(port);
+    let exporter = otlp::Collector::start(&format!("127.0.0.1:{port}"), "etcd", "").expect("a thread");
+    for name in ["a", "b", "c"] {
+        let spans = vec![Span { name: name.into(), ..Span::default() }];
+        assert!(exporter.offer(vec![ScopeSpans { spans, ..ScopeSpans::default() }]).is_none());
+        // The previous batch arrives twice if its response was cut off.
+        let next = || exported.recv_timeout(Duration::from_secs(120)).expect("the batch arrives");
+        while next().resource_spans[0].scope_spans[0].spans[0].name != name {}
+        connections.try_iter().for_each(|connection| _ = connection.shutdown(Shutdown::Both));
+    }
 }
