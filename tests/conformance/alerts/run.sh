@@ -1,5 +1,6 @@
 #!/bin/bash
 # Tests docs/monitoring/alerts.yaml with Prometheus' promtool. Every rule must be tested both firing and not firing.
+# It also evaluates some queries of the dashboard.
 # If promtool is missing, Debian's package is unpacked into DIRECTORY: installing it would start a Prometheus server.
 #
 #   run.sh DIRECTORY
@@ -25,4 +26,6 @@ for alert in "${alerts[@]}"; do
 done
 promtool check rules "$rules"
 promtool test rules "$here/tests.yaml"
+python3 "$here/dashboard.py" >dashboard.yaml
+promtool test rules dashboard.yaml
 echo "${#alerts[@]} rules tested, firing and not firing"
