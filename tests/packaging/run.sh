@@ -79,7 +79,7 @@ the_image_runs() {
         eventually podman exec $name etcdctl put name $name
         is "$(podman exec $name etcdctl get --print-value-only name)" $name "what $name has stored"
     done
-    is "$(podman exec bare etcdutl version | head -n 1)" "etcdutl version: 3.7.4" "what etcdutl says it is"
+    is "$(podman exec bare etcdutl version | head -n 1)" "etcdutl version: 3.7.5" "what etcdutl says it is"
     podman stop --time 60 bare called waiting
     for name in bare called; do
         is "$(podman inspect --format '{{.State.ExitCode}}' $name)" 0 "the exit code of $name"

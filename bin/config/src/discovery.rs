@@ -48,7 +48,9 @@ impl Discovery {
             return Discovery::Service(Box::new(Service::new(flags)));
         }
         match domain {
-            "" if !flags.text("discovery").is_empty() && flags.text("initial-cluster").is_empty() => Discovery::V2,
+            "" if !flags.text("discovery").is_empty() && flags.text("initial-cluster").is_empty() => {
+                Discovery::V2
+            }
             "" => Discovery::Nothing,
             domain => Discovery::Records {
                 domain: domain.to_owned(),

@@ -204,7 +204,7 @@ mod tests {
         let fields = fields(&config, Some(&initial)).expect("valid");
         let text = zap::fields_text(&fields);
         let (own, rest) = text.split_once("\"member-initialized\"").expect("the member follows the process");
-        assert!(own.starts_with("{\"etcd-version\":\"3.7.4\",\"git-sha\":\""), "{own}");
+        assert!(own.starts_with("{\"etcd-version\":\"3.7.5\",\"git-sha\":\""), "{own}");
         assert_eq!(format!("\"member-initialized\"{rest}"), ORACLE);
     }
 }

@@ -169,14 +169,14 @@ fn a_compaction_batch_without_a_size_has_the_default() {
 #[test]
 fn a_member_may_report_an_older_release() {
     for (line, release) in [
-        ("", "3.7.4"),
-        ("--quorate-cluster-version-max 3.7", "3.7.4"),
+        ("", "3.7.5"),
+        ("--quorate-cluster-version-max 3.7", "3.7.5"),
         ("--quorate-cluster-version-max=3.6", "3.6.0"),
         ("--quorate-cluster-version-max 3.4", "3.4.0"),
     ] {
         assert_eq!(config(line).cluster.release.to_string(), release, "{line}");
     }
-    for bad in ["3.3", "3.8", "3.7.4", "three"] {
+    for bad in ["3.3", "3.8", "3.7.5", "three"] {
         assert_eq!(
             error(&format!("--quorate-cluster-version-max {bad}")),
             format!("--quorate-cluster-version-max must be one of: 3.4, 3.5, 3.6, 3.7 (set to \"{bad}\")")

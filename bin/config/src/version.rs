@@ -1,7 +1,7 @@
 //! The etcd version that this program reports, and Quorate's own version.
 
 /// The etcd release whose behaviour, protocols and file formats this program implements.
-pub const ETCD: &str = "3.7.4";
+pub const ETCD: &str = "3.7.5";
 /// The cluster version of the release [`ETCD`].
 pub const CLUSTER: &str = "3.7.0";
 /// The lowest supported cluster version.
@@ -57,6 +57,6 @@ mod tests {
         let report = super::report();
         let keys: Vec<&str> = report.lines().filter_map(|line| line.split(':').next()).collect();
         assert_eq!(keys, ["etcd Version", "Git SHA", "Go Version", "Go OS/Arch"]);
-        assert!(report.starts_with("etcd Version: 3.7.4\n"));
+        assert!(report.starts_with("etcd Version: 3.7.5\n"));
     }
 }

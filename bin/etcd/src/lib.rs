@@ -1,7 +1,7 @@
 //! The `etcd` program: HTTP endpoints, metrics, traces, profiles and the production driver of a member. Start
 //! reading at [`run`].
 //!
-//! Replicated state and all decisions about it are in `core`. Messages, their order and exit codes match etcd 3.7.4: 0
+//! Replicated state and all decisions about it are in `core`. Messages, their order and exit codes match etcd 3.7.5: 0
 //! for success, otherwise [`EXIT_FAILURE`] or [`EXIT_USAGE`].
 
 mod auto;

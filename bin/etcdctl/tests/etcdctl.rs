@@ -64,7 +64,7 @@ fn log_lines() {
 #[test]
 fn the_version() {
     let outcome = run(&["version"], &[], "");
-    assert_eq!(outcome.out, "etcdctl version: 3.7.4\nAPI version: 3.7\n");
+    assert_eq!(outcome.out, "etcdctl version: 3.7.5\nAPI version: 3.7\n");
     assert_eq!((outcome.err.as_str(), outcome.code), ("", Some(0)));
 }
 

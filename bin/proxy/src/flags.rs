@@ -312,7 +312,8 @@ mod tests {
     fn the_flags_of_earlier_releases_are_all_there() {
         for (command, flags) in [("gateway\t", &GATEWAY[..]), ("grpc-proxy\t", &GRPC_PROXY[..])] {
             let lines = include_str!("../../../contract/flags-earlier.tsv").lines();
-            let earlier: Vec<_> = lines.filter_map(|line| line.strip_prefix(command)?.split('\t').next()).collect();
+            let earlier: Vec<_> =
+                lines.filter_map(|line| line.strip_prefix(command)?.split('\t').next()).collect();
             assert!(!earlier.is_empty());
             for name in earlier {
                 assert!(flags.iter().any(|flag| flag.name == name), "{command}--{name}");

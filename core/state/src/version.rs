@@ -8,7 +8,7 @@ use proto::{Message, etcdserverpb as pb, raftpb};
 use std::fmt;
 
 /// The etcd release that this server implements.
-pub const SERVER: Version = Version { major: 3, minor: 7, patch: 4 };
+pub const SERVER: Version = Version { major: 3, minor: 7, patch: 5 };
 /// Proposed as the cluster version while members' versions are unknown.
 pub const UNDECIDED: Version = Version::new(3, 0);
 pub const V3_4: Version = Version::new(3, 4);
@@ -149,7 +149,7 @@ mod tests {
 
     #[test]
     fn parsing() {
-        assert_eq!(Version::parse("3.7.4"), Ok(SERVER));
+        assert_eq!(Version::parse("3.7.5"), Ok(SERVER));
         assert_eq!(Version::parse("3.8.0-alpha.0+git"), Ok(Version::new(3, 8)));
         assert_eq!(Version::parse_target("3.6"), Ok(V3_6));
         assert_eq!(Version::parse_target("3.6.9"), Ok(V3_6));
@@ -157,7 +157,7 @@ mod tests {
             assert!(Version::parse(bad).is_err(), "{bad:?}");
         }
         assert!(Version::parse_target("3").is_err());
-        assert_eq!((SERVER.to_string(), SERVER.short()), ("3.7.4".to_owned(), "3.7".to_owned()));
+        assert_eq!((SERVER.to_string(), SERVER.short()), ("3.7.5".to_owned(), "3.7".to_owned()));
     }
 
     #[test]

@@ -63,6 +63,8 @@ fn generate(directory: &Path, pair: &KeyPairFiles, hosts: &[String], years: u64)
 
     let refused = |error: rcgen::Error| format!("cannot generate x509 certificate: {error}");
     let key = KeyPair::generate_for(&PKCS_ECDSA_P521_SHA512).map_err(refused)?;
+    // The URL of a Unix socket may have no host, and an empty name makes a certificate invalid.
+    let hosts: Vec<String> = hosts.iter().filter(|host| !host.is_empty()).cloned().collect();
     let mut params = CertificateParams::new(hosts).map_err(refused)?;
     (params.not_before, params.not_after) = (now, end);
     params.distinguished_name = DistinguishedName::new();

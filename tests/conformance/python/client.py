@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Tests a fresh single member with the Python client `etcd3`: client.py HOST:PORT.
 
-The expected responses are those of Go etcd 3.7.4. The first wrong response ends the test with a traceback and exit code
+The expected responses are those of Go etcd 3.7.5. The first wrong response ends the test with a traceback and exit code
 1.
 """
 
@@ -168,7 +168,7 @@ def maintenance(client):
     [member] = client.members
     equal((len(member.peer_urls), len(member.client_urls)), (1, 1))
     status = client.status()
-    equal((status.version, status.leader.id), ("3.7.4", member.id))
+    equal((status.version, status.leader.id), ("3.7.5", member.id))
     equal((status.db_size > 0, status.raft_index > 1, status.raft_term > 1), (True, True, True))
     equal(client.hash() != 0, True)
     equal(list(client.list_alarms()), [])

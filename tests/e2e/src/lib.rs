@@ -1,4 +1,4 @@
-//! Runs scripts of gRPC requests against a server binary, and compares the responses with those of Go etcd 3.7.4.
+//! Runs scripts of gRPC requests against a server binary, and compares the responses with those of Go etcd 3.7.5.
 //!
 //! A script (`scripts/*.txt`) is a list of steps: a request, a line of dashes, and the response in protobuf text
 //! format. Values that vary between servers (IDs, terms, sizes) are masked. `cargo run -p e2e -- --server ETCD`

@@ -26,9 +26,13 @@ pub(crate) fn translate(flags: &mut Flags) -> Result<Vec<String>, String> {
         }
     }
     // With a retention, etcd 3.5 took an empty mode and then never compacted. That mistake stays an error.
-    if flags.text("auto-compaction-mode").is_empty() && ["", "0"].contains(&flags.text("auto-compaction-retention")) {
+    if flags.text("auto-compaction-mode").is_empty()
+        && ["", "0"].contains(&flags.text("auto-compaction-retention"))
+    {
         flags.reset("auto-compaction-mode");
-        warnings.push("an empty --auto-compaction-mode is deprecated; use --auto-compaction-mode=periodic".to_owned());
+        warnings.push(
+            "an empty --auto-compaction-mode is deprecated; use --auto-compaction-mode=periodic".to_owned(),
+        );
     }
     Ok(warnings)
 }
@@ -39,7 +43,9 @@ fn translate_flag(flags: &mut Flags, Former { row, meaning }: &Former) -> Result
     let successor = match *meaning {
         Meaning::Renamed(new) => {
             if flags.is_given(new) && *flags.value(new) != value {
-                return Err(format!("cannot set --{old} and --{new} at the same time, please use --{new} only"));
+                return Err(format!(
+                    "cannot set --{old} and --{new} at the same time, please use --{new} only"
+                ));
             }
             flags.put(table::find(new), value);
             new.to_owned()
@@ -61,7 +67,9 @@ fn translate_flag(flags: &mut Flags, Former { row, meaning }: &Former) -> Result
             return Ok(format!("--{old} has no effect: {feature} was removed"));
         }
         Meaning::Removed { feature, instead } => {
-            return Err(format!("--{old} asks for {feature}, which etcd 3.6 removed; drop the setting, and {instead}"));
+            return Err(format!(
+                "--{old} asks for {feature}, which etcd 3.6 removed; drop the setting, and {instead}"
+            ));
         }
         Meaning::NoEffect(reason) => return Ok(format!("--{old} has no effect: {reason}")),
     };

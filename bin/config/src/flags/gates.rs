@@ -34,7 +34,7 @@ const fn gate(name: &'static str, stage: Stage, default: bool) -> Gate {
 const ALL_ALPHA: &str = "AllAlpha";
 const ALL_BETA: &str = "AllBeta";
 
-/// Every feature gate of etcd 3.7.4, sorted by name.
+/// Every feature gate of etcd 3.7.5, sorted by name.
 pub const GATES: [Gate; 11] = [
     gate(ALL_ALPHA, Stage::Alpha, false),
     gate(ALL_BETA, Stage::Beta, false),

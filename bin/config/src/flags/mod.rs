@@ -1,7 +1,7 @@
 //! The flags of `etcd`, defined in [`table::rows`] and read from the command line, `ETCD_*` variables or a
 //! configuration file. `config` validates their combination. Start reading at [`parse`].
 //!
-//! Every flag of etcd 3.7.4 has exactly one row, and each value in [`Flags`] has the type of its row.
+//! Every flag of etcd 3.7.5 has exactly one row, and each value in [`Flags`] has the type of its row.
 
 mod command_line;
 pub mod environment;

@@ -65,7 +65,8 @@ pub(super) fn contract_kind(kind: Kind) -> String {
 #[test]
 fn the_table_is_that_of_etcd() {
     let known = contract();
-    let ours: Vec<&Row> = table::flags().filter(|row| ![Group::Quorate, Group::Former].contains(&row.group)).collect();
+    let ours: Vec<&Row> =
+        table::flags().filter(|row| ![Group::Quorate, Group::Former].contains(&row.group)).collect();
     let names: BTreeSet<&str> = ours.iter().map(|row| row.name).collect();
     assert_eq!(names, known.keys().copied().collect());
     for row in ours {

@@ -80,7 +80,10 @@ impl Kind {
             Kind::Uint | Kind::Uint64 => format!("expected a whole number from 0 to {}", u64::MAX),
             Kind::Duration => {
                 let error = parse_duration(text).err()?;
-                format!("{}; expected a number with a unit, such as 30s, 5m or 24h", error.trim_start_matches("time: "))
+                format!(
+                    "{}; expected a number with a unit, such as 30s, 5m or 24h",
+                    error.trim_start_matches("time: ")
+                )
             }
             _ => return None,
         })

@@ -67,8 +67,13 @@ impl Scraper {
                     metrics.scrapes.with(["200"]).add(requested.len() as u64 - 1);
                     let mut packed = None;
                     for Scrape { call, headers, accepts_gzip } in requested {
-                        let page = if accepts_gzip { &*packed.get_or_insert_with(|| compressed(&text)) } else { &text };
-                        to_main.send(Done::HttpResponse { call, response: with_headers(page.clone(), headers) });
+                        let page = if accepts_gzip {
+                            &*packed.get_or_insert_with(|| compressed(&text))
+                        } else {
+                            &text
+                        };
+                        to_main
+                            .send(Done::HttpResponse { call, response: with_headers(page.clone(), headers) });
                     }
                 }
             })
@@ -78,7 +83,8 @@ impl Scraper {
 
     /// Queues a scrape. The response, with `headers` added, reaches the main loop as [`Done::HttpResponse`].
     pub fn scrape(&self, call: CallId, headers: Headers, request: &HttpRequest) {
-        let encodings = request.headers.iter().filter(|(name, _)| name.eq_ignore_ascii_case("accept-encoding"));
+        let encodings =
+            request.headers.iter().filter(|(name, _)| name.eq_ignore_ascii_case("accept-encoding"));
         let accepts_gzip = gzip::is_accepted(encodings.map(|(_, value)| &value[..]));
         // The result is ignored: the thread receives requests until this sender is dropped.
         let _ = self.requested.send(Scrape { call, headers, accepts_gzip });

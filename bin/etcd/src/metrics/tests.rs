@@ -32,7 +32,7 @@ fn samples_have_etcds_labels_and_form() {
     let text = metrics.render(&Process::default());
     for line in [
         "etcd_server_id{server_id=\"8e9e05c52164694d\"} 1",
-        "etcd_server_version{server_version=\"3.7.4\"} 1",
+        "etcd_server_version{server_version=\"3.7.5\"} 1",
         "etcd_server_feature_enabled{name=\"FastLeaseKeepAlive\",stage=\"BETA\"} 1",
         "etcd_server_feature_enabled{name=\"AllAlpha\",stage=\"ALPHA\"} 0",
         "etcd_server_apply_duration_seconds_bucket{op=\"ClusterVersionSet\",success=\"true\",version=\"v3\",\

@@ -1,6 +1,6 @@
 //! Builds a span for each sampled call, and child spans for its operations.
 //!
-//! Names, attributes, kinds and scopes match etcd 3.7.4.
+//! Names, attributes, kinds and scopes match etcd 3.7.5.
 
 use super::{
     EventKind, Started,

@@ -19,7 +19,7 @@ const SINGLE_PORT: &str =
 fn version_and_help_are_printed() {
     let ran = Invocation::new("version", "--version").run();
     assert_eq!((ran.code, ran.stderr.as_str()), (Some(0), ""));
-    assert_eq!(ran.stdout.lines().next(), Some("etcd Version: 3.7.4"));
+    assert_eq!(ran.stdout.lines().next(), Some("etcd Version: 3.7.5"));
     assert_eq!(ran.stdout.lines().count(), 4);
     for line in ["-h", "--help", "--name x --help --nope"] {
         let ran = Invocation::new("help", line).run();

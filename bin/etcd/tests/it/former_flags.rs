@@ -37,7 +37,8 @@ const RENAMED: [&str; 20] = [
 
 /// The names of the flags of etcd 3.5 that begin with `experimental-` and have a successor, without that prefix.
 fn renamed_in_the_contract() -> BTreeSet<&'static str> {
-    let rows = include_str!("../../../../contract/flags-earlier.tsv").lines().filter(|row| row.contains("3.5"));
+    let rows =
+        include_str!("../../../../contract/flags-earlier.tsv").lines().filter(|row| row.contains("3.5"));
     let names = rows.filter_map(|row| row.strip_prefix("etcd\texperimental-")?.split('\t').next());
     names.filter(|name| *name != "enable-v2v3").collect()
 }
@@ -53,8 +54,10 @@ fn every_renamed_flag_of_etcd_3_5_takes_effect() {
     assert_eq!(names, renamed_in_the_contract());
     let former = settings.join(" --experimental-");
     let others = "--enable-v2=false --proxy=off --log-outputs=stderr,log";
-    let mut call =
-        Invocation::new("former", &format!("{} --experimental-{former} {others}", flags("a", [client, peer], "")));
+    let mut call = Invocation::new(
+        "former",
+        &format!("{} --experimental-{former} {others}", flags("a", [client, peer], "")),
+    );
     let mut member = call.start();
     member.until("ready to serve client requests");
     runtime().block_on(work(client));
@@ -65,7 +68,10 @@ fn every_renamed_flag_of_etcd_3_5_takes_effect() {
 
     let log: Vec<_> = fs::read_to_string(call.dir.join("log")).expect("a log").lines().map(line).collect();
     let logged = |start: &str| -> &Value {
-        &log.iter().find(|(_, message, _)| message.starts_with(start)).unwrap_or_else(|| panic!("no {start:?}")).2
+        &log.iter()
+            .find(|(_, message, _)| message.starts_with(start))
+            .unwrap_or_else(|| panic!("no {start:?}"))
+            .2
     };
     for name in names {
         logged(&format!("--experimental-{name} is deprecated; use --"));
@@ -77,22 +83,30 @@ fn every_renamed_flag_of_etcd_3_5_takes_effect() {
     assert_eq!(summary["downgrade-check-interval"], "9s");
     assert_eq!(logged("Skipping defragmentation")["bootstrap-defrag-threshold-bytes"], 7 << 20);
     logged("adjusting watch progress notify interval to minimum period");
-    for gate in
-        ["CompactHashCheck", "InitialCorruptCheck", "LeaseCheckpoint", "LeaseCheckpointPersist", "StopGRPCServiceOnDefrag"]
-    {
+    for gate in [
+        "CompactHashCheck",
+        "InitialCorruptCheck",
+        "LeaseCheckpoint",
+        "LeaseCheckpointPersist",
+        "StopGRPCServiceOnDefrag",
+    ] {
         assert!(metrics.contains(&format!("feature_enabled{{name=\"{gate}\",stage=\"ALPHA\"}} 1")), "{gate}");
     }
     assert!(metrics.contains("feature_enabled{name=\"TxnModeWriteWithSharedBuffer\",stage=\"BETA\"} 0"));
     let spans = exported.try_iter().flat_map(|request| request.resource_spans).next().expect("spans");
     let attributes = spans.resource.expect("a resource").attributes;
-    assert_eq!((text(&attributes, "service.name"), text(&attributes, "service.instance.id")), ("former", "first"));
+    assert_eq!(
+        (text(&attributes, "service.name"), text(&attributes, "service.instance.id")),
+        ("former", "first")
+    );
 }
 
 #[test]
 fn v2_discovery_is_refused_only_without_data() {
     let [client, peer] = free_ports();
     let listed = flags("a", [client, peer], "");
-    let discovering = listed.replace(&format!("--initial-cluster a={}", url(peer)), "--discovery http://localhost:1/a");
+    let discovering =
+        listed.replace(&format!("--initial-cluster a={}", url(peer)), "--discovery http://localhost:1/a");
     let mut call = Invocation::new("v2-discovery", &discovering);
     let refused = call.run();
     assert_eq!(refused.code, Some(1));

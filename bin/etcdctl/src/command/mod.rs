@@ -135,7 +135,7 @@ async fn dispatch(mut run: Invocation, argv: &[Arg]) -> Outcome {
 }
 
 /// The version of etcd this program behaves like.
-const VERSION: &str = "3.7.4";
+const VERSION: &str = "3.7.5";
 
 fn version() -> Outcome {
     write_line(&format!("etcdctl version: {VERSION}\nAPI version: {}", client::API_VERSION))

@@ -117,7 +117,8 @@ fn two_arguments(run: &Invocation, error: &str) -> Result<(String, String), Fail
 /// Prompts twice for a password, or with `--interactive=false` reads one line of standard input.
 fn new_password(run: &Invocation, user: &str) -> Result<String, Failure> {
     if !run.flags.bool("interactive") {
-        return prompt::password_line().map_err(|error| bad_args(format!("failed to read password: {error}")));
+        return prompt::password_line()
+            .map_err(|error| bad_args(format!("failed to read password: {error}")));
     }
     let ask = |question: String| {
         prompt::password(&question).map_err(|error| bad_args(format!("failed to ask password: {error}")))

@@ -182,7 +182,9 @@ async fn serve_metrics(
     log::info!("gRPC proxy server metrics URL serving");
     let handle: serve::Handler = Arc::new(move |request| {
         let services = Arc::clone(&services);
-        Box::pin(async move { services.web.handle(request.method(), request.uri().path(), request.headers()).await })
+        Box::pin(async move {
+            services.web.handle(request.method(), request.uri().path(), request.headers()).await
+        })
     });
     crate::task::spawn(serve::serve(listener, ConnectionOptions { tls, ..options }, handle));
     Ok(())

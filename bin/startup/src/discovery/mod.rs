@@ -35,9 +35,11 @@ pub fn prepare(config: &mut Config) -> Result<(), String> {
         Discovery::Nothing => {}
         Discovery::V2 if initialized => {}
         Discovery::V2 => {
-            return Err("--discovery asks for v2 discovery, which etcd 3.7 removed; use --initial-cluster, or \
+            return Err(
+                "--discovery asks for v2 discovery, which etcd 3.7 removed; use --initial-cluster, or \
                         --discovery-endpoints and --discovery-token"
-                .to_owned());
+                    .to_owned(),
+            );
         }
         Discovery::Service(service) if initialized => log::warn!(
             "discovery-token" = service.token, "discovery-endpoints":serde = service.endpoints;

@@ -1,4 +1,4 @@
-//! The `.proto` files must define exactly the API of etcd 3.7.4, as `contract/api-*.tsv` lists it.
+//! The `.proto` files must define exactly the API of etcd 3.7.5, as `contract/api-*.tsv` lists it.
 //!
 //! The `.proto` files are rendered as table rows, one per field, enum value or method, and the two sets of rows are
 //! compared.

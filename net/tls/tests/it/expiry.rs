@@ -71,6 +71,16 @@ fn a_self_signed_validity_that_overflows_is_an_error() {
 }
 
 #[test]
+fn a_self_signed_certificate_has_no_empty_name() {
+    let directory = directory("empty-name");
+    let settings = tls::self_signed(&directory, &[String::new(), "a".to_owned()], 1).unwrap();
+    let certificate = pem::parse(fs::read(settings.certificate.unwrap().certificate).unwrap()).unwrap();
+    // In DER: a sequence that holds only the DNS name `a`.
+    assert!(certificate.contents().windows(5).any(|bytes| bytes == b"\x30\x03\x82\x01a"));
+    fs::remove_dir_all(directory).unwrap();
+}
+
+#[test]
 fn a_self_signed_pair_is_made_again_only_if_a_file_is_not_whole() {
     let directory = directory("not-whole");
     let files = ["cert.pem", "key.pem"].map(|name| directory.join(name));

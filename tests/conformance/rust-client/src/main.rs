@@ -1,6 +1,6 @@
 //! Tests a fresh single member with the crate `etcd-client`: `rust-client ENDPOINT DIRECTORY`.
 //!
-//! The expected responses are those of Go etcd 3.7.4. The first wrong response causes a panic and exit code 101.
+//! The expected responses are those of Go etcd 3.7.5. The first wrong response causes a panic and exit code 101.
 
 mod errors;
 mod kv;

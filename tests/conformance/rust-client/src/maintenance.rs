@@ -18,7 +18,7 @@ pub async fn members_and_status(client: &mut Client) {
     assert_eq!((member.peer_urls().len(), member.client_urls().len()), (1, 1));
 
     let status = done(client.status()).await;
-    assert_eq!((status.version(), status.storage_version()), ("3.7.4", "3.7.0"));
+    assert_eq!((status.version(), status.storage_version()), ("3.7.5", "3.7.0"));
     assert_eq!(status.leader(), member.id());
     assert!(status.raft_index() >= status.raft_applied_index() && status.raft_term() > 1, "{status:?}");
     assert!(status.db_size() >= status.raft_used_db_size() && status.raft_used_db_size() > 0, "{status:?}");

@@ -92,7 +92,9 @@ pub fn parse(text: &str) -> Result<Flags, Invalid> {
 
 /// Applies the rules for defaults that are specific to the configuration file.
 fn complete(flags: &mut Flags) {
-    let discovery = !flags.text("discovery").is_empty() || !flags.text("discovery-srv").is_empty() || !flags.texts("discovery-endpoints").is_empty();
+    let discovery = !flags.text("discovery").is_empty()
+        || !flags.text("discovery-srv").is_empty()
+        || !flags.texts("discovery-endpoints").is_empty();
     let auto = flags.text("initial-cluster-state") == "auto";
     if (discovery || auto) && flags.text("initial-cluster") == table::find("initial-cluster").default {
         flags.clear("initial-cluster");

@@ -114,5 +114,9 @@ fn a_byte_order_mark_tells_the_encoding() {
 
 #[test]
 fn a_duration_of_our_own_names_its_unit() {
-    assert!(error("quorate-reclaim: 5m").to_string().contains("quorate-reclaim must be a whole number of nanoseconds"));
+    assert!(
+        error("quorate-reclaim: 5m")
+            .to_string()
+            .contains("quorate-reclaim must be a whole number of nanoseconds")
+    );
 }

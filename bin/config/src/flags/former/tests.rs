@@ -33,7 +33,8 @@ fn the_table_has_every_flag_and_key_of_the_earlier_releases() {
     let earlier = earlier();
     assert!(earlier.len() > 140);
     for [name, kind, key] in &earlier {
-        let row = table::flags().find(|row| row.name == *name).unwrap_or_else(|| panic!("--{name} is missing"));
+        let row =
+            table::flags().find(|row| row.name == *name).unwrap_or_else(|| panic!("--{name} is missing"));
         assert!([&contract_kind(row.kind), "other"].contains(kind), "{name}: {kind}");
         // The file ignores this key, as it does every unknown one. No value of it asks for a removed feature.
         if *key != "-" && *name != "discovery-fallback" {
@@ -69,7 +70,10 @@ fn a_former_flag_has_the_effect_of_its_successor_and_a_warning_names_it() {
         assert_eq!(effect_of(&old), effect_of(&new), "{old}");
         assert_eq!(effect_of(&format!("{old} {new}")), effect_of(&new), "{old}");
         assert_ne!(effect_of(&old), effect_of(""), "{old}");
-        assert_eq!(translate(&mut given(&old)), Ok(vec![format!("--{} is deprecated; use {named}", row.name)]));
+        assert_eq!(
+            translate(&mut given(&old)),
+            Ok(vec![format!("--{} is deprecated; use {named}", row.name)])
+        );
     }
 }
 
@@ -155,7 +159,8 @@ fn a_removed_feature_is_refused_only_if_it_is_asked_for() {
 fn the_documentation_names_every_former_flag() {
     let page = include_str!("../../../../../docs/configuration.md");
     for Former { row, meaning } in former::FLAGS {
-        let follows_the_rule = matches!(meaning, Meaning::Renamed(new) if row.name == format!("experimental-{new}"));
+        let follows_the_rule =
+            matches!(meaning, Meaning::Renamed(new) if row.name == format!("experimental-{new}"));
         assert!(follows_the_rule || page.contains(&format!("`--{}`", row.name)), "{}", row.name);
     }
 }

@@ -1,4 +1,4 @@
-//! The flag table: one row for each flag of etcd 3.7.4, each `quorate-…` flag, each file-only setting and each flag
+//! The flag table: one row for each flag of etcd 3.7.5, each `quorate-…` flag, each file-only setting and each flag
 //! of an earlier release. It is the single source of types, defaults, help texts, variable names and file keys.
 
 mod clustering;

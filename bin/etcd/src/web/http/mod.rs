@@ -2,7 +2,7 @@
 //!
 //! Routing never blocks or reads keys. A request that needs a read returns a [`HealthCheck`], which the caller
 //! completes. Each request gets exactly one response, and on the client port it carries the CORS headers. Bodies,
-//! statuses and headers match etcd 3.7.4, with headers sorted by name.
+//! statuses and headers match etcd 3.7.5, with headers sorted by name.
 
 mod gateway;
 mod health;
