@@ -83,7 +83,8 @@ debian() {
 
 # Builds the image in the layout of etcd's own: the programs, public CA certificates, time zones, users and groups.
 image() {
-    local tree=$out/tree/image
+    local tree=$out/tree/image name
+    name=quorate:$("$here/image/tag.sh" "$out/bin/etcd")
     mkdir -p "$tree/usr/local"
     cp -a "$out/bin" "$tree/usr/local/"
     install -D -m 644 -t "$tree/etc" packaging/image/{passwd,group,nsswitch.conf}
@@ -97,9 +98,9 @@ image() {
     local podman=(podman --root "$out/tree/storage" --runroot "$podman_run" --storage-driver vfs)
     "${podman[@]}" build --quiet --layers=false --timestamp "$SOURCE_DATE_EPOCH" \
         --label "org.opencontainers.image.version=$version" --file packaging/image/Containerfile \
-        --tag "quorate:$version" "$tree"
+        --tag "$name" "$tree"
     # podman dates the files of its archive with the current time, so the archive is packed again.
-    "${podman[@]}" save --quiet --format oci-archive --output "$out/tree/image.tar" "quorate:$version"
+    "${podman[@]}" save --quiet --format oci-archive --output "$out/tree/image.tar" "$name"
     mkdir "$out/tree/archive"
     tar -xf "$out/tree/image.tar" -C "$out/tree/archive"
     tar -cf "$out/quorate-$version-image.tar" -C "$out/tree/archive" --format=ustar --sort=name \

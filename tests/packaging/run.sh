@@ -60,10 +60,13 @@ runtime = "runc"
 CONF
 podman load --quiet <"$(echo "$packages"/*-image.tar)"
 image=$(podman images --format '{{.Repository}}:{{.Tag}}')
+is "$image" "localhost/quorate:$(packaging/image/tag.sh "$packages/bin/etcd")" "the image's name"
 write /run/quorate.deb <"$(echo "$packages"/*.deb)"
 write /run/etcd-server.deb <"$(download etcd-server)"
 write /run/purge.sh <"$here/purge.sh"
 step inside bash /run/purge.sh /run/etcd-server.deb /run/quorate.deb
+write /run/upgrade.sh <"$here/upgrade.sh"
+step inside bash /run/upgrade.sh /run/quorate.deb
 inside dpkg --install /run/quorate.deb
 
 # Runs the image with and without a command. As process 1 of a container, etcd must still exit on SIGTERM.

@@ -1,0 +1,62 @@
+#!/bin/bash
+# An upgrade of the package restarts a running member, ends without a quorum too, and heeds policy-rc.d, as does a removal.
+# It installs and deletes things, so run.sh calls it inside its throwaway machine.
+#
+#   upgrade.sh QUORATE.deb
+set -euo pipefail
+package=$1 policy=/usr/sbin/policy-rc.d
+[ ! -e /var/lib/etcd ] || { echo "upgrade: this machine has etcd data" >&2; exit 1; }
+trap 'echo "upgrade: FAILED in line $LINENO: $BASH_COMMAND" >&2' ERR
+
+# The limit only turns a hang into a failure.
+upgrade() { timeout 300 dpkg --install "$package"; }
+process() { systemctl show --value --property MainPID etcd.service; }
+# Waits until the unit has a process other than $1.
+await_other() { until [ "$(process)" != "$1" ] && [ "$(process)" != 0 ]; do sleep 0.1; done; }
+export -f process await_other
+restarts() {
+    local before
+    before=$(process)
+    upgrade
+    timeout 300 bash -c "await_other $before"
+}
+set_policy() {
+    printf '#!/bin/sh\nexit %s\n' "$1" >$policy
+    chmod +x $policy
+}
+
+echo "upgrade: a stopped member stays stopped"
+rm -f $policy
+upgrade
+upgrade
+[ "$(process)" = 0 ]
+
+echo "upgrade: a running member is restarted, unless the policy forbids it"
+systemctl enable --now etcd.service
+restarts
+set_policy 0
+restarts
+set_policy 101
+before=$(process)
+upgrade
+[ "$(process)" = "$before" ]
+rm $policy
+
+echo "upgrade: the member loses its quorum, and then is still starting at the next upgrade"
+etcdctl --dial-timeout=60s --command-timeout=60s member add missing --peer-urls http://localhost:1
+restarts
+restarts
+[ "$(systemctl is-active etcd.service)" = activating ]
+
+echo "upgrade: a removal stops the member, unless the policy forbids it"
+set_policy 101
+before=$(process)
+dpkg --remove quorate
+kill -0 "$before"
+rm $policy
+upgrade
+timeout 300 dpkg --purge quorate
+[ "$(process)" = 0 ]
+systemctl reset-failed
+rm -r /var/lib/etcd
+echo "upgrade: all as expected"
