@@ -35,6 +35,12 @@ trap stop EXIT
 
 have() { command -v "$1" >/dev/null; }
 
+# fetch_kubeadm RELEASE: installs it from conda-forge.
+fetch_kubeadm() {
+    have micromamba && timeout 600 micromamba create -q -y --no-deps -p "$logs/kubeadm-$1" -c conda-forge "kubernetes-node=$1" \
+        >"$logs/kubeadm-install.log" 2>&1
+}
+
 # record NAME RESULT DETAIL: replaces a step's outcome atomically, because report.py may be reading it.
 record() {
     mkdir -p "$logs/$1"
@@ -186,6 +192,11 @@ requests() {
     else
         skip config "no Go etcd or no Python"
     fi
+    if [ -x "$oracle/3.4/etcd" ] && [ -x "$oracle/3.5/etcd" ] && [ -x "$oracle/last-release/etcd" ] && have python3; then
+        step earlier-flags 120 python3 "$here/config/earlier.py" "$oracle"/{3.4,3.5,last-release}/etcd
+    else
+        skip earlier-flags "no Go etcd 3.4 to 3.6, or no Python"
+    fi
 
     # The JSON gateway.
     if [ -x "$oracle/etcd" ] && have python3; then
@@ -255,6 +266,13 @@ clients() {
     else
         skip kubernetes "no Go etcd, no OpenSSL, no Python, or no micromamba that has Kubernetes"
         skip kubernetes-full "as for kubernetes"
+    fi
+    # A member starts from the static pods of kubeadm.
+    if have python3 && have ip && unshare --map-root-user --net true && fetch_kubeadm 1.33.4 && fetch_kubeadm 1.34.3; then
+        step kubeadm 600 unshare --map-root-user --net python3 "$here/kubernetes/kubeadm.py" "$bin" '{}' \
+            "$logs"/kubeadm-{1.33.4,1.34.3}/bin/kubeadm
+    else
+        skip kubeadm "no Python, no network namespaces, or no micromamba that has kubeadm"
     fi
     # Patroni elects the PostgreSQL primary through the cluster.
     if [ -d "$logs/venv" ] && have openssl && install pg_lsclusters postgresql; then
