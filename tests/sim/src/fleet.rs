@@ -8,6 +8,7 @@ mod ailments;
 mod clients;
 mod cloning;
 mod closing;
+mod conversion;
 mod faults;
 mod hosts;
 mod mistake;
@@ -16,6 +17,8 @@ mod plan;
 mod plant;
 mod recovery;
 mod requests;
+mod resizing;
+mod restore;
 mod safety;
 mod scenarios;
 mod source;
@@ -127,6 +130,8 @@ enum Event {
     Fault(Fault, usize),
     /// The next crash of the loop that began at this time.
     CrashAgain(usize, Micros),
+    /// A member that stands for Go etcd restarts with `auto`.
+    Convert(usize),
     Heal,
     Recover,
 }
@@ -318,6 +323,7 @@ impl Fleet {
             Event::NextFault => self.next_fault(),
             Event::Fault(fault, slot) => self.inject(fault, slot),
             Event::CrashAgain(slot, since) => self.crash_again(slot, since),
+            Event::Convert(slot) => self.convert(slot),
             Event::Heal => self.heal(),
             Event::Recover => self.recover(),
         }

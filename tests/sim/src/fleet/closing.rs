@@ -9,8 +9,10 @@ use assembly::StepKind;
 
 /// The time after the last fault within which a write must succeed. Like all limits, it excludes copying snapshots.
 const WRITABLE_WITHIN: Micros = 20 * ELECTION;
-/// The time that each missing voter may take after the first write. `--quorate-replace-after` is added once.
+/// The time that each missing or surplus member may take after the first write. `--quorate-replace-after` is added once.
 const REPAIR_WITHIN: Micros = 15 * ELECTION;
+/// The time in which a learner that is not needed is removed. It may be admitted just as the faults end.
+const DISMISSAL_WITHIN: Micros = 17 * ELECTION;
 
 impl Fleet {
     pub(super) fn close(&mut self) {
@@ -32,13 +34,14 @@ impl Fleet {
         self.network.set_link_quality(LinkQuality::RELIABLE);
         for slot in 0..self.hosts.len() {
             self.cure(slot);
+            let has_old_size = self.has_old_size(slot);
             let host = &mut self.hosts[slot];
             host.wrong_list = None;
             if host.presence == Presence::Absent && self.draw.percent(30) {
                 host.presence = Presence::Destroyed;
             }
             // A leader without `auto` repairs nothing.
-            if std::mem::take(&mut host.lacks_auto) || host.has_disk_fault {
+            if std::mem::take(&mut host.lacks_auto) || host.has_disk_fault || has_old_size {
                 self.stop(slot);
             }
             self.bring_back(slot);
@@ -73,13 +76,15 @@ impl Fleet {
     /// Waits for the repairs. An unused reservation may delay them by its lifetime. After clearing learners, the leader
     /// waits 6, 12 or 24 election timeouts for the next silent one.
     pub(super) fn await_whole(&mut self) -> Result<(), String> {
-        let missing = self.plan.size.saturating_sub(self.voters().len()).max(1) as u64;
+        let missing = self.plan.size.saturating_sub(self.voters().len());
+        let changes = (missing + self.members().count().saturating_sub(self.plan.size)).max(1) as u64;
         let may_be_reserved = self.members().any(|member| member.is_reserved())
             || self.clients.stop_requests.iter().any(|request| request.is_allowed.is_none());
         let reserved = if may_be_reserved { self.plan.stop_reservation } else { 0 };
         let cleared = self.counted(Count::Step(StepKind::Clear));
         let backoff = if cleared == 0 { 0 } else { (3 * ELECTION) << cleared.min(3) };
-        self.until(reserved + backoff + self.plan.replace_after + missing * REPAIR_WITHIN, |fleet| {
+        let repairs = self.plan.replace_after + changes * REPAIR_WITHIN + DISMISSAL_WITHIN;
+        self.until(reserved + backoff + repairs, |fleet| {
             fleet.answer_alert();
             fleet.check_whole()
         })
@@ -93,9 +98,7 @@ impl Fleet {
         ensure(leader.applied_index() == leader.consensus().node().last_index(), || {
             "the leader has unapplied entries".into()
         })?;
-        ensure(self.members().all(|member| self.host_of(member.id).is_some()), || {
-            "a dead learner remains".into()
-        })?;
+        ensure(self.members().count() == size, || "a learner or a dead voter remains".into())?;
         for slot in self.present() {
             let host = &self.hosts[slot];
             ensure(!host.is_down(), || format!("h{slot} is down"))?;
@@ -107,6 +110,7 @@ impl Fleet {
                 format!("h{slot} is registered at another address")
             })?;
             ensure(member.is_published(), || format!("h{slot} does not serve clients"))?;
+            ensure(self.is_known_as_auto(slot), || format!("a member does not know that h{slot} has auto"))?;
         }
         Ok(())
     }

@@ -78,16 +78,24 @@ impl Fleet {
             _ if self.closing || host.presence != Presence::Present => false,
             _ if self.current.is_none() && self.now >= self.plan.founding_faults_until => false,
             Fault::Crash | Fault::Pause => !host.is_down(),
-            Fault::LostHost | Fault::AbsentHost => !host.lacks_auto && self.survives_loss(slot),
-            Fault::NewAddress => host.member().is_some() && !host.lacks_auto && self.survives_loss(slot),
+            Fault::LostHost | Fault::AbsentHost => self.is_replaceable(slot),
+            Fault::NewAddress => host.member().is_some() && self.is_replaceable(slot),
             Fault::WithoutAuto => host.member().is_some_and(Member::is_published),
             Fault::StopRequests | Fault::MoveLeader => self.members().next().is_some(),
             Fault::HungLog | Fault::HungDatabase | Fault::CrashLoop => {
                 host.member().is_some_and(Member::is_published) && !self.ailments.contains_key(&slot)
             }
             Fault::LostMajority => self.may_lose_majority(),
+            Fault::Conversion => host.member().is_some_and(Member::is_published) && self.may_convert(),
+            Fault::Restore => self.may_restore(),
+            Fault::Resize => self.may_resize(),
             _ => true,
         }
+    }
+
+    /// True if the cluster can do without this host, and will give its place to another.
+    pub(super) fn is_replaceable(&self, slot: usize) -> bool {
+        !self.hosts[slot].lacks_auto && self.is_known_as_auto(slot) && self.survives_loss(slot)
     }
 
     /// True if a majority remains without this host, in every membership that a remaining voter may still use or is about
@@ -106,13 +114,15 @@ impl Fleet {
                 is_in_contact && !is_failing && is_registered && !cluster.proposed_removals.contains(&id)
             })
         };
+        // While the cluster shrinks, the leader may remove one more voter that runs.
+        let needed = |voters: usize| quorum(voters) + usize::from(self.is_shrinking());
         let has_quorum =
-            |ids: Vec<u64>| ids.iter().filter_map(|id| remaining(*id)).count() >= quorum(ids.len());
+            |ids: Vec<u64>| ids.iter().filter_map(|id| remaining(*id)).count() >= needed(ids.len());
         let voters = self.members().filter(|member| !member.is_learner);
         voters.filter_map(|voter| remaining(voter.id)).map(durable_index).min().is_some_and(|oldest| {
             cluster.memberships_from(oldest).all(|members| {
                 has_quorum(members.voters().map(|voter| voter.id).collect())
-                    && (members.len() > self.plan.size
+                    && (members.len() > cluster.largest_size()
                         || has_quorum(members.iter().map(|member| member.id).collect()))
             })
         })
@@ -175,6 +185,9 @@ impl Fleet {
                 self.afflict(slot, fault, duration);
             }
             Fault::LostMajority => self.lose_majority(),
+            Fault::Conversion => self.begin_conversion(slot),
+            Fault::Restore => self.restore(),
+            Fault::Resize => self.resize_at_random(),
         }
     }
 

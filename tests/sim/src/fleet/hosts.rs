@@ -1,6 +1,6 @@
 //! Starts and stops the program on a host, in the order that the `assembly` crate demands of a driver.
 
-use super::{Count, ELECTION, Event, Fleet, Input, peers::Transport};
+use super::{Count, ELECTION, Event, Fleet, Input, peers::Transport, restore::LOCALHOST};
 use crate::{
     boot::{self, Boot},
     machine::power_loss,
@@ -55,6 +55,8 @@ pub(super) struct Host {
     /// The member whose data is on the disk; zeroes if there is none.
     pub identity: Identity,
     pub lacks_auto: bool,
+    /// The `--quorate-cluster-size` of the last start.
+    pub size: usize,
     /// True if a power loss is injected into the disk. A disk error is then no violation.
     pub has_disk_fault: bool,
     pub paused_until: Micros,
@@ -102,7 +104,7 @@ impl Fleet {
         let slot = self.hosts.len();
         let (name, url) = (name.unwrap_or(format!("n{slot}")), url.unwrap_or_else(|| self.new_address()));
         self.tell(format_args!("h{slot} is created as {name} at {url}."));
-        self.hosts.push(Host { name, url, ..Host::default() });
+        self.hosts.push(Host { name, url, size: self.plan.size, ..Host::default() });
         slot
     }
 
@@ -114,6 +116,11 @@ impl Fleet {
         self.present().find(|slot| self.hosts[*slot].url == url)
     }
 
+    /// The host that the one on `slot` reaches at a URL.
+    pub(super) fn reached(&self, slot: usize, url: &str) -> Option<usize> {
+        if url == LOCALHOST { Some(slot) } else { self.host_at(url) }
+    }
+
     pub(super) fn host_of(&self, member_id: u64) -> Option<usize> {
         self.present().find(|slot| self.hosts[*slot].identity.member == member_id)
     }
@@ -123,7 +130,7 @@ impl Fleet {
             name: self.hosts[slot].name.clone(),
             peer_urls: vec![self.hosts[slot].url.clone()],
             token: "sim".into(),
-            size: self.plan.size,
+            size: self.hosts[slot].size,
             replace_after_ms: Some(self.plan.replace_after / MS),
             election_ms: ELECTION / MS,
             release: boot::state_options().release,
@@ -142,6 +149,7 @@ impl Fleet {
     }
 
     fn try_start(&mut self, slot: usize) -> Result<(), StartError> {
+        self.hosts[slot].size = self.plan.size;
         let dir = self.hosts[slot].data_dir();
         if assembly::has_data(&dir).map_err(Fault::from)? {
             // A member with a log ignores the bootstrap.
@@ -156,7 +164,7 @@ impl Fleet {
         Ok(())
     }
 
-    fn start_member(&mut self, slot: usize, beginning: Beginning) -> Result<(), StartError> {
+    pub(super) fn start_member(&mut self, slot: usize, beginning: Beginning) -> Result<(), StartError> {
         let dir = self.hosts[slot].data_dir();
         let boot = Boot {
             name: self.hosts[slot].name.clone(),

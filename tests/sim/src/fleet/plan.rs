@@ -41,10 +41,16 @@ pub enum Fault {
     HungDatabase,
     /// A process is killed soon after each start.
     CrashLoop,
+    /// A member runs Go etcd for a while, and is converted to `auto`.
+    Conversion,
+    /// All hosts are destroyed, and a backup is restored on one new host.
+    Restore,
+    /// The hosts restart with another size.
+    Resize,
 }
 
 impl Fault {
-    pub const ALL: [Fault; 19] = {
+    pub const ALL: [Fault; 22] = {
         use Fault::*;
         [
             Crash,
@@ -66,6 +72,9 @@ impl Fault {
             HungLog,
             HungDatabase,
             CrashLoop,
+            Conversion,
+            Restore,
+            Resize,
         ]
     };
 }

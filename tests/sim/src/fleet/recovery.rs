@@ -26,6 +26,7 @@ impl Fleet {
         let voters = self.voters();
         self.recovery == Recovery::NotNeeded
             && voters.len() == self.plan.size
+            && !self.is_shrinking()
             && self.leader().is_some_and(|leader| self.survives_loss(leader))
     }
 

@@ -29,7 +29,7 @@ impl Fleet {
             .insert(id, InFlight { slot, incarnation: self.hosts[slot].incarnation, token: request.token });
         let deadline = self.now + request.timeout.as_micros() as Micros;
         self.schedule.at(deadline, Event::Response(id, Err(RequestError::TimedOut)));
-        match self.host_at(&request.urls[0]).filter(|to| !self.hosts[*to].is_down()) {
+        match self.reached(slot, &request.urls[0]).filter(|to| !self.hosts[*to].is_down()) {
             Some(to) => {
                 if let Some(at) = self.arrival(slot, to) {
                     self.input_at(at, to, Input::Request(id, Box::new(request)));

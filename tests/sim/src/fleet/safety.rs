@@ -53,6 +53,8 @@ struct Contact {
 pub(super) struct Cluster {
     started: Micros,
     replace_after: Micros,
+    /// The sizes that its hosts have been given.
+    pub sizes: BTreeSet<usize>,
     /// The hosts in the first founder's list.
     listed: Vec<Option<usize>>,
     /// The founders' addresses, each with the host that had it.
@@ -114,10 +116,18 @@ impl Cluster {
             .is_none_or(|contact| lost >= Some(&contact.last) || contact.regained + EVIDENCE_AGE_MAX >= now)
     }
 
-    fn check_membership(&self, members: &Membership, size: usize) -> Result<(), String> {
+    pub fn largest_size(&self) -> usize {
+        self.sizes.last().copied().unwrap_or(0)
+    }
+
+    fn smallest_size(&self) -> usize {
+        self.sizes.first().copied().unwrap_or(0)
+    }
+
+    fn check_membership(&self, members: &Membership) -> Result<(), String> {
         let voters = members.voters().count();
         let peak = self.memberships.iter().map(|(_, earlier)| earlier.voters().count()).max().unwrap_or(0);
-        ensure(voters <= size && voters + 1 >= peak, || {
+        ensure(voters <= self.largest_size() && voters + 1 >= peak.min(self.smallest_size()), || {
             format!("the cluster has gone from {peak} to {voters} voters")
         })?;
         ensure(members.len() <= voters + 1, || "two learners join at once".into())?;
@@ -149,7 +159,9 @@ impl Fleet {
     }
 
     pub(super) fn new_cluster(&self) -> Cluster {
-        Cluster { started: self.now, replace_after: shortest(self.plan.replace_after), ..Cluster::default() }
+        let running = self.hosts.iter().filter(|host| !host.is_down()).map(|host| host.size);
+        let sizes = running.chain([self.plan.size]).collect();
+        Cluster { started: self.now, replace_after: shortest(self.plan.replace_after), sizes, ..Cluster::default() }
     }
 
     pub(super) fn note_beginning(&mut self, slot: usize, bootstrap: &Bootstrap) {
@@ -278,7 +290,7 @@ impl Fleet {
             cluster.applied.push((self.now, applied));
             if cluster.members().is_none_or(|known| !known.iter().eq(members.iter())) {
                 cluster.memberships.push((applied, members.clone()));
-                let result = cluster.check_membership(members, self.plan.size);
+                let result = cluster.check_membership(members);
                 self.check(result);
             }
         }
@@ -315,7 +327,13 @@ impl Fleet {
         if change.r#type() == ConfChangeType::ConfChangeAddNode {
             ensure(has_successor, || format!("{id:x} is promoted before it has caught up"))?;
         } else if !target.is_learner {
-            ensure(has_successor, || format!("{id:x} is removed without a successor that has caught up"))?;
+            let is_surplus = members.voters().count() > host.size.max(cluster.smallest_size());
+            ensure(has_successor || is_surplus, || {
+                format!("{id:x} is removed without a successor that has caught up")
+            })?;
+            if is_surplus && members.voters().all(|voter| cluster.has_caught_up(voter.id, needed, since)) {
+                return Ok(());
+            }
             let has_missed = |observer| {
                 cluster.was_silent(observer, id, since, self.now)
                     || self.may_be_looping(observer, id, cluster.replace_after)

@@ -36,10 +36,16 @@ pub enum Scenario {
     RecoveryByMistake,
     /// A host starts from a copy of a running host's disk.
     ClonedDisk,
+    /// A static cluster is converted, and then loses each of its hosts.
+    Conversion,
+    Restore,
+    Resize,
+    MistypedSize,
+    ShortRestart,
 }
 
 impl Scenario {
-    pub const ALL: [Scenario; 14] = {
+    pub const ALL: [Scenario; 19] = {
         use Scenario::*;
         [
             NewcomerDies,
@@ -56,6 +62,11 @@ impl Scenario {
             LostMembersReturn,
             RecoveryByMistake,
             ClonedDisk,
+            Conversion,
+            Restore,
+            Resize,
+            MistypedSize,
+            ShortRestart,
         ]
     };
 }
@@ -77,6 +88,11 @@ impl Fleet {
             Scenario::LostMembersReturn => self.lost_members_return(),
             Scenario::RecoveryByMistake => self.recovery_by_mistake(),
             Scenario::ClonedDisk => self.cloned_disk(),
+            Scenario::Conversion => self.convert_static_cluster(),
+            Scenario::Restore => self.restore_on_one_host(),
+            Scenario::Resize => self.grow_and_shrink(),
+            Scenario::MistypedSize => self.mistype_size(),
+            Scenario::ShortRestart => self.short_restart(),
         };
         self.check(result);
     }

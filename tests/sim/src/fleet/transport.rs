@@ -59,7 +59,7 @@ impl Fleet {
 
     /// The host at the URL that the member on `slot` knows for a peer.
     fn addressee(&self, slot: usize, peer: u64) -> Option<usize> {
-        self.host_at(&self.hosts[slot].transport.peers.get(&peer)?.url)
+        self.reached(slot, &self.hosts[slot].transport.peers.get(&peer)?.url)
     }
 
     fn can_connect(&self, from: usize, to: usize) -> bool {

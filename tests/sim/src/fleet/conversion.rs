@@ -1,0 +1,107 @@
+//! Plays the operator who converts members from Go etcd to `auto`.
+//!
+//! A member without `auto` stands for the Go member. At the conversion its database loses what Go does not store.
+
+use super::{ELECTION, Event, Fleet, hosts::Presence, safety::ensure};
+use crate::{boot, schedule::MS};
+use assembly::Beginning;
+use backend::{Bucket, Buffer, Committer};
+use member::{
+    Member,
+    restart::{Bootstrap, InitialMember, NewCluster},
+};
+use state::Membership;
+use std::error::Error;
+
+impl Fleet {
+    /// True if every member runs and knows that it has `auto`. No fact is lost then if one member forgets it.
+    pub(super) fn may_convert(&self) -> bool {
+        let is_up = |slot: usize| {
+            let host = &self.hosts[slot];
+            !host.lacks_auto && host.member().is_some_and(Member::is_published)
+        };
+        self.current.is_some() && self.members().all(|member| self.host_of(member.id).is_some_and(is_up))
+    }
+
+    /// Restarts a member as a Go member, and converts it soon afterwards.
+    pub(super) fn begin_conversion(&mut self, slot: usize) {
+        self.tell(format_args!("h{slot} will run Go etcd for a while."));
+        self.hosts[slot].lacks_auto = true;
+        self.restart(slot, ELECTION);
+        self.after(ELECTION, 4 * ELECTION, Event::Convert(slot));
+    }
+
+    pub(super) fn convert(&mut self, slot: usize) {
+        let host = &self.hosts[slot];
+        if self.closing || !host.lacks_auto || host.presence != Presence::Present {
+            return;
+        }
+        if !host.member().is_some_and(Member::is_published) {
+            return self.after(100 * MS, ELECTION, Event::Convert(slot));
+        }
+        self.stop(slot);
+        let result = self.forget_auto(slot).map_err(|error| format!("the conversion failed: {error}"));
+        self.check(result);
+        self.tell(format_args!("h{slot} is converted to auto."));
+        self.hosts[slot].lacks_auto = false;
+        self.after(MS, ELECTION, Event::Start(slot));
+    }
+
+    /// Clears the mark in the rows of the members that have started, and can therefore tell.
+    fn forget_auto(&self, slot: usize) -> Result<(), Box<dyn Error>> {
+        let disk = self.hosts[slot].data_dir().disk;
+        let mut committer = Committer::open(disk, &boot::layout().backend(), boot::bolt_options())?;
+        let root = committer.reader();
+        let stored = Membership::restore(&root, usize::MAX)?;
+        let mut buffer = Buffer::new(root.clone());
+        for member in stored.iter().filter(|member| member.is_started() && self.host_of(member.id).is_some()) {
+            let key = format!("{:x}", member.id);
+            let row = root.get(Bucket::Members.name(), key.as_bytes())?.ok_or("a member has no row")?;
+            let row = String::from_utf8_lossy(&row).replace(r#","quorateAuto":true"#, "");
+            buffer.put(Bucket::Members, key.into(), row.into());
+        }
+        buffer.seal().map_or(Ok(()), |batch| Ok(committer.commit_unlogged(&batch)?))
+    }
+
+    /// True if all running members of the cluster know that the member on `slot` has `auto`, or do not list it.
+    pub(super) fn is_known_as_auto(&self, slot: usize) -> bool {
+        let identity = self.hosts[slot].identity;
+        let peers = self.hosts.iter().filter(|host| host.identity.cluster == identity.cluster);
+        let listed = peers.filter_map(|host| host.member()?.state().members().get(identity.member));
+        identity.member == 0 || listed.into_iter().all(|member| member.attributes.is_auto)
+    }
+
+    /// Founds a cluster by plain flags, converts its members in turn, and then destroys each of them.
+    pub(super) fn convert_static_cluster(&mut self) -> Result<(), String> {
+        let slots = [(); 3].map(|()| self.add_host(None, None));
+        let initial = |slot: &usize| InitialMember {
+            name: self.hosts[*slot].name.clone(),
+            peer_urls: vec![self.hosts[*slot].url.clone()],
+        };
+        let members: Vec<_> = slots.iter().map(initial).collect();
+        for slot in slots {
+            let name = self.hosts[slot].name.clone();
+            let cluster = NewCluster { token: "static".into(), name, members: members.clone() };
+            self.hosts[slot].lacks_auto = true;
+            let beginning = Beginning { bootstrap: Bootstrap::NewCluster(cluster), remotes: Vec::new() };
+            self.start_member(slot, beginning).map_err(|error| error.to_string())?;
+            let record = self.new_cluster();
+            self.clusters.entry(self.hosts[slot].identity.cluster).or_insert(record);
+        }
+        self.await_write()?;
+        for slot in slots {
+            // The database must hold the attributes, or the log would bring them back.
+            self.run_for(2 * ELECTION);
+            self.convert(slot);
+            self.cue("the conversion", |fleet| {
+                !fleet.hosts[slot].lacks_auto && fleet.hosts[slot].member().is_some_and(Member::is_published)
+            })?;
+        }
+        for slot in slots {
+            self.await_whole()?;
+            self.replace(slot, Presence::Destroyed);
+        }
+        self.await_whole()?;
+        ensure(self.voters().iter().all(|slot| !slots.contains(slot)), || "an old member stays".into())
+    }
+}

@@ -1,0 +1,99 @@
+//! Plays the operator who changes `--quorate-cluster-size`. Each host gets the new size at its next start.
+
+use super::{Count, ELECTION, Event, Fault, Fleet, hosts::Presence, recovery::Recovery, safety::ensure};
+use crate::schedule::MS;
+use assembly::StepKind;
+
+impl Fleet {
+    /// True if the cluster is whole and has finished its last change of size.
+    pub(super) fn may_resize(&self) -> bool {
+        self.recovery != Recovery::Pending
+            && self.leader().is_some()
+            && self.members().count() == self.plan.size
+            && self.voters().len() == self.plan.size
+            && self.present().all(|slot| !self.has_old_size(slot))
+    }
+
+    pub(super) fn has_old_size(&self, slot: usize) -> bool {
+        !self.hosts[slot].is_down() && self.hosts[slot].size != self.plan.size
+    }
+
+    /// True while the leader may remove a voter that runs.
+    pub(super) fn is_shrinking(&self) -> bool {
+        self.members().filter(|member| !member.is_learner).count() > self.plan.size
+    }
+
+    /// Goes from three voters to five, or from another number to three. Some of the voters that are too many vanish.
+    pub(super) fn resize_at_random(&mut self) {
+        let size = if self.plan.size == 3 { 5 } else { 3 };
+        for _ in size..self.plan.size {
+            let slot = *self.draw.pick(&self.voters());
+            if self.draw.percent(60) && self.is_replaceable(slot) {
+                self.withdraw(slot, Presence::Destroyed);
+            }
+        }
+        self.resize(size);
+        for slot in self.present().collect::<Vec<_>>() {
+            self.after(MS, 8 * ELECTION, Event::Fault(Fault::Crash, slot));
+        }
+    }
+
+    fn resize(&mut self, size: usize) {
+        self.tell(format_args!("The operator sets the size to {size}."));
+        self.plan.size = size;
+        self.clusters.values_mut().for_each(|cluster| _ = cluster.sizes.insert(size));
+        for _ in self.present().count()..size {
+            let slot = self.add_host(None, None);
+            self.after(MS, 5 * ELECTION, Event::Start(slot));
+        }
+    }
+
+    /// Sets the size, and restarts one host after the other.
+    fn roll_out_size(&mut self, size: usize) -> Result<(), String> {
+        self.resize(size);
+        for slot in self.present().collect::<Vec<_>>() {
+            if self.has_old_size(slot) {
+                self.restart(slot, ELECTION);
+                self.run_for(4 * ELECTION);
+            }
+        }
+        self.await_whole()
+    }
+
+    /// Grows, shrinks after two hosts have vanished, shrinks while all hosts run, and grows again.
+    pub(super) fn grow_and_shrink(&mut self) -> Result<(), String> {
+        self.assemble(3, 0)?;
+        self.roll_out_size(5)?;
+        self.voters()[..2].iter().for_each(|slot| self.withdraw(*slot, Presence::Destroyed));
+        [3, 1, 3].into_iter().try_for_each(|size| self.roll_out_size(size))
+    }
+
+    /// Gives all hosts but one a size that is too small. Whichever of them leads, no voter is removed.
+    pub(super) fn mistype_size(&mut self) -> Result<(), String> {
+        let voters = self.assemble(3, 0)?;
+        self.plan.size = 1;
+        for slot in &voters[1..] {
+            self.stop(*slot);
+            self.start(*slot);
+            self.run_for(4 * ELECTION);
+        }
+        self.plan.size = 3;
+        for slot in voters {
+            self.inject(Fault::MoveLeader, slot);
+            self.run_for(15 * ELECTION + self.plan.replace_after);
+        }
+        ensure(self.counted(Count::Step(StepKind::Shrink)) == 0, || "the cluster has shrunk".into())
+    }
+
+    /// Restarts a voter so slowly that the spare is admitted. Afterwards it must be a spare again.
+    pub(super) fn short_restart(&mut self) -> Result<(), String> {
+        self.plan.replace_after = 60 * ELECTION;
+        let voters = self.assemble(3, 1)?;
+        let slot = *self.draw.pick(&voters);
+        self.stop(slot);
+        self.cue("the admission", |fleet| fleet.learner().is_some())?;
+        self.start(slot);
+        self.cue("the learner's dismissal", |fleet| fleet.members().count() == 3)?;
+        ensure(self.voters() == voters, || "a voter was replaced".into())
+    }
+}
