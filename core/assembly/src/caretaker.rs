@@ -3,6 +3,7 @@
 //! Every member reports what it sees, whether or not it was started with `auto`. Only the [`leader`] acts on the reports.
 //! It keeps no durable state of its own, so the next leader continues from the membership as it finds it.
 
+mod census;
 mod failing;
 mod leader;
 mod lookout;
@@ -282,6 +283,7 @@ impl Caretaker {
             _ if token_differs => None,
             (Some(host), _) => {
                 let accepted = check_quota(query.quota_bytes, member)
+                    .and_then(|()| relocation::check_reachable(member, &host.peer_urls))
                     .and_then(|()| self.seen.on_application(host, now_ms));
                 accepted.err().or_else(|| self.leader.as_ref()?.obstacle())
             }
@@ -292,6 +294,7 @@ impl Caretaker {
             is_starting: !member.is_published(),
             token_differs,
             applied_index: member.applied_index(),
+            auto_members: Some(census::auto_members(members)),
             is_unused: lookout::is_unused(member),
             silent_ms: members.iter().map(|peer| (peer.id, self.seen.silent_ms(peer.id))).collect(),
             unsteady_ms: members.iter().map(|peer| (peer.id, self.seen.losses(peer.id).span_ms())).collect(),

@@ -4,7 +4,10 @@
 
 mod aside;
 
-use crate::protocol::{Host, Plan};
+use crate::{
+    Rejoin,
+    protocol::{Host, Plan},
+};
 use disk::{Disk, OpenMode};
 use member::restart::{Error, Layout, recover};
 use serde::{Deserialize, Serialize};
@@ -38,6 +41,9 @@ pub(crate) struct Ticket {
     /// The `N` of `aside/N`, while the member's files are being moved there.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub moving_to: Option<u32>,
+    /// True if those files may hold writes that no running cluster has.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_moved: bool,
 }
 
 impl DataDir {
@@ -127,7 +133,12 @@ pub fn finish_start(dir: &DataDir) -> io::Result<()> {
 }
 
 /// Turns a stopped member into a newcomer. Returns the directory that now holds its old data.
-pub fn set_aside(dir: &DataDir, reason: crate::Rejoin) -> io::Result<PathBuf> {
-    dir.write_ticket(&Ticket { joins_only: reason != crate::Rejoin::FoundingFailed, ..Ticket::default() })?;
+pub fn set_aside(dir: &DataDir, reason: Rejoin) -> io::Result<PathBuf> {
+    let keeps_moved = !matches!(reason, Rejoin::Removed | Rejoin::FoundingFailed | Rejoin::Cloned);
+    dir.write_ticket(&Ticket {
+        joins_only: reason != Rejoin::FoundingFailed,
+        keeps_moved,
+        ..Ticket::default()
+    })?;
     dir.move_aside()
 }

@@ -271,14 +271,15 @@ impl Newcomer {
         if round.members().any(|report| report.sender_is_removed) {
             self.renew_identity();
         }
-        let member_id = self.host().learner_id();
+        let member_id =
+            joining::added_learner(report, round, self.host()).unwrap_or(self.host().learner_id());
         if !report.members.iter().any(|member| member.id == member_id) {
             return Err(joining::obstacle(report, round));
         }
         if let Some(size) = round.member(cluster_id, report.leader).and_then(|leader| leader.size)
             && size != self.auto.size
         {
-            log::warn!("local-size" = self.auto.size, "leader-size" = size; "the leader has another --quorate-cluster-size; the size of whichever member leads applies");
+            log::warn!("local-size" = self.auto.size, "leader-size" = size; "the leader has another --quorate-cluster-size; the largest size of a running voter applies");
         }
         let remotes = report.members.iter().filter(|member| member.id != member_id).cloned().collect();
         Ok(Beginning { bootstrap: Bootstrap::Join { member_id, cluster_id }, remotes })

@@ -143,6 +143,8 @@ pub struct MemberReport {
     pub leader: u64,
     pub applied_index: u64,
     pub members: Vec<Member>,
+    /// The IDs of those members that it knows to run under `auto`; `None` from an earlier release.
+    pub auto_members: Option<Vec<u64>>,
     /// True for a founder whose log has received nothing from any leader.
     pub is_unused: bool,
     /// For each peer, the time since this member last had contact with it.

@@ -22,6 +22,8 @@ const SIGHTINGS_MIN: u32 = 3;
 /// Election timeouts between two checks that raise no suspicion. Each check opens a connection.
 const PAUSE_TIMEOUTS: u64 = 10;
 
+/// Checks in a row that nobody answers before a member says that its registered URLs are stale, and until it says so again.
+const STALE_CHECKS: (u32, u32) = (3, 600);
 const MEMBERS_PATH: &str = "/members";
 
 /// The request of a check that is in flight.
@@ -54,6 +56,8 @@ pub struct CloneCheck {
     /// True if this process has served a member list since the check asked for one.
     has_served_members: bool,
     sightings: u32,
+    /// Checks in a row that have not found this process, while it advertises other URLs.
+    misses: u32,
 }
 
 impl CloneCheck {
@@ -167,6 +171,12 @@ impl CloneCheck {
                 "another process answers for this member at its registered peer URLs"
             );
         }
+        let is_missed = responder == Responder::Unknown && has_moved(process, &self.urls);
+        self.misses = if is_missed { self.misses % STALE_CHECKS.1 + 1 } else { 0 };
+        // Under `auto` the member registers its new address itself.
+        if self.misses == STALE_CHECKS.0 && !process.is_auto {
+            warn_of_stale_urls(&self.urls, process, settings.member_id);
+        }
         // A sole voter has skipped the campaign at its start.
         let is_only_voter =
             cx.member.state().members().voters().map(|voter| voter.id).eq([settings.member_id]);
@@ -174,6 +184,18 @@ impl CloneCheck {
             cx.member.campaign_once_applied();
         }
     }
+}
+
+fn warn_of_stale_urls(registered: &[String], process: &Process, member_id: u64) {
+    let advertised = process.peer_urls.join(",");
+    // The default of --initial-advertise-peer-urls is no address for peers.
+    let urls = if advertised == "http://localhost:2380" { "NEW_URL" } else { &advertised };
+    log::warn!(
+        "registered-peer-urls":serde = registered, "advertise-peer-urls":serde = process.peer_urls,
+        action:% = format_args!("if it has moved, run `etcdctl member update {member_id:x} --peer-urls={urls}`"),
+        see = "docs/errors.md";
+        "this member's registered peer URLs are stale: it does not answer there"
+    );
 }
 
 fn has_moved(process: &Process, registered: &[String]) -> bool {

@@ -132,7 +132,22 @@ impl Replacement {
 
     async fn add(&self) -> Result<u64, Failure> {
         let request = pb::MemberAddRequest { peer_ur_ls: self.options.urls.clone(), is_learner: true };
-        Ok(self.change(&method::MEMBER_ADD, request).await?.member.map_or(0, |member| member.id))
+        let refusal = match self.change(&method::MEMBER_ADD, request).await {
+            Ok(added) => return Ok(added.member.map_or(0, |member| member.id)),
+            Err(refusal) => refusal,
+        };
+        // Under `auto`, the leader may have admitted a waiting host as soon as the place was free.
+        let members = self.members().await?;
+        if let Some(successor) = members.iter().find(|member| member.peer_ur_ls == self.options.urls) {
+            return Ok(successor.id);
+        }
+        if let Some(other) = members.iter().find(|member| member.is_learner) {
+            complain!(
+                "The host at {} has joined as a learner; a cluster under auto gives the place to it.",
+                other.peer_ur_ls.join(",")
+            );
+        }
+        Err(refusal)
     }
 
     async fn print_start_command(&self, id: u64, name: &str) -> Outcome {
@@ -150,7 +165,8 @@ impl Replacement {
         write_line(&format!(
             "etcd --name '{name}' --initial-advertise-peer-urls '{urls}' --listen-peer-urls '{urls}' \
              --initial-cluster '{}' --initial-cluster-state existing\n\
-             (and the flags of its predecessor for clients, certificates and data)\n",
+             (and the flags of its predecessor for clients, certificates and data)\n\
+             A host that runs with --initial-cluster-state=auto keeps its flags.\n",
             value("ETCD_INITIAL_CLUSTER=")
         ))
     }
@@ -193,7 +209,13 @@ impl Replacement {
     }
 
     async fn promote(&self, id: u64) -> Outcome {
-        self.change(&method::MEMBER_PROMOTE, pb::MemberPromoteRequest { id }).await?;
+        let promotion = self.change(&method::MEMBER_PROMOTE, pb::MemberPromoteRequest { id }).await;
+        // Under `auto`, the leader may have been quicker.
+        if promotion.is_err()
+            && !self.members().await?.iter().any(|member| member.id == id && !member.is_learner)
+        {
+            promotion?;
+        }
         write_line(&format!("Member {id:x} promoted: it votes now"))
     }
 

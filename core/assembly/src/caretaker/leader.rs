@@ -2,13 +2,16 @@
 //!
 //! An inspection is void if the membership changes before it ends. A step goes straight into the leader's own log, so it
 //! is never forwarded to a later leader that has decided otherwise. A healthy cluster is inspected only
-//! while a spare waits, because a hung disk shows in nothing but its member's report.
+//! while a spare waits, because a hung disk shows in nothing but its member's report, while it has more voters than its
+//! size, and until its [`Census`] is done.
 
 use super::{
-    Context, Event, check_quota,
+    Context, Event,
+    census::Census,
+    check_quota,
     failing::{self, Disks, HUNG_TIMEOUTS},
     list_members,
-    policy::{self, Finding, Findings, UNREACHABLE_TIMEOUTS},
+    policy::{self, Finding, Findings, Surplus, UNREACHABLE_TIMEOUTS},
     step::{Step, StepKind},
     stopping::{self, StopRequests},
 };
@@ -66,6 +69,8 @@ pub(super) struct Leader {
     /// The ID and the last stored index of a lagging learner, and the time since which they are unchanged.
     lagging: Option<((u64, u64), u64)>,
     disks: Disks,
+    census: Census,
+    surplus: Surplus,
     next_routine_ms: u64,
 }
 
@@ -89,6 +94,7 @@ impl Leader {
     pub fn tick(&mut self, cx: &mut Context<'_>) {
         let now_ms = cx.now_ms;
         self.stop_requests.refuse_late(cx);
+        self.census.watch(cx.member.state().members());
         if let Some((_, step)) = self.pending.take_if(|(index, _)| *index <= cx.member.applied_index()) {
             self.finish(step, cx);
         }
@@ -117,6 +123,7 @@ impl Leader {
 
     fn finish(&mut self, step: Step, cx: &mut Context<'_>) {
         self.stop_requests.on_applied(&step, cx);
+        self.next_routine_ms = 0;
         if step.has_taken_effect(cx.member.state().members()) {
             match step.kind {
                 StepKind::Clear => self.cleared = CONTESTED_DOUBLINGS_MAX.min(self.cleared + 1),
@@ -138,9 +145,12 @@ impl Leader {
                 .voters()
                 .all(|voter| cx.seen.silent_ms(voter.id) == 0 && cx.seen.losses(voter.id).span_ms() == 0);
         if is_whole || !has_candidate {
-            self.obstacle = (is_whole && has_candidate).then(|| policy::full_text(auto));
+            self.obstacle = (is_whole && has_candidate).then(|| policy::full_text(members.voters().count()));
         }
-        has_candidate && (!is_whole || cx.now_ms >= self.next_routine_ms)
+        let needs_routine =
+            has_candidate || members.voters().count() > auto.size || self.census.is_due();
+        has_candidate && !is_whole
+            || needs_routine && cx.now_ms >= self.next_routine_ms
             || self.overdue_learner(auto, cx).is_some()
     }
 
@@ -185,11 +195,17 @@ impl Leader {
         let findings = inspection.findings(is_settled, &self.disks, cx);
         if let Some(auto) = &cx.config.auto {
             let repair = findings.next_repair(auto, self.overdue_learner(auto, cx));
+            let reduction = self.surplus.next_step(&findings, auto, cx.now_ms);
             self.obstacle = repair.as_ref().err().cloned();
             if let Ok(step) = repair {
                 if matches!(step.kind, StepKind::Remove | StepKind::Clear) {
                     inspection.explain_removal(&step, &self.disks, cx);
                 }
+                return Some(step);
+            }
+            if let Some(step) =
+                reduction.or_else(|| self.census.next_step(&inspection.round, inspection.commit, cx))
+            {
                 return Some(step);
             }
         }
@@ -227,6 +243,11 @@ impl Inspection {
                     self.round.member(settings.cluster_id, member.id).is_some_and(|report| report.is_starting)
                 }
             },
+            is_foreign: matches!(self.round.answers.get(&member.peer_urls), Some(Answer::Foreign)),
+            size: match member.id == settings.member_id {
+                true => cx.config.auto.as_ref().map(|auto| auto.size),
+                false => self.report(member.id, cx).and_then(|report| report.size),
+            },
             unreachable_ms: if is_settled { self.unreachable_ms(member.id, cx) } else { 0 },
             failing_ms: if is_settled {
                 self.hung_ms(member.id, disks, cx).max(self.looping_ms(member.id, cx))
@@ -238,6 +259,7 @@ impl Inspection {
         Findings {
             members: state.members().iter().map(finding).collect(),
             applicants: cx.seen.applicants().filter(has_answered).collect(),
+            leader_id: settings.member_id,
             learners_max: state.options().learners_max,
             is_corrupt: state.alarms().any(AlarmType::Corrupt),
         }

@@ -37,7 +37,7 @@ pub(super) fn list(config: &Config, local: &Member, seen: &Observations, now_ms:
                 _ if !member.is_started() => "admitted, catching up".into(),
                 _ if members.voters().count() < auto.size => "waits for its promotion".into(),
                 Some(dead) => format!("ready to replace {}", dead.name_or_id()),
-                None => "spare".into(),
+                None => "not needed, and about to become a spare again".into(),
             });
         }
         if auto.is_some() && seen.losses(member.id).span_ms() > 0 {

@@ -4,6 +4,10 @@
 //! learner. In the other order, a cluster of three would briefly need three of four votes, and would stop for good if the
 //! successor died. In this order no quorum ever depends on the successor, except when a single voter gets its second.
 
+mod surplus;
+
+pub(super) use surplus::Surplus;
+
 use super::step::{Step, StepKind, placeholder_urls};
 use crate::{Auto, protocol::Host, quorum};
 use state::member::Member;
@@ -20,6 +24,10 @@ pub(super) struct Finding<'a> {
     pub is_current: bool,
     /// True if the member has yet to publish its attributes, which would erase a reservation.
     pub is_starting: bool,
+    /// True if the member runs, but makes no reports: it is Go etcd or an older Quorate.
+    pub is_foreign: bool,
+    /// The member's `--quorate-cluster-size`, if it has answered and runs under `auto`.
+    pub size: Option<usize>,
     /// How long a majority of the voters, including the leader, has had no contact with the member.
     pub unreachable_ms: u64,
     /// How long the member has had a hung disk or has been in a crash loop.
@@ -31,13 +39,14 @@ pub(super) struct Findings<'a> {
     pub members: Vec<Finding<'a>>,
     /// The applicants that have answered at their advertised URLs, in the order of their arrival.
     pub applicants: Vec<&'a Host>,
+    pub leader_id: u64,
     pub learners_max: usize,
     /// True while the CORRUPT alarm is active. The damaged data may be the leader's, which a successor would copy.
     pub is_corrupt: bool,
 }
 
-pub(super) fn full_text(auto: &Auto) -> String {
-    format!("it has its {} voters; this host stays ready as a spare", auto.size)
+pub(super) fn full_text(voters: usize) -> String {
+    format!("it has its {voters} voters; this host stays ready as a spare")
 }
 
 impl Finding<'_> {
@@ -56,9 +65,22 @@ impl Findings<'_> {
         self.voters().filter(|found| found.is_dependable()).count()
     }
 
+    fn has_quorum(&self) -> bool {
+        self.dependable() >= quorum(self.voters().count())
+    }
+
+    fn learner(&self) -> Option<&Finding<'_>> {
+        self.members.iter().find(|found| found.member.is_learner && found.member.attributes.is_auto)
+    }
+
+    /// True if the voters that seem to stay are fewer than the size.
+    fn has_place(&self, auto: &Auto) -> bool {
+        self.voters().count() - self.replaceable(auto, 0).count() < self.size(auto)
+    }
+
     fn may_grow(&self, auto: &Auto) -> bool {
         let voters = self.voters().count();
-        voters < auto.size && (voters == 1 || self.dependable() >= quorum(voters + 1))
+        voters < self.size(auto) && (voters == 1 || self.dependable() >= quorum(voters + 1))
     }
 
     /// The voters that were started with `auto` and have been unreachable or failing for at least `for_ms`. A failing
@@ -77,7 +99,7 @@ impl Findings<'_> {
     /// Returns the next change of membership, or the reason why there is none. `overdue` is a learner that has been silent
     /// or stuck for too long.
     pub fn next_repair(&self, auto: &Auto, overdue: Option<&Member>) -> Result<Step, String> {
-        if self.dependable() < quorum(self.voters().count()) {
+        if !self.has_quorum() {
             return Err("too few of its voters are up to date and staying".into());
         }
         if let Some(learner) = overdue {
@@ -86,7 +108,10 @@ impl Findings<'_> {
         if self.is_corrupt {
             return Err("the CORRUPT alarm is active; see docs/recovery.md".into());
         }
-        match self.members.iter().find(|found| found.member.is_learner && found.member.attributes.is_auto) {
+        if let Some(step) = self.remove_dead_surplus(auto).or_else(|| self.withdraw_unstarted(auto)) {
+            return Ok(step);
+        }
+        match self.learner() {
             Some(learner) if self.should_yield(learner, auto) => {
                 Ok(Step::new(StepKind::Clear, learner.member))
             }
@@ -95,6 +120,27 @@ impl Findings<'_> {
                 .ok_or_else(|| format!("{} is joining first", learner.member.name_or_id())),
             None => self.admit(auto),
         }
+    }
+
+    /// Removes a member that an operator has added, and whose absence keeps a newcomer out. A newcomer takes the ID of such a
+    /// learner at its address, but not that of a voter, which may have voted.
+    fn withdraw_unstarted(&self, auto: &Auto) -> Option<Step> {
+        let is_in_the_way = |found: &&Finding<'_>| match found.member.is_learner {
+            false => {
+                found.unreachable_ms > 0 && self.applicants.iter().any(|host| has_address(found.member, host))
+            }
+            true => {
+                auto.replace_after_ms.is_some_and(|ms| found.unreachable_ms >= ms.max(1))
+                    && self.has_place(auto)
+                    && !self.applicants.is_empty()
+                    && !self.applicants.iter().any(|host| found.member.peer_urls == host.peer_urls)
+            }
+        };
+        let mut added = self
+            .members
+            .iter()
+            .filter(|found| !found.member.is_started() && !found.member.attributes.is_auto);
+        added.find(is_in_the_way).map(|found| Step::new(StepKind::Withdraw, found.member))
     }
 
     /// True if a learner has been failing for as long as a voter may, and another newcomer waits.
@@ -122,14 +168,12 @@ impl Findings<'_> {
 
     fn admit(&self, auto: &Auto) -> Result<Step, String> {
         let dead = || self.replaceable(auto, 0).map(|found| found.member);
-        if !self.may_grow(auto) && dead().next().is_none() {
+        if !self.has_place(auto) || !self.may_grow(auto) && dead().next().is_none() {
             return Err(self.no_place_text(auto));
         }
         if self.members.len() - self.voters().count() >= self.learners_max {
-            return Err("--max-learners allows no further learner".into());
+            return Err("an operator has added a learner, and --max-learners allows no further one".into());
         }
-        let has_address =
-            |member: &Member, host: &Host| member.peer_urls.iter().any(|url| host.peer_urls.contains(url));
         let mut applicants = self.applicants.clone();
         applicants.sort_by_key(|host| {
             !dead().any(|dead| dead.attributes.name == host.name || has_address(dead, host))
@@ -145,7 +189,7 @@ impl Findings<'_> {
                 Some(owner) if dead().any(|dead| dead.id == owner.id) => {
                     return Ok(Step::new(StepKind::Vacate, owner));
                 }
-                Some(owner) => obstacle = kept_text(owner, auto),
+                Some(owner) => obstacle = self.kept_text(owner, auto),
             }
         }
         Err(obstacle)
@@ -153,26 +197,37 @@ impl Findings<'_> {
 
     fn no_place_text(&self, auto: &Auto) -> String {
         match self.voters().find(|found| !found.is_current) {
-            Some(found) => kept_text(found.member, auto),
-            None if self.voters().count() < auto.size => "a member is about to stop".into(),
-            None => full_text(auto),
+            Some(found) if self.voters().count() <= self.size(auto) => self.kept_text(found.member, auto),
+            None if self.voters().count() < self.size(auto) => "a member is about to stop".into(),
+            _ => full_text(self.voters().count()),
+        }
+    }
+
+    /// Explains why a member that is in a newcomer's way is not replaced. Only an obstacle that will last needs an operator.
+    fn kept_text(&self, member: &Member, auto: &Auto) -> String {
+        let (name, id) = (member.name_or_id(), member.id);
+        let by_hand = format!("if it is gone for good, run `etcdctl member remove {id:x}`");
+        let witnesses = self.voters().filter(|found| !found.is_foreign && found.member.id != id).count();
+        if !member.is_started() && !member.attributes.is_auto {
+            format!("an operator has added {name}, which has not started yet")
+        } else if !member.attributes.is_auto {
+            format!("{name} is not known to run under auto, and is therefore never replaced; {by_hand}")
+        } else if auto.replace_after_ms.is_none() {
+            format!("{name} is not replaced, because --quorate-replace-after is 0; {by_hand}")
+        } else if witnesses < quorum(self.voters().count()) && self.voters().any(|found| found.is_foreign) {
+            format!(
+                "no majority can report {name} as unreachable, because Go members do not report; {by_hand}"
+            )
+        } else {
+            format!(
+                "{name} is behind or has fallen silent; its place is free once a majority finds it unreachable"
+            )
         }
     }
 }
 
-/// Explains why a member that is in a newcomer's way is not replaced.
-fn kept_text(member: &Member, auto: &Auto) -> String {
-    let (name, id) = (member.name_or_id(), member.id);
-    let by_hand = format!("if it is gone for good, run `etcdctl member remove {id:x}`");
-    if !member.attributes.is_auto {
-        format!("{name} was not started with auto and is never replaced; {by_hand}")
-    } else if auto.replace_after_ms.is_none() {
-        format!("{name} is not replaced, because --quorate-replace-after is 0; {by_hand}")
-    } else {
-        format!(
-            "no majority reports {name} as unreachable or failing yet (Go members do not report); {by_hand}"
-        )
-    }
+fn has_address(member: &Member, host: &Host) -> bool {
+    member.peer_urls.iter().any(|url| host.peer_urls.contains(url))
 }
 
 #[cfg(test)]

@@ -1,7 +1,8 @@
 //! Updates the peer URLs of a member under `auto` that has started with its data at a new address.
 //!
 //! The registered URLs stay if the member still answers there. They are also left alone after they have matched once,
-//! because an operator may run `member update` ahead of a restart.
+//! because an operator may run `member update` ahead of a restart. But a sole voter leaves a URL such as `localhost`, which
+//! a restore registers by default: it answers there only to itself.
 //!
 //! A member proposes the update itself once it has caught up. That may never happen, because snapshots go to the
 //! registered URLs. So a starting member also states its URLs to the leader, which makes the same checks for it.
@@ -14,11 +15,34 @@ use crate::{
     Auto, LOOKUP_TIMEOUTS, Urls,
     round::{Answer, Round},
 };
+use notation::Url;
 use state::{
     Membership,
     member::{Member, peer_urls},
 };
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, net::IpAddr};
+
+/// True if the URLs lead each host to itself.
+fn are_local(urls: &[String]) -> bool {
+    let is_local = |url: Url| {
+        url.host() == "localhost"
+            || url.host().parse().is_ok_and(|ip: IpAddr| ip.is_loopback() || ip.is_unspecified())
+    };
+    urls.iter().all(|url| Url::parse(url).is_ok_and(is_local))
+}
+
+/// Refuses an applicant on another machine, which could not dial the local member.
+pub(super) fn check_reachable(local: &member::Member, applicant: &[String]) -> Result<(), String> {
+    match local.state().members().get(local.settings().member_id) {
+        Some(own) if are_local(&own.peer_urls) && !are_local(applicant) => Err(format!(
+            "its leader {} is registered at {}, where other hosts cannot reach it; if this lasts, restart it with another \
+             --initial-advertise-peer-urls",
+            own.name_or_id(),
+            own.peer_urls.join(",")
+        )),
+        _ => Ok(()),
+    }
+}
 
 #[derive(Debug, Default)]
 pub(super) struct Relocation {
@@ -66,10 +90,16 @@ impl Relocation {
         let answers_at = |id: u64, urls: &Urls| {
             Some(matches!(round.answers.get(urls)?, Answer::Member(report) if report.member_id == id))
         };
-        self.is_settled |= answers_at(own.id, &own.peer_urls) == Some(true);
+        let is_sole_voter = members.voters().map(|voter| voter.id).eq([own.id]);
+        let stays = |member: &Member, claimed: &Urls| {
+            let is_useless =
+                is_sole_voter && member.id == own.id && are_local(&member.peer_urls) && !are_local(claimed);
+            Some(answers_at(member.id, &member.peer_urls)? && !is_useless)
+        };
+        self.is_settled |= stays(own, &auto.peer_urls) == Some(true);
         let step = std::mem::take(&mut self.claims).into_iter().find_map(|(id, peer_urls)| {
             let member = members.get(id)?;
-            let has_moved = answers_at(id, &peer_urls)? && !answers_at(id, &member.peer_urls)?;
+            let has_moved = answers_at(id, &peer_urls)? && !stays(member, &peer_urls)?;
             let has_address =
                 |other: &&Member| other.id != id && other.peer_urls.iter().any(|url| peer_urls.contains(url));
             match members.iter().find(has_address) {

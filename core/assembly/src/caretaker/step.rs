@@ -2,7 +2,7 @@
 
 use crate::Urls;
 use member::Member;
-use proto::raftpb::{ConfChange, ConfChangeType, EntryType};
+use proto::raftpb::{ConfChange, ConfChangeType, Entry, EntryType};
 use state::{
     Membership,
     command::{self, Command},
@@ -26,12 +26,23 @@ pub enum StepKind {
     Expire,
     /// Updates the peer URLs of a member that has started at a new address.
     Relocate,
+    /// Removes a voter of a cluster that has more than its size.
+    Shrink,
+    /// Removes a learner that is not needed after all. Its host becomes a spare again.
+    Dismiss,
+    /// Removes a member that an operator has added and never started, in favor of a newcomer.
+    Withdraw,
+    /// Repeats that a member runs under `auto`.
+    Announce,
 }
 
 impl StepKind {
-    pub const ALL: [StepKind; 8] = {
+    pub const ALL: [StepKind; 12] = {
         use StepKind::*;
-        [Vacate, Admit, Remove, Promote, Clear, Reserve, Expire, Relocate]
+        [
+            Vacate, Admit, Remove, Promote, Clear, Reserve, Expire, Relocate, Shrink, Dismiss, Withdraw,
+            Announce,
+        ]
     };
 
     /// Returns the label for metrics and the message for the log.
@@ -45,6 +56,10 @@ impl StepKind {
             StepKind::Reserve => ("reserve", "reserved a member for stopping"),
             StepKind::Expire => ("expire", "ended an expired reservation for stopping"),
             StepKind::Relocate => ("relocate", "updated the peer URLs of a member that has moved"),
+            StepKind::Shrink => ("shrink", "removed a voter beyond --quorate-cluster-size"),
+            StepKind::Dismiss => ("dismiss", "removed a learner that is no longer needed"),
+            StepKind::Withdraw => ("withdraw", "removed a member that was added but never started"),
+            StepKind::Announce => ("announce", "told all members that a member runs under auto"),
         }
     }
 }
@@ -65,15 +80,16 @@ pub(super) fn placeholder_urls(id: u64) -> Urls {
     vec![format!("unix://replaced-{id:x}:0")]
 }
 
-fn has_unapplied_attributes(leader: &Member, id: u64) -> bool {
+/// True if an entry after `index` sets the member's attributes, or is no longer in the log.
+pub(super) fn may_have_attributes_after(leader: &Member, id: u64, index: u64) -> bool {
     let node = leader.consensus().node();
-    let entries = (leader.applied_index() + 1..=node.last_index()).filter_map(|index| node.entry(index));
-    entries.filter(|entry| entry.r#type() == EntryType::EntryNormal).filter_map(|entry| entry.data).any(
-        |data| match command::read(&data).map(|request| request.command) {
-            Ok(Command::MemberAttributes { member, .. }) => member == id,
-            _ => false,
-        },
-    )
+    let sets_them = |entry: Entry| {
+        let request =
+            entry.data.as_ref().filter(|_| entry.r#type() == EntryType::EntryNormal).map(command::read);
+        matches!(request.map(|request| request.map(|request| request.command)),
+            Some(Ok(Command::MemberAttributes { member, .. })) if member == id)
+    };
+    (index + 1..=node.last_index()).any(|index| node.entry(index).is_none_or(sets_them))
 }
 
 impl Step {
@@ -97,8 +113,12 @@ impl Step {
                 (ConfChangeAddLearnerNode, Some(membership::add_context(&learner)))
             }
             StepKind::Promote => (ConfChangeAddNode, Some(membership::promote_context(id))),
-            StepKind::Remove | StepKind::Clear => (ConfChangeRemoveNode, None),
-            StepKind::Reserve | StepKind::Expire => return None,
+            StepKind::Remove
+            | StepKind::Clear
+            | StepKind::Shrink
+            | StepKind::Dismiss
+            | StepKind::Withdraw => (ConfChangeRemoveNode, None),
+            StepKind::Reserve | StepKind::Expire | StepKind::Announce => return None,
         };
         Some(ConfChange { id: None, r#type: Some(kind as i32), node_id: Some(id), context })
     }
@@ -109,24 +129,35 @@ impl Step {
             return leader.append_change(change);
         }
         // The entry replaces all attributes, so it would undo a publication that is not applied yet.
-        if has_unapplied_attributes(leader, self.member_id) {
+        if may_have_attributes_after(leader, self.member_id, leader.applied_index()) {
             return None;
         }
         let mut attributes = leader.state().members().get(self.member_id)?.attributes.clone();
-        attributes.stop_reservation = if self.kind == StepKind::Reserve { leader.applied_index() } else { 0 };
+        match self.kind {
+            StepKind::Announce => attributes.is_auto = true,
+            StepKind::Reserve => attributes.stop_reservation = leader.applied_index(),
+            _ => attributes.stop_reservation = 0,
+        }
         leader.append_attributes(self.member_id, attributes)
     }
 
     /// True if the membership shows the step's effect. A concurrent change by an operator can void a step.
     pub(super) fn has_taken_effect(&self, members: &Membership) -> bool {
         let Some(member) = members.get(self.member_id) else {
-            return matches!(self.kind, StepKind::Remove | StepKind::Clear);
+            return self
+                .conf_change()
+                .is_some_and(|change| change.r#type() == ConfChangeType::ConfChangeRemoveNode);
         };
         match self.kind {
             StepKind::Vacate => member.peer_urls == placeholder_urls(member.id),
             StepKind::Admit | StepKind::Relocate => member.peer_urls == self.peer_urls,
             StepKind::Promote => !member.is_learner,
-            StepKind::Remove | StepKind::Clear => false,
+            StepKind::Remove
+            | StepKind::Clear
+            | StepKind::Shrink
+            | StepKind::Dismiss
+            | StepKind::Withdraw => false,
+            StepKind::Announce => member.attributes.is_auto,
             StepKind::Reserve => member.is_reserved(),
             StepKind::Expire => !member.is_reserved(),
         }

@@ -2,8 +2,12 @@
 //!
 //! The directories stay, because each may be a mount point or a link. Files on another file system go to `aside-N` in
 //! their own directory. The ticket records `N` during the move, so that the next start completes it after a crash.
+//!
+//! A copy is marked as *expendable* if the cluster has all its writes. Only the newest of those stays, so a host that
+//! joins again and again cannot fill its disk. The other copies come from an operator's command, and are never deleted.
 
 use super::{DataDir, Ticket};
+use disk::OpenMode;
 use std::{
     io::{self, ErrorKind},
     path::{Path, PathBuf},
@@ -11,6 +15,10 @@ use std::{
 
 /// The beginning of the name of a directory that keeps old files on their own file system.
 const NEARBY: &str = "aside-";
+/// The name of the mark in `aside/N`.
+const EXPENDABLE: &str = "expendable";
+/// The files without a number that a member leaves in `member` and `member/snap`.
+const OWN_FILES: [&str; 4] = ["db", "recovered-from", "cloned", "force-new-cluster-used"];
 
 impl DataDir {
     /// Returns `aside/N`.
@@ -40,8 +48,63 @@ impl DataDir {
                 moved => moved?,
             }
         }
-        self.write_ticket(&Ticket { moving_to: None, ..ticket })?;
+        if !ticket.keeps_moved {
+            disk.open(&target.join(EXPENDABLE), OpenMode::Create)?;
+            disk.sync_dir(&target)?;
+        }
+        self.write_ticket(&Ticket { moving_to: None, keeps_moved: false, ..ticket })?;
+        for older in self.numbers()?.into_iter().filter(|older| *older < number) {
+            if let Err(error) = self.delete_if_expendable(older) {
+                log::warn!(error:%, see = "docs/errors.md"; "failed to purge an old file; it stays");
+            }
+        }
         Ok(target)
+    }
+
+    /// Deletes a member's files in a copy, and the directories that are then empty. The mark goes last.
+    fn delete_if_expendable(&self, number: u32) -> wal::Result<()> {
+        let (disk, target) = (&*self.disk, self.target(number));
+        if !disk.exists(&target.join(EXPENDABLE))? {
+            return Ok(());
+        }
+        let [wal_dir, snap_dir, member] = self.member_dirs().map(|dir| nearby(&dir, number));
+        let within = |dir| target.join(dir);
+        let damaged = [&snap_dir, &within("member/snap")].map(|dir| dir.join(wal::DAMAGED_DIR));
+        let others = [snap_dir, member, within("member/snap"), within("member")];
+        for dir in [wal_dir, within("member/wal")].iter().chain(&damaged).chain(&others) {
+            if !disk.exists(dir)? {
+                continue;
+            }
+            for suffix in ["wal", "snap", "snap.db"] {
+                wal::purge(disk, dir, suffix, 0)?;
+            }
+            // A segment that stays is locked: somebody runs a member on the copy.
+            if !wal::segment_names(disk, dir)?.is_empty() {
+                return Ok(());
+            }
+            self.remove_named(dir, &OWN_FILES)?;
+        }
+        log::info!(path:% = target.display(); "deleted older data that had been set aside");
+        Ok(self.remove_named(&target, &[EXPENDABLE])?)
+    }
+
+    /// Removes the files with these names, and then `dir` if nothing else is in it.
+    fn remove_named(&self, dir: &Path, names: &[&str]) -> io::Result<()> {
+        let (named, others): (Vec<_>, Vec<_>) =
+            self.disk.list(dir)?.into_iter().partition(|name| names.contains(&name.as_str()));
+        named.iter().try_for_each(|name| self.disk.remove_file(&dir.join(name)))?;
+        if others.is_empty() { self.disk.remove_dir_all(dir) } else { Ok(()) }
+    }
+
+    fn member_dirs(&self) -> [PathBuf; 3] {
+        [self.layout.wal_dir.clone(), self.layout.snap_dir.clone(), self.path.join("member")]
+    }
+
+    /// The `N` of all `aside/N`.
+    fn numbers(&self) -> io::Result<Vec<u32>> {
+        let aside = self.path.join("aside");
+        let names = if self.disk.exists(&aside)? { self.disk.list(&aside)? } else { Vec::new() };
+        Ok(names.iter().filter_map(|name| name.parse().ok()).collect())
     }
 
     fn target(&self, number: u32) -> PathBuf {
@@ -49,12 +112,11 @@ impl DataDir {
     }
 
     fn unused_number(&self) -> io::Result<u32> {
-        let dirs = [&self.layout.wal_dir, &self.layout.snap_dir, &self.path.join("member")];
-        let mut number = 1;
+        let mut number = self.numbers()?.into_iter().max().map_or(1, |last| last.wrapping_add(1));
         loop {
             let mut is_used = self.disk.exists(&self.target(number))?;
-            for dir in dirs {
-                is_used |= self.disk.exists(&nearby(dir, number))?;
+            for dir in self.member_dirs() {
+                is_used |= self.disk.exists(&nearby(&dir, number))?;
             }
             if !is_used {
                 return Ok(number);
@@ -160,6 +222,28 @@ mod tests {
             }
         }
         assert!(moved > 100, "{moved}");
+    }
+
+    #[test]
+    fn only_the_newest_expendable_copy_stays() {
+        let disk = disk_with_member();
+        let create = |path: &Path| _ = disk.open(path, OpenMode::Create).unwrap();
+        for reason in [Rejoin::Removed, Rejoin::Recovered, Rejoin::Cloned, Rejoin::Removed, Rejoin::Removed] {
+            create(&Path::new("ssd").join(SEGMENTS[0]));
+            create(Path::new("d/member/snap/db"));
+            create(Path::new("d/member/snap/0000000000000002-0000000000000009.snap"));
+            if reason == Rejoin::Cloned {
+                create(Path::new("d/member/snap/notes"));
+            }
+            set_aside(&data_dir(&disk), reason).unwrap();
+        }
+        assert_eq!(list(&disk, "d/aside"), ["2", "3", "5"]);
+        assert_eq!(list(&disk, "d/aside/3/member"), ["snap"]);
+        assert_eq!(list(&disk, "d/aside/3/member/snap"), ["notes"]);
+        for kept in ["d/aside/2/member", "d/aside/5/member"] {
+            assert_eq!(list(&disk, &format!("{kept}/wal")), SEGMENTS[..1]);
+            assert_eq!(list(&disk, &format!("{kept}/snap")).len(), 2);
+        }
     }
 
     #[test]

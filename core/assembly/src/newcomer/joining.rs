@@ -2,7 +2,7 @@
 
 use crate::{
     Addresses,
-    protocol::MemberReport,
+    protocol::{Host, MemberReport},
     quorum,
     round::{Answer, Round},
 };
@@ -59,6 +59,16 @@ pub(super) fn choose_cluster(round: &Round, release: Version) -> Result<&MemberR
         }
         _ => Ok(report),
     }
+}
+
+/// Returns the ID of a learner that an operator has added for this host, as `etcdctl member replace` does. The leader must
+/// say that it has never started. It has then never voted either, so a new disk can take its ID.
+pub(super) fn added_learner(report: &MemberReport, round: &Round, host: &Host) -> Option<u64> {
+    let leader =
+        round.member(report.cluster_id, report.leader).filter(|leader| leader.leader == report.leader)?;
+    let learner =
+        leader.members.iter().find(|member| member.is_learner && member.peer_urls == host.peer_urls)?;
+    (learner.name.is_empty() && !leader.auto_members.as_ref()?.contains(&learner.id)).then_some(learner.id)
 }
 
 fn no_quorum(round: &Round) -> String {

@@ -161,7 +161,12 @@ impl Fleet {
     pub(super) fn new_cluster(&self) -> Cluster {
         let running = self.hosts.iter().filter(|host| !host.is_down()).map(|host| host.size);
         let sizes = running.chain([self.plan.size]).collect();
-        Cluster { started: self.now, replace_after: shortest(self.plan.replace_after), sizes, ..Cluster::default() }
+        Cluster {
+            started: self.now,
+            replace_after: shortest(self.plan.replace_after),
+            sizes,
+            ..Cluster::default()
+        }
     }
 
     pub(super) fn note_beginning(&mut self, slot: usize, bootstrap: &Bootstrap) {

@@ -21,21 +21,30 @@ fn urls(number: u64) -> Vec<String> {
 /// Inspects a cluster with one letter per member: V current voter, R current and reserved, s silent for ten seconds, d dead,
 /// g dead and not under `auto`, L current learner, l lagging learner, h with a disk that has hung for
 /// ten seconds, F current but in a long crash loop, f learner with a disk that has hung for long.
-/// One applicant waits at the address of `applicant`.
+/// G is a current Go voter, and B a current voter with the size 5. u and v are a learner and a voter that an operator has added
+/// long ago, and never started. The first member leads. One applicant waits at the address of `applicant`.
 pub fn inspect<R>(cluster: &str, applicant: u64, decide: impl FnOnce(Findings<'_>) -> R) -> R {
     let member = |(id, kind): (u64, char)| {
         let (name, stop_reservation) = (format!("m{id}"), u64::from(kind == 'R'));
-        let attributes = Attributes { name, is_auto: kind != 'g', stop_reservation, ..Attributes::default() };
-        Member { id, peer_urls: urls(id), is_learner: "Llf".contains(kind), attributes }
+        let name = if "uv".contains(kind) { String::new() } else { name };
+        let attributes =
+            Attributes { name, is_auto: !"gGuv".contains(kind), stop_reservation, ..Attributes::default() };
+        Member { id, peer_urls: urls(id), is_learner: "Llfu".contains(kind), attributes }
     };
     let members: Vec<Member> = (1..).zip(cluster.chars()).map(member).collect();
     let members = members.iter().zip(cluster.chars()).map(|(member, kind)| Finding {
         member,
         is_current: kind.is_uppercase(),
         is_starting: kind == 'l',
+        is_foreign: kind == 'G',
+        size: match kind {
+            'B' => Some(5),
+            'G' => None,
+            _ => kind.is_uppercase().then_some(1),
+        },
         unreachable_ms: match kind {
             's' => 10_000,
-            'd' | 'g' => 300_000,
+            'd' | 'g' | 'u' | 'v' => 300_000,
             _ => 0,
         },
         failing_ms: match kind {
@@ -48,6 +57,7 @@ pub fn inspect<R>(cluster: &str, applicant: u64, decide: impl FnOnce(Findings<'_
     decide(Findings {
         members: members.collect(),
         applicants: vec![&host],
+        leader_id: 1,
         learners_max: 1,
         is_corrupt: false,
     })
@@ -59,8 +69,8 @@ fn repairs() {
         ("VVV", 3, 9, "it has its 3 voters"),
         ("VVs", 3, 9, "Admit new"),
         ("VVs", 3, 3, "Vacate m3"),
-        ("VVs", 3, 2, "no majority reports m2"),
-        ("VVg", 3, 9, "m3 was not started with auto"),
+        ("VVs", 3, 2, "m2 is behind or has fallen silent; its place"),
+        ("VVg", 3, 9, "m3 is not known to run under auto"),
         ("VVsL", 3, 9, "m4 is joining first"),
         ("VVdl", 3, 9, "m4 is joining first"),
         ("VVgL", 3, 9, "m4 is joining first"),
@@ -79,6 +89,20 @@ fn repairs() {
         ("VL", 3, 9, "Promote m2"),
         ("VVVdL", 5, 9, "Promote m5"),
         ("VVdL", 5, 9, "Remove m3"),
+        ("VGV", 3, 3, "it has its 3 voters"),
+        ("VGVs", 4, 3, "no majority can report m3"),
+        ("VVB", 3, 9, "Admit new"),
+        ("VVVdd", 3, 9, "Shrink m5"),
+        ("VVVd", 3, 9, "Shrink m4"),
+        ("VVVs", 3, 9, "it has its 4 voters"),
+        ("VVVss", 3, 9, "it has its 5 voters"),
+        ("VVBdd", 3, 9, "Admit new"),
+        ("VVVg", 3, 9, "it has its 4 voters"),
+        ("VVu", 3, 9, "Withdraw 3"),
+        ("VVu", 3, 3, "an operator has added a learner"),
+        ("VVVu", 3, 9, "it has its 3 voters"),
+        ("VVv", 3, 3, "Withdraw 3"),
+        ("VVv", 3, 9, "an operator has added 3"),
     ] {
         let step = inspect(cluster, applicant, |findings| findings.next_repair(&auto(size), None));
         let text = step.map_or_else(|reason| reason, |step| format!("{:?} {}", step.kind, step.name));
@@ -103,4 +127,33 @@ fn without_replacement_a_cluster_still_grows() {
         inspect(cluster, 9, |findings| findings.next_repair(&never, None).ok().map(|step| step.kind))
     };
     assert_eq!(["VVd", "VVdL", "VV"].map(next), [None, None, Some(StepKind::Admit)]);
+}
+
+#[test]
+fn running_members_go_only_after_a_wait() {
+    for (cluster, size, after_ms, expected) in [
+        ("VVVL", 3, 9_999, None),
+        ("VVVL", 3, 10_000, Some("Dismiss m4")),
+        ("VVgL", 3, 10_000, Some("Dismiss m4")),
+        ("VVsL", 3, 300_000, None),
+        ("VVRL", 3, 300_000, None),
+        ("VVL", 3, 300_000, None),
+        ("VVVVV", 3, 299_999, None),
+        ("VVVVV", 3, 300_000, Some("Shrink m5")),
+        ("VVVVVVVVVV", 9, 300_000, Some("Shrink m10")),
+        ("VV", 1, 300_000, Some("Shrink m2")),
+        ("VVV", 3, 300_000, None),
+        ("VVVVB", 3, 300_000, None),
+        ("VVVVG", 3, 300_000, None),
+        ("VVVVs", 3, 300_000, None),
+        ("VVVVR", 3, 300_000, None),
+    ] {
+        let step = inspect(cluster, 9, |findings| {
+            let mut surplus = Surplus::default();
+            assert_eq!(surplus.next_step(&findings, &auto(size), 5), None);
+            surplus.next_step(&findings, &auto(size), 5 + after_ms)
+        });
+        let text = step.map(|step| format!("{:?} {}", step.kind, step.name));
+        assert_eq!(text.as_deref(), expected, "{cluster} of size {size}");
+    }
 }

@@ -1,0 +1,77 @@
+//! Removes the members that a cluster does not need: voters beyond its size, and a learner without a place.
+//!
+//! The size is the largest that a running voter has. So a cluster shrinks only once all of them have the smaller size,
+//! and neither a mistake on one host nor a change of leader removes a voter.
+
+use super::{Finding, Findings};
+use crate::{
+    Auto,
+    caretaker::step::{Step, StepKind},
+};
+
+/// A learner is dismissed after this many election timeouts without a place. `etcdctl member replace` makes one sooner.
+const IDLE_LEARNER_TIMEOUTS: u64 = 10;
+
+/// The times since which every inspection has found too many members.
+#[derive(Debug, Default)]
+pub struct Surplus {
+    voters_since_ms: Option<u64>,
+    learner_since_ms: Option<u64>,
+}
+
+impl Surplus {
+    /// Returns the removal of a running member, if one is due. Call this for every inspection.
+    pub fn next_step(&mut self, findings: &Findings<'_>, auto: &Auto, now_ms: u64) -> Option<Step> {
+        let lasted_ms = |since_ms: &mut Option<u64>, holds: bool| {
+            *since_ms = holds.then(|| since_ms.unwrap_or(now_ms));
+            since_ms.map(|since_ms| now_ms - since_ms)
+        };
+        let idle = findings.idle_learner(auto);
+        let idle_ms = lasted_ms(&mut self.learner_since_ms, idle.is_some());
+        let surplus_ms = lasted_ms(&mut self.voters_since_ms, findings.has_surplus(auto));
+        if !findings.has_quorum() {
+            return None;
+        }
+        if idle_ms >= Some(IDLE_LEARNER_TIMEOUTS * auto.election_ms) {
+            return Some(Step::new(StepKind::Dismiss, idle?.member));
+        }
+        // The wait lets the operator stop the hosts that are to go.
+        let is_due = surplus_ms? >= auto.replace_after_ms? && !findings.is_corrupt;
+        let voter = findings.last_running_voter().filter(|_| is_due)?;
+        Some(Step::new(StepKind::Shrink, voter.member))
+    }
+}
+
+impl Findings<'_> {
+    pub fn size(&self, auto: &Auto) -> usize {
+        self.voters().filter_map(|found| found.size).fold(auto.size, usize::max)
+    }
+
+    fn has_surplus(&self, auto: &Auto) -> bool {
+        self.voters().count() > self.size(auto)
+    }
+
+    /// Returns the removal of a dead or failing voter that needs no successor.
+    pub(super) fn remove_dead_surplus(&self, auto: &Auto) -> Option<Step> {
+        let dead = self.replaceable(auto, auto.replace_after_ms?).filter(|_| self.has_surplus(auto));
+        let dead = dead.max_by_key(|found| (found.unreachable_ms, found.failing_ms))?;
+        Some(Step::new(StepKind::Shrink, dead.member))
+    }
+
+    /// The voter whose name is last, as `m10` is after `m9`, but never the leader. `None` unless all voters are sound.
+    fn last_running_voter(&self) -> Option<&Finding<'_>> {
+        let is_sound = |found: &Finding<'_>| {
+            found.is_dependable() && found.failing_ms == 0 && !found.is_starting && found.size.is_some()
+        };
+        let others = self.voters().filter(|found| found.member.id != self.leader_id);
+        let last =
+            others.max_by_key(|found| (found.member.attributes.name.len(), &found.member.attributes.name));
+        last.filter(|_| self.voters().all(is_sound))
+    }
+
+    /// The learner under `auto`, if no place is free or about to be.
+    fn idle_learner(&self, auto: &Auto) -> Option<&Finding<'_>> {
+        let is_staying = |found: &Finding<'_>| !found.member.is_reserved();
+        self.learner().filter(|_| !self.has_place(auto) && self.voters().all(is_staying))
+    }
+}
