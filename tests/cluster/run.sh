@@ -73,6 +73,7 @@ if [ "${1:-}" = --auto ]; then
     plan auto "${programs[@]}" --rounds "${2:-20}"
     wait $!
     plan auto-rivals "${programs[@]}"
+    plan auto-life "${programs[@]}" --etcdutl "$bin/etcdutl"
     exit $status
 fi
 if [ "${1:-}" = --failover ]; then

@@ -13,7 +13,7 @@ use std::{
     path::PathBuf,
 };
 
-const FILE: &str = "lineage.json";
+pub(crate) const FILE: &str = "lineage.json";
 /// Maximum number of clusters of each kind that a member adopts from its peers. Each takes a recovery by an operator.
 const CLUSTERS_MAX: usize = 64;
 

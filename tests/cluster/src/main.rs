@@ -36,6 +36,8 @@ cluster lagging  --server ETCD [--writes 1000000]   a member misses that many wr
 cluster auto     --server ETCD --etcdctl ETCDCTL    hosts with the packaged units are destroyed and replaced, without
                  --go DIR [--rounds 20]             a command; DIR has Go's etcd and etcdctl
 cluster auto-mixed --server ETCD --etcdctl ETCDCTL --go DIR    likewise, with a Go member among five
+cluster auto-life --server ETCD --etcdctl ETCDCTL --go DIR     likewise, converted from Go, resized and restored
+                 --etcdutl ETCDUTL
 cluster auto-rivals --server ETCD --etcdctl ETCDCTL --go DIR   likewise, with recoveries by mistake and a cloned disk
 
 [--dir D] (target/cluster) holds data and logs, which are kept when a plan fails. Needs root, ip, tc, nft, unshare, setpriv;

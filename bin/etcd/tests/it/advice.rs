@@ -159,3 +159,18 @@ fn force_new_cluster_says_what_it_did_and_acts_again_only_after_a_start_without_
         );
     }
 }
+
+#[test]
+fn a_static_member_at_a_new_address_says_that_its_registered_url_is_stale() {
+    let (ports, [other, moved]) = (free_ports(), free_ports());
+    let mut node = Node::start("stale-url", ports, &format!(",other={}", url(other)));
+    node.await_log("added member", 2);
+    node.member.process.kill().expect("it runs");
+    node.member.process.wait().expect("it ends");
+    let flags =
+        ["--listen-peer-urls", "--initial-advertise-peer-urls"].map(|flag| format!("{flag}={}", url(moved)));
+    node.call.command.args(flags);
+    node.member = node.call.start();
+    node.await_log("registered peer URLs are stale", 1);
+    node.await_log(&format!(" --peer-urls={}`", url(moved)), 1);
+}

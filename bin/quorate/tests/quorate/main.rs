@@ -1,5 +1,6 @@
 //! Runs the multi-call binary under each of its names, and checks the hints that `etcdctl` derives from a real member.
 
+mod auto;
 mod cloned;
 mod cluster;
 mod quota;

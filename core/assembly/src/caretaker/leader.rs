@@ -147,8 +147,7 @@ impl Leader {
         if is_whole || !has_candidate {
             self.obstacle = (is_whole && has_candidate).then(|| policy::full_text(members.voters().count()));
         }
-        let needs_routine =
-            has_candidate || members.voters().count() > auto.size || self.census.is_due();
+        let needs_routine = has_candidate || members.voters().count() > auto.size || self.census.is_due();
         has_candidate && !is_whole
             || needs_routine && cx.now_ms >= self.next_routine_ms
             || self.overdue_learner(auto, cx).is_some()

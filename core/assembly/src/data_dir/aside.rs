@@ -7,7 +7,9 @@
 //! joins again and again cannot fill its disk. The other copies come from an operator's command, and are never deleted.
 
 use super::{DataDir, Ticket};
+use crate::lineage;
 use disk::OpenMode;
+use member::restart::recover::{RECOVERED_AT, RECOVERED_FROM};
 use std::{
     io::{self, ErrorKind},
     path::{Path, PathBuf},
@@ -18,7 +20,8 @@ const NEARBY: &str = "aside-";
 /// The name of the mark in `aside/N`.
 const EXPENDABLE: &str = "expendable";
 /// The files without a number that a member leaves in `member` and `member/snap`.
-const OWN_FILES: [&str; 4] = ["db", "recovered-from", "cloned", "force-new-cluster-used"];
+const OWN_FILES: [&str; 6] =
+    ["db", RECOVERED_FROM, RECOVERED_AT, lineage::FILE, "cloned", "force-new-cluster-used"];
 
 impl DataDir {
     /// Returns `aside/N`.

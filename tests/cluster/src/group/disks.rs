@@ -3,7 +3,7 @@
 use super::{Group, MEMBER_UNIT};
 use crate::Failure;
 use crate::network::namespace;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use tokio::process::Command;
 
 impl Group {
@@ -23,6 +23,21 @@ impl Group {
         let next = self.directory.join(format!("i-{:02}", self.launched + 1));
         std::fs::create_dir_all(&next).map_err(|e| format!("{}: {e}", next.display()))?;
         output(Command::new("cp").arg("-a").arg(self.disk_of(number)).arg(next)).await.map(drop)
+    }
+
+    /// Saves a backup on a host, and restores it with the default flags for the next host that is launched. Returns its
+    /// revision.
+    pub async fn restore_for_next_host(&self, number: usize, etcdutl: &Path) -> Result<i64, Failure> {
+        self.etcdctl_on(number, "snapshot save backup.db").await?;
+        let backup = self.disk_of(number).join("backup.db");
+        let target = self.directory.join(format!("i-{:02}/disk/default", self.launched + 1));
+        output(
+            Command::new(etcdutl).args(["snapshot", "restore"]).arg(&backup).arg("--data-dir").arg(target),
+        )
+        .await?;
+        let status = output(Command::new(etcdutl).args(["snapshot", "status"]).arg(&backup)).await?;
+        let revision = status.split(", ").nth(1).and_then(|text| text.parse().ok());
+        revision.ok_or(format!("no revision in: {status}"))
     }
 
     /// Runs `etcdctl` on a host, in the directory that holds the data directory `default`. Returns its output.

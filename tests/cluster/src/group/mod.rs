@@ -4,6 +4,7 @@
 //! change. A host's number gives its address and its name.
 
 mod disks;
+mod membership;
 mod unit;
 mod writer;
 

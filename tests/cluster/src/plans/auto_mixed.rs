@@ -5,12 +5,8 @@
 //! unreachable.
 
 use crate::Failure;
-use crate::api::Api;
 use crate::arguments::Arguments;
-use crate::cluster::status;
 use crate::group::{Group, REPLACE_AFTER};
-use crate::load::CALL_TIMEOUT;
-use client::method;
 use proto::etcdserverpb as pb;
 use std::path::Path;
 
@@ -24,13 +20,13 @@ const GO_LEADS: &str = "its leader host-2 is Go etcd";
 
 pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Failure> {
     let mut group = Group::start(arguments, directory, 5, SPARE).await?;
-    make_leader(&group, OURS).await?;
+    group.make_leader(OURS).await?;
     group.stop_member(GO).await?;
     group.start_go(GO)?;
     group.verify(&group.numbers()).await?;
 
     for (lost, successor) in [(3, 6), (4, 4)] {
-        make_leader(&group, OURS).await?;
+        group.make_leader(OURS).await?;
         group.destroy(lost)?;
         group.launch(successor)?;
         group.verify(&group.numbers()).await?;
@@ -46,14 +42,14 @@ pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Fail
     println!("the Go member was down while a newcomer waited, and has kept its place");
 
     let logged = group.member(SPARE).log().len();
-    make_leader(&group, GO).await?;
+    group.make_leader(GO).await?;
     group.destroy(5)?;
     check_unchanged(&group, &members).await.map_err(|text| format!("under a Go leader: {text}"))?;
     let reason = async || {
         group.member(SPARE).log()[logged..].lines().find(|line| line.contains(GO_LEADS)).map(str::to_owned)
     };
     println!("under a Go leader: {}", group.wait("the newcomer says why it waits", reason).await?);
-    make_leader(&group, OURS).await?;
+    group.make_leader(OURS).await?;
     group.verify(&group.numbers()).await?;
 
     let writes = group.writes.count();
@@ -71,23 +67,4 @@ async fn check_unchanged(group: &Group, expected: &[pb::Member]) -> Result<(), F
         return Ok(());
     }
     Err(format!("the members have changed from {expected:?} to {members:?}"))
-}
-
-async fn make_leader(group: &Group, number: usize) -> Result<(), Failure> {
-    let leads = async || {
-        let status = status(number).await.ok()?;
-        let target_id = status.header?.member_id;
-        if status.leader == target_id {
-            return Some(());
-        }
-        for via in group.numbers() {
-            // Only the leader accepts the request.
-            let request = pb::MoveLeaderRequest { target_id };
-            if Api::new(via, CALL_TIMEOUT).call(&method::MOVE_LEADER, request).await.is_ok() {
-                break;
-            }
-        }
-        None
-    };
-    group.wait(&format!("host {number} leads"), leads).await
 }

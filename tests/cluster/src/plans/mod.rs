@@ -2,6 +2,7 @@
 //! [`crate::sandbox`] creates, and returns a one-line summary if it passes.
 
 mod auto;
+mod auto_life;
 mod auto_mixed;
 mod auto_rivals;
 mod corruption;
@@ -32,6 +33,7 @@ pub fn check(plan: &str, arguments: &Arguments) -> Result<(), Failure> {
         "lagging" => arguments.only(&["dir", "server", "writes"]),
         "auto" => arguments.only(&["dir", "server", "etcdctl", "go", "rounds"]),
         "auto-rivals" => arguments.only(&["dir", "server", "etcdctl", "go"]),
+        "auto-life" => arguments.only(&["dir", "server", "etcdctl", "etcdutl", "go"]),
         "auto-mixed" => arguments.only(&["dir", "server", "etcdctl", "go"]),
         _ => Err(format!("there is no plan {plan}")),
     }
@@ -52,6 +54,7 @@ pub async fn run(plan: &str, arguments: &Arguments) -> Result<String, Failure> {
         "lagging" => lagging::run(arguments, &directory).await,
         "auto" => auto::run(arguments, &directory).await,
         "auto-rivals" => auto_rivals::run(arguments, &directory).await,
+        "auto-life" => auto_life::run(arguments, &directory).await,
         "auto-mixed" => auto_mixed::run(arguments, &directory).await,
         _ => Err(format!("there is no plan {plan}")),
     }

@@ -54,7 +54,8 @@ impl Fleet {
         let root = committer.reader();
         let stored = Membership::restore(&root, usize::MAX)?;
         let mut buffer = Buffer::new(root.clone());
-        for member in stored.iter().filter(|member| member.is_started() && self.host_of(member.id).is_some()) {
+        for member in stored.iter().filter(|member| member.is_started() && self.host_of(member.id).is_some())
+        {
             let key = format!("{:x}", member.id);
             let row = root.get(Bucket::Members.name(), key.as_bytes())?.ok_or("a member has no row")?;
             let row = String::from_utf8_lossy(&row).replace(r#","quorateAuto":true"#, "");

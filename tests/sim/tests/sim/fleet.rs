@@ -25,7 +25,10 @@ fn no_seed_breaks_a_promise() {
     let reports: Vec<Report> = (0..SEEDS).map(|seed| sound(seed, None)).collect();
     let sum = |count: Count| reports.iter().filter_map(|report| report.counts.get(&count)).sum::<u64>();
     let others = [InterruptedWrite, Recovery, SetAside, Snapshot, StopRefused];
-    for count in [&Fault::ALL.map(Count::Fault)[..], &StepKind::ALL.map(Step), &others].concat() {
+    // The fleet's operator adds no member by hand.
+    let steps: Vec<Count> =
+        StepKind::ALL.into_iter().filter(|kind| *kind != StepKind::Withdraw).map(Step).collect();
+    for count in [&Fault::ALL.map(Count::Fault)[..], &steps, &others].concat() {
         assert!(sum(count) > 0, "no seed has {count:?}");
     }
     assert!(sum(Step(StepKind::Remove)) > SEEDS / 4, "voters are replaced");
