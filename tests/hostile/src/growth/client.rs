@@ -2,7 +2,7 @@
 
 use crate::{
     cluster::Cluster,
-    http2::{self, Connection, DATA, END_STREAM, HEADERS},
+    http2::{self, Connection, DATA, END_STREAM, HEADERS, INITIAL_WINDOW_SIZE},
 };
 use proto::{
     Message,
@@ -35,6 +35,8 @@ impl Client {
         let address = cluster.client(leader);
         let connector = cluster.identity().connector(Versions::default()).map_err(io::Error::other)?;
         let mut connection = Connection::secure(address, &connector)?;
+        // The connection credits one stream with the bytes of all, which would overflow the largest window.
+        connection.send(&http2::settings(INITIAL_WINDOW_SIZE, 1 << 30))?;
         let stream = connection.stream();
         connection.send(&http2::headers(stream, WATCH, 0))?;
         let mut client = Client { connection, address };
@@ -96,20 +98,27 @@ impl Client {
 
     /// Closes the connection, and waits until the member has no watcher left.
     pub fn disconnect(self) -> io::Result<()> {
+        if !has_watchers(self.address)? {
+            return Err(io::Error::other("the watch stream has ended early"));
+        }
         drop(self.connection);
         let until = Instant::now() + RELEASE_MAX;
         while Instant::now() < until {
             thread::sleep(POLL);
-            let (mut socket, mut page) = (TcpStream::connect(self.address)?, String::new());
-            socket.set_read_timeout(Some(RELEASE_MAX))?;
-            socket.write_all(b"GET /metrics HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")?;
-            socket.read_to_string(&mut page)?;
-            if page.contains("\netcd_debugging_mvcc_watcher_total 0\n") {
+            if !has_watchers(self.address)? {
                 return Ok(());
             }
         }
         Err(io::Error::other("the member keeps the watchers of a closed connection"))
     }
+}
+
+fn has_watchers(address: SocketAddr) -> io::Result<bool> {
+    let (mut socket, mut page) = (TcpStream::connect(address)?, String::new());
+    socket.set_read_timeout(Some(RELEASE_MAX))?;
+    socket.write_all(b"GET /metrics HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")?;
+    socket.read_to_string(&mut page)?;
+    Ok(!page.contains("\netcd_debugging_mvcc_watcher_total 0\n"))
 }
 
 /// Returns the frames of a new call with one request.
