@@ -13,6 +13,8 @@ const WRITABLE_WITHIN: Micros = 20 * ELECTION;
 const REPAIR_WITHIN: Micros = 15 * ELECTION;
 /// The time in which a learner that is not needed is removed. It may be admitted just as the faults end.
 const DISMISSAL_WITHIN: Micros = 17 * ELECTION;
+/// The time for which a voter counts as failing after a crash loop, so that its successor stays.
+const PROBATION: Micros = 60 * ELECTION;
 
 impl Fleet {
     pub(super) fn close(&mut self) {
@@ -83,7 +85,9 @@ impl Fleet {
         let reserved = if may_be_reserved { self.plan.stop_reservation } else { 0 };
         let cleared = self.counted(Count::Step(StepKind::Clear));
         let backoff = if cleared == 0 { 0 } else { (3 * ELECTION) << cleared.min(3) };
-        let repairs = self.plan.replace_after + changes * REPAIR_WITHIN + DISMISSAL_WITHIN;
+        let has_looped = |id| self.members().any(|observer| self.may_be_looping(observer.id, id, 0));
+        let probation = if self.members().any(|member| has_looped(member.id)) { PROBATION } else { 0 };
+        let repairs = self.plan.replace_after + changes * REPAIR_WITHIN + probation + DISMISSAL_WITHIN;
         self.until(reserved + backoff + repairs, |fleet| {
             fleet.answer_alert();
             fleet.check_whole()
