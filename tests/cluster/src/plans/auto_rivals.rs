@@ -36,7 +36,8 @@ async fn recover(group: &mut Group) -> Result<i64, Failure> {
     group.stop_member(SURVIVOR).await?;
     let report =
         group.etcdctl_on(SURVIVOR, "cluster recover --data-dir default --lost host-2,host-3").await?;
-    let first = report.split(" to ").nth(1).and_then(|rest| rest.split('.').next()?.parse().ok());
+    let first =
+        report.split("rose from ").nth(1).and_then(|rest| rest.split([' ', '.']).nth(2)?.parse().ok());
     group.resume_member(SURVIVOR)?;
     group.wait("the survivor serves", async || revision(SURVIVOR).await.ok()).await?;
     first.ok_or(format!("no revision in: {report}"))
