@@ -173,7 +173,7 @@ struct Fleet {
 /// Runs one seed to its end. A `scenario` replaces the random faults.
 pub fn run(seed: u64, scenario: Option<Scenario>, bug: Option<Bug>, print: Print) -> Report {
     let mut draw = Rng::new(seed);
-    let scenario = scenario.or(bug.and_then(Bug::scenario));
+    let scenario = scenario.or(bug.map_or_else(|| Scenario::of_seed(seed), Bug::scenario));
     let mut plan = if scenario.is_some() { Plan::calm(&mut draw) } else { Plan::draw(&mut draw) };
     if let (Some(bug), None) = (bug, scenario) {
         plan.provoke(bug);

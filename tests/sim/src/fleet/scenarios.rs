@@ -69,6 +69,16 @@ impl Scenario {
             ShortRestart,
         ]
     };
+
+    /// One seed in ten plays a script, because random faults never give two hosts the same data.
+    pub(super) fn of_seed(seed: u64) -> Option<Scenario> {
+        match seed % 40 {
+            9 | 29 => Some(Scenario::RecoveryByMistake),
+            19 => Some(Scenario::LostMembersReturn),
+            39 => Some(Scenario::ClonedDisk),
+            _ => None,
+        }
+    }
 }
 
 impl Fleet {
