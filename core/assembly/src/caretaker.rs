@@ -10,13 +10,14 @@ mod lookout;
 mod notes;
 mod observations;
 mod policy;
+mod rejoin;
 mod relocation;
 mod rivalry;
 mod step;
 mod stopping;
 
-pub use lookout::Rejoin;
 pub use notes::MemberNote;
+pub use rejoin::Rejoin;
 pub use rivalry::Side;
 pub use step::{Step, StepKind};
 

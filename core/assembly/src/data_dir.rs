@@ -3,6 +3,7 @@
 //! A crash may interrupt any function here. The next start then either finds the old log whole, or becomes a newcomer.
 
 mod aside;
+mod lineage_file;
 
 use crate::{
     Rejoin,

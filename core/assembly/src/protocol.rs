@@ -84,7 +84,7 @@ pub struct Query {
     pub token: String,
     /// The applicant's quota; `None` if it has none, or does not say.
     pub quota_bytes: Option<u64>,
-    /// The sender's record. Anybody can send a query, so the recipient only takes it as a reason to ask the hosts itself.
+    /// The sender's record. Any host can send a query, so the recipient only takes it as a reason to ask the hosts itself.
     #[serde(skip_serializing_if = "Lineage::is_empty")]
     pub lineage: Lineage,
 }

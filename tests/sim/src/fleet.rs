@@ -160,7 +160,7 @@ struct Fleet {
     founders_lost: usize,
     recovery: recovery::Recovery,
     /// Set after a recovery.
-    split: Option<mistake::Split>,
+    split: Option<recovery::Split>,
     /// The total duration of all snapshot transfers that had a recipient.
     copying: Micros,
     /// True once all faults have ended.
@@ -173,7 +173,7 @@ struct Fleet {
 /// Runs one seed to its end. A `scenario` replaces the random faults.
 pub fn run(seed: u64, scenario: Option<Scenario>, bug: Option<Bug>, print: Print) -> Report {
     let mut draw = Rng::new(seed);
-    let scenario = scenario.or(bug.map_or_else(|| Scenario::of_seed(seed), Bug::scenario));
+    let scenario = scenario.or(Scenario::of_seed(seed, bug));
     let mut plan = if scenario.is_some() { Plan::calm(&mut draw) } else { Plan::draw(&mut draw) };
     if let (Some(bug), None) = (bug, scenario) {
         plan.provoke(bug);

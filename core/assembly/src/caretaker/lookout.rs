@@ -6,7 +6,7 @@
 //! the old one now and then, since each may have replaced the other's members. [`Rivalry`] judges the answers.
 
 use super::{
-    Context, Event,
+    Context, Event, Rejoin,
     rivalry::{self, Rivalry},
     step::placeholder_urls,
 };
@@ -17,7 +17,7 @@ use crate::{
     round::{Answer, Round},
 };
 use member::Member;
-use std::{collections::BTreeSet, fmt};
+use std::collections::BTreeSet;
 
 /// A founding has failed once this many rounds in a row say so. Until then, the other founders may still follow.
 const FAILED_FOUNDING_ROUNDS: u32 = 4;
@@ -26,30 +26,8 @@ const FAILED_FOUNDING_ROUNDS: u32 = 4;
 const START_TIMEOUTS_MAX: usize = 3;
 /// Election timeouts between two searches for a rival. Each costs a lookup, and they never end.
 const SEARCH_TIMEOUTS: u64 = 60;
-/// The same while the cluster has fewer voters than it should, as it has right after a recovery.
+/// Election timeouts between two searches while the cluster lacks voters, as it does right after a recovery.
 const EAGER_SEARCH_TIMEOUTS: u64 = 5;
-
-/// The reason why a member under `auto` sets its data aside and becomes a newcomer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Rejoin {
-    Removed,
-    Recovered,
-    Defeated,
-    FoundingFailed,
-    Cloned,
-}
-
-impl fmt::Display for Rejoin {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Rejoin::Removed => "the cluster has replaced or removed this member",
-            Rejoin::Recovered => "the cluster was recovered from the data of another member",
-            Rejoin::Defeated => "an operator has kept a rival cluster; the writes that only this cluster acknowledged are given up",
-            Rejoin::FoundingFailed => "the cluster that this member founded can never elect a leader",
-            Rejoin::Cloned => "the data is a copy of another running member's",
-        })
-    }
-}
 
 /// The progress of a search, which asks the listed hosts even though the member may have a leader.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

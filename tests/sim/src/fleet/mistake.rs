@@ -2,11 +2,16 @@
 //!
 //! Until that command, no member may set a write aside that its cluster has acknowledged and the other lacks.
 
-use super::{Count, ELECTION, Fault, Fleet, Input, hosts::Program, recovery::REVISION_BUMP, safety::ensure};
+use super::{
+    Count, ELECTION, Fault, Fleet, Input,
+    hosts::Program,
+    recovery::{REVISION_BUMP, Split},
+    safety::ensure,
+};
 use crate::boot;
 use assembly::Rejoin;
 use disk::Disk;
-use member::restart::recover::{self, Recovered, Survivor};
+use member::restart::recover;
 use std::sync::Arc;
 
 /// The faults that strike both clusters while they are rivals. None of them destroys data.
@@ -14,14 +19,6 @@ const FAULTS: [Fault; 7] = {
     use Fault::*;
     [Crash, Crash, CrashEverywhere, Pause, Partition, Isolation, BrokenLink]
 };
-
-/// The two clusters of a recovery, and the operator's decision between them.
-#[derive(Clone, Debug)]
-pub(super) struct Split {
-    pub survivor: Survivor,
-    pub recovered: Recovered,
-    pub winner: Option<u64>,
-}
 
 impl Fleet {
     /// The ordinary case: the lost members return after the recovery, and need no operator.

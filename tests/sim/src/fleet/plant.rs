@@ -1,7 +1,7 @@
 //! Bugs planted in a fleet. As in [`crate::plant`], the code under test is unchanged, and each bug is imitated at its
 //! boundary.
 
-use super::{Fleet, Input, Scenario, hosts::Program};
+use super::{Fleet, Input, hosts::Program};
 use assembly::{Auto, Newcomer, Rejoin, Verdict};
 use proto::raftpb::{ConfChange, ConfChangeType};
 use server::Exit;
@@ -20,11 +20,6 @@ pub enum Bug {
 
 impl Bug {
     pub const ALL: [Bug; 4] = [Bug::PartialList, Bug::EarlyRemoval, Bug::CountedLearner, Bug::HastySurrender];
-
-    /// The script that exposes the bug, if random faults cannot.
-    pub(super) fn scenario(self) -> Option<Scenario> {
-        (self == Bug::HastySurrender).then_some(Scenario::RecoveryByMistake)
-    }
 }
 
 impl Fleet {

@@ -3,12 +3,11 @@
 use super::{
     Count, Event, Exemption, Fleet,
     hosts::{Identity, Presence},
-    mistake::Split,
     quorum,
 };
 use crate::{boot, schedule::SECOND};
 use disk::Disk;
-use member::restart::recover;
+use member::restart::recover::{self, Recovered, Survivor};
 use std::{error::Error, sync::Arc};
 
 /// Exceeds the number of writes in a run.
@@ -19,6 +18,14 @@ pub(super) enum Recovery {
     NotNeeded,
     Pending,
     Done,
+}
+
+/// The two clusters of a recovery, and the operator's decision between them.
+#[derive(Clone, Debug)]
+pub(super) struct Split {
+    pub survivor: Survivor,
+    pub recovered: Recovered,
+    pub winner: Option<u64>,
 }
 
 impl Fleet {

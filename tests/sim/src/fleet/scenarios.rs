@@ -1,7 +1,7 @@
 //! Failures as scripts, most from the public trackers of other systems. The seed still decides all timing, names and addresses,
 //! and all checks of a random run apply.
 
-use super::{Count, ELECTION, Fault, Fleet, hosts::Presence, recovery::Recovery, safety::ensure};
+use super::{Bug, Count, ELECTION, Fault, Fleet, hosts::Presence, recovery::Recovery, safety::ensure};
 use crate::schedule::Micros;
 use assembly::StepKind;
 
@@ -71,11 +71,11 @@ impl Scenario {
     };
 
     /// One seed in ten plays a script, because random faults never give two hosts the same data.
-    pub(super) fn of_seed(seed: u64) -> Option<Scenario> {
-        match seed % 40 {
-            9 | 29 => Some(Scenario::RecoveryByMistake),
-            19 => Some(Scenario::LostMembersReturn),
-            39 => Some(Scenario::ClonedDisk),
+    pub(super) fn of_seed(seed: u64, bug: Option<Bug>) -> Option<Scenario> {
+        match (bug, seed % 40) {
+            (None, 9 | 29) | (Some(Bug::HastySurrender), _) => Some(Scenario::RecoveryByMistake),
+            (None, 19) => Some(Scenario::LostMembersReturn),
+            (None, 39) => Some(Scenario::ClonedDisk),
             _ => None,
         }
     }

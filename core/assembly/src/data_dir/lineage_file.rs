@@ -1,0 +1,77 @@
+//! Reads and writes the files that hold a member's [`Lineage`].
+
+use super::DataDir;
+use crate::{Lineage, lineage::FILE};
+use disk::small_file;
+use member::restart::recover::{RECOVERED_AT, RECOVERED_FROM, RecoveryPoint};
+use serde::{Deserialize, Serialize};
+use std::{collections::BTreeSet, io, path::PathBuf};
+
+/// The content of [`FILE`].
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct Stored {
+    cluster_id: u64,
+    lineage: Lineage,
+}
+
+impl DataDir {
+    fn member_file(&self, name: &str) -> PathBuf {
+        self.path.join("member").join(name)
+    }
+
+    fn read_member_file(&self, name: &str) -> io::Result<String> {
+        let bytes = small_file::read(&*self.disk, &self.member_file(name))?.unwrap_or_default();
+        Ok(String::from_utf8_lossy(&bytes).into_owned())
+    }
+
+    /// Reads the records of `etcdctl cluster recover`, and those that the member has written.
+    pub fn read_lineage(&self, cluster_id: u64) -> io::Result<Lineage> {
+        let mut lineage = Lineage::default();
+        for id in self.read_member_file(RECOVERED_FROM)?.split_whitespace() {
+            lineage.ancestors.insert(u64::from_str_radix(id, 16).map_err(io::Error::other)?, None);
+        }
+        for line in self.read_member_file(RECOVERED_AT)?.lines() {
+            let point: RecoveryPoint = serde_json::from_str(line)?;
+            lineage.ancestors.insert(point.cluster_id, Some(point));
+        }
+        let text = self.read_member_file(FILE)?;
+        let stored: Stored = if text.is_empty() { Stored::default() } else { serde_json::from_str(&text)? };
+        if stored.cluster_id == cluster_id {
+            lineage.merge(&stored.lineage);
+        } else if lineage.ancestors.contains_key(&stored.cluster_id) {
+            // The rivals of the old cluster have not met this one yet.
+            lineage.merge(&Lineage { rivals: BTreeSet::new(), ..stored.lineage });
+        }
+        Ok(lineage)
+    }
+
+    pub fn write_lineage(&self, cluster_id: u64, lineage: Lineage) -> io::Result<()> {
+        let bytes = serde_json::to_vec(&Stored { cluster_id, lineage })?;
+        small_file::replace(&*self.disk, &self.member_file(FILE), &bytes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use disk::{Disk, sim::SimDisk};
+    use member::restart::Layout;
+    use std::{path::Path, sync::Arc};
+
+    #[test]
+    fn a_recovery_keeps_the_ancestors_and_decisions_but_an_unrelated_cluster_takes_nothing() {
+        let (disk, old) = (SimDisk::new(), 0xa);
+        disk.create_dir_all(Path::new("d/member")).unwrap();
+        let layout = Layout { wal_dir: "d/wal".into(), snap_dir: "d/snap".into(), segment_bytes: 4096 };
+        let dir = DataDir { disk: Arc::new(disk.clone()), path: "d".into(), layout };
+        let written =
+            Lineage { ancestors: [(1, None)].into(), rivals: [2].into(), defeated: [(3, 1)].into() };
+        dir.write_lineage(old, written.clone()).unwrap();
+        assert_eq!(dir.read_lineage(old).unwrap(), written);
+        assert!(dir.read_lineage(0xb).unwrap().is_empty());
+
+        small_file::replace(&disk, &dir.member_file(RECOVERED_FROM), b"a\n").unwrap();
+        let ancestors = [(1, None), (old, None)].into();
+        assert_eq!(dir.read_lineage(0xb).unwrap(), Lineage { ancestors, rivals: BTreeSet::new(), ..written });
+    }
+}
