@@ -91,6 +91,7 @@ pub struct Query {
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
+#[allow(clippy::large_enum_variant, reason = "most reports come from members")]
 pub enum Report {
     Empty(EmptyReport),
     Member(MemberReport),

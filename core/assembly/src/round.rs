@@ -20,6 +20,7 @@ const RESPONSE_BYTES_MAX: usize = 256 << 10;
 pub(crate) type Response = Result<ReceivedResponse, RequestError>;
 
 #[derive(Clone, Debug)]
+#[allow(clippy::large_enum_variant, reason = "most reports come from members")]
 pub(crate) enum Answer {
     Empty(EmptyReport),
     Member(MemberReport),
