@@ -81,7 +81,7 @@ impl DataDir {
             for suffix in ["wal", "snap", "snap.db"] {
                 wal::purge(disk, dir, suffix, 0)?;
             }
-            // A segment that stays is locked: somebody runs a member on the copy.
+            // A segment that stays is locked by a member that runs on the copy.
             if !wal::segment_names(disk, dir)?.is_empty() {
                 return Ok(());
             }

@@ -1,6 +1,6 @@
 //! Starts and stops the program on a host, in the order that the `assembly` crate demands of a driver.
 
-use super::{Count, ELECTION, Event, Fleet, Input, peers::Transport, restore::LOCALHOST};
+use super::{Count, ELECTION, Event, Fleet, Input, peers::Transport};
 use crate::{
     boot::{self, Boot},
     machine::power_loss,
@@ -14,6 +14,9 @@ use member::{Member, Notice, raft::Role, restart::Bootstrap};
 use server::{Exit, Fault, PeerEvent};
 use std::sync::Arc;
 use upkeep::repair::StartError;
+
+/// The peer URL that `etcdutl snapshot restore` registers by default. Each host reaches itself there.
+pub(super) const LOCALHOST: &str = "http://localhost:2380";
 
 /// Maximum clock drift of a member in either direction, in parts per million.
 pub(super) const DRIFT_PPM_MAX: u64 = 10_000;

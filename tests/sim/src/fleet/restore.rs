@@ -1,6 +1,11 @@
 //! Destroys all hosts, and plays the operator who restores a backup on one new host. The others join it.
 
-use super::{ELECTION, Event, Fleet, hosts::Presence, recovery::Recovery, safety::ensure};
+use super::{
+    ELECTION, Event, Fleet,
+    hosts::{LOCALHOST, Presence},
+    recovery::Recovery,
+    safety::ensure,
+};
 use crate::{boot, schedule::MS};
 use disk::{Disk, OpenMode, sim::Crash};
 use member::restart::{
@@ -9,9 +14,6 @@ use member::restart::{
 };
 use state::State;
 use std::error::Error;
-
-/// The peer URL that `etcdutl snapshot restore` registers by default. Each host reaches itself there.
-pub(super) const LOCALHOST: &str = "http://localhost:2380";
 
 impl Fleet {
     pub(super) fn may_restore(&self) -> bool {
