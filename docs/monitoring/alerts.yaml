@@ -15,20 +15,31 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Member {{ $labels.instance }} does not respond.
+      # A host that waits beside a cluster with a leader is no member, also after it has died.
+      - record: quorate:member_up
+        expr: >-
+          (0 * up{job="etcd"} and on (job, instance) quorate_auto_waiting == 1 or up{job="etcd"})
+          unless on (job, instance) last_over_time(quorate_auto_waiting{for=~"spare|admission"}[1d]) == 1
       - alert: EtcdMajorityAtRisk
         expr: >-
-          sum by (job) (up{job="etcd"}) <= floor(count by (job) (up{job="etcd"}) / 2) + 1
-          and sum by (job) (up{job="etcd"}) < count by (job) (up{job="etcd"})
+          sum by (job) (quorate:member_up) <= floor(count by (job) (quorate:member_up) / 2) + 1
+          and sum by (job) (quorate:member_up) < count by (job) (quorate:member_up)
         for: 3m
         labels: {severity: critical}
         annotations:
           summary: The cluster cannot tolerate another failure.
       - alert: EtcdMajorityLost
-        expr: sum by (job) (up{job="etcd"}) <= count by (job) (up{job="etcd"}) / 2
+        expr: sum by (job) (quorate:member_up) <= count by (job) (quorate:member_up) / 2
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: No majority of the members responds, so writes fail. See docs/recovery.md.
+      - alert: EtcdHostCannotJoin
+        expr: sum by (job, instance) (quorate_auto_waiting{job="etcd", for!="spare"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Host {{ $labels.instance }} can neither found nor join a cluster. Its /readyz says why.
       - alert: EtcdNoLeader
         expr: etcd_server_has_leader{job="etcd"} == 0
         for: 1m

@@ -16,6 +16,25 @@ const FAR_V6: Ipv6Addr = Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1);
 
 /// Returns this machine's source address on its default route, preferring IPv4. No packet is sent.
 pub fn detect_default_host() -> Result<String, String> {
+    first_host(default_route_sources())
+}
+
+/// Like [`detect_default_host`], but a link-local IPv4 address is the last choice. IPv6-only hosts may have one to reach
+/// their cloud's own services.
+pub fn detect_routable_host() -> Result<String, String> {
+    first_host(link_local_last(default_route_sources()))
+}
+
+fn link_local_last(mut sources: Vec<IpAddr>) -> Vec<IpAddr> {
+    sources.sort_by_key(|ip| matches!(ip, IpAddr::V4(ip) if ip.is_link_local()));
+    sources
+}
+
+fn first_host(sources: Vec<IpAddr>) -> Result<String, String> {
+    sources.first().map(IpAddr::to_string).ok_or_else(|| "could not find default route".to_string())
+}
+
+fn default_route_sources() -> Vec<IpAddr> {
     let far: [(SocketAddr, SocketAddr); 2] = [
         ((Ipv4Addr::UNSPECIFIED, 0).into(), (FAR_V4, 9).into()),
         ((Ipv6Addr::UNSPECIFIED, 0).into(), (FAR_V6, 9).into()),
@@ -25,8 +44,7 @@ pub fn detect_default_host() -> Result<String, String> {
         socket.connect(to).ok()?;
         socket.local_addr().ok().map(|address| address.ip()).filter(|ip| !ip.is_unspecified())
     };
-    let found = far.into_iter().find_map(source);
-    found.map(|ip| ip.to_string()).ok_or_else(|| "could not find default route".to_string())
+    far.into_iter().filter_map(source).collect()
 }
 
 /// Adapts the default advertised URLs and the default initial cluster. If a listener is on `0.0.0.0`, the
@@ -97,6 +115,14 @@ fn replace_host(advertised: &mut [Url], default: &str, listened: &[Url], host: &
 mod tests {
     use super::*;
     use crate::testing::config;
+
+    #[test]
+    fn only_a_link_local_ipv4_address_yields_to_ipv6() {
+        for (v4, chosen) in [("10.0.0.7", "10.0.0.7"), ("169.254.3.4", "fd00::7")] {
+            let sources = [v4, "fd00::7"].map(|ip| ip.parse().expect("an address"));
+            assert_eq!(first_host(link_local_last(sources.into())).as_deref(), Ok(chosen));
+        }
+    }
 
     #[test]
     fn open_listeners_advertise_the_detected_host() {

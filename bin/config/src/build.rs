@@ -91,6 +91,7 @@ fn cluster(flags: &Flags, release: Version, auto: Option<Auto>) -> Cluster {
         release,
         repairs_max: if flags.bool("quorate-repair") { flags.uint("quorate-repairs-per-hour") } else { 0 },
         stop_reservation: flags.duration("quorate-stop-reservation").to_std(),
+        stop_wait: flags.duration("quorate-stop-wait").to_std(),
         downgrade_check: Some(flags.duration("downgrade-check-time"))
             .filter(|interval| interval.0 != 0)
             .map(GoDuration::to_std),

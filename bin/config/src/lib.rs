@@ -157,6 +157,8 @@ pub struct Cluster {
     pub downgrade_check: Option<Duration>,
     /// How long a member's permission to stop stays reserved.
     pub stop_reservation: Duration,
+    /// How long a stop signal waits until the member is safe to stop.
+    pub stop_wait: Duration,
     /// `--quorate-repairs-per-hour`, or 0 with `--quorate-repair=false`.
     pub repairs_max: u64,
 }

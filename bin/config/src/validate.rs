@@ -18,7 +18,7 @@ pub(super) fn set_up_log(flags: &Flags) -> Result<Settings, Invalid> {
 }
 
 pub(super) fn validate(mut flags: Flags, logging: Settings) -> Result<Config, Invalid> {
-    auto::apply_defaults(&mut flags, detect_default_host)?;
+    auto::apply_defaults(&mut flags, advertise::detect_routable_host)?;
     check_urls(&flags)?;
     let auto = Auto::new(&flags)?;
     check_bootstrap(&flags)?;
@@ -249,6 +249,10 @@ fn check_intervals(flags: &Flags) -> Result<(), Invalid> {
 }
 
 fn check_stop_reservation(flags: &Flags) -> Result<(), Invalid> {
+    let wait = flags.duration("quorate-stop-wait");
+    if wait.0 < 0 {
+        return refuse(format!("--quorate-stop-wait must not be negative (set to {wait})"));
+    }
     let given = flags.duration("quorate-stop-reservation");
     if given < INTERVAL_MIN {
         return refuse(format!(

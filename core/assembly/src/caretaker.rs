@@ -14,6 +14,7 @@ mod rejoin;
 mod relocation;
 mod rivalry;
 mod step;
+mod stop_guard;
 mod stopping;
 
 pub use notes::MemberNote;
@@ -23,7 +24,10 @@ pub use step::{Step, StepKind};
 
 use crate::{
     Addresses, Config, Lineage, Urls,
-    protocol::{self, MemberReport, Query, REPORT_PATH, Report, STOPPABLE_PATH, StopQuery, Verdict},
+    protocol::{
+        self, MemberReport, Query, REPORT_PATH, RESERVATION_PATH, Report, STOPPABLE_PATH, StopAction,
+        StopQuery, Verdict,
+    },
     round::{Requests, Response, failure_text},
 };
 use api::connected::Connected;
@@ -38,6 +42,7 @@ use member::Member;
 use observations::Observations;
 use relocation::Relocation;
 use std::{collections::BTreeMap, mem::take};
+use stop_guard::StopGuard;
 
 /// Maximum number of open questions whether a member is safe to stop. Only one of them can get a yes.
 const STOP_REQUESTS_MAX: usize = 64;
@@ -64,6 +69,7 @@ pub enum Event {
 enum Requester {
     Local { token: u64 },
     Peer(RequestId),
+    StopGuard,
 }
 
 #[derive(Debug, Default)]
@@ -71,6 +77,8 @@ struct Outputs {
     requests: Requests,
     responses: Vec<peer::Response>,
     events: Vec<Event>,
+    /// The answer that the [`StopGuard`] gets at the next tick.
+    own_verdict: Option<Verdict>,
 }
 
 impl Outputs {
@@ -78,6 +86,7 @@ impl Outputs {
         match requester {
             Requester::Local { token } => self.events.push(Event::Verdict { token, verdict }),
             Requester::Peer(id) => self.responses.push((id, json(&verdict))),
+            Requester::StopGuard => self.own_verdict = Some(verdict),
         }
     }
 }
@@ -113,6 +122,8 @@ pub struct Caretaker {
     relocation: Relocation,
     /// The stop requests that were forwarded to the leader, by the token of the peer request.
     forwarded: BTreeMap<u64, Requester>,
+    /// Set once the local member has been told to stop.
+    stop_guard: Option<StopGuard>,
     out: Outputs,
 }
 
@@ -133,6 +144,7 @@ impl Caretaker {
     /// Call this once per heartbeat interval. Returns a reason if the member must give up its data.
     pub fn tick(&mut self, member: &mut Member, connected: &Connected, now_ms: u64) -> Option<Rejoin> {
         self.seen.tick(member, connected, now_ms);
+        self.tick_stop_guard(member, now_ms);
         let term = member.consensus().is_leader().then(|| member.consensus().status().term);
         if let Some(mut deposed) = self.leader.take_if(|leader| Some(leader.term()) != term) {
             deposed.stop_requests.on_deposed(&mut self.out);
@@ -164,6 +176,9 @@ impl Caretaker {
         if let Some(requester) = self.forwarded.remove(&token) {
             return self.out.answer(requester, forwarded_verdict(response));
         }
+        if let Some(round) = self.stop_guard.as_mut().and_then(StopGuard::round_mut) {
+            round.on_response(token, response);
+        }
         let leader_round = self.leader.as_mut().and_then(Leader::round_mut);
         for round in
             [leader_round, self.lookout.round_mut(), self.relocation.round_mut()].into_iter().flatten()
@@ -173,7 +188,7 @@ impl Caretaker {
     }
 
     pub fn serves(path: &str) -> bool {
-        [REPORT_PATH, STOPPABLE_PATH].contains(&path)
+        [REPORT_PATH, STOPPABLE_PATH, RESERVATION_PATH].contains(&path)
     }
 
     /// Handles a request on the peer port whose path it [`serves`](Caretaker::serves).
@@ -185,6 +200,7 @@ impl Caretaker {
                     return leader.stop_requests.push(
                         Requester::Peer(id),
                         query.member,
+                        query.action,
                         now_ms,
                         &mut self.out,
                     );
@@ -195,12 +211,52 @@ impl Caretaker {
         self.out.responses.push((id, response.unwrap_or_else(|refusal| refusal)));
     }
 
-    /// Asks the leader to reserve a member for stopping. `name` is a name or an ID in hex; `None` means the local member.
-    pub fn ask_stoppable(&mut self, token: u64, name: Option<&str>, member: &Member, now_ms: u64) {
-        let (requester, settings) = (Requester::Local { token }, member.settings());
+    /// Starts to wait until the local member is safe to stop, unless it waits already. Returns true once it may stop.
+    pub fn request_stop(&mut self, now_ms: u64) -> bool {
+        let wait_ms = self.config.stop_wait_ms;
+        wait_ms == 0 || self.stop_guard.get_or_insert_with(|| StopGuard::new(wait_ms, now_ms)).is_released()
+    }
+
+    fn tick_stop_guard(&mut self, member: &mut Member, now_ms: u64) {
+        let Some(guard) = &mut self.stop_guard else { return };
+        if let Some(verdict) = self.out.own_verdict.take() {
+            guard.on_verdict(verdict);
+        }
+        if guard.tick(&mut Context {
+            config: &self.config,
+            member,
+            seen: &self.seen,
+            out: &mut self.out,
+            now_ms,
+        }) {
+            self.ask_leader(Requester::StopGuard, None, StopAction::Reserve, member, now_ms);
+        }
+    }
+
+    /// Asks the leader whether a member is safe to stop. `name` is a name or an ID in hex; `None` means the local member.
+    pub fn ask_stoppable(
+        &mut self,
+        token: u64,
+        name: Option<&str>,
+        action: StopAction,
+        member: &Member,
+        now_ms: u64,
+    ) {
+        self.ask_leader(Requester::Local { token }, name, action, member, now_ms);
+    }
+
+    fn ask_leader(
+        &mut self,
+        requester: Requester,
+        name: Option<&str>,
+        action: StopAction,
+        member: &Member,
+        now_ms: u64,
+    ) {
+        let settings = member.settings();
         let name = name.map_or_else(|| notation::hex(settings.member_id), str::to_owned);
         if let Some(leader) = &mut self.leader {
-            return leader.stop_requests.push(requester, name, now_ms, &mut self.out);
+            return leader.stop_requests.push(requester, name, action, now_ms, &mut self.out);
         }
         match member.state().members().get(member.consensus().status().leader) {
             None => self.out.answer(requester, Verdict::No("the cluster has no leader".into())),
@@ -208,13 +264,10 @@ impl Caretaker {
                 self.out.answer(requester, Verdict::No("too many requests".into()))
             }
             Some(leader) => {
-                let query = StopQuery { cluster_id: settings.cluster_id, member: name };
-                let token = self.out.requests.post(
-                    &leader.peer_urls,
-                    STOPPABLE_PATH,
-                    &query,
-                    settings.request_timeout_ms,
-                );
+                let query = StopQuery { cluster_id: settings.cluster_id, member: name, action };
+                let path = if action == StopAction::Reserve { STOPPABLE_PATH } else { RESERVATION_PATH };
+                let token =
+                    self.out.requests.post(&leader.peer_urls, path, &query, settings.request_timeout_ms);
                 self.forwarded.insert(token, requester);
             }
         }
@@ -257,7 +310,7 @@ impl Caretaker {
     /// Returns the requests to send, the responses to send, and the events, if there are any.
     #[inline]
     pub fn take_outputs(&mut self) -> Option<(Vec<Request>, Vec<peer::Response>, Vec<Event>)> {
-        let Outputs { requests, responses, events } = &mut self.out;
+        let Outputs { requests, responses, events, .. } = &mut self.out;
         let has_any = !(requests.unsent.is_empty() && responses.is_empty() && events.is_empty());
         has_any.then(|| (take(&mut requests.unsent), take(responses), take(events)))
     }
@@ -293,6 +346,7 @@ impl Caretaker {
             cluster_version: members.version().map(|version| version.to_string()),
             size: auto.map(|auto| auto.size),
             is_starting: !member.is_published(),
+            is_stopping: self.stop_guard.is_some(),
             token_differs,
             applied_index: member.applied_index(),
             auto_members: Some(census::auto_members(members)),
@@ -328,7 +382,7 @@ fn list_members(member: &Member) -> Vec<peer::Member> {
 fn forwarded_verdict(response: &Response) -> Verdict {
     match response {
         Ok(response) if response.status == 404 => Verdict::No(
-            "the leader is Go etcd or an older Quorate, which makes no reservations; use `etcdctl move-leader`".into(),
+            "the leader is Go etcd or an older Quorate, which does not know this request; use `etcdctl move-leader`".into(),
         ),
         _ => response.as_ref().ok().and_then(|response| serde_json::from_slice(&response.body).ok()).unwrap_or_else(
             || Verdict::No(format!("the leader does not answer ({})", failure_text(response))),

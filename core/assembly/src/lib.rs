@@ -20,8 +20,8 @@ mod round;
 pub use caretaker::{Caretaker, Event, MemberNote, Rejoin, Side, Step, StepKind};
 pub use data_dir::{DataDir, TICKET_FILE, finish_start, has_data, set_aside};
 pub use lineage::Lineage;
-pub use newcomer::{Action, Beginning, Newcomer};
-pub use protocol::Verdict;
+pub use newcomer::{Action, Beginning, Newcomer, WaitKind};
+pub use protocol::{StopAction, Verdict};
 
 /// The peer URLs of one host.
 pub type Urls = Vec<String>;
@@ -39,13 +39,15 @@ pub struct Config {
     pub auto: Option<Auto>,
     /// The lifetime of a reservation to stop.
     pub stop_reservation_ms: u64,
+    /// How long a member that is told to stop waits until that is safe. With 0, it does not ask.
+    pub stop_wait_ms: u64,
     /// The result of [`DataDir::read_lineage`].
     pub lineage: Lineage,
 }
 
 impl Default for Config {
     fn default() -> Config {
-        Config { auto: None, stop_reservation_ms: 600_000, lineage: Lineage::default() }
+        Config { auto: None, stop_reservation_ms: 600_000, stop_wait_ms: 0, lineage: Lineage::default() }
     }
 }
 

@@ -4,6 +4,9 @@ mod founding;
 mod joining;
 #[cfg(test)]
 mod tests;
+mod waiting;
+
+pub use waiting::WaitKind;
 
 use crate::{
     Addresses, Auto, LOOKUP_TIMEOUTS, Urls,

@@ -15,6 +15,12 @@ use std::collections::BTreeMap;
 pub const REPORT_PATH: &str = "/quorate/assembly";
 /// Takes a [`StopQuery`] and returns the leader's [`Verdict`].
 pub const STOPPABLE_PATH: &str = "/quorate/stoppable";
+/// Like [`STOPPABLE_PATH`], for every [`StopAction`] but the default. At that path, earlier builds would ignore the action
+/// and reserve.
+pub const RESERVATION_PATH: &str = "/quorate/reservation";
+
+/// The end of [`MemberReport::obstacle`] if the cluster needs no further voter.
+pub(crate) const SPARE_TEXT: &str = "this host stays ready as a spare";
 
 /// A host without data.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -138,6 +144,8 @@ pub struct MemberReport {
     pub size: Option<usize>,
     /// True until the attributes that the member publishes at its start are applied.
     pub is_starting: bool,
+    /// True if the member has got a stop signal, and waits or has waited until it is safe to stop.
+    pub is_stopping: bool,
     /// True if the applicant has another `--initial-cluster-token` than this member.
     pub token_differs: bool,
     /// 0 unless the member leads, or has just heard from its leader.
@@ -169,13 +177,30 @@ pub struct StopQuery {
     pub cluster_id: u64,
     /// A name, or an ID in hex.
     pub member: String,
+    #[serde(default)]
+    pub action: StopAction,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum StopAction {
+    /// Reserves the member until it restarts, or the reservation expires.
+    #[default]
+    Reserve,
+    /// Reserves the member until it is removed, or the reservation is cancelled.
+    Leave,
+    /// Answers like `Reserve`, but reserves nothing.
+    DryRun,
+    Cancel,
+    /// Cancels only a reservation that `Leave` has made.
+    CancelLeaving,
 }
 
 /// Whether a member is safe to stop, with a reason for the operator.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Verdict {
-    /// The member holds the reservation.
+    /// The member is safe to stop, or its reservation is cancelled.
     Yes(String),
     No(String),
     UnknownMember(String),

@@ -17,7 +17,7 @@ use crate::{
     timers::Timers,
 };
 use api::{Api, Context};
-use assembly::{Caretaker, MemberNote, Rejoin};
+use assembly::{Caretaker, MemberNote, Rejoin, StopAction};
 use call::Outbox;
 use member::{
     Fault, Member, Outputs,
@@ -140,6 +140,14 @@ impl Server {
         self.member.wake_ms().unwrap_or(u64::MAX).min(self.timers.next_tick_ms())
     }
 
+    /// Tells the member that it is to stop. The driver repeats this before each turn, and calls [`Server::shut_down`] once it
+    /// returns true. A member that is suspended or under repair has no vote that a quorum could need.
+    pub fn request_stop(&mut self) -> bool {
+        self.upkeep.is_suspended(&self.member)
+            || self.upkeep.repair().is_some()
+            || self.caretaker.request_stop(self.now_ms)
+    }
+
     /// Starts a graceful shutdown. A later turn returns [`Exit::ShutDown`].
     pub fn shut_down(&mut self) {
         self.shutdown.get_or_insert(Shutdown::begin(self.now_ms));
@@ -151,8 +159,8 @@ impl Server {
 
     /// Asks whether a member is safe to stop. `name` is a name or an ID in hex; `None` means this member. Exactly one
     /// [`assembly::Event::Verdict`] with this token follows.
-    pub fn ask_stoppable(&mut self, token: u64, name: Option<&str>) {
-        self.caretaker.ask_stoppable(token, name, &self.member, self.now_ms);
+    pub fn ask_stoppable(&mut self, token: u64, name: Option<&str>, action: StopAction) {
+        self.caretaker.ask_stoppable(token, name, action, &self.member, self.now_ms);
     }
 
     /// Describes the members and newcomers that are being repaired, replaced, admitted or stopped.

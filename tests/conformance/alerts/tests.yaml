@@ -58,6 +58,47 @@ tests:
           - exp_labels: {severity: critical, job: etcd}
             exp_annotations: {summary: "No majority of the members responds, so writes fail. See docs/recovery.md."}
 
+  - name: a spare is no member, whether it runs or has died
+    interval: 1m
+    input_series:
+      - {series: 'up{job="etcd", instance="a"}', values: 1x29 0x10}
+      - {series: 'up{job="etcd", instance="b"}', values: 1x40}
+      - {series: 'up{job="etcd", instance="c"}', values: 1x40}
+      - {series: 'up{job="etcd", instance="d"}', values: 1x19 0x20}
+      - {series: 'up{job="etcd", instance="e"}', values: 1x40}
+      - {series: 'quorate_auto_waiting{job="etcd", instance="d", for="spare"}', values: 1x19 stale}
+      - {series: 'quorate_auto_waiting{job="etcd", instance="e", for="spare"}', values: 1x40}
+    alert_rule_test:
+      - {eval_time: 19m, alertname: EtcdMemberDown, exp_alerts: []}
+      - {eval_time: 19m, alertname: EtcdHostCannotJoin, exp_alerts: []}
+      - {eval_time: 29m, alertname: EtcdMajorityAtRisk, exp_alerts: []}
+      - {eval_time: 39m, alertname: EtcdMajorityLost, exp_alerts: []}
+      - eval_time: 39m
+        alertname: EtcdMajorityAtRisk
+        exp_alerts:
+          - exp_labels: {severity: critical, job: etcd}
+            exp_annotations: {summary: "The cluster cannot tolerate another failure."}
+
+  - name: a host that has lost its data and finds no leader counts as down
+    interval: 1m
+    input_series:
+      - {series: 'up{job="etcd", instance="a"}', values: 0x20}
+      - {series: 'up{job="etcd", instance="b"}', values: 1x20}
+      - {series: 'up{job="etcd", instance="c"}', values: 1x20}
+      - {series: 'quorate_auto_waiting{job="etcd", instance="b", for="cluster"}', values: 1x20}
+      - {series: 'quorate_auto_waiting{job="etcd", instance="c", for="cluster"}', values: 0x20}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: EtcdMajorityLost
+        exp_alerts:
+          - exp_labels: {severity: critical, job: etcd}
+            exp_annotations: {summary: "No majority of the members responds, so writes fail. See docs/recovery.md."}
+      - eval_time: 16m
+        alertname: EtcdHostCannotJoin
+        exp_alerts:
+          - exp_labels: {severity: warning, job: etcd, instance: b}
+            exp_annotations: {summary: "Host b can neither found nor join a cluster. Its /readyz says why."}
+
   - name: half of the members are no majority
     interval: 1m
     input_series:

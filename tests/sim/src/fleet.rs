@@ -17,6 +17,7 @@ mod plan;
 mod plant;
 mod recovery;
 mod requests;
+mod reservations;
 mod resizing;
 mod restore;
 mod safety;

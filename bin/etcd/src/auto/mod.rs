@@ -2,6 +2,7 @@
 
 pub mod newcomer;
 pub mod rejoin;
+mod waiting_pages;
 
 use crate::{
     config::{Auto, Config},
@@ -9,7 +10,7 @@ use crate::{
     metrics::Metrics,
     startup::settings,
 };
-use assembly::{Caretaker, DataDir, Lineage, Step, StepKind};
+use assembly::{Caretaker, DataDir, Lineage, Step, StepKind, WaitKind};
 use disk::RealDisk;
 use notation::{Url, hex};
 use std::sync::Arc;
@@ -42,6 +43,7 @@ pub fn caretaker_settings(config: &Config, cluster_id: u64) -> assembly::Config 
     assembly::Config {
         auto: config.cluster.auto().map(|auto| host_settings(config, auto)),
         stop_reservation_ms: config.cluster.stop_reservation.as_millis() as u64,
+        stop_wait_ms: config.cluster.stop_wait.as_millis() as u64,
         lineage: read_lineage(config, cluster_id),
     }
 }
@@ -77,8 +79,15 @@ pub fn observe(caretaker: &Caretaker, metrics: &Metrics) {
     metrics.rival_clusters.with([]).set(caretaker.dispute_count() as i64);
     if caretaker.is_auto() {
         metrics.auto_newcomers.with([]).set(caretaker.applicant_count() as i64);
+        observe_waiting(None, metrics);
         for kind in StepKind::ALL {
             metrics.auto_steps.with([kind.texts().0]);
         }
+    }
+}
+
+fn observe_waiting(current: Option<WaitKind>, metrics: &Metrics) {
+    for kind in WaitKind::ALL {
+        metrics.auto_waiting.with([kind.label()]).set(i64::from(Some(kind) == current));
     }
 }

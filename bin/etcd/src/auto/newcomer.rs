@@ -1,14 +1,15 @@
 //! Drives a host without data until it can found a cluster or has been admitted to one.
 //!
-//! Only the peer port is open meanwhile, so clients are refused and try another endpoint. A stop signal ends the process
+//! The client port is closed meanwhile, so clients are refused and try another endpoint. A stop signal ends the process
 //! at once, which is safe because a newcomer's state is always durable.
 
+use super::waiting_pages::WaitingPages;
 use crate::{
     config::{Auto, Config},
     host::{clock::Clock, init::Init, peers, tokens::tokens},
-    startup::{self, Remote, Start, discovery::source::Lookups, security},
+    startup::{self, Remote, Start, discovery::source::Lookups},
 };
-use assembly::{Action, Addresses, Beginning, Newcomer};
+use assembly::{Action, Addresses, Beginning, Newcomer, WaitKind};
 use peer::{Dialer, Event, Listener, Mode, Socket, Transport};
 use std::{
     io,
@@ -18,6 +19,9 @@ use std::{
 
 /// An unchanged reason for waiting is logged again after this long.
 const REMINDER_MS: u64 = 60_000;
+/// A host that has waited this long reports readiness to systemd, so that it does not hold up the boot. A spare does so at
+/// once. An ordinary founding is over sooner, so the unit still becomes active only when it accepts writes.
+const STARTUP_MS: u64 = 20_000;
 
 enum Input {
     Peer(Vec<Event>),
@@ -36,8 +40,9 @@ pub fn wait_for_cluster(
         return Ok(None);
     }
     check_settings(config)?;
+    let pages = WaitingPages::open(config)?;
     let Beginning { bootstrap, remotes } =
-        run(config, auto, listeners, dialer).map_err(|error| error.to_string())?;
+        run(config, auto, listeners, dialer, pages).map_err(|error| error.to_string())?;
     let remotes = remotes.into_iter().map(|member| Remote { id: member.id, peer_urls: member.peer_urls });
     Ok(Some(Start { beginning: bootstrap, remotes: remotes.collect() }))
 }
@@ -47,11 +52,8 @@ fn check_settings(config: &Config) -> Result<(), String> {
     startup::prepare_directory(&config.member.data_dir)
         .map_err(|error| format!("cannot access data directory: {error}"))?;
     config.compaction.auto()?;
-    security::for_clients(config)?;
     tokens(config)?;
-    for listener in
-        [startup::client_listeners(&config.listen)?, startup::metrics_listeners(&config.listen)?].concat()
-    {
+    for listener in startup::client_listeners(&config.listen)? {
         Socket::bind(&listener.address, config.listen.reuse_port)
             .map_err(|error| listener.bind_error(&error))?;
     }
@@ -63,6 +65,7 @@ fn run(
     auto: &Auto,
     listeners: &mut Vec<Listener>,
     dialer: &Dialer,
+    mut pages: WaitingPages,
 ) -> io::Result<Beginning> {
     let mut seed = [0; 8];
     aws_lc_rs::rand::fill(&mut seed).map_err(|_| io::Error::other("the system has no random numbers"))?;
@@ -79,13 +82,15 @@ fn run(
         "this host has no data; looking for its cluster"
     );
     let (sender, inputs) = mpsc::channel();
-    let from_source = sender.clone();
-    let lookups =
-        Lookups::start(auto.source.clone(), move |found| _ = from_source.send(Input::Addresses(found)))?;
+    let waker = pages.waker()?;
+    // A failure means that the newcomer has ended.
+    let send = move |input| _ = (sender.send(input), waker.wake());
+    let from_source = send.clone();
+    let lookups = Lookups::start(auto.source.clone(), move |found| from_source(Input::Addresses(found)))?;
     let transport = Transport::start(
         peer::Config { mode: Mode::Newcomer, ..peers::transport_config(config, 0, 0, dialer.clone()) },
         std::mem::take(listeners),
-        Box::new(move |events| _ = sender.send(Input::Peer(events))),
+        Box::new(move |events| send(Input::Peer(events))),
         Arc::new(|_, _| Err("a newcomer accepts no snapshot".to_owned())),
     )?;
     let (clock, mut init) = (Clock::start(), Init::from_environment());
@@ -110,15 +115,24 @@ fn run(
             log::warn!(reason, see = "docs/errors.md"; "waiting to found or join a cluster");
             init.status(&reason);
         }
+        if now_ms >= STARTUP_MS || newcomer.wait_kind() == WaitKind::Spare {
+            init.waiting();
+        }
         init.turn(now_ms);
         let watchdog_ms = init.wake_ms().filter(|due_ms| *due_ms > now_ms).unwrap_or(u64::MAX) - now_ms;
-        match inputs.recv_timeout(config.timing.heartbeat.min(Duration::from_millis(watchdog_ms))) {
-            Ok(Input::Addresses(addresses)) => newcomer.on_addresses(addresses),
-            Ok(Input::Peer(events)) => {
-                events.into_iter().for_each(|event| on_event(event, &mut newcomer, &transport))
-            }
-            Err(_) => {}
-        }
+        pages.serve(
+            config.timing.heartbeat.min(Duration::from_millis(watchdog_ms)),
+            newcomer.wait_kind(),
+            &reason,
+        )?;
+        inputs.try_iter().for_each(|input| on_input(input, &mut newcomer, &transport));
+    }
+}
+
+fn on_input(input: Input, newcomer: &mut Newcomer, transport: &Transport) {
+    match input {
+        Input::Addresses(addresses) => newcomer.on_addresses(addresses),
+        Input::Peer(events) => events.into_iter().for_each(|event| on_event(event, newcomer, transport)),
     }
 }
 

@@ -24,6 +24,7 @@ pub struct Init {
     socket: Option<String>,
     /// True while `READY=1` still has to be sent.
     ready_pending: bool,
+    is_waiting: bool,
     /// Time between two watchdog notifications; `None` if the watchdog is disabled.
     watchdog_interval_ms: Option<u64>,
     watchdog_due_ms: u64,
@@ -38,6 +39,7 @@ impl Init {
         Init {
             socket,
             ready_pending: false,
+            is_waiting: false,
             watchdog_interval_ms: timeout_us.and_then(|us| half_in_ms(&us)),
             watchdog_due_ms: 0,
         }
@@ -48,6 +50,13 @@ impl Init {
         log::info!("notifying init daemon");
         self.ready_pending = true;
         self.notify_ready();
+    }
+
+    /// Reports, once, that the start is complete although the host still waits for a cluster.
+    pub fn waiting(&mut self) {
+        if !std::mem::replace(&mut self.is_waiting, true) {
+            self.serving();
+        }
     }
 
     pub fn stopping(&mut self) {
@@ -143,8 +152,13 @@ mod tests {
         let listener = UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(&name).expect("short"));
         let listener = listener.expect("a free name");
         let socket = Some(format!("@{name}"));
-        let mut init =
-            Init { socket, ready_pending: false, watchdog_interval_ms: Some(100), watchdog_due_ms: 0 };
+        let mut init = Init {
+            socket,
+            ready_pending: false,
+            is_waiting: false,
+            watchdog_interval_ms: Some(100),
+            watchdog_due_ms: 0,
+        };
         let mut filled = 0;
         while init.notify(b"").is_ok() {
             filled += 1;

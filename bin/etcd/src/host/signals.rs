@@ -1,8 +1,8 @@
 //! Handles SIGTERM and SIGINT. Until the member serves clients, these signals end the process at once. After that, they
 //! start a graceful shutdown.
 //!
-//! The handlers only set a flag and wake the main loop; a second signal has no effect. After the shutdown the signal is
-//! raised again with its default action, so that the exit status shows it.
+//! The handlers only set a flag and wake the main loop; a second signal only ends the wait of `--quorate-stop-wait`. After
+//! the shutdown the first signal is raised again with its default action, so that the exit status shows it.
 
 use mio::Waker;
 use signal_hook::{
@@ -31,6 +31,7 @@ const EXIT_BEFORE_SERVING: i32 = 2;
 pub struct Signals {
     /// The number of the first stop signal received, or 0.
     received: Arc<AtomicI32>,
+    is_repeated: Arc<AtomicBool>,
     /// True while the process is PID 1 and does not serve clients yet.
     exit_at_once: Arc<AtomicBool>,
 }
@@ -44,20 +45,20 @@ impl Signals {
                 flag::register_conditional_shutdown(signal, EXIT_BEFORE_SERVING, exit_at_once.clone())?;
             }
         }
-        Ok(Signals { received: Arc::new(AtomicI32::new(0)), exit_at_once })
+        Ok(Signals { received: Arc::new(AtomicI32::new(0)), is_repeated: Arc::default(), exit_at_once })
     }
 
     /// From now on, a stop signal is recorded and wakes the main loop.
     pub fn take_over(&self, waker: Arc<Waker>) -> io::Result<()> {
         let mut signals = Iterator::new(STOPPING).map_err(notation::os_context("install signal handlers"))?;
         self.exit_at_once.store(false, Ordering::SeqCst);
-        let received = self.received.clone();
+        let (received, is_repeated) = (self.received.clone(), self.is_repeated.clone());
         thread::Builder::new()
             .name("signals".into())
             .spawn(move || {
                 for signal in signals.forever() {
-                    // Only the first signal is recorded.
-                    let _ = received.compare_exchange(0, signal, Ordering::SeqCst, Ordering::SeqCst);
+                    let first = received.compare_exchange(0, signal, Ordering::SeqCst, Ordering::SeqCst);
+                    is_repeated.store(first.is_err(), Ordering::SeqCst);
                     let _ = waker.wake();
                 }
             })
@@ -71,6 +72,10 @@ impl Signals {
             0 => None,
             signal => Some(signal),
         }
+    }
+
+    pub fn is_repeated(&self) -> bool {
+        self.is_repeated.load(Ordering::SeqCst)
     }
 
     /// Ends the process with the recorded signal. Returns instead if there was no signal or the process is PID 1; the

@@ -149,6 +149,7 @@ families! {
 
     // Metrics that etcd does not have.
     auto_newcomers: Labelled<Gauge, 0> = labelled("quorate_auto_newcomers_waiting", "Hosts without data that wait for a place in the cluster.", []),
+    auto_waiting: Labelled<Gauge, 1> = labelled("quorate_auto_waiting", "1 for what this host waits for while it has no data; all 0 on a member.", ["for"]),
     auto_steps: Labelled<Counter, 1> = labelled("quorate_auto_steps_total", "Automatic changes of the membership that this member has made.", ["step"]),
     rival_clusters: Labelled<Gauge, 0> = labelled("quorate_rival_clusters", "Other clusters that continue the data of this one after a recovery, and need an operator.", []),
     certificate_days_left: Labelled<Gauge, 1> = labelled("quorate_certificate_days_left", "Whole days until the first certificate in a file expires; negative afterwards.", ["file"]),
@@ -192,8 +193,8 @@ families! {
 }
 
 impl Metrics {
-    /// Creates the families with the values that members and proxies share.
-    fn of_process(extensive: bool) -> Metrics {
+    /// Creates the families with the values that members, newcomers and proxies share.
+    pub fn of_process(extensive: bool) -> Metrics {
         let metrics = Metrics::empty(extensive);
         metrics.version.with([version::ETCD]).set(1);
         metrics.go_version.with([&version::toolchain()]).set(1);
@@ -235,6 +236,13 @@ impl Metrics {
     /// Renders all families, including the statistics in `process`.
     pub fn render(&self, process: &Process) -> String {
         self.render_only(process, |_| true)
+    }
+
+    /// Renders only the families that apply to a host without data. The zeros of the others would describe a sick member.
+    pub fn render_for_newcomer(&self) -> String {
+        self.render_only(&Process::read(), |name| {
+            name.starts_with("process_") || ["etcd_server_version", "quorate_auto_waiting"].contains(&name)
+        })
     }
 
     fn render_only(&self, process: &Process, wanted: fn(&str) -> bool) -> String {

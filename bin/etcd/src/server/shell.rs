@@ -100,12 +100,15 @@ impl Shell {
         self.clients.rpc.poll(Some(timeout), &mut self.clients.events)
     }
 
-    /// If SIGINT or SIGTERM has arrived, logs it, tells the init system and returns true.
-    pub fn announce_stop_signal(&mut self) -> bool {
+    /// If SIGINT or SIGTERM has arrived and the member may stop, logs that, tells the init system and returns true.
+    pub fn announce_stop_signal(&mut self, server: &mut Server) -> bool {
         let Some(signal) = self.signals.received() else { return false };
+        damage::set_stopping();
+        if !self.signals.is_repeated() && !server.request_stop() {
+            return false;
+        }
         notices::stopping(signal, &self.config);
         self.init.stopping();
-        damage::set_stopping();
         true
     }
 

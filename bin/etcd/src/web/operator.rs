@@ -3,7 +3,7 @@
 use super::http::{Headers, OperatorRoute, Port};
 use crate::config::Config;
 use ::server::Server;
-use assembly::Verdict;
+use assembly::{StopAction, Verdict};
 use call::{
     CallId, HttpRequest, HttpResponse, Origin, Outbox, code,
     http::{json, text_error, with_headers},
@@ -15,7 +15,7 @@ use std::{collections::HashMap, path::Path};
 /// Tracks the requests that wait for the leader's verdict. The server limits their number, and answers each exactly once.
 #[derive(Debug, Default)]
 pub struct Operator {
-    waiting: HashMap<u64, (CallId, Headers)>,
+    waiting: HashMap<u64, (CallId, Headers, StopAction)>,
     last_token: u64,
     /// Responses to deliver at the end of the turn.
     answered: Vec<(CallId, HttpResponse)>,
@@ -51,17 +51,15 @@ impl Operator {
             (Ok(()), OperatorRoute::Rivals) => json(&server.caretaker().sides(server.member())),
             (Ok(()), OperatorRoute::Keep) => keep(&request.query, server),
             (Ok(()), OperatorRoute::Members) => json(&server.member_notes()),
-            (Ok(()), OperatorRoute::Stoppable) => match query_values(&request.query, "member").pop() {
-                // A mistyped query must not get a yes that is meant for the local member.
-                name if !request.query.is_empty()
-                    && (request.query.contains('&') || name.as_ref().is_none_or(String::is_empty)) =>
-                {
-                    text_error(400, "the only parameter is member=NAME-or-ID")
-                }
-                name => {
+            (Ok(()), OperatorRoute::Stoppable) => match parse_stop_query(&request.query) {
+                None => text_error(
+                    400,
+                    "the parameters are member=NAME-or-ID and action=reserve|leave|dry-run|cancel|cancel-leaving",
+                ),
+                Some((name, action)) => {
                     self.last_token += 1;
-                    self.waiting.insert(self.last_token, (call, headers));
-                    return server.ask_stoppable(self.last_token, name.as_deref());
+                    self.waiting.insert(self.last_token, (call, headers, action));
+                    return server.ask_stoppable(self.last_token, name.as_deref(), action);
                 }
             },
         };
@@ -75,8 +73,10 @@ impl Operator {
             Verdict::No(reason) => (503, reason),
             Verdict::UnknownMember(reason) => (404, reason),
         };
-        if let Some((call, headers)) = self.waiting.remove(&token) {
-            let body = serde_json::json!({ "stoppable": status == 200, "reason": reason });
+        if let Some((call, headers, action)) = self.waiting.remove(&token) {
+            let is_cancellation = matches!(action, StopAction::Cancel | StopAction::CancelLeaving);
+            let key = if is_cancellation { "cancelled" } else { "stoppable" };
+            let body = serde_json::json!({ key: status == 200, "reason": reason });
             self.answered.push((call, with_headers(HttpResponse { status, ..json(&body) }, headers)));
         }
     }
@@ -97,6 +97,18 @@ fn keep(query: &str, server: &mut Server) -> HttpResponse {
             Err(reason) => text_error(412, &reason),
         },
     }
+}
+
+/// Returns the member and the action, or `None` if the query has any other part. A mistyped query must not get a yes that
+/// is meant for the local member or for another action.
+fn parse_stop_query(query: &str) -> Option<(Option<String>, StopAction)> {
+    let (name, action) = (query_values(query, "member").pop(), query_values(query, "action").pop());
+    let parts = if query.is_empty() { 0 } else { query.split('&').count() };
+    if parts != name.iter().chain(&action).filter(|value| !value.is_empty()).count() {
+        return None;
+    }
+    let action = action.map_or(Ok(StopAction::Reserve), |action| serde_json::from_value(action.into()));
+    Some((name, action.ok()?))
 }
 
 /// Describes the member for `etcdctl cluster recover`. Only the client port, which also shows the command line, names the

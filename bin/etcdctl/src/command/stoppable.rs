@@ -1,4 +1,6 @@
-//! `member stoppable`: asks the leader whether a member is safe to stop. Only a yes, which reserves the stop, exits with 0.
+//! `member stoppable`: asks the leader whether a member is safe to stop. Only a yes exits with 0.
+//!
+//! Earlier builds refuse a query with the parameter `action`, so they never take another action for a reservation.
 
 use client::{Client, metrics};
 use std::time::{Duration, Instant};
@@ -29,6 +31,15 @@ pub async fn run(run: &mut Invocation) -> Outcome {
         [name] if !name.is_empty() => Some(text(name)),
         _ => return Err(bad_args("one member ID or name is needed")),
     };
+    let action = match ["dry-run", "cancel", "leaving"].map(|flag| run.flags.bool(flag)) {
+        [false, false, false] => None,
+        [false, false, true] => Some("leave"),
+        [true, false, _] => Some("dry-run"),
+        [false, true, false] => Some("cancel"),
+        [false, true, true] => Some("cancel-leaving"),
+        [true, true, _] => return Err(bad_args("--dry-run and --cancel cannot be combined")),
+    };
+    let failure = if run.flags.bool("cancel") { "cannot cancel the reservation of" } else { "do not stop" };
     let (wait, started) = (run.flags.duration("wait").to_std(), Instant::now());
     let session = Session::open(run)?;
     let subject = match (&name, session.config.endpoints.as_slice()) {
@@ -43,14 +54,14 @@ pub async fn run(run: &mut Invocation) -> Outcome {
         let mut refusals = Vec::new();
         // Go on after a no, because that endpoint may be cut off from the leader.
         for endpoint in &session.config.endpoints {
-            match ask(&session, endpoint, name.as_deref()).await {
+            match ask(&session, endpoint, name.as_deref(), action).await {
                 Ok(reason) => return write_line(&reason),
                 Err(refusal) => refusals.push(refusal),
             }
         }
         let (kind, reason) = refusals.into_iter().max().ok_or_else(|| bad_args("--endpoints is empty"))?;
         if matches!(kind, Refusal::Unsupported | Refusal::Invalid) || started.elapsed() >= wait {
-            return Err(Failure::new(exit::ERROR, format!("do not stop {subject}: {reason}")));
+            return Err(Failure::new(exit::ERROR, format!("{failure} {subject}: {reason}")));
         }
         if reason != reported {
             complain!("Waiting: {reason}");
@@ -61,27 +72,38 @@ pub async fn run(run: &mut Invocation) -> Outcome {
 }
 
 /// Asks one endpoint, and returns the reason for its answer. Without a name, the question is about the endpoint's member.
-async fn ask(session: &Session, endpoint: &str, name: Option<&str>) -> Result<String, (Refusal, String)> {
+async fn ask(
+    session: &Session,
+    endpoint: &str,
+    name: Option<&str>,
+    action: Option<&str>,
+) -> Result<String, (Refusal, String)> {
     let failed = |error: client::Error| {
         let is_invalid = error.is("etcdserver: authentication failed, invalid user ID or password");
         (if is_invalid { Refusal::Invalid } else { Refusal::Unreachable }, format!("{endpoint}: {error}"))
     };
     // Log in at the same endpoint, so that it knows the token.
     let client = Client::connect(session.config_for(endpoint)).await.map_err(failed)?;
-    let mut path = "/quorate/stoppable".to_owned();
-    if let Some(name) = name {
-        path += "?member=";
-        path.extend(name.bytes().map(|byte| format!("%{byte:02X}")));
-    }
+    let escape = |name: &str| name.bytes().map(|byte| format!("%{byte:02X}")).collect::<Vec<_>>().concat();
+    let parameters = [
+        name.map(|name| format!("member={}", escape(name))),
+        action.map(|action| format!("action={action}")),
+    ];
+    let query = parameters.into_iter().flatten().collect::<Vec<_>>().join("&");
+    let path = format!("/quorate/stoppable{}{query}", if query.is_empty() { "" } else { "?" });
     let page = metrics::request(&client, "POST", endpoint, &path, session.call()).await.map_err(failed)?;
     let body: serde_json::Value = serde_json::from_str(&page.body).unwrap_or_default();
     match (page.status, body["reason"].as_str().map(str::to_owned)) {
-        (200, Some(reason)) if body["stoppable"] == true => Ok(reason),
+        (200, Some(reason)) if body["stoppable"] == true || body["cancelled"] == true => Ok(reason),
         (404, Some(reason)) => Err((Refusal::Invalid, format!("{reason}; see `etcdctl member list`"))),
         (_, Some(reason)) => Err((Refusal::NotNow, reason)),
         (401 | 403, None) => {
             Err((Refusal::Invalid, format!("{}; this command needs the role root", page.body.trim())))
         }
+        (400, None) if action.is_some() => Err((
+            Refusal::Unsupported,
+            format!("{endpoint} is an older Quorate, which knows neither --dry-run, --cancel nor --leaving"),
+        )),
         (404, None) => Err((
             Refusal::Unsupported,
             format!(

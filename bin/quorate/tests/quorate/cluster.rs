@@ -4,7 +4,7 @@ use std::{
     collections::BTreeMap,
     fs,
     path::{Path, PathBuf},
-    process::{Child, Stdio},
+    process::{Child, Command, Stdio},
     thread,
     time::Duration,
 };
@@ -49,6 +49,21 @@ impl Cluster {
             _ = process.kill();
             _ = process.wait();
         }
+    }
+
+    /// Sends SIGTERM to a member.
+    pub fn terminate(&self, n: usize) {
+        let status = Command::new("sh").args(["-c", &format!("kill {}", self.processes[&n].id())]).status();
+        assert!(status.expect("it runs").success());
+    }
+
+    pub fn await_exit(&mut self, n: usize) {
+        let process = self.processes.get_mut(&n).expect("a started member");
+        let has_exited = (0..ATTEMPTS_MAX).any(|_| {
+            thread::sleep(Duration::from_millis(200));
+            process.try_wait().expect("a child").is_some()
+        });
+        assert!(has_exited, "m{n} still runs");
     }
 
     /// Runs `etcdctl`, and returns its exit code and all its output. In `line`, `@N` adds member N to the endpoints.

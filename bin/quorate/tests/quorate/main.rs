@@ -6,6 +6,7 @@ mod cluster;
 mod quota;
 mod recover;
 mod repair;
+mod spare;
 mod stoppable;
 
 use std::{

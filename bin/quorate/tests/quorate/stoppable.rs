@@ -8,8 +8,8 @@ use std::{
 
 use super::cluster::Cluster;
 
-/// Sends a request without credentials to the socket `localhost:PORT`, and returns the response's status code.
-fn status(cluster: &Cluster, port: u16, request: &str) -> u16 {
+/// Sends a request without credentials to the socket `localhost:PORT`, and returns the response.
+pub fn exchange(cluster: &Cluster, port: u16, request: &str) -> String {
     // The directory's own path may be too long for a socket address.
     let dir = File::open(&cluster.dir).expect("it exists");
     let mut stream = UnixStream::connect(format!("/proc/self/fd/{}/localhost:{port}", dir.as_raw_fd()))
@@ -17,7 +17,15 @@ fn status(cluster: &Cluster, port: u16, request: &str) -> u16 {
     write!(stream, "{request} HTTP/1.0\r\nHost: localhost\r\n\r\n").expect("sent");
     let mut response = String::new();
     stream.read_to_string(&mut response).expect("received");
-    response.split(' ').nth(1).and_then(|code| code.parse().ok()).expect("a status line")
+    response
+}
+
+fn status(cluster: &Cluster, port: u16, request: &str) -> u16 {
+    exchange(cluster, port, request)
+        .split(' ')
+        .nth(1)
+        .and_then(|code| code.parse().ok())
+        .expect("a status line")
 }
 
 #[test]
@@ -40,6 +48,42 @@ fn one_member_at_a_time_may_stop() {
 }
 
 #[test]
+fn a_leaving_member_stays_reserved_until_that_is_cancelled() {
+    let mut cluster = Cluster::new("stoppable-leaving", 3, "");
+    for n in 1..=3 {
+        cluster.expect(&format!("member stoppable --dry-run --wait 2m @{n}"), 0, "nothing was reserved");
+    }
+    cluster.expect("member stoppable m1 --leaving --wait 2m @2", 0, "m1 is safe to stop for good");
+    cluster.kill(&[1]);
+    cluster.start(1, "");
+    cluster.until("member list -w table @1", 0, "leaving");
+    cluster.until("member stoppable m2 --dry-run @1", 1, "m1 was allowed to leave");
+    cluster.expect("member stoppable --cancel --leaving --wait 2m @1", 0, "m1");
+    cluster.expect("member stoppable m2 --wait 2m @3", 0, "m2 is safe to stop");
+    cluster.expect("member stoppable m2 --cancel --leaving --wait 2m @3", 0, "m2 is not leaving");
+    cluster.expect("member stoppable m2 --cancel --wait 2m @3", 0, "m2");
+    cluster.expect("member stoppable m3 --wait 2m @1", 0, "m3 is safe to stop");
+    cluster.expect("member stoppable m3 --cancel --dry-run @1", 128, "cannot be combined");
+}
+
+#[test]
+fn a_signalled_member_reserves_its_stop_without_credentials() {
+    let mut cluster = Cluster::new("stoppable-signal", 3, "--bcrypt-cost 4 --quorate-stop-wait 1h");
+    for line in ["user add root:secret @1", "auth enable @1"] {
+        cluster.expect(line, 0, "");
+    }
+    cluster.terminate(1);
+    cluster.await_exit(1);
+    cluster.until("member stoppable m2 --user root:secret @2", 1, "m1 was allowed to stop");
+    cluster.terminate(2);
+    cluster.until("put still serving --user root:secret @2", 0, "OK");
+    cluster.terminate(2);
+    cluster.await_exit(2);
+    cluster.terminate(3);
+    cluster.await_exit(3);
+}
+
+#[test]
 fn requests_are_validated_and_authorized() {
     let cluster =
         Cluster::new("stoppable-auth", 1, "--bcrypt-cost 4 --listen-metrics-urls unix://localhost:19");
@@ -47,6 +91,9 @@ fn requests_are_validated_and_authorized() {
         (11, "GET /quorate/stoppable", 405),
         (11, "POST /quorate/stoppable?name=m1", 400),
         (11, "POST /quorate/stoppable?member=", 400),
+        (11, "POST /quorate/stoppable?action=dryrun", 400),
+        (11, "POST /quorate/stoppable?member=m1&member=m2", 400),
+        (11, "POST /quorate/stoppable?member=m1&act=cancel", 400),
         (11, "GET /quorate/members", 200),
         (19, "GET /quorate/members", 404),
         (19, "POST /quorate/stoppable", 404),

@@ -22,7 +22,9 @@ pub(super) fn list(config: &Config, local: &Member, seen: &Observations, now_ms:
     let mut notes = Vec::new();
     for member in members.iter() {
         let mut parts = Vec::new();
-        if member.is_reserved() {
+        if member.is_leaving() {
+            parts.push("leaving, reserved until it is removed".into());
+        } else if member.is_reserved() {
             let left_ms =
                 config.stop_reservation_ms.saturating_sub(seen.reservation_age_ms(member.id, now_ms));
             parts.push(format!("may stop, reserved for another {}", seconds(left_ms)));
@@ -30,7 +32,8 @@ pub(super) fn list(config: &Config, local: &Member, seen: &Observations, now_ms:
         let auto = config.auto.as_ref().filter(|_| member.attributes.is_auto);
         if let Some(auto) = auto.filter(|_| is_unreachable(member.id) && member.is_started()) {
             parts.push(format!("unreachable for {}", seconds(seen.silent_ms(member.id))));
-            parts.extend(auto.replace_after_ms.map(|ms| format!("replaceable after {}", seconds(ms))));
+            let after_ms = auto.replace_after_ms.filter(|_| !member.is_leaving());
+            parts.extend(after_ms.map(|ms| format!("replaceable after {}", seconds(ms))));
         } else if let Some(auto) = auto.filter(|_| member.is_learner) {
             let dead = members.voters().find(|voter| voter.attributes.is_auto && is_unreachable(voter.id));
             parts.push(match dead {

@@ -9,7 +9,11 @@ mod surplus;
 pub(super) use surplus::Surplus;
 
 use super::step::{Step, StepKind, placeholder_urls};
-use crate::{Auto, protocol::Host, quorum};
+use crate::{
+    Auto,
+    protocol::{Host, SPARE_TEXT},
+    quorum,
+};
 use state::member::Member;
 
 /// A voter counts as unreachable, and a successor may start to catch up, after this many election timeouts.
@@ -46,13 +50,21 @@ pub(super) struct Findings<'a> {
 }
 
 pub(super) fn full_text(voters: usize) -> String {
-    format!("it has its {voters} voters; this host stays ready as a spare")
+    format!("it has its {voters} voters; {SPARE_TEXT}")
 }
 
 impl Finding<'_> {
-    /// True if the member is current and not about to stop.
+    /// True if the member is current and not about to restart. A leaving member counts while it runs: it does not come
+    /// back, so a repair that waited for the end of its reservation would wait for ever.
     fn is_dependable(&self) -> bool {
-        self.is_current && !self.member.is_reserved()
+        self.is_current && (!self.member.is_reserved() || self.member.is_leaving())
+    }
+
+    /// True if the member was allowed to leave and has stopped, so that its return is not worth waiting for.
+    fn has_left(&self, auto: &Auto) -> bool {
+        self.member.is_leaving()
+            && auto.replace_after_ms.is_some()
+            && self.unreachable_ms >= UNREACHABLE_TIMEOUTS * auto.election_ms
     }
 }
 
@@ -88,11 +100,14 @@ impl Findings<'_> {
     fn replaceable(&self, auto: &Auto, for_ms: u64) -> impl Iterator<Item = &Finding<'_>> {
         let for_ms =
             auto.replace_after_ms.map_or(u64::MAX, |_| for_ms.max(UNREACHABLE_TIMEOUTS * auto.election_ms));
-        let sound = self.voters().filter(|found| found.is_dependable() && found.failing_ms == 0).count();
+        let staying = self.voters().filter(|found| !found.member.is_reserved());
+        let sound = staying.filter(|found| found.is_current && found.failing_ms == 0).count();
         let can_spare = sound >= quorum(self.voters().count());
         self.voters().filter(move |found| {
             found.member.attributes.is_auto
-                && (found.unreachable_ms >= for_ms || can_spare && found.failing_ms >= for_ms)
+                && (found.unreachable_ms >= for_ms
+                    || found.has_left(auto)
+                    || can_spare && found.failing_ms >= for_ms)
         })
     }
 
@@ -112,7 +127,7 @@ impl Findings<'_> {
             return Ok(step);
         }
         match self.learner() {
-            Some(learner) if self.should_yield(learner, auto) => {
+            Some(learner) if self.should_yield(learner, auto) || learner.has_left(auto) => {
                 Ok(Step::new(StepKind::Clear, learner.member))
             }
             Some(learner) => self

@@ -1,4 +1,4 @@
-//! The changes that a caretaker makes. Each is one log entry that Go etcd can apply too.
+//! The changes that a caretaker makes. Go etcd can apply their log entries too.
 
 use crate::Urls;
 use member::Member;
@@ -22,8 +22,12 @@ pub enum StepKind {
     Clear,
     /// Reserves a member for stopping.
     Reserve,
+    /// Reserves a member that leaves for good.
+    Leave,
     /// Ends a reservation whose time is up.
     Expire,
+    /// Ends a reservation on request.
+    Cancel,
     /// Updates the peer URLs of a member that has started at a new address.
     Relocate,
     /// Removes a voter of a cluster that has more than its size.
@@ -37,11 +41,11 @@ pub enum StepKind {
 }
 
 impl StepKind {
-    pub const ALL: [StepKind; 12] = {
+    pub const ALL: [StepKind; 14] = {
         use StepKind::*;
         [
-            Vacate, Admit, Remove, Promote, Clear, Reserve, Expire, Relocate, Shrink, Dismiss, Withdraw,
-            Announce,
+            Vacate, Admit, Remove, Promote, Clear, Reserve, Leave, Expire, Cancel, Relocate, Shrink, Dismiss,
+            Withdraw, Announce,
         ]
     };
 
@@ -54,6 +58,8 @@ impl StepKind {
             StepKind::Promote => ("promote", "promoted a learner that has caught up"),
             StepKind::Clear => ("clear", "removed a learner that has fallen silent"),
             StepKind::Reserve => ("reserve", "reserved a member for stopping"),
+            StepKind::Leave => ("leave", "reserved a member for leaving the cluster"),
+            StepKind::Cancel => ("cancel", "cancelled a reservation for stopping"),
             StepKind::Expire => ("expire", "ended an expired reservation for stopping"),
             StepKind::Relocate => ("relocate", "updated the peer URLs of a member that has moved"),
             StepKind::Shrink => ("shrink", "removed a voter beyond --quorate-cluster-size"),
@@ -118,7 +124,11 @@ impl Step {
             | StepKind::Shrink
             | StepKind::Dismiss
             | StepKind::Withdraw => (ConfChangeRemoveNode, None),
-            StepKind::Reserve | StepKind::Expire | StepKind::Announce => return None,
+            StepKind::Reserve
+            | StepKind::Leave
+            | StepKind::Expire
+            | StepKind::Cancel
+            | StepKind::Announce => return None,
         };
         Some(ConfChange { id: None, r#type: Some(kind as i32), node_id: Some(id), context })
     }
@@ -132,13 +142,21 @@ impl Step {
         if may_have_attributes_after(leader, self.member_id, leader.applied_index()) {
             return None;
         }
-        let mut attributes = leader.state().members().get(self.member_id)?.attributes.clone();
-        match self.kind {
-            StepKind::Announce => attributes.is_auto = true,
-            StepKind::Reserve => attributes.stop_reservation = leader.applied_index(),
-            _ => attributes.stop_reservation = 0,
+        let (member, number) =
+            (leader.state().members().get(self.member_id)?.clone(), leader.applied_index());
+        if self.kind == StepKind::Announce {
+            return leader.append_attributes(member.id, Attributes { is_auto: true, ..member.attributes });
         }
-        leader.append_attributes(self.member_id, attributes)
+        let mut append = |stop_reservation| {
+            leader.append_attributes(member.id, Attributes { stop_reservation, ..member.attributes.clone() })
+        };
+        match self.kind {
+            StepKind::Reserve => append(number),
+            StepKind::Leave => append(Attributes::LEAVING),
+            // 0 does not overwrite `LEAVING`, so the reservation becomes an ordinary one first.
+            _ if member.is_leaving() => append(number).and_then(|_| append(0)),
+            _ => append(0),
+        }
     }
 
     /// True if the membership shows the step's effect. A concurrent change by an operator can void a step.
@@ -159,7 +177,8 @@ impl Step {
             | StepKind::Withdraw => false,
             StepKind::Announce => member.attributes.is_auto,
             StepKind::Reserve => member.is_reserved(),
-            StepKind::Expire => !member.is_reserved(),
+            StepKind::Leave => member.is_leaving(),
+            StepKind::Expire | StepKind::Cancel => !member.is_reserved(),
         }
     }
 }

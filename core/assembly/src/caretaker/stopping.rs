@@ -1,11 +1,17 @@
 //! The leader's answers to the question whether a member is safe to stop, and the reservations that a yes makes.
+//!
+//! At most one member is reserved at a time. A leaving member keeps its reservation until it is removed, because its host may
+//! run on for any time before it is destroyed.
 
 use super::{
     Context, Outputs, Requester, STOP_REQUESTS_MAX,
-    policy::Findings,
+    policy::{Finding, Findings},
     step::{Step, StepKind},
 };
-use crate::{protocol::Verdict, quorum};
+use crate::{
+    protocol::{StopAction, Verdict},
+    quorum,
+};
 use notation::GoDuration;
 use state::member::Member;
 use std::time::Duration;
@@ -14,9 +20,10 @@ use std::time::Duration;
 struct StopRequest {
     requester: Requester,
     name: String,
+    action: StopAction,
     arrived_ms: u64,
-    /// Set once its reservation is in the log.
-    is_reserving: bool,
+    /// Set once its step is in the log.
+    is_pending: bool,
 }
 
 /// The questions that the leader has not answered yet.
@@ -28,11 +35,18 @@ impl StopRequests {
         self.0.is_empty()
     }
 
-    pub fn push(&mut self, requester: Requester, name: String, now_ms: u64, out: &mut Outputs) {
+    pub fn push(
+        &mut self,
+        requester: Requester,
+        name: String,
+        action: StopAction,
+        now_ms: u64,
+        out: &mut Outputs,
+    ) {
         if self.0.len() >= STOP_REQUESTS_MAX {
             return out.answer(requester, Verdict::No("too many requests".into()));
         }
-        self.0.push(StopRequest { requester, name, arrived_ms: now_ms, is_reserving: false });
+        self.0.push(StopRequest { requester, name, action, arrived_ms: now_ms, is_pending: false });
     }
 
     pub fn on_deposed(&mut self, out: &mut Outputs) {
@@ -45,42 +59,48 @@ impl StopRequests {
         self.answer(is_late, &Verdict::No("the leader could not decide in time".into()), cx.out);
     }
 
-    /// Returns the next reservation, and the answers to the requests that are not safe. Skips the requests that arrived
+    /// Returns the next step, and the answers to the requests that need none. Skips the requests that arrived
     /// after the inspection started.
     pub fn decide(
         &mut self,
         findings: &Findings<'_>,
         inspected_ms: u64,
     ) -> (Option<Step>, Vec<(Requester, Verdict)>) {
-        let (mut step, mut refusals) = (None, Vec::new());
+        let (mut step, mut answers) = (None, Vec::new());
         self.0.retain_mut(|request| {
             if request.arrived_ms > inspected_ms || step.is_some() {
                 return true;
             }
-            match reserve(findings, &request.name) {
-                Ok(reservation) => (step, request.is_reserving) = (Some(reservation), true),
-                Err(verdict) => refusals.push((request.requester, verdict)),
+            match judge(findings, &request.name, request.action) {
+                Ok(next) => (step, request.is_pending) = (Some(next), true),
+                Err(verdict) => answers.push((request.requester, verdict)),
             }
-            request.is_reserving
+            request.is_pending
         });
-        (step, refusals)
+        (step, answers)
     }
 
     pub fn on_not_appended(&mut self, out: &mut Outputs) {
         let verdict = Verdict::No("the member is starting, or the leader is changing".into());
-        self.answer(|request| request.is_reserving, &verdict, out);
+        self.answer(|request| request.is_pending, &verdict, out);
     }
 
     pub fn on_applied(&mut self, step: &Step, cx: &mut Context<'_>) {
-        let mut verdict = Verdict::No(format!("{} has restarted or left meanwhile", step.name));
-        if step.has_taken_effect(cx.member.state().members()) {
-            let lifetime = GoDuration::from(Duration::from_millis(cx.config.stop_reservation_ms));
-            verdict = Verdict::Yes(format!(
-                "{} is safe to stop; no other member will be until it is back or replaced, or {lifetime} has passed",
-                step.name
-            ));
-        }
-        self.answer(|request| request.is_reserving, &verdict, cx.out);
+        let (name, lifetime) =
+            (&step.name, GoDuration::from(Duration::from_millis(cx.config.stop_reservation_ms)));
+        let verdict = match step.kind {
+            _ if !step.has_taken_effect(cx.member.state().members()) => {
+                Verdict::No(format!("{name} has restarted or left meanwhile"))
+            }
+            StepKind::Cancel => Verdict::Yes(format!("the reservation of {name} is cancelled")),
+            StepKind::Leave => Verdict::Yes(format!(
+                "{name} is safe to stop for good; no other member will be until it is removed, or this is cancelled"
+            )),
+            _ => Verdict::Yes(format!(
+                "{name} is safe to stop; no other member will be until it is back or replaced, or {lifetime} has passed"
+            )),
+        };
+        self.answer(|request| request.is_pending, &verdict, cx.out);
     }
 
     fn answer(&mut self, which: impl Fn(&mut StopRequest) -> bool, verdict: &Verdict, out: &mut Outputs) {
@@ -91,43 +111,81 @@ impl StopRequests {
 pub(super) fn expired_reservation(cx: &Context<'_>) -> Option<Step> {
     let has_expired = |member: &&Member| {
         member.is_reserved()
+            && !member.is_leaving()
             && cx.seen.reservation_age_ms(member.id, cx.now_ms) >= cx.config.stop_reservation_ms
     };
     cx.member.state().members().iter().find(has_expired).map(|member| Step::new(StepKind::Expire, member))
 }
 
-/// Returns the step that reserves the member with this name or ID, or the refusal.
-fn reserve(findings: &Findings<'_>, name: &str) -> Result<Step, Verdict> {
-    let members = || findings.members.iter().map(|found| found.member);
+/// Returns the step that the action needs, or the answer if it needs none. `name` is a name or an ID in hex.
+fn judge(findings: &Findings<'_>, name: &str, action: StopAction) -> Result<Step, Verdict> {
+    let found = find(findings, name)?;
+    let (target, name) = (found.member, found.member.name_or_id());
+    if matches!(action, StopAction::Cancel | StopAction::CancelLeaving) {
+        return cancel(findings, target, action);
+    }
+    check_safe(findings, found).map_err(Verdict::No)?;
+    match action {
+        StopAction::DryRun => {
+            Err(Verdict::Yes(format!("{name} would be safe to stop now; nothing was reserved")))
+        }
+        StopAction::Reserve if !target.is_leaving() => Ok(Step::new(StepKind::Reserve, target)),
+        _ => Ok(Step::new(StepKind::Leave, target)),
+    }
+}
+
+fn find<'a>(findings: &'a Findings<'a>, name: &str) -> Result<&'a Finding<'a>, Verdict> {
     let id = u64::from_str_radix(name, 16).ok();
-    let named: Vec<_> =
-        members().filter(|member| Some(member.id) == id || member.name_or_id() == name).collect();
-    let target = match named[..] {
-        [] => return Err(Verdict::UnknownMember(format!("the cluster has no member {name:?}"))),
-        [target] => target,
-        _ => return Err(Verdict::No(format!("several members are named {name:?}; wait, or give an ID"))),
-    };
-    if findings.members.iter().any(|found| found.member.id == target.id && found.is_starting) {
-        return Err(Verdict::No(format!("{} is still starting", target.name_or_id())));
+    let is_named = |found: &&Finding<'_>| Some(found.member.id) == id || found.member.name_or_id() == name;
+    match findings.members.iter().filter(is_named).collect::<Vec<_>>()[..] {
+        [] => Err(Verdict::UnknownMember(format!("the cluster has no member {name:?}"))),
+        [found] => Ok(found),
+        _ => Err(Verdict::No(format!("several members are named {name:?}; wait, or give an ID"))),
     }
-    if let Some(other) = members().find(|other| other.id != target.id && other.is_reserved()) {
-        return Err(Verdict::No(format!("{} was allowed to stop and is not back yet", other.name_or_id())));
+}
+
+fn cancel(findings: &Findings<'_>, target: &Member, action: StopAction) -> Result<Step, Verdict> {
+    if target.is_leaving() || target.is_reserved() && action == StopAction::Cancel {
+        return Ok(Step::new(StepKind::Cancel, target));
     }
-    let others = || findings.voters().filter(|found| found.member.id != target.id);
-    let (left, needed) =
-        (others().filter(|found| found.is_current).count(), quorum(findings.voters().count()));
+    // A leader that is cut off may not know the latest reservation.
+    if findings.voters().filter(|found| found.is_current).count() < quorum(findings.voters().count()) {
+        return Err(Verdict::No("too few voters are up to date".into()));
+    }
+    let state = if action == StopAction::Cancel { "has no reservation" } else { "is not leaving" };
+    Err(Verdict::Yes(format!("{} {state}", target.name_or_id())))
+}
+
+/// Returns the reason why the member must not stop now, if there is one.
+fn check_safe(findings: &Findings<'_>, target: &Finding<'_>) -> Result<(), String> {
+    let (id, name) = (target.member.id, target.member.name_or_id());
+    if target.is_starting {
+        return Err(format!("{name} is still starting"));
+    }
+    let mut members = findings.members.iter().map(|found| found.member);
+    if let Some(other) = members.find(|other| other.id != id && other.is_reserved()) {
+        return Err(match other.is_leaving() {
+            true => format!(
+                "{} was allowed to leave and is not replaced yet; if it stays, run `etcdctl member stoppable --cancel {:x}`",
+                other.name_or_id(),
+                other.id
+            ),
+            false => format!("{} was allowed to stop and is not back yet", other.name_or_id()),
+        });
+    }
+    let (others, voters) =
+        (|| findings.voters().filter(|found| found.member.id != id), findings.voters().count());
+    let (left, needed) = (others().filter(|found| found.is_current).count(), quorum(voters));
     if left >= needed {
-        return Ok(Step::new(StepKind::Reserve, target));
+        return Ok(());
     }
     let lagging = others().filter(|found| !found.is_current);
     let lagging: Vec<_> =
         lagging.map(|found| format!("; {} is down or behind", found.member.name_or_id())).collect();
-    Err(Verdict::No(format!(
-        "without {}, {left} of {} voters would work, and a quorum needs {needed}{}",
-        target.name_or_id(),
-        findings.voters().count(),
+    Err(format!(
+        "without {name}, {left} of {voters} voters would work, and a quorum needs {needed}{}",
         lagging.concat()
-    )))
+    ))
 }
 
 #[cfg(test)]

@@ -35,11 +35,15 @@ pub struct Attributes {
     pub client_urls: Vec<String>,
     /// True if the member was last started with `--initial-cluster-state=auto`, so that it may be replaced.
     pub is_auto: bool,
-    /// Not 0 while the member holds the reservation to stop. Each renewal has a new number.
+    /// Not 0 while the member holds the reservation to stop. Each renewal has a new number, or [`Attributes::LEAVING`].
     pub stop_reservation: u64,
 }
 
 impl Attributes {
+    /// The reservation of a member that leaves for good. It does not expire, and 0 does not overwrite it, so it outlasts
+    /// the member's next publication. Any other number does overwrite it. Earlier builds take it for an ordinary one.
+    pub const LEAVING: u64 = u64::MAX;
+
     /// Builds the request that sets these attributes of a member.
     pub fn into_request(self, member_id: u64) -> membershippb::ClusterMemberAttrSetRequest {
         let attributes = membershippb::Attributes {
@@ -68,6 +72,10 @@ impl Member {
 
     pub fn is_reserved(&self) -> bool {
         self.attributes.stop_reservation != 0
+    }
+
+    pub fn is_leaving(&self) -> bool {
+        self.attributes.stop_reservation == Attributes::LEAVING
     }
 
     /// The member's name, or its ID in hex if it has not published a name.
@@ -227,10 +235,13 @@ impl Membership {
         &mut self,
         buffer: &mut Buffer,
         id: u64,
-        attributes: Attributes,
+        mut attributes: Attributes,
     ) -> Result<(), String> {
         match self.members.get_mut(&id) {
             Some(member) => {
+                if member.is_leaving() && attributes.stop_reservation == 0 {
+                    attributes.stop_reservation = Attributes::LEAVING;
+                }
                 member.attributes = attributes;
                 save(buffer, member);
                 Ok(())

@@ -154,5 +154,7 @@ mod tests {
         let own = Attributes { is_auto: true, stop_reservation: 7, ..Attributes::default() };
         assert_eq!(own.to_json(), r#"{"quorateAuto":true,"quorateStopReservation":7}"#);
         assert_eq!(Attributes::from_json(own.to_json().as_bytes()), Ok(own));
+        let leaving = Attributes { stop_reservation: Attributes::LEAVING, ..Attributes::default() };
+        assert_eq!(Attributes::from_json(leaving.to_json().as_bytes()), Ok(leaving));
     }
 }

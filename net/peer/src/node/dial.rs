@@ -23,6 +23,7 @@ const HANDSHAKES_MAX: usize = 1024;
 pub(super) struct Dials {
     /// Attempts that wait for a DNS lookup, keyed by host name.
     lookups: HashMap<String, Vec<Attempt>>,
+    stream_addresses: StreamAddresses,
     /// The thread for outgoing handshakes. It is separate from the listeners' handshake thread, so that non-members
     /// cannot delay outgoing connections.
     handshakes: Handshakes,
@@ -30,10 +31,39 @@ pub(super) struct Dials {
     last_handshake_id: u64,
 }
 
+/// The result of the last lookup for a stream to each host, if it succeeded.
+///
+/// Requests use it when their own lookup fails, so a peer whose streams are up stays reachable after its name is gone.
+/// Kubernetes deletes the names of pods that still have to agree on their stop.
+#[derive(Default)]
+struct StreamAddresses(HashMap<String, Vec<SocketAddr>>);
+
+impl StreamAddresses {
+    /// Records the result of a lookup, and returns the addresses to dial.
+    fn complete(
+        &mut self,
+        host: &str,
+        is_stream: bool,
+        result: Result<Vec<SocketAddr>, String>,
+    ) -> Result<Vec<SocketAddr>, String> {
+        if is_stream {
+            self.0.remove(host);
+            self.0.extend(result.iter().map(|addresses| (host.to_owned(), addresses.clone())));
+        }
+        result.or_else(|error| self.0.get(host).cloned().ok_or(error))
+    }
+}
+
 impl Dials {
     pub(super) fn new() -> io::Result<Dials> {
         let handshakes = Handshakes::start("peer-tls-out", 1, HANDSHAKES_MAX, true)?;
-        Ok(Dials { lookups: HashMap::new(), handshakes, handshaking: HashMap::new(), last_handshake_id: 0 })
+        Ok(Dials {
+            lookups: HashMap::new(),
+            stream_addresses: StreamAddresses::default(),
+            handshakes,
+            handshaking: HashMap::new(),
+            last_handshake_id: 0,
+        })
     }
 
     pub(super) fn start(&mut self, cx: &mut Context, target: Target, endpoint: Endpoint) {
@@ -75,7 +105,8 @@ impl Dials {
         result: Result<Vec<SocketAddr>, String>,
     ) {
         for attempt in self.lookups.remove(host).unwrap_or_default() {
-            match &result {
+            let is_stream = matches!(attempt.target, Target::Stream { .. });
+            match self.stream_addresses.complete(host, is_stream, result.clone()) {
                 Ok(addresses) => {
                     let port = attempt.endpoint.port;
                     let with_port = |mut address: SocketAddr| {
@@ -83,9 +114,9 @@ impl Dials {
                         address.set_port(port);
                         Address::Tcp(address)
                     };
-                    connect(cx, attempt, addresses.iter().copied().map(with_port).collect());
+                    connect(cx, attempt, addresses.into_iter().map(with_port).collect());
                 }
-                Err(error) => finish(cx, attempt, Err(error.clone())),
+                Err(error) => finish(cx, attempt, Err(error)),
             }
         }
     }
@@ -194,4 +225,25 @@ pub(super) fn on_closed(cx: &mut Context, dialling: Dialling, reason: &CloseReas
         CloseReason::Error(error) => format!("dial {network} {address}: connect: {error}"),
     };
     finish(cx, attempt, Err(text));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_that_is_gone_serves_requests_until_a_stream_is_dialled_again() {
+        let (found, gone) = (Ok(vec![SocketAddr::from(([10, 0, 0, 1], 0))]), Err("no such host".to_owned()));
+        let mut addresses = StreamAddresses::default();
+        for (is_stream, result, expected) in [
+            (false, &found, &found),
+            (false, &gone, &gone),
+            (true, &found, &found),
+            (false, &gone, &found),
+            (true, &gone, &gone),
+            (false, &gone, &gone),
+        ] {
+            assert_eq!(&addresses.complete("pod", is_stream, result.clone()), expected);
+        }
+    }
 }

@@ -8,7 +8,7 @@ use crate::{
     rpc::{CallId, Frame, Request, call_id},
     schedule::{MS, Micros},
 };
-use assembly::Verdict;
+use assembly::{StopAction, Verdict};
 use bytes::Bytes;
 use proto::{Message, etcdserverpb as pb};
 use std::{collections::BTreeMap, sync::LazyLock};
@@ -32,10 +32,18 @@ enum Call {
 pub(super) struct StopRequest {
     cluster: u64,
     member: u64,
+    action: StopAction,
     asked: Micros,
+    answered: Micros,
     /// The member's host and its incarnation, if the member was up and had announced itself.
     process: Option<(usize, u64)>,
     pub is_allowed: Option<bool>,
+}
+
+impl StopRequest {
+    fn cancels(&self) -> bool {
+        matches!(self.action, StopAction::Cancel | StopAction::CancelLeaving)
+    }
 }
 
 #[derive(Debug, Default)]
@@ -116,7 +124,7 @@ impl Fleet {
     }
 
     /// Asks any member whether `member` is safe to stop, and returns the token of the request.
-    pub(super) fn ask_stoppable(&mut self, member: u64) -> Option<usize> {
+    pub(super) fn ask_stoppable(&mut self, member: u64, action: StopAction) -> Option<usize> {
         let (slot, token) = (self.endpoint()?, self.clients.stop_requests.len());
         let is_up = |slot: &usize| self.hosts[*slot].member().is_some_and(|member| member.is_published());
         let process = self.host_of(member).filter(is_up).map(|slot| (slot, self.hosts[slot].incarnation));
@@ -124,13 +132,15 @@ impl Fleet {
         self.clients.stop_requests.push(StopRequest {
             cluster,
             member,
+            action,
             asked: self.now,
+            answered: Micros::MAX,
             process,
             is_allowed: None,
         });
-        self.tell(format_args!("h{slot} is asked whether {member:x} is safe to stop."));
+        self.tell(format_args!("h{slot} is asked whether {member:x} is safe to stop ({action:?})."));
         self.with_process(slot, |process, _| {
-            process.server.ask_stoppable(token as u64, Some(&format!("{member:x}")))
+            process.server.ask_stoppable(token as u64, Some(&format!("{member:x}")), action)
         });
         Some(token)
     }
@@ -141,15 +151,19 @@ impl Fleet {
         self.tell(format_args!("The verdict on stopping {:x} is {verdict:?}.", request.member));
         self.check(ensure(request.is_allowed.is_none(), || "a request has two verdicts".into()));
         self.clients.stop_requests[token as usize].is_allowed = Some(is_allowed);
+        self.clients.stop_requests[token as usize].answered = self.now;
+        if request.cancels() {
+            return;
+        }
         self.count(if is_allowed { Count::StopAllowed } else { Count::StopRefused });
         if !is_allowed {
             return;
         }
         self.check(self.check_permission(&request));
         // Some clients never use their reservation. A scenario stops the member itself.
-        if let Some((slot, _)) =
-            request.process.filter(|_| !self.plan.faults.is_empty() && self.draw.percent(70))
-        {
+        if let Some((slot, _)) = request.process.filter(|_| {
+            request.action != StopAction::DryRun && !self.plan.faults.is_empty() && self.draw.percent(70)
+        }) {
             let fault = *self.draw.pick(&[Fault::Crash, Fault::LostHost]);
             self.after(MS, 2000 * MS, Event::Fault(fault, slot));
         }
@@ -172,15 +186,28 @@ impl Fleet {
         }
     }
 
-    /// True if the request was granted, has not expired, and its member is neither back nor removed.
+    /// True if the request was granted, its reservation has not ended, and its member is not removed.
     fn is_reserved(&self, request: &StopRequest) -> bool {
         let has_not_restarted = |(slot, incarnation): (usize, u64)| {
             let host = &self.hosts[slot];
             host.incarnation == incarnation + u64::from(host.is_down())
         };
+        // A cancellation that has timed out may still take effect.
+        let may_be_cancelled = self.clients.stop_requests.iter().any(|other| {
+            let is_earlier = other.is_allowed == Some(true) && other.answered < request.asked;
+            other.cancels() && other.member == request.member && !is_earlier
+        });
+        let lasts = match request.action {
+            StopAction::Reserve => {
+                self.now < request.asked + shortest(self.plan.stop_reservation)
+                    && request.process.is_some_and(has_not_restarted)
+            }
+            StopAction::Leave => self.current == Some(request.cluster),
+            _ => false,
+        };
         request.is_allowed == Some(true)
-            && self.now < request.asked + shortest(self.plan.stop_reservation)
-            && request.process.is_some_and(has_not_restarted)
+            && lasts
+            && !may_be_cancelled
             && self.members().any(|member| member.id == request.member)
     }
 }

@@ -170,7 +170,7 @@ impl Fleet {
                 let ids: Vec<u64> = self.members().map(|member| member.id).collect();
                 for _ in 0..self.draw.between(1, 3) {
                     let id = *self.draw.pick(&ids);
-                    self.ask_stoppable(id);
+                    self.ask_at_random(id);
                 }
                 self.trigger(self.leader().unwrap_or(slot));
             }

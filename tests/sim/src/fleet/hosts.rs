@@ -20,6 +20,8 @@ pub(super) const LOCALHOST: &str = "http://localhost:2380";
 
 /// Maximum clock drift of a member in either direction, in parts per million.
 pub(super) const DRIFT_PPM_MAX: u64 = 10_000;
+/// `--quorate-stop-wait` of all members.
+pub(super) const STOP_WAIT: Micros = 60 * ELECTION;
 
 #[derive(Debug, Default)]
 pub(super) enum Program {
@@ -177,6 +179,7 @@ impl Fleet {
             assembly: assembly::Config {
                 auto: (!self.hosts[slot].lacks_auto).then(|| self.auto(slot)),
                 stop_reservation_ms: self.plan.stop_reservation / MS,
+                stop_wait_ms: STOP_WAIT / MS,
                 lineage: dir.read_lineage(self.hosts[slot].identity.cluster)?,
             },
             fast_ppm: self.draw.between(0, 2 * DRIFT_PPM_MAX) as i64 - DRIFT_PPM_MAX as i64,

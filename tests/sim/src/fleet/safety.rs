@@ -20,6 +20,9 @@ const EVIDENCE_AGE_MAX: Micros = ELECTION * 21 / 10;
 /// The least time for which a disk must hang before its member is replaced.
 const HUNG_AFTER: Micros = 10 * ELECTION;
 
+/// The least time for which a leaving member must be silent before it is replaced.
+const LEFT_AFTER: Micros = 2 * ELECTION;
+
 /// The least time in which a member can measure `duration`, with a fast clock that it reads once per tick.
 pub(super) fn shortest(duration: Micros) -> Micros {
     duration - duration * DRIFT_PPM_MAX / 1_000_000 - ELECTION / 8
@@ -44,6 +47,8 @@ struct Contact {
     last: Micros,
     /// The end of the last silence that was long enough for a replacement.
     silence_ended: Option<Micros>,
+    /// The end of the last silence that was long enough for the replacement of a leaving member.
+    short_silence_ended: Option<Micros>,
     /// The first contact after the last lost connection.
     regained: Micros,
 }
@@ -106,6 +111,13 @@ impl Cluster {
         let ended = self.contacts.get(&(observer, peer)).and_then(|contact| contact.silence_ended);
         observer != peer
             && (now - self.last_contact(observer, peer) >= self.replace_after || ended >= Some(since))
+    }
+
+    /// Like [`Cluster::was_silent`], for a leaving peer.
+    fn has_left(&self, observer: u64, peer: u64, since: Micros, now: Micros) -> bool {
+        let ended = self.contacts.get(&(observer, peer)).and_then(|contact| contact.short_silence_ended);
+        observer != peer
+            && (now - self.last_contact(observer, peer) >= shortest(LEFT_AFTER) || ended >= Some(since))
     }
 
     /// True if the observer's last lost connection to the peer is not back, or has only just come back.
@@ -227,10 +239,18 @@ impl Fleet {
     pub(super) fn note_contact(&mut self, slot: usize, peer: u64) {
         let Identity { cluster, member } = self.hosts[slot].identity;
         let cluster = self.clusters.get_mut(&cluster).expect("a recorded cluster");
-        let first = Contact { last: cluster.started, silence_ended: None, regained: cluster.started };
+        let first = Contact {
+            last: cluster.started,
+            silence_ended: None,
+            short_silence_ended: None,
+            regained: cluster.started,
+        };
         let contact = cluster.contacts.entry((member, peer)).or_insert(first);
         if self.now - contact.last >= cluster.replace_after {
             contact.silence_ended = Some(self.now);
+        }
+        if self.now - contact.last >= shortest(LEFT_AFTER) {
+            contact.short_silence_ended = Some(self.now);
         }
         if cluster.losses.get(&(member, peer)).and_then(|losses| losses.last()) >= Some(&contact.last) {
             contact.regained = self.now;
@@ -331,6 +351,7 @@ impl Fleet {
             members.iter().any(|member| member.is_learner && cluster.has_caught_up(member.id, needed, since));
         if change.r#type() == ConfChangeType::ConfChangeAddNode {
             ensure(has_successor, || format!("{id:x} is promoted before it has caught up"))?;
+            ensure(!target.is_reserved(), || format!("{id:x} is promoted although it may stop"))?;
         } else if !target.is_learner {
             let is_surplus = members.voters().count() > host.size.max(cluster.smallest_size());
             ensure(has_successor || is_surplus, || {
@@ -341,6 +362,7 @@ impl Fleet {
             }
             let has_missed = |observer| {
                 cluster.was_silent(observer, id, since, self.now)
+                    || target.is_leaving() && cluster.has_left(observer, id, since, self.now)
                     || self.may_be_looping(observer, id, cluster.replace_after)
             };
             let hung_for = cluster.replace_after.max(shortest(HUNG_AFTER));

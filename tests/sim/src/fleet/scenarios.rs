@@ -3,7 +3,7 @@
 
 use super::{Bug, Count, ELECTION, Fault, Fleet, hosts::Presence, recovery::Recovery, safety::ensure};
 use crate::schedule::Micros;
-use assembly::StepKind;
+use assembly::{StepKind, StopAction};
 
 /// The time that a script waits for its next cue.
 const CUE_WITHIN: Micros = 60 * ELECTION;
@@ -42,10 +42,14 @@ pub enum Scenario {
     Resize,
     MistypedSize,
     ShortRestart,
+    /// A host that may leave runs on for long, and no other voter may stop meanwhile.
+    HeldAfterRelease,
+    /// Members that get a stop signal wait while a quorum needs them, and no longer.
+    GuardedStops,
 }
 
 impl Scenario {
-    pub const ALL: [Scenario; 19] = {
+    pub const ALL: [Scenario; 21] = {
         use Scenario::*;
         [
             NewcomerDies,
@@ -67,6 +71,8 @@ impl Scenario {
             Resize,
             MistypedSize,
             ShortRestart,
+            HeldAfterRelease,
+            GuardedStops,
         ]
     };
 
@@ -103,6 +109,8 @@ impl Fleet {
             Scenario::Resize => self.grow_and_shrink(),
             Scenario::MistypedSize => self.mistype_size(),
             Scenario::ShortRestart => self.short_restart(),
+            Scenario::HeldAfterRelease => self.held_after_release(),
+            Scenario::GuardedStops => self.guarded_stops(),
         };
         self.check(result);
     }
@@ -176,7 +184,7 @@ impl Fleet {
                         fleet.voters().into_iter().filter(|slot| !fleet.hosts[*slot].is_down()).count();
                     fleet.check(ensure(running >= 2, || format!("stopping h{slot} has cost the quorum")));
                 } else if verdict.is_some() || fleet.now >= *deadline {
-                    *token = fleet.ask_stoppable(fleet.hosts[*slot].identity.member);
+                    *token = fleet.ask_stoppable(fleet.hosts[*slot].identity.member, StopAction::Reserve);
                     *deadline = fleet.now + 8 * ELECTION;
                 }
                 verdict != Some(true)

@@ -50,7 +50,10 @@ fn the_failures_of_other_systems_do_not_happen() {
             (0..4).flat_map(|seed| sound(seed, Some(scenario)).counts.into_keys()).collect();
         let ends_early = [Exemption::BlindFounding, Exemption::FoundersLost].map(Count::Exempt);
         assert!(!ends_early.iter().any(|count| counts.contains(count)), "{scenario:?} ends early");
-        let rolls = matches!(scenario, Scenario::FastRollingReboot | Scenario::EarlyScaleIn);
+        let rolls = matches!(
+            scenario,
+            Scenario::FastRollingReboot | Scenario::EarlyScaleIn | Scenario::HeldAfterRelease
+        );
         assert_eq!(counts.contains(&Count::StopRefused), rolls, "{scenario:?}");
     }
 }

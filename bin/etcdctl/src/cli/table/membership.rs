@@ -56,18 +56,20 @@ pub const MEMBER: Command = Command {
             ..leaf(
                 "stoppable [memberID|name] [options]",
                 "Asks whether a member is safe to stop",
-                &[Flag::new(
-                    "wait",
-                    Kind::Duration,
-                    "0s",
-                    "ask every second for this long, until the answer is yes",
-                )],
+                &STOPPABLE_FLAGS,
                 Action::MemberStoppable,
             )
         },
     ],
     ..Command::NONE
 };
+
+const STOPPABLE_FLAGS: [Flag; 4] = [
+    Flag::bool("cancel", "end the member's reservation; with --leaving, only a reservation of that kind"),
+    Flag::bool("dry-run", "only ask; reserve nothing"),
+    Flag::bool("leaving", "the member stops for good; the reservation lasts until its removal or --cancel"),
+    Flag::new("wait", Kind::Duration, "0s", "ask every second for this long, until the answer is yes"),
+];
 
 const RECOVER_FLAGS: [Flag; 7] = [
     Flag::bool("dry-run", "change nothing; print the comparison and the commands to run"),

@@ -23,13 +23,15 @@ fn urls(number: u64) -> Vec<String> {
 /// ten seconds, F current but in a long crash loop, f learner with a disk that has hung for long.
 /// G is a current Go voter, and B a current voter with the size 5. u and v are a learner and a voter that an operator has added
 /// long ago, and never started. The first member leads. One applicant waits at the address of `applicant`.
+/// X is a leaving voter that is current, x one that is silent for ten seconds; K and k are such learners.
 pub fn inspect<R>(cluster: &str, applicant: u64, decide: impl FnOnce(Findings<'_>) -> R) -> R {
     let member = |(id, kind): (u64, char)| {
-        let (name, stop_reservation) = (format!("m{id}"), u64::from(kind == 'R'));
-        let name = if "uv".contains(kind) { String::new() } else { name };
+        let stop_reservation =
+            if "XxKk".contains(kind) { Attributes::LEAVING } else { u64::from(kind == 'R') };
+        let name = if "uv".contains(kind) { String::new() } else { format!("m{id}") };
         let attributes =
             Attributes { name, is_auto: !"gGuv".contains(kind), stop_reservation, ..Attributes::default() };
-        Member { id, peer_urls: urls(id), is_learner: "Llfu".contains(kind), attributes }
+        Member { id, peer_urls: urls(id), is_learner: "LlfuKk".contains(kind), attributes }
     };
     let members: Vec<Member> = (1..).zip(cluster.chars()).map(member).collect();
     let members = members.iter().zip(cluster.chars()).map(|(member, kind)| Finding {
@@ -43,7 +45,7 @@ pub fn inspect<R>(cluster: &str, applicant: u64, decide: impl FnOnce(Findings<'_
             _ => kind.is_uppercase().then_some(1),
         },
         unreachable_ms: match kind {
-            's' => 10_000,
+            's' | 'x' | 'k' => 10_000,
             'd' | 'g' | 'u' | 'v' => 300_000,
             _ => 0,
         },
@@ -84,6 +86,14 @@ fn repairs() {
         ("VFdL", 3, 9, "Remove m3"),
         ("VVdf", 3, 9, "Clear m4"),
         ("VRdL", 3, 9, "too few"),
+        ("VVX", 3, 9, "it has its 3 voters"),
+        ("VVxL", 3, 9, "Remove m3"),
+        ("VXdL", 3, 9, "Remove m3"),
+        ("VXL", 3, 9, "Promote m3"),
+        ("VXFL", 3, 9, "m4 is joining first"),
+        ("VVdK", 3, 9, "m4 is joining first"),
+        ("VVK", 3, 9, "m3 is joining first"),
+        ("VVdk", 3, 9, "Clear m4"),
         ("VsdL", 3, 9, "too few"),
         ("VVL", 3, 9, "Promote m3"),
         ("VL", 3, 9, "Promote m2"),

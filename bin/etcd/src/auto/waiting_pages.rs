@@ -1,0 +1,80 @@
+//! Serves `/metrics` and the health endpoints of a host that waits to found or join a cluster.
+//!
+//! Only the listeners of `--listen-metrics-urls` are open. On the client port, an accepted connection would keep clients and
+//! load balancers from trying another endpoint.
+
+use crate::{
+    config::Config,
+    host::memory,
+    metrics::{self, Metrics},
+    startup::{security, settings},
+    web,
+};
+use assembly::WaitKind;
+use call::{
+    Budget, Event, HttpRequest, HttpResponse, Outbox,
+    http::{declared_text, json_text, method_not_allowed, not_found, plain, text_error},
+};
+use mio::Waker;
+use std::{io, sync::Arc, time::Duration};
+
+/// Maximum number of connections. Only probes and scrapers connect.
+const CONNECTIONS_MAX: usize = 256;
+
+pub struct WaitingPages {
+    server: rpc::Server,
+    metrics: Metrics,
+}
+
+impl WaitingPages {
+    pub fn open(config: &Config) -> Result<WaitingPages, String> {
+        let budget = Budget::new(memory::for_clients(config.limits.client_memory_bytes));
+        let limits = rpc::Limits {
+            worker_threads: 0,
+            streaming_paths: &[],
+            ..settings::limits(config, CONNECTIONS_MAX, &budget)
+        };
+        let mut server = rpc::Server::new(Vec::new(), limits).map_err(|error| error.to_string())?;
+        web::listen_for_metrics(
+            &mut server,
+            &config.listen,
+            security::for_clients(config)?.scrapes.as_ref(),
+        )?;
+        Ok(WaitingPages { server, metrics: Metrics::of_process(false) })
+    }
+
+    /// Returns a waker that interrupts [`WaitingPages::serve`].
+    pub fn waker(&self) -> io::Result<Arc<Waker>> {
+        self.server.waker()
+    }
+
+    /// Waits for requests for at most `timeout`, and answers them.
+    pub fn serve(&mut self, timeout: Duration, kind: WaitKind, reason: &str) -> io::Result<()> {
+        let (mut events, mut outbox) = (Vec::new(), Outbox::new(1));
+        self.server.poll(Some(timeout), &mut events)?;
+        for event in events {
+            if let Event::Http { id, request, .. } = event {
+                outbox.http(id, self.respond(&request, kind, reason));
+            }
+        }
+        self.server.deliver(&mut outbox);
+        self.server.flush();
+        Ok(())
+    }
+
+    fn respond(&self, request: &HttpRequest, kind: WaitKind, reason: &str) -> HttpResponse {
+        match request.path.as_str() {
+            "/metrics" => {
+                super::observe_waiting(Some(kind), &self.metrics);
+                plain(200, metrics::CONTENT_TYPE, self.metrics.render_for_newcomer())
+            }
+            "/livez" | "/readyz" | "/health" if request.method != "GET" => method_not_allowed("GET"),
+            "/livez" => declared_text(200, "ok\n".to_owned()),
+            "/readyz" => text_error(503, &format!("[-]member failed: {reason}")),
+            "/health" => {
+                text_error(503, &json_text(&serde_json::json!({ "health": "false", "reason": reason })))
+            }
+            _ => not_found(),
+        }
+    }
+}

@@ -1,0 +1,102 @@
+//! Delays the stop of the local member until that is safe, for `--quorate-stop-wait`.
+//!
+//! The member asks for an ordinary reservation, which a leader of an earlier build gives too. It stops without one if its
+//! staying would help nobody: it has no vote, the cluster has no leader, or every running voter has been told to stop.
+
+use super::{Context, policy::UNREACHABLE_TIMEOUTS};
+use crate::{protocol::Verdict, round::Round};
+use state::member::Member;
+
+/// The member stops after this many election timeouts without a leader. An election takes up to two.
+const LEADERLESS_TIMEOUTS: u64 = 5;
+
+#[derive(Debug, Default)]
+pub(super) struct StopGuard {
+    deadline_ms: u64,
+    /// When the member last had a leader, or else when it began to wait.
+    led_ms: u64,
+    /// The round that asks the other voters whether they stop too.
+    round: Option<Round>,
+    next_round_ms: u64,
+    is_asking: bool,
+    /// The last refusal that was logged.
+    refusal: String,
+    is_released: bool,
+}
+
+impl StopGuard {
+    pub fn new(wait_ms: u64, now_ms: u64) -> StopGuard {
+        log::info!(
+            "received a stop signal; serving until this member is safe to stop, or until a second signal"
+        );
+        StopGuard { deadline_ms: now_ms.saturating_add(wait_ms), led_ms: now_ms, ..StopGuard::default() }
+    }
+
+    pub fn is_released(&self) -> bool {
+        self.is_released
+    }
+
+    pub fn round_mut(&mut self) -> Option<&mut Round> {
+        self.round.as_mut()
+    }
+
+    /// Returns true if the caller must ask the leader, and report the answer with [`StopGuard::on_verdict`].
+    pub fn tick(&mut self, cx: &mut Context<'_>) -> bool {
+        if self.is_released {
+            return false;
+        }
+        if cx.seen.live_leader(cx.member).is_some() {
+            self.led_ms = cx.now_ms;
+        }
+        let local = cx.member.state().members().get(cx.member.settings().member_id);
+        if local.is_none_or(|local| local.is_learner) {
+            self.release("this member has no vote");
+        } else if self.round.take_if(|round| round.is_complete()).is_some_and(|round| all_stop(&round, cx)) {
+            self.release("no other voter stays running");
+        } else if cx.now_ms >= self.led_ms + LEADERLESS_TIMEOUTS * cx.election_ms() {
+            self.release("the cluster has no leader");
+        } else if cx.now_ms >= self.deadline_ms {
+            log::warn!(reason = self.refusal, see = "docs/errors.md"; "stopping although that is not safe, because --quorate-stop-wait has passed");
+            self.is_released = true;
+        } else if self.round.is_none() && cx.now_ms >= self.next_round_ms {
+            let (query, timeout_ms) = (cx.query(), cx.election_ms());
+            let hosts: Vec<_> = running_peers(cx).map(|voter| voter.peer_urls.clone()).collect();
+            self.round = Some(cx.out.requests.start_round(hosts.iter().collect(), &query, timeout_ms));
+            self.next_round_ms = cx.now_ms + timeout_ms;
+            return !std::mem::replace(&mut self.is_asking, true);
+        }
+        false
+    }
+
+    pub fn on_verdict(&mut self, verdict: Verdict) {
+        self.is_asking = false;
+        match verdict {
+            _ if self.is_released => {}
+            Verdict::Yes(reason) => self.release(&reason),
+            Verdict::No(reason) | Verdict::UnknownMember(reason) if reason != self.refusal => {
+                log::warn!(reason, see = "docs/errors.md"; "this member is not safe to stop yet");
+                self.refusal = reason;
+            }
+            _ => {}
+        }
+    }
+
+    fn release(&mut self, reason: &str) {
+        log::info!(reason; "this member may stop");
+        self.is_released = true;
+    }
+}
+
+/// The other voters with which this member has contact.
+fn running_peers<'a>(cx: &'a Context<'_>) -> impl Iterator<Item = &'a Member> {
+    cx.member.state().members().voters().filter(|voter| {
+        voter.id != cx.member.settings().member_id
+            && cx.seen.silent_ms(voter.id) < UNREACHABLE_TIMEOUTS * cx.election_ms()
+    })
+}
+
+/// True if every other running voter reports that it stops. A voter that does not answer counts as staying.
+fn all_stop(round: &Round, cx: &Context<'_>) -> bool {
+    let report = |voter: &Member| round.member(cx.member.settings().cluster_id, voter.id);
+    running_peers(cx).all(|voter| report(voter).is_some_and(|report| report.is_stopping))
+}

@@ -1,0 +1,42 @@
+//! Sorts a newcomer's reasons for waiting into the few kinds that monitoring tells apart.
+
+use super::Newcomer;
+use crate::protocol::SPARE_TEXT;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WaitKind {
+    /// The host has never seen a cluster, and cannot found one yet.
+    Founding,
+    /// The host has seen a cluster, but finds none now that it can apply to.
+    Cluster,
+    /// A cluster with a leader has not admitted the host, although it may lack a voter.
+    Admission,
+    /// The cluster has all its voters.
+    Spare,
+}
+
+impl WaitKind {
+    pub const ALL: [WaitKind; 4] =
+        [WaitKind::Founding, WaitKind::Cluster, WaitKind::Admission, WaitKind::Spare];
+
+    pub fn label(self) -> &'static str {
+        match self {
+            WaitKind::Founding => "founding",
+            WaitKind::Cluster => "cluster",
+            WaitKind::Admission => "admission",
+            WaitKind::Spare => "spare",
+        }
+    }
+}
+
+impl Newcomer {
+    pub fn wait_kind(&self) -> WaitKind {
+        match self.target {
+            0 if self.ticket.joins_only => WaitKind::Cluster,
+            0 => WaitKind::Founding,
+            // Leaders of all builds give their reason only as text.
+            _ if self.waiting.0.ends_with(SPARE_TEXT) => WaitKind::Spare,
+            _ => WaitKind::Admission,
+        }
+    }
+}

@@ -1,0 +1,126 @@
+//! Scripts for the kinds of reservations to stop, and for members that guard their own stop.
+
+use super::{
+    ELECTION, Fault, Fleet,
+    hosts::{Presence, STOP_WAIT},
+    safety::ensure,
+};
+use crate::schedule::Micros;
+use assembly::StopAction::{self, Cancel, CancelLeaving, DryRun, Leave, Reserve};
+
+/// The time in which a request gets its verdict, and in which a member that may stop finds that out.
+const VERDICT_WITHIN: Micros = 10 * ELECTION;
+
+impl Fleet {
+    pub(super) fn ask_at_random(&mut self, id: u64) {
+        let action =
+            *self.draw.pick(&[Reserve, Reserve, Reserve, Leave, Leave, DryRun, Cancel, CancelLeaving]);
+        let reserved = self.members().find(|member| member.is_reserved()).map(|member| member.id);
+        self.ask_stoppable(
+            reserved.filter(|_| matches!(action, Cancel | CancelLeaving)).unwrap_or(id),
+            action,
+        );
+    }
+
+    /// Cancels the reservation of a learner whose host stays after all. It would never be promoted.
+    pub(super) fn recall_leaving_learner(&mut self) {
+        let learner = self.members().find(|member| member.is_learner && member.is_leaving());
+        if let Some(id) = learner.map(|learner| learner.id) {
+            self.ask_stoppable(id, CancelLeaving);
+            self.run_for(2 * ELECTION);
+        }
+    }
+
+    /// Asks about the member on `slot` once, and returns true for a yes.
+    fn is_granted(&mut self, slot: usize, action: StopAction) -> bool {
+        let Some(token) = self.ask_stoppable(self.hosts[slot].identity.member, action) else { return false };
+        let verdict = |fleet: &Fleet| fleet.clients.stop_requests[token].is_allowed;
+        let answered = self.until(VERDICT_WITHIN, |fleet| ensure(verdict(fleet).is_some(), String::new));
+        answered.is_ok() && verdict(self) == Some(true)
+    }
+
+    fn await_yes(&mut self, slot: usize, action: StopAction) -> Result<(), String> {
+        let granted = (0..20).any(|_| {
+            self.run_for(ELECTION / 2);
+            self.is_granted(slot, action)
+        });
+        ensure(granted, || format!("h{slot} gets no yes for {action:?}"))
+    }
+
+    pub(super) fn held_after_release(&mut self) -> Result<(), String> {
+        (self.plan.stop_reservation, self.plan.replace_after) = (5 * ELECTION, 600 * ELECTION);
+        let voters = self.assemble(3, 1)?;
+        let (first, second) = (voters[0], voters[1]);
+        self.await_yes(second, DryRun)?;
+        ensure(!self.members().any(|member| member.is_reserved()), || "a dry run has reserved".into())?;
+        self.await_yes(first, Leave)?;
+        self.restart(first, ELECTION);
+        self.run_for(3 * self.plan.stop_reservation);
+        let follower = self.voters().into_iter().find(|slot| Some(*slot) != self.leader());
+        self.inject(Fault::MoveLeader, follower.ok_or("there is no follower")?);
+        self.run_for(3 * self.plan.stop_reservation);
+        for action in [Reserve, Leave, DryRun] {
+            ensure(!self.is_granted(second, action), || {
+                format!("{action:?} is granted beside a leaving member")
+            })?;
+        }
+        self.await_yes(first, Cancel)?;
+        self.await_yes(second, Leave)?;
+        self.withdraw(second, Presence::Destroyed);
+        self.cue("the early replacement", |fleet| {
+            fleet.voters().len() == 3 && !fleet.voters().contains(&second)
+        })?;
+        self.await_yes(first, Reserve)
+    }
+
+    /// Signals the members on `slots`, and stops each as soon as it agrees. Returns the ones that still run after `time`.
+    fn signal(&mut self, slots: &[usize], time: Micros) -> Vec<usize> {
+        let (mut waiting, end) = (slots.to_vec(), self.now + time);
+        while !waiting.is_empty() && self.now < end {
+            waiting.retain(|slot| {
+                let agrees =
+                    self.with_process(*slot, |process, _| process.server.request_stop()) == Some(true);
+                if agrees {
+                    self.stop(*slot);
+                }
+                !agrees
+            });
+            self.run_for(ELECTION / 10);
+        }
+        waiting
+    }
+
+    /// Starts the hosts on `slots` again, and waits until each has published its attributes.
+    fn revive(&mut self, slots: &[usize]) -> Result<(), String> {
+        slots.iter().for_each(|slot| self.start(*slot));
+        self.cue("the restart", |fleet| {
+            slots.iter().all(|slot| fleet.hosts[*slot].member().is_some_and(|member| member.is_published()))
+        })
+    }
+
+    pub(super) fn guarded_stops(&mut self) -> Result<(), String> {
+        let mut voters = self.assemble(3, 0)?;
+        voters.rotate_left(self.draw.between(0, 2) as usize);
+        let waiting = self.signal(&voters[..2], 2 * VERDICT_WITHIN);
+        ensure(waiting.len() == 1, || format!("{} of two members wait", waiting.len()))?;
+        self.revive(&voters)?;
+        ensure(self.signal(&waiting, VERDICT_WITHIN).is_empty(), || {
+            "a member waits in a whole cluster".into()
+        })?;
+
+        self.revive(&voters)?;
+        ensure(self.signal(&voters, VERDICT_WITHIN).is_empty(), || {
+            "the last members wait for each other".into()
+        })?;
+
+        self.revive(&voters)?;
+        self.stop(voters[0]);
+        let waiting = self.signal(&voters[1..2], STOP_WAIT - VERDICT_WITHIN);
+        ensure(waiting.len() == 1, || "a member stops while another is down".into())?;
+        ensure(self.signal(&waiting, 2 * VERDICT_WITHIN).is_empty(), || "the wait does not end".into())?;
+        ensure(self.signal(&voters[2..], VERDICT_WITHIN).is_empty(), || {
+            "a member waits without a quorum".into()
+        })?;
+        self.revive(&voters)
+    }
+}
