@@ -31,6 +31,10 @@ spec:
   serviceName: etcd-peers
   # The first pod cannot become ready without the others.
   podManagementPolicy: Parallel
+  updateStrategy:
+    type: RollingUpdate
+    # With the feature gate MaxUnavailableStatefulSet, a rollout deletes no healthy pod while another is down.
+    rollingUpdate: {maxUnavailable: 1}
   selector:
     matchLabels: {app.kubernetes.io/name: etcd}
   template:
@@ -40,8 +44,8 @@ spec:
       # The service would add variables such as ETCD_PORT, which look like settings.
       enableServiceLinks: false
       automountServiceAccountToken: false
-      # This covers the preStop hook, and a minute for the shutdown.
-      terminationGracePeriodSeconds: 660
+      # This covers --quorate-stop-wait, and a minute for the shutdown.
+      terminationGracePeriodSeconds: 604860
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
@@ -62,6 +66,9 @@ spec:
             - /usr/local/bin/etcd
             - --initial-cluster-state=auto
             - --quorate-cluster-size=3
+            # A deleted pod keeps serving while the quorum needs it. Kubernetes cannot take a deletion back, so the wait
+            # must outlast the repair of another pod. `kubectl delete pod --grace-period=1` ends it.
+            - --quorate-stop-wait=168h
             # When the database nears its quota, history older than this is compacted.
             - --quorate-reclaim=5m
             - --quorate-peers-dns=http://etcd-peers.$(NAMESPACE).svc:2380
@@ -86,16 +93,11 @@ spec:
             httpGet: {path: /readyz, port: metrics}
             periodSeconds: 5
             timeoutSeconds: 5
-          # A newcomer may wait indefinitely, and serves only the peer port meanwhile.
+          # The peer port is the only one that is open from the start, also while a large database is loaded.
           livenessProbe:
             tcpSocket: {port: peer}
             periodSeconds: 10
             failureThreshold: 6
-          lifecycle:
-            preStop:
-              exec:
-                # Kubernetes expands no variables here. Without a name, etcdctl asks about the local member.
-                command: [/usr/local/bin/etcdctl, member, stoppable, --wait=10m]
           resources:
             requests: {cpu: 100m, memory: 512Mi}
           securityContext:

@@ -264,7 +264,6 @@ the_aws_units_assemble() {
     inside chmod +x /srv/mock/aws
     for n in 1 2 254; do write /srv/instances/i-$n <<<"10.1.0.$n InService"; done
     write /srv/instances/i-pending <<<'None Pending'
-    inside chown etcd /srv/instances
     write /etc/default/etcd <<'CONF'
 PATH=/srv/mock:/usr/bin:/bin
 MOCK_INSTANCES=/srv/instances
@@ -296,16 +295,16 @@ CONF
     eventually inside grep -q i-254 /srv/instances/heartbeats
     inside timeout 120 systemctl start aws-1
     eventually inside grep -q Terminating:Proceed /srv/instances/i-254
+    is "$(property etcd-aws ActiveState)" inactive "the released member"
     inside systemctl stop etcd-aws etcd-aws-lifecycle aws-1 aws-2
     is "$(property etcd-aws Result)" success "the end of etcd-aws.service"
 }
 
-# Runs the StatefulSet's command, probes and preStop hook with the image, under the pod's user and restrictions. dnsmasq
+# Runs the StatefulSet's command, probes and stop signal with the image, under the pod's user and restrictions. dnsmasq
 # stands in for the headless service.
 the_pods_assemble() {
-    local n manifest hook service=etcd-peers.test.svc
+    local n manifest service=etcd-peers.test.svc
     manifest=$(inside cat /usr/share/quorate/kubernetes/etcd.yaml)
-    read -ra hook < <(sed -n 's/^ *command: \[\(.*\)\]$/\1/p' <<<"$manifest" | tr -d ,)
     for n in 1 2 3; do echo "10.1.0.$n etcd-$n.$service $service"; done | write /srv/pods
     inside systemd-run --quiet --unit=pod-names dnsmasq --keep-in-foreground --no-hosts --no-resolv --bind-interfaces \
         --listen-address=10.1.0.254 --local=/svc/ --addn-hosts=/srv/pods
@@ -319,6 +318,8 @@ the_pods_assemble() {
     }
     is_live() { inside bash -c ": </dev/tcp/10.1.0.$1/2380"; }
     is_ready() { inside curl --silent --fail --noproxy '*' --max-time 5 "http://10.1.0.$1:2381/readyz"; }
+    has_exited() { [ "$(podman inspect --format '{{.State.Status}}' "etcd-$1")" = exited ]; }
+    is_waiting() { podman logs "etcd-$1" 2>&1 | grep 'not safe to stop yet'; }
     pod 1
     eventually is_live 1
     ! is_ready 1 || fail "a waiting newcomer is ready"
@@ -328,15 +329,28 @@ the_pods_assemble() {
 
     say "a rolling update, in which the second pod loses its volume"
     for n in 3 2 1; do
-        podman exec etcd-$n "${hook[@]}"
-        podman rm --force --time 60 etcd-$n
+        podman kill --signal TERM etcd-$n
+        eventually has_exited $n
+        podman rm etcd-$n
         [ $n != 2 ] || inside rm -r /srv/pod-$n
         pod $n
         eventually is_ready $n
     done
     is "$(podman exec etcd-2 etcdctl member list | grep -c ', started, etcd-., .*, false$')" 3 "started voters"
     is "$(podman exec etcd-2 etcdctl get --print-value-only stays)" here "what was stored before the update"
-    podman rm --force --time 0 etcd-1 etcd-2 etcd-3
+
+    say "with authentication, a pod serves on while another is down, and stops with the last one"
+    podman exec etcd-1 etcdctl user add root:secret
+    podman exec etcd-1 etcdctl auth enable
+    podman rm --force --time 0 etcd-1
+    podman kill --signal TERM etcd-3
+    eventually is_waiting 3
+    eventually is_ready 3
+    # Deleting the manifest deletes the pods' names too.
+    inside systemctl stop pod-names
+    podman kill --signal TERM etcd-2
+    for n in 2 3; do eventually has_exited $n; done
+    podman rm etcd-2 etcd-3
 }
 
 step the_image_runs
@@ -367,6 +381,7 @@ step the_run_book automatic --auto-tls --peer-auto-tls
 step the_run_book given --cert-file /tls/member.pem --key-file /tls/member.key --trusted-ca-file /tls/ca.pem \
     --peer-cert-file /tls/member.pem --peer-key-file /tls/member.key --peer-trusted-ca-file /tls/ca.pem \
     --client-cert-auth --peer-client-cert-auth
+step "$here/aws.sh" "$packages/bin"
 step the_aws_units_assemble
 step the_pods_assemble
 say "all passed"

@@ -29,7 +29,9 @@ use writer::Writes;
 
 const MEMBER_UNIT: &str = include_str!("../../../../packaging/systemd/etcd-aws.service");
 const LIFECYCLE_UNIT: &str = include_str!("../../../../packaging/systemd/etcd-aws-lifecycle.service");
-const SCRIPTS: [(&str, &str); 3] = [
+const SCRIPTS: [(&str, &str); 4] = [
+    // A released member runs on until its host is destroyed, so that the plans can check it to the end.
+    ("systemctl", "#!/bin/sh\n"),
     ("aws-peers", include_str!("../../../../packaging/aws/aws-peers")),
     ("aws-lifecycle", include_str!("../../../../packaging/aws/aws-lifecycle")),
     ("aws", include_str!("../../../packaging/mock/aws")),
