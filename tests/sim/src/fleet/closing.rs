@@ -90,7 +90,7 @@ impl Fleet {
         let repairs = self.plan.replace_after + changes * REPAIR_WITHIN + probation + DISMISSAL_WITHIN;
         self.until(reserved + backoff + repairs, |fleet| {
             fleet.answer_alert();
-            fleet.recall_leaving_learner();
+            fleet.recall_leaving_member();
             fleet.check_whole()
         })
     }

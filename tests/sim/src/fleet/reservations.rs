@@ -22,10 +22,11 @@ impl Fleet {
         );
     }
 
-    /// Cancels the reservation of a learner whose host stays after all. It would never be promoted.
-    pub(super) fn recall_leaving_learner(&mut self) {
-        let learner = self.members().find(|member| member.is_learner && member.is_leaving());
-        if let Some(id) = learner.map(|learner| learner.id) {
+    /// Cancels the reservation of a leaving member whose host stays after all, if it keeps a learner waiting.
+    pub(super) fn recall_leaving_member(&mut self) {
+        let has_learner = self.members().any(|member| member.is_learner);
+        let leaving = self.members().find(|member| member.is_leaving()).map(|member| member.id);
+        if let Some(id) = leaving.filter(|id| has_learner && self.host_of(*id).is_some()) {
             self.ask_stoppable(id, CancelLeaving);
             self.run_for(2 * ELECTION);
         }

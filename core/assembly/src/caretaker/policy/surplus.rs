@@ -61,7 +61,11 @@ impl Findings<'_> {
     /// The voter whose name is last, as `m10` is after `m9`, but never the leader. `None` unless all voters are sound.
     fn last_running_voter(&self) -> Option<&Finding<'_>> {
         let is_sound = |found: &Finding<'_>| {
-            found.is_dependable() && found.failing_ms == 0 && !found.is_starting && found.size.is_some()
+            found.is_current
+                && !found.member.is_reserved()
+                && found.failing_ms == 0
+                && !found.is_starting
+                && found.size.is_some()
         };
         let others = self.voters().filter(|found| found.member.id != self.leader_id);
         let last =

@@ -157,6 +157,7 @@ fn running_members_go_only_after_a_wait() {
         ("VVVVG", 3, 300_000, None),
         ("VVVVs", 3, 300_000, None),
         ("VVVVR", 3, 300_000, None),
+        ("VVVVX", 3, 300_000, None),
     ] {
         let step = inspect(cluster, 9, |findings| {
             let mut surplus = Surplus::default();
