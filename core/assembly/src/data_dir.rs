@@ -85,13 +85,13 @@ impl DataDir {
         disk::ancestors::sync(&*self.disk, &self.path, 1)
     }
 
-    /// Sets aside a database whose log is lost, before a new member starts in the directory.
+    /// Sets aside a database whose log is lost, and makes room, before a new member starts in the directory.
     pub(crate) fn clear_remains(&self) -> io::Result<()> {
         if self.disk.exists(&self.layout.backend())? {
             let path = self.move_aside()?;
             log::warn!(path:% = path.display(); "moved aside a database that has no log");
         }
-        Ok(())
+        self.make_room()
     }
 
     /// True if the log records no term. Its member has then never voted or acknowledged an entry.
@@ -135,6 +135,8 @@ pub fn finish_start(dir: &DataDir) -> io::Result<()> {
 
 /// Turns a stopped member into a newcomer. Returns the directory that now holds its old data.
 pub fn set_aside(dir: &DataDir, reason: Rejoin) -> io::Result<PathBuf> {
+    // The disk may have no room even for the ticket.
+    dir.make_room()?;
     let keeps_moved = !matches!(reason, Rejoin::Removed | Rejoin::FoundingFailed | Rejoin::Cloned);
     dir.write_ticket(&Ticket {
         joins_only: reason != Rejoin::FoundingFailed,

@@ -260,7 +260,7 @@ impl Newcomer {
     fn lost_data_advice(&self) -> String {
         format!(
             "start the members that have data; if the data of this host belongs in {}, mount its volume and restart; \
-             if all data is lost, restore a backup (docs/auto.md)",
+             if all data is lost, stop this host and restore a backup on it (docs/auto-life.md)",
             self.dir.path.display()
         )
     }

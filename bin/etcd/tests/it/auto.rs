@@ -204,3 +204,21 @@ fn a_host_that_could_not_start_as_a_member_does_not_ask_to_join() {
         assert!(finished.stderr.contains(error), "{}", finished.stderr);
     }
 }
+
+#[test]
+fn a_cluster_that_lacks_voters_reports_listed_hosts_that_run_their_own() {
+    let all = [(); 2].map(|()| free_ports());
+    let mut nodes =
+        all.map(|ports| start(host("http", ports, &[ports], &[FILE, "--quorate-cluster-size=1"]), ports));
+    nodes.iter().for_each(|node| node.await_log(SERVING, 1));
+    let node = &mut nodes[0];
+    kill(node);
+    fs::write(
+        node.call.dir.join("hosts"),
+        all.map(|[_, peer]| format!("http://127.0.0.1:{peer}\n")).concat(),
+    )
+    .expect("written");
+    node.call.command.arg("--quorate-cluster-size=3");
+    node.member = node.call.start();
+    node.await_log("listed hosts run separate clusters", 1);
+}

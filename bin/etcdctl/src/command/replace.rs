@@ -153,6 +153,9 @@ impl Replacement {
     async fn print_start_command(&self, id: u64, name: &str) -> Outcome {
         let members = self.members().await?;
         let member = members.iter().find(|member| member.id == id).cloned();
+        if member.as_ref().is_some_and(|member| !member.name.is_empty()) {
+            return write_line(&format!("Member {id:x} added as learner. It has started already."));
+        }
         let urls = self.options.urls.join(",");
         let environment = environment(name, &urls, &pb::MemberAddResponse { header: None, member, members });
         write_line(&format!(
@@ -176,8 +179,9 @@ impl Replacement {
         loop {
             let members = self.members().await?;
             let member = members.iter().find(|member| member.id == id);
-            let member = member
-                .ok_or_else(|| Failure::new(exit::ERROR, "the new member was removed by another client"))?;
+            let cause = "the new member was removed by another client, or under auto by the leader, which gives a place \
+                         that stays empty to a spare";
+            let member = member.ok_or_else(|| Failure::new(exit::ERROR, cause))?;
             if !member.client_ur_ls.is_empty() {
                 // Stop waiting also if the lag is unknown: the successor has joined, and the cluster checks its progress
                 // at the promotion.

@@ -32,6 +32,8 @@ const TEMPORARY_MEMBER: &str = "member.restoring";
 const TEMPORARY_WAL: &str = "wal.restoring";
 /// The directory that a new file system has in its root.
 const LOST_AND_FOUND: &str = "lost+found";
+/// The files of a host that waits for a cluster under `auto`. The first one shows that it is such a host.
+const NEWCOMER_FILES: [&str; 3] = ["newcomer.json", "aside", "fixtures"];
 
 /// The parameters of a restore.
 #[derive(Debug)]
@@ -99,10 +101,12 @@ fn cluster(run: &Invocation) -> Result<NewCluster, String> {
 
 impl Restore {
     /// Refuses a data directory that is not empty, and a WAL directory that holds a log. The data directory may be the
-    /// root of a new volume, and may hold the WAL directory.
+    /// root of a new volume or that of a newcomer, and may hold the WAL directory.
     fn check(&self, disk: &dyn Disk) -> Result<(), String> {
+        let is_newcomer = disk.exists(&self.data_dir.join(NEWCOMER_FILES[0])).unwrap_or(false);
         let is_allowed = |name: &String| {
             name == LOST_AND_FOUND
+                || is_newcomer && NEWCOMER_FILES.contains(&name.as_str())
                 || (name != "member" && absolute(&self.wal_dir) == absolute(&self.data_dir.join(name)))
         };
         if disk.exists(&self.data_dir).map_err(|error| error.to_string())? {

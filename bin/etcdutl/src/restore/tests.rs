@@ -211,6 +211,18 @@ fn a_restore_takes_new_volumes_and_keeps_other_files() {
 }
 
 #[test]
+fn a_restore_takes_the_directory_of_a_newcomer() {
+    let (disk, restore) = (disk_with_snapshot(), plan("data/member/wal", 0));
+    disk.create_dir_all(Path::new("data/fixtures")).unwrap();
+    restore.check(&disk).unwrap_err();
+    disk.open(Path::new("data/newcomer.json"), disk::OpenMode::Create).unwrap();
+    restore.check(&disk).unwrap();
+    restore.run(&(Arc::new(disk.clone()) as Arc<dyn Disk>)).unwrap();
+    assert_restored(&open(&disk, "data/member/wal").unwrap(), ROWS + 1);
+    restore.check(&disk).unwrap_err();
+}
+
+#[test]
 fn the_default_wal_directory_may_be_spelled_in_another_way() {
     let disk = disk_with_snapshot();
     let shared: Arc<dyn Disk> = Arc::new(disk.clone());

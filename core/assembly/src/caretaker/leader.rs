@@ -258,6 +258,10 @@ impl Inspection {
         Findings {
             members: state.members().iter().map(finding).collect(),
             applicants: cx.seen.applicants().filter(has_answered).collect(),
+            has_silent_applicant: cx
+                .seen
+                .applicants()
+                .any(|host| self.round.answers.contains_key(&host.peer_urls) && !has_answered(&host)),
             leader_id: settings.member_id,
             learners_max: state.options().learners_max,
             is_corrupt: state.alarms().any(AlarmType::Corrupt),

@@ -4,15 +4,17 @@
 //! A member with a leader asks too while a voter is missing. An operator may have recovered the cluster from that voter.
 //! For the same reason, a member that starts asks before it takes part in an election. And a recovered cluster looks for
 //! the old one now and then, since each may have replaced the other's members. [`Rivalry`] judges the answers.
+//! A cluster that lacks voters looks too, because the missing hosts may run clusters of their own.
 
 use super::{
     Context, Event, Rejoin,
+    relocation::are_local,
     rivalry::{self, Rivalry},
     step::placeholder_urls,
 };
 use crate::{
     Addresses, Auto, LOOKUP_TIMEOUTS, Lineage, Urls,
-    protocol::{Plan, Query},
+    protocol::{MemberReport, Plan, Query},
     quorum,
     round::{Answer, Round},
 };
@@ -28,6 +30,8 @@ const START_TIMEOUTS_MAX: usize = 3;
 const SEARCH_TIMEOUTS: u64 = 60;
 /// Election timeouts between two searches while the cluster lacks voters, as it does right after a recovery.
 const EAGER_SEARCH_TIMEOUTS: u64 = 5;
+/// The error about separate clusters is logged again after this long.
+const SPLIT_REMINDER_MS: u64 = 60_000;
 
 /// The progress of a search, which asks the listed hosts even though the member may have a leader.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -53,6 +57,7 @@ pub(super) struct Lookout {
     round: Option<Round>,
     next_round_ms: u64,
     failed_founding_rounds: u32,
+    next_split_error_ms: u64,
     /// The peers that the transport dials at other URLs than their registered ones.
     redirected: BTreeSet<u64>,
 }
@@ -137,6 +142,7 @@ impl Lookout {
         if !has_leader {
             self.follow_moved_peers(&round, cx);
         }
+        self.report_split(auto, &round, cx);
         let reason = self.evaluate(&round, cx);
         if reason.is_none() {
             self.end_search(&round, cx);
@@ -148,7 +154,7 @@ impl Lookout {
         let is_whole = cx.member.state().members().voters().count() >= auto.size;
         let pause_ms = cx.election_ms() * if is_whole { SEARCH_TIMEOUTS } else { EAGER_SEARCH_TIMEOUTS };
         if matches!(self.search, Search::Done { at_ms } if cx.now_ms >= at_ms + pause_ms)
-            && !self.rivalry.lineage().is_empty()
+            && !(is_whole && self.rivalry.lineage().is_empty())
         {
             self.search();
         }
@@ -195,6 +201,36 @@ impl Lookout {
             self.search = Search::Wanted;
         }
         reason
+    }
+
+    /// Logs an error if this cluster lacks voters while listed hosts run others, as after a restore on each host. With the
+    /// same flags, those even have this member's ID.
+    fn report_split(&mut self, auto: &Auto, round: &Round, cx: &Context<'_>) {
+        let (settings, members) = (cx.member.settings(), cx.member.state().members());
+        let is_own_address = |urls: &Urls| {
+            *urls == auto.peer_urls
+                || members.get(settings.member_id).is_some_and(|own| own.peer_urls == *urls)
+        };
+        let is_separate = |report: &MemberReport| match report.cluster_id == settings.cluster_id {
+            true => {
+                report.member_id == settings.member_id
+                    && report.members.iter().any(|m| {
+                        m.id == report.member_id && !is_own_address(&m.peer_urls) && !are_local(&m.peer_urls)
+                    })
+            }
+            false => report.lineage.is_empty() && self.rivalry.lineage().is_empty(),
+        };
+        let runs_another = |urls: &&Urls| matches!(round.answers.get(*urls), Some(Answer::Member(report)) if report.leader != 0 && is_separate(report));
+        let hosts: Vec<&String> = self.addresses.iter().filter(runs_another).flatten().collect();
+        let is_short = cx.member.consensus().is_leader() && members.voters().count() < auto.size;
+        if is_short && !hosts.is_empty() && cx.now_ms >= self.next_split_error_ms {
+            self.next_split_error_ms = cx.now_ms + SPLIT_REMINDER_MS;
+            log::error!(
+                "peer-urls":serde = hosts, see = "docs/auto-life.md",
+                action = "restore a backup on one host only; keep one cluster, stop the hosts of the others, and move their data away";
+                "listed hosts run separate clusters instead of joining this one; each takes writes of its own"
+            );
+        }
     }
 
     /// If a majority has new addresses, only this lets it elect the leader that can register them.

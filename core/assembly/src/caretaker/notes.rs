@@ -43,7 +43,7 @@ pub(super) fn list(config: &Config, local: &Member, seen: &Observations, now_ms:
                 None => "not needed, and about to become a spare again".into(),
             });
         }
-        if auto.is_some() && seen.losses(member.id).span_ms() > 0 {
+        if auto.is_some() && seen.losses(member.id).span_ms() >= 1000 {
             parts.push(format!("has kept disconnecting for {}", seconds(seen.losses(member.id).span_ms())));
         }
         if member.peer_urls == placeholder_urls(member.id) {

@@ -43,6 +43,8 @@ pub(super) struct Findings<'a> {
     pub members: Vec<Finding<'a>>,
     /// The applicants that have answered at their advertised URLs, in the order of their arrival.
     pub applicants: Vec<&'a Host>,
+    /// True if an applicant was asked, and has not answered.
+    pub has_silent_applicant: bool,
     pub leader_id: u64,
     pub learners_max: usize,
     /// True while the CORRUPT alarm is active. The damaged data may be the leader's, which a successor would copy.
@@ -193,7 +195,10 @@ impl Findings<'_> {
         applicants.sort_by_key(|host| {
             !dead().any(|dead| dead.attributes.name == host.name || has_address(dead, host))
         });
-        let mut obstacle = "its leader cannot reach this host at --initial-advertise-peer-urls".to_owned();
+        let mut obstacle = match self.has_silent_applicant {
+            true => "its leader cannot reach this host at --initial-advertise-peer-urls".to_owned(),
+            false => "its leader is about to admit a host".to_owned(),
+        };
         for host in applicants {
             match self.members.iter().map(|found| found.member).find(|member| has_address(member, host)) {
                 None => {

@@ -23,7 +23,7 @@ use state::{
 use std::{collections::BTreeMap, net::IpAddr};
 
 /// True if the URLs lead each host to itself.
-fn are_local(urls: &[String]) -> bool {
+pub(super) fn are_local(urls: &[String]) -> bool {
     let is_local = |url: Url| {
         url.host() == "localhost"
             || url.host().parse().is_ok_and(|ip: IpAddr| ip.is_loopback() || ip.is_unspecified())
@@ -91,15 +91,14 @@ impl Relocation {
             Some(matches!(round.answers.get(urls)?, Answer::Member(report) if report.member_id == id))
         };
         let is_sole_voter = members.voters().map(|voter| voter.id).eq([own.id]);
-        let stays = |member: &Member, claimed: &Urls| {
-            let is_useless =
-                is_sole_voter && member.id == own.id && are_local(&member.peer_urls) && !are_local(claimed);
+        let stays = |member: &Member| {
+            let is_useless = is_sole_voter && member.id == own.id && are_local(&member.peer_urls);
             Some(answers_at(member.id, &member.peer_urls)? && !is_useless)
         };
-        self.is_settled |= stays(own, &auto.peer_urls) == Some(true);
+        self.is_settled |= stays(own) == Some(true);
         let step = std::mem::take(&mut self.claims).into_iter().find_map(|(id, peer_urls)| {
             let member = members.get(id)?;
-            let has_moved = answers_at(id, &peer_urls)? && !stays(member, &peer_urls)?;
+            let has_moved = answers_at(id, &peer_urls)? && !stays(member)?;
             let has_address =
                 |other: &&Member| other.id != id && other.peer_urls.iter().any(|url| peer_urls.contains(url));
             match members.iter().find(has_address) {

@@ -4,7 +4,7 @@
 //! their own directory. The ticket records `N` during the move, so that the next start completes it after a crash.
 //!
 //! A copy is marked as *expendable* if the cluster has all its writes. Only the newest of those stays, so a host that
-//! joins again and again cannot fill its disk. The other copies come from an operator's command, and are never deleted.
+//! joins again and again cannot fill its disk. It goes too if the next member needs its room. The other copies come from an operator's command, and are never deleted.
 
 use super::{DataDir, Ticket};
 use crate::lineage;
@@ -17,6 +17,8 @@ use std::{
 
 /// The beginning of the name of a directory that keeps old files on their own file system.
 const NEARBY: &str = "aside-";
+/// The segments that a new member's log needs at first: the open one, the spare, and the next.
+const LOG_SEGMENTS: u64 = 3;
 /// The name of the mark in `aside/N`.
 const EXPENDABLE: &str = "expendable";
 /// The files without a number that a member leaves in `member` and `member/snap`.
@@ -28,6 +30,7 @@ impl DataDir {
     pub(super) fn move_aside(&self) -> io::Result<PathBuf> {
         let ticket = self.read_ticket()?.unwrap_or_default();
         let number = ticket.moving_to.map_or_else(|| self.unused_number(), Ok)?;
+        self.delete_expendable(|older| older != number)?;
         self.write_ticket(&Ticket { moving_to: Some(number), ..ticket.clone() })?;
 
         let (disk, wal_dir) = (&*self.disk, &self.layout.wal_dir);
@@ -56,12 +59,34 @@ impl DataDir {
             disk.sync_dir(&target)?;
         }
         self.write_ticket(&Ticket { moving_to: None, keeps_moved: false, ..ticket })?;
-        for older in self.numbers()?.into_iter().filter(|older| *older < number) {
-            if let Err(error) = self.delete_if_expendable(older) {
+        Ok(target)
+    }
+
+    /// Deletes the expendable copies if the disk may lack the room for a new member: its log, and its database twice.
+    pub(super) fn make_room(&self) -> io::Result<()> {
+        let is_short =
+            |dir: &Path, bytes: u64| self.disk.space(dir).is_some_and(|space| space.free_bytes < bytes);
+        self.delete_expendable(|number| {
+            let copies = [
+                self.target(number).join("member/snap/db"),
+                nearby(&self.layout.snap_dir, number).join("db"),
+            ];
+            let size = |path: &PathBuf| {
+                self.disk.open(path, OpenMode::Read).and_then(|file| file.len()).unwrap_or(0)
+            };
+            let log_bytes = LOG_SEGMENTS * self.layout.segment_bytes;
+            is_short(&self.path, 2 * copies.iter().map(size).sum::<u64>() + log_bytes)
+                || is_short(&self.layout.wal_dir, log_bytes)
+        })
+    }
+
+    fn delete_expendable(&self, which: impl Fn(u32) -> bool) -> io::Result<()> {
+        for number in self.numbers()?.into_iter().filter(|number| which(*number)) {
+            if let Err(error) = self.delete_if_expendable(number) {
                 log::warn!(error:%, see = "docs/errors.md"; "failed to purge an old file; it stays");
             }
         }
-        Ok(target)
+        Ok(())
     }
 
     /// Deletes a member's files in a copy, and the directories that are then empty. The mark goes last.
@@ -87,7 +112,7 @@ impl DataDir {
             }
             self.remove_named(dir, &OWN_FILES)?;
         }
-        log::info!(path:% = target.display(); "deleted older data that had been set aside");
+        log::info!(path:% = target.display(); "deleted expendable data that had been set aside");
         Ok(self.remove_named(&target, &[EXPENDABLE])?)
     }
 
@@ -246,6 +271,21 @@ mod tests {
         for kept in ["d/aside/2/member", "d/aside/5/member"] {
             assert_eq!(list(&disk, &format!("{kept}/wal")), SEGMENTS[..1]);
             assert_eq!(list(&disk, &format!("{kept}/snap")).len(), 2);
+        }
+    }
+
+    #[test]
+    fn an_expendable_copy_gives_way_to_the_next_member() {
+        for (reason, capacity, stays) in [
+            (Rejoin::Removed, 1 << 20, true),
+            (Rejoin::Removed, 12_000, false),
+            (Rejoin::Recovered, 12_000, true),
+        ] {
+            let disk = disk_with_member();
+            set_aside(&data_dir(&disk), reason).unwrap();
+            disk.set_capacity(Some(capacity));
+            data_dir(&disk).clear_remains().unwrap();
+            assert_eq!(!list(&disk, "d/aside").is_empty(), stays, "{reason:?} {capacity}");
         }
     }
 

@@ -22,11 +22,12 @@ impl Fleet {
         );
     }
 
-    /// Cancels the reservation of a leaving member whose host stays after all, if it keeps a learner waiting.
+    /// Cancels the reservation of a leaving member whose host stays after all, if it keeps a learner waiting or
+    /// the cluster from shrinking.
     pub(super) fn recall_leaving_member(&mut self) {
-        let has_learner = self.members().any(|member| member.is_learner);
+        let is_in_the_way = self.members().any(|member| member.is_learner) || self.is_shrinking();
         let leaving = self.members().find(|member| member.is_leaving()).map(|member| member.id);
-        if let Some(id) = leaving.filter(|id| has_learner && self.host_of(*id).is_some()) {
+        if let Some(id) = leaving.filter(|id| is_in_the_way && self.host_of(*id).is_some()) {
             self.ask_stoppable(id, CancelLeaving);
             self.run_for(2 * ELECTION);
         }

@@ -7,7 +7,7 @@ use sim::{
 };
 
 /// The number of seeds that `cargo test` runs. `tests/sim/run.sh` runs many more.
-const SEEDS: u64 = 150;
+const SEEDS: u64 = 200;
 
 fn sound(seed: u64, scenario: Option<Scenario>) -> Report {
     let report = run(seed, scenario, None, Print::Nothing);

@@ -59,6 +59,7 @@ pub fn inspect<R>(cluster: &str, applicant: u64, decide: impl FnOnce(Findings<'_
     decide(Findings {
         members: members.collect(),
         applicants: vec![&host],
+        has_silent_applicant: false,
         leader_id: 1,
         learners_max: 1,
         is_corrupt: false,
