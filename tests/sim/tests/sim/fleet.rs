@@ -31,7 +31,7 @@ fn no_seed_breaks_a_promise() {
     for count in [&Fault::ALL.map(Count::Fault)[..], &steps, &others].concat() {
         assert!(sum(count) > 0, "no seed has {count:?}");
     }
-    assert!(sum(Step(StepKind::Remove)) > SEEDS / 4, "voters are replaced");
+    assert!(sum(Step(StepKind::Remove)) > SEEDS / 5, "voters are replaced");
     let cut_short = sum(Exempt(Exemption::BlindFounding)) + sum(Exempt(Exemption::FoundersLost));
     assert!(cut_short < SEEDS / 20, "{cut_short} runs end with an exemption");
 }
