@@ -31,7 +31,7 @@ SCRAPE = """
 for n in 1 2; do
     etcd --name $n --initial-cluster 1=https://127.0.0.1:2380,2=https://127.0.0.2:2380 --quota-backend-bytes 1 \\
         --initial-advertise-peer-urls https://127.0.0.$n:2380 --listen-peer-urls https://127.0.0.$n:2380 --peer-auto-tls \\
-        --advertise-client-urls http://127.0.0.$n:2379 --listen-client-urls http://127.0.0.$n:2379 2>$n.log &
+        --advertise-client-urls http://127.0.0.$n:2379 --listen-client-urls http://127.0.0.$n:2379 --initial-cluster-state auto 2>$n.log &
 done
 until etcdctl get a; do sleep 1; done
 must_fail etcdctl put a b
@@ -157,6 +157,9 @@ def check_prose(pages, programs):
         helps |= help_texts(programs, *command.split())
     # etcdctl lists its global flags only under `options`.
     helps["etcdctl"] += subprocess.check_output([programs / "etcdctl", "options"], stderr=subprocess.STDOUT, text=True)
+    # A member accepts the flags of earlier releases, but its help omits them.
+    earlier = re.findall(r"^etcd\t(\S+)", (ROOT / "contract/flags-earlier.tsv").read_text(), re.M)
+    helps["etcd"] += "".join(f" --{name}" for name in earlier)
     for path in [*pages, *ROOT.glob("*.md"), ROOT / "packaging/README.md"]:
         yield from check_links(path)
     # These two pages quote the flags of other programs.
