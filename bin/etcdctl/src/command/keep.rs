@@ -63,8 +63,9 @@ fn hex(id: &Value) -> String {
     format!("{:x}", id.as_u64().unwrap_or_default())
 }
 
+/// The other cluster's members choose their names and URLs, which must not control the terminal.
 fn joined(list: &Value) -> String {
-    items(list).iter().filter_map(Value::as_str).collect::<Vec<_>>().join(",")
+    items(list).iter().filter_map(Value::as_str).collect::<Vec<_>>().join(",").replace(char::is_control, " ")
 }
 
 fn kept(winner: u64, answer: &Value) -> String {
