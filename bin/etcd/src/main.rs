@@ -1,4 +1,4 @@
-//! The `etcd` program; see the library.
+//! The `etcd` program; `shell/daemon` has its code.
 
 use std::process::ExitCode;
 
@@ -6,5 +6,5 @@ use std::process::ExitCode;
 static ALLOCATOR: allocator::Allocator = allocator::Allocator;
 
 fn main() -> ExitCode {
-    etcd::main()
+    daemon::main()
 }

@@ -1,5 +1,5 @@
-//! The `etcdctl` program; see the library.
+//! The `etcdctl` program; `cli/ctl` has its code.
 
 fn main() {
-    etcdctl::main();
+    ctl::main();
 }

@@ -1,5 +1,5 @@
-//! The `etcdutl` program; see the library.
+//! The `etcdutl` program; `cli/utl` has its code.
 
 fn main() {
-    etcdutl::main();
+    utl::main();
 }

@@ -9,9 +9,9 @@ static ALLOCATOR: allocator::Allocator = allocator::Allocator;
 fn main() -> ExitCode {
     let called: OsString = std::env::args_os().next().unwrap_or_default();
     match Path::new(&called).file_name().and_then(|name| name.to_str()) {
-        Some("etcdctl") => etcdctl::main(),
-        Some("etcdutl") => etcdutl::main(),
-        _ => return etcd::main(),
+        Some("etcdctl") => ctl::main(),
+        Some("etcdutl") => utl::main(),
+        _ => return daemon::main(),
     }
     ExitCode::SUCCESS
 }

@@ -4,6 +4,7 @@
 //!
 //! Prints calls per second, and the server's CPU time per call from `/proc/PID/stat` (10 ms ticks). With `deadline`,
 //! every call has a different `grpc-timeout`.
+#![allow(clippy::disallowed_macros)]
 
 use mio::{Events, Interest, Poll, Token, net::TcpStream};
 use std::{

@@ -21,8 +21,8 @@ const fn layer(name: &'static str, dir: &'static str, imports: &'static [&'stati
 }
 
 /// All crates, lowest layer first. No crate may import a later one, not even for its tests.
-const LAYERS: [Layer; 43] = [
-    layer("allocator", "bin/allocator", &[]),
+const LAYERS: [Layer; 46] = [
+    layer("allocator", "lib/allocator", &[]),
     layer("call", "core/call", &[]),
     layer("notation", "core/notation", &[]),
     layer("seeded", "core/seeded", &[]),
@@ -65,12 +65,12 @@ const LAYERS: [Layer; 43] = [
     layer("gateway", "net/gateway", &["call", "rpc", "proto", "notation"]),
     layer("peer", "net/peer", &["call", "link", "tls", "proto", "notation"]),
     layer("client", "net/client", &["dns", "tls", "proto", "notation"]),
-    layer("zap", "bin/zap", &[]),
-    layer("cobra", "bin/cobra", &["notation"]),
-    layer("initial_cluster", "bin/initial_cluster", &["member", "notation"]),
+    layer("zap", "lib/zap", &[]),
+    layer("cobra", "lib/cobra", &["notation"]),
+    layer("initial_cluster", "shell/initial_cluster", &["member", "notation"]),
     layer(
-        "etcdutl",
-        "bin/etcdutl",
+        "utl",
+        "cli/utl",
         &[
             "member",
             "state",
@@ -87,20 +87,20 @@ const LAYERS: [Layer; 43] = [
         ],
     ),
     layer(
-        "etcdctl",
-        "bin/etcdctl",
+        "ctl",
+        "cli/ctl",
         &["member", "state", "wal", "disk", "client", "tls", "proto", "notation", "cobra", "zap"],
     ),
     layer("otlp", "net/otlp", &[]),
-    layer("logging", "bin/logging", &["notation", "zap"]),
+    layer("logging", "lib/logging", &["notation", "zap"]),
     layer(
         "config",
-        "bin/config",
+        "shell/config",
         &["backend", "initial_cluster", "logging", "notation", "state", "tls", "zap"],
     ),
     layer(
         "startup",
-        "bin/startup",
+        "shell/startup",
         &[
             "api",
             "assembly",
@@ -125,10 +125,10 @@ const LAYERS: [Layer; 43] = [
             "wal",
         ],
     ),
-    layer("proxy", "bin/proxy", &["cobra", "client", "link", "tls", "proto", "notation"]),
+    layer("proxy", "net/proxy", &["cobra", "client", "link", "tls", "proto", "notation"]),
     layer(
-        "etcd",
-        "bin/etcd",
+        "daemon",
+        "shell/daemon",
         &[
             "assembly",
             "upkeep",
@@ -156,7 +156,10 @@ const LAYERS: [Layer; 43] = [
             "allocator",
         ],
     ),
-    layer("quorate", "bin/quorate", &["etcd", "etcdctl", "etcdutl", "allocator"]),
+    layer("etcd", "bin/etcd", &["daemon", "allocator"]),
+    layer("etcdctl", "bin/etcdctl", &["ctl"]),
+    layer("etcdutl", "bin/etcdutl", &["utl"]),
+    layer("quorate", "bin/quorate", &["daemon", "ctl", "utl", "allocator"]),
     layer("history", "tests/history", &[]),
     layer(
         "sim",

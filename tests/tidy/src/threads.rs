@@ -4,7 +4,7 @@ use crate::Tree;
 use std::collections::BTreeSet;
 
 /// The directories with code that starts a member's threads.
-const SOURCES: [&str; 5] = ["bin/etcd/", "bin/logging/", "bin/startup/", "bin/allocator/", "net/"];
+const SOURCES: [&str; 3] = ["shell/", "lib/", "net/"];
 
 /// The source fragments that directly precede a thread's name where the thread is started.
 const BEFORE_NAME: [&str; 4] = [".name(\"", ".name(format!(\"", "Handshakes::start(\"", "start_thread(\""];
