@@ -1,6 +1,6 @@
 //! Integration tests that run both proxies in front of fake members.
 
-#[path = "../../../../net/client/tests/fake/mod.rs"]
+#[path = "../../../client/tests/client/fake.rs"]
 mod fake;
 mod gateway;
 mod grpc_proxy;
